@@ -38,7 +38,7 @@ void revert_commit(struct table *table, const struct revert_intent *plan)
     retention->reverts[retention->revert_count++] = revert;
     if (revert.load != 0)
         toggle_load(table, revert.load, plan);
-    auto_increment_restored(table, revert.target - 1);
+    auto_increment_restored(table, revert_base(table, revert.target, revert.read));
 }
 
 void revert_forget(struct table *table)

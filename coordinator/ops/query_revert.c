@@ -92,7 +92,8 @@ static int ask(struct query_call *call, const struct table *table, rpc_done *don
     struct msg_revert message = {.id = table->id,
                                  .version = call->revert.target,
                                  .load = revert_load(table, call->revert.target),
-                                 .at = revert != NULL ? revert->version - 1 : 0,
+                                 .at = revert != NULL ? revert->version - 1 : table->visible,
+                                 .is_recount = revert != NULL,
                                  .offset = query_arg(call, "offset")->number,
                                  .limit = (uint32_t)query_arg(call, "list")->number,
                                  .wait_ms =
@@ -108,11 +109,13 @@ static int ask(struct query_call *call, const struct table *table, rpc_done *don
     if (revert == NULL && !is_dry_run(call))
         format_label(call, message.label);
     call->revert.is_recount = revert != NULL;
+    revert_describe(table, &message);
     msg_revert_encode(&message, &header);
     call->context.network->call(
         call->context.network,
         (struct network_node){NETWORK_PARTICIPANT, participant->node, participant->rpc}, MSG_REVERT,
         &header, message.wait_ms + REPLY_MARGIN_MS, done, call);
+    msg_revert_close(&message);
     return 0;
 }
 

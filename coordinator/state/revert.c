@@ -5,8 +5,10 @@
 #include "coordinator/state/revert.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "coordinator/state/horizon.h"
 #include "coordinator/state/read_point.h"
 
@@ -26,6 +28,71 @@ version_t revert_load(const struct table *table, version_t target)
     const struct revert *revert = revert_find(&table->retention, target);
 
     return table->schema.key_model != KEY_DUPLICATE ? 0 : revert != NULL ? revert->load : target;
+}
+
+version_t revert_base(const struct table *table, version_t target, version_t at)
+{
+    const struct table_retention *retention = &table->retention;
+    version_t first = target;
+
+    if (table->schema.key_model != KEY_UNIQUE)
+        return target - 1;
+    for (uint32_t i = retention->revert_count; i-- > 0 && retention->reverts[i].version >= first;) {
+        const struct revert *revert = &retention->reverts[i];
+
+        /* If no later revert reaches past the target, it is undone like a load, whatever it is. */
+        if (revert->version <= at && (revert->version != target || first < target))
+            first = MIN(first, revert->target);
+    }
+    return first - 1;
+}
+
+static int compare_versions(const void *a, const void *b)
+{
+    const version_t x = *(const version_t *)a, y = *(const version_t *)b;
+
+    return (x > y) - (x < y);
+}
+
+/* Notes that a revert which is in effect undoes `target`. */
+static void note_undone(const struct table_retention *retention, version_t target, bool *undone,
+                        struct msg_revert *message)
+{
+    const struct revert *revert = revert_find(retention, target);
+
+    if (revert != NULL)
+        undone[revert - retention->reverts] = true;
+    else
+        message->passed[message->passed_count++] = target;
+}
+
+void revert_describe(const struct table *table, struct msg_revert *message)
+{
+    _Static_assert(REVERT_PASSED_MAX > 2 * REVERTS_MAX, "it may list every revert and its target");
+    const struct table_retention *retention = &table->retention;
+    const struct revert *revert;
+
+    message->base = revert_base(table, message->version, message->at);
+    message->written = message->version;
+    if (table->schema.key_model != KEY_UNIQUE)
+        return;
+    while (message->base + 1 < message->written &&
+           (revert = revert_find(retention, message->written)) != NULL)
+        message->written = revert->target;
+
+    bool *undone = tg_must_calloc(retention->revert_count + 1, sizeof *undone);
+    message->passed = tg_must_calloc(2 * retention->revert_count + 1, sizeof *message->passed);
+    note_undone(retention, message->version, undone, message);
+    for (uint32_t i = retention->revert_count;
+         i-- > 0 && (revert = &retention->reverts[i])->version > message->base;) {
+        if (revert->version > message->at)
+            continue;
+        message->passed[message->passed_count++] = revert->version;
+        if (!undone[i])
+            note_undone(retention, revert->target, undone, message);
+    }
+    free(undone);
+    qsort(message->passed, message->passed_count, sizeof *message->passed, compare_versions);
 }
 
 static int fail_replaced(version_t target, version_t by, const char *how, const char *partition,
@@ -88,12 +155,13 @@ static int check_table(const struct table *table, version_t target, struct tg_er
     return 0;
 }
 
-static int fail_expired(version_t target, version_t earliest, struct tg_errmsg *msg)
+static int fail_expired(version_t target, version_t base, version_t earliest, struct tg_errmsg *msg)
 {
     return tg_fail(msg, TG_EXPIRED,
-                   "that needs version %" PRIu64
+                   "%sthat needs version %" PRIu64
                    " and all later changes, but the earliest version is %" PRIu64,
-                   target - 1, earliest);
+                   base + 1 < target ? "an earlier version was reverted after it, so " : "", base,
+                   earliest);
 }
 
 static int wrap(const struct table *table, version_t target, int err, struct tg_errmsg *msg)
@@ -108,10 +176,11 @@ int revert_check_target(const struct table *table, version_t target, struct tg_e
     if (target > table->visible)
         return horizon_check(table, target, true, msg);
     const version_t earliest = table_changes_after(table);
+    const version_t base = revert_base(table, target, table->visible);
 
     return wrap(table, target,
-                target <= earliest ? fail_expired(target, earliest, msg)
-                                   : check_table(table, target, msg),
+                base < earliest ? fail_expired(target, base, earliest, msg)
+                                : check_table(table, target, msg),
                 msg);
 }
 
@@ -189,16 +258,25 @@ static int check_plan(const struct table *table, const struct revert_intent *pla
                       struct tg_errmsg *msg)
 {
     const version_t target = plan->version;
+    const struct table_retention *retention = &table->retention;
     const struct revert *earlier = revert_of_target(table, target);
+    const version_t base = revert_base(table, target, plan->read);
+    const version_t last =
+        retention->revert_count > 0 ? retention->reverts[retention->revert_count - 1].version : 0;
 
     if (target > plan->read || plan->read > table->visible)
         return tg_fail(msg, TG_INVALID, "it was planned at version %" PRIu64, plan->read);
     /* The participant's pin keeps these versions, unless it has lost its lease. */
-    if (target <= table->retention.issued.horizon)
-        return fail_expired(target, table->retention.horizon, msg);
+    if (base < retention->issued.horizon)
+        return fail_expired(target, base, retention->horizon, msg);
     if (earlier != NULL)
         return tg_fail(msg, TG_CONFLICT, "version %" PRIu64 " has already reverted it",
                        earlier->version);
+    /* Its rows would give way to those of the other revert, which may hold the target's values. */
+    if (table->schema.key_model == KEY_UNIQUE && last > plan->read)
+        return tg_fail(msg, TG_CONFLICT,
+                       "version %" PRIu64 " reverted another version meanwhile; repeat the request",
+                       last);
     int err = check_table(table, target, msg);
     if (err == 0 && plan->partition_count == 0)
         err = tg_fail(msg, TG_REFUSED,

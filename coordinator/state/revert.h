@@ -3,14 +3,20 @@
 #ifndef TG_COORDINATOR_STATE_REVERT_H
 #define TG_COORDINATOR_STATE_REVERT_H
 
+#include "common/proto/msg_revert.h"
 #include "coordinator/state/state.h"
 
 /* The revert that undid `target`, or NULL. */
 const struct revert *revert_of_target(const struct table *table, version_t target);
 /* The version whose rows a revert of `target` hides or shows again. */
 version_t revert_load(const struct table *table, version_t target);
+/* The earliest version that a revert of `target` on top of version `at` may read. That is the one before
+ * `target`, unless later reverts of a UNIQUE table have changed which of the loads up to it count. */
+version_t revert_base(const struct table *table, version_t target, version_t at);
+/* Fills in `written`, `base` and `passed`, given `version` and `at`. The caller closes the message. */
+void revert_describe(const struct table *table, struct msg_revert *message);
 
-/* Checks what needs no rows: that `target` and the version before it are readable, and that the table was
+/* Checks what needs no rows: that the versions from its base on are readable, and that the table was
  * not replaced since. Errors: TG_NOT_YET, TG_EXPIRED, TG_REFUSED, TG_CONFLICT. */
 int revert_check_target(const struct table *table, version_t target, struct tg_errmsg *msg);
 /* Checks that no later revert or restore may have undone it. Returns 0 or TG_CONFLICT. */

@@ -81,12 +81,20 @@ const struct restore *restore_find(const struct table_retention *retention, vers
                    sizeof *retention->restores, compare_restore);
 }
 
+static int compare_revert(const void *key, const void *item)
+{
+    const version_t version = *(const version_t *)key;
+    const struct revert *revert = item;
+
+    return (version > revert->version) - (version < revert->version);
+}
+
 const struct revert *revert_find(const struct table_retention *retention, version_t version)
 {
-    for (uint32_t i = retention->revert_count; i-- > 0;)
-        if (retention->reverts[i].version == version)
-            return &retention->reverts[i];
-    return NULL;
+    if (retention->revert_count == 0)
+        return NULL;
+    return bsearch(&version, retention->reverts, retention->revert_count,
+                   sizeof *retention->reverts, compare_revert);
 }
 
 struct hold *hold_find(const struct table_retention *retention, const char *name)

@@ -9,14 +9,14 @@
 
 struct revert_scan {
     const struct table_reader_context *reader;
-    /* A pinned point of changes, from the version before the one to revert. */
+    /* A pinned point of changes, from the request's base. */
     const struct msg_read_point_reply *point;
     const struct msg_revert *request;
     const atomic_bool *stop;
 };
 
 /* Fills in a zeroed reply, except for `done`. The caller closes it, also after an error. Fails as
- * table_reader_run does. */
+ * table_reader_run does, or with TG_REFUSED if the revert cannot be exact. */
 int revert_scan_count(const struct revert_scan *scan, struct msg_revert_reply *reply,
                       struct tg_errmsg *msg);
 
@@ -24,8 +24,8 @@ int revert_scan_count(const struct revert_scan *scan, struct msg_revert_reply *r
 typedef int revert_scan_rows(void *data, partition_id partition, const struct vector *columns,
                              uint32_t rows);
 
-/* For a UNIQUE table: delivers the earlier image, or a tombstone, of each key whose latest image is from the
- * version to revert. Fails as above. */
+/* For a UNIQUE table: delivers the image that each reverted key returns to, or a tombstone.
+ * Fails as above. */
 int revert_scan_images(const struct revert_scan *scan, revert_scan_rows *rows, void *data,
                        struct tg_errmsg *msg);
 

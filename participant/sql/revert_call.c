@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A revert pins the changes from the version before its target, counts, and then runs a load whose rows come
+/* A revert pins the changes after its base version, counts, and then runs a load whose rows come
  * from a second scan. It is therefore stopped, aborted and cleaned up like any other load.
  *
  * A count that outlasts its request continues, and an equal request takes it over. */
@@ -76,7 +76,7 @@ static void count(struct revert_call *c)
     const int err = revert_scan_count(&c->scan, &c->reply, &msg);
 
     read_memory_end(memory, err, &msg);
-    if (err == TG_TOO_LARGE)
+    if (err == TG_TOO_LARGE || err == TG_REFUSED)
         dml_fail(ctx, err, "could not revert version %" PRIu64 " of table %s: %s",
                  c->message.version, c->message.table, msg.text);
     else if (err != 0)
@@ -88,11 +88,10 @@ static void run(struct sql_cursor *base)
 {
     struct revert_call *c = (struct revert_call *)base;
     const struct msg_revert *message = &c->message;
-    struct read_request request = {
-        .kind = READ_CHANGES,
-        .mode = FEED_NET,
-        .after = {.at = READ_VERSION, .value = message->version - 1},
-        .bound = {.at = message->at != 0 ? READ_VERSION : READ_LATEST, .value = message->at}};
+    struct read_request request = {.kind = READ_CHANGES,
+                                   .mode = FEED_NET,
+                                   .after = {.at = READ_VERSION, .value = message->base},
+                                   .bound = {.at = READ_VERSION, .value = message->at}};
     const struct msg_read_point_reply *point = &c->snapshot.point;
     struct dml_context *ctx = &base->work.ctx;
 
@@ -101,12 +100,12 @@ static void run(struct sql_cursor *base)
     c->scan = (struct revert_scan){&base->work.node->reader, point, message, &base->work.stop};
     if (sql_work_pin(&base->work, &request, &c->snapshot) && point->table != message->id)
         dml_fail(ctx, TG_CONFLICT, "table %s was replaced meanwhile", message->table);
-    if (ctx->err == 0 && point->changes_after >= message->version)
+    if (ctx->err == 0 && point->changes_after > message->base)
         dml_fail(ctx, TG_EXPIRED,
                  "the changes of version %" PRIu64
                  " of table %s have expired; the earliest version "
                  "is %" PRIu64,
-                 message->version, message->table, point->changes_after);
+                 message->base + 1, message->table, point->changes_after);
     if (ctx->err == 0)
         count(c);
     if (ctx->err == 0 && message->label[0] != '\0')
@@ -164,6 +163,7 @@ static void destroy(struct sql_cursor *base)
 {
     struct revert_call *c = (struct revert_call *)base;
 
+    msg_revert_close(&c->message);
     msg_revert_reply_close(&c->reply);
     free(c);
 }
@@ -215,8 +215,8 @@ static struct revert_call *find_waiting_count(struct revert_call *calls,
         const struct msg_revert *has = &c->message;
 
         if (is_waiting_count(c) && has->id == wanted->id && has->version == wanted->version &&
-            has->at == wanted->at && has->offset == wanted->offset && has->limit == wanted->limit &&
-            strcmp(has->user, wanted->user) == 0)
+            has->is_recount == wanted->is_recount && has->offset == wanted->offset &&
+            has->limit == wanted->limit && strcmp(has->user, wanted->user) == 0)
             return c;
     }
     return NULL;
@@ -241,21 +241,21 @@ void revert_call_start(struct revert_call **calls, struct thread_pool *pool,
     if (earlier != NULL) {
         earlier->request = request;
         loop_timer_start(earlier->timer, c->message.wait_ms, 0);
-        free(c);
+        destroy(&c->base);
         sql_cursor_poll(&earlier->base);
         return;
     }
     c->request = request;
     if (err == 0 && is_running(*calls, c->message.label)) {
         respond(c, &(struct msg_revert_reply){0});
-        free(c);
+        destroy(&c->base);
         return;
     }
     memcpy(c->session.db, c->message.db, sizeof c->session.db);
     memcpy(c->session.user, c->message.user, sizeof c->session.user);
     if (err != 0 || (err = sql_cursor_start(&c->base, &OPS, pool, node, &c->session)) != 0) {
         rpc_request_fail(request, err, tg_strerror(err));
-        free(c);
+        destroy(&c->base);
         return;
     }
     c->list = calls;

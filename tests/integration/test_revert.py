@@ -60,6 +60,11 @@ def refusal(c, table, parameters, status):
     return real.text()
 
 
+def inexact(c, table, target):
+    response = post(c, table, f"_revert?version={target}&dry_run=true")
+    return response.status == 403 and "the partial update" in response.text()
+
+
 def latest(c, table):
     return c.status(f"/api/d/{table}/_timeline?limit=1")["version"]
 
@@ -77,6 +82,7 @@ class Model:
         self.states = [{}]
         self.reverts = {}  # version -> target
         self.loads = {}
+        self.restored = 0
 
     def rows(self, version):
         state = self.states[version]
@@ -106,11 +112,29 @@ class Model:
             if state.pop(target, None) is None:
                 state[target] = self.loads[target]
             return state, len(self.loads[target]), []
+        version, undone = len(self.states), {target}
+        for v in reversed(self.reverts):
+            if v not in undone:
+                undone.add(self.reverts[v])
+        left = dict(self.states[self.restored])  # by the newest load that is not reverted
+        for v in range(self.restored + 1, version):
+            if v not in undone and v not in self.reverts:
+                left.update({k: image for k, image in self.states[v].items() if image[0] == v})
+        # The keys that are counted: those of the target, or of its load if a later revert reaches past it.
+        if any(v > target > earlier for v, earlier in self.reverts.items()):
+            while target in self.reverts:
+                target = self.reverts[target]
         keys = [k for k, image in self.states[target].items() if image[0] == target]
-        skipped = [{"_version": state[k][0], "k": k} for k in keys if state[k][0] != target]
+        skipped = []
         for k in keys:
-            if state[k][0] == target:
-                state[k] = (len(self.states), *self.states[target - 1].get(k, (0, None, -100))[1:])
+            image = left.get(k, (0, None, -100))
+            if image[0] > target:
+                skipped.append({"_version": image[0], "k": k})
+            else:
+                state[k] = (version, *image[1:])
+        assert {k: i[1] for k, i in state.items() if i[1]} == {
+            k: i[1] for k, i in left.items() if i[1]
+        }
         return state, len(keys) - len(skipped), skipped
 
 
@@ -159,11 +183,14 @@ def test_random_histories(c, kind):
             assert post(c, kind, f"_restore?version={parent}").status == 200
             wait_until("it is visible", lambda: latest(c, kind) == len(model.states))
             model.states.append(model.states[parent])
+            model.restored = restored
         elif targets and random.random() < 0.4:
             target = random.choice(targets)
             state, count, skipped = model.revert(target)
             if count + len(skipped) == 0:
                 assert "changed no rows" in refusal(c, kind, f"version={target}", 403)
+                continue
+            if kind == "unique" and inexact(c, kind, target):
                 continue
             for flag, made in (("true", None), ("false", version)):
                 data = revert(c, kind, f"version={target}&list=100&dry_run={flag}")
@@ -199,6 +226,61 @@ def test_random_histories(c, kind):
     assert scan(c, kind) == model.rows(-1)
     rows = c.sql(f"SELECT count(*) FROM d.{kind} WHERE b = 1")["data"]
     assert rows == [[sum(row[2] == 1 for row in model.rows(-1))]]
+
+
+@pytest.mark.parametrize("kind", ["unique", "sequence"])
+def test_loads_are_reverted_in_any_order(c, kind):
+    """Versions 1 to 4 load key 1; 2 deletes key 2; and 3 and 4 load a partition that 3 is the first to have."""
+    table = f"orders_{kind}"
+    c.sql(
+        f"CREATE TABLE d.{table} (k INT NOT NULL, a INT NOT NULL) UNIQUE KEY(k) {LAYOUT} "
+        f"PROPERTIES ({MODELS[kind][1]})"
+    )
+    sign = {"columns": "k,a,__DORIS_DELETE_SIGN__"}
+    loads = {1: {1: 1, 2: 1}, 2: {1: 2, 2: None}, 3: {1: 3, 2: 3, 25: 3}, 4: {1: 4, 25: 4}}
+    for v, rows in loads.items():
+        if v == 3:
+            c.sql(f"ALTER TABLE d.{table} ADD PARTITION late VALUES LESS THAN (30)")
+        c.load_ok(table, "".join(f"{k}\t{v}\t{int(not a)}\n" for k, a in rows.items()), sign)
+    assert latest(c, table) == 4
+    last, counted = {v: v for v in loads}, set(loads)
+    for order in (2, 3, 4), (2, 3, 4), (4, 3, 2), (4, 3, 2), (3, 2, 4), (3, 3, 2, 4):
+        for v in order:  # reverts the load, or the last revert of it
+            last[v] = revert(c, table, f"version={last[v]}")["version"]
+            counted ^= {v}
+            rows = {k: a for load in sorted(counted) for k, a in loads[load].items()}
+            assert scan(c, table) == sorted((k, a) for k, a in rows.items() if a), (order, v)
+
+
+def test_partial_update_does_not_bring_back_a_reverted_value(c):
+    c.sql(
+        "CREATE TABLE d.kept (k INT, a INT, b INT) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1 "
+        f"PROPERTIES ({MODELS['unique'][1]})"
+    )
+    for value in 1, -2:
+        c.load_ok("kept", f"1\t{value}\t{value}\n")
+    for value in 3, 4:
+        c.load_ok("kept", f"1\t{value}\n", {"partial_columns": "true", "columns": "k,a"})
+    c.load_ok("kept", b"1\t5\t5\n")
+    assert revert(c, "kept", "version=2")["skipped_rows"] == 1
+    text = refusal(c, "kept", "version=5", 403)
+    assert "partial update of version 3, with values that it kept from version 2" in text
+    for version in 3, 4, 5:
+        revert(c, "kept", f"version={version}")
+    assert scan(c, "kept") == [(1, 1, 1)]
+    assert "partial update of version 3" in refusal(c, "kept", "version=7", 403)
+
+
+@pytest.mark.slow
+def test_history_of_a_key_is_bounded(c):
+    """Loads of another key separate the bad ones, so that each needs its own read."""
+    c.create_table("deep", "k INT, v INT", "UNIQUE", buckets=1)
+    for value in range(65):
+        c.load_ok("deep", f"1\t{value}\n")
+        c.load_ok("deep", f"2\t{value}\n")
+    for version in range(1, 129, 2):
+        revert(c, "deep", f"version={version}")
+    assert "too many earlier versions (limit 64)" in refusal(c, "deep", "version=129", 403)
 
 
 def test_forms_and_repetition(c):

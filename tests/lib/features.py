@@ -304,6 +304,8 @@ class Model:
         self.versions = [[]]  # sorted rows (i, s, c, w)
         self.images = [{}]  # unique: (i, s) -> (version, c or None if deleted, w)
         self.loads = {}  # label -> (what, rows)
+        self.reverts = {}  # version -> target
+        self.replaced = 0  # the last restore, overwrite or TRUNCATE
         self.sent, self.acked, self.applied = Counter(), Counter(), Counter()
         columns, properties = MODELS[kind]
         self.ddl = partitioned(
@@ -411,12 +413,15 @@ class Model:
         if self.kind == "duplicate":  # this also brings back what a revert removed
             rows.subtract(self.versions[target])
             rows.update(self.versions[target - 1])
-        images = {
-            key: (version, *self.images[target - 1].get(key, (0, None, -(2**31)))[1:])
-            for key, image in self.images[-1].items()
-            if image[0] == target
-        }
-        return sorted(rows.elements()), {**self.images[-1], **images}
+        self.reverts[version], undone = target, set()
+        for revert in reversed(self.reverts):
+            if revert not in undone:
+                undone.add(self.reverts[revert])
+        images = dict(self.images[self.replaced])  # and what each load left that is not reverted
+        for v in range(self.replaced + 1, version):
+            if v not in undone and v not in self.reverts:
+                images.update({key: i for key, i in self.images[v].items() if i[0] == v})
+        return sorted(rows.elements()), images
 
     def apply(self, instant):
         """Returns the rows and the images of the next version."""
@@ -441,6 +446,8 @@ class Model:
                 rows = self.merge([] if what == "overwrite" else rows, loaded)
         if self.kind == "unique":
             rows = sorted((*key, c, w) for key, (_, c, w) in images.items() if c is not None)
+        if what in ("restore", "overwrite", "truncate"):
+            self.replaced = len(self.versions)
         self.applied[name] += 1
         assert self.applied[name] <= self.sent[name], f"failed or applied twice: {instant}"
         self.features.counts[f"{self.kind} {what}"] += 1

@@ -400,12 +400,45 @@ static bool has_returned(const struct sim_query *query, struct sim_row row, stru
     return row.deleted == (has_sequence ? DELETE_SIGN_ABSENT : 1);
 }
 
+/* Whether, as of version `at`, a revert of `v` is in effect. */
+static bool is_taken_back(const struct check_table *model, version_t v, version_t at)
+{
+    for (version_t r = v + 1; r <= at; r++)
+        if (model->versions[r - 1].reverts == v)
+            return !is_taken_back(model, r, at);
+    return false;
+}
+
+/* The image that the newest load left which is not reverted as of `at`. A restore or truncation counts as a
+ * load of every key. */
+static struct sim_row surviving_image(const struct check_table *model, struct sim_query query,
+                                      version_t at)
+{
+    const uint64_t tablet = sim_tablet_bit(model, query.tablet);
+
+    for (version_t v = at; v > 0; v--) {
+        const struct check_version *version = &model->versions[v - 1];
+        if (version->restore || (version->emptied & tablet) != 0)
+            return image_of(model, query, v);
+        if (version->reverts != 0 || (version->written & tablet) == 0 ||
+            is_taken_back(model, v, at))
+            continue;
+        const struct sim_row row = image_of(model, query, v);
+        if (row.version == v)
+            return row;
+    }
+    return image_of(model, query, 0);
+}
+
 void sim_check_revert(struct sim_check *check, table_id table, version_t version)
 {
     const struct check_table *model = sim_check_table(check, table);
     const version_t target = model->versions[version - 1].reverts;
     uint64_t lost = 0; /* it may have been read before the declaration */
+    version_t load = target;
 
+    while (model->versions[load - 1].reverts != 0)
+        load = model->versions[load - 1].reverts;
     for (version_t v = 1; v < version; v++) {
         const struct check_version *other = &model->versions[v - 1];
         lost |= model->lost[v - 1];
@@ -416,7 +449,7 @@ void sim_check_revert(struct sim_check *check, table_id table, version_t version
     }
     for (uint32_t i = 0; i < model->tablet_count && model->key_model == KEY_UNIQUE; i++) {
         const uint64_t tablets =
-            model->versions[target - 1].written | model->versions[version - 1].written;
+            model->versions[load - 1].written | model->versions[version - 1].written;
         for (int32_t key = 0; key < SIM_KEYS && ((tablets & ~lost) >> i & 1) != 0; key++) {
             const struct sim_query query = {.tablet = model->tablets[i],
                                             .columns_of = version,
@@ -426,10 +459,13 @@ void sim_check_revert(struct sim_check *check, table_id table, version_t version
                                             .to = key + 1};
             const struct sim_row before = image_of(model, query, version - 1);
             const struct sim_row after = image_of(model, query, version);
-            if (before.version == target
-                    ? !has_returned(&query, after, image_of(model, query, target - 1),
-                                    model->has_sequence)
-                    : after.version != before.version)
+            const struct sim_row expected = surviving_image(model, query, version);
+            /* Only the keys of that load may be written, and none that a later load has. */
+            const bool stays =
+                expected.version > load || image_of(model, query, load).version != load;
+            if ((stays && after.version != before.version) ||
+                (after.key < 0 ? expected.key >= 0
+                               : !has_returned(&query, after, expected, model->has_sequence)))
                 sim_net_fail(check->net, "version %lu reverts key %d of version %lu wrongly",
                              version, key, target);
         }

@@ -133,7 +133,7 @@ static void request_revert(struct sim_retention *retention, unsigned number)
     if (table == NULL || table->visible == 0)
         return;
     buf_printf(&parameters, "wait_ms=500&version=%lu",
-               table->visible - sim_world_below(&retention->net->world, MIN(table->visible, 3)));
+               table->visible - sim_world_below(&retention->net->world, MIN(table->visible, 5)));
     sim_setup_table_query(retention->net, retention->coordinators, QUERY_REVERT, number,
                           &parameters, ignore_response, NULL);
 }

@@ -176,6 +176,61 @@ static void test_commit_fails_after_its_pin_was_lost(void **state)
     assert_int_equal(commit(begun), TG_EXPIRED);
 }
 
+static void test_commit_fails_after_another_revert(void **state)
+{
+    struct apply_result begun;
+
+    (void)state;
+    open_table(true);
+    assert_int_equal(begin(2, &begun), 0);
+    assert_int_equal(revert(3), 0);
+    assert_int_equal(commit(begun), TG_CONFLICT);
+    assert_non_null(strstr(b.last.msg.text, "version 4 reverted another version meanwhile"));
+    assert_int_equal(revert(2), 0);
+}
+
+static void test_needs_the_version_before_an_earlier_reverted_load(void **state)
+{
+    struct tg_errmsg msg;
+
+    (void)state;
+    open_table(true);
+    assert_int_equal(revert(2), 0);
+    assert_int_equal(issue(expire(2)), 0);
+    assert_int_equal(revert_check_target(table(), 3, &msg), TG_EXPIRED);
+    assert_non_null(strstr(msg.text, "reverted after it, so that needs version 1"));
+    assert_int_equal(revert(3), TG_EXPIRED);
+    assert_int_equal(revert(4), 0); /* an undo needs no more than the version before it */
+}
+
+/* Returns "written base: passed...". */
+static const char *describe(version_t target, version_t at)
+{
+    static char text[64];
+    struct msg_revert message = {.version = target, .at = at};
+
+    revert_describe(table(), &message);
+    size_t len = (size_t)snprintf(text, sizeof text, "%lu %lu:", message.written, message.base);
+    for (uint32_t i = 0; i < message.passed_count && len < sizeof text; i++)
+        len += (size_t)snprintf(text + len, sizeof text - len, " %lu", message.passed[i]);
+    msg_revert_close(&message);
+    return text;
+}
+
+static void test_participant_learns_what_is_reverted(void **state)
+{
+    (void)state;
+    open_table(true);
+    assert_int_equal(revert(2), 0);
+    assert_string_equal(describe(3, 4), "3 1: 2 3 4");
+    assert_string_equal(describe(4, 4), "4 3: 4");
+    assert_int_equal(revert(3), 0);
+    assert_string_equal(describe(4, 5), "2 1: 3 4 5");
+    assert_int_equal(revert(4), 0);
+    assert_string_equal(describe(1, 6), "1 0: 1 3 4 5 6");
+    assert_string_equal(describe(2, 3), "2 1: 2"); /* as it was then */
+}
+
 static void truncate_partition(const char *name)
 {
     b.intent = (struct load_intent){.overwrite = true, .partitions = (char *)name};
@@ -498,6 +553,9 @@ int main(void)
         cmocka_unit_test_teardown(test_replicas_keep_the_tombstones_that_its_rows_depend_on,
                                   teardown),
         cmocka_unit_test_teardown(test_commit_fails_after_its_pin_was_lost, teardown),
+        cmocka_unit_test_teardown(test_commit_fails_after_another_revert, teardown),
+        cmocka_unit_test_teardown(test_needs_the_version_before_an_earlier_reverted_load, teardown),
+        cmocka_unit_test_teardown(test_participant_learns_what_is_reverted, teardown),
         cmocka_unit_test_teardown(test_commit_fails_after_a_replacement, teardown),
         cmocka_unit_test_teardown(test_hidden_loads_follow_restores_and_expire, teardown),
         cmocka_unit_test_teardown(test_load_stays_hidden_while_its_partition_is_in_the_bin,

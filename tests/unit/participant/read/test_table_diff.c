@@ -171,14 +171,39 @@ static void test_revert_reads_only_its_keys_and_sees_later_writes(void **state)
     read_table_load(&f.table, few, 4, 2, BOTH);
     read_table_load(&f.table, few, 1, 2, 2);
     read_table_point(&f.table, 3, 1, &point);
-    const struct revert_scan scan = {&f.nodes[0].context, &point,
-                                     &(struct msg_revert){.version = 2, .limit = 5}, NULL};
+    const struct msg_revert request = {.version = 2,
+                                       .written = 2,
+                                       .base = 1,
+                                       .passed_count = 1,
+                                       .passed = &(version_t){2},
+                                       .limit = 5};
+    const struct revert_scan scan = {&f.nodes[0].context, &point, &request, NULL};
     assert_int_equal(revert_scan_count(&scan, &reply, NULL), 0);
     assert_true(reply.reverted == 3 && reply.skipped == 1);
     assert_string_equal(buf_cstr(&reply.keys), "{\"_version\":3,\"k\":2}");
     assert_int_equal(revert_scan_images(&scan, print_images, &f.text, NULL), 0);
     assert_string_equal(buf_cstr(&f.text), "+4a-7+3990a");
     msg_revert_reply_close(&reply);
+    msg_read_point_reply_close(&point);
+    close_table(&f);
+}
+
+/* Versions 2 and 4 write key 2, and version 3 writes another. */
+static void test_revert_passes_an_earlier_reverted_load(void **state)
+{
+    struct fixture f;
+    struct msg_read_point_reply point;
+
+    (void)state;
+    open_table(&f, true);
+    for (int i = 0; i < 3; i++)
+        read_table_load(&f.table, few + i % 2, 1, 2, BOTH);
+    read_table_point(&f.table, 4, 1, &point);
+    const struct msg_revert request = {
+        .version = 4, .written = 4, .base = 1, .passed_count = 2, .passed = (version_t[]){2, 4}};
+    const struct revert_scan scan = {&f.nodes[0].context, &point, &request, NULL};
+    assert_int_equal(revert_scan_images(&scan, print_images, &f.text, NULL), 0);
+    assert_string_equal(buf_cstr(&f.text), "+2a");
     msg_read_point_reply_close(&point);
     close_table(&f);
 }
@@ -197,8 +222,9 @@ static void test_revert_counts_the_tablets_that_it_would_write(void **state)
     for (uint32_t i = 1; i <= LOAD_TABLETS_MAX; i++)
         point.tablets[i] = point.tablets[0];
     point.tablet_count = point.partitions.list[0].bucket_count = LOAD_TABLETS_MAX + 1;
-    const struct revert_scan scan = {&f.nodes[0].context, &point,
-                                     &(struct msg_revert){.version = 2}, NULL};
+    const struct msg_revert request = {
+        .version = 2, .written = 2, .base = 1, .passed_count = 1, .passed = &(version_t){2}};
+    const struct revert_scan scan = {&f.nodes[0].context, &point, &request, NULL};
     struct msg_revert_reply reply = {0};
     assert_int_equal(revert_scan_count(&scan, &reply, NULL), TG_TOO_LARGE);
     assert_int_equal(reply.reverted, LOAD_TABLETS_MAX + 1);
@@ -279,6 +305,7 @@ int main(void)
         cmocka_unit_test(test_truncate_deletes_unwritten_keys),
         cmocka_unit_test(test_reverted_load_differs),
         cmocka_unit_test(test_revert_reads_only_its_keys_and_sees_later_writes),
+        cmocka_unit_test(test_revert_passes_an_earlier_reverted_load),
         cmocka_unit_test(test_revert_counts_the_tablets_that_it_would_write),
         cmocka_unit_test(test_database_page_ends_with_a_transaction),
         cmocka_unit_test(test_tally_is_exact_in_little_memory),
