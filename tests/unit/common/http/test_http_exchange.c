@@ -136,6 +136,9 @@ static void test_response_backpressure(void **state)
     struct buf in = BUF_INIT;
     http_fixture_get_until(fd, &in, "\r\n0\r\n\r\n");
     assert_true(atomic_load(&fixture->drains) > 0);
+    /* Before the comparison, which can outlast the idle timeout. */
+    http_fixture_put_text(fd, "PUT /echo " H "Content-Length: 1\r\n\r\nx");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "x");
     /* de-chunk by hand */
     char *at = strstr((const char *)in.data, "\r\n\r\n") + 4;
     size_t seen = 0;
@@ -150,8 +153,6 @@ static void test_response_backpressure(void **state)
             break;
     }
     assert_int_equal(seen, STREAM_BYTES);
-    http_fixture_put_text(fd, "PUT /echo " H "Content-Length: 1\r\n\r\nx");
-    http_fixture_expect_response(fd, "HTTP/1.1 200", "x");
     buf_close(&in);
     close(fd);
 }
