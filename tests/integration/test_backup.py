@@ -469,6 +469,7 @@ def test_whole_cluster_under_loads(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("runs_kafka_client")
 def test_conflicts_and_interruptions_of_a_cluster_restore(cluster):
     c, folder = start(cluster)
     c.sql("CREATE DATABASE e")
