@@ -289,8 +289,8 @@ def test_failures(cluster):
     intact, requests = last.read_bytes(), []
     last.write_bytes(intact[:-1])
     with proxy(c, requests.append) as url:
-        for verb in ("verify", "restore"):
-            assert f"{last.name} is corrupt" in backup(url, verb, folder, "-D", "f", status=1)
+        for verb, *flags in ["verify"], ["restore", "-D", "f"]:
+            assert f"{last.name} is corrupt" in backup(url, verb, folder, *flags, status=1)
     assert not requests
     last.write_bytes(intact)
 
