@@ -43,7 +43,8 @@ MESSAGE_DECLARE(msg_declare_lost, MSG_DECLARE_LOST_FIELDS);
     F(RECORD(clone_damage), damage)                                            \
     /* The first column of damage.keys, both inclusive; NULL for no bound. */  \
     F(TEXT(ROW_KEY_TEXT_MAX), first_key)                                       \
-    F(TEXT(ROW_KEY_TEXT_MAX), last_key)
+    F(TEXT(ROW_KEY_TEXT_MAX), last_key)                                        \
+    F(ADDED(UINT(uint8_t)), down) /* the slots that `force` ignored */
 RECORD_DECLARE(lost_tablet, LOST_TABLET_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_REFUSED (nothing is lost), and those of lost_plan(). */

@@ -407,10 +407,11 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     F(UINT(uint8_t), equal) /* the largest group with the same rows */
 
 /* An operator declares that no copy of some of a tablet's data is left. */
-#define COMMAND_LOST_FIELDS(F)                                                       \
-    F(UINT(tablet_id), tablet)                                                       \
-    F(UINT(version_t), kept)    /* the last version that some replica holds, or 0 */ \
-    F(RECORD(salvage), salvage) /* zero if those versions are intact */
+#define COMMAND_LOST_FIELDS(F)                                                            \
+    F(UINT(tablet_id), tablet)                                                            \
+    F(UINT(version_t), kept)         /* the last version that some replica holds, or 0 */ \
+    F(RECORD(salvage), salvage)      /* zero if those versions are intact */              \
+    F(SINCE(2, UINT(uint8_t)), down) /* the slots that `force` ignores */
 
 #define COMMAND_MOVE_FIELDS(F) \
     F(UINT(tablet_id), tablet) \

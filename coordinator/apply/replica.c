@@ -165,9 +165,24 @@ static struct txn_publish_tablet *publish_of(struct txn *txn, tablet_id tablet)
     return NULL;
 }
 
+static bool is_sealed_outside(const struct txn *txn, tablet_id tablet, unsigned slots)
+{
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load_tablet *part = txn_load_part(&txn->loads[i], tablet);
+        if (part != NULL && (part->sealed & ~slots) == 0)
+            return false;
+    }
+    return true;
+}
+
 /* Removes the lost versions above `kept` from the tablet and relinks those that can still be
- * published. Returns the number of lost versions. */
-static uint32_t remove_lost_versions(struct state *state, struct tablet *tablet, version_t kept)
+ * published. Returns the number of lost versions.
+ *
+ * A replica in `down` may have bound a version on top of a lost one, and could not bind it again to
+ * another predecessor. After a lost version, its copies therefore do not count. An overwrite is exempt,
+ * because losing it would change which versions can be kept. */
+static uint32_t remove_lost_versions(struct state *state, struct tablet *tablet, version_t kept,
+                                     unsigned down)
 {
     version_t overwrite = tablet_lost_overwrite(state, tablet);
     uint32_t end = 0;
@@ -180,7 +195,8 @@ static uint32_t remove_lost_versions(struct state *state, struct tablet *tablet,
         struct txn *txn = table_publishing_txn(state, tablet->table, version);
         struct txn_publish_tablet *publish = publish_of(txn, tablet->id);
         if (publish != NULL && version > overwrite &&
-            txn_can_be_bound(txn, &state->catalog, tablet->id)) {
+            txn_can_be_bound(txn, &state->catalog, tablet->id) &&
+            (lost == 0 || publish->replace || is_sealed_outside(txn, tablet->id, down))) {
             publish->prev = prev;
             tablet->touched[end++] = version;
             txn_chain_add(txn, publish, tablet);
@@ -250,7 +266,7 @@ int apply_declare_lost(struct state *state, const struct command_lost *command,
     result->table = tablet->table->id;
     struct digest before = tablet->chain;
     tablet->chain = (struct digest){0};
-    bool cut = remove_lost_versions(state, tablet, command->kept) > 0;
+    bool cut = remove_lost_versions(state, tablet, command->kept, command->down) > 0;
     /* Only the final digest is stored, so the chain up to `kept` is unknown unless it is empty. */
     if (cut)
         tablet->chain_known = command->kept == 0;

@@ -25,6 +25,7 @@ static struct lost_tablet describe_loss(const struct tablet *tablet,
 
     return (struct lost_tablet){.tablet = tablet->id,
                                 .kept = command->kept,
+                                .down = command->down,
                                 .last = tablet_last_touched(tablet),
                                 .survivor = command->salvage.survivor,
                                 .damage = command->salvage.damage,
@@ -106,6 +107,7 @@ static int declare_next(struct query_call *call, struct tg_errmsg *msg)
     struct command command = {.type = COMMAND_DECLARE_LOST,
                               .lost = {.tablet = next->tablet,
                                        .kept = next->kept,
+                                       .down = next->down,
                                        .salvage = {next->survivor, next->damage}}};
     snprintf(call->note.detail, sizeof call->note.detail,
              "tablet=%" PRIu64 " kept_version=%" PRIu64, next->tablet, next->kept);

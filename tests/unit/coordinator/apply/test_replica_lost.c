@@ -311,6 +311,22 @@ static void test_declare_lost_keeps_sealed_versions(void **state)
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, kept, 6), 0);
 }
 
+static void test_force_ignores_seals_of_replicas_that_are_down(void **state)
+{
+    struct state_builder *b = *state;
+    visible(b, "a", 7);
+    loaded(b, "b", false, 7);
+    assert_int_equal(rejoin(b, node_of(b, 0), "new-0", 900), 0);
+    assert_int_equal(rejoin(b, node_of(b, 1), "new-1", 901), 0);
+    assert_int_equal(on_replica(b, COMMAND_REPLICA_LAGGING, 2, 1), 0);
+    struct command command = {.type = COMMAND_DECLARE_LOST,
+                              .lost = {.tablet = tablet_of(b)->id, .down = 4}};
+    assert_int_equal(state_builder_apply(b, &command), 0);
+    assert_true(table_version_is_lost(tablet_of(b)->table, 1));
+    assert_true(table_version_is_lost(tablet_of(b)->table, 2));
+    assert_int_equal(tablet_of(b)->touched_count, 0);
+}
+
 /* ---- Forgotten versions and the horizon ---- */
 
 static void load_many(struct state_builder *b, unsigned count, uint8_t sealed)
@@ -456,6 +472,7 @@ int main(void)
         TEST(test_declare_lost_with_healthy_replica_fails),
         TEST_SINGLE(test_declare_lost_unblocks_later_transactions),
         TEST(test_declare_lost_keeps_sealed_versions),
+        TEST(test_force_ignores_seals_of_replicas_that_are_down),
         TEST(test_old_touches_are_forgotten),
         TEST_SINGLE(test_losses_of_forgotten_versions),
         TEST(test_repair_limits_horizon),
