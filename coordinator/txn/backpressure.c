@@ -99,7 +99,10 @@ struct backpressure backpressure_plan(const struct state *state, const struct he
                                       const struct command *command, uint64_t now_ms)
 {
     bool joins = command->type == COMMAND_LOAD_START;
-    struct backpressure archive = joins ? (struct backpressure){0} : backpressure_of_archive(state);
+    struct backpressure archive = {0};
+
+    if (!joins)
+        archive = backpressure_of_archive(state);
     const struct database *db = archive.delay_ms > 0 || health_has_backlog(health, now_ms)
                                     ? new_work_in(state, command)
                                     : NULL;
