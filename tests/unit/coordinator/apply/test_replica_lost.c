@@ -439,7 +439,9 @@ static void test_salvaged_replica_replaces_others(void **state)
     const struct tablet *tablet = tablet_of(b);
     struct command command = {
         .type = COMMAND_DECLARE_LOST,
-        .lost = {tablet->id, 3, {node_of(b, 1), {.changes = 2, .has_keys = true}}}};
+        .lost = {.tablet = tablet->id,
+                 .kept = 3,
+                 .salvage = {node_of(b, 1), {.changes = 2, .has_keys = true}}}};
     load_many(b, 3, 7);
     for (unsigned slot = 0; slot < 3; slot++)
         assert_int_equal(on_replica(b, COMMAND_REPLICA_LACKS, slot, 2), 0);
