@@ -112,7 +112,7 @@ static void test_simple_commands_round_trip(void **state)
     check_round_trip(&verify);
     struct command lost = {
         .type = COMMAND_DECLARE_LOST,
-        .lost = {1, UINT64_MAX, {2, {.changes = 3, .has_keys = true, .keys.to_len = 4}}}};
+        .lost = {1, UINT64_MAX, {2, {.changes = 3, .has_keys = true, .keys.to_len = 4}}, 0}};
     check_round_trip(&lost);
     struct command drain = {.type = COMMAND_NODE_DRAIN, .node = {3, 0, true}};
     check_round_trip(&drain);
