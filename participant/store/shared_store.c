@@ -722,7 +722,7 @@ int shared_store_pack(struct store *store, table_id table, version_t until, uint
 
 /* ---- sweeping ---- */
 
-struct needs {
+struct required_versions {
     tablet_id tablet;
     version_t above;   /* it needs all later versions */
     bool has_resident; /* and perhaps some others */
@@ -739,12 +739,12 @@ struct sweep {
     bool more;
     uint64_t freed;
     struct buf deleted; /* rowset ids */
-    struct needs needs[SWEEP_TABLETS];
+    struct required_versions required[SWEEP_TABLETS];
 };
 
 /* A clone stores blocks before the tablet has their versions, so a held tablet needs all. So does one whose
  * checkpoint is corrupt. */
-static struct needs read_needs(const struct sweep *s, tablet_id tablet)
+static struct required_versions read_required(const struct sweep *s, tablet_id tablet)
 {
     struct checkpoint checkpoint;
     struct tablet_value value;
@@ -752,17 +752,17 @@ static struct needs read_needs(const struct sweep *s, tablet_id tablet)
     struct slice bytes;
 
     if (open_table_is_held(s->store->open, tablet))
-        return (struct needs){.tablet = tablet};
+        return (struct required_versions){.tablet = tablet};
     const bool is_intact = checkpoint_get(s->store, s->txn, tablet, &checkpoint) == 0;
     store_key_tablet(&key, tablet);
     if (lmdb_txn_get(s->txn, s->store->db_tablet, store_key_slice(&key), &bytes)
             ? tablet_value_decode(store_key_slice(&key), bytes, &value) == 0 &&
                   value.state == TABLET_DROPPING
             : is_intact && version_last_recorded(s->store, s->txn, tablet) == 0)
-        return (struct needs){.tablet = tablet, .above = UINT64_MAX};
+        return (struct required_versions){.tablet = tablet, .above = UINT64_MAX};
     if (!is_intact)
-        return (struct needs){.tablet = tablet};
-    return (struct needs){tablet, checkpoint.trimmed, checkpoint.resident > 0};
+        return (struct required_versions){.tablet = tablet};
+    return (struct required_versions){tablet, checkpoint.trimmed, checkpoint.resident > 0};
 }
 
 static bool is_needed(struct sweep *s, const struct shared_state *state)
@@ -771,15 +771,15 @@ static bool is_needed(struct sweep *s, const struct shared_state *state)
         return true;
     for (size_t at = 0; at < state->holders.len; at += SHARED_HOLDER_BYTES) {
         const tablet_id tablet = load_u64le(state->holders.data + at);
-        struct needs *needs = &s->needs[tablet % SWEEP_TABLETS];
+        struct required_versions *required = &s->required[tablet % SWEEP_TABLETS];
         struct store_key key;
         struct slice bytes;
 
-        if (needs->tablet != tablet)
-            *needs = read_needs(s, tablet);
+        if (required->tablet != tablet)
+            *required = read_required(s, tablet);
         store_key_version(&key, tablet, state->version);
-        if (state->version > needs->above ||
-            (needs->has_resident &&
+        if (state->version > required->above ||
+            (required->has_resident &&
              lmdb_txn_get(s->txn, s->store->db_version, store_key_slice(&key), &bytes)))
             return true;
     }
@@ -848,7 +848,7 @@ static int sweep_some(void *data, struct lmdb_txn *txn)
     s->txn = txn;
     s->freed = 0;
     buf_clear(&s->deleted);
-    memset(s->needs, 0, sizeof s->needs);
+    memset(s->required, 0, sizeof s->required);
     memcpy(s->at, s->from, sizeof s->at);
     for (; (s->more = seek_key(txn, store->db_shared_block, s->at, &value) &&
                       (s->table == 0 || (s->at[0] == s->table && s->at[1] <= s->until)));

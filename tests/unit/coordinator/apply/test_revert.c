@@ -484,7 +484,7 @@ static void test_hidden_loads_are_bounded(void **state)
     }
     const version_t all_hidden = table()->visible;
     assert_int_equal(revert(all_hidden), TG_REFUSED);
-    assert_int_equal(revert(all_hidden - 1), 0); /* an undo needs no room */
+    assert_int_equal(revert(all_hidden - 1), 0); /* an undo needs no free entry */
     for (int i = 0; i < 2; i++) {
         assert_int_equal(restore(1), 0);
         assert_int_equal(restore(all_hidden), i == 0 ? 0 : TG_REFUSED);
@@ -518,7 +518,7 @@ static struct apply_result begin_copy(void)
     return b.last;
 }
 
-static void test_rebucketing_makes_room(void **state)
+static void test_rebucketing_frees_hidden_loads(void **state)
 {
     (void)state;
     open_table(false);
@@ -563,7 +563,7 @@ int main(void)
         cmocka_unit_test_teardown(test_restore_does_not_undo_a_revert_in_the_bin, teardown),
         cmocka_unit_test_teardown(test_random_histories_show_the_right_loads, teardown),
         cmocka_unit_test_teardown(test_hidden_loads_are_bounded, teardown),
-        cmocka_unit_test_teardown(test_rebucketing_makes_room, teardown),
+        cmocka_unit_test_teardown(test_rebucketing_frees_hidden_loads, teardown),
         cmocka_unit_test_teardown(test_rebucketing_loses_to_a_restore_that_undoes_a_revert,
                                   teardown),
     };
