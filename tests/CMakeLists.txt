@@ -156,9 +156,11 @@ foreach(source IN LISTS sources)
   tidegate_link_included(${target} PRIVATE "${source}")
 endforeach()
 
-# Start the longest tests first, so that none is left running alone at the end.
+# Too long for `make test`, but unlike the slow ones also run under the sanitizers. They start first,
+# so that none is left running alone at the end.
 foreach(name sim_cluster memory_participant participant_compact_compaction)
   if(TEST test_${name})
     set_tests_properties(test_${name} PROPERTIES COST 30)
+    set_property(TEST test_${name} APPEND PROPERTY LABELS long)
   endif()
 endforeach()

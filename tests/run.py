@@ -194,7 +194,8 @@ def test(report):
     """the Release build and the fast, unprivileged tests"""
     if build(report, "build"):
         # Without sanitizers, a fast Python test uses about a quarter of a core.
-        ctest_and_pytest(report, "", "build", ["-LE", "slow"], BASIC, jobs=TEST_JOBS * 3 // 2)
+        labels, marks = ["-LE", "slow|long"], f"{BASIC} and not long"
+        ctest_and_pytest(report, "", "build", labels, marks, jobs=TEST_JOBS * 3 // 2)
 
 
 def unit(report):
@@ -234,7 +235,8 @@ def clang(report):
 def slow(report):
     """long unprivileged tests, simulations and fault sweeps"""
     if build(report, "build"):
-        ctest_and_pytest(report, "slow-", "build", ["-L", "slow"], "slow and not privileged")
+        marks = "(slow or long) and not privileged"
+        ctest_and_pytest(report, "slow-", "build", ["-L", "slow|long"], marks)
 
 
 def browser(report):
@@ -308,7 +310,7 @@ def sanitize(report, name, selection):
 
 
 def asan(report):
-    """the tests of `test` and a chaos round under ASan and UBSan"""
+    """the tests of `test`, the long ones and a chaos round under ASan and UBSan"""
     sanitize(report, "asan", BASIC)
 
 

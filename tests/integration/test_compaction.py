@@ -83,6 +83,7 @@ def wait_compacted(node):
     wait_until(f"{node} has compacted its tablets", compacted)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("key_model", ["UNIQUE", "DUPLICATE"])
 def test_all_versions_match_model(cluster, key_model):
     options = [*tide.AGGRESSIVE_COMPACTION, "compaction_flush_rowsets=0", "heartbeat_ms=100"]

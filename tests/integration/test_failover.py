@@ -93,6 +93,7 @@ def test_graceful_stop_under_load(c):
     loads.verify(allow_failed=True)
 
 
+@pytest.mark.long
 def test_coordinators_converge_after_kills(cluster):
     def counts(node):
         names = """transactions_finished transactions_open transactions_publishing labels_bytes

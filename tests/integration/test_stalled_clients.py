@@ -33,6 +33,7 @@ def stall_uploads(node, labels, timeout):
     return socks
 
 
+@pytest.mark.long
 def test_stalled_bodies(cluster):
     count = tide.scale(40, 200, 900)
     # Enough memory for all of them, so that only the timeout ends them.

@@ -453,6 +453,7 @@ class History(Model):
             self.check_version(number)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", TABLES)
 def test_history_matches_model(cluster, kind):
     expiry = [*tide.AGGRESSIVE_EXPIRY, "clean_interval_ms=50", "timeline_summary_s=1"]
