@@ -29,7 +29,7 @@ static void count_tablets(struct coordinator *c, bool leads)
     const bool all_online = count_offline(c, state, leads) == 0;
     const struct table *table = catalog_table_by_id(&state->catalog, c->count_next);
 
-    if (table == NULL) { /* also if it has been dropped since the last step */
+    if (table == NULL) { /* also if it has been purged since the last step */
         table = state->catalog.tables;
         c->counting = (struct tablet_counts){0};
     }
@@ -39,7 +39,7 @@ static void count_tablets(struct coordinator *c, bool leads)
             unsigned usable = 0;
 
             c->counting.disputed += tablet->disputed;
-            if (!leads || table->dropped)
+            if (!leads || table->purged)
                 continue;
             for (unsigned i = 0; i < tablet->replica_count; i++)
                 usable += (tablet_healthy(tablet) >> i & 1) != 0 &&

@@ -9,7 +9,7 @@
 static const struct table *find_table(const struct state *state, table_id id)
 {
     const struct table *table = catalog_table_by_id(&state->catalog, id);
-    return table != NULL && !table->dropped ? table : NULL;
+    return table != NULL && !table->purged ? table : NULL;
 }
 
 /* The archive has no timeline, or archiving would create more to archive. */
@@ -66,7 +66,7 @@ int apply_audit(struct state *state, const struct command_audit *command,
 struct instant *instant_request(struct state *state, const struct table *table,
                                 enum instant_action action, version_t version)
 {
-    TG_CHECK(!table->dropped);
+    TG_CHECK(!table->purged);
     struct instant *instant = timeline_add_pending(&state->timeline, table->id);
     instant->action = (uint8_t)action;
     instant->state = INSTANT_REQUESTED;

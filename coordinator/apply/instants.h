@@ -14,7 +14,7 @@ void instant_add_event(struct state *state, const struct audit_note *note);
 
 /* Adds a REQUESTED instant. The caller may set its label, reason, version and statistics and make it
  * INFLIGHT, now or after finding it again with timeline_pending(). The caller also bounds the number
- * of pending instants. Dropping the table discards them. */
+ * of pending instants. Purging the table discards them. */
 struct instant *instant_request(struct state *state, const struct table *table,
                                 enum instant_action action, version_t version);
 /* Completes a pending instant and frees it. */

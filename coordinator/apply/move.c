@@ -67,7 +67,7 @@ static int find_tablet(const struct state *state, tablet_id id, struct tablet **
                        struct tg_errmsg *msg)
 {
     *tablet = catalog_tablet(&state->catalog, id);
-    if (*tablet == NULL || (*tablet)->table->dropped)
+    if (*tablet == NULL || (*tablet)->table->purged)
         return tg_fail(msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist", id);
     return 0;
 }

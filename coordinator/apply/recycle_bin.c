@@ -19,46 +19,46 @@
 #include "coordinator/state/partitions.h"
 #include "coordinator/state/recycle_bin.h"
 
-/* ---- Deleting ---- */
+/* ---- Removing from the catalog ---- */
 
-static void delete_table(struct state *state, struct table *table)
+static void purge_table(struct state *state, struct table *table)
 {
-    catalog_drop_table(&state->catalog, table);
+    catalog_purge_table(&state->catalog, table);
     timeline_drop(&state->timeline, timeline_of_table(table->id));
     state->read_epoch++;
     catalog_table_ref(table); /* keeps the table alive while transactions release it */
     /* This visits every publishing transaction, and a database can have many tables, so it is skipped
      * if none refers to the table. It also finishes other transactions, which level 1 must still do. */
     if (table->txn_refs > 1 || state->feature_level < 2)
-        txn_skip_dropped_table(state, table);
+        txn_skip_purged_table(state, table);
     catalog_table_unref(&state->catalog, table);
 }
 
-/* Deleting a table may free other dropped ones, so this skips those before it moves on. */
+/* Purging a table may free other purged ones, so this skips those before it moves on. */
 static struct table *next_kept(struct table *table)
 {
-    while (table != NULL && table->dropped)
+    while (table != NULL && table->purged)
         table = table->hh.next;
     return table;
 }
 
 /* It must have no tables left. */
-static void delete_empty_database(struct state *state, struct database *database)
+static void purge_empty_database(struct state *state, struct database *database)
 {
     timeline_drop(&state->timeline, timeline_of_db(database->id));
     catalog_remove_database(&state->catalog, database);
 }
 
 /* Includes the tables that were dropped before it, which could not be recovered without it. */
-static void delete_database(struct state *state, struct database *database)
+static void purge_database(struct state *state, struct database *database)
 {
     for (struct table *table = next_kept(state->catalog.tables), *next; table != NULL;
          table = next) {
         next = next_kept(table->hh.next);
         if (table->db == database->id)
-            delete_table(state, table);
+            purge_table(state, table);
     }
-    delete_empty_database(state, database);
+    purge_empty_database(state, database);
 }
 
 /* ---- Dropping ---- */
@@ -67,7 +67,7 @@ void recycle_database(struct state *state, struct database *database, uint64_t t
                       uint32_t keep_s)
 {
     if (keep_s == 0) {
-        delete_database(state, database);
+        purge_database(state, database);
         return;
     }
     catalog_recycle_database(&state->catalog, database,
@@ -78,7 +78,7 @@ void recycle_database(struct state *state, struct database *database, uint64_t t
 void recycle_table(struct state *state, struct table *table, uint64_t time_us, uint32_t keep_s)
 {
     if (keep_s == 0) {
-        delete_table(state, table);
+        purge_table(state, table);
         return;
     }
     catalog_recycle_table(&state->catalog, table,
@@ -317,9 +317,9 @@ int apply_recycle_purge(struct state *state, const struct command_recycled *comm
         return err;
     result->table = entry.id;
     if (entry.kind == RECYCLE_DATABASE) {
-        delete_database(state, entry.database);
+        purge_database(state, entry.database);
     } else if (entry.kind == RECYCLE_TABLE) {
-        delete_table(state, entry.table);
+        purge_table(state, entry.table);
     } else {
         table_unrecycle_partition(entry.table, entry.id);
         partitions_remove_unused(state, entry.table);
@@ -357,14 +357,14 @@ int apply_recycle_expire(struct state *state, const struct command_recycle_expir
         next = next_kept(table->hh.next);
         if (has_expired(&table->recycled, now_ms) ||
             has_expired(&catalog_stored_database(catalog, table->db)->recycled, now_ms))
-            delete_table(state, table);
+            purge_table(state, table);
         else
             expire_partitions(state, table, now_ms);
     }
     for (struct database *db = catalog->databases_by_id, *next; db != NULL; db = next) {
         next = db->hh_id.next;
         if (has_expired(&db->recycled, now_ms))
-            delete_empty_database(state, db);
+            purge_empty_database(state, db);
     }
     return 0;
 }

@@ -218,7 +218,7 @@ static uint32_t remove_lost_versions(struct state *state, struct tablet *tablet,
 static int check_lost(const struct state *state, const struct tablet *tablet,
                       const struct command_lost *command, struct tg_errmsg *msg)
 {
-    if (tablet == NULL || tablet->table->dropped)
+    if (tablet == NULL || tablet->table->purged)
         return tg_fail(msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist", command->tablet);
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         if (tablet->replicas[i].node != 0 && !tablet->replicas[i].lagging)

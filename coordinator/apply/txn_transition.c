@@ -267,7 +267,7 @@ static void set_visible(struct state *state, struct txn *txn)
     txn->final_elapsed_ms = state->elapsed_ms;
     for (uint32_t i = 0; i < txn->table_count; i++) {
         const struct txn_table_ref *ref = &txn->tables[i];
-        if (ref->dropped)
+        if (ref->purged)
             continue;
         struct table *table = catalog_table_by_id(&state->catalog, ref->table);
         TG_CHECK(ref->version == table->visible + 1 && ref->version <= table->committed);
@@ -308,7 +308,7 @@ static uint8_t reachable_slots(const struct tablet *tablet, const struct reachab
 static bool may_precede_publish(const struct state *state, const struct txn_table_ref *ref)
 {
     const struct table *table = catalog_table_by_id(&state->catalog, ref->table);
-    return !ref->dropped && ref->version == table->visible + 1 &&
+    return !ref->purged && ref->version == table->visible + 1 &&
            table->unpublished < state->limits.unpublished_per_table_max / 2;
 }
 
@@ -338,7 +338,7 @@ void txn_set_published(struct state *state, struct txn *txn)
     if (txn->state == TXN_COMMITTED)
         set_visible(state, txn);
     for (uint32_t i = 0; i < txn->table_count; i++) {
-        if (txn->tables[i].dropped)
+        if (txn->tables[i].purged)
             continue;
         struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
         TG_CHECK(table->unpublished > 0 && txn->tables[i].version == table_published(table) + 1);
@@ -380,7 +380,7 @@ void txn_import(struct state *state, struct database *database, const char *labe
         txn->tables = tg_must_calloc(table_count, sizeof *txn->tables);
     for (uint32_t i = 0; i < table_count; i++) {
         txn->tables[txn->table_count++] =
-            (struct txn_table_ref){.table = tables[i], .dropped = tables[i] == 0};
+            (struct txn_table_ref){.table = tables[i], .purged = tables[i] == 0};
         if (tables[i] != 0)
             catalog_table_ref(catalog_table_by_id(&state->catalog, tables[i]));
     }
@@ -415,7 +415,7 @@ static bool is_complete(const struct state *state, const struct txn *txn)
         return false;
     for (uint32_t i = 0; i < txn->publish_count; i++) {
         const struct txn_publish_tablet *publish = &txn->publish[i];
-        if (txn->tables[publish->table_index].dropped || publish->lost)
+        if (txn->tables[publish->table_index].purged || publish->lost)
             continue;
         const struct tablet *tablet = catalog_tablet(&state->catalog, publish->tablet);
         uint8_t awaited = tablet_awaited(tablet, txn->tables[publish->table_index].version);
@@ -470,13 +470,13 @@ void txn_clear_seals(struct state *state, node_id node)
     clear_seals(state, &state->txns.publishing, node);
 }
 
-void txn_skip_dropped_table(struct state *state, struct table *table)
+void txn_skip_purged_table(struct state *state, struct table *table)
 {
-    TG_CHECK(table->dropped);
+    TG_CHECK(table->purged);
     for (struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
         for (uint32_t i = 0; i < txn->table_count; i++) {
             if (txn->tables[i].table == table->id)
-                txn->tables[i].dropped = true;
+                txn->tables[i].purged = true;
         }
     }
     txn_finish_all_complete(state);

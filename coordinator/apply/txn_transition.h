@@ -40,14 +40,14 @@ bool txn_finish_if_complete(struct state *state, struct txn *txn);
 void txn_finish_all_complete(struct state *state);
 /* Discards the node's seals and confirmations in unfinished transactions. */
 void txn_clear_seals(struct state *state, node_id node);
-/* Stops publishing to a dropped table, which counts as published (rule 15). */
-void txn_skip_dropped_table(struct state *state, struct table *table);
+/* Stops publishing to a purged table, which counts as published (rule 15). */
+void txn_skip_purged_table(struct state *state, struct table *table);
 /* Extends the tablet's version chain with the transaction's rowsets. */
 void txn_chain_add(const struct txn *txn, const struct txn_publish_tablet *publish,
                    struct tablet *tablet);
 
 /* Adds a finished, visible transaction that is in no timeline and has no versions. Its tables must be in
- * the catalog, unless the only one is 0, which stands for a dropped one. */
+ * the catalog, unless the only one is 0, which stands for a purged one. */
 void txn_import(struct state *state, struct database *database, const char *label, const char *user,
                 const table_id *tables, uint32_t table_count);
 

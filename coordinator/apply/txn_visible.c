@@ -39,7 +39,7 @@ static bool is_next(const struct state *state, const struct txn *txn)
 {
     for (uint32_t i = 0; i < txn->table_count; i++) {
         const struct txn_table_ref *ref = &txn->tables[i];
-        if (!ref->dropped &&
+        if (!ref->purged &&
             ref->version != table_published(catalog_table_by_id(&state->catalog, ref->table)) + 1)
             return false;
     }

@@ -29,8 +29,8 @@ static const struct tablet *find_placed(const struct state *state, tablet_id id,
 {
     const struct tablet *tablet = catalog_tablet(&state->catalog, id);
 
-    return tablet != NULL && !tablet->table->dropped && tablet_slot(tablet, node) >= 0 ? tablet
-                                                                                       : NULL;
+    return tablet != NULL && !tablet->table->purged && tablet_slot(tablet, node) >= 0 ? tablet
+                                                                                      : NULL;
 }
 
 static unsigned key_hash(struct report_key key)

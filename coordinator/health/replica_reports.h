@@ -18,7 +18,7 @@ struct table_work {
 
 /* Zeroed is empty. */
 struct replica_reports {
-    struct table_work *work; /* by table; may include recently dropped ones */
+    struct table_work *work; /* by table; may include recently purged ones */
     struct report_entry *entries;
     uint64_t since_us; /* the state's timestamp at the first heartbeat */
     uint64_t pruned_ms;

@@ -8,7 +8,7 @@
 #include "coordinator/ops/query_call.h"
 #include "coordinator/state/move.h"
 
-/* One node's replicas, excluding dropped tables. */
+/* One node's replicas, excluding purged tables. */
 struct node_counts {
     uint64_t replicas;
     uint64_t lagging;
@@ -28,7 +28,7 @@ static void count_replicas(const struct state *state, struct node_counts *by_nod
 {
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
          tablet = tablet->hh.next) {
-        if (tablet->table->dropped)
+        if (tablet->table->purged)
             continue;
         bool surplus = __builtin_popcount(tablet_all(tablet)) > tablet_replication(tablet);
         counts->moving += surplus || tablet_joining(tablet) != 0;

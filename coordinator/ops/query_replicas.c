@@ -56,7 +56,7 @@ static void print_tablet(const struct database *db, const struct table *table,
 
 static bool is_wanted(const struct query_call *call, const struct table *table)
 {
-    if (table->dropped || (call->table[0] != '\0' && strcmp(call->table, table->name) != 0))
+    if (table->purged || (call->table[0] != '\0' && strcmp(call->table, table->name) != 0))
         return false;
     return call->db[0] == '\0' ||
            strcmp(call->db,

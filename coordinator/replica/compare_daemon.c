@@ -213,7 +213,7 @@ static bool start_next(struct compare_daemon *d)
     memcpy(&id, d->due.data + d->due.len, sizeof id);
     const struct tablet *tablet = catalog_tablet(&daemon_state(&d->base)->catalog, id);
     LL_SEARCH_SCALAR(d->running, c, command.compared.tablet, id);
-    if (c != NULL || tablet == NULL || tablet->table->dropped ||
+    if (c != NULL || tablet == NULL || tablet->table->purged ||
         (tablet->first_touched == 0 && !tablet->disputed) ||
         __builtin_popcount(tablet_healthy(tablet)) < 2)
         return false;

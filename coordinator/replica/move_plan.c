@@ -629,7 +629,7 @@ static void balance_tables(struct plan *p, const int32_t *counts)
 {
     for (const struct table *table = p->state->catalog.tables; table != NULL;
          table = table->hh.next) {
-        if (table->dropped)
+        if (table->purged)
             continue;
         count_table(p, table);
         while (p->joining < MOVES_MAX && p->count < MOVE_STEPS_MAX &&
@@ -656,7 +656,7 @@ static void count_cluster(struct plan *p)
 
     for (const struct table *table = p->state->catalog.tables; table != NULL;
          table = table->hh.next) {
-        for (uint32_t i = 0; i < table->tablet_count && !table->dropped; i++) {
+        for (uint32_t i = 0; i < table->tablet_count && !table->purged; i++) {
             const struct tablet *tablet = table->tablets[i];
             int slot = tablet_joining(tablet) != 0 ? __builtin_ctz(tablet_joining(tablet)) : -1;
             int index = slot >= 0 ? participant_index(p, tablet->replicas[slot].node) : -1;
@@ -671,7 +671,7 @@ static void count_cluster(struct plan *p)
     memcpy(p->total, p->has_total, sizeof p->total);
     for (const struct table *table = p->state->catalog.tables; any_moving && table != NULL;
          table = table->hh.next) {
-        if (table->dropped)
+        if (table->purged)
             continue;
         count_table(p, table);
         for (uint32_t i = 0; i < NODES_MAX; i++)
@@ -690,12 +690,12 @@ uint32_t move_plan(const struct state *state, const struct health *health,
     count_cluster(&p);
     for (const struct table *table = state->catalog.tables;
          table != NULL && p.count < MOVE_STEPS_MAX; table = table->hh.next) {
-        if (!table->dropped)
+        if (!table->purged)
             plan_table(&p, table);
     }
     for (const struct table *table = state->catalog.tables; table != NULL && p.count < MOVES_MAX;
          table = table->hh.next) {
-        if (!table->dropped)
+        if (!table->purged)
             plan_replication(&p, table);
     }
     bool busy = false;

@@ -171,7 +171,7 @@ uint32_t repair_plan(const struct state *state, const struct health *health, str
             add_load(state, &load, (node_id)r->key.node, r->source);
     for (const struct tablet *tablet = state->catalog.lagging;
          tablet != NULL && count < REPAIR_STEPS_MAX; tablet = tablet->lagging_next) {
-        if (tablet->table->dropped)
+        if (tablet->table->purged)
             continue;
         for (unsigned i = 0; i < tablet->replica_count && count < REPAIR_STEPS_MAX; i++) {
             const struct replica *replica = &tablet->replicas[i];

@@ -221,7 +221,7 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(BOOL, write_all)                                                                       \
     F(BOOL, occ)                                                                             \
     F(RECORD(table_retention), retention)                                                    \
-    F(BOOL, dropped)                                                                         \
+    F(BOOL, purged)                                                                          \
     F(RECORD(partition_map), partitions)                                                     \
     F(RECORD(dynamic_properties), dynamic)                                                   \
     F(UINT(uint64_t), dynamic_seq)                                                           \
@@ -291,8 +291,8 @@ static bool fits_catalog(const struct catalog *catalog, const struct table *tabl
     if (catalog_table_by_id(catalog, table->id) != NULL)
         return false;
     const struct database *database = catalog_stored_database(catalog, table->db);
-    return table->dropped || (database != NULL && (is_recycled(&table->recycled) ||
-                                                   catalog_table(database, table->name) == NULL));
+    return table->purged || (database != NULL && (is_recycled(&table->recycled) ||
+                                                  catalog_table(database, table->name) == NULL));
 }
 
 /* Apply relies on the next completion time being later than all recorded ones. */
@@ -328,7 +328,7 @@ void catalog_decode(struct cursor *cursor, struct state *state, bool strip)
 {
     struct catalog *catalog = &state->catalog;
     mp_expect_array(cursor, 2);
-    /* Their limits are left to apply, which exempts the archive and its dropped predecessors. */
+    /* Their limits are left to apply, which exempts the archive and its purged predecessors. */
     uint32_t databases = mp_read_array(cursor, UINT32_MAX);
     for (uint32_t i = 0; cursor->err == 0 && i < databases; i++)
         decode_database(cursor, catalog);

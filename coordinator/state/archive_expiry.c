@@ -12,12 +12,12 @@ uint64_t archive_keep_ms(const struct state *state, uint64_t option_ms)
     return keep_ms != 0 ? MAX(keep_ms, state->limits.label_keep_ms) : 0;
 }
 
-/* A table in the recycle bin is not `dropped`. */
+/* Also finds a table in the recycle bin. */
 static const struct table *find_table(const struct state *state, table_id id)
 {
     const struct table *table = catalog_table_by_id(&state->catalog, id);
 
-    return table != NULL && !table->dropped ? table : NULL;
+    return table != NULL && !table->purged ? table : NULL;
 }
 
 static bool is_retained(const struct state *state, table_id id, version_t version)

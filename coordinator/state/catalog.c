@@ -103,12 +103,12 @@ void catalog_add_database(struct catalog *catalog, struct database *database)
     HASH_ADD_KEYPTR(hh, catalog->databases, database->name, strlen(database->name), database);
 }
 
-/* A dropped table is indexed by id only, so that its name can be reused. */
+/* A purged table is indexed by id only, so that its name can be reused. */
 void catalog_add_table(struct catalog *catalog, struct table *table)
 {
     table_measure_definition(table);
     HASH_ADD(hh, catalog->tables, id, sizeof table->id, table);
-    if (table->dropped)
+    if (table->purged)
         return;
     struct database *database = catalog_stored_database(catalog, table->db);
     TG_CHECK(database != NULL);
@@ -157,18 +157,18 @@ void catalog_recycle_table(struct catalog *catalog, struct table *table, struct 
 void catalog_recover_table(struct catalog *catalog, struct table *table,
                            const char name[NAME_BYTES])
 {
-    TG_CHECK(is_recycled(&table->recycled) && !table->dropped);
+    TG_CHECK(is_recycled(&table->recycled) && !table->purged);
     add_name(catalog, table, name);
     table->recycled = (struct recycled){0};
     table->in_recycle_bin = false;
 }
 
-void catalog_drop_table(struct catalog *catalog, struct table *table)
+void catalog_purge_table(struct catalog *catalog, struct table *table)
 {
-    TG_CHECK(!table->dropped);
+    TG_CHECK(!table->purged);
     if (!is_recycled(&table->recycled))
         remove_name(catalog, table);
-    table->dropped = true;
+    table->purged = true;
     table->in_recycle_bin = false;
 }
 
@@ -321,7 +321,7 @@ void catalog_remove_partitions(struct catalog *catalog, struct table *table, con
 
 static void remove_table(struct catalog *catalog, struct table *table)
 {
-    TG_CHECK(table->dropped && table->txn_refs == 0);
+    TG_CHECK(table->purged && table->txn_refs == 0);
     for (uint32_t i = 0; i < table->tablet_count; i++)
         unindex_tablet(catalog, table->tablets[i]);
     HASH_DELETE(hh, catalog->tables, table);
@@ -336,7 +336,7 @@ void catalog_table_ref(struct table *table)
 void catalog_table_unref(struct catalog *catalog, struct table *table)
 {
     TG_CHECK(table->txn_refs > 0);
-    if (--table->txn_refs == 0 && table->dropped)
+    if (--table->txn_refs == 0 && table->purged)
         remove_table(catalog, table);
 }
 

@@ -165,7 +165,7 @@ struct table {
     bool replication_grows;   /* it was not given, and rises with the number of participants */
     bool write_all;
     bool occ;
-    bool dropped; /* permanently; kept while unfinished transactions reference it */
+    bool purged; /* permanently deleted; kept while unfinished transactions reference it */
     struct recycled recycled;
     uint32_t recycled_partition_count;
     struct recycled_partition *recycled_partitions; /* owned */
@@ -186,7 +186,7 @@ struct table {
     uint32_t truncation_count;
     struct time_index times; /* completion times of the visible versions, in microseconds */
     version_t times_dropped; /* the first so many have expired and left the index */
-    /* Unfinished transactions that reference it. A dropped table is freed when this reaches 0. */
+    /* Unfinished transactions that reference it. A purged table is freed when this reaches 0. */
     uint32_t txn_refs;
     uint64_t row_estimate;          /* rows loaded and visible since the last TRUNCATE */
     struct auto_range *auto_ranges; /* disjoint; owned */
@@ -200,10 +200,10 @@ struct table {
     UT_hash_handle hh_name;    /* database.tables by name */
 };
 
-/* Whether users can address it. What maintains replicas tests table->dropped instead. Accepts NULL. */
+/* Whether users can address it. What maintains replicas tests table->purged instead. Accepts NULL. */
 static inline bool table_is_live(const struct table *table)
 {
-    return table != NULL && !table->dropped && !table->in_recycle_bin;
+    return table != NULL && !table->purged && !table->in_recycle_bin;
 }
 
 /* The id of SYSTEM_DB, beyond the reach of the id counter. */
@@ -224,7 +224,7 @@ struct catalog {
     struct database *databases;
     struct database *databases_by_id; /* in the same order, and those in the recycle bin */
     struct table
-        *tables; /* includes the recycle bin, and dropped tables that are still referenced */
+        *tables; /* includes the recycle bin, and purged tables that are still referenced */
     struct tablet *tablets;
     uint32_t lagging_count; /* lagging replicas in all tablets */
     struct tablet *lagging; /* tablets with a lagging replica */
@@ -347,16 +347,16 @@ void catalog_recover_table(struct catalog *catalog, struct table *table,
 void table_unrecycle_partition(struct table *table, partition_id partition);
 /* Makes the last committed version lack the same reverted loads as `parent`; 0 is an empty table. */
 void table_restore_hidden(struct table *table, version_t parent);
-/* Sets table->dropped; releasing the last reference then frees the table. */
-void catalog_drop_table(struct catalog *catalog, struct table *table);
-/* Frees a database whose tables are all dropped. */
+/* Sets table->purged; releasing the last reference then frees the table. */
+void catalog_purge_table(struct catalog *catalog, struct table *table);
+/* Frees a database whose tables are all purged. */
 void catalog_remove_database(struct catalog *catalog, struct database *database);
 /* Frees each partition i with removed[i], and its tablets. Later ones move down in both lists. */
 void catalog_remove_partitions(struct catalog *catalog, struct table *table, const bool *removed);
 /* Counts the memory of the schemas, the indexes and the comment. Call it after changing them. */
 void table_measure_definition(struct table *table);
 void catalog_close(struct catalog *catalog);
-/* References from unfinished transactions. Releasing the last one frees a dropped table. */
+/* References from unfinished transactions. Releasing the last one frees a purged table. */
 void catalog_table_ref(struct table *table);
 void catalog_table_unref(struct catalog *catalog, struct table *table);
 /* Updates the list of lagging tablets; call it after changing a replica's status. */

@@ -22,7 +22,7 @@ static const char *check_tablet(const struct table *table, const struct tablet *
 {
     int replicas = __builtin_popcount(tablet_all(tablet));
 
-    REQUIRE(tablet->replica_count > 0 && (replicas > 0 || table->dropped),
+    REQUIRE(tablet->replica_count > 0 && (replicas > 0 || table->purged),
             "a tablet has no replica");
     REQUIRE(replicas <= tablet_replication(tablet) + 1, "a tablet has too many replicas");
     REQUIRE(tablet->own_replication != table->replication,
@@ -107,7 +107,7 @@ static const char *check_versions(const struct state *state, const struct table 
                 "the times of versions are out of order");
         last_us = time_us;
     }
-    for (version_t v = table_published(table) + 1; v <= table->committed && !table->dropped; v++) {
+    for (version_t v = table_published(table) + 1; v <= table->committed && !table->purged; v++) {
         const struct txn *txn = table_publishing_txn(state, table, v);
 
         REQUIRE(txn != NULL && txn->state == (v <= table->visible ? TXN_VISIBLE : TXN_COMMITTED),
@@ -171,7 +171,7 @@ static const char *check_table_in_state(const struct state *state, const struct 
         violation = check_placement(state, table, i);
     REQUIRE(violation == NULL, violation);
     REQUIRE(refs == table->txn_refs, "a table miscounts its transactions");
-    REQUIRE(refs > 0 || !table->dropped, "a dropped table was not freed");
+    REQUIRE(refs > 0 || !table->purged, "a purged table was not freed");
     const struct database *db = catalog_database_by_id(&state->catalog, table->db);
     REQUIRE(table_is_live(table) == (db != NULL && catalog_table(db, table->name) == table),
             "the name of a table contradicts whether it is dropped");

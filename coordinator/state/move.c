@@ -72,7 +72,7 @@ int move_check_drain(const struct state *state, node_id node, uint32_t left, str
         return tg_fail(msg, TG_REFUSED, "no participant would be left without participant %u",
                        node);
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
-        if (!table->dropped && table->db != SYSTEM_DB_ID && table->replication > left)
+        if (!table->purged && table->db != SYSTEM_DB_ID && table->replication > left)
             return tg_fail(
                 msg, TG_REFUSED,
                 "table %s%s has replication_num %u, and only %u participants would be "
@@ -85,7 +85,7 @@ int move_check_drain(const struct state *state, node_id node, uint32_t left, str
 static bool depends_on(const struct tablet *tablet, unsigned slots, node_id node)
 {
     int slot = tablet_slot(tablet, node);
-    return slot >= 0 && !tablet->table->dropped && !tablet->replicas[slot].joining &&
+    return slot >= 0 && !tablet->table->purged && !tablet->replicas[slot].joining &&
            (slots & tablet_all(tablet) & ~(1u << slot)) == 0;
 }
 
@@ -127,6 +127,6 @@ uint32_t move_replica_count(const struct state *state, node_id node)
     uint32_t replicas = 0;
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
          tablet = tablet->hh.next)
-        replicas += !tablet->table->dropped && tablet_slot(tablet, node) >= 0;
+        replicas += !tablet->table->purged && tablet_slot(tablet, node) >= 0;
     return replicas;
 }

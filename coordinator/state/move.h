@@ -19,7 +19,7 @@ unsigned move_healthy_needed(const struct tablet *tablet, unsigned slot);
 int move_check_drain(const struct state *state, node_id node, uint32_t left, struct tg_errmsg *msg);
 /* Checks that dropping the node loses no data. Returns 0 or TG_REFUSED. */
 int move_check_drop(const struct state *state, node_id node, struct tg_errmsg *msg);
-/* Counts the node's replicas, excluding those of dropped tables. */
+/* Counts the node's replicas, excluding those of purged tables. */
 uint32_t move_replica_count(const struct state *state, node_id node);
 
 #endif

@@ -15,7 +15,7 @@ void partitions_open_txns(const struct state *state, const struct table *table,
 /* Sets in_bin[i] for each partition i that is in the recycle bin. */
 void table_mark_recycled(const struct table *table, bool in_bin[PARTITIONS_MAX]);
 /* Removes the dropped partitions that no stored version, open transaction or entry of the recycle bin
- * refers to. Their replicas are then deleted like those of a dropped table. */
+ * refers to. Their replicas are then deleted like those of a purged table. */
 void partitions_remove_unused(struct state *state, struct table *table);
 
 #endif

@@ -42,7 +42,7 @@ void recycle_bin_each(const struct catalog *catalog, visitor *visit, void *data)
                                                 .database = db,
                                                 .recycled = &db->recycled});
     for (struct table *table = catalog->tables; table != NULL; table = table->hh.next)
-        if (!table->dropped &&
+        if (!table->purged &&
             (is_recycled(&table->recycled) || table->recycled_partition_count > 0))
             visit_table(catalog, table, visit, data);
 }

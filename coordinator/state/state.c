@@ -165,7 +165,7 @@ bool txn_has_publish_quorum(const struct state *state, const struct txn *txn, co
 {
     for (uint32_t i = 0; i < txn->publish_count; i++) {
         const struct txn_publish_tablet *publish = &txn->publish[i];
-        if (txn->tables[publish->table_index].dropped || publish->lost)
+        if (txn->tables[publish->table_index].purged || publish->lost)
             continue;
         const struct tablet *tablet = catalog_tablet(&state->catalog, publish->tablet);
         if (!tablet_published(tablet, (uint8_t)(publish->confirmed | bound[i]), one_is_enough))

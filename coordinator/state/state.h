@@ -101,7 +101,7 @@ bool state_lacks_point(const struct state *state, const struct log_point *point)
 bool state_staged_is_garbage(const struct state *state, txn_id txn, bool may_be_clone);
 
 /* True if a quorum of each tablet has bound a committed transaction (rule 3). `bound` has one slot mask
- * per publish tablet, which adds to the confirmed slots. Dropped tables and lost tablets need none. */
+ * per publish tablet, which adds to the confirmed slots. Purged tables and lost tablets need none. */
 bool txn_has_publish_quorum(const struct state *state, const struct txn *txn, const uint8_t *bound,
                             bool one_is_enough);
 

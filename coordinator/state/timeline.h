@@ -91,7 +91,7 @@ struct instant *timeline_add_pending(struct timeline *timeline, table_id table);
 void timeline_remove_pending(struct timeline *timeline, struct instant *instant);
 /* Frees sealed pages until archived_pages reaches `pages`. */
 void timeline_evict(struct timeline *timeline, uint64_t pages);
-/* Forgets the timeline of a dropped table or database. */
+/* Forgets the timeline of a purged table or database. */
 void timeline_drop(struct timeline *timeline, timeline_id id);
 
 void timeline_encode(const struct timeline *timeline, struct buf *out);

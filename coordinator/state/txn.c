@@ -92,7 +92,7 @@ bool txn_is_published(const struct txn *txn, const struct catalog *catalog)
     for (uint32_t i = 0; txn->state == TXN_VISIBLE && !txn->confirmed && i < txn->table_count;
          i++) {
         const struct txn_table_ref *ref = &txn->tables[i];
-        if (!ref->dropped) /* one entry publishes it in all its tables */
+        if (!ref->purged) /* one entry publishes it in all its tables */
             return ref->version <= table_published(catalog_table_by_id(catalog, ref->table));
     }
     return txn->state == TXN_VISIBLE;
@@ -177,7 +177,7 @@ static const char *check_references(const struct txn *txn, const struct catalog 
                 "the version of a transaction contradicts its state");
         REQUIRE(txn->tables[i].version <= table->committed,
                 "a transaction has a version that its table lacks");
-        REQUIRE(is_open || txn->tables[i].dropped ||
+        REQUIRE(is_open || txn->tables[i].purged ||
                     (txn->tables[i].version <= table->visible) == (txn->state == TXN_VISIBLE),
                 "the state of a transaction contradicts the visible version");
     }
@@ -242,7 +242,7 @@ static RECORD_DEFINE(txn_load, LOAD_FIELDS, );
 #define TABLE_REF_FIELDS(F)     \
     F(UINT(table_id), table)    \
     F(UINT(version_t), version) \
-    F(BOOL, dropped)            \
+    F(BOOL, purged)             \
     F(BOOL, truncate)           \
     F(ADDED(BOOL), restore)     \
     F(ADDED(UINT(version_t)), parent)

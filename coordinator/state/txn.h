@@ -43,7 +43,7 @@ struct txn_load {
 struct txn_table_ref {
     table_id table;
     version_t version; /* from COMMITTED on */
-    bool dropped;      /* dropped after COMMITTED: counts as published (rule 15) */
+    bool purged;       /* purged after COMMITTED: counts as published (rule 15) */
     bool truncate;     /* a replacecommit: it empties or drops partitions */
     bool restore;      /* instead, it returns the table to version `parent` */
     version_t parent;

@@ -431,7 +431,7 @@ static void free_frontiers(struct frontier **frontiers)
 static bool is_next(struct frontier **frontiers, const struct state *state, const struct txn *txn)
 {
     for (uint32_t i = 0; i < txn->table_count; i++)
-        if (!txn->tables[i].dropped &&
+        if (!txn->tables[i].purged &&
             frontier_of(frontiers, state, txn->tables[i].table)->version + 1 !=
                 txn->tables[i].version)
             return false;
@@ -477,7 +477,7 @@ static void propose_progress(struct publish_daemon *d)
             client_waits |= txn->state == TXN_COMMITTED;
         }
         for (uint32_t i = 0; !is_published && i < txn->table_count; i++)
-            if (!txn->tables[i].dropped)
+            if (!txn->tables[i].purged)
                 frontier_of(&published, state, txn->tables[i].table)->version++;
     }
     free_frontiers(&published);
@@ -609,7 +609,7 @@ static bool awaits_version(struct publish_daemon *d, const struct held_read *hel
     const struct table *table = catalog_table_by_id(&state->catalog, wanted.table);
     bool has_majority = true;
 
-    if (table == NULL || table->dropped || wanted.version <= table_published(table))
+    if (table == NULL || table->purged || wanted.version <= table_published(table))
         return false;
     struct frontier *known = frontier_of(&d->bound, state, table->id);
     version_t after = MAX(known->version, table_published(table));

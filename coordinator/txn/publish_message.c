@@ -7,11 +7,11 @@
 
 #include "common/base/check.h"
 
-/* Returns NULL if the table was dropped or the rows were declared lost. */
+/* Returns NULL if the table was purged or the rows were declared lost. */
 static const struct tablet *live_tablet(const struct state *state, const struct txn *txn,
                                         const struct txn_publish_tablet *publish)
 {
-    if (txn->tables[publish->table_index].dropped || publish->lost)
+    if (txn->tables[publish->table_index].purged || publish->lost)
         return NULL;
     return catalog_tablet(&state->catalog, publish->tablet);
 }

@@ -96,7 +96,7 @@ int txn_plan_fill_lease(const struct state *state, const struct load_lease *leas
 {
     const struct table *table = catalog_table_by_id(&state->catalog, lease->table);
 
-    TG_CHECK(table != NULL && !table->dropped);
+    TG_CHECK(table != NULL && !table->purged);
     reply->txn = lease->first_txn;
     reply->state = TXN_PREPARE;
     reply->rowset = lease->first_rowset;

@@ -136,7 +136,7 @@ const struct txn *sim_archive_txn(struct sim_archive *archive, const struct stat
 
 static bool is_readable(const struct table *table, version_t version)
 {
-    return table != NULL && !table->dropped && version != 0 &&
+    return table != NULL && !table->purged && version != 0 &&
            horizon_check(table, version, false, NULL) != TG_EXPIRED;
 }
 
@@ -244,7 +244,7 @@ void sim_archive_check_timelines(struct sim_archive *archive, const struct state
             continue;
         struct timeline_check check = {.net = archive->net,
                                        .table = table,
-                                       .expected = table->dropped ? 0 : table->visible,
+                                       .expected = table->purged ? 0 : table->visible,
                                        .expired_us = state->timeline.expired_us};
         struct timeline_scan scan = {.timeline = timeline_of_table(table->id),
                                      .to_us = UINT64_MAX,

@@ -381,7 +381,7 @@ static void record_table(struct sim_check *check, const struct state *state,
     }
     while (model->count < table->visible)
         record_version(check, state, table, model, model->count + 1);
-    if (!table->dropped)
+    if (!table->purged)
         sim_check_record_lost(check, state, table, model);
 }
 
@@ -408,7 +408,7 @@ static void check_recycle_bin(struct sim_check *check, const struct state *state
     struct sim_net *net = check->net;
     if (model->is_gone)
         return;
-    model->is_gone = table == NULL || table->dropped;
+    model->is_gone = table == NULL || table->purged;
     if (model->is_gone) {
         net->result->purged_tables += model->recycled_until_ms != 0;
         if (sim_recycle_s(net->options->seed) > 0 && !sim_net_purges(net) &&
@@ -447,12 +447,12 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator)
     for (uint32_t i = 0; i < check->table_count && index > check->net->applied; i++)
         check_recycle_bin(check, state, &check->tables[i]);
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
-        if (!table->dropped)
+        if (!table->purged)
             check_redundancy(check, table);
         if (table->db == SYSTEM_DB_ID) /* sim_archive_table.c has its model */
             continue;
         record_table(check, state, table);
-        if (!table->dropped && index > check->net->applied)
+        if (!table->purged && index > check->net->applied)
             sim_check_record_retention(check, state, table, sim_check_table(check, table->id));
     }
     if (index > check->net->applied) {

@@ -51,7 +51,7 @@ static bool have_moved_all(const struct state *state)
             return false;
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
          tablet = tablet->hh.next)
-        if (!tablet->table->dropped &&
+        if (!tablet->table->purged &&
             (replication_is_changing(tablet) ||
              __builtin_popcount(tablet_all(tablet)) != tablet->table->replication))
             return false;
@@ -309,8 +309,8 @@ static const struct tablet *final_tablet(const struct sim_check *check, node_id 
 {
     const struct state *state = newest_state(check);
     const struct tablet *tablet = catalog_tablet(&state->catalog, id);
-    return tablet != NULL && !tablet->table->dropped && tablet_slot(tablet, node) >= 0 ? tablet
-                                                                                       : NULL;
+    return tablet != NULL && !tablet->table->purged && tablet_slot(tablet, node) >= 0 ? tablet
+                                                                                      : NULL;
 }
 
 /* Whether the changelog refers to the rowset and has no copy of it in a pack. A corrupt pack that

@@ -22,7 +22,7 @@ static void check_lease(struct sim_check *check, const struct state *state,
         granted->schema = table->schema.id;
         granted->placement_epoch = table->placement_epoch;
     }
-    if (table == NULL || table->dropped || table->schema.id != granted->schema ||
+    if (table == NULL || table->purged || table->schema.id != granted->schema ||
         table->placement_epoch != granted->placement_epoch ||
         !participants_is_current(&state->participants, lease->node, lease->epoch))
         sim_net_fail(check->net, "the load lease from id %lu has outlived its plan or its holder",

@@ -140,7 +140,7 @@ const char *sim_check_cleaned(const struct sim_check *check)
     const char *problem = NULL;
     for (uint32_t i = 0; i < check->table_count && problem == NULL; i++) {
         const struct table *table = catalog_table_by_id(&state->catalog, check->tables[i].id);
-        if (table != NULL && !table->dropped)
+        if (table != NULL && !table->purged)
             problem = check_table(check, table, &check->tables[i]);
     }
     return problem;

@@ -430,7 +430,7 @@ static const struct tablet *find_unbound(const struct sim_nemesis *nemesis,
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
          tablet = tablet->hh.next) {
         version_t last = tablet_last_touched(tablet);
-        bool unbound = !tablet->table->dropped && last > table_published(tablet->table) &&
+        bool unbound = !tablet->table->purged && last > table_published(tablet->table) &&
                        last <= tablet->table->visible;
         for (unsigned i = 0; unbound && i < SIM_PARTICIPANTS; i++)
             unbound = !nemesis->participants[i].up ||

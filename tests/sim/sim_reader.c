@@ -199,7 +199,7 @@ static bool was_dropped(const struct tablet_read *part)
         const struct table *table =
             state != NULL ? catalog_table_by_id(&state->catalog, part->query.table) : NULL;
         if (state != NULL && part->query.table < state->next_table &&
-            (table == NULL || table->dropped))
+            (table == NULL || table->purged))
             return true;
     }
     return false;

@@ -218,7 +218,7 @@ static const struct tablet *find_tablet(const struct sim_participant *participan
     if (newest == NULL || sim_coordinator_applied(newest) < participant->net->applied)
         return NULL;
     const struct tablet *tablet = catalog_tablet(&sim_coordinator_state(newest)->catalog, id);
-    return tablet != NULL && !tablet->table->dropped ? tablet : NULL;
+    return tablet != NULL && !tablet->table->purged ? tablet : NULL;
 }
 
 /* A report must not count a replica that refused the seal (rule 6). */

@@ -297,8 +297,8 @@ static void test_dropped_table_does_not_block(void **state)
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn->id), 0);
     table_id t = state_builder_find(b, "d", "t")->id;
     assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "t", false, false), 0);
-    assert_true(txn->tables[0].dropped);
-    assert_false(txn->tables[1].dropped);
+    assert_true(txn->tables[0].purged);
+    assert_false(txn->tables[1].purged);
     assert_non_null(catalog_table_by_id(&b->state.catalog, t));
     uint8_t bits[2] = {0, 3};
     struct visible_txn named = {.txn = txn->id, .tablet_count = 2, .confirmed = bits};

@@ -153,7 +153,7 @@ static void test_state(void **unused)
     BREAK(replicas[2].last_missing, 3, "the missing versions of a replica contradict its status");
     BREAK(table->txn_refs, 1, "a table miscounts its transactions");
     struct table *other = state_builder_find(&b, "d", "unused");
-    BREAK(other->dropped, true, "a dropped table was not freed");
+    BREAK(other->purged, true, "a purged table was not freed");
     BREAK(running->id, aborted->id, "a transaction is not indexed by its id");
     BREAK(state->txn_low_water, running->id,
           "an unfinished transaction is below the low water mark");
