@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/search.h"
 
 RECORD_DEFINE(auto_span, AUTO_SPAN_FIELDS, );
 RECORD_DEFINE(auto_report, AUTO_REPORT_FIELDS, );
@@ -32,17 +33,10 @@ void auto_values_init(struct auto_values *values, const struct schema *schema, u
 /* The index of the first span that ends after `value`, or the count. */
 static uint32_t find_span(const struct auto_values *v, uint64_t value)
 {
-    uint32_t low = 0, high = v->count;
+    uint32_t at;
 
-    while (low < high) {
-        const uint32_t middle = low + (high - low) / 2;
-
-        if (v->supplied[middle].end <= value)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    BINARY_SEARCH(at, v->count, v->supplied[at].end <= value);
+    return at;
 }
 
 /* Whether one span may cover two that end and begin so. Large values must not cover the load's range. */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/search.h"
 
 static bool validate_hidden_loads(void *record)
 {
@@ -30,17 +31,10 @@ RECORD_DEFINE(hidden_loads, HIDDEN_LOADS_FIELDS, .validate = validate_hidden_loa
 /* The number of entries of this load and earlier ones. */
 static uint32_t count_up_to(const struct hidden_loads *hidden, version_t load)
 {
-    uint32_t low = 0, high = hidden->count;
+    uint32_t at;
 
-    while (low < high) {
-        const uint32_t middle = low + (high - low) / 2;
-
-        if (hidden->list[middle].load <= load)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    BINARY_SEARCH(at, hidden->count, hidden->list[at].load <= load);
+    return at;
 }
 
 bool hidden_loads_has(const struct hidden_loads *hidden, version_t load, version_t at)

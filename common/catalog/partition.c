@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "common/base/check.h"
+#include "common/base/search.h"
 
 static bool validate_range(void *record)
 {
@@ -208,17 +209,10 @@ static const struct partition *name_at(const struct partition_names *names, uint
 /* The first position that is not below the name, or with `past`, the first above it. */
 static uint32_t seek_name(const struct partition_names *names, const char *name, bool past)
 {
-    uint32_t low = 0;
-    uint32_t high = names->count;
+    uint32_t at;
 
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (strcasecmp(name_at(names, middle)->name, name) < (past ? 1 : 0))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    BINARY_SEARCH(at, names->count, strcasecmp(name_at(names, at)->name, name) < (past ? 1 : 0));
+    return at;
 }
 
 static void update_names(struct partition_names *names)
@@ -370,17 +364,10 @@ void partition_index_close(struct partition_index *index)
 
 uint32_t partition_index_seek(const struct partition_index *index, struct slice key)
 {
-    uint32_t low = 0;
-    uint32_t high = index->count;
+    uint32_t at;
 
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (slice_compare(index->entries[middle].to, key) <= 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    BINARY_SEARCH(at, index->count, slice_compare(index->entries[at].to, key) <= 0);
+    return at;
 }
 
 const struct partition_entry *partition_index_find(const struct partition_index *index,

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/err.h"
+#include "common/base/search.h"
 
 static bool is_valid(void *record)
 {
@@ -23,20 +24,12 @@ RECORD_DEFINE(retention, RETENTION_FIELDS, .validate = is_valid);
 
 uint64_t retention_rank(const struct retention *retention, version_t end)
 {
-    uint32_t low = 0;
-    uint32_t high = retention->kept_count;
-
     if (end >= retention->horizon)
-        return high + (end - retention->horizon);
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
+        return retention->kept_count + (end - retention->horizon);
+    uint32_t at;
 
-        if (retention->kept[middle] < end)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    BINARY_SEARCH(at, retention->kept_count, retention->kept[at] < end);
+    return at;
 }
 
 version_t retention_next(const struct retention *retention, version_t from)

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/search.h"
 #include "common/catalog/row_key.h"
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
@@ -29,17 +30,11 @@ void value_ranges_close(struct value_ranges *ranges)
 
 uint32_t value_ranges_seek(const struct value_ranges *ranges, struct slice value)
 {
-    uint32_t low = 0, high = ranges->count / 2;
+    uint32_t at;
 
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (slice_compare(buf_slice(&ranges->bounds[2 * middle + 1]), value) <= 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return 2 * low;
+    BINARY_SEARCH(at, ranges->count / 2,
+                  slice_compare(buf_slice(&ranges->bounds[2 * at + 1]), value) <= 0);
+    return 2 * at;
 }
 
 static void add_bound(struct value_ranges *set, struct slice prefix, struct slice suffix)

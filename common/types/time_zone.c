@@ -14,6 +14,7 @@
 #include "common/base/calendar.h"
 #include "common/base/endian.h"
 #include "common/base/err.h"
+#include "common/base/search.h"
 
 enum {
     HOUR = 3600,
@@ -301,16 +302,11 @@ int32_t time_zone_offset(const struct time_zone *zone, int64_t instant)
 {
     if (zone == NULL)
         return 0;
-    uint32_t low = 0;
-    for (uint32_t high = zone->period_count; low < high;) {
-        uint32_t middle = low + (high - low) / 2;
-        if (zone->periods[middle].end <= instant)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    if (low < zone->period_count)
-        return zone->periods[low].offset;
+    uint32_t at;
+
+    BINARY_SEARCH(at, zone->period_count, zone->periods[at].end <= instant);
+    if (at < zone->period_count)
+        return zone->periods[at].offset;
     return zone->has_dst && is_dst(zone, instant) ? zone->dst_offset : zone->offset;
 }
 

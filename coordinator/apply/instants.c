@@ -5,14 +5,8 @@
 #include "coordinator/apply/handlers.h"
 #include <string.h>
 
-/* A table in the recycle bin keeps its timeline, and its committed transactions still complete. */
-static const struct table *find_table(const struct state *state, table_id id)
-{
-    const struct table *table = catalog_table_by_id(&state->catalog, id);
-    return table != NULL && !table->purged ? table : NULL;
-}
-
-/* The archive has no timeline, or archiving would create more to archive. */
+/* A table in the recycle bin keeps its timeline. The archive has none, or archiving would create more
+ * to archive. */
 static void append(struct state *state, db_id db, struct instant *instant)
 {
     if (db == SYSTEM_DB_ID || catalog_stored_database(&state->catalog, db) == NULL)
@@ -28,7 +22,7 @@ static void append(struct state *state, db_id db, struct instant *instant)
     struct slice encoded = slice_of(bytes.data, bytes.len);
     timeline_append(&state->timeline, timeline_of_db(db), instant->completed_us, encoded);
     for (uint32_t i = 0; i < instant->table_count; i++)
-        if (find_table(state, instant->tables[i].table) != NULL)
+        if (catalog_stored_table(&state->catalog, instant->tables[i].table) != NULL)
             timeline_append(&state->timeline, timeline_of_table(instant->tables[i].table),
                             instant->completed_us, encoded);
     buf_close(&bytes);
@@ -79,7 +73,7 @@ struct instant *instant_request(struct state *state, const struct table *table,
 
 void instant_complete(struct state *state, struct instant *instant)
 {
-    const struct table *table = find_table(state, instant->tables[0].table);
+    const struct table *table = catalog_stored_table(&state->catalog, instant->tables[0].table);
     TG_CHECK(table != NULL);
     instant->state = INSTANT_COMPLETED;
     instant->completed_us = state_take_time(state);
@@ -93,7 +87,7 @@ int apply_timeline_summarize(struct state *state, const struct command_summarize
     (void)result;
     for (uint32_t i = 0; i < command->count; i++) {
         const struct work_summary *summary = &command->summaries[i];
-        const struct table *table = find_table(state, summary->table);
+        const struct table *table = catalog_stored_table(&state->catalog, summary->table);
         if (table == NULL)
             continue;
         struct instant *instant = instant_request(state, table, summary->action, 0);

@@ -10,6 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/base/metrics.h"
+#include "common/base/search.h"
 #include "coordinator/archive/txn_rows.h"
 
 enum {
@@ -271,17 +272,10 @@ static int end_fetch(struct search *s)
 /* The index of the first record being fetched with this id or a lower one; `fetching` if none has. */
 static uint32_t seek_wanted(const struct search *s, txn_id id)
 {
-    uint32_t low = 0, high = s->fetching;
+    uint32_t at;
 
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (s->wanted[middle].id > id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    BINARY_SEARCH(at, s->fetching, s->wanted[at].id > id);
+    return at;
 }
 
 static bool wants_group(const struct search *s, uint64_t group)

@@ -13,9 +13,7 @@ static uint64_t elapsed_ms(const struct query_call *call)
 /* NULL if it was dropped in the meantime. */
 static const struct table *table_of(const struct query_call *call)
 {
-    const struct table *table = catalog_table_by_id(&query_state(call)->catalog, call->draft.table);
-
-    return table_is_live(table) ? table : NULL;
+    return catalog_live_table(&query_state(call)->catalog, call->draft.table);
 }
 
 static int fail_dropped(const struct query_call *call, struct tg_errmsg *msg)

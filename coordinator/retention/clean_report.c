@@ -25,26 +25,9 @@ struct usage {
     struct weighted_span *spans;
 };
 
-/* The number of versions below `end` that the record keeps. */
-static uint64_t count_below(const struct retention *record, version_t end)
-{
-    uint32_t low = 0;
-    uint32_t high = record->kept_count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (record->kept[middle] < end)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low + (end > record->horizon ? end - record->horizon : 0);
-}
-
 static uint64_t count_kept(const struct retention *record, version_t first, version_t last)
 {
-    return first <= last ? count_below(record, last + 1) - count_below(record, first) : 0;
+    return first <= last ? retention_rank(record, last + 1) - retention_rank(record, first) : 0;
 }
 
 /* Returns the span's bytes if no stored version needs them: the replica has yet to free them. */

@@ -3,6 +3,8 @@
  * widen. */
 #include "coordinator/state/age_map.h"
 
+#include "common/base/search.h"
+
 enum { INTERVALS_PER_AGE = 32 };
 
 RECORD_DEFINE(age_sample, AGE_SAMPLE_FIELDS, );
@@ -34,18 +36,10 @@ void age_map_advance(struct age_map *map, struct age_sample last, uint64_t now_m
 
 uint64_t age_map_timestamp(const struct age_map *map, uint64_t elapsed_ms)
 {
-    uint32_t low = 0;
-    uint32_t high = map->count;
+    uint32_t at;
 
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (map->samples[middle].elapsed_ms <= elapsed_ms)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low > 0 ? map->samples[low - 1].timestamp_us : 0;
+    BINARY_SEARCH(at, map->count, map->samples[at].elapsed_ms <= elapsed_ms);
+    return at > 0 ? map->samples[at - 1].timestamp_us : 0;
 }
 
 uint64_t age_map_settled_time(const struct age_map *map, uint64_t now_ms, uint64_t window_ms)

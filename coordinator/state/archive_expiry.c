@@ -12,17 +12,9 @@ uint64_t archive_keep_ms(const struct state *state, uint64_t option_ms)
     return keep_ms != 0 ? MAX(keep_ms, state->limits.label_keep_ms) : 0;
 }
 
-/* Also finds a table in the recycle bin. */
-static const struct table *find_table(const struct state *state, table_id id)
-{
-    const struct table *table = catalog_table_by_id(&state->catalog, id);
-
-    return table != NULL && !table->purged ? table : NULL;
-}
-
 static bool is_retained(const struct state *state, table_id id, version_t version)
 {
-    const struct table *table = find_table(state, id);
+    const struct table *table = catalog_stored_table(&state->catalog, id);
 
     return table != NULL && version != 0 &&
            (version >= table->retention.horizon ||
@@ -69,7 +61,8 @@ static bool visit_expired(void *state, const struct instant *instant)
 
 bool archive_page_has_expired(const struct state *state, const struct timeline_page *page)
 {
-    const struct table *table = find_table(state, timeline_table(page->timeline));
+    const struct table *table =
+        catalog_stored_table(&state->catalog, timeline_table(page->timeline));
 
     return page->last_us <= state->timeline.expired_us &&
            (table != NULL ? !has_retained_version(table, page)

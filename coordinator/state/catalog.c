@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/search.h"
 
 RECORD_DEFINE(salvage, SALVAGE_FIELDS, );
 RECORD_DEFINE(recycled, RECYCLED_FIELDS, );
@@ -46,6 +47,18 @@ struct table *catalog_table_by_id(const struct catalog *catalog, table_id id)
     struct table *found;
     HASH_FIND(hh, catalog->tables, &id, sizeof id, found);
     return found;
+}
+
+struct table *catalog_stored_table(const struct catalog *catalog, table_id id)
+{
+    struct table *found = catalog_table_by_id(catalog, id);
+    return found != NULL && !found->purged ? found : NULL;
+}
+
+struct table *catalog_live_table(const struct catalog *catalog, table_id id)
+{
+    struct table *found = catalog_table_by_id(catalog, id);
+    return table_is_live(found) ? found : NULL;
 }
 
 unsigned tablet_id_hash(tablet_id id)
@@ -428,16 +441,10 @@ uint64_t catalog_bytes(const struct catalog *catalog)
 /* The number of entries <= at in an ascending list. */
 static uint32_t count_up_to(const version_t *list, uint32_t count, version_t at)
 {
-    uint32_t low = 0; /* list[..low) <= at < list[high..) */
-    uint32_t high = count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (list[middle] <= at)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    uint32_t index;
+
+    BINARY_SEARCH(index, count, list[index] <= at);
+    return index;
 }
 
 /* Removes the entries before the last one that is <= at. */

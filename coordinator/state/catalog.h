@@ -223,8 +223,7 @@ struct database {
 struct catalog {
     struct database *databases;
     struct database *databases_by_id; /* in the same order, and those in the recycle bin */
-    struct table
-        *tables; /* includes the recycle bin, and purged tables that are still referenced */
+    struct table *tables; /* includes dropped ones, and purged ones that are still referenced */
     struct tablet *tablets;
     uint32_t lagging_count; /* lagging replicas in all tablets */
     struct tablet *lagging; /* tablets with a lagging replica */
@@ -238,6 +237,9 @@ struct database *catalog_database_by_id(const struct catalog *catalog, db_id id)
 struct database *catalog_stored_database(const struct catalog *catalog, db_id id);
 struct table *catalog_table(const struct database *database, const char *name);
 struct table *catalog_table_by_id(const struct catalog *catalog, table_id id);
+/* Like catalog_table_by_id, but the first skips a purged table, and the second also a dropped one. */
+struct table *catalog_stored_table(const struct catalog *catalog, table_id id);
+struct table *catalog_live_table(const struct catalog *catalog, table_id id);
 struct tablet *catalog_tablet(const struct catalog *catalog, tablet_id id);
 /* For hash tables. Consecutive ids mostly get consecutive values, so that looking up all tablets of a
  * table reads memory in order. */

@@ -5,22 +5,17 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/search.h"
 
 const struct participant_info *participants_find(const struct participants *participants,
                                                  node_id node)
 {
-    uint32_t low = 0;
-    uint32_t high = participants->count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (participants->list[middle].node < node)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    if (low == participants->count || participants->list[low].node != node)
+    uint32_t at;
+
+    BINARY_SEARCH(at, participants->count, participants->list[at].node < node);
+    if (at == participants->count || participants->list[at].node != node)
         return NULL;
-    return &participants->list[low];
+    return &participants->list[at];
 }
 
 int participants_index(const struct participants *participants, node_id node)

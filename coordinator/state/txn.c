@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/invariant.h"
+#include "common/base/search.h"
 #include "common/codec/msgpack.h"
 #include "coordinator/state/catalog.h"
 
@@ -48,16 +49,10 @@ void txn_strip(struct txn *txn)
 
 uint32_t txn_load_seek(const struct txn_load *load, tablet_id tablet)
 {
-    uint32_t low = 0;
-    uint32_t high = load->tablet_count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (load->tablets[middle].tablet < tablet)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    uint32_t at;
+
+    BINARY_SEARCH(at, load->tablet_count, load->tablets[at].tablet < tablet);
+    return at;
 }
 
 const struct txn_load_tablet *txn_load_part(const struct txn_load *load, tablet_id tablet)

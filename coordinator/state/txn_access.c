@@ -4,17 +4,11 @@
 
 #include <string.h>
 
-static const struct table *find_live_table(const struct state *state, table_id id)
-{
-    const struct table *table = catalog_table_by_id(&state->catalog, id);
-    return table_is_live(table) ? table : NULL;
-}
-
 bool state_allows(const struct state *state, const char *user, uint32_t any_of, db_id db,
                   table_id table)
 {
     const struct database *database = catalog_database_by_id(&state->catalog, db);
-    const struct table *live = find_live_table(state, table);
+    const struct table *live = catalog_live_table(&state->catalog, table);
     const uint32_t held =
         users_privileges(&state->users, user, database != NULL ? database->name : "",
                          live != NULL ? live->name : "");
@@ -37,7 +31,7 @@ bool txn_allows(const struct state *state, const struct txn *txn, const char *us
     bool all_named = txn->table_count > 0;
 
     for (uint32_t i = 0; i < txn->table_count; i++) {
-        if (find_live_table(state, txn->tables[i].table) == NULL)
+        if (catalog_live_table(&state->catalog, txn->tables[i].table) == NULL)
             all_named = false;
         else if (!state_allows(state, user, any_of, txn->db, txn->tables[i].table))
             return false;

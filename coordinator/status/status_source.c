@@ -197,7 +197,7 @@ static void add_txn(struct status_source *source, const struct catalog *catalog,
 static bool has_live_table(const struct catalog *catalog, const struct txn *txn)
 {
     for (uint32_t i = 0; i < txn->table_count; i++)
-        if (table_is_live(catalog_table_by_id(catalog, txn->tables[i].table)))
+        if (catalog_live_table(catalog, txn->tables[i].table) != NULL)
             return true;
     return false;
 }

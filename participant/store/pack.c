@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/err.h"
+#include "common/base/search.h"
 #include "common/catalog/version_chain.h"
 
 /* The gain is in what small rowsets have in common, which the fastest level finds. */
@@ -102,18 +103,10 @@ version_t pack_last(const struct pack *pack)
 
 const struct pack_entry *pack_next(const struct pack *pack, version_t after)
 {
-    uint32_t low = 0;
-    uint32_t high = pack->count;
+    uint32_t at;
 
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (pack->entries[middle].bind.version <= after)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low < pack->count ? &pack->entries[low] : NULL;
+    BINARY_SEARCH(at, pack->count, pack->entries[at].bind.version <= after);
+    return at < pack->count ? &pack->entries[at] : NULL;
 }
 
 version_t pack_chain(const struct pack *pack, version_t version, struct digest *chain)

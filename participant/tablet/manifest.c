@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/invariant.h"
+#include "common/base/search.h"
 #include "common/codec/record.h"
 
 struct part_pin *part_pin_new(struct part_registry *registry, struct run_key key)
@@ -412,16 +413,10 @@ version_t manifest_era_end(const struct manifest *manifest, version_t version)
 
 uint32_t manifest_count_runs(const struct manifest *manifest, version_t version)
 {
-    uint32_t low = 0;
-    uint32_t high = manifest->run_count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (manifest->runs[middle].first <= version)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    uint32_t at;
+
+    BINARY_SEARCH(at, manifest->run_count, manifest->runs[at].first <= version);
+    return at;
 }
 
 version_t manifest_parent(const struct manifest *manifest, version_t version)
@@ -434,15 +429,9 @@ struct inherited_range manifest_heirs(const struct manifest *manifest, const str
 {
     const struct inherited_range *ranges = manifest->inherited;
     struct inherited_range heirs = {0};
-    uint32_t end = 0;
+    uint32_t end;
 
-    for (uint32_t high = manifest->inherited_count; end < high;) {
-        uint32_t middle = end + (high - end) / 2;
-        if (ranges[middle].after < span->last)
-            end = middle + 1;
-        else
-            high = middle;
-    }
+    BINARY_SEARCH(end, manifest->inherited_count, ranges[end].after < span->last);
     /* All ranges of the span's era start at the same version. */
     for (uint32_t i = end; i-- > 0 && ranges[i].after == ranges[end - 1].after;) {
         if (ranges[i].last > span->after) {

@@ -16,6 +16,7 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/base/search.h"
 #include "common/catalog/column_set.h"
 #include "participant/tablet/changelog.h"
 
@@ -248,17 +249,10 @@ static const struct run *seek_run(struct run_changes *range, const struct manife
 /* The first row at or after the place. */
 static uint32_t lower_bound(const struct window *w, struct place place)
 {
-    uint32_t low = 0, high = rows_of(w);
+    uint32_t at;
 
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (place_is_before(place_of(w, middle), place))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    BINARY_SEARCH(at, rows_of(w), place_is_before(place_of(w, at), place));
+    return at;
 }
 
 static int copy_rows(struct run_changes *range, struct window *w, uint32_t max, struct vector *out,

@@ -30,6 +30,7 @@
 #include "common/base/failpoint.h"
 #include "common/base/invariant.h"
 #include "common/base/log.h"
+#include "common/base/search.h"
 #include "participant/store/version_store.h"
 
 enum { TABLETS_MIN = 16, GARBAGE_BATCH = 64, BINDS_PER_LOCK = 256 };
@@ -90,16 +91,10 @@ struct tablet_set {
 /* Index of the first tablet at or above id. */
 static uint32_t lower_bound(const struct tablet_set *set, tablet_id id)
 {
-    uint32_t low = 0;
-    uint32_t high = set->count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (set->tablets[middle].id < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    uint32_t at;
+
+    BINARY_SEARCH(at, set->count, set->tablets[at].id < id);
+    return at;
 }
 
 static struct tablet *find(struct tablet_set *set, tablet_id id)

@@ -8,6 +8,7 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/search.h"
 #include "common/catalog/version_chain.h"
 
 enum {
@@ -102,16 +103,10 @@ version_t version_map_last(const struct version_map *map)
 
 uint32_t version_map_count(const struct version_map *map, version_t version)
 {
-    uint32_t low = 0;
-    uint32_t high = map->version_count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (map->log->versions[middle].version <= version)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    uint32_t at;
+
+    BINARY_SEARCH(at, map->version_count, map->log->versions[at].version <= version);
+    return at;
 }
 
 version_t version_map_floor(const struct version_map *map, version_t version)
@@ -383,16 +378,10 @@ static void set_view(const struct version_map *map, uint32_t first, uint32_t end
 
 static uint32_t count_rowsets(struct version_view view, version_t version)
 {
-    uint32_t low = 0;
-    uint32_t high = view.count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (view.rowsets[middle].version <= version)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    uint32_t at;
+
+    BINARY_SEARCH(at, view.count, view.rowsets[at].version <= version);
+    return at;
 }
 
 struct version_view version_view_between(struct version_view view, version_t after,

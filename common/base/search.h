@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Binary search for a position, which bsearch() cannot report. */
+#ifndef TG_COMMON_BASE_SEARCH_H
+#define TG_COMMON_BASE_SEARCH_H
+
+#include <stdint.h>
+
+/* Sets the uint32_t variable `at` to the first index below `count` for which `is_before` is false, or to
+ * `count`. `is_before` is an expression in `at`. It must be true up to some index, and false from there on. */
+#define BINARY_SEARCH(at, count, is_before)                     \
+    do {                                                        \
+        uint32_t search_low = 0, search_high = (count);         \
+        while (search_low < search_high) {                      \
+            (at) = search_low + (search_high - search_low) / 2; \
+            if (is_before)                                      \
+                search_low = (at) + 1;                          \
+            else                                                \
+                search_high = (at);                             \
+        }                                                       \
+        (at) = search_low;                                      \
+    } while (0)
+
+#endif
