@@ -49,6 +49,10 @@ VIOLATIONS = {
     "allocate a struct": {"client/a.c": "x = calloc(1, sizeof *x);\n"},
     "instead of checking it": {"client/a.c": "x->a = calloc(1, 2);\nTG_CHECK(x->a != NULL);\n"},
     "call cycle": {"client/a.c": function("a", "b"), "client/b.c": function("b", "a")},
+    "calls r_record": {
+        "client/a.c": function("a", "r_record"),
+        "client/b.c": "RECORD_DEFINE(r, FIELDS, );\n" + function("b", "a"),
+    },
     "include cycle": {
         "client/a.h": '#include "client/b.h"\n',
         "client/b.h": '#include "client/a.h"\n',

@@ -124,8 +124,10 @@ def call_graph(sources):
         code = re.sub(r"#include.*", "", code)
         functions = FUNCTION.findall(code)
         exported[path] = {name for prefix, name, _ in functions if "static" not in prefix}
+        records = {f"{tag}_record" for tag in re.findall(r"^RECORD_DEFINE\((\w+)", code, re.M)}
+        exported[path] |= records
         names[path] = set(re.findall(r"(?<![.>\w])(?<!struct )(?<!enum )\w+", code))
-        names[path] -= {name for _, name, _ in functions}
+        names[path] -= {name for _, name, _ in functions} | records
     return {
         path: {
             other: min(called)

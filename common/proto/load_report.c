@@ -8,6 +8,8 @@
 #include "common/codec/msgpack.h"
 #include "common/proto/msg_txn.h"
 
+RECORD_DEFINE(load_report_tablet, LOAD_REPORT_TABLET_FIELDS, .skip_unknown = true);
+
 void load_report_encode(record_type *list, const struct msg_load_done *message, struct buf *out)
 {
     const struct load_report_tablet *before = &(struct load_report_tablet){0};

@@ -130,20 +130,6 @@ MESSAGE_DEFINE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 
 /* ---- msg_publish.h ---- */
 
-static bool validate_publish_bind(void *record)
-{
-    const struct publish_bind *bind = record;
-    for (uint32_t i = 1; i < bind->rowset_count; i++) {
-        if (bind->rowsets[i].rowset <= bind->rowsets[i - 1].rowset)
-            return false;
-    }
-    if (bind->parent != 0 && (!bind->replace || bind->rowset_count > 0))
-        return false;
-    return bind->version > bind->prev && bind->version > bind->parent;
-}
-
-PART_DEFINE(publish_rowset, PUBLISH_ROWSET_FIELDS);
-PART_DEFINE(publish_bind, PUBLISH_BIND_FIELDS, .validate = validate_publish_bind);
 MESSAGE_DEFINE(msg_publish, MSG_PUBLISH_FIELDS);
 MESSAGE_DEFINE(msg_publish_reply, MSG_PUBLISH_REPLY_FIELDS);
 
@@ -281,7 +267,6 @@ PART_DEFINE(load_plan_tablet, LOAD_PLAN_TABLET_FIELDS, .validate = validate_load
 PART_DEFINE(load_plan_node, LOAD_PLAN_NODE_FIELDS);
 MESSAGE_DEFINE(msg_txn_begin_reply, MSG_TXN_BEGIN_REPLY_FIELDS,
                .validate = validate_txn_begin_reply);
-PART_DEFINE(load_report_tablet, LOAD_REPORT_TABLET_FIELDS);
 MESSAGE_DEFINE(msg_load_done, MSG_LOAD_DONE_FIELDS);
 MESSAGE_DEFINE(msg_txn_reply, MSG_TXN_REPLY_FIELDS);
 MESSAGE_DEFINE(msg_load_lease, MSG_LOAD_LEASE_FIELDS);

@@ -8,6 +8,22 @@
 
 #include "common/codec/msgpack.h"
 
+static bool validate_publish_bind(void *record)
+{
+    const struct publish_bind *bind = record;
+    for (uint32_t i = 1; i < bind->rowset_count; i++) {
+        if (bind->rowsets[i].rowset <= bind->rowsets[i - 1].rowset)
+            return false;
+    }
+    if (bind->parent != 0 && (!bind->replace || bind->rowset_count > 0))
+        return false;
+    return bind->version > bind->prev && bind->version > bind->parent;
+}
+
+RECORD_DEFINE(publish_rowset, PUBLISH_ROWSET_FIELDS, .skip_unknown = true);
+RECORD_DEFINE(publish_bind, PUBLISH_BIND_FIELDS, .skip_unknown = true,
+              .validate = validate_publish_bind);
+
 #define BIND_LIST_FIELDS(F) F(LIST(RECORD(publish_bind), bind_count, PUBLISH_BINDS_MAX), binds)
 static RECORD_DEFINE_AS(bind_list, struct msg_publish, BIND_LIST_FIELDS, .bare = true,
                         .skip_unknown = true);

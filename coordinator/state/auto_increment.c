@@ -7,9 +7,6 @@
 
 #include "common/base/check.h"
 
-RECORD_DEFINE(auto_claim, AUTO_CLAIM_FIELDS, );
-RECORD_DEFINE(auto_tracking, AUTO_TRACKING_FIELDS, );
-
 /* A load that outlives PREPARE without returning its range was aborted: nobody sees its values. */
 static bool is_lent(const struct state *state, const struct auto_range *range)
 {

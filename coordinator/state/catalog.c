@@ -12,6 +12,8 @@
 #include "common/base/search.h"
 
 RECORD_DEFINE(salvage, SALVAGE_FIELDS, );
+RECORD_DEFINE(auto_claim, AUTO_CLAIM_FIELDS, );
+RECORD_DEFINE(auto_tracking, AUTO_TRACKING_FIELDS, );
 RECORD_DEFINE(recycled, RECYCLED_FIELDS, );
 RECORD_DEFINE(recycled_partition, RECYCLED_PARTITION_FIELDS, );
 
