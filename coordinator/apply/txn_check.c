@@ -128,8 +128,7 @@ int txn_check_state_size(const struct state *state, struct tg_errmsg *msg)
     if (state->limits.state_full)
         return tg_fail(msg, TG_LIMIT,
                        "the cluster's metadata has reached state_memory_max; drop tables and purge "
-                       "the recycle bin, "
-                       "shorten the retention of tables or raise the limit");
+                       "the recycle bin, shorten the retention of tables, or raise the limit");
     return 0;
 }
 

@@ -155,8 +155,7 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
             lexer, TG_UNSUPPORTED,
             "property '%s' cannot be changed; ALTER TABLE sets bloom_filter_columns, "
             "clustering_loads, replication_num, retention_seconds, retention_versions, row_ttl.* "
-            "and "
-            "dynamic_partition.*",
+            "and dynamic_partition.*",
             name);
     } else if (strcasecmp(name, "write_quorum") == 0) {
         if (strcasecmp(value, "majority") != 0 && strcasecmp(value, "all") != 0)

@@ -19,8 +19,7 @@ struct plan {
     uint32_t joining;
     uint32_t into[NODES_MAX];                /* joining replicas */
     uint8_t closeness[NODES_MAX][NODES_MAX]; /* see participants_closeness; 0 to itself */
-    uint8_t group
-        [NODES_MAX]; /* the first node that is as close to all others; see group_participants */
+    uint8_t group[NODES_MAX];                /* see group_participants */
     bool alive[NODES_MAX];
     bool full[NODES_MAX];
     bool dead[NODES_MAX];           /* down long enough to be replaced */

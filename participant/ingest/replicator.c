@@ -309,8 +309,6 @@ static void describe_replicas(const struct replicator *r, uint32_t bucket, char 
 
     out[0] = '\0';
     for (uint32_t i = 0; i < tablet->replica_count; i++) {
-        const struct link *link =
-            &r->progress->links[r->link_of[(size_t)bucket * REPLICAS_MAX + i]];
         const size_t len = strlen(out);
         const char *comma = len > 0 ? ", " : "";
 
@@ -320,6 +318,8 @@ static void describe_replicas(const struct replicator *r, uint32_t bucket, char 
                          tablet->replicas[i]);
             continue;
         }
+        const struct link *link =
+            &r->progress->links[r->link_of[(size_t)bucket * REPLICAS_MAX + i]];
         if (link->err == TG_NOSPACE)
             snprintf(out + len, size - len, "%s%s on participant %u", comma,
                      any_full ? "and" : "disk full: no space left", link->node);

@@ -224,7 +224,7 @@ static void execute(void *data)
         err = work->sink.drain(work->sink.data);
     read_memory_end(memory, err, &msg);
     if (err == TG_UNREACHABLE && !work->request->of_database)
-        tg_wrap(&msg, err, "cannot read table %s.%s", work->request->db, work->request->table);
+        tg_wrap(&msg, err, "could not read table %s.%s", work->request->db, work->request->table);
     if (overflow || (work->express && err == TG_NOMEM))
         enqueue(work, execute);
     else

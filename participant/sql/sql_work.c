@@ -106,7 +106,7 @@ static void scan_table(void *data, const struct dml_scan *scan)
     int err = read_output_run(reader, &request, point, &sink, &no_text, NULL, &msg);
     read_memory_end(memory, err, &msg);
     if (err == TG_UNREACHABLE)
-        tg_wrap(&msg, err, "cannot read table %s.%s", table->db, table->name);
+        tg_wrap(&msg, err, "could not read table %s.%s", table->db, table->name);
     if (err != 0 && !s.has_enough)
         dml_fail(ctx, err, "%s", msg.text[0] != 0 ? msg.text : tg_strerror(err));
     buf_close(&no_text);

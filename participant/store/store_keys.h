@@ -8,6 +8,7 @@
  *     meta     "format"                          → 4 bytes
  *              "identity"                        → struct store_identity
  *              "intent-log"                      → a record: the position to replay from
+ *              "log_point"                       → a record: struct log_point
  *     tablet   │ tablet 8 │                      → struct tablet_value
  *     staged   │ txn 8 │ rowset 8 │ tablet 8 │   → struct staged_value; deleted when bound
  *     rowset   │ tablet 8 │ rowset 8 │           → struct rowset_value; sealed rowsets only
