@@ -459,7 +459,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
  *
  *     STATEMENT(body)  a retry with the same body.key gets the original result
  *     NEW_WORK         not proposed while a coordinator is low on disk space (rule 19)
- *     FREES_SPACE      proposed even on a full disk, which a participant may share
+ *     FREES_SPACE      a step toward freeing space; proposed even on a full disk, which a
+ *                      participant may share
  *
  * Ids are stored in the log and must never be reused. */
 /* clang-format off */
@@ -491,7 +492,7 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(CREATE_DB, 10, name, apply_create_db, 1, STATEMENT(name), NEW_WORK)                      \
         X(DROP_DB, 11, name, apply_drop_db, 1, STATEMENT(name), FREES_SPACE)                       \
         X(DROP_TABLE, 13, name, apply_drop_table, 1, STATEMENT(name), FREES_SPACE)                 \
-        X(TRUNCATE_TABLE, 14, name, apply_truncate_table, 1, STATEMENT(name))                      \
+        X(TRUNCATE_TABLE, 14, name, apply_truncate_table, 1, STATEMENT(name), FREES_SPACE)         \
     BODY(recycled, COMMAND_RECYCLED_FIELDS, )                                                      \
         X(RECYCLE_RECOVER, 185, recycled, apply_recycle_recover, 2, STATEMENT(recycled))           \
         X(RECYCLE_PURGE, 186, recycled, apply_recycle_purge, 2, STATEMENT(recycled), FREES_SPACE)  \
@@ -522,8 +523,10 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(ALTER_TABLE, 15, alter_table, apply_alter_table, 1, STATEMENT(alter_table))              \
     BODY(partitions, COMMAND_PARTITIONS_FIELDS, )                                                  \
         X(PARTITION_ADD, 100, partitions, apply_partition_add, 1, STATEMENT(partitions), NEW_WORK) \
-        X(PARTITION_DROP, 101, partitions, apply_partition_drop, 1, STATEMENT(partitions))         \
-        X(PARTITION_TRUNCATE, 102, partitions, apply_partition_truncate, 1, STATEMENT(partitions)) \
+        X(PARTITION_DROP, 101, partitions, apply_partition_drop, 1, STATEMENT(partitions),         \
+          FREES_SPACE)                                                                             \
+        X(PARTITION_TRUNCATE, 102, partitions, apply_partition_truncate, 1, STATEMENT(partitions), \
+          FREES_SPACE)                                                                             \
     BODY(keep, COMMAND_KEEP_FIELDS, )                                                              \
         X(SAVEPOINT_CREATE, 80, keep, apply_savepoint_create, 1, STATEMENT(keep))                  \
         X(SAVEPOINT_DROP, 81, keep, apply_savepoint_drop, 1, STATEMENT(keep), FREES_SPACE)         \
@@ -577,7 +580,7 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(TXN_COMMIT, 25, finish, apply_txn_commit, 1)                                             \
         X(TXN_ABORT, 26, finish, apply_txn_abort, 1)                                               \
     BODY(visible, COMMAND_VISIBLE_FIELDS, .bare = true)                                            \
-        X(TXN_VISIBLE, 27, visible, apply_txn_visible, 1)                                          \
+        X(TXN_VISIBLE, 27, visible, apply_txn_visible, 1, FREES_SPACE)                             \
         X(TXN_CONFIRM, 28, visible, apply_txn_confirm, 1)                                          \
     BODY(sealed, COMMAND_SEALED_FIELDS, )                                                          \
         X(TXN_VISIBLE_SEALED, 33, sealed, apply_txn_visible_sealed, 2)                             \

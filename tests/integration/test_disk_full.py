@@ -301,6 +301,12 @@ def test_clean_while_the_coordinator_is_full(cluster):
     c.sql("CREATE SAVEPOINT s ON t", "d")
     c.load_ok("t", b"1\n")
     assert c.scan("t") == [["1"]]
+    c.sql(
+        "CREATE TABLE p (k INT) DUPLICATE KEY(k) PARTITION BY LIST(k) (PARTITION a VALUES IN (1),"
+        " PARTITION b VALUES IN (2), PARTITION c VALUES IN (3)) DISTRIBUTED BY HASH(k) BUCKETS 1",
+        "d",
+    )
+    c.load_ok("p", b"1\n2\n3\n")
 
     def run(action):
         return request(c.address(), "POST", f"/api/d/t/{action}").text()
@@ -314,6 +320,14 @@ def test_clean_while_the_coordinator_is_full(cluster):
     c.sql("DROP SAVEPOINT s ON t", "d")
     wait_until("the clean completes", lambda: "COMPLETED" in run("_clean?keep=1"))
     assert request(c.address(), "GET", "/api/d/t/_scan?version=1").status == 410
+
+    c.sql("ALTER TABLE p DROP PARTITION a", "d")
+    c.sql("TRUNCATE TABLE p PARTITION (b)", "d")
+    wait_until("the partitions are empty", lambda: c.scan("p") == [["3"]])
+    c.sql("TRUNCATE TABLE t", "d")
+    wait_until("the table is empty", lambda: c.scan("t") == [])
+    wait_until("its rows are cleaned", lambda: "COMPLETED" in run("_clean?keep=1"))
+    assert request(c.address(), "GET", "/api/d/t/_scan?version=2").status == 410
 
 
 def purge(c, table):
