@@ -180,6 +180,14 @@ static void set_raft_metrics(const struct raft_node_stats *raft)
 
 static void set_transaction_metrics(const struct coordinator *c, const struct state *state)
 {
+    uint64_t at_limit = 0;
+
+    for (const struct database *db = state->catalog.databases; db != NULL; db = db->hh.next)
+        at_limit +=
+            db->id != SYSTEM_DB_ID && db->running_txns >= state->limits.running_txns_per_db_max;
+    metrics_set_gauge("tidegate_databases_at_transaction_limit",
+                      "databases with max_running_txn_num_per_db unfinished transactions",
+                      at_limit);
     metrics_set_gauge("tidegate_transactions_open", "PREPARE and PRECOMMITTED transactions",
                       state->txns.open.count);
     metrics_set_gauge("tidegate_transactions_publishing",

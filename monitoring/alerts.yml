@@ -104,6 +104,14 @@ groups:
           summary: Compaction or archiving cannot keep up with loads.
           runbook: docs/operate/monitoring.md#tidegateloadsdelayed
 
+      - alert: TidegateTooManyTransactions
+        expr: max by (cluster) (tidegate_databases_at_transaction_limit) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: A database has too many unfinished transactions, so its new loads are refused.
+          runbook: docs/operate/monitoring.md#tidegatetoomanytransactions
+
       - alert: TidegateTransactionStuck
         expr: max by (cluster) (tidegate_transaction_oldest_seconds) > 1800
         for: 5m

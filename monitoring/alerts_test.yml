@@ -155,6 +155,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_databases_at_transaction_limit{cluster="bad"}
+        values: 1+0x60
+      - series: tidegate_databases_at_transaction_limit{cluster="good"}
+        values: 0+0x29 1 0+0x30
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateTooManyTransactions", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_transaction_oldest_seconds{cluster="bad"}
         values: 900+60x60
       - series: tidegate_transaction_oldest_seconds{cluster="good"}

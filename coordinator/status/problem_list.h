@@ -50,7 +50,7 @@ PROBLEM(tables_overloaded, CRITICAL, 0, "TidegateLoadsDelayed",
     "Compaction of these tables is too far behind, so their loads are refused.",
     "Compaction needs twice disk_reserve_bytes free. If it has that, send fewer and larger loads, or add participants.",
     "tuning.md#back-pressure")
-PROBLEM(too_many_transactions, CRITICAL, 0, "",
+PROBLEM(too_many_transactions, CRITICAL, 0, "TidegateTooManyTransactions",
     "The databases of these tables have max_running_txn_num_per_db unfinished transactions, so new loads are refused.",
     "Restart the job that should commit them, or raise the limit. Aborting a precommitted one loses its rows. To list them: SHOW TRANSACTION FROM {db} WHERE status = 'precommitted'",
     "runbook.md#too-many-transactions")

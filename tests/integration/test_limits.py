@@ -46,6 +46,7 @@ def test_running_transaction_limit(cluster):
     assert text.startswith(ANALYSIS + fragments[0]) and text.endswith(fragments[1]), text
     assert text[len(ANALYSIS + fragments[0]) : -len(fragments[1])].isdigit(), (text, number)
     assert c.load_state("sixth") == "UNKNOWN"
+    assert c.leader().metric("tidegate_databases_at_transaction_limit") == 1
     # The limit also applies to an explicit begin, and is per database.
     begun = request(
         c.address(),
