@@ -72,7 +72,7 @@ tidegate_module(coordinator/txn        USES coordinator/archive)
 tidegate_module(coordinator/replica    USES coordinator/txn)
 tidegate_module(coordinator/retention  USES coordinator/daemon common/operation)
 tidegate_module(coordinator/job        USES coordinator/daemon)
-tidegate_module(coordinator/status     USES coordinator/job coordinator/txn common/operation)
+tidegate_module(coordinator/status     USES coordinator/job coordinator/replica common/operation)
 tidegate_module(coordinator/ops        USES coordinator/parser coordinator/replica
                                        coordinator/retention coordinator/status)
 tidegate_module(coordinator/rpc        USES coordinator/membership coordinator/ops)

@@ -111,7 +111,8 @@ void coordinator_core_open(struct coordinator_core *core, const struct coordinat
     dispatch->members = members_calls_open(env->consensus, env->network, env->clock,
                                            core->options.self, &core->peers.table);
     dispatch->txns = txn_manager_open(env->consensus, &core->health, env->archive, env->clock);
-    core->status = (struct status_source){.context = &core->context, .jobs = &dispatch->jobs};
+    core->status = (struct status_source){
+        .context = &core->context, .jobs = &dispatch->jobs, .repairs = &dispatch->repairs};
     dispatch->status = &core->status;
     core_peers_open(core);
     core->running = true;

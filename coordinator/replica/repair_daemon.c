@@ -266,6 +266,15 @@ const struct repair *repair_daemon_report(const struct daemon *daemon, const str
     return damaged && (alive_slots(daemon, tablet) & ~repair->alive) != 0 ? NULL : repair;
 }
 
+bool repair_daemon_is_stalled(const struct daemon *daemon, const struct tablet *tablet,
+                              const struct replica *replica)
+{
+    const struct repair *repair = repair_find(repairs_of(daemon), tablet->id, replica->node);
+
+    return repair != NULL && repair->generation == tablet->generation && repair->reported &&
+           repair->failures > 0 && !replica->catching_up;
+}
+
 /* ---- commands ---- */
 
 struct proposal {

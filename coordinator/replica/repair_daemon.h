@@ -26,6 +26,9 @@ bool repair_daemon_is_alive(const struct daemon *daemon, node_id node);
 /* The result of the replica's last round, or NULL if there is none or it may be outdated. */
 const struct repair *repair_daemon_report(const struct daemon *daemon, const struct tablet *tablet,
                                           node_id node);
+/* Whether the replica's last round brought it no closer to being complete. */
+bool repair_daemon_is_stalled(const struct daemon *daemon, const struct tablet *tablet,
+                              const struct replica *replica);
 /* The number of running clones. */
 uint32_t repair_daemon_active(const struct daemon *daemon);
 

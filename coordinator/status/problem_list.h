@@ -40,7 +40,7 @@ PROBLEM(label_memory_full, OUTAGE, 0, "TidegateArchiveFailing",
     "runbook.md#archive-full-or-lost")
 PROBLEM(tables_unreadable, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "Some tablets of these tables have no healthy replica on a running participant, so their reads and loads fail.",
-    "Start the participants that are down. Wait for those that are lagging: after --recover-alone or --rejoin, replicas are verified first, and tidegate node list counts them down. Only if the data is gone for good: tidegate declare-lost {db} {table}",
+    "Start the participants that are down. Wait for those that are verifying, as after --recover-alone or --rejoin; tidegate node list counts down their replicas. Only if all stay incomplete, or are gone for good: tidegate declare-lost {db} {table}",
     "runbook.md#lost-data")
 PROBLEM(tables_without_quorum, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "Some tablets of these tables lack a majority of healthy replicas with disk space, so their loads fail.",

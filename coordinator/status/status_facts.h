@@ -42,6 +42,9 @@ struct status_facts {
     uint32_t coordinator_count, participant_count;
     struct node_facts coordinators[2 * COORDINATORS_MAX];
     struct node_facts participants[NODES_MAX];
+    /* Sets of participants with a replica of a tablet that has no healthy one. Repair is either still at work
+     * on that replica, or has found nothing with which to complete it. */
+    uint64_t verifying, incomplete;
     bool log_is_old; /* rule 28 */
     bool is_state_full, is_label_memory_full;
     uint64_t state_bytes, state_bytes_max;

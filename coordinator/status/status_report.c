@@ -277,6 +277,19 @@ static const char *condition_of(const struct node_facts *node, enum problem_kind
                             : "running";
 }
 
+/* One that is still being verified may turn out to have everything, so that comes first. */
+static const char *participant_condition(const struct status_facts *facts, uint32_t index,
+                                         enum problem_kind kind)
+{
+    if (kind == PROBLEM_tables_unreadable && facts->participants[index].is_online) {
+        if ((facts->verifying >> index & 1) != 0)
+            return "verifying";
+        if ((facts->incomplete >> index & 1) != 0)
+            return "incomplete";
+    }
+    return condition_of(&facts->participants[index], kind);
+}
+
 typedef void node_printer(const char *role, const struct node_facts *node, const char *condition,
                           void *out);
 
@@ -291,8 +304,8 @@ static void each_node(const struct report *report, enum problem_kind kind, node_
                   condition_of(&facts->coordinators[i], kind), out);
     for (uint32_t i = 0; i < facts->participant_count; i++)
         if ((report->problems[kind].participants >> i & 1) != 0)
-            print("participant", &facts->participants[i],
-                  condition_of(&facts->participants[i], kind), out);
+            print("participant", &facts->participants[i], participant_condition(facts, i, kind),
+                  out);
 }
 
 static void print_node(const char *role, const struct node_facts *node, const char *condition,

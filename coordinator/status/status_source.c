@@ -11,6 +11,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/job/job_daemon.h"
+#include "coordinator/replica/repair_daemon.h"
 #include "coordinator/txn/backpressure.h"
 
 enum {
@@ -182,6 +183,27 @@ static void collect_tables(struct status_source *source, const struct state *sta
     }
 }
 
+static void collect_repairs(struct status_source *source, const struct state *state)
+{
+    struct status_facts *facts = &source->facts;
+
+    facts->verifying = facts->incomplete = 0;
+    for (const struct tablet *t = state->catalog.lagging; t != NULL && *source->repairs != NULL;
+         t = t->lagging_next) {
+        if (tablet_healthy(t) != 0 || !table_is_live(t->table) || tablet_partition(t)->dropped != 0)
+            continue;
+        for (const struct replica *r = t->replicas; r < t->replicas + t->replica_count; r++) {
+            const int index = participants_index(&state->participants, r->node);
+            const uint64_t bit = index >= 0 ? UINT64_C(1) << index : 0;
+
+            if (repair_daemon_is_stalled(*source->repairs, t, r))
+                facts->incomplete |= bit;
+            else
+                facts->verifying |= bit;
+        }
+    }
+}
+
 static void add_txn(struct status_source *source, const struct catalog *catalog,
                     const struct txn *txn, struct object_facts object)
 {
@@ -288,6 +310,7 @@ const struct status_facts *status_source_facts(struct status_source *source)
     facts->tablets = HASH_CNT(hh, state->catalog.tablets);
     facts->tablets_max = state_tablets_max(state);
     collect_tables(source, state, &sets, now_ms);
+    collect_repairs(source, state);
     collect_txns(source, state, consensus->ops->elapsed_ms(consensus));
     collect_jobs(source, state, consensus->ops->elapsed_ms(consensus));
     source->until_ms = now_ms + KEEP_MS_MIN + facts->tablets / KEEP_TABLETS_PER_MS;

@@ -10,8 +10,9 @@
 struct status_source {
     /* Set by the owner. The pointers are borrowed. */
     const struct daemon_context *context;
-    struct daemon *const *jobs; /* *jobs may be NULL */
-    enum status_disk disk;      /* these three describe this coordinator */
+    struct daemon *const *jobs;    /* *jobs may be NULL */
+    struct daemon *const *repairs; /* likewise */
+    enum status_disk disk;         /* these three describe this coordinator */
     uint64_t disk_free_bytes;
     uint32_t alarms;
 

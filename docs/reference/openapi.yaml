@@ -2666,7 +2666,7 @@ components:
               role: {type: string, enum: [coordinator, participant]}
               id: {type: integer, format: int64}
               http: {type: string}
-              condition: {type: string, enum: [running, down, full, lagging]}
+              condition: {type: string, enum: [running, down, full, lagging, verifying, incomplete]}
         tables:
           description: At most 20
           type: array

@@ -465,6 +465,7 @@ def test_declare_lost_unblocks_table(cluster):
     assert response["Status"] == "Fail"
     assert "is lagging" in response["Message"] or "are lagging" in response["Message"]
     assert c.load_state("stuck") == "COMMITTED"
+    wait_until("the status shows the loss", lambda: "'incomplete'" in str(c.status("/api/status")))
     give_up(c, 0, ["9,new"])
     assert c.load_state("stuck") == "VISIBLE"
     declare_lost(c)

@@ -111,6 +111,12 @@ static void test_every_problem_is_reported(void **state)
     CASE(f.tablets = 81, FINE " tablets_near_limit");
     CASE(o->health.unreadable = o->health.without_quorum = defect,
          "partial partial tables_unreadable");
+    CASE((o->health.unreadable = o->health.without_quorum = defect, f.verifying = f.incomplete = 2),
+         "partial partial tables_unreadable");
+    assert_non_null(strstr(json, "\"condition\":\"verifying\""));
+    CASE((o->health.unreadable = o->health.without_quorum = defect, f.incomplete = 2),
+         "partial partial tables_unreadable");
+    assert_non_null(strstr(json, "\"condition\":\"incomplete\""));
     CASE(o->health.without_quorum = defect, "partial working tables_without_quorum");
     CASE((o->health.without_quorum = defect, o->is_for_admins = true),
          FINE " tables_without_quorum");

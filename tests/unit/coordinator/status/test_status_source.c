@@ -89,7 +89,7 @@ static void expect(const char *loads, const char *reads)
                                            .self = FAKE_CONSENSUS_ID,
                                            .configured = &configured,
                                            .options.state_memory_max = UINT32_MAX};
-    struct status_source source = {.context = &context, .jobs = &jobs};
+    struct status_source source = {.context = &context, .jobs = &jobs, .repairs = &jobs};
 
     *fake_consensus_state(fake) = b.state;
     json_writer_init(&out, &text, 0);
