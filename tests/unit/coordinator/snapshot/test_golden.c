@@ -556,8 +556,21 @@ static void run_cluster_restore(struct state_builder *b)
                              .load_job.job = b->state.load_jobs.list[0]};
 
     apply(b, &(struct command){.type = COMMAND_CREATE_DB, .name.db = "staging"});
+    assert_int_equal(state_builder_table(b, &(struct state_builder_table){.db = "staging",
+                                                                          .table = "t",
+                                                                          .buckets = 1,
+                                                                          .replication = 1}),
+                     0);
+    struct imported_label kept = {.text = "k", .user = "ann"};
+    struct label_table table = {.label = 0, .table = state_builder_find(b, "staging", "t")->id};
     apply(b, &(struct command){.type = COMMAND_LABELS_IMPORT,
-                               .labels = {.db = "staging", .dropped_count = 1, .dropped = &label}});
+                               .labels = {.db = "staging",
+                                          .count = 1,
+                                          .list = &kept,
+                                          .dropped_count = 1,
+                                          .dropped = &label,
+                                          .table_count = 1,
+                                          .tables = &table}});
     strcpy(import.load_job.job.name, "imported");
     apply(b, &import);
     assert_int_equal(b->state.load_jobs.list[b->state.load_jobs.count - 1].state, LOAD_JOB_PAUSED);
@@ -637,6 +650,22 @@ static void run_replication(struct state_builder *b)
     assert_int_equal(state_builder_table(b, &table), 0);
 }
 
+static void run_forced_loss(struct state_builder *b)
+{
+    const struct state_builder_table table = {
+        .db = "d", .table = "lost", .buckets = 1, .replication = 1};
+    assert_int_equal(state_builder_table(b, &table), 0);
+    const struct tablet *tablet = state_builder_find(b, "d", "lost")->tablets[0];
+    assert_int_equal(state_builder_begin(b, 1, "d", "lost", "lost", false), 0);
+    assert_int_equal(state_builder_done(b, b->last.txn, b->last.rowset, 1, 1), 0);
+    apply(b,
+          &(struct command){
+              .type = COMMAND_REPLICA_LACKS,
+              .replica = {.tablet = tablet->id, .node = tablet->replicas[0].node, .version = 1}});
+    apply(b, &(struct command){.type = COMMAND_DECLARE_LOST,
+                               .lost = {.tablet = tablet->id, .down = 1}});
+}
+
 /* Every command, command field and snapshot field of feature level 2. */
 static void test_golden_level_2(void **unused)
 {
@@ -660,8 +689,8 @@ static void test_golden_level_2(void **unused)
     run_outdated_job(&b, table);
     run_recycle_bin(&b);
     run_cluster_restore(&b);
+    run_forced_loss(&b);
     run_unpublished_versions(&b);
-    run_load_lease(&b);
     run_revert(&b);
     assert_string_equal(state_builder_find(&b, "d", "n")->schema.ttl.zone, "America/New_York");
     run_replication(&b);
@@ -675,6 +704,8 @@ static void test_golden_level_2(void **unused)
                   .user = "ann",
                   .note = {.action = "revert", .client = "::1", .object = "d.v", .detail = "x=1"}});
     apply(&b, &(struct command){.type = COMMAND_ARCHIVE_EXPIRE, .archive_expire.keep_ms = 1});
+    run_load_lease(&b); /* last, because most commands end leases */
+    assert_int_equal(b.state.load_leases.count, 1);
     check_log(&b, "commands-v1-level2.bin");
     check_snapshot(&b, "snapshot-v9-level2.bin");
     state_builder_close(&b);
