@@ -336,11 +336,13 @@ static void set_sleeping(struct thread_pool *pool, bool sleeping)
     pthread_mutex_unlock(&pool->lock);
 }
 
-void thread_pool_sleep(unsigned ms)
+bool thread_pool_sleep(unsigned ms)
 {
     set_sleeping(own_pool, true);
     usleep(ms * 1000);
+    const bool exhausted = own_pool != NULL && thread_pool_is_exhausted(own_pool);
     set_sleeping(own_pool, false);
+    return exhausted;
 }
 
 unsigned thread_pool_threads(struct thread_pool *pool)

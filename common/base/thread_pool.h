@@ -68,8 +68,9 @@ bool thread_pool_withdraw(struct thread_pool *pool, struct thread_pool_item *ite
 /* A running work item calls this with true before a long wait, such as for a slow client, and with false
  * afterwards. In between, a spare thread may take its place. */
 void thread_pool_set_blocked(struct thread_pool *pool, bool blocked);
-/* Sleeps for less than a second. If the caller is a work item, a spare thread of its pool may take its place. */
-void thread_pool_sleep(unsigned ms);
+/* Sleeps for less than a second. If the caller is a work item, a spare thread of its pool may take its place.
+ * Returns whether that pool is exhausted (see below), so that the caller keeps others waiting. */
+bool thread_pool_sleep(unsigned ms);
 /* The threads that exist now, running or idle. */
 unsigned thread_pool_threads(struct thread_pool *pool);
 /* True if work items are waiting although every thread, including all spares, is in use. */

@@ -14,7 +14,7 @@
 #include "participant/index/tablet_scan.h"
 #include "participant/read/tablet_reader.h"
 
-enum { BIND_PAUSE_MS_MAX = 100 };
+enum { BIND_PAUSE_MS_MAX = 100, BIND_CONTENDED_MS = 2000 };
 
 static bool is_unresponsive(const struct unresponsive_nodes *unresponsive, node_id node)
 {
@@ -345,11 +345,12 @@ static int next_from_any(struct tablet_source *source, uint32_t max, struct vect
         source->tablet->tablet, text, node);
 }
 
-/* The leader holds a read only briefly, because it does not know which tablets the read needs. */
+/* The leader holds a read only briefly, because it does not know which tablets the read needs. Once such
+ * reads occupy all threads and spares, they give way as those of slow clients do. */
 static int next_when_bound(struct tablet_source *source, uint32_t max, struct vector *out,
                            struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
 {
-    uint64_t until_ms = 0;
+    uint64_t since_ms = 0;
 
     for (unsigned pause_ms = 1;; pause_ms = MIN(2 * pause_ms, BIND_PAUSE_MS_MAX)) {
         int err = next_from_any(source, max, out, versions, rows, msg);
@@ -362,10 +363,13 @@ static int next_when_bound(struct tablet_source *source, uint32_t max, struct ve
             }
             uint64_t now_ms = clock_monotonic_ms(clock_system());
 
-            until_ms = until_ms != 0 ? until_ms : now_ms + TABLE_READER_BIND_MS;
-            if (now_ms < until_ms) {
-                thread_pool_sleep(pause_ms);
-                continue;
+            since_ms = since_ms != 0 ? since_ms : now_ms;
+            if (now_ms - since_ms < TABLE_READER_BIND_MS) {
+                if (!thread_pool_sleep(pause_ms) || now_ms - since_ms < BIND_CONTENDED_MS)
+                    continue;
+                tg_wrap(
+                    msg, err,
+                    "stopped waiting for the latest version, because other reads need the thread");
             }
         }
         source->awaits_bind = false;

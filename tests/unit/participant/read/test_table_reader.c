@@ -429,6 +429,39 @@ static void test_read_waits_for_unpublished_version(void **state)
     buf_close(&late.taking.text);
 }
 
+static void do_nothing(void *data)
+{
+    (void)data;
+}
+
+static void read_in_vain(void *data)
+{
+    struct late_bind *late = data;
+    struct tg_errmsg msg = {{0}};
+    const int err = run(late->fixture, 0, 1, 0, ORDERED, &late->taking, &msg);
+
+    completion_signal(&late->read,
+                      strstr(msg.text, "other reads need the thread") != NULL ? err : 0);
+}
+
+static void test_waiting_read_gives_up_its_thread(void **state)
+{
+    struct fixture *f = *state;
+    struct late_bind late = {.fixture = f, .read = COMPLETION_INIT};
+    struct thread_pool_item items[] = {{.run = read_in_vain, .data = &late}, {.run = do_nothing}};
+    struct thread_pool *pool =
+        thread_pool_open(&(struct thread_pool_options){.threads_max = 1, .queue_max = 2});
+
+    read_table_load(&f->table, &(struct made_row){1, "new", false}, 1, 10, 0);
+    f->first_unpublished = 1;
+    for (size_t i = 0; i < 2; i++)
+        assert_int_equal(thread_pool_submit(pool, &items[i]), 0);
+    const int err = completion_wait(&late.read);
+    thread_pool_close(pool);
+    buf_close(&late.taking.text);
+    assert_int_equal(err, TG_UNREACHABLE);
+}
+
 static void test_unreachable_node_failover(void **state)
 {
     struct fixture *f = *state;
@@ -653,6 +686,7 @@ int main(void)
         TEST(test_lagging_replica_failover),
         TEST(test_no_fallback_to_older_version),
         TEST(test_read_waits_for_unpublished_version),
+        TEST(test_waiting_read_gives_up_its_thread),
         TEST(test_unreachable_node_failover),
         TEST(test_local_corruption_failover),
         TEST(test_all_replicas_corrupt),
