@@ -200,6 +200,7 @@ static int open_frontend(struct coordinator *c, struct tg_errmsg *msg)
         .memory = &c->memory,
         .sql_memory = &c->sql_memory,
         .strict_expect = c->options->strict_expect,
+        .relay_all = !c->options->redirect_loads,
         .call_timeout_ms = 10000,
         .txn_timeout_ms = 30000,
         .commit_visible_wait_ms = c->options->commit_visible_wait_ms,

@@ -57,7 +57,6 @@ int main(int argc, char **argv)
     const struct config_option *table = coordinator_option_table;
     struct tg_errmsg msg = {{0}};
     struct buf text = BUF_INIT;
-    enum log_level level;
     bool help = false;
     bool version = false;
     int err;
@@ -96,13 +95,15 @@ int main(int argc, char **argv)
     }
     if (err == 0)
         err = coordinator_options_check(&options, &msg);
-    if (err == 0 && log_level_parse(options.log_level, &level) != 0)
-        err = tg_fail(&msg, TG_INVALID, "log_level must be debug, info, warn or error");
+    if (log_configure("coordinator", options.log_level, options.log_format,
+                      err == 0 ? &msg : NULL) != 0)
+        err = TG_INVALID;
+    config_warn_of_typos(table, coordinator_option_count);
     if (err != 0) {
+        config_name_variables(table, coordinator_option_count, &msg);
         fprintf(stderr, "tidegate-coordinator: %s\n", msg.text);
         return 2;
     }
-    log_set_level(level);
     if (shown != NULL)
         return recover_show_entry(&options, shown);
     if (rejected != NULL)

@@ -16,7 +16,7 @@ const struct config_option coordinator_option_table[] = {
     NUMBER(coordinator_id, 1, UINT32_MAX, "1",
            "Id of this coordinator. Never reuse an id with an empty data directory.", "Node"),
     PATH(data_dir, "Data directory; created if its parent exists. Required."),
-    TEXT(log_level, "info", "Minimum log level: debug, info, warn or error.", NULL),
+    LOG_ROWS,
     BYTES(memory_bytes, 0, 1024 * GIB, "0",
           "Memory limit for all requests, statements and unsent results together. 0 means a "
           "quarter of "
@@ -41,6 +41,10 @@ const struct config_option coordinator_option_table[] = {
     NUMBER(rpc_connections_max, 16, 4096, "256", "Maximum number of RPC connections.", NULL),
     FLAG(strict_expect, "false",
          "Reject a _stream_load without an Expect header, as Apache Doris does.", NULL),
+    FLAG(redirect_loads, "true",
+         "Send Doris clients to the participants. If false, all loads are relayed, so that clients "
+         "need only this address.",
+         NULL),
 
     TEXT(coordinators, "",
          "Comma-separated id=host:raft_port:rpc_port:http_port entries, including this "

@@ -16,6 +16,7 @@ struct coordinator_options {
     uint64_t coordinator_id;
     char data_dir[OPTION_PATH_BYTES];
     char log_level[16];
+    char log_format[16];
     uint64_t memory_bytes;
 
     char host[OPTION_TEXT_BYTES];
@@ -27,6 +28,7 @@ struct coordinator_options {
     uint64_t http_connections_max;
     uint64_t rpc_connections_max;
     bool strict_expect;
+    bool redirect_loads;
 
     char coordinators[OPTION_LIST_BYTES];
     bool bootstrap;

@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/base/disk_space.h"
 #include "common/base/log.h"
+#include "common/base/machine.h"
 #include "common/base/private_dir.h"
 #include "common/base/thread_pool.h"
 #include "participant/store/lmdb_guard.h"
@@ -315,7 +316,7 @@ static int open_loads(struct participant_core *core, struct tg_errmsg *msg)
     int err = error_logs_open(dir, core->env.clock, core->env.random, &core->loads.errors, msg);
     if (err != 0)
         return err;
-    const unsigned cpus = thread_pool_cpus();
+    const unsigned cpus = machine_cpus();
     if (cpus > 1) /* the queue is short: once all CPUs are busy, each load does its own work */
         core->loads.helpers = thread_pool_open(
             &(struct thread_pool_options){.threads_max = cpus, .queue_max = 2 * cpus});

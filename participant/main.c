@@ -29,7 +29,6 @@ int main(int argc, char **argv)
     static struct participant_options options;
     struct tg_errmsg msg = {{0}};
     struct buf text = BUF_INIT;
-    enum log_level level;
     bool help = false;
     bool version = false;
     int err;
@@ -61,13 +60,14 @@ int main(int argc, char **argv)
     }
     if (err == 0 && !shrink)
         err = participant_options_check(&options, &msg);
-    if (err == 0 && log_level_parse(options.log_level, &level) != 0)
-        err = tg_fail(&msg, TG_INVALID, "log_level must be debug, info, warn or error, not \"%s\"",
-                      options.log_level);
+    if (log_configure("participant", options.log_level, options.log_format,
+                      err == 0 ? &msg : NULL) != 0)
+        err = TG_INVALID;
+    config_warn_of_typos(participant_option_table, participant_option_count);
     if (err != 0) {
+        config_name_variables(participant_option_table, participant_option_count, &msg);
         fprintf(stderr, "tidegate-participant: %s\n", msg.text);
         return 2;
     }
-    log_set_level(level);
     return shrink ? participant_shrink(&options) : participant_run(&options);
 }

@@ -23,7 +23,7 @@ const struct config_option participant_option_table[] = {
          "Set for one start, with participant_id, if the data directory was lost or restored from "
          "an old copy. Missing data is fetched from other participants.",
          NULL),
-    TEXT(log_level, "info", "Minimum log level: debug, info, warn or error.", NULL),
+    LOG_ROWS,
     BYTES(memory_bytes, 0, 1024 * GIB, "0",
           "Memory limit for all loads, reads, SQL statements and connections together. 0 means "
           "half of the cgroup's limit or of physical memory.",

@@ -19,6 +19,7 @@ struct participant_options {
     char zone[NAME_BYTES];
     bool rejoin;
     char log_level[16];
+    char log_format[16];
 
     char host[OPTION_TEXT_BYTES];
     char advertise_host[OPTION_TEXT_BYTES];

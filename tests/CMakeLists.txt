@@ -24,6 +24,7 @@ foreach(source IN LISTS helpers)
   tidegate_link_included(tg_tests_${name} PUBLIC "${source}" "${header}")
 endforeach()
 target_link_options(tg_tests_sim_input INTERFACE -Wl,--wrap=load_body_run,--wrap=load_body_try)
+target_link_options(tg_tests_fiber_pthread INTERFACE -Wl,--wrap=machine_cpus)
 
 set(TIMEOUT_FACTOR 1)
 if(SANITIZE MATCHES "thread")

@@ -3,26 +3,14 @@
 #include "common/base/check.h"
 
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
+
+#include "common/base/log_line.h"
 
 _Noreturn void tg_no_memory(const char *file, int line)
 {
-    /* Mimics the log format without allocating; log.c depends on this file. _exit skips exit
-     * handlers because other threads may still be running. */
-    char text[256];
-    char timestamp[32] = "";
-    struct timespec now = {0};
-    struct tm day;
-
-    clock_gettime(CLOCK_REALTIME, &now);
-    if (gmtime_r(&now.tv_sec, &day) != NULL)
-        strftime(timestamp, sizeof timestamp, "%Y-%m-%dT%H:%M:%S", &day);
-    int len =
-        snprintf(text, sizeof text, "%s.%06ldZ ERROR process out of memory, exiting at=%s:%d\n",
-                 timestamp, now.tv_nsec / 1000, file, line);
-    if (len > 0)
-        (void)!write(STDERR_FILENO, text, (size_t)len < sizeof text ? (size_t)len : sizeof text);
+    log_line_error("process", "out of memory, exiting at=%s:%d", file, line);
+    /* Skips exit handlers, because other threads may still be running. */
     _exit(TG_EXIT_NO_MEMORY);
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Table-driven configuration. One table of options (name, kind, bounds, default, help) parses `key
- * = value` files and `--key value` flags and generates --help. */
+/* Table-driven configuration. One table of options (name, kind, bounds, default, help) parses
+ * `key = value` files, TIDEGATE_KEY variables and `--key value` flags, and generates --help. */
 #ifndef TG_COMMON_BASE_CONFIG_H
 #define TG_COMMON_BASE_CONFIG_H
 
@@ -10,6 +10,8 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
+
+#define CONFIG_PREFIX "TIDEGATE_" /* of environment variables */
 
 enum config_kind {
     CONFIG_STRING, /* char[size] at offset */
@@ -49,10 +51,21 @@ int config_read_file(const struct config_option *options, size_t count, const ch
 /* Parses the content of a file; path is for error messages. Errors: TG_INVALID, TG_NOMEM. */
 int config_read_text(const struct config_option *options, size_t count, struct slice text,
                      const char *path, void *into, struct tg_errmsg *msg);
-/* Parses --name value, --name=value and, for booleans, --name. Flags override `--config FILE`
- * regardless of order. `--help` and `--version` set *help and *version.
+/* Returns the value of the option's variable. NULL if it is unset or empty, or is the address that
+ * Kubernetes defines for a service of that name. */
+const char *config_getenv(const char *option);
+/* Sets every option that has a valid variable. Returns TG_INVALID for the first one that is not. */
+int config_read_environment(const struct config_option *options, size_t count, void *into,
+                            struct tg_errmsg *msg);
+/* Adds to an error the variables that are set for the options that it mentions. */
+void config_name_variables(const struct config_option *options, size_t count,
+                           struct tg_errmsg *msg);
+/* Logs each variable that is not an option's, but resembles one. */
+void config_warn_of_typos(const struct config_option *options, size_t count);
+/* Parses --name value, --name=value and, for booleans, --name. Flags override the environment, which
+ * overrides `--config FILE`. `--help` and `--version` set *help and *version.
  *
- * A CONFIG_SECRET defaults to $TIDEGATE_NAME, is replaced by the content of NAME_file, and is
+ * A CONFIG_SECRET is replaced by the content of NAME_file, unless it overrides that option. It is
  * overwritten in argv. */
 int config_read_flags(const struct config_option *options, size_t count, int argc, char **argv,
                       void *into, bool *help, bool *version, struct tg_errmsg *msg);

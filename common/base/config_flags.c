@@ -1,11 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Options from the command line. */
-#include <ctype.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
 #include "common/base/config.h"
 #include "common/base/config_table.h"
 #include "common/base/secret.h"
@@ -73,7 +69,7 @@ static int parse_option(struct flag_reader *reader, const struct flag *flag)
     if (!alone)
         err = flag_value(reader, flag, &value);
     if (err == 0)
-        err = config_set(option, value, reader->into, reader->msg);
+        err = config_override(option, value, reader->into, reader->msg);
     if (err == 0 && option->kind == CONFIG_SECRET && reader->is_last_pass)
         secret_hide(value);
     return err;
@@ -101,23 +97,10 @@ static int parse_flags(struct flag_reader *reader)
     return err;
 }
 
-static int read_secret_variable(const struct config_option *option, void *into,
-                                struct tg_errmsg *msg)
-{
-    char name[128];
-
-    snprintf(name, sizeof name, "TIDEGATE_%s", option->name);
-    for (char *c = name; *c != '\0'; c++)
-        *c = (char)toupper((unsigned char)*c);
-    const char *value = getenv(name);
-    return value != NULL ? config_set(option, value, into, msg) : 0;
-}
-
 static int read_secret_file(const struct config_option *option, char *into, struct tg_errmsg *msg)
 {
     const char *path = into + option[1].offset;
 
-    TG_CHECK(option[1].kind == CONFIG_PATH);
     return path[0] != '\0'
                ? secret_read(path, option->name, into + option->offset, option->size, msg)
                : 0;
@@ -131,14 +114,14 @@ int config_read_flags(const struct config_option *options, size_t count, int arg
     int err = parse_flags(&reader);
     *help = reader.help;
     *version = reader.version;
-    if (err != 0 || *help || *version)
+    if (*help || *version)
         return err;
-    for (size_t i = 0; i < count && err == 0; i++)
-        if (options[i].kind == CONFIG_SECRET)
-            err = read_secret_variable(&options[i], into, msg);
     if (err == 0 && reader.file != NULL)
         err = config_read_file(options, count, reader.file, into, msg);
-    /* Apply the flags again so that they override the file. */
+    /* Also after an error, so that it is reported in the log format that the environment asks for. */
+    const int variables = config_read_environment(options, count, into, err == 0 ? msg : NULL);
+    err = err != 0 ? err : variables;
+    /* Apply the flags again so that they override the rest. */
     reader.is_last_pass = true;
     if (err == 0)
         err = parse_flags(&reader);

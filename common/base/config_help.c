@@ -62,9 +62,11 @@ void config_print_help(const struct config_option *options, size_t count, const 
                        const char *purpose, struct buf *out)
 {
     buf_printf(out, "Usage: %s [--config FILE] [--OPTION VALUE]...\n%s\n\n", program, purpose);
-    buf_append_str(out, "  --config FILE\n      Read options from FILE; flags take precedence.\n"
-                        "  --help\n      Print this help and exit.\n"
-                        "  --version\n      Print the version and exit.\n");
+    buf_append_str(
+        out, "  --config FILE\n      Read options from FILE. Variables such as TIDEGATE_DATA_DIR "
+             "override it, and flags override both.\n"
+             "  --help\n      Print this help and exit.\n"
+             "  --version\n      Print the version and exit.\n");
     for (size_t i = 0; i < count; i++) {
         const struct config_option *option = &options[i];
         if (option->section != NULL)

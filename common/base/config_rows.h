@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shorthand for the rows of a server's table of options. The names are short, so include this only in
+/* Shorthand for the rows of a table of options. The names are short, so include this only in
  * the file with the table, which defines OPTIONS as the type of its struct. */
 #ifndef TG_COMMON_BASE_CONFIG_ROWS_H
 #define TG_COMMON_BASE_CONFIG_ROWS_H
@@ -21,16 +21,18 @@
 #define FLAG(name, initial, help, section) \
     {#name, CONFIG_BOOL, FIELD(name), 0, 0, 0, initial, help, section}
 
+#define LOG_ROWS                                                                                   \
+    TEXT(log_level, "info", "Minimum log level: debug, info, warn or error.", NULL),               \
+    TEXT(log_format, "text", "Format of the log: text, or json for one object per line.", NULL)
+
 /* The options for authentication, which are the same on all nodes. */
 #define LOGIN_ROWS(default_secret)                                                                 \
     STRING(CONFIG_SECRET, cluster_secret, default_secret,                                          \
            "Secret shared by all nodes. Must be changed unless host is a loopback address.", NULL), \
-    PATH(cluster_secret_file, "File that holds cluster_secret, or - to prompt. Alternatively, "    \
-                              "set TIDEGATE_CLUSTER_SECRET."),                                     \
+    PATH(cluster_secret_file, "File that holds cluster_secret, or - to prompt."),                  \
     STRING(CONFIG_SECRET, root_password, "",                                                       \
            "Password of the root user, or its hash; must be the same on all nodes.", NULL),        \
-    PATH(root_password_file, "File that holds root_password, or - to prompt. Alternatively, "      \
-                             "set TIDEGATE_ROOT_PASSWORD."),                                       \
+    PATH(root_password_file, "File that holds root_password, or - to prompt."),                    \
     FLAG(allow_empty_password, "false",                                                            \
          "Allow an empty root_password when host is not a loopback address.", NULL),               \
     TEXT(trusted_proxies, "", "Comma-separated IP addresses of proxies whose X-Forwarded-For "     \

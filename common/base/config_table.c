@@ -32,8 +32,8 @@ static size_t min3(size_t a, size_t b, size_t c)
     return least < c ? least : c;
 }
 
-/* Levenshtein distance, keeping one row of the matrix. */
-static size_t edit_distance(const char *name, struct slice given)
+/* Keeps one row of the matrix. */
+size_t config_distance(const char *name, struct slice given)
 {
     size_t row[NAME_MAX_BYTES + 2];
     size_t len = strlen(name);
@@ -59,7 +59,7 @@ static const char *nearest_name(const struct config_option *options, size_t coun
     const char *best = NULL;
     size_t best_distance = given.len / 3 + 2; /* about a third of the letters may be wrong */
     for (size_t i = 0; given.len <= NAME_MAX_BYTES && i < count; i++) {
-        size_t distance = edit_distance(options[i].name, given);
+        size_t distance = config_distance(options[i].name, given);
         if (distance < best_distance) {
             best_distance = distance;
             best = options[i].name;
@@ -160,6 +160,16 @@ int config_set(const struct config_option *option, const char *text, void *into,
     }
     }
     TG_NOT_REACHED();
+}
+
+int config_override(const struct config_option *option, const char *text, void *into,
+                    struct tg_errmsg *msg)
+{
+    if (option->kind == CONFIG_SECRET) {
+        TG_CHECK(option[1].kind == CONFIG_PATH);
+        ((char *)into)[option[1].offset] = '\0';
+    }
+    return config_set(option, text, into, msg);
 }
 
 int config_defaults(const struct config_option *options, size_t count, void *into,

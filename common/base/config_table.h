@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Option lookup and value parsing, shared by the file and flag parsers. */
+/* Option lookup and value parsing, shared by the readers of files, variables and flags. */
 #ifndef TG_COMMON_BASE_CONFIG_TABLE_H
 #define TG_COMMON_BASE_CONFIG_TABLE_H
 
@@ -12,6 +12,13 @@ int config_find(const struct config_option *options, size_t count, struct slice 
 /* Sets one option from text. Returns TG_INVALID if the value is malformed or out of range. */
 int config_set(const struct config_option *option, const char *text, void *into,
                struct tg_errmsg *msg);
+
+/* The same, but a secret also cancels the NAME_file that was set before. */
+int config_override(const struct config_option *option, const char *text, void *into,
+                    struct tg_errmsg *msg);
+
+/* The Levenshtein distance from an option's name. */
+size_t config_distance(const char *name, struct slice given);
 
 /* Accepts true, false, 1 and 0; returns false for anything else. */
 bool config_parse_bool(const char *text, bool *value);

@@ -8,16 +8,15 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/log_line.h"
 #include "common/base/time_text.h"
 
 enum {
-    LINE_MAX_BYTES = 4096, /* longer lines are truncated with "..." */
-    QUOTE_TEXT_MAX = 400,  /* input bytes that log_quote keeps */
-    QUOTE_BUFFERS = 8      /* log_quote calls allowed per statement */
+    QUOTE_TEXT_MAX = 400, /* input bytes that log_quote keeps */
+    QUOTE_BUFFERS = 8     /* log_quote calls allowed per statement */
 };
 
 static const char *const level_names[] = {"DEBUG", "INFO", "WARN", "ERROR"};
@@ -53,49 +52,63 @@ void log_set_sink(void (*new_sink)(void *data, enum log_level level, const char 
     pthread_mutex_unlock(&lock);
 }
 
-/* line must have space for one more byte. Write errors are ignored: a full disk must not stop the
- * process. */
-static void write_stderr(char *line, size_t len)
+/* Libraries, assertions and fatal errors print to the stream stderr. Its lock protects `pending`. */
+static ssize_t convert_stderr(void *data, const char *bytes, size_t len)
 {
-    line[len] = '\n';
-    size_t at = 0;
-    while (at < len + 1) {
-        ssize_t n = write(STDERR_FILENO, line + at, len + 1 - at);
-        if (n <= 0)
-            return;
-        at += (size_t)n;
+    static char pending[LOG_LINE_BYTES];
+    static size_t pending_len;
+
+    (void)data;
+    for (size_t i = 0; i < len; i++) {
+        if (bytes[i] == '\n') {
+            log_line_error("process", "%.*s", (int)pending_len, pending);
+            pending_len = 0;
+        } else if (pending_len < sizeof pending) {
+            pending[pending_len++] = bytes[i];
+        }
     }
+    return (ssize_t)len;
+}
+
+int log_configure(const char *program, const char *level, const char *format, struct tg_errmsg *msg)
+{
+    enum log_level parsed;
+
+    if (strcmp(format, "json") == 0) {
+        FILE *stream = fopencookie(NULL, "w", (cookie_io_functions_t){.write = convert_stderr});
+
+        log_line_use_json(program);
+        if (stream == NULL || setvbuf(stream, NULL, _IONBF, 0) != 0)
+            return tg_fail(msg, TG_NOMEM, "out of memory");
+        stderr = stream;
+    } else if (strcmp(format, "text") != 0) {
+        return tg_fail(msg, TG_INVALID, "log_format must be text or json, not \"%s\"", format);
+    }
+    if (log_level_parse(level, &parsed) != 0)
+        return tg_fail(msg, TG_INVALID, "log_level must be debug, info, warn or error, not \"%s\"",
+                       level);
+    log_set_level(parsed);
+    return 0;
 }
 
 void log_write(enum log_level level, const char *component, const char *format, ...)
 {
     if ((int)level < atomic_load_explicit(&min_level, memory_order_relaxed))
         return;
-    char line[LINE_MAX_BYTES + 1];
+    char message[LOG_LINE_BYTES], line[LOG_LINE_BYTES];
     char timestamp[TIME_TEXT_SIZE];
     time_text_print(clock_wall_us(clock_system()), timestamp);
-    int head =
-        snprintf(line, LINE_MAX_BYTES, "%s %s %.64s ", timestamp, level_names[level], component);
-    size_t len = head < 0 ? 0 : (size_t)head;
     va_list args;
     va_start(args, format);
-    int n = vsnprintf(line + len, LINE_MAX_BYTES - len, format, args);
+    if (vsnprintf(message, sizeof message, format, args) < 0)
+        message[0] = '\0';
     va_end(args);
-    len += n < 0 ? 0 : (size_t)n;
-    if (len >= LINE_MAX_BYTES) {
-        len = LINE_MAX_BYTES - 1;
-        memcpy(line + len - 3, "...", 3);
-    }
-    /* Replace control characters, so that a value cannot forge another line. */
-    for (size_t i = 0; i < len; i++) {
-        if ((unsigned char)line[i] < ' ')
-            line[i] = ' ';
-    }
+    const size_t len = log_line_format(line, timestamp, level_names[level], component, message);
     pthread_mutex_lock(&lock);
     if (sink != NULL)
         sink(sink_data, level, line);
     else
-        write_stderr(line, len);
+        log_line_write(line, len);
     pthread_mutex_unlock(&lock);
 }
 

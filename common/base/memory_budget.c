@@ -1,17 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lock-free memory accounting, and the limit that the machine sets. */
+/* Lock-free memory accounting. */
 #include "common/base/memory_budget.h"
 
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
+#include "common/base/machine.h"
 
-enum { CGROUP_LIST_BYTES = 8192, CGROUP_PATH_BYTES = 1024, MIB = 1024 * 1024 };
+enum { MIB = 1024 * 1024 };
 enum { SMALL_CHARGE_BYTES = 16 * 1024, ROOT_BYTES_MIN = 64 * MIB };
 
 void memory_budget_init_root(struct memory_budget *root, uint64_t memory_bytes, uint64_t fallback)
@@ -156,87 +153,7 @@ int memory_budget_fail(const struct memory_budget *budget, uint64_t bytes, struc
                    bytes / MIB + (bytes % MIB != 0), budget->advice);
 }
 
-/* ---- The machine's limit ---- */
-
-/* In a container without its own cgroup namespace, the group is mounted as the root and its path does not
- * exist. Walking up to the root covers that too. */
-static uint64_t lowest_limit(memory_read_file *read_file, void *data, const char *mount,
-                             const char *group, const char *file)
-{
-    uint64_t lowest = UINT64_MAX;
-
-    for (size_t len = strnlen(group, CGROUP_PATH_BYTES);; len--) {
-        char path[CGROUP_PATH_BYTES + 64], text[32];
-
-        if ((group[len] == 0 || group[len] == '/') &&
-            snprintf(path, sizeof path, "%s%.*s/%s", mount, (int)len, group, file) > 0 &&
-            read_file(data, path, text, sizeof text)) {
-            const uint64_t limit = strtoull(text, NULL, 10); /* 0 for "max" */
-            if (limit > 0 && limit < lowest)
-                lowest = limit;
-        }
-        if (len == 0)
-            return lowest;
-    }
-}
-
-static bool lists_memory(char *controllers)
-{
-    char *rest;
-
-    for (char *name = strtok_r(controllers, ",", &rest); name != NULL;
-         name = strtok_r(NULL, ",", &rest))
-        if (strcmp(name, "memory") == 0)
-            return true;
-    return false;
-}
-
-uint64_t memory_cgroup_limit(memory_read_file *read_file, void *data)
-{
-    char list[CGROUP_LIST_BYTES], *rest;
-    uint64_t lowest = UINT64_MAX;
-
-    if (!read_file(data, "/proc/self/cgroup", list, sizeof list))
-        return lowest;
-    /* Each line is "id:controllers:path". That of version 2 lists no controllers. */
-    for (char *line = strtok_r(list, "\n", &rest); line != NULL;
-         line = strtok_r(NULL, "\n", &rest)) {
-        char *controllers = strchr(line, ':');
-        char *group = controllers != NULL ? strchr(++controllers, ':') : NULL;
-        uint64_t limit = UINT64_MAX;
-
-        if (group == NULL)
-            continue;
-        *group++ = 0;
-        if (controllers[0] == 0)
-            limit = lowest_limit(read_file, data, "/sys/fs/cgroup", group, "memory.max");
-        else if (lists_memory(controllers))
-            limit = lowest_limit(read_file, data, "/sys/fs/cgroup/memory", group,
-                                 "memory.limit_in_bytes");
-        if (limit < lowest)
-            lowest = limit;
-    }
-    return lowest;
-}
-
-static bool read_system_file(void *data, const char *path, char *text, size_t size)
-{
-    FILE *file = fopen(path, "re");
-
-    (void)data;
-    if (file == NULL)
-        return false;
-    text[fread(text, 1, size - 1, file)] = 0;
-    fclose(file);
-    return true;
-}
-
 uint64_t memory_budget_default(void)
 {
-    const long pages = sysconf(_SC_PHYS_PAGES), page_bytes = sysconf(_SC_PAGESIZE);
-    const uint64_t cgroup = memory_cgroup_limit(read_system_file, NULL);
-
-    TG_CHECK(pages > 0 && page_bytes > 0);
-    const uint64_t physical = (uint64_t)pages * (uint64_t)page_bytes;
-    return (cgroup < physical ? cgroup : physical) / 2;
+    return machine_memory() / 2;
 }

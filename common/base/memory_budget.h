@@ -81,10 +81,4 @@ int memory_budget_fail(const struct memory_budget *budget, uint64_t bytes, struc
  * control group. The rest is for the page cache, thread stacks and the allocator's overhead. */
 uint64_t memory_budget_default(void);
 
-/* Reads a file into `text`, NUL-terminated and truncated to `size`. Returns false if it cannot. */
-typedef bool memory_read_file(void *data, const char *path, char *text, size_t size);
-/* The lowest memory limit of the process's control group and its ancestors, version 2 or 1, or UINT64_MAX
- * if there is none. See cgroups(7). Does no I/O of its own. */
-uint64_t memory_cgroup_limit(memory_read_file *read_file, void *data);
-
 #endif

@@ -8,6 +8,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/base/machine.h"
+
 enum {
     ARENA_BYTES =
         64 << 20, /* that each arena may keep at its top, beyond the reach of malloc_trim */
@@ -22,7 +24,7 @@ void memory_trim_configure(uint64_t limit)
 {
     mallopt(M_MMAP_THRESHOLD, ARENA_BYTES);
     mallopt(M_TRIM_THRESHOLD, 2 * ARENA_BYTES);
-    mallopt(M_ARENA_MAX, (int)MAX(MIN(limit / 8 / ARENA_BYTES, 2 * thread_pool_cpus()), 1));
+    mallopt(M_ARENA_MAX, (int)MAX(MIN(limit / 8 / ARENA_BYTES, 2 * machine_cpus()), 1));
 }
 
 bool memory_trim_is_due(struct memory_trim *t, uint64_t resident)

@@ -2,7 +2,6 @@
 /* A bounded pool of worker threads. */
 #include "common/base/thread_pool.h"
 
-#include <sched.h>
 #include <unistd.h>
 #include <utlist.h>
 
@@ -203,13 +202,6 @@ static int grow(struct thread_pool *pool, unsigned wanted)
         pool->threads++;
     }
     return 0;
-}
-
-unsigned thread_pool_cpus(void)
-{
-    cpu_set_t cpus;
-
-    return sched_getaffinity(0, sizeof cpus, &cpus) == 0 ? (unsigned)CPU_COUNT(&cpus) : 1;
 }
 
 struct thread_pool *thread_pool_open(const struct thread_pool_options *options)

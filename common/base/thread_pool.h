@@ -41,9 +41,6 @@ struct thread_pool_item {
 
 struct thread_pool;
 
-/* The number of CPUs that this process may run on; at least 1. */
-unsigned thread_pool_cpus(void);
-
 /* Exits, as when out of memory, if it cannot start threads_min threads. */
 struct thread_pool *thread_pool_open(const struct thread_pool_options *options);
 /* Runs the work items still queued, joins all threads and frees the pool. To cancel work items, first set a flag

@@ -203,16 +203,16 @@ void api_change_node(struct api_request *request, const struct op_args *args)
                      on_node_admin);
 }
 
-/* Clients of the plain port cannot use the participants' TLS ports. They are sent back to the address
+/* Clients that cannot reach the participants, or cannot use their TLS ports, are sent back to the address
  * that they used, which relays. */
-static void substitute_plain_port(const struct api_request *request, struct backend *backend)
+static void substitute_own_address(const struct api_request *request, struct backend *backend)
 {
     const struct http_request *http = http_exchange_request(request->exchange);
     const char *authority = http_request_header(http, "host");
     char host[HOST_BYTES];
-    uint16_t port = 80;
+    uint16_t port = backend->public_https && !http->on_plain_port ? 443 : 80;
 
-    if (http->on_plain_port && authority != NULL &&
+    if ((http->on_plain_port || request->frontend->options.relay_all) && authority != NULL &&
         (address_split(authority, host, &port, NULL) == 0 ||
          address_parse_host(authority, strlen(authority), host, NULL) == 0))
         address_format(backend->public_http, host, port);
@@ -232,7 +232,7 @@ static void on_backends(struct api_request *request, const struct rpc_reply *res
     for (uint32_t i = 0; i < reply.count; i++) {
         struct backend *backend = &reply.list[i];
 
-        substitute_plain_port(request, backend);
+        substitute_own_address(request, backend);
         /* Not address_split: an IPv6 host keeps its brackets, because connectors append ":port". */
         char *colon = strrchr(backend->public_http, ':');
 

@@ -126,8 +126,11 @@ static void chosen(struct backend_wait *wait, const struct backend *backend)
         /* The client has disconnected. */
     } else if (backend == NULL) {
         respond_unavailable(request, "no participant is alive");
-    } else if (needs_redirect(http_exchange_request(request->exchange))) {
+    } else if (!request->frontend->options.relay_all &&
+               needs_redirect(http_exchange_request(request->exchange))) {
         redirect(request, backend);
+    } else if (http_exchange_request(request->exchange)->framing == HTTP_BODY_BOTH) {
+        api_respond_status(request, 400, "request has both Content-Length and Transfer-Encoding");
     } else {
         relay_to_any(request, backend);
     }

@@ -12,6 +12,7 @@
 #include "common/base/endian.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
+#include "common/base/log_line.h"
 #include "coordinator/apply/batch.h"
 #include "coordinator/consensus/libraft_compat/raft_guard.h"
 #include "coordinator/snapshot/snapshot.h"
@@ -122,15 +123,11 @@ static struct sigaction earlier_actions[NSIG];
 static void raft_fsm_on_crash(int number, siginfo_t *info, void *context)
 {
     unsigned long index = (unsigned long)applying_index;
-    char text[256];
 
     (void)context;
-    if (index != 0) {
-        int len =
-            snprintf(text, sizeof text,
-                     "crashed while applying log index %lu; " SHOW_ENTRY_HINT "\n", index, index);
-        (void)!write(STDERR_FILENO, text, (size_t)len);
-    }
+    if (index != 0)
+        log_line_error("raft", "crashed while applying log index %lu; " SHOW_ENTRY_HINT, index,
+                       index);
     sigaction(number, &earlier_actions[number], NULL);
     if (info->si_code <= 0) /* sent by a process, so it would not recur */
         raise(number);

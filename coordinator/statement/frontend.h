@@ -18,6 +18,7 @@ struct frontend_options {
      * use them after frontend_close(). */
     struct memory_budget *memory, *sql_memory;
     bool strict_expect;              /* reject _stream_load without an Expect header */
+    bool relay_all;                  /* clients cannot reach the participants */
     uint64_t call_timeout_ms;        /* deadline for a request to the leader */
     uint64_t txn_timeout_ms;         /* the same for _stream_load_2pc */
     uint64_t commit_visible_wait_ms; /* how long a commit waits for VISIBLE */

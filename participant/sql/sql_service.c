@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
+#include "common/base/machine.h"
 #include "common/base/metrics.h"
 #include "common/select/result_encoder.h"
 #include "participant/ingest/load_history.h"
@@ -261,7 +262,7 @@ void sql_service_revert(struct sql_service *service, struct rpc_request *request
 
 struct sql_service *sql_service_open(const struct sql_resources *node, unsigned threads)
 {
-    const struct thread_pool_options helpers = {.threads_max = thread_pool_cpus() - 1};
+    const struct thread_pool_options helpers = {.threads_max = machine_cpus() - 1};
     struct sql_service *s = tg_must_calloc(1, sizeof *s);
 
     s->pool = sql_cursor_pool_open(threads, WAITING_THREADS_MAX);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reports memory faults in LMDB's maps. The handler must stay async-signal-safe. */
+/* Reports memory faults in LMDB's maps. The handler must not allocate or take the store's locks. */
 #include "participant/store/lmdb_guard.h"
 
 #include <link.h>
@@ -11,6 +11,8 @@
 #include <string.h>
 #include <ucontext.h>
 #include <unistd.h>
+
+#include "common/base/log_line.h"
 
 struct guarded_map {
     const char *_Atomic path; /* NULL: unused slot */
@@ -29,20 +31,6 @@ static size_t code_len;
 const char lmdb_guard_advice[] =
     "this participant's data is corrupt; empty its data directory and start it once with --rejoin "
     "to restore the data from the other participants";
-
-static void write_stderr(const char *text)
-{
-    size_t len = strlen(text);
-
-    while (len > 0) {
-        ssize_t n = write(STDERR_FILENO, text, len);
-
-        if (n <= 0)
-            return;
-        text += n;
-        len -= (size_t)n;
-    }
-}
 
 /* Returns 0 on unsupported architectures. */
 static uintptr_t program_counter(const void *context)
@@ -73,12 +61,9 @@ static void on_fault(int number, siginfo_t *info, void *context)
 
         if (path == NULL || (!inside && at - maps[i].base >= maps[i].len))
             continue;
-        write_stderr("ERROR store cannot_read environment=");
-        write_stderr(inside ? "?" : path);
-        write_stderr(number == SIGBUS ? " reason=\"disk error or truncated file: "
-                                      : " reason=\"invalid page reference: ");
-        write_stderr(lmdb_guard_advice);
-        write_stderr("\"\n");
+        log_line_error("store", "cannot_read environment=%s reason=\"%s: %s\"", inside ? "?" : path,
+                       number == SIGBUS ? "disk error or truncated file" : "invalid page reference",
+                       lmdb_guard_advice);
         _exit(LMDB_GUARD_EXIT_CODE);
     }
     /* Unrelated to LMDB: restore the previous handler and let the fault recur. */

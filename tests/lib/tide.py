@@ -56,6 +56,11 @@ AGGRESSIVE_COMPACTION = (
 AGGRESSIVE_EXPIRY = ("archive_after_s=0", "timeline_memory=1", "clean_interval_ms=200")
 # For both roles. By default a commit returns after two seconds even if it is not visible yet.
 WAIT_VISIBLE = ("commit_visible_wait_ms=20000",)
+# Options and client settings in the developer's environment must not reach the programs.
+_EXAMPLES = "".join(path.read_text() for path in SOURCE.glob("cluster-configs/example-*.conf"))
+OPTION_NAMES = set(re.findall(r"^#(\w+) =", _EXAMPLES, re.M))
+for _name in OPTION_NAMES | {"url", "user", "password", "ca_file"}:
+    os.environ.pop(f"TIDEGATE_{_name.upper()}", None)
 
 # Runs when its stdin closes, so the cluster is removed even if the test process is killed. The
 # cluster's processes are those with its unique directory on their command line.

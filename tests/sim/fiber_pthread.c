@@ -48,13 +48,10 @@ int pthread_detach(pthread_t thread)
 }
 
 /* Two CPUs, so that a seed does the same on every machine. */
-int sched_getaffinity(pid_t pid, size_t size, cpu_set_t *cpus)
+unsigned __wrap_machine_cpus(void);
+unsigned __wrap_machine_cpus(void)
 {
-    (void)pid;
-    CPU_ZERO_S(size, cpus);
-    CPU_SET_S(0, size, cpus);
-    CPU_SET_S(1, size, cpus);
-    return 0;
+    return 2;
 }
 
 /* ---- mutexes: the first word is the locked flag, and the second counts the waiters ---- */

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/config.h"
@@ -32,6 +33,13 @@ static const struct config_option table[] = {
      NULL},
 };
 enum { COUNT = sizeof table / sizeof table[0] };
+
+static void clear_environment(void)
+{
+    unsetenv("TIDEGATE_DATA_DIR");
+    unsetenv("TIDEGATE_HTTP_PORT");
+    unsetenv("TIDEGATE_MEMORY_MAX");
+}
 
 static struct options defaults(void)
 {
@@ -240,6 +248,40 @@ static void test_flags_override_file(void **state)
     test_dir_remove(&dir);
 }
 
+static void test_environment(void **state)
+{
+    (void)state;
+    static const char text[] = "http_port = 1\nmemory_max = 1m\ndata_dir = filed\n";
+    struct options options = defaults();
+    struct tg_errmsg msg = {""};
+    struct test_dir dir;
+    char path[TEST_PATH_SIZE];
+    test_dir_make(&dir);
+    test_dir_write(&dir, "a.conf", text, strlen(text));
+    test_dir_path(&dir, "a.conf", path);
+    char *argv[] = {"prog", "--memory-max=3m", "--config", path, NULL};
+
+    setenv("TIDEGATE_HTTP_PORT", "2", 1);
+    setenv("TIDEGATE_MEMORY_MAX", "2m", 1);
+    setenv("TIDEGATE_DATA_DIR", "", 1);
+    assert_int_equal(read_flags(argv, &options, &msg), 0);
+    assert_int_equal(options.memory, 3 << 20);
+    assert_int_equal(options.http_port, 2);
+    assert_string_equal(options.data_dir, "filed");
+
+    tg_fail(&msg, TG_INVALID, "http_port or data_dir, not my_memory_max");
+    config_name_variables(table, COUNT, &msg);
+    assert_string_equal(msg.text,
+                        "http_port or data_dir, not my_memory_max (TIDEGATE_HTTP_PORT is set)");
+    setenv("TIDEGATE_HTTP_PORT", "tcp://10.0.0.1:80", 1);
+    assert_int_equal(read_flags(argv, &options, &msg), 0);
+    assert_int_equal(options.http_port, 1);
+    setenv("TIDEGATE_HTTP_PORT", "0", 1);
+    flags_refused(argv, "TIDEGATE_HTTP_PORT: http_port: 0 is not in 1..65535");
+    clear_environment();
+    test_dir_remove(&dir);
+}
+
 static void test_help_and_version_skip_file(void **state)
 {
     (void)state;
@@ -297,17 +339,13 @@ static void test_example_round_trip(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_defaults),
-        cmocka_unit_test(test_file_options),
-        cmocka_unit_test(test_invalid_files),
-        cmocka_unit_test(test_long_lines),
-        cmocka_unit_test(test_unreadable_files),
-        cmocka_unit_test(test_flag_spellings),
-        cmocka_unit_test(test_invalid_flags),
-        cmocka_unit_test(test_flags_override_file),
-        cmocka_unit_test(test_help_and_version_skip_file),
-        cmocka_unit_test(test_help_output),
-        cmocka_unit_test(test_example_round_trip),
+        cmocka_unit_test(test_defaults),         cmocka_unit_test(test_file_options),
+        cmocka_unit_test(test_invalid_files),    cmocka_unit_test(test_long_lines),
+        cmocka_unit_test(test_unreadable_files), cmocka_unit_test(test_flag_spellings),
+        cmocka_unit_test(test_invalid_flags),    cmocka_unit_test(test_flags_override_file),
+        cmocka_unit_test(test_environment),      cmocka_unit_test(test_help_and_version_skip_file),
+        cmocka_unit_test(test_help_output),      cmocka_unit_test(test_example_round_trip),
     };
+    clear_environment();
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

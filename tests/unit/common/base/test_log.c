@@ -5,13 +5,22 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#undef NDEBUG
+#include <assert.h>
 #include <cmocka.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/json.h"
 #include "common/base/log.h"
+#include "common/base/log_line.h"
+#include "common/base/utf8.h"
 
 enum { THREADS = 4, LINES_EACH = 200 };
 
@@ -45,6 +54,65 @@ static void test_line_format(void **state)
     assert_int_equal(strspn(seen.last, "0123456789-T:.Z"), 27);
     assert_int_equal(seen.last[26], 'Z');
     assert_string_equal(seen.last + 27, " WARN raft elected term=4 leader=2");
+}
+
+static void test_json(void **state)
+{
+    static const char *const fillers[] = {"x", "\"", "\xFF", "\xF0\x9F\x98\x80"};
+    struct seen seen = {0};
+
+    (void)state;
+    log_set_sink(remember, &seen);
+    log_line_use_json("p");
+    log_warn("raft", "a=\"\\\n\xC3\xA9\xC3(\xED\xA0\x80");
+    assert_string_equal(seen.last + strlen("{\"time\":\"") + 27,
+                        "\",\"level\":\"WARN\",\"program\":\"p\",\"module\":\"raft\",\"message\":"
+                        "\"a=\\\"\\\\ \u00E9\uFFFD(\uFFFD\uFFFD\uFFFD\"}");
+    /* Truncation at every position within an escape or a character. */
+    for (size_t i = 0; i < 16; i++) {
+        struct buf text = BUF_INIT;
+        struct json_doc *doc;
+
+        for (int n = 0; n < LOG_LINE_BYTES; n++)
+            buf_append_str(&text, fillers[i / 4]);
+        log_warn("raft", "%.*s%s", (int)(i % 4), "abc", buf_cstr(&text));
+        buf_close(&text);
+        assert_in_range(strlen(seen.last), LOG_LINE_BYTES - 8, LOG_LINE_BYTES - 1);
+        assert_non_null(strstr(seen.last, "...\"}"));
+        assert_true(utf8_valid(seen.last, strlen(seen.last)));
+        assert_int_equal(json_doc_parse(seen.last, strlen(seen.last), NULL, &doc, NULL), 0);
+        json_doc_close(doc);
+    }
+    log_line_use_json(NULL);
+    log_set_sink(NULL, NULL);
+}
+
+/* In a child, because the stream cannot be restored. */
+static void test_json_of_failed_assertions(void **state)
+{
+    char text[1024] = "";
+    size_t len = 0;
+    int fds[2];
+
+    (void)state;
+    assert_int_equal(pipe(fds), 0);
+    const pid_t child = fork();
+    if (child == 0) {
+        dup2(fds[1], STDERR_FILENO);
+        signal(SIGABRT, _exit);
+        log_configure("p", "info", "json", NULL);
+        fputs("in ", stderr);
+        fputs("parts\n", stderr);
+        assert(getpid() == 0);
+        _exit(0);
+    }
+    close(fds[1]);
+    for (ssize_t n; (n = read(fds[0], text + len, sizeof text - 1 - len)) > 0;)
+        len += (size_t)n;
+    close(fds[0]);
+    assert_int_equal(waitpid(child, NULL, 0), child);
+    assert_non_null(strstr(text, "\"module\":\"process\",\"message\":\"in parts\"}\n{\"time\":"));
+    assert_non_null(strstr(text, "getpid() == 0' failed.\"}\n"));
 }
 
 static void test_level_filter(void **state)
@@ -140,9 +208,14 @@ static void test_concurrent_lines(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_line_format), cmocka_unit_test(test_level_filter),
-        cmocka_unit_test(test_level_parse), cmocka_unit_test(test_newlines_replaced),
-        cmocka_unit_test(test_quote),       cmocka_unit_test(test_concurrent_lines),
+        cmocka_unit_test(test_line_format),
+        cmocka_unit_test(test_json),
+        cmocka_unit_test(test_json_of_failed_assertions),
+        cmocka_unit_test(test_level_filter),
+        cmocka_unit_test(test_level_parse),
+        cmocka_unit_test(test_newlines_replaced),
+        cmocka_unit_test(test_quote),
+        cmocka_unit_test(test_concurrent_lines),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -68,44 +68,11 @@ static void test_threads_never_exceed_the_limit(void **state)
     assert_int_equal(atomic_load(&root.used), 300000);
 }
 
-/* `data` lists paths and contents in turn. */
-static bool read_listed(void *data, const char *path, char *text, size_t size)
-{
-    for (const char *const *file = data; *file != NULL; file += 2)
-        if (strcmp(*file, path) == 0)
-            return snprintf(text, size, "%s", file[1]) >= 0;
-    return false;
-}
-
-#define LIMIT(...) memory_cgroup_limit(read_listed, (const char *[]){__VA_ARGS__, NULL})
-#define SELF       "/proc/self/cgroup"
-#define FS         "/sys/fs/cgroup"
-
-static void test_cgroup_limit(void **state)
-{
-    (void)state;
-    assert_int_equal(LIMIT("/other", ""), UINT64_MAX);
-    assert_int_equal(LIMIT(SELF, "nonsense\n:\n0::"), UINT64_MAX);
-    assert_int_equal(LIMIT(SELF, "0::/\n", FS "/memory.max", "max\n"), UINT64_MAX);
-    assert_int_equal(LIMIT(SELF, "0::/\n", FS "/memory.max", "1073741824\n"), 1 << 30);
-    assert_int_equal(LIMIT(SELF, "0::/a/b:c/d\n", FS "/a/b:c/d/memory.max", "max\n",
-                           FS "/a/b:c/memory.max", "500\n", FS "/a/memory.max", "700\n",
-                           FS "/a/b/memory.max", "1\n"),
-                     500);
-    /* Version 1, with the group mounted as the root. */
-    assert_int_equal(LIMIT(SELF, "5:cpu:/x\n4:blkio,memory:/docker/1\n0::/\n",
-                           FS "/memory/memory.limit_in_bytes", "900\n",
-                           FS "/memory/x/memory.limit_in_bytes", "1\n"),
-                     900);
-    assert_in_range(memory_budget_default(), MIB, UINT64_MAX / 4);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_charge_must_fit_every_ancestor),
         cmocka_unit_test(test_threads_never_exceed_the_limit),
-        cmocka_unit_test(test_cgroup_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Formats a log line as text or JSON. */
+#include "common/base/log_line.h"
+
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/base/utf8.h"
+
+enum { TAIL_BYTES = sizeof "...\"}" /* its NUL becomes the newline */ };
+
+static const char *json_program;
+
+void log_line_use_json(const char *program)
+{
+    json_program = program;
+}
+
+static size_t format_head(char out[LOG_LINE_BYTES], const char *time, const char *level,
+                          const char *module)
+{
+    if (json_program == NULL)
+        return (size_t)snprintf(out, LOG_LINE_BYTES, "%.32s %.8s %.64s ", time, level, module);
+    return (size_t)snprintf(out, LOG_LINE_BYTES,
+                            "{\"time\":\"%.32s\",\"level\":\"%.8s\",\"program\":\"%.32s\","
+                            "\"module\":\"%.64s\",\"message\":\"",
+                            time, level, json_program, module);
+}
+
+size_t log_line_format(char out[LOG_LINE_BYTES], const char *time, const char *level,
+                       const char *module, const char *message)
+{
+    const bool json = json_program != NULL;
+    size_t len = format_head(out, time, level, module), rest = strlen(message);
+
+    while (rest > 0) {
+        const size_t valid = json ? utf8_char_len(message, rest) : 1;
+        const bool escaped = json && (*message == '"' || *message == '\\');
+        /* A control character would let a value forge another line. */
+        const char *bytes = valid == 0                      ? "\xEF\xBF\xBD"
+                            : (unsigned char)*message < ' ' ? " "
+                                                            : message;
+        const size_t size = valid == 0 ? 3 : valid, taken = valid == 0 ? 1 : valid;
+
+        if (len + escaped + size > LOG_LINE_BYTES - TAIL_BYTES)
+            break;
+        if (escaped)
+            out[len++] = '\\';
+        memcpy(out + len, bytes, size);
+        len += size;
+        message += taken;
+        rest -= taken;
+    }
+    return len + (size_t)snprintf(out + len, TAIL_BYTES, "%s%s", rest > 0 ? "..." : "",
+                                  json ? "\"}" : "");
+}
+
+void log_line_write(char line[LOG_LINE_BYTES], size_t len)
+{
+    line[len++] = '\n';
+    for (size_t at = 0; at < len;) {
+        ssize_t n = write(STDERR_FILENO, line + at, len - at);
+        if (n <= 0)
+            return;
+        at += (size_t)n;
+    }
+}
+
+void log_line_error(const char *module, const char *format, ...)
+{
+    char message[LOG_LINE_BYTES], line[LOG_LINE_BYTES], seconds[24] = "", time[48];
+    struct timespec now = {0};
+    struct tm day;
+    va_list args;
+
+    clock_gettime(CLOCK_REALTIME, &now);
+    if (gmtime_r(&now.tv_sec, &day) != NULL)
+        strftime(seconds, sizeof seconds, "%Y-%m-%dT%H:%M:%S", &day);
+    snprintf(time, sizeof time, "%s.%06dZ", seconds, (int)(now.tv_nsec / 1000));
+    va_start(args, format);
+    vsnprintf(message, sizeof message, format, args);
+    va_end(args);
+    log_line_write(line, log_line_format(line, time, "ERROR", module, message));
+}
