@@ -6,6 +6,7 @@
 
 #include "common/operation/operation.h"
 
+int cli_start(int argc, char **argv);
 int cli_cluster(int argc, char **argv);
 int cli_status(int argc, char **argv);
 int cli_cert(int argc, char **argv);

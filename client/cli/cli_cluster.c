@@ -14,9 +14,8 @@
 #include "client/local_cluster/cluster_node.h"
 #include "client/local_cluster/cluster_watch.h"
 #include "common/base/clock.h"
-#include "common/base/random.h"
 
-enum { AUTO_START_STEPS = 200, NODES_DEFAULT = 3, DROPPED_STEPS = 30 };
+enum { NODES_DEFAULT = 3, DROPPED_STEPS = 30 };
 
 struct cluster_call {
     const char *dir;
@@ -47,20 +46,14 @@ static int check_options(const struct cli_usage *usage, const struct string_list
 static int check_plan(const struct cli_usage *usage, struct cluster_call *call)
 {
     struct cluster_plan *plan = &call->plan;
-    char *end;
+    struct tg_errmsg msg = {{0}};
 
     if (plan->coordinators < 1 || plan->coordinators % 2 == 0 || plan->coordinators > 5)
         return cli_usage_error(usage, "--coordinators must be 1, 3 or 5");
     if (plan->participants < 1)
         return cli_usage_error(usage, "--participants must be at least 1");
-    if (call->offset_text != NULL && strcmp(call->offset_text, "auto") != 0) {
-        plan->port_offset = strtoull(call->offset_text, &end, 10);
-        if (call->offset_text[0] < '0' || call->offset_text[0] > '9' || *end != '\0' ||
-            plan->port_offset > CLUSTER_OFFSET_MAX || plan->port_offset % CLUSTER_OFFSET_STEP != 0)
-            return cli_usage_error(usage,
-                                   "--port-offset must be a multiple of %d up to %d, or auto",
-                                   CLUSTER_OFFSET_STEP, CLUSTER_OFFSET_MAX);
-    }
+    if (cluster_dir_parse_offset(call->offset_text, plan, &msg) != 0)
+        return cli_usage_error(usage, "%s", msg.text);
     int rc = check_options(usage, &call->coordinator_options);
     return rc != CLI_OK ? rc : check_options(usage, &call->participant_options);
 }
@@ -99,13 +92,6 @@ static int open_or_create(struct cluster_call *call, struct tg_errmsg *msg)
                        cluster->dir);
     if (err != TG_NOT_FOUND)
         return err;
-    if (call->offset_text != NULL && strcmp(call->offset_text, "auto") == 0) {
-        uint64_t start = 1 + random_below(random_system(), AUTO_START_STEPS);
-
-        if (cluster_dir_find_offset(&call->plan, start, &call->plan.port_offset) != 0)
-            return tg_fail(msg, TG_NOT_FOUND,
-                           "could not find a port offset whose ports are all free");
-    }
     cluster->count = 0;
     return cluster_dir_make(cluster, &call->plan, msg);
 }

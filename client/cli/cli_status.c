@@ -6,6 +6,7 @@
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
 #include "client/cli/table_print.h"
+#include "common/base/config.h"
 
 enum { STATUS_WARNINGS = 4 /* the exit status if all problems are warnings */ };
 
@@ -84,14 +85,38 @@ static void print_status(const struct json_value *data)
         puts("\nNo problems.");
 }
 
+/* A container's health check runs in the environment of its server. */
+static int check_ready(struct cli_connect *connect)
+{
+    struct tg_errmsg msg = {{0}};
+    struct http_reply reply = {0};
+    struct client *client;
+
+    if (connect->ca_file == NULL && config_getenv("ca_file") == NULL)
+        connect->ca_file = config_getenv("tls_ca_file");
+    int rc = cli_connect(connect, &client);
+    if (rc != CLI_OK)
+        return rc;
+    if (client_request(client, "GET", "/api/ready", NULL, NULL, 0, &reply, &msg) != 0)
+        cli_failed(&msg);
+    else
+        cli_print_body(&reply);
+    rc = reply.status == 200 ? CLI_OK : CLI_FAILED;
+    http_reply_close(&reply);
+    client_close(client);
+    return rc;
+}
+
 int cli_status(int argc, char **argv)
 {
     struct cli_connect connect = CLI_CONNECT_INIT;
-    bool json = false;
+    bool json = false, ready = false;
     const struct cli_flag flags[] = {
         {"json", 0, CLI_BOOL, &json, 0, NULL, "print the status as JSON"},
+        {"ready", 0, CLI_BOOL, &ready, 0, NULL,
+         "only check that the node at --url is ready; needs no password"},
         CLI_CLUSTER_TABLE(connect)};
-    const struct cli_usage usage = {"tidegate status [--json]",
+    const struct cli_usage usage = {"tidegate status [--json | --ready]",
                                     "Says whether loads and reads work, what is wrong, and what to "
                                     "do. It needs only one coordinator.\n"
                                     "The exit status is 0 if all is well, 4 if there are only "
@@ -107,6 +132,8 @@ int cli_status(int argc, char **argv)
 
     if (rc == CLI_OK && args.count > 0)
         rc = cli_usage_error(&usage, "unexpected argument '%s'", args.items[0]);
+    if (rc == CLI_OK && ready)
+        return check_ready(&connect);
     if (rc != CLI_OK || (rc = cli_connect(&connect, &client)) != CLI_OK)
         return rc;
     int err = client_call(client, "GET", "/api/status", &doc, &data, &msg);

@@ -16,6 +16,7 @@ static const struct {
     int (*run)(int argc, char **argv);
     const char *help;
 } commands[] = {
+    {"start", cli_start, "run a single node in the foreground"},
     {"status", cli_status, "say whether loads and reads work, what is wrong, and what to do"},
     {"cluster", cli_cluster, "start, inspect, stop, kill or restart a local cluster"},
     {"cert", cli_cert, "create or list the certificates for TLS"},

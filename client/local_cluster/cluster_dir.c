@@ -20,10 +20,11 @@
 #include "client/certificates.h"
 #include "client/local_cluster/cluster_json.h"
 #include "common/base/buf.h"
+#include "common/base/config.h"
 #include "common/base/random.h"
 #include "common/base/secret.h"
 
-enum { LOCK_WAIT_MS = 30000, LOCK_STEP_MS = 20, SECRET_BYTES = 24 };
+enum { LOCK_WAIT_MS = 30000, LOCK_STEP_MS = 20, SECRET_BYTES = 24, AUTO_START_STEPS = 200 };
 
 /* ---- the directory and its lock ---- */
 
@@ -36,11 +37,22 @@ static int take_lock(struct cluster *cluster, struct tg_errmsg *msg)
     if (cluster->lock_fd < 0)
         return tg_fail(msg, TG_IO, "%s: %s", path, strerror(errno));
     for (int waited = 0; flock(cluster->lock_fd, LOCK_EX | LOCK_NB) != 0; waited += LOCK_STEP_MS) {
+        if (lseek(cluster->lock_fd, 0, SEEK_END) > 0)
+            return tg_fail(msg, TG_BUSY,
+                           "%s is in use by a running tidegate start; stop that first",
+                           cluster->dir);
         if (waited >= LOCK_WAIT_MS)
             return tg_fail(msg, TG_BUSY, "%s is locked by another tidegate command", cluster->dir);
         usleep(LOCK_STEP_MS * 1000);
     }
+    (void)!ftruncate(cluster->lock_fd, 0);
     return 0;
+}
+
+void cluster_dir_set_foreground(struct cluster *cluster)
+{
+    cluster->foreground = true;
+    (void)!ftruncate(cluster->lock_fd, 1);
 }
 
 /* An unreadable directory does not count as empty. */
@@ -55,7 +67,7 @@ static bool is_empty(const char *path)
     errno = 0;
     while ((entry = readdir(dir)) != NULL)
         if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
-            strcmp(entry->d_name, "lock") != 0)
+            strcmp(entry->d_name, "lock") != 0 && strcmp(entry->d_name, "lost+found") != 0)
             empty = false;
     empty = empty && errno == 0;
     closedir(dir);
@@ -193,8 +205,13 @@ void cluster_dir_option(const struct cluster *cluster, const struct cluster_node
 const char *cluster_dir_ca_file(const struct cluster *cluster, const struct cluster_node *node,
                                 char out[CLUSTER_CA_PATH_BYTES])
 {
+    const char *inherited = cluster->foreground ? config_getenv("tls_ca_file") : NULL;
     char value[CLUSTER_OPTION_BYTES];
 
+    if (inherited != NULL) {
+        snprintf(out, CLUSTER_CA_PATH_BYTES, "%s", inherited);
+        return out;
+    }
     cluster_dir_option(cluster, node, "tls_ca_file", value);
     if (value[0] == '/')
         snprintf(out, CLUSTER_CA_PATH_BYTES, "%s", value);
@@ -234,7 +251,8 @@ void cluster_dir_set_coordinator_ports(struct cluster_node *node, unsigned offse
         (uint16_t)((offset == 0 ? CLUSTER_MYSQL_PORT : CLUSTER_OFFSET_MYSQL_PORT + offset) + slot);
 }
 
-static void set_node(struct cluster_node *node, bool is_coordinator, unsigned id, uint64_t offset)
+void cluster_dir_set_node(struct cluster_node *node, bool is_coordinator, unsigned id,
+                          uint64_t offset)
 {
     unsigned shift = (unsigned)offset + id - 1;
 
@@ -255,9 +273,9 @@ static void set_nodes(struct cluster *cluster, const struct cluster_plan *plan, 
 {
     cluster->count = 0;
     for (unsigned i = 1; i <= plan->coordinators; i++)
-        set_node(&cluster->nodes[cluster->count++], true, i, offset);
+        cluster_dir_set_node(&cluster->nodes[cluster->count++], true, i, offset);
     for (unsigned i = 1; i <= plan->participants; i++)
-        set_node(&cluster->nodes[cluster->count++], false, i, offset);
+        cluster_dir_set_node(&cluster->nodes[cluster->count++], false, i, offset);
     for (unsigned i = 0; i < cluster->count && plan->tls; i++)
         cluster->nodes[i].thrift_port = 0; /* it would be plain */
 }
@@ -293,8 +311,9 @@ int cluster_dir_check_ports(const struct cluster_node *node, struct tg_errmsg *m
     return 0;
 }
 
-int cluster_dir_find_offset(const struct cluster_plan *plan, uint64_t start, uint64_t *offset)
+static int find_offset(const struct cluster_plan *plan, uint64_t *offset, struct tg_errmsg *msg)
 {
+    const uint64_t start = 1 + random_below(random_system(), AUTO_START_STEPS);
     const uint64_t steps = CLUSTER_OFFSET_MAX / CLUSTER_OFFSET_STEP + 1;
     struct cluster cluster;
 
@@ -308,7 +327,23 @@ int cluster_dir_find_offset(const struct cluster_plan *plan, uint64_t start, uin
         if (is_free)
             return 0;
     }
-    return TG_NOT_FOUND;
+    return tg_fail(msg, TG_NOT_FOUND, "could not find a port offset whose ports are all free");
+}
+
+int cluster_dir_parse_offset(const char *text, struct cluster_plan *plan, struct tg_errmsg *msg)
+{
+    char *end;
+
+    if (text == NULL)
+        return 0;
+    if (strcmp(text, "auto") == 0)
+        return find_offset(plan, &plan->port_offset, msg);
+    plan->port_offset = strtoull(text, &end, 10);
+    if (text[0] < '0' || text[0] > '9' || *end != '\0' || plan->port_offset > CLUSTER_OFFSET_MAX ||
+        plan->port_offset % CLUSTER_OFFSET_STEP != 0)
+        return tg_fail(msg, TG_INVALID, "--port-offset must be a multiple of %d up to %d, or auto",
+                       CLUSTER_OFFSET_STEP, CLUSTER_OFFSET_MAX);
+    return 0;
 }
 
 /* ---- a new cluster ---- */
@@ -340,19 +375,24 @@ static void print_extra(const struct string_list *options, struct buf *out)
     }
 }
 
-static void print_conf(const struct cluster *cluster, const struct cluster_node *node,
-                       const struct cluster_plan *plan, const char *secret, struct buf *out)
+static void print_ports(const struct cluster *cluster, const struct cluster_node *node,
+                        struct buf *out)
 {
-    buf_append_str(out, "# Written by `tidegate cluster start`; read again at every start.\n");
-    buf_printf(out,
-               "%s_id = %u\ndata_dir = data\nhost = 127.0.0.1\nhttp_port = %u\nrpc_port = %u\n",
-               node->is_coordinator ? "coordinator" : "participant", node->id, node->http_port,
-               node->rpc_port);
+    buf_printf(out, "http_port = %u\nrpc_port = %u\n", node->http_port, node->rpc_port);
     if (node->is_coordinator)
         buf_printf(out, "raft_port = %u\nmysql_port = %u\n", node->raft_port, node->mysql_port);
     if (node->thrift_port != 0)
         buf_printf(out, "thrift_port = %u\n", node->thrift_port);
     print_coordinators(cluster, node->is_coordinator, out);
+}
+
+static void print_conf(const struct cluster *cluster, const struct cluster_node *node,
+                       const struct cluster_plan *plan, const char *secret, struct buf *out)
+{
+    buf_append_str(out, "# Written by tidegate; read again at every start.\n");
+    buf_printf(out, "%s_id = %u\ndata_dir = data\nhost = 127.0.0.1\n",
+               node->is_coordinator ? "coordinator" : "participant", node->id);
+    print_ports(cluster, node, out);
     buf_printf(out, "cluster_secret = %s\n", secret);
     if (plan->tls)
         buf_append_str(out, "tls_ca_file = ../certs/ca.crt\ntls_cert_file = ../certs/node.crt\n"
@@ -425,4 +465,89 @@ int cluster_dir_make(struct cluster *cluster, const struct cluster_plan *plan,
     if (err == 0)
         err = cluster_file_write(marker, slice_of("", 0), msg);
     return err != 0 ? err : cluster_json_write(cluster, msg);
+}
+
+/* ---- changing ports ---- */
+
+static bool is_port_line(const char *line)
+{
+    static const char *const keys[] = {"http_port",  "rpc_port",    "raft_port",
+                                       "mysql_port", "thrift_port", "coordinators"};
+    const struct slice key = slice_of(line, strcspn(line, " \t=\n"));
+
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
+        if (slice_equal_str(key, keys[i]))
+            return true;
+    return false;
+}
+
+static int sync_path(const char *path, struct tg_errmsg *msg)
+{
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    const int error = fd < 0 || fsync(fd) != 0 ? errno : 0;
+
+    if (fd >= 0)
+        close(fd);
+    return error != 0 ? tg_fail(msg, TG_IO, "could not sync %s: %s", path, strerror(error)) : 0;
+}
+
+static int save_node_ports(const struct cluster *cluster, const struct cluster_node *node,
+                           struct tg_errmsg *msg)
+{
+    char path[CLUSTER_PATH_BYTES];
+    struct buf old = BUF_INIT, conf = BUF_INIT;
+
+    cluster_dir_conf_path(cluster, node, path);
+    int err = cluster_file_read(path, CLUSTER_CONF_BYTES_MAX, &old);
+    const char *line = err == 0 ? buf_cstr(&old) : NULL;
+    if (line == NULL)
+        err = tg_fail(msg, TG_IO, "could not read %s", path);
+    while (line != NULL && *line != '\0') {
+        const size_t len = strcspn(line, "\n");
+
+        if (!is_port_line(line))
+            buf_printf(&conf, "%.*s\n", (int)len, line);
+        line += len + (line[len] == '\n');
+    }
+    print_ports(cluster, node, &conf);
+    if (err == 0)
+        err = cluster_dir_write_node(cluster, node, &conf, msg);
+    buf_close(&old);
+    buf_close(&conf);
+    return err;
+}
+
+static bool has_same_ports(const struct cluster_node *a, const struct cluster_node *b)
+{
+    return a->http_port == b->http_port && a->rpc_port == b->rpc_port &&
+           a->raft_port == b->raft_port && a->mysql_port == b->mysql_port &&
+           a->thrift_port == b->thrift_port;
+}
+
+/* Writes nothing without need, because a node must be able to start on a full disk. */
+int cluster_dir_save_ports(const struct cluster *cluster, struct tg_errmsg *msg)
+{
+    char path[CLUSTER_PATH_BYTES];
+    struct cluster saved = *cluster;
+    bool changed = false;
+    int err = cluster_json_read(&saved, msg);
+
+    for (unsigned i = 0; i < cluster->count; i++)
+        changed = changed || !has_same_ports(&cluster->nodes[i], &saved.nodes[i]);
+    for (unsigned i = 0; i < cluster->count && err == 0; i++) {
+        if (changed)
+            err = save_node_ports(cluster, &cluster->nodes[i], msg);
+        cluster_dir_conf_path(cluster, &cluster->nodes[i], path);
+        if (err == 0)
+            err = sync_path(path, msg);
+        cluster_dir_path(cluster, &cluster->nodes[i], "", path);
+        if (err == 0)
+            err = sync_path(path, msg);
+    }
+    if (err == 0 && changed)
+        err = cluster_json_write(cluster, msg);
+    snprintf(path, sizeof path, "%s/" CLUSTER_JSON_NAME, cluster->dir);
+    if (err == 0)
+        err = sync_path(path, msg);
+    return err != 0 ? err : sync_path(cluster->dir, msg);
 }

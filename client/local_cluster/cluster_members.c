@@ -40,32 +40,30 @@ static int open_client(const struct cluster *cluster, const struct cluster_node 
 
 /* ---- add ---- */
 
-static bool slot_is_used(const struct cluster *cluster, unsigned http_port)
+static bool slot_is_used(const struct cluster *cluster, const struct cluster_node *node)
 {
     for (unsigned i = 0; i < cluster->count; i++)
-        if (cluster->nodes[i].is_coordinator && cluster->nodes[i].http_port == http_port)
+        if (cluster->nodes[i].raft_port == node->raft_port ||
+            cluster->nodes[i].http_port == node->http_port)
             return true;
     return false;
 }
 
-/* Chooses the first unused slot in the cluster's port range. */
+/* Chooses the first unused slot in the cluster's port range. The last node gives the offset, because
+ * `tidegate start` can change the ports of the first. */
 static int choose_ports(const struct cluster *cluster, struct cluster_node *node,
                         struct tg_errmsg *msg)
 {
-    const struct cluster_node *first = &cluster->nodes[0];
-    unsigned base = first->http_port;
+    const struct cluster_node *last = &cluster->nodes[cluster->count - 1];
+    const unsigned first_port =
+        last->is_coordinator ? CLUSTER_RPC_PORT : CLUSTER_PARTICIPANT_RPC_PORT;
+    const unsigned offset =
+        (last->rpc_port - first_port) / CLUSTER_OFFSET_STEP * CLUSTER_OFFSET_STEP;
 
-    for (unsigned i = 0; i < cluster->count; i++)
-        if (cluster->nodes[i].is_coordinator && cluster->nodes[i].http_port < base) {
-            first = &cluster->nodes[i];
-            base = first->http_port;
-        }
-    base -= (base - CLUSTER_HTTP_PORT) % CLUSTER_OFFSET_STEP;
     for (unsigned slot = 0; slot < MEMBER_SLOTS; slot++) {
-        if (slot_is_used(cluster, base + slot))
-            continue;
-        cluster_dir_set_coordinator_ports(node, base - CLUSTER_HTTP_PORT, slot);
-        return cluster_dir_check_ports(node, msg);
+        cluster_dir_set_coordinator_ports(node, offset, slot);
+        if (!slot_is_used(cluster, node))
+            return cluster_dir_check_ports(node, msg);
     }
     return tg_fail(msg, TG_LIMIT, "a local cluster has ports for at most %d coordinators",
                    MEMBER_SLOTS);

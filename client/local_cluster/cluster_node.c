@@ -11,9 +11,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/pidfd.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client/local_cluster/cluster_env.h"
 #include "client/local_cluster/cluster_json.h"
 
 enum { PROC_FILE_BYTES = 4096, CHILD_FD_MAX = 1024, EXEC_STEPS_MAX = 2000 };
@@ -215,10 +217,16 @@ static int find_program(const struct cluster_node *node, char out[PATH_MAX], str
     return 0;
 }
 
+struct child {
+    char *argv[3 + STRING_LIST_MAX + 1];
+    char **environment;
+    int null_fd, log_fd;
+    pid_t parent; /* with which it dies, or 0 */
+};
+
 /* Runs in the child and must be async-signal-safe. Writes errno to error_pipe on failure; a
  * successful exec closes the pipe. */
-static void __attribute__((noreturn))
-exec_child(char *const argv[], int null_fd, int log_fd, int error_pipe)
+static void __attribute__((noreturn)) exec_child(const struct child *child, int error_pipe)
 {
     sigset_t none;
     int error;
@@ -227,18 +235,21 @@ exec_child(char *const argv[], int null_fd, int log_fd, int error_pipe)
     sigprocmask(SIG_SETMASK, &none, NULL);
     signal(SIGPIPE, SIG_DFL);
     setsid();
-    if (dup2(null_fd, 0) >= 0 && dup2(log_fd, 1) >= 0 && dup2(log_fd, 2) >= 0) {
+    if (child->parent != 0 && (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != child->parent))
+        _exit(126);
+    if (dup2(child->null_fd, 0) >= 0 && dup2(child->log_fd, 1) >= 0 &&
+        dup2(child->log_fd, 2) >= 0) {
         for (int fd = 3; fd < CHILD_FD_MAX; fd++)
             if (fd != error_pipe)
                 close(fd);
-        execv(argv[0], argv);
+        execve(child->argv[0], child->argv, child->environment);
     }
     error = errno;
     _exit(write(error_pipe, &error, sizeof error) > 0 ? 127 : 126);
 }
 
 /* Returns the child's pid once exec has succeeded, or -1 with errno set. */
-static pid_t spawn(char *const argv[], int null_fd, int log_fd)
+static pid_t spawn(const struct child *child)
 {
     int error_pipe[2];
     int error = 0;
@@ -247,7 +258,7 @@ static pid_t spawn(char *const argv[], int null_fd, int log_fd)
         return -1;
     pid_t pid = fork();
     if (pid == 0)
-        exec_child(argv, null_fd, log_fd, error_pipe[1]);
+        exec_child(child, error_pipe[1]);
     error = errno;
     close(error_pipe[1]);
     if (pid > 0 && read(error_pipe[0], &error, sizeof error) == (ssize_t)sizeof error) {
@@ -270,36 +281,46 @@ static int record_pid(const struct cluster *cluster, const struct cluster_node *
     return cluster_file_write(path, slice_of(text, (size_t)len), msg);
 }
 
-int cluster_node_start(const struct cluster *cluster, struct cluster_node *node, const char *flag,
-                       struct tg_errmsg *msg)
+int cluster_node_start_with(const struct cluster *cluster, struct cluster_node *node,
+                            const struct string_list *flags, struct tg_errmsg *msg)
 {
     char program[PATH_MAX];
     char conf[CLUSTER_PATH_BYTES];
     char log[CLUSTER_PATH_BYTES];
     char config_flag[] = "--config";
-    char last[CLUSTER_NAME_BYTES] = "";
-    char *argv[] = {program, config_flag, conf, flag != NULL ? last : NULL, NULL};
+    struct child child = {.argv = {program, config_flag, conf},
+                          .parent = cluster->foreground ? getpid() : 0};
     int err = find_program(node, program, msg);
 
     if (err != 0)
         return err;
-    if (flag != NULL)
-        snprintf(last, sizeof last, "%s", flag);
+    memcpy(&child.argv[3], flags->items, flags->count * sizeof flags->items[0]);
     cluster_dir_conf_path(cluster, node, conf);
     cluster_dir_path(cluster, node, "log", log);
-    int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
-    int log_fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-    pid_t pid = null_fd < 0 || log_fd < 0 ? -1 : spawn(argv, null_fd, log_fd);
+    child.environment = cluster_env_for(cluster, node);
+    child.null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    child.log_fd = cluster->foreground ? fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0)
+                                       : open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    pid_t pid = child.null_fd < 0 || child.log_fd < 0 ? -1 : spawn(&child);
     if (pid < 0)
         err = tg_fail(msg, TG_IO, "could not start %s: %s", node->name, strerror(errno));
-    if (null_fd >= 0)
-        close(null_fd);
-    if (log_fd >= 0)
-        close(log_fd);
+    if (child.null_fd >= 0)
+        close(child.null_fd);
+    if (child.log_fd >= 0)
+        close(child.log_fd);
+    free(child.environment);
     if (err != 0)
         return err;
     node->pid = pid;
-    return record_pid(cluster, node, msg);
+    return cluster->foreground ? 0 : record_pid(cluster, node, msg);
+}
+
+int cluster_node_start(const struct cluster *cluster, struct cluster_node *node, const char *flag,
+                       struct tg_errmsg *msg)
+{
+    const struct string_list flags = {.items = {flag}, .count = flag != NULL};
+
+    return cluster_node_start_with(cluster, node, &flags, msg);
 }
 
 void cluster_node_log_tail(const struct cluster *cluster, const struct cluster_node *node,

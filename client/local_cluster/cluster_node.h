@@ -18,6 +18,10 @@ enum {
  * Errors: TG_NOT_FOUND (no executable), TG_IO. */
 int cluster_node_start(const struct cluster *cluster, struct cluster_node *node, const char *flag,
                        struct tg_errmsg *msg);
+/* The same with any flags. In the foreground, the output goes to this process's stderr, no file is
+ * written, and the server is killed when the calling thread ends. */
+int cluster_node_start_with(const struct cluster *cluster, struct cluster_node *node,
+                            const struct string_list *flags, struct tg_errmsg *msg);
 /* Whether node->pid is a live process of this node. An exiting process keeps its data directory
  * lock and its ports until the kernel has torn it down, so this waits for it (up to
  * CLUSTER_KILL_MS): once it returns false, the node can be started. */

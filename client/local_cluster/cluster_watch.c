@@ -48,6 +48,11 @@ static bool responds(const struct cluster *cluster, const struct cluster_node *n
     return ok;
 }
 
+bool cluster_watch_serves(const struct cluster *cluster, const struct cluster_node *node)
+{
+    return responds(cluster, node);
+}
+
 /* Marks the listed ids in `has`, and their liveness in `alive` unless it is NULL. */
 static void parse_nodes(const struct json_value *list, bool *has, bool *alive)
 {

@@ -4,6 +4,7 @@
 A command must succeed unless it ends with a comment whose last word is "fails" or "refused".
 Other blocks (```text for output, ```console for commands that cannot run here) are ignored."""
 
+import contextlib
 import re
 import subprocess
 
@@ -12,6 +13,7 @@ import pytest
 import reference_pages
 import tide
 from doc_commands import relocate
+from single_node import SingleNode
 
 ERROR_RESPONSE = re.compile(r'"Status": "Fail"|"status": "(?!Success|OK)|"code":[1-9]')
 EXPECTED_FAILURE = re.compile(r"#.*\b(fails|refused)$")
@@ -31,13 +33,19 @@ def commands(document):
     return [command for command in found if command]
 
 
-def run_commands(script, c):
+def run_commands(script, c, foreground):
+    """`tidegate start` runs until a `cluster start`, or until the ExitStack `foreground` closes."""
     state = f"{c.top}/variables"  # carries shell variables from one command to the next
     prologue = (
         f"set -a; . {state} 2>/dev/null; PATH={tide.BIN}:$PATH; trap 'export -p >{state}' EXIT\n"
     )
     node_down = False
     for command in script:
+        if start := re.fullmatch(r"build/bin/tidegate start --dir /tmp/(\S+)", command):
+            foreground.enter_context(SingleNode(c, folder=f"{c.top}/{start[1]}"))
+            continue
+        if "cluster start" in command:
+            foreground.close()
         result = subprocess.run(
             ["bash", "-c", prologue + relocate(command, c)],
             cwd=c.top,
@@ -66,17 +74,22 @@ PAGES = {
     "docs/operate/backup.md": [],
     "docs/operate/operations.md": ["docs/operate/monitoring.md"],
     "docs/operate/security.md": [],
+    "docs/operate/single-node.md": [],
     "docs/operate/tls.md": [],
     "docs/reference/mysql.md": [],
 }
+SLOW_PAGES = ["docs/operate/single-node.md"]
 
 
-@pytest.mark.parametrize("page", PAGES)
+@pytest.mark.parametrize(
+    "page", [pytest.param(p, marks=[pytest.mark.slow] * (p in SLOW_PAGES)) for p in PAGES]
+)
 def test_examples(cluster, page):
     script = commands(page)
-    stop = max(i for i, command in enumerate(script) if "cluster stop" in command)
+    stop = max((i for i, line in enumerate(script) if "cluster stop" in line), default=len(script))
     script[stop:stop] = [command for other in PAGES[page] for command in commands(other)]
-    run_commands(script, cluster(start=False))
+    with contextlib.ExitStack() as foreground:
+        run_commands(script, cluster(start=False), foreground)
 
 
 def test_generated_files_are_current():

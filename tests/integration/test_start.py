@@ -1,0 +1,151 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`tidegate start`, and options from the environment."""
+
+import contextlib
+import json
+import os
+import pty
+import re
+import signal
+import socket
+from pathlib import Path
+
+import pytest
+
+import tide
+from single_node import SingleNode
+from tide import wait_until
+
+
+def arguments(node):
+    return Path(f"/proc/{node.pid}/cmdline").read_text()
+
+
+def test_lifecycle(cluster):
+    c = cluster(start=False, tls=False)
+    os.makedirs(f"{c.folder}/lost+found")
+    start = "tidegate", "start", "--dir", c.folder, "--port-offset", c.ports.offset
+    with socket.create_server(("127.0.0.1", 8040 + c.ports.offset)):
+        assert "(HTTP port of participant-1) is in use" in tide.run(*start, status=1)
+
+    env = {"TIDEGATE_MEMORY_BYTES": "1g", "TIDEGATE_DATA_DIR": "/missing"}
+    with SingleNode(c, env=env) as single:
+        coordinator, participant = c.nodes()
+        assert f"http://{coordinator.http}/ui" in single.output()
+        assert "INFO" in single.output()
+        assert [int(re.search(r"bytes=(\d+)", arguments(n))[1]) >> 20 for n in c.nodes()] == [
+            256,
+            768,
+        ]
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection(("127.0.0.2", 8030 + c.ports.offset))
+        for command in start, ("tidegate", "cluster", "stop", "--dir", c.folder):
+            assert "in use by a running tidegate start" in tide.run(*command, status=1)
+        c.sql("CREATE DATABASE d")
+        c.create_table("t", "k INT")
+        c.load_ok("t", b"1\n")
+        single.process.kill()
+        single.wait()
+        wait_until("the servers exit", lambda: not any(n.alive() for n in c.nodes()))
+
+    with SingleNode(c) as single:
+        assert c.scan("t") == [["1"]]
+        participant.signal(signal.SIGKILL)
+        assert single.wait() == 1 and not coordinator.alive()
+        assert "participant-1 was ended by signal 9" in single.output()
+
+    with SingleNode(c) as single:
+        participant.signal(signal.SIGSTOP)
+        single.process.send_signal(signal.SIGINT)
+        wait_until("it begins to stop", lambda: "Ctrl-C again" in single.output())
+        c.sql("CREATE DATABASE coordinator_still_serves")
+        single.process.send_signal(signal.SIGINT)
+        assert single.wait() == 1 and not any(n.alive() for n in c.nodes())
+
+
+def test_password_and_json_logs(cluster):
+    c = cluster(start=False, tls=False)
+    port = c.ports.spare[0]
+    env = {"TIDEGATE_PASSWORD": "sesame", "TIDEGATE_LOG_FORMAT": "json"}
+    with SingleNode(c, env={**env, "TIDEGATE_HTTP_PORT": str(port)}) as single:
+        address = f"127.0.0.2:{port}"
+        client = "--url", address, "-p", "sesame"
+        tide.run("tidegate", "sql", *client, "CREATE DATABASE d", "CREATE TABLE d.t (k INT)")
+        assert "Access denied" in tide.run(
+            "tidegate", "sql", "--url", address, "SELECT 1", status=1
+        )
+        assert not any("sesame" in arguments(n) + Path(n.conf).read_text() for n in c.nodes())
+
+        # A client behind a mapped port is never sent to another address.
+        auth = tide.basic_auth("root", "sesame")
+        headers = {"Host": "mapped.example:1234", "Expect": "100-continue"}
+        load = tide.request(address, "PUT", "/api/d/t/_stream_load", b"1\n", headers, auth=auth)
+        assert load.status == 200 and load.json()["Status"] == "Success"
+        assert tide.request(address, "GET", "/api/d/t/_scan", auth=auth).json() == {"k": 1}
+        del headers["Expect"]
+        backends = tide.request(address, "GET", "/api/backends", None, headers, auth=auth)
+        assert '"ip":"mapped.example","http_port":1234' in backends.text()
+        both = {"Authorization": auth, "Content-Length": "1", "Transfer-Encoding": "chunked"}
+        with tide.send(address, "PUT", "/api/d/t/_stream_load", both) as sock:
+            assert tide.read_response(sock).status == 400
+
+    lines = [json.loads(line) for line in single.output().splitlines()]
+    assert {line["program"] for line in lines} == {"tidegate", "coordinator", "participant"}
+    assert {tuple(line) for line in lines} == {("time", "level", "program", "module", "message")}
+
+
+@pytest.mark.slow
+def test_other_ports_and_a_terminal(cluster):
+    c = cluster(start=False, tls=False)
+    with SingleNode(c):
+        c.sql("CREATE DATABASE d")
+        c.create_table("t", "k INT")
+    c.by_name.clear()
+    with contextlib.closing(c.ports), contextlib.ExitStack() as stack:
+        c.ports = tide.Ports()
+        ends = [stack.enter_context(open(fd, "r+b", 0)) for fd in pty.openpty()]
+        with SingleNode(c, stderr=ends[1]):
+            assert all("--log-level=warn" in arguments(n) for n in c.nodes())
+            c.load_ok("t", b"1\n")
+
+
+@pytest.mark.slow
+@pytest.mark.unsanitized  # the leak detector needs ptrace and its own /proc
+def test_as_process_1(cluster):
+    prefix = "unshare", "--user", "--map-user=10001", "--pid", "--fork", "--kill-child"
+    if "unshare:" in tide.run("tidegate", "--version", prefix=prefix, status=None):
+        pytest.skip("could not create a PID namespace")
+    c = cluster(start=False, tls=False)
+    with SingleNode(c, prefix=prefix, env={"HOME": "/missing"}) as single:
+        c.sql("CREATE DATABASE d")
+        os.kill(single.children()[0], signal.SIGTERM)
+        assert single.wait() == 0
+
+
+@pytest.mark.parametrize("role", ["coordinator", "participant"])
+def test_variables_of_a_server(role):
+    def refusal(*flags, **variables):
+        env = {f"TIDEGATE_{name}": value for name, value in variables.items()}
+        return tide.run(f"tidegate-{role}", *flags, env=env, status=2)
+
+    assert "TIDEGATE_HTTP_PORT: http_port: 'x' is not" in refusal(HTTP_PORT="x")
+    assert "(TIDEGATE_LOG_LEVEL is set)" in refusal(DATA_DIR="/missing", LOG_LEVEL="loud")
+    assert "(TIDEGATE_HOST is set)" in refusal(DATA_DIR="/missing", HOST="0.0.0.0")
+    assert "unknown option" in json.loads(refusal("--colour", LOG_FORMAT="json"))["message"]
+    for typo, meant in ("HTP_PORT", "HTTP_PORT"), ("MEMORY", "MEMORY_BYTES"), ("host", "HOST"):
+        assert f"did you mean TIDEGATE_{meant}?" in refusal(**{typo: "1"})
+
+    others = "URL USER PASSWORD CA_FILE BIN DEPS KEEP SOURCE VERSION NAME SERVICE_HOST SERVICE_PORT"
+    foreign = dict.fromkeys([*others.split(), "SERVICE_PORT_HTTP", "PORT_8030_TCP_PORT"], "1")
+    foreign |= dict.fromkeys(map(str.upper, tide.OPTION_NAMES), "")
+    for service in "", "HTTP_", "RPC_", "COORDINATOR_", "HTTPS_":
+        foreign[f"{service}PORT"] = "tcp://10.0.0.1:8030"
+    assert refusal(**foreign) == f"tidegate-{role}: data_dir is required\n"
+
+
+def test_local_cluster_ignores_variables_that_would_break_it(cluster):
+    env = {"DATA_DIR": "/missing", "HTTP_PORT": "1", "HOST": "192.0.2.1", "TLS_CA_FILE": "/missing"}
+    env |= {"ZONE": "inherited", "LOG_LEVEL": "loud"}
+    info = ["log_level=info"]
+    c = cluster(1, 1, info, info, env={f"TIDEGATE_{name}": value for name, value in env.items()})
+    assert "inherited" in c.coordinators[0].get("/api/nodes").text()
