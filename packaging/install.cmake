@@ -15,6 +15,9 @@ execute_process(COMMAND "${source}/manuals.py" "${build}/bin" "${stage}/share"
 if(CMAKE_INSTALL_PREFIX STREQUAL "/usr") # where Debian's zsh looks
   file(RENAME "${stage}/share/zsh/site-functions" "${stage}/share/zsh/vendor-completions")
 endif()
+# systemd expands % in the whole command, and $ in its arguments.
+string(REPLACE "%" "%%" unit_prefix "${CMAKE_INSTALL_PREFIX}")
+string(REGEX REPLACE "[%$]" "\\0\\0" unit_config_dir "${config_dir}")
 foreach(role coordinator participant)
   configure_file("${source}/tidegate.service.in"
                  "${stage}/lib/systemd/system/tidegate-${role}.service" @ONLY)

@@ -27,7 +27,7 @@ def install(prefix):
 
 @pytest.fixture(scope="module")
 def prefix(tmp_path_factory):
-    return install(tmp_path_factory.mktemp("prefix"))
+    return install(tmp_path_factory.mktemp("prefix") / "with space, 100%n")
 
 
 def complete(prefix, *words):
