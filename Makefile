@@ -4,6 +4,9 @@
 #   make               build the programs into build/bin
 #   make install       install them with services and man pages: PREFIX=/usr/local DESTDIR=
 #   make deb           a Debian package, in build
+#   make dist          an archive that needs only glibc, in build/dist
+#   make image         a container image: IMAGE=tidegate:latest BASE_IMAGE=debian:12-slim
+#                      ENGINE=docker, podman or buildah; ARCHIVE=FILE uses that instead of compiling
 #   make demo          start a local cluster and run a guided tour
 #   make playground    leave a cluster with the demo data running, for the web console
 #   make check         C unit tests only
@@ -34,6 +37,7 @@
 #   make mutants       check that the tests catch deliberately injected bugs
 #   make test-bare     setup and demo in a minimal Debian chroot (root)
 #   make test-package  install the package and load into it in Debian 12 and 13 chroots (root)
+#   make test-dist     the same for the archive
 
 JOBS ?= $(shell nproc)
 # Stages that mostly wait come first, while the later ones are built. Chaos needs an idle machine.
@@ -53,7 +57,7 @@ PYTHON = $(VENV)/python
 
 .PHONY: all setup setup-test setup-ci rigs demo playground check test ci test-engines format bench clean \
 	bench-aging distclean tsan simulate chaos failover powercut failpoints sweep fuzz mutants test-bare
-.PHONY: install deb test-package test-sources test-upgrade bench-peers bench-growth
+.PHONY: install deb dist image test-package test-dist test-sources test-upgrade bench-peers bench-growth
 .NOTPARALLEL:
 .SILENT:
 
@@ -69,6 +73,13 @@ deb: all
 	scripts/setup package
 	rm -f build/tidegate_*.deb
 	umask 022 && cd build && cpack
+
+dist: all
+	scripts/setup dist
+	packaging/dist.py build
+
+image:
+	scripts/build-image
 
 setup:
 	scripts/setup build
@@ -178,6 +189,12 @@ test-package: deb
 	scripts/setup bare
 	for suite in bookworm trixie; do \
 	    scripts/test-bare 'tests/package/install.sh /tmp/*.deb' $$suite build/tidegate_*.deb || exit; \
+	done
+
+test-dist: dist
+	scripts/setup bare
+	for suite in bookworm trixie; do \
+	    scripts/test-bare 'tests/package/archive.sh /tmp/*.tar.gz' $$suite build/dist/* || exit; \
 	done
 
 clean:

@@ -13,6 +13,7 @@
 #include <strings.h>
 
 #include "common/base/address.h"
+#include "common/base/bundle.h"
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/doris_status.h"
@@ -237,9 +238,9 @@ static bool configure(struct client *client, const struct client_options *option
 {
     /* Longer than the idle timeout: a body is never sent without 100 Continue. */
     long expect_ms = INT32_MAX;
+    const char *ca_file = has_ca(options) ? options->ca_file : bundle_ca_file();
 
-    if (has_ca(options) &&
-        !(SET(client, CAINFO, options->ca_file) && SET(client, CAPATH, (char *)NULL)))
+    if (ca_file != NULL && !(SET(client, CAINFO, ca_file) && SET(client, CAPATH, (char *)NULL)))
         return false;
     return SET(client, HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(client, PROXY, "") &&
            SET(client, NOSIGNAL, 1L) && SET(client, PATH_AS_IS, 1L) &&

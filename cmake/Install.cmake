@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# What `make install` and `make deb` add to the programs.
+# What `make install`, `make deb` and `make dist` add to the programs.
 install(CODE "set(build \"${CMAKE_BINARY_DIR}\")")
 install(SCRIPT packaging/install.cmake)
 install(FILES packaging/sysusers.conf DESTINATION lib/sysusers.d RENAME tidegate.conf)

@@ -11,6 +11,7 @@
 #include <strings.h>
 
 #include "common/base/address.h"
+#include "common/base/bundle.h"
 #include "common/base/clock.h"
 #include "common/s3/s3_xml.h"
 
@@ -145,6 +146,7 @@ static bool set_connection(struct transfer *t)
     const struct object_settings *s = &t->options.settings;
     struct curl_blob ca = {(void *)s->ca_pem, s->ca_pem != NULL ? strlen(s->ca_pem) : 0,
                            CURL_BLOB_COPY};
+    const char *ca_file = s->ca_file != NULL ? s->ca_file : bundle_ca_file();
 
     /* A proxy would hide the address from the policy. */
     if (t->options.hosts != NULL &&
@@ -156,8 +158,8 @@ static bool set_connection(struct transfer *t)
            SET(t, BUFFERSIZE, (long)RECEIVE_BYTES) && SET(t, ERRORBUFFER, t->error) &&
            SET(t, WRITEFUNCTION, on_body) && SET(t, WRITEDATA, t) &&
            SET(t, HEADERFUNCTION, on_header) && SET(t, HEADERDATA, t) &&
-           (s->ca_pem == NULL || SET(t, CAINFO_BLOB, &ca)) &&
-           (s->ca_file == NULL || SET(t, CAINFO, s->ca_file));
+           (s->ca_pem != NULL ? SET(t, CAINFO_BLOB, &ca)
+                              : ca_file == NULL || SET(t, CAINFO, ca_file));
 }
 
 /* Idle connections stay in the multi handle. */

@@ -5,12 +5,14 @@
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <unistd.h>
 
+#include "common/base/bundle.h"
 #include "common/base/calendar.h"
 #include "common/base/endian.h"
 #include "common/base/err.h"
@@ -201,11 +203,10 @@ static bool is_zone_name(const char *name)
            strcasestr(name, "localtime") == NULL && strcasestr(name, "posixrules") == NULL;
 }
 
-/* Respells each path component below TIME_ZONE_DIR as its directory lists it. */
-static void correct_case(char *path)
+/* Respells each path component after the first `known` bytes as its directory lists it. */
+static void correct_case(char *path, size_t known)
 {
-    for (char *slash = path + strlen(TIME_ZONE_DIR); slash != NULL;
-         slash = strchr(slash + 1, '/')) {
+    for (char *slash = path + known; slash != NULL; slash = strchr(slash + 1, '/')) {
         size_t len = strcspn(slash + 1, "/");
 
         *slash = 0;
@@ -220,14 +221,14 @@ static void correct_case(char *path)
     }
 }
 
-static int read_zone(const char *name, struct time_zone *zone)
+static int read_zone(const char *dir, const char *name, struct time_zone *zone)
 {
-    char path[sizeof TIME_ZONE_DIR + 1 + ZONE_NAME_MAX];
+    char path[PATH_MAX + 1 + ZONE_NAME_MAX];
     uint8_t bytes[FILE_BYTES_MAX];
 
-    snprintf(path, sizeof path, TIME_ZONE_DIR "/%.*s", ZONE_NAME_MAX, name);
+    snprintf(path, sizeof path, "%s/%.*s", dir, ZONE_NAME_MAX, name);
     if (access(path, F_OK) != 0)
-        correct_case(path);
+        correct_case(path, strlen(dir));
     FILE *file = fopen(path, "re");
     if (file == NULL)
         return errno == ENOENT || errno == ENOTDIR ? TG_NOT_FOUND : TG_IO;
@@ -248,7 +249,12 @@ static int open_zone(const char *name, struct time_zone *zone)
         return parse_fixed_offset(offset, &zone->offset) ? 0 : TG_NOT_FOUND;
     if (strcasecmp(name, "CST") == 0) /* China Standard Time, as in Doris */
         name = "Asia/Shanghai";
-    return is_zone_name(name) ? read_zone(name, zone) : TG_NOT_FOUND;
+    if (!is_zone_name(name))
+        return TG_NOT_FOUND;
+    int err = read_zone(TIME_ZONE_DIR, name, zone);
+    if (err == TG_NOT_FOUND && bundle_zone_dir() != NULL)
+        err = read_zone(bundle_zone_dir(), name, zone);
+    return err;
 }
 
 int time_zone_open(const char *name, struct time_zone *zone)

@@ -11,12 +11,7 @@ take_load() {
     ip link set lo up
     "$1/systemctl" enable --now tidegate-coordinator tidegate-participant
     export TIDEGATE_CA_FILE=/etc/tidegate/ca.crt TIDEGATE_PASSWORD=password
-    until tidegate node list | grep yes; do sleep 0.2; done
-    tidegate sql 'CREATE DATABASE d'
-    tidegate sql 'CREATE TABLE d.t (k INT) DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1
-                  PROPERTIES ("replication_num" = "1")'
-    seq 1000 | tidegate load -D d -t t -
-    tidegate sql 'SELECT sum(k) FROM d.t' | grep -w 500500
+    "$1/load.sh"
 }
 
 apt-get install -qq --no-install-recommends "$package" >/dev/null

@@ -5,6 +5,7 @@
 #include <netdb.h>
 #include <string.h>
 
+#include "common/base/bundle.h"
 #include "common/base/log.h"
 #include "common/source/kafka_settings.h"
 
@@ -112,6 +113,9 @@ static int configure(struct kafka_client *client, rd_kafka_conf_t *conf, struct 
     for (uint32_t i = 0; err == 0 && i < source->count; i++)
         err =
             set(conf, kafka_settings_client_name(source->list[i].name), source->list[i].value, msg);
+    if (err == 0 && properties_get(source, "property.ssl.ca.pem") == NULL &&
+        bundle_ca_file() != NULL)
+        err = set(conf, "ssl.ca.location", bundle_ca_file(), msg);
     client->needs_waking = set(conf, "fetch.queue.backoff.ms", "10", NULL) != 0;
     rd_kafka_conf_set_opaque(conf, client);
     rd_kafka_conf_set_error_cb(conf, on_error);

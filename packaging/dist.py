@@ -1,0 +1,236 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Packs what CMake installs, and everything that it needs except glibc, into BUILD_DIR/dist.
+
+Usage: packaging/dist.py BUILD_DIR
+
+The archive is laid out like /usr/local. Its libraries and data are unchanged copies of this system's,
+whose dpkg database gives their versions and licenses. The same programs and packages give the same
+bytes; all times are SOURCE_DATE_EPOCH, by default that of the last commit. CPack is not used because
+it fixes neither the order nor the owner of files.
+"""
+
+import gzip
+import hashlib
+import json
+import os
+import platform
+import re
+import shutil
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+import uuid
+from pathlib import Path
+from urllib.parse import quote
+
+SOURCE = Path(__file__).resolve().parents[1]
+DOC = "share/doc/tidegate"
+# Compiled into the programs, with a file that leads to the package if scripts/build-libraries did not
+# supply the source. Those without one are otherwise shared libraries.
+COMPILED_IN = {
+    "raft": "/usr/include/raft.h",
+    "nanoarrow": "/usr/include/nanoarrow/nanoarrow.h",
+    "flatcc": "/usr/lib/*/libflatccrt.a",
+    "yyjson": None,
+    "inih": None,
+    "llhttp": "/usr/*/llhttp.h",
+    "chart.js": "/usr/share/javascript/chart.js/chart.min.js",
+    "msgpack-c": "/usr/include/msgpack.h",
+    "uthash": "/usr/include/uthash.h",
+}
+
+
+def output(*command, **env):
+    env = os.environ | {"LC_ALL": "C"} | env
+    return subprocess.check_output(command, text=True, env=env).strip()
+
+
+def sha256(path):
+    return hashlib.sha256(path.read_bytes()).hexdigest()
+
+
+def package_of(path):
+    """dpkg may know a file by its name from before the merge of /lib and /usr/lib."""
+    names = {str(path), str(path).removeprefix("/usr")}
+    found = subprocess.run(["dpkg-query", "--search", *names], capture_output=True, text=True)
+    if not (owner := re.search(r"^([^\s,]+)(, .*)?: /", found.stdout, re.M)):
+        sys.exit(f"dist: could not find the license of {path}: it belongs to no Debian package")
+    return owner[1]
+
+
+class Bundle:
+    """The archive's directory, and the components of its bill of materials."""
+
+    def __init__(self, root):
+        self.root = root
+        self.components = {}
+
+    def add_package(self, package, kind="library"):
+        """Records a package and copies its license. Returns its component."""
+        if package not in self.components:
+            fields = "${Package} ${Version} ${Architecture} ${source:Package} ${source:Version}"
+            name, version, arch, *source = output("dpkg-query", "-Wf", fields, package).split()
+            license = f"{DOC}/licenses/{name}"
+            shutil.copyfile(f"/usr/share/doc/{name}/copyright", self.root / license)
+            system = platform.freedesktop_os_release()
+            distro = f"{system['ID']}-{system.get('VERSION_ID', 'unstable')}"
+            self.components[package] = {
+                "type": kind,
+                "name": name,
+                "version": version,
+                "purl": f"pkg:deb/{system['ID']}/{name}@{quote(version)}?arch={arch}"
+                f"&distro={distro}&upstream={quote('@'.join(source))}",
+                "licenses": [{"license": {"name": f"see {license}"}}],
+            }
+        return self.components[package]
+
+    def file_component(self, name):
+        hashes = [{"alg": "SHA-256", "content": sha256(self.root / name)}]
+        return {"type": "file", "name": name, "hashes": hashes}
+
+    def add_libraries(self, programs):
+        """glibc stays outside: it must match the host's loader, name services and encodings."""
+        listing = output("ldd", *programs, LD_LIBRARY_PATH="")
+        if missing := re.findall(r"(\S+) => not found", listing):
+            sys.exit(f"dist: could not find the libraries {' '.join(missing)}")
+        (self.root / "lib/tidegate").mkdir()
+        for name, path in sorted(set(re.findall(r"(\S+) => (/.*) \(", listing))):
+            package = package_of(Path(path).resolve())
+            if package.split(":")[0] == "libc6":
+                continue
+            if output("patchelf", "--print-rpath", path):
+                sys.exit(f"dist: could not bundle {path}: it has a search path of its own")
+            shutil.copyfile(path, self.root / "lib/tidegate" / name)
+            files = self.add_package(package).setdefault("components", [])
+            files.append(self.file_component(f"lib/tidegate/{name}"))
+        # Unlike RUNPATH, RPATH also applies to the libraries' own dependencies.
+        for program in programs:
+            output("patchelf", "--force-rpath", "--set-rpath", "$ORIGIN/../lib/tidegate", program)
+
+    def add_compiled_in(self, deps):
+        copyright = (self.root / DOC / "copyright").read_text()
+        licenses = dict(re.findall(r"^Work: (.*)\n(?:.+\n)+?License: (.*)", copyright, re.M))
+        pins = re.findall(r"^(\w\S*) +version", (SOURCE / "scripts/pins.txt").read_text(), re.M)
+        if set(licenses) != set(COMPILED_IN) | set(pins) or set(pins) - set(COMPILED_IN):
+            sys.exit("dist: pins.txt, debian/copyright and COMPILED_IN list different libraries")
+        for name, file in COMPILED_IN.items():
+            # nanoarrow's source includes a copy of flatcc.
+            stamp = deps / f"{'nanoarrow' if name == 'flatcc' else name}.stamp"
+            if stamp.exists():
+                component = self.components[name] = {"type": "library", "name": name}
+                if name in pins:
+                    version = stamp.read_text().split()[0]
+                    component |= {"version": version, "purl": f"pkg:generic/{name}@{version}"}
+            elif file:
+                component = self.add_package(package_of(file))
+            else:
+                continue
+            component["licenses"] = [{"expression": licenses[name]}]
+
+    def add_data(self):
+        """See common/base/bundle.h."""
+        share = self.root / "share/tidegate"
+        unused = shutil.ignore_patterns("localtime", "posix", "posixrules", "right")
+        shutil.copytree("/usr/share/zoneinfo", share / "zoneinfo", ignore=unused)
+        self.add_package("tzdata", "data")
+        # Not /etc/ssl/certs, which may hold this machine's private authorities.
+        authorities = sorted(Path("/usr/share/ca-certificates/mozilla").iterdir())
+        (share / "ca-certificates.crt").write_text("\n".join(p.read_text() for p in authorities))
+        files = [self.file_component("share/tidegate/ca-certificates.crt")]
+        self.add_package("ca-certificates", "data")["components"] = files
+
+    def least_glibc(self):
+        files = [*self.root.glob("bin/*"), *self.root.glob("lib/tidegate/*")]
+        versions = re.findall(r"Name: GLIBC_([\d.]+)", output("readelf", "--version-info", *files))
+        return max(versions, key=lambda version: [int(part) for part in version.split(".")])
+
+    def bill_of_materials(self, version, epoch):
+        """In CycloneDX 1.5."""
+        programs = [self.file_component(f"bin/{p.name}") for p in sorted(self.root.glob("bin/*"))]
+        tidegate = {
+            "type": "application",
+            "bom-ref": "tidegate",
+            "name": "tidegate",
+            "version": version,
+            "licenses": [{"expression": "Apache-2.0"}],
+            "properties": [{"name": "tidegate:least-glibc", "value": self.least_glibc()}],
+            "components": programs,
+        }
+        components = [{"bom-ref": ref} | c for ref, c in sorted(self.components.items())]
+        return {
+            "bomFormat": "CycloneDX",
+            "specVersion": "1.5",
+            "serialNumber": uuid.uuid5(uuid.NAMESPACE_OID, json.dumps([tidegate, components])).urn,
+            "version": 1,
+            "metadata": {
+                "timestamp": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(epoch)),
+                "component": tidegate,
+            },
+            "components": components,
+            "dependencies": [{"ref": "tidegate", "dependsOn": sorted(self.components)}],
+        }
+
+
+def write_checksums(directory):
+    files = sorted(path for path in directory.rglob("*") if path.is_file())
+    lines = [f"{sha256(path)}  {path.relative_to(directory)}\n" for path in files]
+    (directory / "SHA256SUMS").write_text("".join(lines))
+
+
+def write_archive(root, path, epoch):
+    def normalize(member):
+        mode = 0o755 if member.isdir() or member.name.startswith(f"{root.name}/bin/") else 0o644
+        member.mode, member.mtime = mode, epoch
+        member.uid, member.gid, member.uname, member.gname = 0, 0, "root", "root"
+        return member
+
+    with gzip.GzipFile(path, "wb", compresslevel=6, mtime=0) as compressed:
+        with tarfile.open(fileobj=compressed, mode="w") as archive:
+            archive.add(root, root.name, filter=normalize)  # in sorted order
+
+
+def source_date():
+    """Outside a repository, the change log stands for the last commit."""
+    epoch = os.environ.get("SOURCE_DATE_EPOCH") or output(
+        "sh", "-c", 'git -C "$0" log -1 --format=%ct 2>/dev/null || true', SOURCE
+    )
+    return int(epoch or (SOURCE / "CHANGELOG.md").stat().st_mtime)
+
+
+def main(build):
+    if not shutil.which("dpkg-query"):
+        sys.exit("dist: the archive can be built only on Debian or Ubuntu; try `make image`")
+    cache = dict(re.findall(r"^(\w+):\w+=(.*)", (build / "CMakeCache.txt").read_text(), re.M))
+    version, epoch = cache["CMAKE_PROJECT_VERSION"], source_date()
+    name = f"tidegate-{version}-linux-{platform.machine()}"
+    dist = build / "dist"
+    shutil.rmtree(dist, ignore_errors=True)
+    with tempfile.TemporaryDirectory(dir=build) as stage:
+        output("cmake", "--install", build, "--strip", "--prefix", "/usr/local", DESTDIR=stage)
+        root = Path(stage, "usr/local").rename(Path(stage, name))
+        Path(stage, "etc").rename(root / "etc")
+        shutil.copyfile(SOURCE / "LICENSE", root / "LICENSE")
+        shutil.copytree("/usr/share/common-licenses", root / DOC / "licenses/common")
+
+        bundle = Bundle(root)
+        bundle.add_libraries(sorted(root.glob("bin/*")))
+        bundle.add_compiled_in(Path(cache["TIDEGATE_DEPS"]))
+        bundle.add_data()
+        bill = json.dumps(bundle.bill_of_materials(version, epoch), indent=2) + "\n"
+        (root / DOC / "sbom.cdx.json").write_text(bill)
+        write_checksums(root)
+
+        dist.mkdir()
+        (dist / f"{name}.cdx.json").write_text(bill)
+        write_archive(root, dist / f"{name}.tar.gz", epoch)
+        write_checksums(dist)
+        print(f"{dist}/{name}.tar.gz needs glibc {bundle.least_glibc()} or newer")
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    main(Path(sys.argv[1]).absolute())
