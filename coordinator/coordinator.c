@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sysexits.h>
 #include <unistd.h>
 
 #include "common/base/address.h"
@@ -17,6 +18,7 @@
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/coordinator_parts.h"
 #include "coordinator/data_dir.h"
+#include "coordinator/members_file.h"
 
 enum { SQL_MEMORY_BYTES = 64 << 20 };
 
@@ -54,18 +56,28 @@ static struct daemon_options daemon_options_of(const struct coordinator_options 
                    .label_memory_max = o->label_memory_max,
                    .label_keep_ms = o->label_keep_s * 1000},
         .max_tablets = (uint32_t)o->max_tablets,
-        .state_memory_max = o->state_memory_max};
+        .state_memory_max = o->state_memory_max,
+        .has_no_ids = coordinator_options_discover(o) ||
+                      (o->coordinators[0] == '\0' && o->advertise_host[0] != '\0')};
 }
 
+/* Repeated whenever the id or the members become known, until the core is opened. */
 static int init_core(struct coordinator *c, struct tg_errmsg *msg)
 {
-    struct coordinator_core_options options = {.self = c->options->coordinator_id,
+    struct coordinator_core_options options = {.self = c->id,
+                                               .founding = c->members.founding,
                                                .participant_lease_ms =
                                                    c->options->participant_lease_ms,
                                                .daemons = daemon_options_of(c->options)};
     int err = coordinator_options_addresses(c->options, options.configured.list,
                                             &options.configured.count, msg);
 
+    if (coordinator_options_discover(c->options)) {
+        struct coordinator_info own = options.configured.list[0];
+
+        own.id = c->id;
+        members_file_merge(&c->members.members, &own, &options.configured);
+    }
     coordinator_core_init(&c->core, &options);
     c->own = coordinator_core_configured(&c->core, options.self);
     return err;
@@ -113,15 +125,19 @@ static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
     char listen[ADDRESS_BYTES];
 
     raft_node_options_init(&options);
-    options.id = c->options->coordinator_id;
+    options.id = c->id;
     options.dir = c->raft_dir;
     options.listen_address = address_format(listen, c->options->host, port_of(c->own->raft));
     options.server_count = configured->count;
     for (uint32_t i = 0; i < configured->count; i++)
         options.servers[i] = raft_server_of(&configured->list[i]);
-    options.bootstrap = c->options->bootstrap;
+    options.bootstrap =
+        coordinator_options_discover(c->options) ? c->founds : c->options->bootstrap;
     options.join = c->joins;
-    options.cluster_secret = c->options->cluster_secret;
+    /* Clusters with the same ids, addresses and secret must not mix their logs. */
+    snprintf(c->raft_secret, sizeof c->raft_secret, "%s %016" PRIx64, c->options->cluster_secret,
+             c->members.founding);
+    options.cluster_secret = c->members.founding != 0 ? c->raft_secret : c->options->cluster_secret;
     options.election_timeout_ms = (unsigned)c->options->election_timeout_ms;
     options.heartbeat_ms = (unsigned)c->options->heartbeat_ms;
     options.snapshot_bytes = c->options->snapshot_bytes;
@@ -154,6 +170,7 @@ static void on_members_changed(void *data, const struct coordinator_infos *membe
         servers[count++] = raft_server_of(&members->list[i]);
     }
     raft_node_set_servers(c->raft, servers, count, members->next_id);
+    coordinator_id_save_members(c, members);
 }
 
 static void on_removed(void *data)
@@ -164,11 +181,14 @@ static void on_removed(void *data)
         return;
     log_warn("coordinator", "removed id=%" PRIu64 " reason=%s", c->own->id,
              log_quote("no longer a member of the cluster; shutting down"));
-    coordinator_stop(c, 0);
+    c->retires_log = coordinator_options_discover(c->options);
+    /* One that was started after its removal is wanted, so its supervisor should start it again. */
+    coordinator_stop(c, c->retires_log && !c->had_leader ? EX_TEMPFAIL : 0);
 }
 
 static int open_core(struct coordinator *c, struct tg_errmsg *msg)
 {
+    static const struct coordinator_infos none;
     const char *secret = c->options->cluster_secret;
     struct consensus *consensus = raft_node_consensus(c->raft);
     int err = rpc_network_init(&c->network, c->loop, secret, msg);
@@ -184,7 +204,7 @@ static int open_core(struct coordinator *c, struct tg_errmsg *msg)
                                         .network = &c->network.network,
                                         .consensus = consensus,
                                         .archive = c->archive_store,
-                                        .admitted = c->known,
+                                        .admitted = c->joins ? c->members.members : none,
                                         .members_changed = on_members_changed,
                                         .removed = on_removed,
                                         .data = c};
@@ -265,6 +285,7 @@ static void on_tick(void *data)
     struct raft_node_stats raft;
 
     raft_node_stats(c->raft, &raft);
+    c->had_leader |= raft.leader != 0;
     c->core.dispatch.disk_free_bytes = raft.disk_free_bytes;
     c->core.dispatch.disk = (enum status_disk)raft.disk;
     coordinator_metrics_tick(c);
@@ -291,6 +312,8 @@ static void serve(struct coordinator *c)
     struct tg_errmsg msg = {{0}};
     int err = open_raft(c, &msg);
 
+    if (err == 0)
+        err = coordinator_id_settle(c, &msg);
     if (err == 0)
         err = open_core(c, &msg);
     if (err == 0)
@@ -324,8 +347,7 @@ static void preflight_done(void *data, int err, const char *reason)
         serve(c);
 }
 
-static void join_done(void *data, int err, const char *reason,
-                      const struct coordinator_infos *infos)
+static void join_done(void *data, int err, const char *reason, const struct founders *members)
 {
     struct coordinator *c = data;
 
@@ -335,7 +357,8 @@ static void join_done(void *data, int err, const char *reason,
     }
     log_info("join", "admitted id=%" PRIu64, c->core.dispatch.self);
     c->joins = true;
-    c->known = *infos;
+    c->members = *members;
+    init_core(c, NULL); /* it has succeeded before */
     serve(c);
 }
 
@@ -353,6 +376,53 @@ static int start_join(struct coordinator *c, struct tg_errmsg *msg)
                       join_done, c, &c->join, msg);
 }
 
+static void discovery_done(void *data, uint64_t id, const struct founders *members)
+{
+    struct coordinator *c = data;
+    struct tg_errmsg msg = {{0}};
+
+    if (c->stopping)
+        return;
+    c->founds = members->count > 0;
+    c->joins = !c->founds;
+    log_info("discovery", "%s id=%" PRIu64, c->founds ? "founder" : "admitted", id);
+    int err = coordinator_id_claim(c, id, members, &msg);
+    if (err == 0)
+        err = init_core(c, &msg);
+    if (err != 0)
+        fail_start(c, err, msg.text);
+    else
+        serve(c);
+}
+
+static void describe_discovery(void *data, const struct msg_status *request,
+                               struct msg_status_reply *reply)
+{
+    discovery_status(((struct coordinator *)data)->discovery, request, reply);
+}
+
+static int start_discovery(struct coordinator *c, const struct raft_dir *dir, struct tg_errmsg *msg)
+{
+    struct discovery_options options = {.options = c->options,
+                                        .own = *c->own,
+                                        .was_member = dir->kind == RAFT_DIR_LOST ||
+                                                      c->members.members.count > 0,
+                                        .former = &c->members.members,
+                                        .done = discovery_done,
+                                        .data = c};
+    int err = join_nonce(c->options->data_dir, 0, random_system(), &options.nonce, msg);
+
+    if (err == 0)
+        err = discovery_start(c->loop, &options, &c->discovery, msg);
+    if (err != 0)
+        return err;
+    c->handlers.phase = STATUS_JOINING;
+    c->handlers.hide_status = false;
+    c->handlers.describe = describe_discovery;
+    c->handlers.data = c;
+    return 0;
+}
+
 static int start(struct coordinator *c, struct tg_errmsg *msg)
 {
     struct raft_dir dir = {0};
@@ -366,7 +436,11 @@ static int start(struct coordinator *c, struct tg_errmsg *msg)
         err = raft_dir_inspect(c->raft_dir, &dir, msg);
     bool fresh = err == 0 && (dir.kind == RAFT_DIR_EMPTY || dir.kind == RAFT_DIR_PARTIAL);
     if (err == 0)
-        err = data_dir_claim(c->lock, c->options->coordinator_id, fresh, msg);
+        err = coordinator_id_load(c, dir.kind == RAFT_DIR_COMPLETE, msg);
+    if (err == 0 && c->id != 0)
+        err = data_dir_claim(c->lock, c->id, fresh, msg);
+    if (err == 0)
+        err = init_core(c, msg);
     if (err == 0)
         err = open_rpc(c, msg);
     if (err == 0)
@@ -374,6 +448,8 @@ static int start(struct coordinator *c, struct tg_errmsg *msg)
     if (err != 0)
         return err;
     c->handlers.hide_status = !fresh;
+    if (c->id == 0)
+        return start_discovery(c, &dir, msg);
     if (dir.kind != RAFT_DIR_COMPLETE && c->options->join)
         return start_join(c, msg);
     if (fresh && c->options->bootstrap && c->core.dispatch.peer_count > 1)
@@ -390,6 +466,7 @@ int coordinator_run(const struct coordinator_options *options)
     int err;
 
     c.options = options;
+    c.id = options->coordinator_id;
     c.lock = -1;
     init_memory(&c);
     c.connections =
@@ -411,6 +488,10 @@ int coordinator_run(const struct coordinator_options *options)
     loop_close(c.loop);
     tls_close(c.tls);
     guard_close(c.guard);
+    if (c.retires_log && data_dir_retire_log(c.raft_dir, &msg) != 0) {
+        log_error("coordinator", "log_not_retired reason=%s", log_quote(msg.text));
+        c.status = 1;
+    }
     if (c.lock >= 0)
         close(c.lock);
     return c.status;

@@ -11,6 +11,7 @@
 #include "coordinator/consensus/raft_node.h"
 #include "coordinator/core/core.h"
 #include "coordinator/data_dir.h"
+#include "coordinator/discovery.h"
 #include "coordinator/join.h"
 #include "coordinator/link/rpc_network.h"
 #include "coordinator/mysql/mysql_server.h"
@@ -44,8 +45,14 @@ struct coordinator {
     struct rpc_server *rpc;
     struct preflight *preflight;
     struct join *join;
-    bool joins;                     /* admitted to a cluster with an empty directory */
-    struct coordinator_infos known; /* the members reported on admission; otherwise empty */
+    struct discovery *discovery;
+    uint64_t id;             /* 0 until it has one */
+    struct founders members; /* as stored, or as reported on admission; may be empty */
+    bool joins;              /* admitted to a cluster with an empty directory */
+    bool founds;             /* a founder with an empty directory, without a configured id */
+    bool had_leader;
+    bool retires_log; /* it was removed, and its next start asks for a new id */
+    char raft_secret[OPTION_TEXT_BYTES + 20];
     struct raft_node *raft;
     struct rpc_network network;
     struct rpc_archive_link archive_link;
@@ -70,6 +77,15 @@ struct coordinator {
     int status;
 };
 
+/* coordinator_id.c: sets id, members and handlers.founders from the options and the locked directory. */
+int coordinator_id_load(struct coordinator *c, bool has_log, struct tg_errmsg *msg);
+/* Records the result of a discovery. Call it before Raft is opened. */
+int coordinator_id_claim(struct coordinator *c, uint64_t id, const struct founders *members,
+                         struct tg_errmsg *msg);
+/* Call it after Raft is opened, and before it starts. */
+int coordinator_id_settle(struct coordinator *c, struct tg_errmsg *msg);
+/* Stores a changed list of members. A failure is only logged. */
+void coordinator_id_save_members(struct coordinator *c, const struct coordinator_infos *members);
 /* coordinator_metrics.c: runs on the loop before each GET /metrics, so it must not block. */
 void coordinator_metrics_refresh(void *coordinator);
 /* Updates the alarms, and continues the count of tablets that a refresh could not finish, if any. */

@@ -24,6 +24,8 @@ static void close_rest(void *data)
     query_workers_close(c->core.dispatch.workers);
     preflight_close(c->preflight);
     join_close(c->join);
+    c->handlers.describe = NULL;
+    discovery_close(c->discovery);
     coordinator_core_close(&c->core);
     if (c->rpc != NULL)
         rpc_server_close(c->rpc, rpc_closed, c);

@@ -101,7 +101,8 @@ int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_B
     int err = read_owner(*lock, &owner, msg);
     if (err != 0)
         return err;
-    private_dir_tighten(data_dir, (const char *[]){"lock", "join", "raft", NULL});
+    private_dir_tighten(data_dir,
+                        (const char *[]){"lock", "join", "founders", "members", "raft", NULL});
     snprintf(raft_dir, DATA_DIR_RAFT_BYTES, "%s/raft", data_dir);
     err = check_snapshot_format(raft_dir, msg);
     return err != 0 ? err : raft_dir_prepare(raft_dir, msg);
@@ -129,5 +130,46 @@ int data_dir_claim(int lock, uint64_t id, bool fresh, struct tg_errmsg *msg)
                        strerror(errno));
     /* A coordinator must be able to start on a full disk. */
     log_warn("coordinator", "could not write coordinator id to lock file: disk full");
+    return 0;
+}
+
+int data_dir_owner(int lock, uint64_t *id, struct tg_errmsg *msg)
+{
+    int err = read_owner(lock, id, msg);
+
+    if (err == 0 && *id == 0)
+        return tg_fail(msg, TG_REFUSED,
+                       "the lock file in data_dir has no coordinator id; start once with "
+                       "coordinator_id, and with ids in the coordinators option");
+    return err;
+}
+
+int data_dir_remove(const char *data_dir, const char *name, struct tg_errmsg *msg)
+{
+    int dir = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    bool done = dir >= 0 && (unlinkat(dir, name, 0) == 0 ? fsync(dir) == 0 : errno == ENOENT);
+    int err = done ? 0
+                   : tg_fail(msg, TG_IO, "could not remove \"%s/%s\": %s", data_dir, name,
+                             strerror(errno));
+
+    if (dir >= 0)
+        close(dir);
+    return err;
+}
+
+/* If a crash undoes the rename, the node learns again that it was removed. */
+int data_dir_retire_log(const char *raft_dir, struct tg_errmsg *msg)
+{
+    char retired[DATA_DIR_RAFT_BYTES + 16];
+
+    snprintf(retired, sizeof retired, "%s.removed", raft_dir);
+    DIR *earlier = opendir(retired);
+    if (earlier != NULL) {
+        for (const struct dirent *entry; (entry = readdir(earlier)) != NULL;)
+            unlinkat(dirfd(earlier), entry->d_name, 0); /* rename reports what is left */
+        closedir(earlier);
+    }
+    if (rename(raft_dir, retired) != 0)
+        return tg_fail(msg, TG_IO, "could not rename \"%s\": %s", raft_dir, strerror(errno));
     return 0;
 }

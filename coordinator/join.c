@@ -47,6 +47,7 @@ struct join_peer {
     struct join *join;
     uint64_t id;
     char rpc[ADDRESS_BYTES];
+    uint64_t founding;
     bool in_flight;
 };
 
@@ -61,16 +62,15 @@ struct join {
     uint64_t logged_ms;
     uint32_t count;
     struct join_peer peers[JOIN_PEERS_MAX];
-    void (*done)(void *data, int err, const char *reason, const struct coordinator_infos *infos);
+    void (*done)(void *data, int err, const char *reason, const struct founders *members);
     void *data;
 };
 
-static void finish(struct join *join, int err, const char *reason,
-                   const struct coordinator_infos *infos)
+static void finish(struct join *join, int err, const char *reason, const struct founders *members)
 {
     join->finished = true;
     loop_timer_stop(join->timer);
-    join->done(join->data, err, reason, infos);
+    join->done(join->data, err, reason, members);
 }
 
 static void add_peer(struct join *join, uint64_t id, const char *rpc)
@@ -101,7 +101,8 @@ static void on_join_response(void *data, const struct rpc_reply *reply)
     if (reply->err != 0 || msg_coordinator_reply_decode(reply->header, &response) != 0)
         return;
     if (response.admitted) {
-        finish(join, 0, "", &response.coordinators);
+        finish(join, 0, "",
+               &(struct founders){.founding = peer->founding, .members = response.coordinators});
         return;
     }
     uint64_t now = loop_now_ms(join->loop);
@@ -132,6 +133,7 @@ static void on_status(void *data, const struct rpc_reply *reply)
     if (status.leader == 0 || status.leader != status.coordinator ||
         (client = rpc_pool_client(&join->pool, peer->id, peer->rpc, NULL)) == NULL)
         return;
+    peer->founding = status.founding;
     msg_coordinator_encode(&message, &header);
     peer->in_flight = true;
     rpc_client_call(client, MSG_COORDINATOR, slice_of(header.data, header.len), slice_of(NULL, 0),
@@ -159,7 +161,7 @@ static void poll_peers(void *data)
 int join_start(struct loop *loop, const struct dispatch *dispatch, const char *secret,
                uint64_t nonce,
                void (*done)(void *data, int err, const char *reason,
-                            const struct coordinator_infos *infos),
+                            const struct founders *members),
                void *data, struct join **join, struct tg_errmsg *msg)
 {
     struct join *j = tg_must_calloc(1, sizeof *j);

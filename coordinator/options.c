@@ -14,7 +14,9 @@
 
 const struct config_option coordinator_option_table[] = {
     NUMBER(coordinator_id, 1, UINT32_MAX, "1",
-           "Id of this coordinator. Never reuse an id with an empty data directory.", "Node"),
+           "Id of this coordinator; ignored if coordinators lists addresses without ids. Never "
+           "reuse an id with an empty data directory.",
+           "Node"),
     PATH(data_dir, "Data directory; created if its parent exists. Required."),
     LOG_ROWS,
     BYTES(memory_bytes, 0, 1024 * GIB, "0",
@@ -25,12 +27,16 @@ const struct config_option coordinator_option_table[] = {
 
     TEXT(host, "127.0.0.1",
          "IP address or host name to listen on; 0.0.0.0 or :: means all interfaces.", "Network"),
-    NUMBER(http_port, 1, 65535, "8030", "HTTP port for clients. Ignored if coordinators is set.",
+    TEXT(advertise_host, "",
+         "Host name or IP address at which nodes and clients reach this node. Defaults to host. "
+         "Ignored if coordinators has ids.",
+         NULL),
+    NUMBER(http_port, 1, 65535, "8030", "HTTP port for clients. Ignored if coordinators has ids.",
            NULL),
     NUMBER(raft_port, 1, 65535, "9010",
-           "Port for Raft replication. Ignored if coordinators is set.", NULL),
+           "Port for Raft replication. Ignored if coordinators has ids.", NULL),
     NUMBER(rpc_port, 1, 65535, "9020",
-           "Port for RPC from other nodes. Ignored if coordinators is set.", NULL),
+           "Port for RPC from other nodes. Ignored if coordinators has ids.", NULL),
     NUMBER(
         mysql_port, 0, 65535, "0",
         "Port for MySQL clients. 0 means the HTTP port plus 1000, normally 9030, if that is free.",
@@ -47,11 +53,18 @@ const struct config_option coordinator_option_table[] = {
          NULL),
 
     TEXT(coordinators, "",
-         "Comma-separated id=host:raft_port:rpc_port:http_port entries, including this "
+         "Comma-separated host[:rpc_port] entries; the cluster then assigns ids, and adds and "
+         "replaces "
+         "coordinators by itself. Or id=host:raft_port:rpc_port:http_port entries, including this "
          "coordinator. List every member of a new cluster; afterwards the cluster maintains the "
          "list itself. Empty means a single coordinator.",
          "Cluster"),
-    FLAG(bootstrap, "false", "Form a new cluster if the data directory is empty.", NULL),
+    FLAG(bootstrap, "false", "Form a new cluster if all coordinators have empty data directories.",
+         NULL),
+    NUMBER(bootstrap_wait_s, 0, 3600, "5",
+           "Seconds for which empty coordinators without ids wait for a node of an earlier cluster "
+           "before they form a new one.",
+           NULL),
     FLAG(join, "false",
          "If the data directory is empty, wait to be added to an existing cluster (tidegate "
          "coordinator add). Requires a coordinator_id that has never been used.",
@@ -175,8 +188,8 @@ static int fill_address(uint64_t id, const char *host, unsigned raft, unsigned r
     if (host_is_wildcard(host))
         return tg_fail(
             msg, TG_INVALID,
-            "cannot advertise the wildcard address %s; set coordinators to "
-            "id=host:raft_port:rpc_port:http_port entries with hosts that other nodes can reach",
+            "cannot advertise the wildcard address %s; set advertise_host, or the hosts in "
+            "coordinators, to names or addresses that other nodes can reach",
             host);
     out->id = id;
     address_format(out->raft, host, (uint16_t)raft);
@@ -228,6 +241,53 @@ static int check_ids(const struct coordinator_options *options, const struct coo
     return 0;
 }
 
+bool coordinator_options_discover(const struct coordinator_options *options)
+{
+    return options->coordinators[0] != '\0' && strchr(options->coordinators, '=') == NULL;
+}
+
+/* entry: "host", "host:9020", "[::1]" or "[::1]:9020" */
+static int parse_peer(const char *entry, uint16_t port, char out[ADDRESS_BYTES],
+                      struct tg_errmsg *msg)
+{
+    const char *bracket = strchr(entry, ']');
+    char host[HOST_BYTES];
+    int err = strchr(bracket != NULL ? bracket : entry, ':') != NULL
+                  ? address_split(entry, host, &port, msg)
+                  : address_parse_host(entry, strlen(entry), host, msg);
+
+    if (err != 0)
+        return tg_wrap(msg, TG_INVALID, "coordinators");
+    if (host_is_wildcard(host))
+        return tg_fail(msg, TG_INVALID, "coordinators: %s is a wildcard address", host);
+    address_format(out, host, port);
+    return 0;
+}
+
+int coordinator_options_peers(const struct coordinator_options *options,
+                              char out[COORDINATORS_MAX][ADDRESS_BYTES], uint32_t *count,
+                              struct tg_errmsg *msg)
+{
+    char copy[OPTION_LIST_BYTES];
+    char *save = NULL;
+
+    *count = 0;
+    snprintf(copy, sizeof copy, "%s", options->coordinators);
+    for (const char *item = strtok_r(copy, ", ", &save); item != NULL;
+         item = strtok_r(NULL, ", ", &save)) {
+        if (*count == COORDINATORS_MAX)
+            return tg_fail(msg, TG_INVALID, "coordinators: too many entries (limit %d)",
+                           COORDINATORS_MAX);
+        if (parse_peer(item, (uint16_t)options->rpc_port, out[*count], msg) != 0)
+            return TG_INVALID;
+        for (uint32_t i = 0; i < *count; i++)
+            if (strcmp(out[i], out[*count]) == 0)
+                return tg_fail(msg, TG_INVALID, "coordinators: duplicate address %s", out[i]);
+        ++*count;
+    }
+    return *count > 0 ? 0 : tg_fail(msg, TG_INVALID, "coordinators: no address");
+}
+
 int coordinator_options_addresses(const struct coordinator_options *options,
                                   struct coordinator_info out[COORDINATORS_MAX], uint32_t *count,
                                   struct tg_errmsg *msg)
@@ -237,9 +297,12 @@ int coordinator_options_addresses(const struct coordinator_options *options,
     int err = 0;
 
     *count = 0;
-    if (options->coordinators[0] == '\0') {
+    if (strchr(options->coordinators, '=') == NULL) {
+        const char *host =
+            options->advertise_host[0] != '\0' ? options->advertise_host : options->host;
+
         *count = 1;
-        return fill_address(options->coordinator_id, options->host, (unsigned)options->raft_port,
+        return fill_address(options->coordinator_id, host, (unsigned)options->raft_port,
                             (unsigned)options->rpc_port, (unsigned)options->http_port, &out[0],
                             msg);
     }
@@ -260,12 +323,20 @@ int coordinator_options_addresses(const struct coordinator_options *options,
 int coordinator_options_check(struct coordinator_options *options, struct tg_errmsg *msg)
 {
     struct coordinator_info list[COORDINATORS_MAX];
+    char peers[COORDINATORS_MAX][ADDRESS_BYTES];
+    char *advertised = options->advertise_host;
     uint32_t count;
 
     if (options->data_dir[0] == '\0')
         return tg_fail(msg, TG_INVALID, "data_dir is required");
     if (address_parse_host(options->host, strlen(options->host), options->host, msg) != 0)
         return tg_wrap(msg, TG_INVALID, "host");
+    if (advertised[0] != '\0' &&
+        address_parse_host(advertised, strlen(advertised), advertised, msg) != 0)
+        return tg_wrap(msg, TG_INVALID, "advertise_host");
+    if (coordinator_options_discover(options) &&
+        coordinator_options_peers(options, peers, &count, msg) != 0)
+        return TG_INVALID;
     if (options->heartbeat_ms * 3 > options->election_timeout_ms)
         return tg_fail(
             msg, TG_INVALID, "heartbeat_ms %lu is more than a third of election_timeout_ms %lu",

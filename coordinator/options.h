@@ -20,6 +20,7 @@ struct coordinator_options {
     uint64_t memory_bytes;
 
     char host[OPTION_TEXT_BYTES];
+    char advertise_host[OPTION_TEXT_BYTES];
     uint64_t http_port;
     uint64_t raft_port;
     uint64_t rpc_port;
@@ -32,6 +33,7 @@ struct coordinator_options {
 
     char coordinators[OPTION_LIST_BYTES];
     bool bootstrap;
+    uint64_t bootstrap_wait_s;
     bool join;
     char cluster_secret[OPTION_TEXT_BYTES];
     char root_password[OPTION_TEXT_BYTES];
@@ -77,8 +79,14 @@ struct coordinator_options {
 extern const struct config_option coordinator_option_table[];
 extern const size_t coordinator_option_count;
 
-/* Parses the coordinators option, which must include this node. If it is empty, returns one entry
- * built from host and the port options. Returns TG_INVALID on failure. */
+/* True if the coordinators option lists addresses without ids, so that the cluster assigns them. */
+bool coordinator_options_discover(const struct coordinator_options *options);
+/* Parses such a list. Returns TG_INVALID on failure. */
+int coordinator_options_peers(const struct coordinator_options *options,
+                              char out[COORDINATORS_MAX][ADDRESS_BYTES], uint32_t *count,
+                              struct tg_errmsg *msg);
+/* Parses a coordinators option with ids, which must include this node. For any other, returns one entry
+ * built from advertise_host, the port options and coordinator_id. Returns TG_INVALID on failure. */
 int coordinator_options_addresses(const struct coordinator_options *options,
                                   struct coordinator_info out[COORDINATORS_MAX], uint32_t *count,
                                   struct tg_errmsg *msg);

@@ -10,14 +10,13 @@
 #include "coordinator/consensus/raft_reject.h"
 #include "coordinator/data_dir.h"
 
-static const struct coordinator_info *own_address(const struct coordinator_options *options,
-                                                  const struct coordinator_info *list,
+static const struct coordinator_info *own_address(uint64_t id, const struct coordinator_info *list,
                                                   uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++)
-        if (list[i].id == options->coordinator_id)
+        if (list[i].id == id)
             return &list[i];
-    return NULL;
+    return list; /* the options have no ids */
 }
 
 static void explain(const struct raft_recover *recover)
@@ -64,10 +63,12 @@ static int run(const struct coordinator_options *options, struct raft_recover *r
     recover->dir = raft_dir;
     if (err == 0)
         err = data_dir_open(options->data_dir, &lock, raft_dir, &msg);
+    if (err == 0 && coordinator_options_discover(options))
+        err = data_dir_owner(lock, &recover->id, &msg);
     if (err == 0)
-        err = data_dir_claim(lock, options->coordinator_id, false, &msg);
+        err = data_dir_claim(lock, recover->id, false, &msg);
     if (err == 0) {
-        recover->address = own_address(options, list, count)->raft;
+        recover->address = own_address(recover->id, list, count)->raft;
         err = raft_recover_alone(recover, &msg);
     }
     if (lock >= 0)

@@ -14,13 +14,15 @@
 
 const struct config_option participant_option_table[] = {
     NUMBER(participant_id, 0, NODE_ID_MAX, "0",
-           "Id of this participant; 0 assigns the next free id at the first start.", "Node"),
+           "Id of this participant. With 0, a new data directory takes over the id that is "
+           "registered at its address, or gets the next free one.",
+           "Node"),
     PATH(data_dir, "Data directory; must exist. Required."),
     TEXT(zone, "",
          "Rack or availability zone of this node; the replicas of a tablet are spread over zones.",
          NULL),
     FLAG(rejoin, "false",
-         "Set for one start, with participant_id, if the data directory was lost or restored from "
+         "Set for one start if the data directory was lost or restored from "
          "an old copy. Missing data is fetched from other participants.",
          NULL),
     LOG_ROWS,

@@ -14,6 +14,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/net/log_throttle.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_status.h"
 
@@ -72,6 +73,9 @@ struct leader_client {
     uint64_t suspect_until_ms[PEERS_MAX];
     int peer_count;
     int leader;
+
+    struct msg_status probe;
+    bool exclusive;
 
     bool discovering;
     int probed; /* peer being probed, or the next one to probe */
@@ -240,16 +244,41 @@ static void learn_from_status(struct leader_client *c, const struct msg_status_r
     leader_client_learn(c, addresses, count);
 }
 
+void leader_client_set_cluster(struct leader_client *c, const char *uuid, bool exclusive)
+{
+    snprintf(c->probe.cluster_uuid, sizeof c->probe.cluster_uuid, "%s", uuid);
+    c->exclusive = exclusive && uuid[0] != '\0';
+}
+
+static bool is_other_cluster(const struct leader_client *c, struct rpc_client *peer,
+                             const struct msg_status_reply *status)
+{
+    if (!c->exclusive || status->cluster_uuid[0] == '\0' ||
+        strcmp(status->cluster_uuid, c->probe.cluster_uuid) == 0)
+        return false;
+    if (log_throttle_allow("other cluster", rpc_client_address(peer), loop_now_ms(c->loop)))
+        log_error("leader_client", "other_cluster coordinator=%s uuid=%s own=%s hint=%s",
+                  rpc_client_address(peer), log_quote(status->cluster_uuid), c->probe.cluster_uuid,
+                  "\"this node keeps its data and waits; see 'All coordinators lost' in "
+                  "docs/operate/runbook.md\"");
+    rpc_client_reresolve(peer);
+    return true;
+}
+
 static void on_probe_reply(void *data, const struct rpc_reply *reply);
 
 static void probe(struct leader_client *c)
 {
     struct rpc_client *peer = c->peers[c->probed];
+    struct buf header = BUF_INIT;
 
     c->probes++;
-    rpc_client_call(peer, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0),
+    msg_status_encode(&c->probe, &header);
+    rpc_client_call(peer, MSG_STATUS, header.err == 0 ? buf_slice(&header) : slice_of(NULL, 0),
+                    slice_of(NULL, 0),
                     rpc_client_connected(peer) ? PROBE_TIMEOUT_MS : CONNECT_TIMEOUT_MS,
                     on_probe_reply, c);
+    buf_close(&header);
 }
 
 static void on_probe_reply(void *data, const struct rpc_reply *reply)
@@ -262,7 +291,8 @@ static void on_probe_reply(void *data, const struct rpc_reply *reply)
 
     if (c->shut_down)
         return;
-    if (reply->err != 0 || msg_status_reply_decode(reply->header, &status) != 0) {
+    if (reply->err != 0 || msg_status_reply_decode(reply->header, &status) != 0 ||
+        is_other_cluster(c, c->peers[peer], &status)) {
         c->suspect_until_ms[peer] = now + SUSPECT_MS;
     } else {
         c->suspect_until_ms[peer] = 0;

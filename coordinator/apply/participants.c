@@ -41,19 +41,10 @@ static struct participant_info *insert(struct participants *participants, node_i
     return &participants->list[at];
 }
 
-static bool was_dropped(const struct participants *participants, const char *uuid)
-{
-    for (uint32_t i = 0; i < participants->dropped_count; i++) {
-        if (strcmp(participants->dropped_uuids[i], uuid) == 0)
-            return true;
-    }
-    return false;
-}
-
 static int check_new(const struct state *state, const struct msg_register *message,
                      struct tg_errmsg *msg)
 {
-    if (was_dropped(&state->participants, message->node_uuid))
+    if (participants_was_dropped(&state->participants, message->node_uuid))
         return tg_fail(msg, TG_REFUSED,
                        "node %s was dropped from this cluster: start it with an empty directory",
                        message->node_uuid);

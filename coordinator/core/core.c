@@ -77,6 +77,7 @@ void coordinator_core_init(struct coordinator_core *core,
                                        .waits = &core->waits,
                                        .growth = &core->growth,
                                        .self = options->self,
+                                       .founding = options->founding,
                                        .changelog_keep_ms = options->daemons.changelog_keep_ms,
                                        .recycle_bin_keep_s = options->daemons.recycle_bin_keep_s,
                                        .feature_level = options->daemons.feature_level,
@@ -108,8 +109,9 @@ void coordinator_core_open(struct coordinator_core *core, const struct coordinat
     dispatch->clock = env->clock;
     dispatch->archive = env->archive;
     dispatch->network = env->network;
-    dispatch->members = members_calls_open(env->consensus, env->network, env->clock,
-                                           core->options.self, &core->peers.table);
+    dispatch->members = members_calls_open(
+        env->consensus, env->network, env->clock, core->options.self,
+        coordinator_core_configured(core, core->options.self), &core->peers.table);
     dispatch->txns = txn_manager_open(env->consensus, &core->health, env->archive, env->clock);
     core->status = (struct status_source){
         .context = &core->context, .jobs = &dispatch->jobs, .repairs = &dispatch->repairs};

@@ -24,7 +24,9 @@ enum { COORDINATOR_TICK_MS = 50, COORDINATOR_DAEMONS_MAX = 24 };
 
 struct coordinator_core_options {
     uint64_t self;
-    struct coordinator_infos configured; /* the coordinators option, including this node */
+    uint64_t founding; /* see struct founders */
+    struct coordinator_infos
+        configured; /* the coordinators option or the stored members, including this node */
     uint64_t participant_lease_ms;
     struct daemon_options daemons;
 };

@@ -118,7 +118,7 @@ static void check_addresses(struct coordinator_core *core)
 
         if (record == NULL || coordinator_is_at(record, option->raft, option->rpc, option->http))
             continue;
-        if (warn) {
+        if (warn && (option->id == core->options.self || !core->options.daemons.has_no_ids)) {
             warn_mismatch(option, record);
             core->address_warning_ms = now_ms + ADDRESS_WARNING_INTERVAL_MS;
         }
@@ -132,6 +132,8 @@ static void check_addresses(struct coordinator_core *core)
 
 void core_peers_tick(struct coordinator_core *core)
 {
+    memcpy(core->peers.message.cluster_uuid, consensus_state(core->env.consensus)->cluster_uuid,
+           UUID_BYTES);
     peer_watch_tick(&core->peers);
     check_addresses(core);
 }
@@ -164,11 +166,16 @@ void core_peers_refresh(struct coordinator_core *core)
 
 void core_peers_open(struct coordinator_core *core)
 {
+    const struct coordinator_info *own = coordinator_core_configured(core, core->options.self);
+
     core->peers = (struct peer_watch){.network = core->env.network,
                                       .clock = core->env.clock,
                                       .self = core->options.self,
+                                      .founding = core->options.founding,
                                       .on_update = on_peer_status,
                                       .data = core};
+    if (own != NULL)
+        memcpy(core->peers.message.rpc, own->rpc, sizeof own->rpc);
     set_peers(core);
 }
 
@@ -275,7 +282,8 @@ static void on_term(void *data, const struct rpc_reply *reply)
         return;
     /* Another coordinator may have taken the address. */
     bool valid = reply->err == 0 && msg_status_reply_decode(reply->header, &status) == 0 &&
-                 status.coordinator == request.id;
+                 status.coordinator == request.id &&
+                 status.founding == request.core->options.founding;
     consensus->ops->report_term(consensus, request.id, request.round, valid ? status.term : 0);
 }
 

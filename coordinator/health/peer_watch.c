@@ -2,7 +2,22 @@
 /* Polls the other coordinators for their status. */
 #include "coordinator/health/peer_watch.h"
 
+#include <inttypes.h>
+#include <string.h>
+
+#include "common/base/log.h"
+#include "common/net/log_throttle.h"
 #include "common/proto/message.h"
+
+/* A cluster that was formed while this node's directory was away has the same ids and addresses. */
+static bool is_other_cluster(const struct peer_watch *watch, const struct msg_status_reply *status)
+{
+    const char *own = watch->message.cluster_uuid, *theirs = status->cluster_uuid;
+
+    return status->phase == STATUS_SERVING &&
+           (status->founding != watch->founding ||
+            (own[0] != '\0' && theirs[0] != '\0' && strcmp(own, theirs) != 0));
+}
 
 static void on_status(void *data, const struct rpc_reply *reply)
 {
@@ -14,11 +29,17 @@ static void on_status(void *data, const struct rpc_reply *reply)
     request->id = 0;
     if (reply->err != 0 || msg_status_reply_decode(reply->header, &status) != 0)
         return;
-    if (status.coordinator == expected)
+    const bool is_foreign = is_other_cluster(watch, &status);
+    if (status.coordinator == expected && !is_foreign)
         peer_table_update(&watch->table, &status, request->sent_us);
     else if (watch->network->reresolve != NULL)
         watch->network->reresolve(watch->network, NETWORK_COORDINATOR, expected);
-    watch->on_update(watch->data, &status);
+    if (!is_foreign)
+        watch->on_update(watch->data, &status);
+    else if (log_throttle_allow("other cluster", status.cluster_uuid,
+                                clock_monotonic_ms(watch->clock)))
+        log_error("coordinator", "other_cluster coordinator=%" PRIu64 " uuid=%s hint=%s", expected,
+                  log_quote(status.cluster_uuid), OTHER_CLUSTER_HINT);
 }
 
 static struct peer_request *free_request_slot(struct peer_watch *watch, uint64_t id)
@@ -50,6 +71,7 @@ void peer_watch_tick(struct peer_watch *watch)
         if (request == NULL)
             continue;
         *request = (struct peer_request){watch, peer->id, now_us};
+        msg_status_encode(&watch->message, &header);
         watch->network->call(watch->network, to, MSG_STATUS, &header, PEER_TIMEOUT_MS, on_status,
                              request);
     }

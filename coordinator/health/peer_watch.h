@@ -7,12 +7,16 @@
 #include "coordinator/health/peer_status.h"
 #include "coordinator/link/network.h"
 
-/* Set the first five fields and zero the rest. It must outlive the network's calls. */
+#define OTHER_CLUSTER_HINT "\"see 'All coordinators lost' in docs/operate/runbook.md\""
+
+/* Set the fields before `table` and zero the rest. It must outlive the network's calls. */
 struct peer_watch {
     struct network *network;
     struct clock *clock;
     uint64_t self;
-    /* Called after each response has been recorded. */
+    uint64_t founding;         /* see struct founders */
+    struct msg_status message; /* to send; the owner keeps it up to date */
+    /* Called after each response from this cluster has been recorded. */
     void (*on_update)(void *data, const struct msg_status_reply *status);
     void *data;
 

@@ -17,9 +17,12 @@ struct members_calls {
     struct network *network;
     struct clock *clock;
     uint64_t self;
+    const struct coordinator_info *own;
     const struct peer_table *peers;
     enum status_disk disk; /* this coordinator's, which `peers` lacks */
     uint64_t disk_free_bytes;
+    uint64_t joiner,
+        joiner_seen_ms; /* the last member that was joining, and its last sign of life */
 };
 
 struct call {
@@ -34,11 +37,17 @@ struct call {
 
 struct members_calls *members_calls_open(struct consensus *consensus, struct network *network,
                                          struct clock *clock, uint64_t self,
+                                         const struct coordinator_info *own,
                                          const struct peer_table *peers)
 {
     struct members_calls *calls = tg_must_malloc(sizeof *calls);
 
-    *calls = (struct members_calls){consensus, network, clock, self, peers, STATUS_DISK_OK, 0};
+    *calls = (struct members_calls){.consensus = consensus,
+                                    .network = network,
+                                    .clock = clock,
+                                    .self = self,
+                                    .own = own,
+                                    .peers = peers};
     return calls;
 }
 
@@ -239,12 +248,24 @@ static int probe_candidate(struct call *call, struct tg_errmsg *msg)
 
 /* ---- drop, transfer, join ---- */
 
+static struct members_alive list_alive(const struct members_calls *calls,
+                                       const struct consensus_servers *servers)
+{
+    uint64_t now_us = clock_monotonic_us(calls->clock);
+    struct members_alive alive = {0};
+
+    for (uint32_t i = 0; i < servers->count; i++) {
+        uint64_t id = servers->list[i].id;
+        if (id == calls->self || peer_table_is_alive(calls->peers, id, now_us))
+            alive.ids[alive.count++] = id;
+    }
+    return alive;
+}
+
 static int check_drop(const struct call *call, struct tg_errmsg *msg)
 {
     const struct members_calls *calls = call->calls;
-    uint64_t now_us = clock_monotonic_us(calls->clock);
     struct consensus_servers servers;
-    struct members_alive alive = {0};
     const struct coordinator_record *record =
         coordinators_find(&consensus_state(calls->consensus)->coordinators, call->message.id);
 
@@ -254,11 +275,7 @@ static int check_drop(const struct call *call, struct tg_errmsg *msg)
     calls->consensus->ops->servers(calls->consensus, &servers);
     if (servers.changing)
         return tg_fail(msg, TG_REFUSED, "another membership change is in progress; retry later");
-    for (uint32_t i = 0; i < servers.count; i++) {
-        uint64_t id = servers.list[i].id;
-        if (id == calls->self || peer_table_is_alive(calls->peers, id, now_us))
-            alive.ids[alive.count++] = id;
-    }
+    const struct members_alive alive = list_alive(calls, &servers);
     return members_check_drop(&servers, &alive, call->message.id, msg);
 }
 
@@ -348,6 +365,105 @@ static void on_join_barrier(struct consensus_request *request, int err,
         respond(call, entry == MEMBERS_JOIN_ADMITTED);
 }
 
+/* ---- coordinators without a configured id ---- */
+
+static bool joiner_is_gone(struct members_calls *calls, const struct coordinators *coordinators)
+{
+    const struct coordinator_record *busy = coordinators_changing(coordinators);
+    const uint64_t now_us = clock_monotonic_us(calls->clock);
+
+    if (busy == NULL)
+        return false;
+    if (busy->id != calls->joiner || peer_table_is_alive(calls->peers, busy->id, now_us))
+        calls->joiner_seen_ms = now_us / 1000;
+    calls->joiner = busy->id;
+    return now_us / 1000 - calls->joiner_seen_ms >= MEMBERS_JOINER_GONE_MS;
+}
+
+/* Sets the id of the call's message to the one that the step concerns. */
+static enum members_entry plan_entry(struct call *call, struct tg_errmsg *msg)
+{
+    struct members_calls *calls = call->calls;
+    struct members_view view = {.coordinators = &consensus_state(calls->consensus)->coordinators,
+                                .own = calls->own};
+
+    calls->consensus->ops->servers(calls->consensus, &view.servers);
+    view.alive = list_alive(calls, &view.servers);
+    view.joiner_is_gone = joiner_is_gone(calls, view.coordinators);
+    return members_plan_entry(&view, &call->message, &call->message.id, msg);
+}
+
+static void note_change(struct call *call, const char *action)
+{
+    const struct msg_coordinator *message = &call->message;
+    char object[AUDIT_OBJECT_BYTES] = "", detail[AUDIT_DETAIL_BYTES] = "";
+
+    if (message->id != 0)
+        snprintf(object, sizeof object, "coordinator:%lu", (unsigned long)message->id);
+    if (message->raft[0] != '\0')
+        snprintf(detail, sizeof detail, "raft=%s rpc=%s http=%s", message->raft, message->rpc,
+                 message->http);
+    audit_note_init(&call->note, action, message->requester.client, object, detail);
+}
+
+/* The barrier shows that a majority is alive, and that this node still leads it. */
+static void on_entry_barrier(struct consensus_request *request, int err,
+                             const struct apply_result *result)
+{
+    struct call *call = request->data;
+    struct tg_errmsg msg = {{0}};
+    const enum members_entry entry = err == 0 ? plan_entry(call, &msg) : MEMBERS_ENTRY_WAIT;
+
+    (void)result;
+    if (entry == MEMBERS_ENTRY_WAIT) {
+        refuse(call, err != 0 ? err : TG_BUSY, &msg);
+    } else if (entry == MEMBERS_ENTRY_ADMITTED) {
+        respond(call, true);
+    } else {
+        note_change(call, entry == MEMBERS_ENTRY_ADD ? "add_node" : "replace_node");
+        propose(call,
+                entry == MEMBERS_ENTRY_ADD ? COMMAND_COORDINATOR_ADD : COMMAND_COORDINATOR_DROP);
+    }
+}
+
+/* Only the node that responds at an address may have it. */
+static void on_entrant_status(void *data, const struct rpc_reply *reply)
+{
+    struct call *call = data;
+    struct network *network = call->calls->network;
+    struct msg_status_reply status = {0};
+    struct tg_errmsg msg;
+
+    if (reply->err != 0 || msg_status_reply_decode(reply->header, &status) != 0 ||
+        status.phase != STATUS_JOINING || status.nonce != call->message.nonce) {
+        tg_fail(&msg, TG_BUSY, "could not contact it at %.100s: %s; check advertise_host and DNS",
+                call->message.rpc,
+                reply->err != 0 ? reply->message : "another coordinator responds there");
+        if (reply->err == 0 && network->reresolve != NULL)
+            network->reresolve(network, NETWORK_CANDIDATE, call->message.nonce);
+        refuse(call, TG_BUSY, &msg);
+        return;
+    }
+    call->feature_level = status.feature_level;
+    call->request.done = on_entry_barrier;
+    call->request.data = call;
+    consensus_barrier(call->calls->consensus, 0, &call->request);
+}
+
+static int probe_entrant(struct call *call, struct tg_errmsg *msg)
+{
+    const struct network_node to = {NETWORK_CANDIDATE, call->message.nonce, call->message.rpc};
+    struct buf header = BUF_INIT;
+
+    if (plan_entry(call, msg) == MEMBERS_ENTRY_WAIT)
+        return TG_BUSY;
+    call->calls->network->call(call->calls->network, to, MSG_STATUS, &header,
+                               MEMBERS_PROBE_TIMEOUT_MS, on_entrant_status, call);
+    return 0;
+}
+
+/* ---- requests ---- */
+
 static int check_addresses(const struct msg_coordinator *message, struct tg_errmsg *msg)
 {
     const char *addresses[] = {message->raft, message->rpc, message->http};
@@ -367,23 +483,17 @@ static int check_addresses(const struct msg_coordinator *message, struct tg_errm
     return 0;
 }
 
-static void describe(const struct msg_coordinator *message, struct audit_note *note)
+static void describe(struct call *call)
 {
     static const char *const actions[] = {[COORDINATOR_ADMIN_ADD] = "add_node",
                                           [COORDINATOR_ADMIN_DROP] = "drop_node",
                                           [COORDINATOR_ADMIN_TRANSFER] = "request_transfer",
                                           [COORDINATOR_ADMIN_SET_ADDRESS] = "set_address"};
-    char object[AUDIT_OBJECT_BYTES] = "", detail[AUDIT_DETAIL_BYTES] = "";
+    const struct msg_coordinator *message = &call->message;
 
-    if (message->requester.user[0] == '\0' || message->action > COORDINATOR_ADMIN_SET_ADDRESS ||
-        actions[message->action] == NULL)
-        return;
-    if (message->id != 0)
-        snprintf(object, sizeof object, "coordinator:%lu", (unsigned long)message->id);
-    if (message->raft[0] != '\0')
-        snprintf(detail, sizeof detail, "raft=%s rpc=%s http=%s", message->raft, message->rpc,
-                 message->http);
-    audit_note_init(note, actions[message->action], message->requester.client, object, detail);
+    if (message->requester.user[0] != '\0' && message->action <= COORDINATOR_ADMIN_SET_ADDRESS &&
+        actions[message->action] != NULL)
+        note_change(call, actions[message->action]);
 }
 
 void members_calls_set_disk(struct members_calls *calls, enum status_disk disk, uint64_t free_bytes)
@@ -407,7 +517,7 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
     call->calls = calls;
     call->done = done;
     call->data = data;
-    describe(message, &call->note);
+    describe(call);
     switch (call->message.action) {
     case COORDINATOR_ADMIN_SET_ADDRESS:
         err = check_addresses(&call->message, &msg);
@@ -418,6 +528,11 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
         err = check_addresses(&call->message, &msg);
         if (err == 0)
             err = probe_candidate(call, &msg);
+        break;
+    case COORDINATOR_ADMIN_ENTER:
+        err = check_addresses(&call->message, &msg);
+        if (err == 0)
+            err = probe_entrant(call, &msg);
         break;
     case COORDINATOR_ADMIN_DROP:
         call->request.done = on_drop_barrier;

@@ -10,7 +10,11 @@
 #include "coordinator/health/peer_status.h"
 #include "coordinator/link/network.h"
 
-enum { MEMBERS_PROBE_TIMEOUT_MS = 2000 /* for a candidate's status response */ };
+enum {
+    MEMBERS_PROBE_TIMEOUT_MS = 2000, /* for a candidate's status response */
+    MEMBERS_JOINER_GONE_MS =
+        30000 /* a joining member that is silent this long makes way for another */
+};
 
 struct members_calls;
 
@@ -21,6 +25,7 @@ typedef void members_done(void *data, int err, const char *message, struct slice
 /* Borrows its arguments. The caller keeps peers up to date. */
 struct members_calls *members_calls_open(struct consensus *consensus, struct network *network,
                                          struct clock *clock, uint64_t self,
+                                         const struct coordinator_info *own,
                                          const struct peer_table *peers);
 /* Close consensus and the network first. Accepts NULL. */
 void members_calls_close(struct members_calls *calls);

@@ -60,6 +60,24 @@ static void propose(struct daemon *daemon, const struct members_plan *plan)
     daemon_propose(daemon, &command, on_applied, DAEMON_NO_ARG);
 }
 
+static void record_own_address(struct daemon *daemon)
+{
+    const struct daemon_context *context = daemon->context;
+    struct command command = {.type = COMMAND_COORDINATOR_SET_ADDRESS};
+
+    for (uint32_t i = 0; context->options.has_no_ids && i < context->configured->count; i++) {
+        const struct coordinator_info *own = &context->configured->list[i];
+
+        if (own->id != context->self ||
+            !members_sole_has_moved(&daemon_state(daemon)->coordinators, own))
+            continue;
+        command.coordinator.id = own->id;
+        copy_initial_addresses(context->configured, &command.coordinator);
+        log_info("members", "moved id=%lu rpc=%s", (unsigned long)own->id, own->rpc);
+        daemon_propose(daemon, &command, on_applied, DAEMON_NO_ARG);
+    }
+}
+
 static void run(struct daemon *daemon)
 {
     struct consensus *consensus = daemon->context->consensus;
@@ -75,6 +93,7 @@ static void run(struct daemon *daemon)
     struct members_plan plan = members_plan(coordinators, &servers, daemon->context->self);
     switch (plan.action) {
     case MEMBERS_IDLE:
+        record_own_address(daemon);
         return;
     case MEMBERS_PROPOSE:
         propose(daemon, &plan);

@@ -3,6 +3,7 @@
 #include "coordinator/membership/members_plan.h"
 
 #include <stddef.h>
+#include <string.h>
 
 static const struct consensus_server *find_server(const struct consensus_servers *servers,
                                                   uint64_t id)
@@ -139,4 +140,83 @@ enum members_admission members_check_join(const struct coordinators *coordinator
             record != NULL ? "drop it from the cluster (tidegate coordinator drop) and " : "",
             (unsigned long)coordinators->next_id);
     return MEMBERS_JOIN_REFUSED;
+}
+
+/* ---- coordinators without a configured id ---- */
+
+bool members_sole_has_moved(const struct coordinators *coordinators,
+                            const struct coordinator_info *own)
+{
+    return coordinators->count == 1 && coordinators->list[0].id == own->id &&
+           !coordinator_is_at(&coordinators->list[0], own->raft, own->rpc, own->http);
+}
+
+static const struct coordinator_record *find_at(const struct coordinators *coordinators,
+                                                const struct msg_coordinator *candidate)
+{
+    for (uint32_t i = 0; i < coordinators->count; i++) {
+        const struct coordinator_record *record = &coordinators->list[i];
+
+        if (strcmp(record->raft, candidate->raft) == 0 ||
+            strcmp(record->rpc, candidate->rpc) == 0 || strcmp(record->http, candidate->http) == 0)
+            return record;
+    }
+    return NULL;
+}
+
+/* Until the founders are listed, next_id may be the id of one. */
+static bool lists_all_servers(const struct members_view *view)
+{
+    for (uint32_t i = 0; i < view->servers.count; i++)
+        if (coordinators_find(view->coordinators, view->servers.list[i].id) == NULL)
+            return false;
+    return view->servers.count > 0;
+}
+
+static int check_entry(const struct members_view *view, const struct coordinator_record *old,
+                       struct tg_errmsg *msg)
+{
+    const struct coordinator_record *busy = coordinators_changing(view->coordinators);
+
+    if (old != NULL && is_alive(&view->alive, old->id))
+        return tg_fail(msg, TG_BUSY,
+                       "coordinator %lu has this address and has responded recently; if it is "
+                       "still running, give this node another advertise_host",
+                       (unsigned long)old->id);
+    if (busy != NULL)
+        return tg_fail(msg, TG_BUSY, "coordinator %lu is still %s", (unsigned long)busy->id,
+                       busy->status == COORDINATOR_JOINING ? "joining" : "leaving");
+    if (view->servers.changing || !lists_all_servers(view))
+        return tg_fail(msg, TG_BUSY, "another membership change is in progress");
+    if (members_sole_has_moved(view->coordinators, view->own))
+        return tg_fail(msg, TG_BUSY,
+                       "the leader is still listed at its old address; if its coordinators option "
+                       "has ids, run tidegate coordinator set-address");
+    if (old != NULL)
+        return members_check_drop(&view->servers, &view->alive, old->id, msg);
+    if (view->coordinators->count == COORDINATORS_MAX)
+        return tg_fail(msg, TG_BUSY, "too many coordinators (limit %d); drop one",
+                       COORDINATORS_MAX);
+    return 0;
+}
+
+enum members_entry members_plan_entry(const struct members_view *view,
+                                      const struct msg_coordinator *candidate, uint64_t *id,
+                                      struct tg_errmsg *msg)
+{
+    const struct coordinator_record *old = find_at(view->coordinators, candidate);
+    const struct coordinator_record *busy = coordinators_changing(view->coordinators);
+
+    if (busy != NULL && busy->status == COORDINATOR_JOINING) {
+        *id = busy->id;
+        if (busy == old && busy->nonce == candidate->nonce)
+            return MEMBERS_ENTRY_ADMITTED;
+        /* It has no vote, and would hold up every other change. */
+        if ((busy == old || view->joiner_is_gone) && !is_alive(&view->alive, busy->id))
+            return MEMBERS_ENTRY_DROP;
+    }
+    if (check_entry(view, old, msg) != 0)
+        return MEMBERS_ENTRY_WAIT;
+    *id = old != NULL ? old->id : view->coordinators->next_id;
+    return old != NULL ? MEMBERS_ENTRY_DROP : MEMBERS_ENTRY_ADD;
 }

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* MSG_REGISTER and MSG_HEARTBEAT. */
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/log.h"
 #include "coordinator/daemon/log_check.h"
+#include "coordinator/replica/replace_plan.h"
 #include "coordinator/rpc/dispatch_request.h"
 
 static void on_registered(struct dispatch_request *request)
@@ -42,12 +44,30 @@ static node_id node_of_uuid(const struct participants *participants, const char 
     return 0;
 }
 
+/* Turns the registration into a rejoin as `node`. */
+static void take_over(const struct state *state, node_id node, struct command *command)
+{
+    struct msg_register *message = &command->participant.message;
+    char object[AUDIT_OBJECT_BYTES], detail[AUDIT_DETAIL_BYTES];
+
+    command->type = COMMAND_PARTICIPANT_REJOIN;
+    message->requested_id = node;
+    snprintf(object, sizeof object, "participant:%u", node);
+    snprintf(detail, sizeof detail, "rpc=%s", message->rpc);
+    log_info("members", "replacing node=%u rpc=%s", node, log_quote(message->rpc));
+    if (state->feature_level >= 2)
+        audit_note_init(&command->note, "replace_node", "", object, detail);
+}
+
 void handle_register(struct dispatch_request *request)
 {
     const struct dispatch *dispatch = request->dispatch;
     const struct msg_register *message = request->message;
     const struct participant_info *replaced =
         message->rejoin ? find_replaced(request->state, message) : NULL;
+    const uint64_t now_ms = clock_monotonic_ms(dispatch->clock);
+    struct tg_errmsg msg;
+    node_id at_address;
 
     log_check_report(dispatch->consensus, dispatch->health,
                      node_of_uuid(&request->state->participants, message->node_uuid),
@@ -55,13 +75,16 @@ void handle_register(struct dispatch_request *request)
     if (!dispatch_check_log(request))
         return;
     /* An operator's mistake must not evict a running node. */
-    if (replaced != NULL &&
-        health_is_alive(dispatch->health, replaced->node, clock_monotonic_ms(dispatch->clock))) {
-        struct tg_errmsg msg;
+    if (replaced != NULL && health_is_alive(dispatch->health, replaced->node, now_ms)) {
         tg_fail(&msg, TG_BUSY,
                 "participant %u is still alive; stop it and wait for its lease to expire",
                 replaced->node);
         dispatch_fail(request, TG_BUSY, msg.text);
+        return;
+    }
+    int err = replace_plan(request->state, dispatch->health, message, now_ms, &at_address, &msg);
+    if (err != 0) {
+        dispatch_fail(request, err, msg.text);
         return;
     }
     struct command command = {.type = message->rejoin ? COMMAND_PARTICIPANT_REJOIN
@@ -72,6 +95,8 @@ void handle_register(struct dispatch_request *request)
     memcpy(command.participant.thrift, message->thrift, ADDRESS_BYTES);
     memcpy(command.participant.zone, message->zone, sizeof command.participant.zone);
     command.participant.feature_level = message->feature_level;
+    if (at_address != 0)
+        take_over(request->state, at_address, &command);
     dispatch_propose(request, &command, on_registered);
 }
 
@@ -124,6 +149,11 @@ void handle_heartbeat(struct dispatch_request *request)
     struct msg_heartbeat *message = request->message;
     const bool is_known = participants_find(&request->state->participants, message->node) != NULL;
 
+    /* Its id and epoch may be those of a participant here, and it would be told to delete its tablets. */
+    if (state_is_other_cluster(request->state, &message->seen)) {
+        dispatch_fail(request, TG_FENCED, "this participant belongs to another cluster");
+        return;
+    }
     log_check_report(dispatch->consensus, dispatch->health, is_known ? message->node : 0,
                      &message->seen);
     /* Clients are still redirected to it, where they learn why they are refused. */

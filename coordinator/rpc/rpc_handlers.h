@@ -15,6 +15,10 @@ struct rpc_handlers {
     uint64_t nonce;          /* identifies the data directory while joining */
     bool
         hide_status; /* member of a cluster: a status during startup would look like "no cluster" */
+    struct founders founders; /* of this node's cluster, if it is one of them */
+    /* Optional. Completes the status during startup. */
+    void (*describe)(void *data, const struct msg_status *request, struct msg_status_reply *reply);
+    void *data;
 };
 
 /* An rpc_handler; ctx is a struct rpc_handlers that outlives all requests. */

@@ -79,3 +79,12 @@ void participants_remove(struct participants *participants, node_id node)
     if (node > participants->dropped_high)
         participants->dropped_high = node;
 }
+
+bool participants_was_dropped(const struct participants *participants, const char *uuid)
+{
+    for (uint32_t i = 0; i < participants->dropped_count; i++) {
+        if (strcmp(participants->dropped_uuids[i], uuid) == 0)
+            return true;
+    }
+    return false;
+}

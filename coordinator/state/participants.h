@@ -61,6 +61,8 @@ uint32_t participants_active(const struct participants *participants, node_id ex
 /* True if `epoch` is the node's current registration. */
 bool participants_is_current(const struct participants *participants, node_id node, uint64_t epoch);
 
+/* True for the data directory of a recently dropped participant. */
+bool participants_was_dropped(const struct participants *participants, const char *uuid);
 /* Removes a participant permanently and remembers its UUID. */
 void participants_remove(struct participants *participants, node_id node);
 

@@ -120,6 +120,11 @@ bool state_lacks_point(const struct state *state, const struct log_point *point)
            (log_point_is_after(point, &own) || log_gaps_contain(&state->gaps, point->closed_us));
 }
 
+bool state_is_other_cluster(const struct state *state, const struct log_point *point)
+{
+    return point->cluster != 0 && point->cluster != applied_point(state).cluster;
+}
+
 bool state_txn_is_evicted(const struct state *state, txn_id id)
 {
     return id != 0 && id < state->next_txn && txn_table_find(&state->txns, id) == NULL &&

@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/uuid.h"
+#include "common/net/log_throttle.h"
 #include "common/proto/message.h"
 
 enum {
@@ -46,6 +47,13 @@ static void save_then(struct registration *m, void (*then)(struct loop_work *wor
 static void send_registration(struct registration *m);
 static void on_timer(void *data);
 
+/* With a configured id, the node is refused by another cluster and exits. Without, nobody may be there to
+ * restart it, so it waits for its own. */
+static void announce_cluster(const struct registration *m)
+{
+    leader_client_set_cluster(m->coordinators, m->record.cluster_uuid, m->options.wanted == 0);
+}
+
 struct registration *registration_open(struct loop *loop, struct leader_client *coordinators,
                                        const struct registration_options *options,
                                        const struct registration_record *record,
@@ -64,6 +72,7 @@ struct registration *registration_open(struct loop *loop, struct leader_client *
     m->identity = identity;
     if (m->record.node_uuid[0] == 0)
         uuid_generate(random, m->record.node_uuid);
+    announce_cluster(m);
     return m;
 }
 
@@ -201,8 +210,8 @@ static void on_registered(void *data, const struct rpc_reply *reply)
         loop_timer_start(m->timer, NOT_FORMED_RETRY_MS, 0);
         return;
     }
-    if (err == TG_FENCED && m->recovering && m->options.rejoin) {
-        /* The previous registration is obsolete, which does not matter when rejoining. */
+    if (err == TG_FENCED && m->recovering && (m->options.rejoin || m->options.wanted == 0)) {
+        /* The previous registration is obsolete, which does not matter when taking an id back. */
         m->recovering = false;
         make_nonce(m);
         return;
@@ -212,8 +221,10 @@ static void on_registered(void *data, const struct rpc_reply *reply)
         return;
     }
     if (err != 0) {
-        log_warn("membership", "register_retry error=%s reason=%s", tg_err_name(err),
-                 log_quote(reply->message));
+        if (err != TG_CONFLICT ||
+            log_throttle_allow("register", reply->message, loop_now_ms(m->loop)))
+            log_warn("membership", "register_retry error=%s reason=%s", tg_err_name(err),
+                     log_quote(reply->message));
         loop_timer_start(m->timer, REGISTER_RETRY_MS, 0);
         return;
     }
@@ -226,6 +237,7 @@ static void on_registered(void *data, const struct rpc_reply *reply)
     m->record.epoch = response.epoch;
     m->record.feature_level = response.feature_level;
     memcpy(m->record.cluster_uuid, response.cluster_uuid, sizeof m->record.cluster_uuid);
+    announce_cluster(m);
     save_then(m, recovered ? old_pending_saved : accepted_saved);
 }
 

@@ -26,6 +26,10 @@ static void check_list(const char *text, size_t len)
     options.raft_port = options.rpc_port = options.http_port = 9000;
     memcpy(options.host, "127.0.0.1", sizeof "127.0.0.1");
     memcpy(options.coordinators, text, len + 1);
+    char peers[COORDINATORS_MAX][ADDRESS_BYTES];
+    if (coordinator_options_peers(&options, peers, &count, NULL) == 0)
+        for (uint32_t i = 0; i < count; i++)
+            TG_CHECK(address_split(peers[i], host, &port, &msg) == 0 && port != 0);
     if (coordinator_options_addresses(&options, list, &count, &msg) != 0) {
         TG_CHECK(msg.text[0] != '\0');
         return;

@@ -238,8 +238,8 @@ def test_wildcard_is_not_advertised(host):
     secure = {"root_password": "p", "cluster_secret": "s"}
     assert "set advertise_host" in startup_error("participant", host=host, **secure)
     assert "set advertise_host" in startup_error("participant", advertise_host=host)
-    assert "set coordinators" in startup_error("coordinator", host=host, **secure)
-    assert "set coordinators" in startup_error("coordinator", coordinators=f"1={host}:1:2:3")
+    assert "set advertise_host" in startup_error("coordinator", host=host, **secure)
+    assert "set advertise_host" in startup_error("coordinator", coordinators=f"1={host}:1:2:3")
 
 
 @pytest.mark.parametrize("url", ["p1:80", "ftp://p1", "http://", "http://p1/x", "http://a@p1"])

@@ -13,17 +13,17 @@ import pytest
 
 import tide
 
-HOSTS = {**{f"tide{i}": f"10.0.0.{i}" for i in (1, 2, 3, 4)}, "gateway": "10.0.0.100"}
+HOSTS = {**{f"tide{i}": f"10.0.0.{i}" for i in (1, 2, 3)}, "gateway": "10.0.0.100"}
 
 # The first process of a machine. When its stdin closes, the kernel kills all the others.
 BOOT = """
-mkdir $host
+mkdir -p $host
 mount -t tmpfs tmpfs $host
 for dir in etc usr var; do
     mkdir -m 755 $host/$dir $host/$dir.work
     mount -t overlay -o lowerdir=/$dir,upperdir=$host/$dir,workdir=$host/$dir.work overlay /$dir
 done
-mkdir $host.home $host.log $host.log/nginx $host.log/apt
+mkdir -p $host.home $host.log $host.log/nginx $host.log/apt
 mount --bind $host.log /var/log
 mount -t tmpfs tmpfs /run
 rm -rf /etc/hosts /etc/tidegate /etc/nginx/sites-enabled/* /var/lib/tidegate /var/lib/apt/lists/*
@@ -71,9 +71,12 @@ class Machines:
             stdout=subprocess.PIPE,
         )
         assert process.stdout.readline() == b"ready\n"
+        mac = (
+            f"02:00:00:00:00:{list(HOSTS).index(host):02x}"  # a replacement needs no new ARP entry
+        )
         self.shell(f"""
             echo {process.pid} >{host}.pid
-            ip link add {host} master switch up type veth peer eth0 netns {process.pid}
+            ip link add v{process.pid} master switch up type veth peer eth0 address {mac} netns {process.pid}
             ssh {host} 'ip link set lo up; ip link set eth0 up; ip addr add {HOSTS[host]}/24 dev eth0'
             [ {host} = gateway ] || ssh {host} mount -t proc proc /proc""")
 
@@ -109,7 +112,7 @@ def machines(private_network, tmp_path):
 def test_deployment_guide(machines):
     guide = (tide.SOURCE / "docs/operate/deployment.md").read_text()
     # On a busy machine, a needless election would renew the dead node's lease.
-    guide = guide.replace("$4 = true", "$4 = true\nelection_timeout_ms = 2000")
+    guide = guide.replace("bootstrap = true", "bootstrap = true\nelection_timeout_ms = 2000")
     deploy, replace = (
         "".join(re.findall(r"^```sh\n(.*?)^```$", part, re.M | re.S))
         for part in guide.split("## Replace a dead host")
@@ -117,7 +120,7 @@ def test_deployment_guide(machines):
     machines.shell(f"cpack --config {Path(tide.BIN).parent}/CPackConfig.cmake -B $TOP/gateway.home")
     machines.type(deploy)
     nodes = machines.type("tidegate node list")
-    assert re.findall(r"(tide\d):8040 +yes .* (rack\d)", nodes) == [
+    assert sorted(re.findall(r"(tide\d):8040 +yes .* (rack\d)", nodes)) == [
         (f"tide{i}", f"rack{i}") for i in (1, 2, 3)
     ]
 
@@ -139,13 +142,16 @@ def test_deployment_guide(machines):
 
     machines.kill("tide3")
     wait_for("tide3:8040 +no", "tidegate node list --url tide1:8030")
+    machines.boot("tide3")
     machines.type(replace)
+    wait_for(r"(?m)^4 +tide3:8030 +votes +voter", "tidegate coordinator list")
+    wait_for("tide3:8040 +yes", "tidegate node list")
     wait_for('"tablets_low":0', "tidegate node list --json")
 
     # Now both majorities need the new host.
     machines.kill("tide1")
-    load = "echo 3,milk | tidegate load --url tide4:8040 -D shop -t orders -s , -l last -"
+    load = "echo 3,milk | tidegate load --url tide3:8040 -D shop -t orders -s , -l last -"
     wait_for("Success|FINISHED", load)
-    scan = curl.replace("gateway", "tide4:8040") + "/shop/orders/_scan?format=csv"
-    wait_for("3,milk", scan)  # after the election, tide4 must renew its lease on the users
+    scan = curl.replace("gateway", "tide3:8040") + "/shop/orders/_scan?format=csv"
+    wait_for("3,milk", scan)  # after the election, tide3 must renew its lease on the users
     assert sorted(machines.type(scan).split()) == ["1,tea", "2,bread", "3,milk"]

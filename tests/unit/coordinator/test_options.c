@@ -72,7 +72,12 @@ static void assert_rejected(const char *coordinators, const char *reason)
 static void test_invalid_coordinator_list(void **state)
 {
     (void)state;
-    assert_rejected("1", "is not id=host");
+    assert_rejected("1=h:1:2:3,h", "is not id=host");
+    assert_rejected("h:1:2:3", "coordinators");
+    assert_rejected("h,h:9020", "duplicate address");
+    assert_rejected("h,0.0.0.0", "wildcard");
+    assert_rejected(",", "no address");
+    assert_rejected("a,b,c,d,e,f,g,h,i,j", "limit 9");
     assert_rejected("1=h", "is not id=host");
     assert_rejected("1=h:1:2", "is not id=host");
     assert_rejected("1=h:1:2:99999", "is not id=host");

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "coordinator/membership/members_plan.h"
@@ -186,6 +187,90 @@ static void test_join_requires_admission(void **state)
     assert_int_equal(members_check_join(&list, 4, 7, &msg), MEMBERS_JOIN_REFUSED);
 }
 
+/* ---- coordinators without a configured id ---- */
+
+struct entry_scene {
+    struct coordinators list;
+    struct coordinator_info own;
+    struct members_view view;
+    struct msg_coordinator candidate;
+};
+
+/* `count` voters, of which the first `alive` respond. Member i has the addresses "ci". */
+static void set_scene(struct entry_scene *s, uint32_t count, uint32_t alive, const char *address)
+{
+    *s = (struct entry_scene){
+        .list = list_of(count),
+        .own = {.id = 1, .rpc = "c1"},
+        .view = {.coordinators = &s->list, .servers = voters_of(count), .own = &s->own},
+        .candidate = {.nonce = 7, .raft = "raft", .http = "http"}};
+    for (uint32_t i = 0; i < count; i++)
+        snprintf(s->list.list[i].rpc, ADDRESS_BYTES, "c%u", i + 1);
+    s->view.alive = (struct members_alive){alive, {1, 2, 3, 4, 5}};
+    snprintf(s->candidate.rpc, ADDRESS_BYTES, "%s", address);
+}
+
+static void expect_entry(const struct entry_scene *s, enum members_entry entry, uint64_t wanted)
+{
+    uint64_t id = 0;
+
+    assert_int_equal(members_plan_entry(&s->view, &s->candidate, &id, NULL), entry);
+    if (entry != MEMBERS_ENTRY_WAIT)
+        assert_int_equal(id, wanted);
+}
+
+static void test_empty_directory_gets_a_new_id(void **state)
+{
+    static struct entry_scene s;
+
+    (void)state;
+    set_scene(&s, 3, 2, "c3");
+    s.list.list[2].nonce = 7; /* even a copy of the directory that joined */
+    expect_entry(&s, MEMBERS_ENTRY_DROP, 3);
+    s.list.list[2].status = COORDINATOR_LEAVING;
+    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+    s.list.count = s.view.servers.count = 2;
+    expect_entry(&s, MEMBERS_ENTRY_ADD, 4);
+    s.list.count = 3;
+    s.list.list[2].id = 4;
+    s.list.list[2].status = COORDINATOR_JOINING;
+    expect_entry(&s, MEMBERS_ENTRY_ADMITTED, 4);
+    s.candidate.nonce = 8; /* it has started Raft, and restarted without a log */
+    expect_entry(&s, MEMBERS_ENTRY_DROP, 4);
+}
+
+static void test_running_member_is_not_evicted(void **state)
+{
+    static struct entry_scene s;
+
+    (void)state;
+    set_scene(&s, 3, 3, "c3");
+    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+    s.list.list[2].status = COORDINATOR_JOINING;
+    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+    set_scene(&s, 5, 2, "c5"); /* no majority would be left */
+    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+}
+
+static void test_entry_waits_for_other_changes(void **state)
+{
+    static struct entry_scene s;
+
+    (void)state;
+    set_scene(&s, 3, 3, "c4");
+    s.list = list_of(2); /* id 3 is a founder that is not listed yet */
+    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+    set_scene(&s, 3, 2, "c4");
+    s.list.list[2].status = COORDINATOR_JOINING;
+    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+    s.view.joiner_is_gone = true;
+    expect_entry(&s, MEMBERS_ENTRY_DROP, 3);
+    set_scene(&s, 1, 1, "c2");
+    expect_entry(&s, MEMBERS_ENTRY_ADD, 2);
+    strcpy(s.own.rpc, "moved");
+    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -199,6 +284,9 @@ int main(void)
         cmocka_unit_test(test_member_excluded_by_recovery_is_removed),
         cmocka_unit_test(test_drop_that_loses_quorum_is_refused),
         cmocka_unit_test(test_join_requires_admission),
+        cmocka_unit_test(test_empty_directory_gets_a_new_id),
+        cmocka_unit_test(test_running_member_is_not_evicted),
+        cmocka_unit_test(test_entry_waits_for_other_changes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* When a new data directory takes over the participant at its address. */
+#include "coordinator/replica/replace_plan.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "tests/lib/state_builder.h"
+
+enum { LEASE_MS = 5000, NOW_MS = 100000 };
+
+static struct state_builder b;
+static struct health health;
+static struct msg_register message;
+
+static void heard(node_id node, uint64_t age_ms)
+{
+    health_record_registration(&health, node, 1, NOW_MS - age_ms);
+}
+
+/* Participant 1 is down, and an empty directory registers at its address. */
+static int setup(void **state)
+{
+    (void)state;
+    state_builder_init_at(&b, 2);
+    state_builder_participants(&b, 1, 3);
+    assert_int_equal(state_builder_db(&b, "d"), 0);
+    health_init(&health, LEASE_MS, 0);
+    heard(2, 0);
+    heard(3, 0);
+    message = (struct msg_register){.node_uuid = "new", .rpc = "p1:8060"};
+    strcpy(b.state.participants.list[0].rpc, message.rpc);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    health_close(&health);
+    state_builder_close(&b);
+    return 0;
+}
+
+static void create(uint8_t replication)
+{
+    const struct state_builder_table table = {
+        .db = "d", .table = "t", .buckets = 3, .replication = replication};
+
+    assert_int_equal(state_builder_table(&b, &table), 0);
+}
+
+static void expect(node_id wanted, const char *reason)
+{
+    struct tg_errmsg msg = {{0}};
+    node_id node;
+
+    assert_int_equal(replace_plan(&b.state, &health, &message, NOW_MS, &node, &msg),
+                     reason != NULL ? TG_CONFLICT : 0);
+    assert_int_equal(node, wanted);
+    assert_true(reason == NULL || strstr(msg.text, reason) != NULL);
+}
+
+static void test_which_directories_take_over(void **state)
+{
+    const struct msg_register empty = message;
+
+    (void)state;
+    expect(1, NULL);
+    strcpy(message.cluster_uuid, b.state.cluster_uuid); /* one that was replaced */
+    expect(1, NULL);
+    strcpy(message.cluster_uuid, "other");
+    expect(0, NULL);
+    message = empty;
+    message.requested_id = 4;
+    expect(0, NULL);
+    message = empty;
+    strcpy(message.node_uuid, b.state.participants.list[1].uuid);
+    expect(0, NULL);
+    message = empty;
+    b.state.participants.list[0].draining = true;
+    expect(0, NULL);
+}
+
+static void test_running_participant_is_not_replaced(void **state)
+{
+    (void)state;
+    heard(1, LEASE_MS);
+    expect(0, "lease has not expired");
+    message.rejoin = true;
+    expect(0, "lease has not expired");
+}
+
+static void test_only_copy_is_not_given_up(void **state)
+{
+    (void)state;
+    create(1);
+    expect(1, NULL);
+    state_builder_load(&b, "d", "t", "a");
+    expect(0, "has its tablet");
+    message.rejoin = true;
+    expect(1, NULL);
+}
+
+static void test_other_copies_must_be_running(void **state)
+{
+    (void)state;
+    create(3);
+    state_builder_load(&b, "d", "t", "a");
+    heard(2, LEASE_MS - 1);
+    expect(1, NULL);
+    heard(3, LEASE_MS - 1);
+    expect(0, "has its tablet");
+}
+
+static void test_precommitted_rows_are_not_given_up(void **state)
+{
+    (void)state;
+    create(1);
+    assert_int_equal(state_builder_begin(&b, 2, "d", "t", "a", true), 0);
+    assert_int_equal(state_builder_done(&b, b.last.txn, b.last.rowset, 7, 1), 0);
+    expect(0, "rows of transaction");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_which_directories_take_over),
+        TEST(test_running_participant_is_not_replaced),
+        TEST(test_only_copy_is_not_given_up),
+        TEST(test_other_copies_must_be_running),
+        TEST(test_precommitted_rows_are_not_given_up),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
