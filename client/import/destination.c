@@ -37,10 +37,9 @@ int destination_columns(struct destination *d, struct column_list *columns)
     struct json_iter iter;
     int err = call(d, "GET", d->table, "_schema", &doc, &data);
 
+    d->lacks_database = error_has(d, err, "unknown database");
     if (err != 0)
-        return error_has(d, err, "unknown database") || error_has(d, err, "unknown table")
-                   ? TG_NOT_FOUND
-                   : err;
+        return d->lacks_database || error_has(d, err, "unknown table") ? TG_NOT_FOUND : err;
     bool is_unique =
         slice_equal_str(json_value_text(json_value_get(data, "keysType")), "UNIQUE_KEYS");
     for (json_iter_init(&iter, json_value_get(data, "properties"));
@@ -156,13 +155,12 @@ static int run(struct destination *d, const char *statement)
 int destination_create(struct destination *d, const char *statement)
 {
     struct buf database = BUF_INIT;
-    int err = run(d, statement);
 
-    if (!error_has(d, err, "unknown database"))
-        return err;
+    if (!d->lacks_database)
+        return run(d, statement);
     buf_append_str(&database, "CREATE DATABASE IF NOT EXISTS ");
     ascii_backquote(d->db, &database);
-    err = run(d, buf_cstr(&database));
+    int err = run(d, buf_cstr(&database));
     buf_close(&database);
     return err != 0 ? err : run(d, statement);
 }

@@ -12,7 +12,8 @@ struct destination {
     const char *db;
     const char *table;
     const char *label;
-    uint64_t txn; /* set by destination_begin */
+    uint64_t txn;        /* set by destination_begin */
+    bool lacks_database; /* set by destination_columns */
     struct tg_errmsg msg;
 };
 
@@ -24,7 +25,7 @@ int destination_definition(struct destination *destination, char zone[NAME_BYTES
 /* The default zone of loads. */
 int destination_cluster_zone(struct destination *destination, char zone[NAME_BYTES]);
 int destination_count_rows(struct destination *destination, uint64_t *rows);
-/* Runs a CREATE TABLE statement, creating the database if necessary. */
+/* Runs a CREATE TABLE statement, creating the database if destination_columns missed it. */
 int destination_create(struct destination *destination, const char *statement);
 /* The creation time distinguishes the table from a dropped one of the same name. */
 int destination_created_us(struct destination *destination, uint64_t *created_us);

@@ -89,6 +89,9 @@ int cluster_dir_open(const char *path, bool make, struct cluster *cluster, struc
     if (strlen(full) >= sizeof cluster->dir)
         return tg_fail(msg, TG_TOO_LARGE, "the path of %s is too long", path);
     memcpy(cluster->dir, full, strlen(full) + 1);
+    if (make && access(full, R_OK | W_OK | X_OK) != 0)
+        return tg_fail(msg, TG_IO, "could not use %s: %s; it must be writable by user %u",
+                       cluster->dir, strerror(errno), (unsigned)getuid());
     /* Do not create a lock file in an unrelated directory. */
     snprintf(json, sizeof json, "%s/" CLUSTER_JSON_NAME, cluster->dir);
     if (access(json, F_OK) != 0 && !make)

@@ -51,8 +51,8 @@ static bool is_passed(const struct cluster *cluster, const struct cluster_node *
         option[i] = (char)tolower((unsigned char)entry[i]);
     if (lists(layout, option))
         return false;
-    if (cluster->foreground) /* both servers have these two, but they are meant for one */
-        return strcmp(option, node->is_coordinator ? "advertise_host" : "plain_http_port") != 0;
+    if (cluster->foreground) /* both servers cannot listen on that port */
+        return node->is_coordinator || strcmp(option, "plain_http_port") != 0;
     return !lists(network, option) && !is_in_file(cluster, node, option, "") &&
            !is_in_file(cluster, node, option, "_file");
 }

@@ -8,6 +8,7 @@ import pty
 import re
 import signal
 import socket
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -107,6 +108,7 @@ def test_other_ports_and_a_terminal(cluster):
         with SingleNode(c, stderr=ends[1]):
             assert all("--log-level=warn" in arguments(n) for n in c.nodes())
             c.load_ok("t", b"1\n")
+            wait_until("it has its address", lambda: c.members()[1]["raft"] == c.nodes()[0].raft)
 
 
 @pytest.mark.slow
@@ -120,6 +122,53 @@ def test_as_process_1(cluster):
         c.sql("CREATE DATABASE d")
         os.kill(single.children()[0], signal.SIGTERM)
         assert single.wait() == 0
+
+
+@pytest.mark.slow
+def test_grows_to_three_hosts(cluster):
+    """Runs the commands of the documentation, with a loopback address for each host."""
+    c = cluster(start=False, tls=False)
+    with SingleNode(c):
+        c.sql("CREATE DATABASE d")
+        c.sql("CREATE TABLE d.t (k INT) DISTRIBUTED BY HASH(k) BUCKETS 1")
+        c.load_ok("t", b"1\n")
+
+    page = (tide.SOURCE / "docs/operate/single-node.md").read_text().split("On three hosts")[1]
+    script = "\n".join(re.findall(r"^\$ (.*)", page, re.M))
+    script = script.replace(":9020", f":{9020 + c.ports.offset}")
+    for role, ports in {
+        "coordinator": {"http": 8030, "mysql": 9000, "raft": 9010, "rpc": 9020},
+        "participant": {"http": 8040, "rpc": 8060},
+    }.items():
+        flags = " ".join(f"--{name}-port {port + c.ports.offset}" for name, port in ports.items())
+        program = f"tidegate-{role}"
+        script = script.replace(program, f"{tide.BIN}/{program} {flags} --disk-reserve-bytes 1m")
+    for n in 1, 2, 3:
+        own = script.replace("=h1 ", f"=h{n} ").replace("0.0.0.0", f"h{n}")
+        own = re.sub(r"\bh(\d)\b", r"127.0.1.\1", own)
+        with open(f"{c.top}/h{n}.log", "wb") as log:
+            own = own.replace("DIR", c.folder if n == 1 else f"{c.top}/h{n}")
+            own = own.replace(" &", f" & echo $! >>{c.top}/h{n}.pids")
+            subprocess.run(["sh", "-ec", own], stdout=log, stderr=log, check=True)
+
+    def tool(*args):
+        url = f"127.0.1.2:{8030 + c.ports.offset}"
+        return tide.run("tidegate", *args, "--url", url, "-p", "YOUR_PASSWORD", status=None)
+
+    def has_replica(n):
+        address = f"127.0.1.{n}:{8040 + c.ports.offset}"
+        auth = tide.basic_auth("root", "YOUR_PASSWORD")
+        tablets = tide.request(address, "GET", "/api/_tablets", auth=auth)
+        return tablets.status == 200 and tablets.body
+
+    voter = re.compile(r"127\.0\.1\.\d.* voter +yes")
+    wait_until("three vote", lambda: len(voter.findall(tool("coordinator", "list"))) == 3)
+    wait_until("all have a replica", lambda: all(map(has_replica, (1, 2, 3))))
+    wait_until("nothing lags", lambda: "No problems" in tool("status"), every=0.2)
+    for pid in Path(c.top, "h1.pids").read_text().split():
+        os.kill(int(pid), signal.SIGKILL)
+    wait_until("the others have the row", lambda: tool("scan", "d.t") == '{"k":1}\n')
+    assert "does not contain a cluster" in tide.run("tidegate", "start", "-d", c.folder, status=1)
 
 
 @pytest.mark.parametrize("role", ["coordinator", "participant"])
