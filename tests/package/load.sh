@@ -7,6 +7,6 @@ until tidegate node list | grep yes; do sleep 0.2; done
 tidegate sql "CREATE DATABASE d"
 tidegate sql "CREATE TABLE d.t (k INT, t DATETIME) DUPLICATE KEY(k)
               DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES ('replication_num' = '1')"
-seq -f '%g,2024-07-01T12:00:00Z' 1000 | gzip |
+seq -f $'%g\t2024-07-01T12:00:00Z' 1000 |
     tidegate load -D d -t t --timezone asia/kathmandu -
 tidegate sql "SELECT sum(k), max(t) FROM d.t" | grep -w '500500.*2024-07-01 17:45:00'
