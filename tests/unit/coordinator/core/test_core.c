@@ -233,8 +233,8 @@ static void test_lost_point_is_missed_after_later_entries(void **state)
             request(MSG_QUERY, &(struct msg_query){.kind = QUERY_CLUSTER, .user = "root"}), 0);
     }
     assert_true(coordinator_scene_state(&f.scene)->timestamp_us > lost.closed_us);
+    assert_int_equal(send_heartbeat(foreign), TG_FENCED); /* and says nothing about this log */
     assert_int_equal(send_heartbeat(known), 0);
-    assert_int_equal(send_heartbeat(foreign), 0);
     assert_int_equal(send_heartbeat(lost), TG_BUSY);
 
     fake_consensus_do(f.scene.fake, &(struct command){.type = COMMAND_RECOVER,
