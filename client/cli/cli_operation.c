@@ -85,6 +85,13 @@ static void print_revert(const struct json_value *data)
     if (json_value_get(data, "reverted_rows") != NULL)
         printf("rows reverted: %.*s; skipped, because later versions wrote them: %.*s\n",
                MEMBER(data, "reverted_rows"), MEMBER(data, "skipped_rows"));
+    else
+        printf("the rows could not be counted; repeat the command to see whether all are exact\n");
+    if (client_json_uint(data, "inexact_rows") > 0)
+        printf(
+            "of those, inexact: %.*s, because loads wrote them during the revert; list them with "
+            "--list N --only-inexact, and load them again\n",
+            MEMBER(data, "inexact_rows"));
     for (json_iter_init(&iter, json_value_get(data, "skipped_keys"));
          json_iter_element(&iter, &key);) {
         struct buf text = BUF_INIT;

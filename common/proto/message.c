@@ -228,6 +228,7 @@ PART_DEFINE(rebucket_order, REBUCKET_ORDER_FIELDS);
 
 /* ---- msg_revert.h ---- */
 
+PART_DEFINE(revert_emptied, REVERT_EMPTIED_FIELDS);
 MESSAGE_DEFINE(msg_revert, MSG_REVERT_FIELDS);
 MESSAGE_DEFINE(msg_revert_reply, MSG_REVERT_REPLY_FIELDS);
 

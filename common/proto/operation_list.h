@@ -113,7 +113,7 @@ OPERATION(REVERT, 70, step, op_revert, .level = 2, .need = PRIV_LOAD | PRIV_ALTE
     .help = {"DB.TABLE --version N | --label LABEL [--dry-run]",
         "undo one load and keep the later ones",
         "Commits a new version without the effect of one load. In a UNIQUE table, keys that were\n"
-        "written again since are skipped. Reverting the new version undoes the revert."},
+        "replaced since are skipped. Reverting the new version undoes the revert."},
     .parameters = {
         {"version", "VERSION", VERSION_NUMBER, .min = 1, .rule = OP_ONE_OF,
          .flag = {"N", "version to revert"}},
@@ -122,12 +122,15 @@ OPERATION(REVERT, 70, step, op_revert, .level = 2, .need = PRIV_LOAD | PRIV_ALTE
         {"dry_run", "DRY_RUN", OP_SWITCH, .flag = {NULL, "only show what would happen"}},
         {"list", "LIST", OP_NUMBER, .max = 10000, .flag = {"N", "list up to N skipped keys"}},
         {"offset", "OFFSET", VERSION_NUMBER, .flag = {"N", "leave out the first N of them"}},
+        {"only_inexact", "ONLY_INEXACT", OP_SWITCH,
+         .flag = {NULL, "list only those that must be loaded again"}},
         WAIT_PARAMETER},
     .columns = {
         {"State", "state", RESULT_TEXT}, {"Version", "version", RESULT_NUMBER},
         {"RevertedVersion", "reverted_version", RESULT_NUMBER},
         {"Repeated", "repeated", RESULT_JSON}, {"RevertedRows", "reverted_rows", RESULT_NUMBER},
         {"SkippedRows", "skipped_rows", RESULT_NUMBER},
+        {"InexactRows", "inexact_rows", RESULT_NUMBER},
         {"SkippedKeys", "skipped_keys", RESULT_JSON}})
 
 /* ---- Retention ---- */

@@ -2,7 +2,8 @@
 /* _revert (docs/guide/revert.md). A participant does the work. The leader keeps nothing about it: the label
  * of the transaction follows from the version, so a repeated request finds the revert running or committed.
  *
- * Loads may commit between the participant's read and its commit. The keys are then counted again. */
+ * Loads may commit between the participant's read and its commit. The keys are then counted again, which
+ * also finds those that such loads have left inexact. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -53,6 +54,7 @@ static void respond(struct query_call *call, const struct table *table,
     result_text(&out, call->revert.is_repeated ? "true" : "false");
     result_uint_if(&out, counts != NULL, counts != NULL ? counts->reverted : 0);
     result_uint_if(&out, counts != NULL, counts != NULL ? counts->skipped : 0);
+    result_uint_if(&out, counts != NULL, counts != NULL ? counts->inexact : 0);
     if (counts != NULL && query_arg(call, "list")->number > 0) {
         struct buf keys = BUF_INIT;
 
@@ -94,6 +96,7 @@ static int ask(struct query_call *call, const struct table *table, rpc_done *don
                                  .load = revert_load(table, call->revert.target),
                                  .at = revert != NULL ? revert->version - 1 : table->visible,
                                  .is_recount = revert != NULL,
+                                 .only_inexact = query_arg(call, "only_inexact")->number != 0,
                                  .offset = query_arg(call, "offset")->number,
                                  .limit = (uint32_t)query_arg(call, "list")->number,
                                  .wait_ms =

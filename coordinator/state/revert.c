@@ -30,6 +30,15 @@ version_t revert_load(const struct table *table, version_t target)
     return table->schema.key_model != KEY_DUPLICATE ? 0 : revert != NULL ? revert->load : target;
 }
 
+/* Whether loads that this revert did not see may have left some of its keys inexact. */
+static bool may_be_inexact(const struct table *table, version_t version)
+{
+    const struct revert *revert = revert_find(&table->retention, version);
+
+    return revert != NULL && revert->read + 1 < version &&
+           (table->schema.has_sequence || table->schema.merge_on_write);
+}
+
 version_t revert_base(const struct table *table, version_t target, version_t at)
 {
     const struct table_retention *retention = &table->retention;
@@ -40,8 +49,10 @@ version_t revert_base(const struct table *table, version_t target, version_t at)
     for (uint32_t i = retention->revert_count; i-- > 0 && retention->reverts[i].version >= first;) {
         const struct revert *revert = &retention->reverts[i];
 
-        /* If no later revert reaches past the target, it is undone like a load, whatever it is. */
-        if (revert->version <= at && (revert->version != target || first < target))
+        /* If no later revert reaches past the target, it is undone like a load, whatever it is,
+         * unless that would return to inexact keys. */
+        if (revert->version <= at &&
+            (revert->version != target || first < target || may_be_inexact(table, revert->target)))
             first = MIN(first, revert->target);
     }
     return first - 1;
@@ -66,6 +77,21 @@ static void note_undone(const struct table_retention *retention, version_t targe
         message->passed[message->passed_count++] = target;
 }
 
+static void list_emptied(const struct table *table, struct msg_revert *message)
+{
+    message->emptied = tg_must_calloc(table->partitions.count + 1, sizeof *message->emptied);
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        const struct partition *partition = &table->partitions.list[i];
+        uint32_t count = partition->truncation_count;
+
+        while (count > 0 && partition->truncations[count - 1] >= message->written)
+            count--;
+        if (count > 0 && partition->truncations[count - 1] > message->base)
+            message->emptied[message->emptied_count++] =
+                (struct revert_emptied){partition->id, partition->truncations[count - 1]};
+    }
+}
+
 void revert_describe(const struct table *table, struct msg_revert *message)
 {
     _Static_assert(REVERT_PASSED_MAX > 2 * REVERTS_MAX, "it may list every revert and its target");
@@ -79,6 +105,7 @@ void revert_describe(const struct table *table, struct msg_revert *message)
     while (message->base + 1 < message->written &&
            (revert = revert_find(retention, message->written)) != NULL)
         message->written = revert->target;
+    list_emptied(table, message);
 
     bool *undone = tg_must_calloc(retention->revert_count + 1, sizeof *undone);
     message->passed = tg_must_calloc(2 * retention->revert_count + 1, sizeof *message->passed);
@@ -160,8 +187,7 @@ static int fail_expired(version_t target, version_t base, version_t earliest, st
     return tg_fail(msg, TG_EXPIRED,
                    "%sthat needs version %" PRIu64
                    " and all later changes, but the earliest version is %" PRIu64,
-                   base + 1 < target ? "an earlier version was reverted after it, so " : "", base,
-                   earliest);
+                   base + 1 < target ? "it overlaps another revert, so " : "", base, earliest);
 }
 
 static int wrap(const struct table *table, version_t target, int err, struct tg_errmsg *msg)

@@ -941,6 +941,10 @@ paths:
           in: query
           description: Leaves out so many of them
           schema: {type: integer, format: int64}
+        - name: only_inexact
+          in: query
+          description: Lists only those that loads during the revert have left inexact
+          schema: {type: boolean}
         - $ref: '#/components/parameters/wait_for_job'
       responses:
         '200':
@@ -2491,6 +2495,7 @@ components:
         repeated: {type: boolean}
         reverted_rows: {type: integer, format: int64}
         skipped_rows: {type: integer, format: int64}
+        inexact_rows: {type: integer, format: int64, description: Skipped rows that must be loaded again}
         skipped_keys: {type: array, items: {type: object, additionalProperties: true}}
     Tables:
       type: object

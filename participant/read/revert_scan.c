@@ -1,15 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every image has the version that wrote it. A read of a UNIQUE tablet at version N tells which keys N wrote.
- * From the latest version, each of them is followed back past the reverts and the reverted loads, to the newest
- * load that counts. If that is later than N, the key stays; otherwise it gets that image. For a single revert
- * this takes three reads: at N, at the latest version and at N - 1.
+/* Reverting version N of a UNIQUE table must give each of its keys the image that the other loads alone would
+ * have left. Stored images do not tell which that is: a later row may have lost to N's sequence value, or kept
+ * N's columns. So the key is replayed: it starts with its image at the base, and takes the rows that the
+ * changelog has from the later loads that count.
  *
- * The replicas leave out most keys that N did not load, and the reads are joined by key. */
+ * The changelog is in version order, so the keys are held in memory, a chunk at a time. Each chunk takes up to
+ * five reads of its key range:
+ *
+ *     at N        the keys
+ *     latest      their versions, which without a sequence column settle most keys without a replay
+ *     at the base their first images
+ *     changes     the rows to apply
+ *     latest      the images to compare with
+ *
+ * In all but the changes, the replicas leave out most keys that N did not load. */
 #include "participant/read/revert_scan.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
@@ -18,29 +28,59 @@
 #include "participant/read/result_writer.h"
 #include "participant/rowset/apply_row.h"
 
-enum { BATCH_BYTES = 4 * 1024 * 1024, EARLIER_MAX = 64 };
+enum { BATCH_BYTES = 4 * 1024 * 1024, END_READ = 1 };
 
-/* A read of one tablet. */
-struct side {
-    struct msg_read_point_reply point; /* a shallow copy, with this side's version */
-    struct table_read read;
-    struct table_cursor *cursor;
-    const struct vector *columns;                            /* followed by the versions */
-    uint32_t row, rows;                                      /* equal only at the end */
-    enum { NEXT_UNKNOWN, NEXT_COMPLETE, NEXT_PARTIAL } next; /* the rows of the next version */
+enum verdict {
+    KEY_SKIPPED,  /* a later load has replaced its whole row */
+    KEY_REVERTED, /* it returns to its image at the base, or in a recount has returned */
+    KEY_REPLAYED  /* only a replay can tell */
 };
+
+struct entry {
+    uint8_t *image; /* from encode_image; NULL if the key has none */
+    size_t image_len;
+    version_t version; /* of that image */
+    size_t key_end;    /* in chunk.keys */
+    enum verdict verdict;
+    bool is_loaded; /* by the version in question */
+};
+
+/* Consecutive keys of one tablet. */
+struct chunk {
+    struct buf keys;    /* encoded, ascending */
+    struct buf entries; /* struct entry */
+    size_t count, count_max;
+    size_t image_bytes;
+    size_t found;    /* where the last search ended */
+    struct buf next; /* the first key of the next chunk; empty if there is none */
+};
+
+struct walk;
+
+/* Receives a row whose encoded key is w->key. Returns 0, END_READ or an error. */
+typedef int row_visitor(struct walk *w, struct entry *entry, const struct vector *columns,
+                        uint32_t row, version_t version);
 
 struct walk {
     const struct revert_scan *scan;
     const struct schema *schema;
     struct tg_errmsg *msg;
-    uint32_t ids[READ_TABLET_COLUMNS_MAX]; /* of the stored columns, which start with the key */
+    uint32_t stored;                       /* columns, from the key to the delete sign */
+    uint32_t ids[READ_TABLET_COLUMNS_MAX]; /* theirs, and then that of the rules */
     bool *only_written;
+    version_t made; /* in a recount, the version of the revert; else 0 */
     partition_id partition;
+    version_t base; /* of the partition */
     uint32_t tablet;
-    struct side written, latest;
-    struct side *earlier; /* room for EARLIER_MAX, each at another version */
-    uint32_t earlier_count;
+
+    struct chunk chunk;
+    row_visitor *visit;
+    bool is_sorted;  /* the current read is in key order */
+    bool is_listing; /* it fills the chunk, and its rows have no entries */
+    struct buf key, encoded;
+    const struct vector **key_columns;
+    struct row_image image;
+    struct loaded_value *loaded;
 
     /* Counting. */
     struct msg_revert_reply *reply;
@@ -54,93 +94,229 @@ struct walk {
     size_t batch_bytes;
 };
 
-/* ---- Reading ---- */
+/* ---- Chunks ---- */
 
-static int next_batch(const struct walk *w, struct side *s)
+static struct entry *entry_at(const struct chunk *chunk, size_t index)
 {
-    s->row = 0;
-    return table_cursor_next(s->cursor, BLOCK_ROWS, &s->columns, &s->rows, w->msg);
+    return (struct entry *)(void *)chunk->entries.data + index;
 }
 
-static int advance(const struct walk *w, struct side *s)
+static struct slice key_at(const struct chunk *chunk, size_t index)
 {
-    return ++s->row == s->rows ? next_batch(w, s) : 0;
+    const size_t begin = index > 0 ? entry_at(chunk, index - 1)->key_end : 0;
+
+    return slice_of(chunk->keys.data + begin, entry_at(chunk, index)->key_end - begin);
 }
 
-static void side_init(struct walk *w, struct side *s, version_t version, bool with_values)
+/* Rows mostly arrive in key order, so the search starts where the last one ended. */
+static struct entry *find_entry(struct chunk *chunk, struct slice key)
 {
-    const version_t target = w->scan->request->written;
+    size_t low = 0, high = chunk->count;
 
-    *s = (struct side){.point = *w->scan->point};
-    s->point.version = version;
-    /* With a sequence column, a tombstone of any age still hides rows that arrive late. */
-    s->read = (struct table_read){.point = &s->point,
-                                  .column_count = with_values ? schema_stored_count(w->schema)
-                                                              : w->schema->key_count,
-                                  .columns = w->ids,
-                                  .include_deleted = true,
-                                  .all_tombstones = w->schema->has_sequence,
-                                  .in_key_order = true,
-                                  .with_versions = true,
-                                  .tablet_count = 1,
-                                  .tablets = &w->tablet,
-                                  .stop = w->scan->stop,
-                                  .only_written = w->only_written,
-                                  .written_after = target - 1,
-                                  .written_until = target};
+    for (unsigned probe = 0; low < high; probe++) {
+        const size_t near = probe == 0 ? chunk->found : low > chunk->found ? low : high - 1;
+        const size_t at = probe < 2 && near < high ? near : low + (high - low) / 2;
+        const int order = slice_compare(key_at(chunk, at), key);
+
+        if (order == 0)
+            return entry_at(chunk, chunk->found = at);
+        if (order < 0)
+            low = at + 1;
+        else
+            high = at;
+    }
+    chunk->found = low;
+    return NULL;
 }
 
-static int side_open(const struct walk *w, struct side *s)
+static void drop_last(struct chunk *chunk)
 {
-    const int err = table_cursor_open(w->scan->reader, &s->read, &s->cursor);
-    return err != 0 ? err : next_batch(w, s);
+    const struct entry *entry = entry_at(chunk, --chunk->count);
+
+    chunk->image_bytes -= entry->image_len;
+    memory_free(entry->image);
 }
 
-static void side_close(struct side *s)
+static int set_next(struct chunk *chunk, struct slice key)
 {
-    table_cursor_close(s->cursor);
-    s->cursor = NULL;
+    buf_clear(&chunk->next);
+    buf_append(&chunk->next, key.data, key.len);
+    return chunk->next.err;
 }
 
-static version_t version_of(const struct side *s)
+/* Leaves the last keys to the next chunk while the images are too large. */
+static int shrink(struct chunk *chunk, size_t bytes_max)
 {
-    return load_u64le(vector_fixed(&s->columns[s->read.column_count], s->row));
+    const size_t before = chunk->count;
+
+    while (chunk->count > 1 && chunk->image_bytes > bytes_max)
+        drop_last(chunk);
+    return chunk->count < before ? set_next(chunk, key_at(chunk, chunk->count)) : 0;
 }
 
-/* Moves a side, which is opened on first use, up to the key of w->written. Returns 1 if it has the key, 0 if
- * not, or an error. */
-static int find_key(const struct walk *w, struct side *s)
+static void chunk_clear(struct chunk *chunk)
 {
-    int err = s->cursor == NULL ? side_open(w, s) : 0;
+    while (chunk->count > 0)
+        drop_last(chunk);
+    buf_clear(&chunk->keys);
+    buf_clear(&chunk->entries);
+    buf_clear(&chunk->next);
+}
 
-    while (err == 0 && s->row < s->rows) {
-        int order = 0;
+static bool has_verdict(const struct chunk *chunk, enum verdict verdict)
+{
+    for (size_t i = 0; i < chunk->count; i++)
+        if (entry_at(chunk, i)->verdict == verdict)
+            return true;
+    return false;
+}
 
-        for (uint32_t i = 0; i < w->schema->key_count && order == 0; i++)
-            order = vector_compare(&s->columns[i], s->row, &w->written.columns[i], w->written.row);
-        if (order >= 0)
-            return order == 0;
-        err = advance(w, s);
+/* ---- Images ---- */
+
+/* Sets w->encoded. Equal images have equal bytes, and the last one is the delete sign. */
+static int encode_image(struct walk *w, const struct vector *columns, uint32_t row)
+{
+    buf_clear(&w->encoded);
+    for (const struct vector *column = columns; column < columns + w->stored; column++) {
+        const bool is_null = vector_is_null(column, row);
+
+        buf_append_u8(&w->encoded, !is_null);
+        if (is_null)
+            continue;
+        const struct slice value = column->width > 0
+                                       ? slice_of(vector_fixed(column, row), column->width)
+                                       : vector_bytes(column, row);
+        if (column->width == 0)
+            buf_append_u32le(&w->encoded, (uint32_t)value.len);
+        buf_append(&w->encoded, value.data, value.len);
+    }
+    return w->encoded.err;
+}
+
+/* Appends a row to `out`. */
+static int decode_image(const struct walk *w, const struct entry *entry, struct vector *out)
+{
+    struct cursor in;
+    int err = 0;
+
+    cursor_init(&in, entry->image, entry->image_len);
+    for (struct vector *column = out; column < out + w->stored && err == 0; column++) {
+        if (cursor_u8(&in) == 0) {
+            err = vector_append_null(column);
+        } else if (column->width > 0) {
+            err = vector_append_fixed(column, cursor_bytes(&in, column->width).data);
+        } else {
+            const struct slice value = cursor_bytes(&in, cursor_u32le(&in));
+
+            err = vector_append_bytes(column, value.data, value.len);
+        }
     }
     return err;
 }
 
-/* ---- The history of a key ---- */
-
-/* Finds the side at a version, or adds it. */
-static int earlier_side(struct walk *w, version_t version, struct side **side)
+/* May drop the entry from the chunk. */
+static int set_image(struct walk *w, struct entry *entry, const struct vector *columns,
+                     uint32_t row, version_t version)
 {
-    for (*side = w->earlier; *side < w->earlier + w->earlier_count; ++*side)
-        if ((*side)->point.version == version)
-            return 0;
-    if (w->earlier_count == EARLIER_MAX)
-        return tg_fail(w->msg, TG_REFUSED,
-                       "its keys would have to be read at too many earlier versions (limit %d); "
-                       "load their rows again, or restore version %" PRIu64,
-                       EARLIER_MAX, w->scan->request->base);
-    side_init(w, &w->earlier[w->earlier_count++], version, w->reply == NULL);
-    return 0;
+    if (encode_image(w, columns, row) != 0)
+        return w->encoded.err;
+    if (w->encoded.len != entry->image_len) {
+        uint8_t *image = memory_realloc(entry->image, w->encoded.len);
+
+        if (image == NULL)
+            return TG_NOMEM;
+        w->chunk.image_bytes += w->encoded.len - entry->image_len;
+        entry->image = image;
+        entry->image_len = w->encoded.len;
+    }
+    memcpy(entry->image, w->encoded.data, entry->image_len);
+    entry->version = version;
+    return shrink(&w->chunk, w->scan->chunk_bytes);
 }
+
+/* Whether later rows take the same effect as on a key that was never loaded. */
+static bool is_absent(const struct walk *w, struct slice image)
+{
+    if (image.len == 0)
+        return true;
+    const uint8_t sign = image.data[image.len - 1];
+    return w->schema->has_sequence ? sign == DELETE_SIGN_ABSENT : sign != 0;
+}
+
+/* ---- Reading ---- */
+
+static int on_rows(void *data, const struct vector *columns, const struct vector *versions,
+                   uint32_t rows)
+{
+    struct walk *w = data;
+    struct chunk *chunk = &w->chunk;
+    int result = 0;
+
+    for (uint32_t i = 0; i < w->schema->key_count; i++)
+        w->key_columns[i] = &columns[i];
+    for (uint32_t row = 0; row < rows && result == 0; row++) {
+        buf_clear(&w->key);
+        row_key_encode(w->key_columns, w->schema->key_count, row, &w->key);
+        if (w->key.err != 0)
+            return w->key.err;
+        struct entry *entry = w->is_listing ? NULL : find_entry(chunk, buf_slice(&w->key));
+
+        if (entry != NULL || w->is_listing)
+            result = w->visit(w, entry, columns, row, load_u64le(vector_fixed(versions, row)));
+        else if (w->is_sorted && chunk->found == chunk->count)
+            result = END_READ;
+    }
+    return result;
+}
+
+/* Visits the rows that have a key of the chunk; while that is empty, all rows from `from` on. They are the
+ * images at `version`, or the changes up to it. */
+static int read_keys(struct walk *w, struct slice from, enum read_tablet_mode mode,
+                     version_t version, bool with_values, row_visitor *visit)
+{
+    const bool changes = mode == READ_TABLET_CHANGES;
+    const version_t written = w->scan->request->written;
+    struct msg_read_point_reply point = *w->scan->point;
+    struct buf to = BUF_INIT;
+
+    point.version = version;
+    point.after = w->base;
+    w->visit = visit;
+    w->is_sorted = !changes;
+    w->is_listing = w->chunk.count == 0;
+    if (!w->is_listing) {
+        const struct slice last = key_at(&w->chunk, w->chunk.count - 1);
+
+        from = key_at(&w->chunk, 0);
+        buf_append(&to, last.data, last.len);
+        buf_append_u8(&to, 0xFF);
+    }
+    /* With a sequence column, a tombstone of any age still hides rows that arrive late. */
+    const struct table_read read = {.point = &point,
+                                    .mode = mode,
+                                    .column_count =
+                                        with_values ? w->stored + changes : w->schema->key_count,
+                                    .columns = w->ids,
+                                    .include_deleted = !changes,
+                                    .all_tombstones = !changes && w->schema->has_sequence,
+                                    .in_key_order = !changes,
+                                    .with_versions = !changes,
+                                    .tablet_count = 1,
+                                    .tablets = &w->tablet,
+                                    .from = from,
+                                    .to = buf_slice(&to),
+                                    .stop = w->scan->stop,
+                                    .only_written = changes ? NULL : w->only_written,
+                                    .written_after = written - 1,
+                                    .written_until = written};
+    const int result =
+        to.err != 0 ? to.err : table_reader_run(w->scan->reader, &read, on_rows, w, w->msg);
+
+    buf_close(&to);
+    return result == END_READ ? 0 : result;
+}
+
+/* ---- The history of a key ---- */
 
 static int compare_versions(const void *a, const void *b)
 {
@@ -154,138 +330,118 @@ static bool is_passed(const struct walk *w, version_t version)
 {
     const struct msg_revert *request = w->scan->request;
 
-    return request->passed_count > 0 && bsearch(&version, request->passed, request->passed_count,
-                                                sizeof version, compare_versions) != NULL;
+    return version == w->made ||
+           (request->passed_count > 0 && bsearch(&version, request->passed, request->passed_count,
+                                                 sizeof version, compare_versions) != NULL);
 }
 
-/* Moves *side back from the key's latest image to that of the newest load that counts. Returns as find_key
- * does. */
-static int find_source(struct walk *w, struct side **side)
+/* With a sequence column, an earlier version's image may hide a row of the version in question. That row
+ * can have taken effect since, by a revert. */
+static int add_key(struct walk *w, struct entry *unused, const struct vector *columns, uint32_t row,
+                   version_t version)
 {
-    int found = 1;
+    struct chunk *chunk = &w->chunk;
+    const bool is_written = version == w->scan->request->written;
 
-    while (found == 1 && is_passed(w, version_of(*side))) {
-        version_t version = version_of(*side) - 1;
-
-        while (version > 0 && is_passed(w, version))
-            version--;
-        if ((found = earlier_side(w, version, side)) != 0)
-            return found;
-        /* Any image at the base will do, so a count need not read it. */
-        found = w->reply != NULL && version == w->scan->request->base ? 0 : find_key(w, *side);
-    }
-    return found;
-}
-
-/* Receives the rules and the delete signs of changes. Ends the read with 1 at a row that keeps a value. */
-static int on_rules(void *data, const struct vector *columns, const struct vector *versions,
-                    uint32_t rows)
-{
-    const struct schema *schema = ((const struct walk *)data)->schema;
-
-    (void)versions;
-    for (uint32_t row = 0; row < rows; row++) {
-        if (vector_is_null(&columns[0], row))
-            continue;
-        const struct slice rules = vector_bytes(&columns[0], row);
-
-        for (uint32_t i = schema->key_count; i < schema->column_count && rules.len > 0; i++) {
-            const enum column_rule rule = rowset_rule(rules, schema->columns[i].id);
-
-            if (rule == RULE_KEEP_SEQUENCE || (rule == RULE_KEEP && columns[1].fixed[row] == 0))
-                return 1;
-        }
-    }
+    (void)unused;
+    (void)columns;
+    (void)row;
+    if (!is_written && !w->schema->has_sequence)
+        return 0;
+    if (chunk->count == chunk->count_max ||
+        chunk->keys.len + chunk->entries.len > w->scan->chunk_bytes / 2)
+        return set_next(chunk, buf_slice(&w->key)) != 0 ? chunk->next.err : END_READ;
+    buf_append(&chunk->keys, w->key.data, w->key.len);
+    const struct entry entry = {.key_end = chunk->keys.len,
+                                .verdict = w->schema->has_sequence ? KEY_REPLAYED : KEY_SKIPPED,
+                                .is_loaded = is_written};
+    buf_append(&chunk->entries, &entry, sizeof entry);
+    if (chunk->keys.err != 0 || chunk->entries.err != 0)
+        return TG_NOMEM;
+    chunk->count++;
     return 0;
 }
 
-/* Returns 1 if the version after the side's has partial updates in this tablet, 0 if not, or an error. */
-static int is_next_partial(struct walk *w, struct side *s)
+/* Without a sequence column every row takes effect, so no later load has the key than that of its latest
+ * image. */
+static int judge_key(struct walk *w, struct entry *entry, const struct vector *columns,
+                     uint32_t row, version_t latest)
 {
-    if (s->next == NEXT_UNKNOWN) {
-        static const uint32_t IDS[] = {COLUMN_ID_RULES, COLUMN_ID_DELETE_SIGN};
-        struct msg_read_point_reply point = s->point;
-        const struct table_read read = {.point = &point,
-                                        .mode = READ_TABLET_CHANGES,
-                                        .column_count = 2,
-                                        .columns = IDS,
-                                        .tablet_count = 1,
-                                        .tablets = &w->tablet,
-                                        .stop = w->scan->stop};
+    const version_t written = w->scan->request->written;
 
-        point.after = point.version++;
-        const int result = table_reader_run(w->scan->reader, &read, on_rules, w, w->msg);
-        if (result < 0)
-            return result;
-        s->next = result == 1 ? NEXT_PARTIAL : NEXT_COMPLETE;
-    }
-    return s->next == NEXT_PARTIAL;
-}
-
-/* A partial update keeps values of the image before it. Refuses the key's image from version `source` if
- * those may be from a reverted load. */
-static int check_source(struct walk *w, version_t source)
-{
-    const struct msg_revert *request = w->scan->request;
-
-    while (w->schema->merge_on_write && source > request->passed[0]) {
-        struct side *before;
-        int result = earlier_side(w, source - 1, &before);
-
-        if (result != 0 || (result = is_next_partial(w, before)) != 1 ||
-            (result = find_key(w, before)) != 1)
-            return result;
-        if (is_passed(w, version_of(before)))
-            return tg_fail(w->msg, TG_REFUSED,
-                           "that would bring back the partial update of version %" PRIu64
-                           ", with values that it kept from version %" PRIu64
-                           ", which is reverted or a revert; load those rows again, or restore "
-                           "version %" PRIu64,
-                           source, version_of(before), request->base);
-        source = version_of(before);
-    }
+    (void)columns;
+    (void)row;
+    if (w->made != 0 ? latest == w->made : latest == written && w->base + 1 == written)
+        entry->verdict = KEY_REVERTED;
+    else if (latest <= written || is_passed(w, latest) || w->schema->merge_on_write)
+        entry->verdict = KEY_REPLAYED;
     return 0;
 }
 
-/* ---- Images ---- */
+static int start_key(struct walk *w, struct entry *entry, const struct vector *columns,
+                     uint32_t row, version_t version)
+{
+    return entry->verdict != KEY_SKIPPED ? set_image(w, entry, columns, row, version) : 0;
+}
+
+static int replay_row(struct walk *w, struct entry *entry, const struct vector *columns,
+                      uint32_t row, version_t version)
+{
+    entry->is_loaded |= version == w->scan->request->written;
+    if (entry->verdict != KEY_REPLAYED || is_passed(w, version))
+        return 0;
+    const struct slice rules = vector_bytes(&columns[w->stored], row);
+
+    for (uint32_t i = 0; i < w->stored; i++) {
+        vector_clear(&w->image.values[i]);
+        w->loaded[i] =
+            (struct loaded_value){&columns[i], row, rowset_rule(rules, w->ids[i]), columns[i].type};
+    }
+    w->image.exists = entry->image != NULL;
+    int result = w->image.exists ? decode_image(w, entry, w->image.values) : 0;
+    if (result == 0)
+        result = apply_row(&w->image, w->loaded);
+    return result > 0 ? set_image(w, entry, w->image.values, 0, version) : result;
+}
+
+/* ---- Delivering images ---- */
 
 static int flush_batch(struct walk *w)
 {
     const uint32_t rows = w->batch[0].rows;
     const int err = rows > 0 ? w->deliver(w->data, w->partition, w->batch, rows) : 0;
 
-    for (uint32_t i = 0; i < schema_stored_count(w->schema); i++)
+    for (uint32_t i = 0; i < w->stored; i++)
         vector_clear(&w->batch[i]);
     w->batch_bytes = 0;
     return err;
 }
 
-/* Appends a stored column of the tombstone for the key of w->written. */
-static int append_deleted(const struct walk *w, uint32_t index, struct vector *out)
+/* Appends a tombstone for the key of a row. */
+static int append_deleted(struct walk *w, const struct vector *columns, uint32_t row)
 {
     const int8_t sign = w->schema->has_sequence ? DELETE_SIGN_ABSENT : 1;
-
-    if (index == w->schema->column_count)
-        return vector_append_fixed(out, &sign);
-    if (index >= w->schema->key_count && w->schema->columns[index].nullable)
-        return vector_append_null(out);
-    return vector_append_row(out, &w->written.columns[index], w->written.row);
-}
-
-/* `source` is NULL for a tombstone. */
-static int add_image(struct walk *w, const struct side *source)
-{
-    const uint32_t stored = schema_stored_count(w->schema);
     int err = 0;
 
-    for (uint32_t i = 0; i < stored && err == 0; i++) {
+    for (uint32_t i = 0; i < w->schema->column_count && err == 0; i++) {
         struct vector *out = &w->batch[i];
         const size_t before = out->bytes_len;
 
-        err = source != NULL ? vector_append_row(out, &source->columns[i], source->row)
-                             : append_deleted(w, i, out);
+        err = i >= w->schema->key_count && w->schema->columns[i].nullable
+                  ? vector_append_null(out)
+                  : vector_append_row(out, &columns[i], row);
         w->batch_bytes += out->width + out->bytes_len - before;
     }
+    return err != 0 ? err : vector_append_fixed(&w->batch[w->schema->column_count], &sign);
+}
+
+static int add_image(struct walk *w, const struct entry *entry, const struct vector *columns,
+                     uint32_t row)
+{
+    const int err =
+        entry->image != NULL ? decode_image(w, entry, w->batch) : append_deleted(w, columns, row);
+
+    w->batch_bytes += entry->image_len + w->stored * sizeof(uint64_t);
     return err == 0 && (w->batch[0].rows == BLOCK_ROWS || w->batch_bytes >= BATCH_BYTES)
                ? flush_batch(w)
                : err;
@@ -304,65 +460,98 @@ static void count_rows(struct walk *w, uint64_t rows)
     w->reply->reverted += rows;
 }
 
-static int count_skipped(struct walk *w, version_t version)
+static int count_skipped(struct walk *w, const struct vector *columns, uint32_t row,
+                         version_t version, bool is_inexact)
 {
     const struct msg_revert *request = w->scan->request;
-    struct buf *keys = &w->reply->keys;
-    const uint64_t index = w->reply->skipped++;
-    char prefix[48];
+    struct msg_revert_reply *reply = w->reply;
+    char prefix[64];
 
-    count_rows(w, 0);
-    if (index < request->offset || index - request->offset >= request->limit ||
-        keys->len >= REVERT_KEYS_BYTES_MAX)
+    if (reply == NULL)
         return 0;
-    if (keys->len > 0)
-        buf_append_u8(keys, ',');
-    snprintf(prefix, sizeof prefix, "\"_version\":%" PRIu64 ",", version);
-    result_writer_row(&w->keys, w->latest.columns, w->latest.row,
-                      &(struct result_prefix){prefix, ""}, keys);
-    keys->len -= keys->err == 0; /* the newline */
-    return keys->err;
+    const uint64_t index = request->only_inexact ? reply->inexact : reply->skipped;
+    reply->skipped++;
+    reply->inexact += is_inexact;
+    if ((request->only_inexact && !is_inexact) || index < request->offset ||
+        index - request->offset >= request->limit || reply->keys.len >= REVERT_KEYS_BYTES_MAX)
+        return 0;
+    if (reply->keys.len > 0)
+        buf_append_u8(&reply->keys, ',');
+    snprintf(prefix, sizeof prefix, "\"_version\":%" PRIu64 ",%s", version,
+             is_inexact ? "\"_inexact\":true," : "");
+    result_writer_row(&w->keys, columns, row, &(struct result_prefix){prefix, ""}, &reply->keys);
+    reply->keys.len -= reply->keys.err == 0; /* the newline */
+    return reply->keys.err;
 }
 
 /* ---- Tablets ---- */
 
-static int visit_key(struct walk *w)
+/* Receives the key's latest image. */
+static int finish_key(struct walk *w, struct entry *entry, const struct vector *columns,
+                      uint32_t row, version_t latest)
 {
-    struct side *source = &w->latest;
-    int found = find_key(w, source);
+    const version_t written = w->scan->request->written;
 
-    /* The key is missing only if its partition was emptied, and then it stays so. */
-    if (found == 0 && w->reply != NULL)
-        count_rows(w, 0);
-    if (found != 1 || (found = find_source(w, &source)) < 0)
-        return found;
-    if (source == &w->latest || (found && version_of(source) > w->scan->request->written))
-        return w->reply != NULL ? count_skipped(w, version_of(source)) : 0;
-    const int err = found ? check_source(w, version_of(source)) : 0;
-    if (err != 0)
-        return err;
+    if (!entry->is_loaded)
+        return 0;
+    if (entry->verdict == KEY_SKIPPED)
+        return count_skipped(w, columns, row, latest, false);
+    if (entry->verdict == KEY_REPLAYED) {
+        if (encode_image(w, columns, row) != 0)
+            return w->encoded.err;
+        const struct slice has = buf_slice(&w->encoded);
+        const struct slice wants = slice_of(entry->image, entry->image_len);
+        const bool is_right = slice_equal(has, wants) || (is_absent(w, has) && is_absent(w, wants));
+
+        if (!is_right && w->made != 0) /* a load that the revert did not see has the key */
+            return count_skipped(w, columns, row, entry->version, true);
+        if (is_right && latest != w->made && entry->version > written)
+            return count_skipped(w, columns, row, entry->version, false);
+        if (is_right && latest < MAX(written, w->made)) /* its row lost to an earlier one */
+            return 0;
+    }
     if (w->reply == NULL)
-        return add_image(w, found ? source : NULL);
+        return add_image(w, entry, columns, row);
     count_rows(w, 1);
     return 0;
 }
 
+static int visit_chunk(struct walk *w, struct slice from)
+{
+    const version_t latest = w->scan->point->version;
+    int err = read_keys(w, from, READ_TABLET_ROWS, w->scan->request->written, false, add_key);
+
+    if (err != 0 || w->chunk.count == 0)
+        return err;
+    if (w->reply != NULL)
+        count_rows(w, 0);
+    if (!w->schema->has_sequence)
+        err = read_keys(w, from, READ_TABLET_ROWS, latest, false, judge_key);
+    const bool needs_images = has_verdict(&w->chunk, KEY_REPLAYED) ||
+                              (w->reply == NULL && has_verdict(&w->chunk, KEY_REVERTED));
+    if (err == 0 && needs_images)
+        err = read_keys(w, from, READ_TABLET_ROWS, w->base, true, start_key);
+    if (err == 0 && has_verdict(&w->chunk, KEY_REPLAYED))
+        err = read_keys(w, from, READ_TABLET_CHANGES, latest, true, replay_row);
+    /* A key is missing only if its partition was emptied, for which the leader refuses the plan. */
+    return err != 0 ? err : read_keys(w, from, READ_TABLET_ROWS, latest, needs_images, finish_key);
+}
+
 static int visit_keys(struct walk *w)
 {
-    const version_t target = w->scan->request->written;
     const uint64_t reverted = w->reply != NULL ? w->reply->reverted : 0;
+    struct buf from = BUF_INIT;
+    int err;
 
-    side_init(w, &w->written, target, w->reply == NULL);
-    side_init(w, &w->latest, w->scan->point->version, false);
-    int err = side_open(w, &w->written);
-
-    while (err == 0 && w->written.row < w->written.rows)
-        if (version_of(&w->written) != target || (err = visit_key(w)) == 0)
-            err = advance(w, &w->written);
-    side_close(&w->written);
-    side_close(&w->latest);
-    while (w->earlier_count > 0)
-        side_close(&w->earlier[--w->earlier_count]);
+    w->chunk.count_max = SIZE_MAX;
+    do {
+        err = visit_chunk(w, buf_slice(&from));
+        buf_clear(&from);
+        buf_append(&from, w->chunk.next.data, w->chunk.next.len);
+        w->chunk.count_max = 2 * w->chunk.count; /* or most keys of wide rows are read in vain */
+        chunk_clear(&w->chunk);
+    } while (err == 0 && (err = from.err) == 0 && from.len > 0);
+    buf_close(&from);
     if (err != 0 || w->reply == NULL)
         return err != 0 ? err : flush_batch(w);
     /* A transaction of several loads can have written more tablets than the revert's one load may. */
@@ -400,29 +589,81 @@ static int visit_load(struct walk *w)
     return table_reader_run(w->scan->reader, &read, on_loaded_rows, w, w->msg);
 }
 
+static version_t base_of(const struct msg_revert *request, partition_id partition)
+{
+    for (uint32_t i = 0; i < request->emptied_count; i++)
+        if (request->emptied[i].partition == partition)
+            return request->emptied[i].version;
+    return request->base;
+}
+
+static struct vector *open_vectors(const struct walk *w)
+{
+    struct vector *vectors = tg_must_calloc(w->stored, sizeof *vectors);
+
+    for (uint32_t i = 0; i < w->stored; i++)
+        vector_init(&vectors[i], schema_stored_type(w->schema, i));
+    return vectors;
+}
+
+static void close_vectors(const struct walk *w, struct vector *vectors)
+{
+    for (uint32_t i = 0; i < w->stored; i++)
+        vector_close(&vectors[i]);
+    free(vectors);
+}
+
+static void walk_open(struct walk *w)
+{
+    const struct msg_read_point_reply *point = w->scan->point;
+
+    w->stored = schema_stored_count(w->schema);
+    for (uint32_t i = 0; i < w->stored; i++)
+        w->ids[i] = schema_stored_id(w->schema, i);
+    w->ids[w->stored] = COLUMN_ID_RULES;
+    w->made = w->scan->request->is_recount ? point->version : 0;
+    w->only_written = tg_must_malloc(point->tablet_count + 1);
+    memset(w->only_written, true, point->tablet_count);
+    w->key_columns = tg_must_calloc(w->schema->key_count + 1, sizeof(struct vector *));
+    w->image = (struct row_image){
+        .column_count = w->stored, .delete_sign = w->stored - 1, .values = open_vectors(w)};
+    w->loaded = tg_must_calloc(w->stored, sizeof *w->loaded);
+    w->batch = open_vectors(w);
+}
+
+static void walk_close(struct walk *w)
+{
+    buf_close(&w->chunk.keys);
+    buf_close(&w->chunk.entries);
+    buf_close(&w->chunk.next);
+    buf_close(&w->key);
+    buf_close(&w->encoded);
+    free(w->only_written);
+    free(w->key_columns);
+    close_vectors(w, w->image.values);
+    free(w->loaded);
+    close_vectors(w, w->batch);
+}
+
 static int visit_tablets(struct walk *w)
 {
     const struct msg_read_point_reply *point = w->scan->point;
     int err = 0;
 
-    for (uint32_t i = 0; i < schema_stored_count(w->schema); i++)
-        w->ids[i] = schema_stored_id(w->schema, i);
-    w->earlier = tg_must_calloc(EARLIER_MAX, sizeof *w->earlier);
-    w->only_written = tg_must_malloc(point->tablet_count + 1);
-    memset(w->only_written, true, point->tablet_count);
+    walk_open(w);
     for (uint32_t i = 0; i < point->partitions.count && err == 0; i++) {
         const struct partition *partition = &point->partitions.list[i];
 
         if (partition_is_dropped_at(partition, w->scan->request->written))
             continue;
         w->partition = partition->id;
+        w->base = base_of(w->scan->request, partition->id);
         for (uint32_t bucket = 0; bucket < partition->bucket_count && err == 0; bucket++) {
             w->tablet = partition->first_tablet + bucket;
             err = w->schema->key_model == KEY_DUPLICATE ? visit_load(w) : visit_keys(w);
         }
     }
-    free(w->only_written);
-    free(w->earlier);
+    walk_close(w);
     return err;
 }
 
@@ -451,21 +692,9 @@ int revert_scan_count(const struct revert_scan *scan, struct msg_revert_reply *r
 int revert_scan_images(const struct revert_scan *scan, revert_scan_rows *rows, void *data,
                        struct tg_errmsg *msg)
 {
-    const struct schema *schema = &scan->point->schema;
-    const uint32_t stored = schema_stored_count(schema);
-    struct walk w = {.scan = scan,
-                     .schema = schema,
-                     .msg = msg,
-                     .deliver = rows,
-                     .data = data,
-                     .batch = tg_must_calloc(stored, sizeof *w.batch)};
+    struct walk w = {
+        .scan = scan, .schema = &scan->point->schema, .msg = msg, .deliver = rows, .data = data};
 
-    TG_CHECK(schema->key_model == KEY_UNIQUE);
-    for (uint32_t i = 0; i < stored; i++)
-        vector_init(&w.batch[i], schema_stored_type(schema, i));
-    const int err = visit_tablets(&w);
-    for (uint32_t i = 0; i < stored; i++)
-        vector_close(&w.batch[i]);
-    free(w.batch);
-    return err;
+    TG_CHECK(w.schema->key_model == KEY_UNIQUE && !scan->request->is_recount);
+    return visit_tablets(&w);
 }

@@ -16,6 +16,7 @@
 #include "participant/read/revert_scan.h"
 
 enum {
+    CHUNK_BYTES = 16 * 1024 * 1024,
     LOAD_MS = 24 * 3600 * 1000,
     /* Counts without a request: how many there may be, and how long each waits for one. */
     WAITING_COUNTS_MAX = 16,
@@ -76,7 +77,7 @@ static void count(struct revert_call *c)
     const int err = revert_scan_count(&c->scan, &c->reply, &msg);
 
     read_memory_end(memory, err, &msg);
-    if (err == TG_TOO_LARGE || err == TG_REFUSED)
+    if (err == TG_TOO_LARGE)
         dml_fail(ctx, err, "could not revert version %" PRIu64 " of table %s: %s",
                  c->message.version, c->message.table, msg.text);
     else if (err != 0)
@@ -88,16 +89,18 @@ static void run(struct sql_cursor *base)
 {
     struct revert_call *c = (struct revert_call *)base;
     const struct msg_revert *message = &c->message;
+    const version_t until = message->at + (message->is_recount && message->load == 0);
     struct read_request request = {.kind = READ_CHANGES,
                                    .mode = FEED_NET,
                                    .after = {.at = READ_VERSION, .value = message->base},
-                                   .bound = {.at = READ_VERSION, .value = message->at}};
+                                   .bound = {.at = READ_VERSION, .value = until}};
     const struct msg_read_point_reply *point = &c->snapshot.point;
     struct dml_context *ctx = &base->work.ctx;
 
     memcpy(request.db, message->db, sizeof request.db);
     memcpy(request.table, message->table, sizeof request.table);
-    c->scan = (struct revert_scan){&base->work.node->reader, point, message, &base->work.stop};
+    c->scan = (struct revert_scan){&base->work.node->reader, point, message, &base->work.stop,
+                                   CHUNK_BYTES};
     if (sql_work_pin(&base->work, &request, &c->snapshot) && point->table != message->id)
         dml_fail(ctx, TG_CONFLICT, "table %s was replaced meanwhile", message->table);
     if (ctx->err == 0 && point->changes_after > message->base)
@@ -216,7 +219,8 @@ static struct revert_call *find_waiting_count(struct revert_call *calls,
 
         if (is_waiting_count(c) && has->id == wanted->id && has->version == wanted->version &&
             has->is_recount == wanted->is_recount && has->offset == wanted->offset &&
-            has->limit == wanted->limit && strcmp(has->user, wanted->user) == 0)
+            has->limit == wanted->limit && has->only_inexact == wanted->only_inexact &&
+            strcmp(has->user, wanted->user) == 0)
             return c;
     }
     return NULL;

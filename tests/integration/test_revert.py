@@ -18,7 +18,7 @@ MERGE_ON_WRITE = '"enable_unique_key_merge_on_write" = "true"'
 MODELS = {
     "duplicate": ("DUPLICATE", '"replication_num" = "1"'),
     "unique": ("UNIQUE", f'"replication_num" = "1", {MERGE_ON_WRITE}'),
-    "sequence": ("UNIQUE", '"function_column.sequence_col" = "a"'),
+    "sequence": ("UNIQUE", f'"function_column.sequence_col" = "a", {MERGE_ON_WRITE}'),
 }
 
 
@@ -60,11 +60,6 @@ def refusal(c, table, parameters, status):
     return real.text()
 
 
-def inexact(c, table, target):
-    response = post(c, table, f"_revert?version={target}&dry_run=true")
-    return response.status == 403 and "the partial update" in response.text()
-
-
 def latest(c, table):
     return c.status(f"/api/d/{table}/_timeline?limit=1")["version"]
 
@@ -96,12 +91,22 @@ class Model:
         if self.kind == "duplicate":
             state[version] = self.loads[version] = rows
             return
+        self.loads[version] = (rows, how)
+        self.apply(state, version)
+
+    def apply(self, state, version):
+        rows, how = self.loads[version]
         for k, a, b in rows:
-            _, old, sequence = state.get(k, (0, None, -100))
-            if how == "partial":
+            _, old, sequence = state.get(k, (0, None, None))
+            if how == "without b":
                 b = old[1] if old else 0
-            if self.kind != "sequence" or a >= sequence:
+            if how == "without a":
+                a = sequence if sequence is not None and (old or self.kind == "sequence") else 0
+            if self.kind != "sequence" or sequence is None or a >= sequence:
                 state[k] = (version, None if how == "delete" else (a, b), a)
+
+    def meaning(self, image):
+        return image[1:] if self.kind == "sequence" else image[1]
 
     def revert(self, target):
         """Returns the new state, the number of reverted rows and the skipped keys."""
@@ -116,26 +121,29 @@ class Model:
         for v in reversed(self.reverts):
             if v not in undone:
                 undone.add(self.reverts[v])
-        left = dict(self.states[self.restored])  # by the newest load that is not reverted
+        replayed = dict(self.states[self.restored])
         for v in range(self.restored + 1, version):
             if v not in undone and v not in self.reverts:
-                left.update({k: image for k, image in self.states[v].items() if image[0] == v})
+                self.apply(replayed, v)
         # The keys that are counted: those of the target, or of its load if a later revert reaches past it.
         if any(v > target > earlier for v, earlier in self.reverts.items()):
             while target in self.reverts:
                 target = self.reverts[target]
-        keys = [k for k, image in self.states[target].items() if image[0] == target]
-        skipped = []
+        if target in self.reverts:
+            keys = {k for k, image in self.states[target].items() if image[0] == target}
+        else:
+            keys = {row[0] for row in self.loads[target][0]}
+        count, skipped = 0, []
         for k in keys:
-            image = left.get(k, (0, None, -100))
-            if image[0] > target:
+            image = replayed.get(k, (0, None, None))
+            same = self.meaning(image) == self.meaning(state[k])
+            if same and image[0] > target:
                 skipped.append({"_version": image[0], "k": k})
-            else:
-                state[k] = (version, *image[1:])
-        assert {k: i[1] for k, i in state.items() if i[1]} == {
-            k: i[1] for k, i in left.items() if i[1]
-        }
-        return state, len(keys) - len(skipped), skipped
+            elif not same or state[k][0] >= target:
+                state[k], count = (version, *image[1:]), count + 1
+        for k in state:
+            assert self.meaning(state[k]) == self.meaning(replayed.get(k, (0, None, None)))
+        return state if keys else None, count, skipped
 
 
 def scan(c, table, query=""):
@@ -172,7 +180,7 @@ def check_difference(c, table, model, after, until):
 def test_random_histories(c, kind):
     random, model, restored = tide.seeded_random(1), Model(kind), 0
     c.sql(
-        f'CREATE TABLE d.{kind} (k INT NOT NULL, a INT NOT NULL, b INT DEFAULT "0") '
+        f'CREATE TABLE d.{kind} (k INT NOT NULL, a INT NOT NULL DEFAULT "0", b INT DEFAULT "0") '
         f"{MODELS[kind][0]} KEY(k) {LAYOUT} PROPERTIES ({MODELS[kind][1]})"
     )
     for step in range(tide.scale(30, 30, 300)):
@@ -187,28 +195,26 @@ def test_random_histories(c, kind):
         elif targets and random.random() < 0.4:
             target = random.choice(targets)
             state, count, skipped = model.revert(target)
-            if count + len(skipped) == 0:
+            if state is None:
                 assert "changed no rows" in refusal(c, kind, f"version={target}", 403)
-                continue
-            if kind == "unique" and inexact(c, kind, target):
                 continue
             for flag, made in (("true", None), ("false", version)):
                 data = revert(c, kind, f"version={target}&list=100&dry_run={flag}")
                 assert (data.get("version"), data["reverted_rows"]) == (made, count)
                 assert sorted(data["skipped_keys"], key=str) == sorted(skipped, key=str)
-                assert data["skipped_rows"] == len(skipped)
+                assert (data["skipped_rows"], data["inexact_rows"]) == (len(skipped), 0)
             model.states.append(state)
             model.reverts[version] = target
         else:
-            how = random.choice(
-                ["load", "load", "delete", "partial" if kind == "unique" else "load"]
-            )
-            keys = random.choices(range(20), k=random.randint(1, 8))
+            partial = ["without a", "without b"] if kind != "duplicate" else []
+            how = random.choice(["load", "load", "delete", *partial])
+            keys = random.choices(range(5, 15), k=random.randint(1, 8))
             rows = [(k, random.randint(-9, 9) + step // 2, random.randrange(3)) for k in keys]
             headers = {
                 "load": {},
                 "delete": {"merge_type": "DELETE"} if kind != "duplicate" else {},
-                "partial": {"partial_columns": "true", "columns": "k,a,unused"},
+                "without a": {"partial_columns": "true", "columns": "k,unused,b"},
+                "without b": {"partial_columns": "true", "columns": "k,a,unused"},
             }[how]
             c.load_ok(kind, "".join(f"{k}\t{a}\t{b}\n" for k, a, b in rows), headers)
             model.load(rows, how)
@@ -252,35 +258,40 @@ def test_loads_are_reverted_in_any_order(c, kind):
             assert scan(c, table) == sorted((k, a) for k, a in rows.items() if a), (order, v)
 
 
-def test_partial_update_does_not_bring_back_a_reverted_value(c):
+def test_partial_update_does_not_keep_a_reverted_value(c):
     c.sql(
         "CREATE TABLE d.kept (k INT, a INT, b INT) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1 "
         f"PROPERTIES ({MODELS['unique'][1]})"
     )
     for value in 1, -2:
         c.load_ok("kept", f"1\t{value}\t{value}\n")
-    for value in 3, 4:
-        c.load_ok("kept", f"1\t{value}\n", {"partial_columns": "true", "columns": "k,a"})
-    c.load_ok("kept", b"1\t5\t5\n")
-    assert revert(c, "kept", "version=2")["skipped_rows"] == 1
-    text = refusal(c, "kept", "version=5", 403)
-    assert "partial update of version 3, with values that it kept from version 2" in text
-    for version in 3, 4, 5:
+    c.load_ok("kept", b"1\t3\n", {"partial_columns": "true", "columns": "k,a"})
+    for version, b in (2, 1), (4, -2), (5, 1):
+        assert revert(c, "kept", f"version={version}")["reverted_rows"] == 1
+        assert scan(c, "kept") == [(1, 3, b)]
+    c.load_ok("kept", b"1\t7\t7\n")
+    for version, a, b in (6, 7, 7), (7, 3, -2):  # the first one writes nothing
         revert(c, "kept", f"version={version}")
-    assert scan(c, "kept") == [(1, 1, 1)]
-    assert "partial update of version 3" in refusal(c, "kept", "version=7", 403)
+        assert scan(c, "kept") == [(1, a, b)]
 
 
-@pytest.mark.slow
-def test_history_of_a_key_is_bounded(c):
-    """Loads of another key separate the bad ones, so that each needs its own read."""
-    c.create_table("deep", "k INT, v INT", "UNIQUE", buckets=1)
-    for value in range(65):
-        c.load_ok("deep", f"1\t{value}\n")
-        c.load_ok("deep", f"2\t{value}\n")
-    for version in range(1, 129, 2):
-        revert(c, "deep", f"version={version}")
-    assert "too many earlier versions (limit 64)" in refusal(c, "deep", "version=129", 403)
+def test_rows_that_lost_to_the_reverted_load_return(c):
+    """Version 2 is from the future. Version 4 empties the partition of key 11."""
+    c.sql(
+        f"CREATE TABLE d.future (k INT NOT NULL, a INT) UNIQUE KEY(k) {LAYOUT} "
+        'PROPERTIES ("function_column.sequence_col" = "a")'
+    )
+    for body in b"1\t1\n", b"1\t99\n2\t99\n", b"1\t3\n2\t3\n11\t50\n":
+        c.load_ok("future", body)
+    change(c, "future", "TRUNCATE TABLE d.future PARTITION (p_10_20)")
+    for body in b"1\t2\n11\t5\n", b"2\t6\n":
+        c.load_ok("future", body)
+    maintain(c, "future", "_compact")
+    assert revert(c, "future", "version=6")["reverted_rows"] == 0  # it lost, and must not return
+    assert revert(c, "future", "version=2")["reverted_rows"] == 2
+    assert scan(c, "future") == [(1, 3), (2, 3), (11, 5)]
+    revert(c, "future", "version=5")  # replays from version 1, but not what was truncated
+    assert scan(c, "future") == [(1, 3), (2, 3)]
 
 
 def test_forms_and_repetition(c):
@@ -308,7 +319,7 @@ def test_forms_and_repetition(c):
     )
     events = c.status("/api/_audit?object=d.forms")["events"]
     assert [e["detail"] for e in events if e["action"] == "revert"] == ["label=bad wait_ms=0"]
-    assert c.sql("REVERT TABLE d.forms VERSION 5")["data"][0][1:6] == [7, 5, "false", 1, 1]
+    assert c.sql("REVERT TABLE d.forms VERSION 5")["data"][0][1:7] == [7, 5, "false", 1, 1, 0]
     assert "to revert it again, revert version 7" in refusal(c, "forms", "label=bad", 409)
     assert c.load("forms", b"", {"label": "bad"})["Status"] == "Label Already Exists"
 
@@ -424,7 +435,7 @@ def test_rewrite_frees_reverted_loads(c):
 def test_reverted_key_has_no_sequence_value(c):
     c.sql(
         'CREATE TABLE d.absent (k INT NOT NULL, a INT NOT NULL DEFAULT "5", b INT) UNIQUE KEY(k) '
-        f"DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES ({MODELS['sequence'][1]}, {MERGE_ON_WRITE})"
+        f"DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES ({MODELS['sequence'][1]})"
     )
     c.load_ok("absent", b"9\t7\t0\n", {"merge_type": "DELETE"})
     c.load_ok("absent", "".join(f"{k}\t8\t0\n" for k in range(1, 10)))
@@ -495,34 +506,59 @@ def test_waiting_counts_are_limited(c):
 @pytest.mark.slow
 def test_small_revert_gives_way_after_a_crash(cluster):
     """Its rows share a block and pass through the intent log. Version 3 is committed before it reads, but
-    visible only afterwards, because the transaction also wrote a table whose participant is down."""
+    visible only afterwards, because the transaction also wrote a table whose participant is down. In
+    table s, its rows of keys 0 and 1 lose to the bad load, and its row of key 2 keeps a bad value."""
     c = cluster(1, 3, ["commit_visible_wait_ms=0"], ["heartbeat_ms=50"])
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT, v INT", "UNIQUE", buckets=4, replicas=3)
+    c.sql(
+        "CREATE TABLE d.s (k INT, a INT, b INT) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1 "
+        f'PROPERTIES ("replication_num" = "3", {MODELS["sequence"][1]})'
+    )
     c.create_table("gate", "k INT", replicas=1)
     (tablet,) = c.status("/api/_replicas?db=d&table=gate")["tablets"]
     gate = c.by_name[f"participant-{tablet['replicas'][0]['participant']}"]
     other = next(node for node in c.participants if node is not gate)
     for value in 1, 2:
         c.load_ok("t", "".join(f"{k}\t{value}\n" for k in range(8)))
+        c.load_ok("s", "".join(f"{k}\t{value * 10}\t{value}\n" for k in range(5)))
     txn = c.begin("late")
+    late = {"txn_id": str(txn), "two_phase_commit": "true"}
+    c.load_ok("s", b"0\t15\t3\n1\t5\t3\n3\t30\t3\n", late)
+    c.load_ok("s", b"2\t30\n", {**late, "partial_columns": "true", "columns": "k,a"})
     for table, body in ("t", b"0\t3\n1\t3\n"), ("gate", b"1\n"):
-        c.load_ok(table, body, {"txn_id": str(txn), "two_phase_commit": "true"})
+        c.load_ok(table, body, late)
     c.wait_published()
     gate.kill()
     c.wait_online(2)
     c.end_txn(txn, "commit")
     assert c.load_state("late") == "COMMITTED"
     shared = other.metric("tidegate_shared_blocks")
-    wait_until(
-        "the revert commits",
-        lambda: "version" in post(c, "t", "_revert?version=2&wait_ms=100").json()["data"],
-    )
+    for table in "t", "s":
+        wait_until(
+            "the revert commits",
+            lambda t=table: "version" in post(c, t, "_revert?version=2&wait_ms=100").json()["data"],
+        )
     wait_until("it is shared", lambda: other.metric("tidegate_shared_blocks") > shared)
     other.kill()
     c.start_stopped()
     c.wait_repaired()
     assert revert(c, "t", "version=2")["skipped_rows"] == 2
+    data = revert(c, "s", "version=2&list=9")
+    assert (data["reverted_rows"], data["skipped_rows"], data["inexact_rows"]) == (2, 3, 2)
+    assert [(key["k"], "_inexact" in key) for key in data["skipped_keys"]] == [
+        (0, True),
+        (2, True),
+        (3, False),
+    ]
+    command = "revert d.s --version 2 --list 9 --offset 1 --only-inexact --url"
+    output = tide.run("tidegate", *command.split(), c.address())
+    assert "inexact: 2" in output and output.endswith('\n{"_version":3,"_inexact":true,"k":2}\n')
+    assert output.count('"k"') == 1
+    assert scan(c, "s") == [(0, 10, 1), (1, 10, 1), (2, 30, 2), (3, 30, 3), (4, 10, 1)]
+    for version in 4, 5:
+        assert revert(c, "s", f"version={version}")["inexact_rows"] == 0
+    assert scan(c, "s") == [(0, 15, 3), (1, 10, 1), (2, 30, 1), (3, 30, 3), (4, 10, 1)]
     for step in "_compact", None:
         for node in c.participants:
             rows = sorted(c.scan("t", node=node.http))

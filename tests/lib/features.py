@@ -302,9 +302,12 @@ class Model:
         self.table = table
         self.kind = kind
         self.versions = [[]]  # sorted rows (i, s, c, w)
-        self.images = [{}]  # unique: (i, s) -> (version, c or None if deleted, w)
+        self.images = [{}]  # unique: (i, s) -> (c, w)
         self.loads = {}  # label -> (what, rows)
+        self.merged = {}  # unique: version -> label
         self.reverts = {}  # version -> target
+        self.asked = {}  # target -> the first version that its revert may not have seen
+        self.inexact = [set()]  # unique: the keys of loads that may have committed during a revert
         self.replaced = 0  # the last restore, overwrite or TRUNCATE
         self.sent, self.acked, self.applied = Counter(), Counter(), Counter()
         columns, properties = MODELS[kind]
@@ -355,6 +358,7 @@ class Model:
     def revert(self, target):
         """A repeated request is acknowledged again, without taking effect."""
         self.sent[f"revert {target}"] = 1
+        self.asked.setdefault(target, len(self.versions))
         if "version" in self.features.route("POST", self.table, f"_revert?version={target}"):
             self.acked[f"revert {target}"] = 1
 
@@ -400,11 +404,11 @@ class Model:
         return sorted(merged.values())
 
     def merge_images(self, old, what, rows):
-        images, version = dict(old), len(self.versions)
+        images = dict(old)
         for i, s, c, w in rows:
-            old_w = images.get((i, s), (0, 0, 0))[2]
+            old_w = images.get((i, s), (0, 0))[1]
             if what == "partial update" or w >= old_w:
-                images[i, s] = (version, c, old_w if what == "partial update" else w)
+                images[i, s] = (c, old_w if what == "partial update" else w)
         return images
 
     def without(self, target):
@@ -417,11 +421,21 @@ class Model:
         for revert in reversed(self.reverts):
             if revert not in undone:
                 undone.add(self.reverts[revert])
-        images = dict(self.images[self.replaced])  # and what each load left that is not reverted
-        for v in range(self.replaced + 1, version):
-            if v not in undone and v not in self.reverts:
-                images.update({key: i for key, i in self.images[v].items() if i[0] == v})
+        images = dict(self.images[self.replaced])  # then the loads that are not reverted
+        for v, name in self.merged.items():
+            if v > self.replaced and v not in undone:
+                images = self.merge_images(images, *self.loads[name])
         return sorted(rows.elements()), images
+
+    def inexact_after(self, instant):
+        """The keys that the model does not know in the next version."""
+        if instant["action"] == "restore":
+            return self.inexact[instant["restored_version"]]
+        if instant["action"] == "revert":
+            first = self.asked[instant["reverted_version"]]
+            loads = (self.loads[name][1] for v, name in self.merged.items() if v >= first)
+            return self.inexact[-1] | {row[:2] for rows in loads for row in rows}
+        return set() if self.replaced == len(self.versions) else self.inexact[-1]
 
     def apply(self, instant):
         """Returns the rows and the images of the next version."""
@@ -442,10 +456,11 @@ class Model:
             what, loaded = self.loads[name]
             if self.kind == "unique":
                 images = self.merge_images({} if what == "overwrite" else images, what, loaded)
+                self.merged[len(self.versions)] = name
             else:
                 rows = self.merge([] if what == "overwrite" else rows, loaded)
         if self.kind == "unique":
-            rows = sorted((*key, c, w) for key, (_, c, w) in images.items() if c is not None)
+            rows = sorted((*key, c, w) for key, (c, w) in images.items())
         if what in ("restore", "overwrite", "truncate"):
             self.replaced = len(self.versions)
         self.applied[name] += 1
@@ -460,10 +475,16 @@ class Model:
         rows, version = rows_of(response), int(response.headers["x-tidegate-version"])
         assert version >= len(self.versions) - 1, f"{self.table} went back to version {version}"
         while len(self.versions) <= version:
-            expected, images = self.apply(self.features.instant(self.table, len(self.versions)))
+            instant = self.features.instant(self.table, len(self.versions))
+            expected, images = self.apply(instant)
+            self.inexact.append(self.inexact_after(instant))
             self.versions.append(expected)
             self.images.append(images)
-        expect(f"{self.kind} table {self.table} version {version}", rows, self.versions[version])
+        rows, expected = (
+            [row for row in side if row[:2] not in self.inexact[version]]
+            for side in (rows, self.versions[version])
+        )
+        expect(f"{self.kind} table {self.table} version {version}", rows, expected)
         self.features.counts["model scans"] += 1
         return not self.acked - self.applied
 

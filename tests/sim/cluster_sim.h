@@ -97,6 +97,7 @@ struct cluster_sim_result {
     uint64_t expired_versions, savepoints, holds, restores;
     uint64_t reverts;
     uint64_t overtaken_reverts; /* with rows, and after loads that they did not see */
+    uint64_t inexact_keys;      /* that those reported */
     uint64_t recovered_tables, recovered_partitions, purged_tables; /* the last also by expiry */
     uint64_t rebucketings, partial_updates;                         /* that became visible */
     uint64_t differences, ttl_reads;                                /* of a tablet */

@@ -27,6 +27,9 @@ struct check_version {
     version_t parent;
     version_t reverts; /* the version that it undoes, or 0 */
     version_t toggles; /* DUPLICATE: the version whose rows that hides or shows again */
+    uint64_t
+        inexact_keys;   /* a mask of those that concurrent loads kept it from reverting exactly */
+    bool knows_inexact; /* the mask is complete */
 };
 
 struct check_table {

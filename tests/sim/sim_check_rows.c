@@ -395,6 +395,8 @@ static struct sim_row image_of(const struct check_table *model, struct sim_query
 static bool has_returned(const struct sim_query *query, struct sim_row row, struct sim_row earlier,
                          bool has_sequence)
 {
+    if (row.key < 0)
+        return earlier.key < 0;
     if (earlier.key >= 0 && (has_sequence || !earlier.deleted))
         return is_same(query, &row, &earlier);
     return row.deleted == (has_sequence ? DELETE_SIGN_ABSENT : 1);
@@ -409,32 +411,69 @@ static bool is_taken_back(const struct check_table *model, version_t v, version_
     return false;
 }
 
-/* The image that the newest load left which is not reverted as of `at`. A restore or truncation counts as a
- * load of every key. */
-static struct sim_row surviving_image(const struct check_table *model, struct sim_query query,
-                                      version_t at)
+/* The key's image after the loads up to `until`, had those that are reverted as of `at` never happened. It
+ * starts over at a restore or truncation, which no revert can reach past. */
+static struct sim_row replayed(const struct check_table *model, struct sim_query query,
+                               version_t until, version_t at)
 {
     const uint64_t tablet = sim_tablet_bit(model, query.tablet);
+    version_t v = until;
+    struct buf log = BUF_INIT;
 
-    for (version_t v = at; v > 0; v--) {
-        const struct check_version *version = &model->versions[v - 1];
-        if (version->restore || (version->emptied & tablet) != 0)
-            return image_of(model, query, v);
-        if (version->reverts != 0 || (version->written & tablet) == 0 ||
-            is_taken_back(model, v, at))
-            continue;
-        const struct sim_row row = image_of(model, query, v);
-        if (row.version == v)
-            return row;
-    }
-    return image_of(model, query, 0);
+    while (v > 0 && !model->versions[v - 1].restore &&
+           (model->versions[v - 1].emptied & tablet) == 0)
+        v--;
+    struct sim_row image = image_of(model, query, v);
+    query.version = until;
+    while (++v <= until)
+        if (model->versions[v - 1].reverts == 0 && !is_taken_back(model, v, at))
+            append_version(model, &query, v, &log);
+    for (size_t i = 0; i < count_of(&log); i++)
+        image = image.key >= 0 ? combine(model, image, *row_at(&log, i)) : *row_at(&log, i);
+    buf_close(&log);
+    return image;
+}
+
+static bool is_loaded(const struct check_table *model, struct sim_query query, version_t after,
+                      version_t until)
+{
+    struct buf log = BUF_INIT;
+
+    query.version = until;
+    while (++after <= until)
+        append_version(model, &query, after, &log);
+    const bool found = log.len > 0;
+    buf_close(&log);
+    return found;
+}
+
+/* A key must equal its replay. Only a load that the revert did not see can prevent that, and the revert must
+ * then report the key, and still write what was right without that load. */
+static bool is_reverted_well(struct check_table *model, const struct sim_query *query,
+                             version_t load, version_t version)
+{
+    struct check_version *revert = &model->versions[version - 1];
+    const version_t read = revert->loads[0]->intent.revert.read;
+    const struct sim_row after = image_of(model, *query, version);
+
+    if (after.version == version && !is_loaded(model, *query, load - 1, load))
+        return false;
+    if (has_returned(query, after, replayed(model, *query, version, version), model->has_sequence))
+        return true;
+    revert->inexact_keys |= UINT64_C(1) << query->from;
+    return (model->has_sequence || model->merge_on_write) &&
+           is_loaded(model, *query, read, version - 1) &&
+           ((after.version > read && after.version < version) ||
+            has_returned(query, after, replayed(model, *query, read, version),
+                         model->has_sequence));
 }
 
 void sim_check_revert(struct sim_check *check, table_id table, version_t version)
 {
-    const struct check_table *model = sim_check_table(check, table);
+    struct check_table *model = sim_check_table(check, table);
     const version_t target = model->versions[version - 1].reverts;
-    uint64_t lost = 0; /* it may have been read before the declaration */
+    uint64_t lost = 0;     /* it may have been read before the declaration */
+    uint64_t reported = 0; /* keys whose earlier state is known to be inexact */
     version_t load = target;
 
     while (model->versions[load - 1].reverts != 0)
@@ -442,11 +481,14 @@ void sim_check_revert(struct sim_check *check, table_id table, version_t version
     for (version_t v = 1; v < version; v++) {
         const struct check_version *other = &model->versions[v - 1];
         lost |= model->lost[v - 1];
+        if (v < target || (v == target && load < target))
+            reported |= other->inexact_keys;
         if (other->reverts == target || model->key_model == KEY_AGGREGATE ||
             (v >= target && (other->restore || other->truncate)))
             sim_net_fail(check->net, "version %lu reverts version %lu despite version %lu", version,
                          target, v);
     }
+    model->versions[version - 1].knows_inexact = lost == 0 && reported == 0;
     for (uint32_t i = 0; i < model->tablet_count && model->key_model == KEY_UNIQUE; i++) {
         const uint64_t tablets =
             model->versions[load - 1].written | model->versions[version - 1].written;
@@ -457,17 +499,27 @@ void sim_check_revert(struct sim_check *check, table_id table, version_t version
                                             .with_filler = true,
                                             .from = key,
                                             .to = key + 1};
-            const struct sim_row before = image_of(model, query, version - 1);
-            const struct sim_row after = image_of(model, query, version);
-            const struct sim_row expected = surviving_image(model, query, version);
-            /* Only the keys of that load may be written, and none that a later load has. */
-            const bool stays =
-                expected.version > load || image_of(model, query, load).version != load;
-            if ((stays && after.version != before.version) ||
-                (after.key < 0 ? expected.key >= 0
-                               : !has_returned(&query, after, expected, model->has_sequence)))
+            const bool is_affected = is_loaded(model, query, load - 1, load) ||
+                                     is_loaded(model, query, version - 1, version);
+            if (is_affected && (reported >> key & 1) == 0 &&
+                !is_reverted_well(model, &query, load, version))
                 sim_net_fail(check->net, "version %lu reverts key %d of version %lu wrongly",
                              version, key, target);
         }
     }
+}
+
+void sim_check_inexact(struct sim_check *check, table_id table, version_t version, version_t target,
+                       uint64_t reported)
+{
+    const struct check_table *model = sim_check_table(check, table);
+
+    if (model == NULL || version > model->count || model->versions[version - 1].reverts != target ||
+        !model->versions[version - 1].knows_inexact || check->loss_injected)
+        return;
+    const int expected = __builtin_popcountll(model->versions[version - 1].inexact_keys);
+    check->net->result->inexact_keys += reported;
+    if (reported != (uint64_t)expected)
+        sim_net_fail(check->net, "version %lu reports %lu inexact keys instead of %d", version,
+                     reported, expected);
 }

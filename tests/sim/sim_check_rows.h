@@ -37,8 +37,11 @@ void sim_check_difference(struct sim_check *check, const struct sim_difference *
 
 struct check_load;
 
-/* Checks that a revert was allowed, and that its rows change exactly the keys that its target wrote last. */
+/* Checks that a revert was allowed, and that the keys of its target are as if no reverted load had happened. */
 void sim_check_revert(struct sim_check *check, table_id table, version_t version);
+/* Checks the number of keys for which, according to its response, that is not so. */
+void sim_check_inexact(struct sim_check *check, table_id table, version_t version, version_t target,
+                       uint64_t reported);
 /* Checks that a rebucketing has copied exactly the rows of the tablets that its version replaces. */
 void sim_check_copy(struct sim_check *check, const struct check_load *copy, version_t version);
 

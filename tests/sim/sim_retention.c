@@ -2,10 +2,12 @@
 /* Savepoints, holds, restores, reverts and requested jobs. */
 #include "tests/sim/sim_retention.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "coordinator/state/rebucket.h"
+#include "tests/sim/sim_check_rows.h"
 #include "tests/sim/sim_setup.h"
 
 enum {
@@ -126,6 +128,24 @@ static void request_restore(struct sim_retention *retention, unsigned number)
                           &parameters, ignore_response, NULL);
 }
 
+/* A number in the JSON text of a response, or -1. */
+static int64_t number_after(struct slice header, const char *name)
+{
+    const uint8_t *at = header.len > 0 ? memmem(header.data, header.len, name, strlen(name)) : NULL;
+    return at != NULL ? strtoll((const char *)at + strlen(name), NULL, 10) : -1;
+}
+
+static void on_reverted(void *data, int err, struct slice header)
+{
+    const struct sim_reverted *reverted = data;
+    const int64_t version = number_after(header, "\"version\":");
+    const int64_t inexact = number_after(header, "\"inexact_rows\":");
+    if (err == 0 && version > 0 && inexact >= 0)
+        sim_check_inexact(reverted->check, reverted->table, (version_t)version,
+                          (version_t)number_after(header, "\"reverted_version\":"),
+                          (uint64_t)inexact);
+}
+
 static void request_revert(struct sim_retention *retention, unsigned number)
 {
     const struct table *table = sim_check_find_table(retention->check, number);
@@ -134,8 +154,9 @@ static void request_revert(struct sim_retention *retention, unsigned number)
         return;
     buf_printf(&parameters, "wait_ms=500&version=%lu",
                table->visible - sim_world_below(&retention->net->world, MIN(table->visible, 5)));
+    retention->reverted[number] = (struct sim_reverted){retention->check, table->id};
     sim_setup_table_query(retention->net, retention->coordinators, QUERY_REVERT, number,
-                          &parameters, ignore_response, NULL);
+                          &parameters, on_reverted, &retention->reverted[number]);
 }
 
 /* The table keeps at most SIM_BUCKETS tablets. Half of those that it can ever have are used here. */

@@ -17,12 +17,19 @@ struct sim_keep {
     uint64_t until_us; /* it must keep its version at least until then */
 };
 
+/* The table that the last revert was requested for. */
+struct sim_reverted {
+    struct sim_check *check;
+    table_id table;
+};
+
 struct sim_retention {
     struct sim_net *net;
     struct sim_coordinator **coordinators;
     struct sim_check *check;
     unsigned keep_count;
     unsigned rebucketings; /* requested */
+    struct sim_reverted reverted[SIM_TABLES];
     struct sim_keep keeps[SIM_KEEPS_MAX];
 };
 

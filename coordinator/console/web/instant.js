@@ -77,14 +77,14 @@ function confirmRevert(view, { db, table }, version) {
   const dryRun = () =>
     revert({ dry_run: true }).then((data) => (data.state === "COUNTING" ? dryRun() : data));
   const plan = dryRun();
+  const listCommand = (flag) =>
+    `tidegate revert -D ${shellWord(db)} -t ${shellWord(table)} --version ${version} \\\n` +
+    `    ${flag} --list 100 --url ${shellWord(location.origin)} ` +
+    `-u ${shellWord(view.session.user)} -W`;
 
   async function consequences() {
     const { version: made, reverted_rows, skipped_rows } = await plan;
     if (made) return notice("warn", `Version ${made} has already reverted it.`);
-    const command =
-      `tidegate revert -D ${shellWord(db)} -t ${shellWord(table)} --version ${version} \\\n` +
-      `    --dry-run --list 100 --url ${shellWord(location.origin)} ` +
-      `-u ${shellWord(view.session.user)} -W`;
     return [
       h(
         "p",
@@ -94,12 +94,19 @@ function confirmRevert(view, { db, table }, version) {
       skipped_rows > 0 && [
         notice("warn", `This skips ${plural(skipped_rows, "row")} that later versions wrote.`),
         h("p.muted", "To list them:"),
-        h("pre", command),
+        h("pre", listCommand("--dry-run")),
       ],
     ];
   }
   async function action() {
     const result = await revert({});
+    // An error keeps the dialog open.
+    if (result.inexact_rows !== 0) {
+      const what = result.inexact_rows
+        ? `It is reverted, except for ${plural(result.inexact_rows, "row")} that loads wrote meanwhile`
+        : "The revert has begun, but loads may have written some of its rows meanwhile";
+      throw new Error(`${what}. List them and load them again: ${listCommand("--only-inexact")}`);
+    }
     const selected = result.state === "COMPLETED" ? result.version : null;
     location.hash = tableHref({ db, table }, { version: selected });
   }

@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -162,7 +163,6 @@ static void test_revert_reads_only_its_keys_and_sees_later_writes(void **state)
 {
     struct fixture f;
     struct msg_read_point_reply point;
-    struct msg_revert_reply reply = {0};
 
     (void)state;
     open_table(&f, true);
@@ -177,13 +177,18 @@ static void test_revert_reads_only_its_keys_and_sees_later_writes(void **state)
                                        .passed_count = 1,
                                        .passed = &(version_t){2},
                                        .limit = 5};
-    const struct revert_scan scan = {&f.nodes[0].context, &point, &request, NULL};
-    assert_int_equal(revert_scan_count(&scan, &reply, NULL), 0);
-    assert_true(reply.reverted == 3 && reply.skipped == 1);
-    assert_string_equal(buf_cstr(&reply.keys), "{\"_version\":3,\"k\":2}");
-    assert_int_equal(revert_scan_images(&scan, print_images, &f.text, NULL), 0);
-    assert_string_equal(buf_cstr(&f.text), "+4a-7+3990a");
-    msg_revert_reply_close(&reply);
+    for (size_t bytes = 1; bytes < 1000; bytes *= 3) { /* chunks of one key, up to all */
+        const struct revert_scan scan = {&f.nodes[0].context, &point, &request, NULL, bytes};
+        struct msg_revert_reply reply = {0};
+
+        assert_int_equal(revert_scan_count(&scan, &reply, NULL), 0);
+        assert_true(reply.reverted == 3 && reply.skipped == 1);
+        assert_string_equal(buf_cstr(&reply.keys), "{\"_version\":3,\"k\":2}");
+        buf_clear(&f.text);
+        assert_int_equal(revert_scan_images(&scan, print_images, &f.text, NULL), 0);
+        assert_string_equal(buf_cstr(&f.text), "+4a-7+3990a");
+        msg_revert_reply_close(&reply);
+    }
     msg_read_point_reply_close(&point);
     close_table(&f);
 }
@@ -201,9 +206,90 @@ static void test_revert_passes_an_earlier_reverted_load(void **state)
     read_table_point(&f.table, 4, 1, &point);
     const struct msg_revert request = {
         .version = 4, .written = 4, .base = 1, .passed_count = 2, .passed = (version_t[]){2, 4}};
-    const struct revert_scan scan = {&f.nodes[0].context, &point, &request, NULL};
+    const struct revert_scan scan = {&f.nodes[0].context, &point, &request, NULL, 1 << 20};
     assert_int_equal(revert_scan_images(&scan, print_images, &f.text, NULL), 0);
     assert_string_equal(buf_cstr(&f.text), "+2a");
+    msg_read_point_reply_close(&point);
+    close_table(&f);
+}
+
+/* Version 2 is reverted already, so the keys of version 4 are replayed. Version 3 makes the first one grow until
+ * the others must leave the chunk. */
+static void test_revert_replays_keys_in_chunks(void **state)
+{
+    struct fixture f;
+    struct msg_read_point_reply point;
+    char wide[400] = {0}, expected[420];
+    const struct made_row bad[] = {{.k = 2, .v = "x"}, {.k = 4, .v = "x"}, {.k = 6, .v = "x"}};
+
+    (void)state;
+    memset(wide, 'w', sizeof wide - 1);
+    snprintf(expected, sizeof expected, "+2%s+4a+6b", wide);
+    open_table(&f, true);
+    read_table_load(&f.table, bad, 3, 2, BOTH);
+    read_table_load(&f.table, (struct made_row[]){{.k = 2, .v = wide}, {.k = 6, .v = "b"}}, 2, 2,
+                    BOTH);
+    read_table_load(&f.table, bad, 3, 2, BOTH);
+    read_table_point(&f.table, 4, 1, &point);
+    const struct msg_revert request = {
+        .version = 4, .written = 4, .base = 1, .passed_count = 2, .passed = (version_t[]){2, 4}};
+    const struct revert_scan scan = {&f.nodes[0].context, &point, &request, NULL, sizeof wide};
+    assert_int_equal(revert_scan_images(&scan, print_images, &f.text, NULL), 0);
+    assert_string_equal(buf_cstr(&f.text), expected);
+    msg_read_point_reply_close(&point);
+    close_table(&f);
+}
+
+static void test_revert_replays_nothing_from_before_a_truncation(void **state)
+{
+    struct fixture f;
+    struct msg_read_point_reply point;
+
+    (void)state;
+    open_table(&f, true);
+    read_table_truncate(&f.table);
+    read_table_load(&f.table, few, 1, 2, BOTH);
+    read_table_point(&f.table, 3, 1, &point);
+    const struct msg_revert request = {
+        .version = 3,
+        .written = 3,
+        .base = 1,
+        .passed_count = 1,
+        .passed = &(version_t){3},
+        .emptied_count = 1,
+        .emptied = &(struct revert_emptied){point.partitions.list[0].id, 2}};
+    const struct revert_scan scan = {&f.nodes[0].context, &point, &request, NULL, 1 << 20};
+    assert_int_equal(revert_scan_images(&scan, print_images, &f.text, NULL), 0);
+    assert_memory_equal(buf_cstr(&f.text), "-2", 2);
+    msg_read_point_reply_close(&point);
+    close_table(&f);
+}
+
+/* Version 3 stands for a revert that has left the second key of version 2 as it was. */
+static void test_recount_reports_keys_that_differ_from_their_replay(void **state)
+{
+    struct fixture f;
+    struct msg_read_point_reply point;
+    struct msg_revert_reply reply = {0};
+
+    (void)state;
+    open_table(&f, true);
+    read_table_load(&f.table, (struct made_row[]){{.k = 2, .v = "x"}, {.k = 4, .v = "x"}}, 2, 2,
+                    BOTH);
+    read_table_load(&f.table, &(struct made_row){.k = 2, .v = "a"}, 1, 2, BOTH);
+    read_table_point(&f.table, 3, 1, &point);
+    const struct msg_revert request = {.version = 2,
+                                       .is_recount = true,
+                                       .written = 2,
+                                       .base = 1,
+                                       .passed_count = 1,
+                                       .passed = &(version_t){2},
+                                       .limit = 5};
+    const struct revert_scan scan = {&f.nodes[0].context, &point, &request, NULL, 1 << 20};
+    assert_int_equal(revert_scan_count(&scan, &reply, NULL), 0);
+    assert_true(reply.reverted == 1 && reply.skipped == 1 && reply.inexact == 1);
+    assert_string_equal(buf_cstr(&reply.keys), "{\"_version\":1,\"_inexact\":true,\"k\":4}");
+    msg_revert_reply_close(&reply);
     msg_read_point_reply_close(&point);
     close_table(&f);
 }
@@ -224,7 +310,7 @@ static void test_revert_counts_the_tablets_that_it_would_write(void **state)
     point.tablet_count = point.partitions.list[0].bucket_count = LOAD_TABLETS_MAX + 1;
     const struct msg_revert request = {
         .version = 2, .written = 2, .base = 1, .passed_count = 1, .passed = &(version_t){2}};
-    const struct revert_scan scan = {&f.nodes[0].context, &point, &request, NULL};
+    const struct revert_scan scan = {&f.nodes[0].context, &point, &request, NULL, 1 << 20};
     struct msg_revert_reply reply = {0};
     assert_int_equal(revert_scan_count(&scan, &reply, NULL), TG_TOO_LARGE);
     assert_int_equal(reply.reverted, LOAD_TABLETS_MAX + 1);
@@ -306,6 +392,9 @@ int main(void)
         cmocka_unit_test(test_reverted_load_differs),
         cmocka_unit_test(test_revert_reads_only_its_keys_and_sees_later_writes),
         cmocka_unit_test(test_revert_passes_an_earlier_reverted_load),
+        cmocka_unit_test(test_revert_replays_keys_in_chunks),
+        cmocka_unit_test(test_revert_replays_nothing_from_before_a_truncation),
+        cmocka_unit_test(test_recount_reports_keys_that_differ_from_their_replay),
         cmocka_unit_test(test_revert_counts_the_tablets_that_it_would_write),
         cmocka_unit_test(test_database_page_ends_with_a_transaction),
         cmocka_unit_test(test_tally_is_exact_in_little_memory),
