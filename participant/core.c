@@ -65,7 +65,7 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     message->disk_free_bytes += atomic_load(&core->heartbeat.reusable_bytes);
     atomic_store(&core->heartbeat.disk_free_bytes, message->disk_free_bytes);
     message->disk_reserve_bytes = core->heartbeat.disk_reserve_bytes;
-    message->seen = store_log_point(core->store);
+    message->seen = core->heartbeat.presented = store_log_points(core->store);
     message->alarms = atomic_load(&core->heartbeat.alarms);
     strcpy(message->program_version, TIDEGATE_VERSION);
     if (err == 0)
@@ -80,6 +80,10 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
     const bool stopping = participant_core_is_stopping(core);
 
     store_note_log_point(core->store, &reply->applied);
+    if (reply->applied.closed_us != 0) /* or the leader may not have looked at them */
+        store_trim_log_points(core->store, &core->heartbeat.presented);
+    if (!stopping)
+        store_save_log_points(core->store, false);
     for (uint32_t i = 0; i < reply->stopped_count; i++)
         live_requests_stop(core->requests, reply->stopped[i]);
     /* Heartbeats continue during shutdown, when the garbage collector may already be closed. */
@@ -118,6 +122,7 @@ static int save_identity(void *data, const struct registration_record *record)
 
     memcpy(identity.node_uuid, record->node_uuid, sizeof identity.node_uuid);
     memcpy(identity.cluster_uuid, record->cluster_uuid, sizeof identity.cluster_uuid);
+    store_note_log_point(core->store, &record->point);
     return store_identity_save(core->store, &identity);
 }
 
@@ -162,7 +167,7 @@ int participant_core_join(struct participant_core *core, struct registration_opt
     leader_client_learn(core->coordinators, core->known.list, core->known.count);
     node.wanted = (node_id)options->participant_id;
     node.heartbeat_ms = options->heartbeat_ms;
-    node.seen = store_log_point(core->store);
+    node.seen = store_log_points(core->store);
     node.rejoin = options->rejoin;
     memcpy(node.zone, options->zone, sizeof node.zone);
     core->registration = registration_open(core->env.loop, core->coordinators, &node, &record,

@@ -79,6 +79,7 @@ struct participant_core {
         uint64_t disk_reserve_bytes;           /* constant */
         txn_id staged_after;                   /* where the next one's lists begin */
         tablet_id tablets_after;
+        struct log_points presented;
     } heartbeat;
 };
 

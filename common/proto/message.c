@@ -120,6 +120,7 @@ MESSAGE_DEFINE(msg_coordinator_reply, MSG_COORDINATOR_REPLY_FIELDS,
 /* ---- msg_register.h ---- */
 
 PART_DEFINE(log_point, LOG_POINT_FIELDS, );
+PART_DEFINE(log_points, LOG_POINTS_FIELDS, );
 MESSAGE_DEFINE(msg_register, MSG_REGISTER_FIELDS);
 MESSAGE_DEFINE(msg_register_reply, MSG_REGISTER_REPLY_FIELDS);
 PART_DEFINE(corrupt_version, CORRUPT_VERSION_FIELDS);

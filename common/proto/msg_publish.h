@@ -63,7 +63,7 @@ enum publish_status {
 /* One enum publish_status per bind. */
 #define MSG_PUBLISH_REPLY_FIELDS(F)                                              \
     F(LIST(RANGE(uint8_t, 0, PUBLISH_FAILED), count, PUBLISH_BINDS_MAX), status) \
-    F(ADDED(RECORD(log_point)), seen) /* only if there were no binds */
+    F(ADDED(RECORD(log_points)), seen) /* only if there were no binds */
 MESSAGE_DECLARE(msg_publish_reply, MSG_PUBLISH_REPLY_FIELDS);
 
 #endif

@@ -28,7 +28,7 @@ enum { FEATURE_LEVEL_MAX = 2 };
     F(ADDED(CHARS(ADDRESS_BYTES)), thrift)                                                     \
     F(ADDED(CHARS(NAME_BYTES)), zone)                                                          \
     F(ADDED(UINT(uint32_t)), feature_level) /* the highest that it supports */                 \
-    F(ADDED(RECORD(log_point)), seen)
+    F(ADDED(RECORD(log_points)), seen)
 MESSAGE_DECLARE(msg_register, MSG_REGISTER_FIELDS);
 
 /* The message of the one TG_REFUSED that a participant with a new data directory retries. */
@@ -41,7 +41,8 @@ MESSAGE_DECLARE(msg_register, MSG_REGISTER_FIELDS);
     F(UINT(node_id), node)                                                                         \
     F(UINT(uint64_t), epoch) /* increases with every registration; sent with each later request */ \
     F(CHARS(UUID_BYTES), cluster_uuid)                                                             \
-    F(ADDED(UINT(uint32_t)), feature_level) /* the cluster's */
+    F(ADDED(UINT(uint32_t)), feature_level) /* the cluster's */                                    \
+    F(ADDED(RECORD(log_point)), applied)
 MESSAGE_DECLARE(msg_register_reply, MSG_REGISTER_REPLY_FIELDS);
 
 enum {
@@ -91,7 +92,7 @@ enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64 };
     F(ADDED(LIST(RECORD(replica_report), report_count, HEARTBEAT_TABLETS_MAX)), reports)  \
     F(ADDED(UINT(uint64_t)), disk_reserve_bytes)                                          \
     F(ADDED(UINT(uint32_t)), alarms) /* see common/base/alarms.h */                       \
-    F(ADDED(RECORD(log_point)), seen)                                                     \
+    F(ADDED(RECORD(log_points)), seen)                                                    \
     F(ADDED(CHARS(PROGRAM_VERSION_BYTES)), program_version)
 MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
 

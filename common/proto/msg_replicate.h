@@ -6,6 +6,7 @@
 #define TG_COMMON_PROTO_MSG_REPLICATE_H
 
 #include "common/catalog/rowset.h"
+#include "common/proto/log_point.h"
 #include "common/proto/message.h"
 #include "common/types/ids.h"
 
@@ -32,7 +33,8 @@ RECORD_DECLARE(replicate_piece, REPLICATE_PIECE_FIELDS);
     F(UINT(table_id), table)                                                    \
     F(LIST(RECORD(replicate_piece), piece_count, REPLICATE_PIECES_MAX), pieces) \
     F(LIST(RECORD(rowset_meta), seal_count, REPLICATE_SEALS_MAX), seals)        \
-    F(ADDED(LIST(UINT(tablet_id), tablet_count, ROWSET_RANGES_MAX)), tablets)
+    F(ADDED(LIST(UINT(tablet_id), tablet_count, ROWSET_RANGES_MAX)), tablets)   \
+    F(ADDED(RECORD(log_point)), seen) /* the sender's; its log has issued the ids */
 MESSAGE_DECLARE(msg_replicate, MSG_REPLICATE_FIELDS);
 
 #endif

@@ -57,7 +57,8 @@ enum { REPORT_SPANS_MAX = 16 };
     F(ADDED(UINT(version_t)), clustering_limit)                                                     \
     F(ADDED(UINT(uint64_t)), bulk_versions) /* flushed, but in no run */                            \
     F(ADDED(RECORD(work_totals)), indexing)                                                         \
-    F(ADDED(UINT(version_t)), trim_mark) /* the highest that it has received */
+    F(ADDED(UINT(version_t)), trim_mark) /* the highest that it has received */                     \
+    F(ADDED(UINT(version_t)), last)      /* bound */
 RECORD_DECLARE(replica_report, REPLICA_REPORT_FIELDS);
 
 /* The indexes that a replica is to keep. */

@@ -12,6 +12,7 @@
 #include "common/catalog/schema.h"
 #include "common/catalog/table_zones.h"
 #include "common/catalog/txn.h"
+#include "common/proto/log_point.h"
 #include "common/proto/message.h"
 #include "common/types/ids.h"
 
@@ -57,31 +58,32 @@ RECORD_DECLARE(load_plan_node, LOAD_PLAN_NODE_FIELDS);
 /* The load plan. Errors: TG_LABEL_EXISTS (txn and state identify the label's owner), TG_NOT_FOUND
  * (database or table), TG_LIMIT, TG_FENCED (stale epoch); when joining, also TG_TXN_NOT_FOUND,
  * TG_TXN_STATE and TG_TXN_ABORTED. */
-#define MSG_TXN_BEGIN_REPLY_FIELDS(F)                                                      \
-    F(UINT(txn_id), txn)                                                                   \
-    F(RANGE(enum txn_state, 0, TXN_PRECOMMITTED), state)                                   \
-    F(UINT(rowset_id), rowset)                                                             \
-    F(UINT(uint32_t), load_no)                                                             \
-    F(UINT(table_id), table)                                                               \
-    F(UINT(uint64_t), placement_epoch)                                                     \
-    F(UINT(uint64_t), timeout_ms) /* counted from the start of the transaction */          \
-    F(BOOL, write_all)            /* write_quorum = all */                                 \
-    F(CHARS(LABEL_BYTES), label)                                                           \
-    F(RECORD(schema), schema)                                                              \
-    /* By partition, then by bucket. */                                                    \
-    F(LIST(RECORD(load_plan_tablet), tablet_count, TABLE_TABLETS_MAX), tablets)            \
-    /* Schema indexes of the distribution columns; none for RANDOM. */                     \
-    F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)                 \
-    /* Every node that appears in tablets. */                                              \
-    F(LIST(RECORD(load_plan_node), node_count, NODES_MAX), nodes)                          \
-    F(RECORD(partition_map), partitions)                                                   \
-    F(BOOL, has_more_partitions) /* only those that are likely to be written are listed */ \
-    /* The load's AUTO_INCREMENT values: [auto_first, auto_end). */                        \
-    F(ADDED(UINT(uint64_t)), auto_first)                                                   \
-    F(ADDED(UINT(uint64_t)), auto_end)                                                     \
-    F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */                           \
-    F(ADDED(RECORD(table_zones)), zones)                                                   \
-    F(ADDED(BOOL), must_scan_keys) /* for AUTO_INCREMENT keys that the leader does not know of */
+#define MSG_TXN_BEGIN_REPLY_FIELDS(F)                                                             \
+    F(UINT(txn_id), txn)                                                                          \
+    F(RANGE(enum txn_state, 0, TXN_PRECOMMITTED), state)                                          \
+    F(UINT(rowset_id), rowset)                                                                    \
+    F(UINT(uint32_t), load_no)                                                                    \
+    F(UINT(table_id), table)                                                                      \
+    F(UINT(uint64_t), placement_epoch)                                                            \
+    F(UINT(uint64_t), timeout_ms) /* counted from the start of the transaction */                 \
+    F(BOOL, write_all)            /* write_quorum = all */                                        \
+    F(CHARS(LABEL_BYTES), label)                                                                  \
+    F(RECORD(schema), schema)                                                                     \
+    /* By partition, then by bucket. */                                                           \
+    F(LIST(RECORD(load_plan_tablet), tablet_count, TABLE_TABLETS_MAX), tablets)                   \
+    /* Schema indexes of the distribution columns; none for RANDOM. */                            \
+    F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)                        \
+    /* Every node that appears in tablets. */                                                     \
+    F(LIST(RECORD(load_plan_node), node_count, NODES_MAX), nodes)                                 \
+    F(RECORD(partition_map), partitions)                                                          \
+    F(BOOL, has_more_partitions) /* only those that are likely to be written are listed */        \
+    /* The load's AUTO_INCREMENT values: [auto_first, auto_end). */                               \
+    F(ADDED(UINT(uint64_t)), auto_first)                                                          \
+    F(ADDED(UINT(uint64_t)), auto_end)                                                            \
+    F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */                                  \
+    F(ADDED(RECORD(table_zones)), zones)                                                          \
+    F(ADDED(BOOL), must_scan_keys) /* for AUTO_INCREMENT keys that the leader does not know of */ \
+    F(ADDED(RECORD(log_point)), applied)
 MESSAGE_DECLARE(msg_txn_begin_reply, MSG_TXN_BEGIN_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */
@@ -138,7 +140,8 @@ MESSAGE_DECLARE_WITH(msg_load_done, MSG_LOAD_DONE_FIELDS, uint32_t tablet_count;
     F(UINT(txn_id), txn)                                                        \
     F(RANGE(enum txn_state, 0, TXN_PRECOMMITTED), state)                        \
     F(UINT(version_t), version)   /* of the loaded table; 0 before COMMITTED */ \
-    F(UINT(uint64_t), visible_us) /* completion time; 0 before VISIBLE */
+    F(UINT(uint64_t), visible_us) /* completion time; 0 before VISIBLE */       \
+    F(ADDED(RECORD(log_point)), applied)
 MESSAGE_DECLARE(msg_txn_reply, MSG_TXN_REPLY_FIELDS);
 
 /* ---- MSG_LOAD_LEASE: get a plan and ids for small loads that need no begin (rule 24) ---- */
@@ -206,7 +209,8 @@ MESSAGE_DECLARE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
     F(CHARS(600), msg)                                              \
     F(UINT(txn_id), txn)         /* 0 if none was begun or found */ \
     F(CHARS(LABEL_BYTES), label) /* for begin */                    \
-    F(RANGE(enum txn_state, 0, TXN_PRECOMMITTED), state)
+    F(RANGE(enum txn_state, 0, TXN_PRECOMMITTED), state)            \
+    F(ADDED(RECORD(log_point)), applied)
 MESSAGE_DECLARE(msg_txn_2pc_reply, MSG_TXN_2PC_REPLY_FIELDS);
 
 #endif

@@ -23,9 +23,10 @@ static void on_probed(struct daemon *daemon, const void *arg, int err, const cha
     const node_id node = *(const node_id *)arg;
     const struct msg_publish_reply *response = reply;
 
-    if (err == 0)
+    daemon->context->health->log_reports.probes--;
+    if (err != TG_CANCELED)
         log_check_report(daemon->context->consensus, daemon->context->health, node,
-                         &response->seen);
+                         err == 0 ? &response->seen : NULL, NULL);
     if (err == TG_CANCELED ||
         !health_probed(daemon->context->health, node, err == 0, daemon_now_ms(daemon)))
         return;
@@ -43,6 +44,7 @@ static void probe(struct daemon *daemon, const struct participant_info *particip
 {
     const struct msg_publish message = {.node = participant->node, .epoch = participant->epoch};
 
+    daemon->context->health->log_reports.probes++;
     daemon_send(daemon, participant, MSG_PUBLISH, &message, HEALTH_UNREACHABLE_MS, on_probed,
                 DAEMON_ARG(participant->node));
 }

@@ -3,9 +3,9 @@
  * assumes that no disk goes back in time. If a majority's did, it elects a leader that lacks
  * acknowledged commits, and only the participants can tell.
  *
- *     LOG_UNCHECKED ── a majority agrees, or LOG_CHECK_MS pass ─▶ LOG_CURRENT
+ *     LOG_UNCHECKED ── the probes agree, or LOG_CHECK_MS pass ──▶ LOG_CURRENT
  *        │    ▲                                                       │
- *        │    └───────── a participant presents a point that is missing
+ *        │    └───────── a participant presents a point or version that is missing
  *        └── it is still missing after a read barrier ──▶ LOG_OLD
  *
  * The barrier excludes the innocent cause: that this leader has been replaced. Unless the result is
@@ -17,20 +17,18 @@
 
 #include "coordinator/daemon/daemon.h"
 
-enum { LOG_CHECK_MS = 1000 };
+enum { LOG_CHECK_MS = 1000, LOG_CHECK_PROBES_MS = 250 /* for the rest, once a majority agrees */ };
 
 #define LOG_OLD_REASON                                                                       \
     "the coordinators' log lacks commits that participants have seen, so the cluster has "   \
     "stopped serving; a coordinator was started from an old copy of its directory; see \"A " \
     "coordinator has an old directory\" in docs/operate/runbook.md"
 
-/* Records the point that a participant has presented. `node` is 0 if the log lacks the participant. */
+/* Checks the points that a participant has presented, and the versions in its heartbeat, which may be NULL.
+ * `points` is NULL after a failed probe. `node` is 0 if the log lacks the participant. */
 void log_check_report(struct consensus *consensus, struct health *health, node_id node,
-                      const struct log_point *point);
+                      const struct log_points *points, const struct msg_heartbeat *heartbeat);
 /* Confirms a missing point, and ends the wait for participants. Call it periodically. */
 void log_check_run(struct daemon *daemon);
-/* The point to send to a participant. It is zero until the participant has presented its own, which a
- * later one would replace. */
-struct log_point log_check_point_for(const struct daemon_context *context, node_id node);
 
 #endif

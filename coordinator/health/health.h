@@ -58,7 +58,13 @@ struct log_reports {
     bool is_silent;              /* none has agreed since the election */
     node_id agreeing[NODES_MAX]; /* the log has their points */
     uint32_t agreeing_count;
-    struct log_point missing; /* zero if none is */
+    uint32_t probes;   /* in flight */
+    struct log_claim { /* a point or a version */
+        struct log_point point;
+        tablet_id tablet;
+        version_t version;
+    } missing;
+    bool has_missing;
     node_id missing_node;
     bool is_confirming;
 };

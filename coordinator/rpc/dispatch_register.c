@@ -16,6 +16,7 @@ static void on_registered(struct dispatch_request *request)
     reply->node = request->result->node;
     reply->epoch = request->result->epoch;
     reply->feature_level = request->state->feature_level;
+    reply->applied = state_log_point(request->state);
     memcpy(reply->cluster_uuid, request->state->cluster_uuid, sizeof reply->cluster_uuid);
     health_record_registration(dispatch->health, reply->node, reply->epoch,
                                clock_monotonic_ms(dispatch->clock));
@@ -71,7 +72,7 @@ void handle_register(struct dispatch_request *request)
 
     log_check_report(dispatch->consensus, dispatch->health,
                      node_of_uuid(&request->state->participants, message->node_uuid),
-                     &message->seen);
+                     &message->seen, NULL);
     if (!dispatch_check_log(request))
         return;
     /* An operator's mistake must not evict a running node. */
@@ -150,12 +151,12 @@ void handle_heartbeat(struct dispatch_request *request)
     const bool is_known = participants_find(&request->state->participants, message->node) != NULL;
 
     /* Its id and epoch may be those of a participant here, and it would be told to delete its tablets. */
-    if (state_is_other_cluster(request->state, &message->seen)) {
+    if (message->seen.count > 0 && state_is_other_cluster(request->state, message->seen.list)) {
         dispatch_fail(request, TG_FENCED, "this participant belongs to another cluster");
         return;
     }
     log_check_report(dispatch->consensus, dispatch->health, is_known ? message->node : 0,
-                     &message->seen);
+                     &message->seen, message);
     /* Clients are still redirected to it, where they learn why they are refused. */
     if (dispatch->consensus->log_check == LOG_OLD && is_known)
         (void)health_record_heartbeat(dispatch->health, message,

@@ -7,19 +7,25 @@
 RECORD_DEFINE(log_gap, LOG_GAP_FIELDS, );
 RECORD_DEFINE(log_gaps, LOG_GAPS_FIELDS, );
 
-void log_gaps_note(struct log_gaps *gaps, struct log_gap span, uint64_t elapsed_ms)
+void log_gaps_add(struct log_gaps *gaps, struct log_gap gap)
 {
-    if (span.before_us - span.after_us < elapsed_ms * 1000 + LOG_GAP_US_MIN)
-        return;
-    memmove(gaps->list + 1, gaps->list, sizeof gaps->list - sizeof gaps->list[0]);
-    gaps->list[0] = span;
     gaps->count += gaps->count < LOG_GAPS_MAX;
+    memmove(gaps->list + 1, gaps->list, (gaps->count - 1) * sizeof *gaps->list);
+    gaps->list[0] = gap;
 }
 
-bool log_gaps_contain(const struct log_gaps *gaps, uint64_t us)
+void log_gaps_note(struct log_gaps *gaps, struct log_gap span, uint64_t elapsed_ms)
 {
-    for (uint32_t i = 0; i < gaps->count; i++)
-        if (gaps->list[i].after_us < us && us < gaps->list[i].before_us)
-            return true;
-    return false;
+    if (span.before_us - span.after_us >= elapsed_ms * 1000 + LOG_GAP_US_MIN)
+        log_gaps_add(gaps, span);
+}
+
+bool log_gaps_since(const struct log_gaps *gaps, uint64_t us, uint64_t *since_us)
+{
+    uint32_t i = 0;
+
+    while (i < gaps->count && gaps->list[i].after_us >= us)
+        i++;
+    *since_us = i < gaps->count ? gaps->list[i].before_us : 0;
+    return i < LOG_GAPS_MAX;
 }

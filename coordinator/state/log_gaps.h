@@ -3,14 +3,15 @@
  *
  * A point is a closed timestamp. A log that was restored from an old copy lacks the later ones, but
  * its next entry takes its timestamp from the clock, and so passes them. The state therefore
- * remembers the spans between two consecutive entries during which no leader counted time. No
- * timestamp inside such a gap was ever closed in this log, so a correct log never fails the test. */
+ * remembers the spans between two consecutive entries during which no leader counted time, and a
+ * point names the end of the last such gap before it. Two logs disagree on that after they have
+ * parted, whereas a log always agrees with its own points. */
 #ifndef TG_COORDINATOR_STATE_LOG_GAPS_H
 #define TG_COORDINATOR_STATE_LOG_GAPS_H
 
 #include "common/codec/record.h"
 
-enum { LOG_GAPS_MAX = 32, LOG_GAP_US_MIN = 10000 };
+enum { LOG_GAPS_MAX = 1024, LOG_GAP_US_MIN = 10000 };
 
 #define LOG_GAP_FIELDS(F)       \
     F(UINT(uint64_t), after_us) \
@@ -22,6 +23,9 @@ RECORD_DECLARE(log_gaps, LOG_GAPS_FIELDS);
 
 /* Notes the span between two entries, of which elapsed_ms had a leader. */
 void log_gaps_note(struct log_gaps *gaps, struct log_gap span, uint64_t elapsed_ms);
-bool log_gaps_contain(const struct log_gaps *gaps, uint64_t us);
+void log_gaps_add(struct log_gaps *gaps, struct log_gap gap);
+/* Sets *since_us to the end of the last gap that begins before `us`, or to 0 if there is none. Returns
+ * false if that gap may have been forgotten. */
+bool log_gaps_since(const struct log_gaps *gaps, uint64_t us, uint64_t *since_us);
 
 #endif

@@ -101,10 +101,11 @@ uint32_t state_tables_max(const struct state *state)
  * that only voids the participants' points until their next heartbeat. */
 static struct log_point applied_point(const struct state *state)
 {
-    return (struct log_point){.cluster =
-                                  checksum64(state->cluster_uuid, strlen(state->cluster_uuid)),
-                              .recoveries = state->read_epoch / RECOVER_SKIPPED_IDS,
-                              .closed_us = state->timestamp_us};
+    return (struct log_point){
+        .cluster = checksum64(state->cluster_uuid, strlen(state->cluster_uuid)),
+        .recoveries = state->read_epoch / RECOVER_SKIPPED_IDS,
+        .closed_us = state->timestamp_us,
+        .since_us = state->gaps.count > 0 ? state->gaps.list[0].before_us : 0};
 }
 
 struct log_point state_log_point(const struct state *state)
@@ -115,9 +116,23 @@ struct log_point state_log_point(const struct state *state)
 bool state_lacks_point(const struct state *state, const struct log_point *point)
 {
     const struct log_point own = applied_point(state);
+    uint64_t since_us;
 
-    return point->cluster == own.cluster && point->recoveries >= own.recoveries &&
-           (log_point_is_after(point, &own) || log_gaps_contain(&state->gaps, point->closed_us));
+    if (point->cluster != own.cluster || point->recoveries < own.recoveries)
+        return false;
+    return log_point_is_after(point, &own) ||
+           (log_gaps_since(&state->gaps, point->closed_us, &since_us) &&
+            since_us != point->since_us);
+}
+
+bool state_lacks_version(const struct state *state, tablet_id id, version_t version)
+{
+    const struct tablet *tablet = catalog_tablet(&state->catalog, id);
+
+    /* After a recovery, replicas keep the versions whose loss the operator has accepted. */
+    if (version == 0 || state->read_epoch >= RECOVER_SKIPPED_IDS)
+        return false;
+    return tablet != NULL ? version > tablet->table->committed : id >= state->next_tablet;
 }
 
 bool state_is_other_cluster(const struct state *state, const struct log_point *point)

@@ -94,6 +94,8 @@ struct log_point state_log_point(const struct state *state);
 /* True if the point is of this cluster, but not in the applied log, and no recovery has accepted its
  * loss (rule 28). */
 bool state_lacks_point(const struct state *state, const struct log_point *point);
+/* The same for a version that a replica has bound. */
+bool state_lacks_version(const struct state *state, tablet_id tablet, version_t version);
 bool state_is_other_cluster(const struct state *state, const struct log_point *point);
 
 /* True if a participant may delete the rowsets it has staged for this transaction (rule 10): the

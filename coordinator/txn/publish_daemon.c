@@ -20,7 +20,6 @@
 #include "common/base/hash.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
-#include "coordinator/daemon/log_check.h"
 #include "coordinator/txn/publish_message.h"
 
 enum { VISIBLE_TXN_BYTES = 32 /* encoded size per transaction, plus one byte per tablet */ };
@@ -553,7 +552,7 @@ static void send_requests(struct publish_daemon *d)
             msg_publish_close(&peer->sent);
             continue;
         }
-        peer->sent.applied = log_check_point_for(d->base.context, peer->node);
+        peer->sent.applied = state_log_point(state);
         peer->sent_ms = now;
         peer->sent_seq = ++d->request_seq;
         daemon_send(&d->base, participant, MSG_PUBLISH, &peer->sent, PUBLISH_RPC_MS, on_response,

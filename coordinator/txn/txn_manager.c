@@ -443,6 +443,7 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
 static void respond_with_state(struct txn_call *call, const struct txn *txn, int err,
                                const char *error_message)
 {
+    const struct log_point applied = state_log_point(consensus_state(call->manager->consensus));
     struct buf header = BUF_INIT;
 
     if (call->message.operation[0] != 0) {
@@ -451,11 +452,12 @@ static void respond_with_state(struct txn_call *call, const struct txn *txn, int
         txn_2pc_format_response(&call->message, &call->target, err, error_message, call->txn,
                                 &reply);
         reply.state = txn != NULL ? (enum txn_state)txn->state : TXN_UNKNOWN;
+        reply.applied = applied;
         msg_txn_2pc_reply_encode(&reply, &header);
         err = 0;
         error_message = "";
     } else {
-        struct msg_txn_reply reply = {.txn = call->txn};
+        struct msg_txn_reply reply = {.txn = call->txn, .applied = applied};
 
         if (txn != NULL) {
             reply.state = (enum txn_state)txn->state;

@@ -86,6 +86,7 @@ static int fill_table(const struct state *state, const struct table *table, part
     reply->table = table->id;
     reply->write_all = table->write_all;
     reply->feature_level = state->feature_level;
+    reply->applied = state_log_point(state);
     reply->zones = state_table_zones(state, table);
     int err = schema_copy(&table->schema, &reply->schema);
     return err != 0 ? err : fill_tablets(state, table, staged, all_partitions, reply);

@@ -485,6 +485,7 @@ void api_load_load(struct api_load *api, struct http_exchange *exchange,
 /* ---- _stream_load_2pc: forwarded to the leader ---- */
 
 struct txn_request {
+    const struct load_calls *calls;
     struct http_exchange *exchange; /* NULL once closed */
     struct msg_txn_2pc message;
 };
@@ -514,6 +515,8 @@ static void on_2pc_reply(void *data, const struct rpc_reply *response)
 
     if (err == 0 && msg_txn_2pc_reply_decode(response->header, &reply) != 0)
         err = TG_UNKNOWN_OUTCOME;
+    if (err == 0)
+        pending->calls->note_point(pending->calls->ctx, &reply.applied);
     if (exchange != NULL) {
         http_exchange_on_close(exchange, NULL, NULL);
         if (tg_err_retry_at_leader(err)) { /* no decision: the client must retry */
@@ -561,6 +564,7 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
     pending->message.request_lo = ++api->key_lo;
     pending->message.wait_visible_ms = api->commit_visible_wait_ms;
     msg_txn_2pc_encode(&pending->message, &header);
+    pending->calls = api->context->calls;
     pending->exchange = exchange;
     http_exchange_on_close(exchange, on_2pc_close, pending);
     leader_client_call(api->coordinators, MSG_TXN_2PC, &header, TXN_2PC_TIMEOUT_MS,

@@ -86,8 +86,8 @@ static void handle_publish(struct rpc_handlers *handlers, struct rpc_request *re
         return;
     }
     /* A leader whose log is an old copy may know only an earlier registration (rule 28). */
-    const struct log_point seen = store_log_point(handlers->store);
-    const bool is_old_probe = message.bind_count == 0 && seen.closed_us != 0 &&
+    const struct log_points seen = store_log_points(handlers->store);
+    const bool is_old_probe = message.bind_count == 0 && seen.count > 0 &&
                               message.node == atomic_load(&handlers->identity->node) &&
                               message.epoch < atomic_load(&handlers->identity->epoch);
     if (!is_current_identity(handlers, message.node, message.epoch) && !is_old_probe) {

@@ -810,6 +810,7 @@ static void report_tablet(struct compactor *c, tablet_id id, struct replica_repo
     tablet->report.reclaimable_bytes = usage.reclaimable_bytes;
     tablet->report.retention_seq = state.manifest->retention.seq;
     *report = tablet->report;
+    report->last = version_map_last(&state.map);
     compaction_report_clustering(&state, report);
 
     pthread_mutex_unlock(&c->lock);

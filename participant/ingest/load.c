@@ -238,11 +238,17 @@ static void succeed(struct load *load, enum txn_state state)
         finish(load, LOAD_SUCCESS, "OK");
 }
 
-static int decode_txn_reply(const struct rpc_reply *reply, struct msg_txn_reply *txn)
+static int decode_txn_reply(const struct load *load, const struct rpc_reply *reply,
+                            struct msg_txn_reply *txn)
 {
+    const struct load_calls *calls = load->pipeline.context->calls;
+
     if (reply->err != 0)
         return reply->err;
-    return msg_txn_reply_decode(reply->header, txn) == 0 ? 0 : TG_UNKNOWN_OUTCOME;
+    if (msg_txn_reply_decode(reply->header, txn) != 0)
+        return TG_UNKNOWN_OUTCOME;
+    calls->note_point(calls->ctx, &txn->applied); /* before the client learns of the commit */
+    return 0;
 }
 
 /* Handles TG_ALTERED, whose response is the table's schema. If the load has lost something that this
@@ -296,7 +302,7 @@ static void on_abort_reply(void *data, const struct rpc_reply *reply)
         enter(load, ABORTING);
         return;
     }
-    int err = decode_txn_reply(reply, &txn);
+    int err = decode_txn_reply(load, reply, &txn);
     if (err == 0 && load->written_ms != 0 && is_success(load, txn.state)) {
         succeed(load, txn.state); /* the report was applied but its response was lost */
         return;
@@ -660,7 +666,7 @@ static void on_report_reply(void *data, const struct rpc_reply *reply)
 {
     struct load *load = data;
     struct msg_txn_reply txn = {0};
-    int err = decode_txn_reply(reply, &txn);
+    int err = decode_txn_reply(load, reply, &txn);
     uint64_t publish_wait_ms = load->pipeline.context->publish_wait_ms;
 
     load->report_may_have_applied |= tg_err_may_have_applied(err) || is_leased(load);
@@ -696,7 +702,7 @@ static void on_publish_reply(void *data, const struct rpc_reply *reply)
 {
     struct load *load = data;
     struct msg_txn_reply txn = {0};
-    int err = decode_txn_reply(reply, &txn);
+    int err = decode_txn_reply(load, reply, &txn);
 
     if (err == 0 && txn.state == TXN_VISIBLE)
         succeed(load, TXN_VISIBLE);

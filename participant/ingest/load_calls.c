@@ -25,8 +25,17 @@ static void call_peer(void *ctx, struct peer_call *call)
     peer_call_start(services->peers, call);
 }
 
+static struct log_point note_point(void *ctx, const struct log_point *point)
+{
+    struct load_services *services = ctx;
+    return store_note_log_point(services->store, point);
+}
+
 void load_calls_init(struct load_calls *calls, struct load_services *services)
 {
-    *calls = (struct load_calls){
-        .ctx = services, .leader = call_leader, .store = call_store, .peer = call_peer};
+    *calls = (struct load_calls){.ctx = services,
+                                 .leader = call_leader,
+                                 .store = call_store,
+                                 .peer = call_peer,
+                                 .note_point = note_point};
 }

@@ -20,6 +20,8 @@ struct load_calls {
                   void (*done)(void *data, int err), void *data);
     /* Writes to a remote replica; see peer_call_start(). Any thread. */
     void (*peer)(void *ctx, struct peer_call *call);
+    /* See store_note_log_point(). Any thread. */
+    struct log_point (*note_point)(void *ctx, const struct log_point *point);
 };
 
 struct leader_client;

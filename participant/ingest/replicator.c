@@ -447,6 +447,7 @@ static void send_message(struct replicator *r, uint32_t link_index, const uint32
                                     .seals = seals,
                                     .tablet_count = tablets != NULL ? count : 0,
                                     .tablets = tablets};
+    message.seen = r->options.calls->note_point(r->options.calls->ctx, &plan->applied);
     pthread_mutex_lock(&progress->lock);
     progress->refcount++;
     progress->in_flight++;

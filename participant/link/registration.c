@@ -235,6 +235,7 @@ static void on_registered(void *data, const struct rpc_reply *reply)
     m->record.pending_nonce = 0;
     m->record.node = response.node;
     m->record.epoch = response.epoch;
+    m->record.point = response.applied;
     m->record.feature_level = response.feature_level;
     memcpy(m->record.cluster_uuid, response.cluster_uuid, sizeof m->record.cluster_uuid);
     announce_cluster(m);

@@ -25,6 +25,7 @@ struct registration_record {
     uint64_t nonce;         /* accepted */
     uint64_t pending_nonce; /* possibly sent, not acknowledged */
     uint32_t feature_level; /* the cluster's; 0 until a leader has said */
+    struct log_point point; /* of the accepted registration */
 };
 
 struct registration_hooks {
@@ -50,7 +51,7 @@ struct registration_options {
     char rpc[ADDRESS_BYTES];
     char zone[NAME_BYTES];
     uint64_t heartbeat_ms;
-    struct log_point seen;
+    struct log_points seen;
     bool rejoin; /* reclaim the node id with an empty or stale directory; replicas are reverified */
 };
 

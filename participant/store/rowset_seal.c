@@ -141,12 +141,16 @@ static int seal_apply(struct store_work *work, struct lmdb_txn *txn)
         if (err != 0)
             return err;
     }
-    if (call->items[0].shared.rowset != 0)
-        return shared_seal_apply(call->store, txn, &call->items[0].shared);
-    for (uint32_t i = 0; i < call->count; i++) {
-        if (!call->items[i].skip)
-            write_item(call->store, &call->items[i], txn);
+    if (call->items[0].shared.rowset != 0) {
+        int err = shared_seal_apply(call->store, txn, &call->items[0].shared);
+        if (err != 0)
+            return err;
+    } else {
+        for (uint32_t i = 0; i < call->count; i++)
+            if (!call->items[i].skip)
+                write_item(call->store, &call->items[i], txn);
     }
+    store_put_log_points(call->store, txn);
     return txn->err;
 }
 
@@ -302,6 +306,7 @@ struct store_work *rowset_seal_prepare(struct store *store, const struct msg_rep
         done(data, TG_NOMEM);
         return NULL;
     }
+    store_note_log_point(store, &message->seen);
     call->work =
         (struct store_work){.needs_deferred = true, .apply = seal_apply, .done = seal_done};
     call->store = store;

@@ -102,7 +102,7 @@ int store_identity_load(struct store *store, struct store_identity *identity)
 }
 
 struct save {
-    const struct store *store;
+    struct store *store;
     const struct store_identity *identity;
 };
 
@@ -112,6 +112,7 @@ static int apply_save(void *data, struct lmdb_txn *txn)
 
     if (save->identity->feature_level >= 2)
         put_format(txn, save->store->db_meta, STORE_FORMAT_LEVEL_2);
+    store_put_log_points(save->store, txn);
     return put_identity(txn, save->store->db_meta, save->identity);
 }
 
@@ -369,6 +370,8 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
     err = open_databases(store);
     if (err == 0 && is_new)
         err = initialize(store);
+    if (err == 0)
+        err = store_load_log_points(store); /* the replay adds to them */
     if (err == 0) {
         store->open = open_table_init(store->options.memory);
         store->cache = rowset_cache_init(store->options.cache_bytes);
@@ -399,11 +402,9 @@ int store_open(const char *dir, const struct store_options *options, struct stor
     self->options = *options;
     self->lock_fd = -1;
     pthread_mutex_init(&self->drop_lock, NULL);
-    pthread_mutex_init(&self->point_lock, NULL);
+    pthread_mutex_init(&self->points.lock, NULL);
     self->dir = tg_must_strdup(dir);
     int err = open_parts(self, msg);
-    if (err == 0 && (err = store_load_log_point(self)) != 0)
-        tg_fail(msg, err, "could not read the log point: %s", tg_strerror(err));
     if (err != 0) {
         store_close(self);
         return err;
@@ -415,6 +416,8 @@ int store_open(const char *dir, const struct store_options *options, struct stor
 /* The block writers stop first: their completions may submit seals to the meta writer. */
 static void stop_writers(struct store *store)
 {
+    if (store->meta_writer != NULL)
+        store_save_log_points(store, true);
     intent_log_stop(store->intents);
     for (int i = 0; i < BLOCK_CLASSES; i++)
         store_writer_stop(store->block_writer[i]);
@@ -432,7 +435,7 @@ void store_close(struct store *store)
     shared_cursor_close(&store->seal_cursor);
     open_table_free(store->open);
     pthread_mutex_destroy(&store->drop_lock);
-    pthread_mutex_destroy(&store->point_lock);
+    pthread_mutex_destroy(&store->points.lock);
     rowset_cache_free(store->cache);
     for (int i = 0; i < BLOCK_CLASSES; i++)
         lmdb_env_close(&store->blocks[i]);

@@ -86,10 +86,18 @@ int store_identity_load(struct store *store, struct store_identity *identity);
 /* Blocks until the identity is durable. Returns 0, TG_NOSPACE or TG_IO. */
 int store_identity_save(struct store *store, const struct store_identity *identity);
 
-/* The latest point of the coordinators' log that this node has seen (rule 28). Each bind stores it, so
- * after a restart it still covers all bound versions. An earlier point is ignored. No I/O. */
-void store_note_log_point(struct store *store, const struct log_point *point);
-struct log_point store_log_point(struct store *store);
+/* ---- the points of the coordinators' log that this node has seen (rule 28) ----
+ * Each bind, seal and identity is stored with them, so after a restart they cover all that was
+ * loaded or published here. Any thread; none of these waits for the disk. */
+
+/* See log_points_add. Returns the latest point. */
+struct log_point store_note_log_point(struct store *store, const struct log_point *point);
+struct log_points store_log_points(struct store *store);
+/* See log_points_trim. */
+void store_trim_log_points(struct store *store, const struct log_points *checked);
+/* Starts to store new points. Call it periodically. Unless this is the last call, it leaves them to the next
+ * commit if there has been one since the previous call. */
+void store_save_log_points(struct store *store, bool is_last);
 
 /* Free and total bytes of the store's file system. */
 int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_bytes);

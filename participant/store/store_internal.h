@@ -27,6 +27,16 @@ struct space_return {
     uint64_t kept_pages; /* free pages that the last attempt could not return */
 };
 
+struct stored_points {
+    struct store_work work; /* must be first */
+    struct store *store;
+    pthread_mutex_t lock; /* protects everything below */
+    struct log_points seen;
+    bool is_dirty;
+    bool was_put; /* since the last store_save_log_points */
+    bool is_saving;
+};
+
 struct store {
     char *dir;
     int lock_fd; /* holds the lock on DATA/lock */
@@ -60,14 +70,13 @@ struct store {
     struct open_table *open;    /* rowsets being written: rowset_open.h */
     struct rowset_cache *cache; /* rowset_cache.h */
     pthread_mutex_t drop_lock;  /* serializes drops, and holds against drops */
-    pthread_mutex_t point_lock;
-    struct log_point point;
+    struct stored_points points;
     atomic_ullong disk_checked_until_ms; /* the free-space check is cached until then */
 };
 
 /* store_log_point.c */
-int store_load_log_point(struct store *store);
-void store_put_log_point(struct store *store, struct lmdb_txn *txn);
+int store_load_log_points(struct store *store);
+void store_put_log_points(struct store *store, struct lmdb_txn *txn);
 
 /* Replaces the map sizes of store->options that are 0. `files` are the names of all environments, meta first. */
 void store_choose_maps(struct store *store, const char *const files[1 + BLOCK_CLASSES]);

@@ -318,7 +318,7 @@ static int bind_apply(struct store_work *work, struct lmdb_txn *txn)
     }
     shared_binder_close(&self->shared);
     write_tablets(self, txn);
-    store_put_log_point(self->store, txn);
+    store_put_log_points(self->store, txn);
     if (txn->err != 0)
         return txn->err;
     FAILPOINT("part.bind_before_commit");

@@ -241,3 +241,61 @@ def test_old_log_is_noticed_after_all_nodes_restart(cluster):
     recover(c)
     put(c, "u", 1)
     assert c.scan("t") == [["1", "1"]]
+
+
+def lose_precommit(c):
+    c.load_ok("t", b"1\t2\n", {"two_phase_commit": "true"})
+    c.participants[0].kill()
+
+
+def lose_statement(c):
+    (participant,) = c.participants
+    commits = "tidegate_store_commit_duration_seconds_count"
+    c.sql("CREATE DATABASE lost")
+    before = participant.metric(commits)
+
+    def stored():  # a few commits may have other causes
+        c.sql("CREATE DATABASE IF NOT EXISTS lost")
+        return participant.metric(commits) >= before + 8
+
+    wait_until("the idle participant stores its point", stored)
+    participant.kill()
+
+
+def lose_load(c):
+    put(c, "t", 2)
+    c.wait_published()
+    c.participants[0].kill()
+
+
+def lose_upgrade(c):
+    (coordinator,) = c.coordinators
+    coordinator.stop()
+    coordinator.set_option("hold_feature_level", "false")
+    coordinator.start()
+    wait_until("the level rises", lambda: coordinator.metric("tidegate_feature_level") >= 2)
+    lose_load(c)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "lose, level", [(lose_precommit, 2), (lose_statement, 2), (lose_load, 1), (lose_upgrade, 1)]
+)
+def test_late_participant_proves_the_log_old(cluster, lose, level):
+    c = start(cluster, 1, ["t"], [f"hold_feature_level={str(level == 1).lower()}"])
+    (coordinator,), (participant,) = c.coordinators, c.participants
+    put(c, "t", 1)
+    c.wait_published()
+    copy_directory(coordinator)
+    c.wait_ready()
+    lose(c)
+    restore_directory(coordinator)
+    coordinator.start()
+    c.sql("CREATE DATABASE later")
+    if lose is lose_upgrade:
+        wait_until("the level rises", lambda: coordinator.metric("tidegate_feature_level") >= 2)
+    participant.start(wait=False)
+    assert_reported(coordinator)
+    # A point is presented with the registration, a version only after it.
+    assert lose is lose_load or not participant.ready()
+    wait_until("it is told why", lambda: "the coordinators' log lacks" in participant.log())

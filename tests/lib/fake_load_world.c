@@ -13,7 +13,8 @@
 
 static void encode_state(const struct fake_load_world *w, struct buf *out)
 {
-    struct msg_txn_reply reply = {.txn = FAKE_TXN, .state = w->state, .version = 1};
+    struct msg_txn_reply reply = {
+        .txn = FAKE_TXN, .state = w->state, .version = 1, .applied.closed_us = FAKE_CLOSED_US};
     msg_txn_reply_encode(&reply, out);
 }
 
@@ -235,6 +236,15 @@ static void call_store(void *ctx, const struct msg_replicate *message, struct sl
         done(data, err);
 }
 
+static struct log_point note_point(void *ctx, const struct log_point *point)
+{
+    struct fake_load_world *w = ctx;
+
+    if (point->closed_us != 0)
+        atomic_store(&w->noted_us, point->closed_us);
+    return *point;
+}
+
 static void call_peer(void *ctx, struct peer_call *call)
 {
     struct fake_load_world *w = ctx;
@@ -304,8 +314,11 @@ void fake_load_world_init(struct fake_load_world *world, uint8_t key_model, uint
     world->replicas = 1;
     world->committed = TXN_VISIBLE;
     pthread_mutex_init(&world->lock, NULL);
-    world->calls = (struct load_calls){
-        .ctx = world, .leader = call_leader, .store = call_store, .peer = call_peer};
+    world->calls = (struct load_calls){.ctx = world,
+                                       .leader = call_leader,
+                                       .store = call_store,
+                                       .peer = call_peer,
+                                       .note_point = note_point};
     for (uint32_t n = 0; n <= FAKE_NODES_MAX; n++)
         for (uint32_t b = 0; b < FAKE_BUCKETS_MAX; b++)
             rowset_meta_init(&world->tablets[n][b].meta);

@@ -10,7 +10,13 @@
 #include "participant/ingest/load_calls.h"
 #include "tests/lib/fake_clock.h"
 
-enum { FAKE_BUCKETS_MAX = 64, FAKE_NODES_MAX = 3, FAKE_TXN = 1001, FAKE_ROWSET = 501 };
+enum {
+    FAKE_BUCKETS_MAX = 64,
+    FAKE_NODES_MAX = 3,
+    FAKE_CLOSED_US = 1234,
+    FAKE_TXN = 1001,
+    FAKE_ROWSET = 501
+};
 enum { FAKE_LEASED_TXN = 2001 }; /* the first; rowset ids are the same */
 
 struct fake_replica {
@@ -22,8 +28,9 @@ struct fake_replica {
 
 struct fake_load_world {
     struct load_calls calls;
-    struct loop *loop;        /* delivers the leader's responses */
-    struct fake_clock *clock; /* advanced when a call to the leader times out */
+    _Atomic uint64_t noted_us; /* of the last log point */
+    struct loop *loop;         /* delivers the leader's responses */
+    struct fake_clock *clock;  /* advanced when a call to the leader times out */
     struct schema schema;
     uint32_t buckets;
     uint32_t replicas; /* nodes 1 … replicas; the load runs on node 1 */

@@ -104,13 +104,18 @@ static void elect(void)
     fake_consensus_set_leader(f.scene.fake, true);
 }
 
+static struct log_points only(struct log_point point)
+{
+    return (struct log_points){.count = point.closed_us != 0, .list = {point}};
+}
+
 /* The probes are the first calls of a new leader. */
 static void answer_probe(struct log_point seen)
 {
     const struct call call = f.calls[--f.call_count];
 
     coordinator_scene_reply(MSG_PUBLISH, call.done, call.data, 0,
-                            &(struct msg_publish_reply){.seen = seen});
+                            &(struct msg_publish_reply){.seen = only(seen)});
 }
 
 static bool is_publishing(void)
@@ -146,8 +151,9 @@ static int send_heartbeat(struct log_point seen)
 {
     const struct participant_info *node = coordinator_scene_state(&f.scene)->participants.list;
 
-    return request(MSG_HEARTBEAT,
-                   &(struct msg_heartbeat){.node = node->node, .epoch = node->epoch, .seen = seen});
+    return request(
+        MSG_HEARTBEAT,
+        &(struct msg_heartbeat){.node = node->node, .epoch = node->epoch, .seen = only(seen)});
 }
 
 /* A point that is this much later than the end of the log. */
@@ -171,11 +177,24 @@ static void test_new_leader_renews_leases_and_waits_for_a_majority(void **state)
     assert_false(is_publishing());
     assert_int_equal(read_table(), TG_BUSY);
     answer_probe(seen);
+    assert_int_equal(read_table(), TG_BUSY); /* only the third may know of the last commit */
+    fake_clock_advance_ms(&f.scene.clock, LOG_CHECK_PROBES_MS);
+    coordinator_core_tick(&f.core);
     assert_int_equal(read_table(), 0);
     assert_true(is_publishing());
-    /* The third has not presented its point, which must not be replaced. */
-    assert_int_equal(log_check_point_for(&f.core.context, 1).closed_us, 0);
-    assert_true(log_check_point_for(&f.core.context, 2).closed_us >= seen.closed_us);
+}
+
+static void test_participant_that_is_down_delays_nothing(void **state)
+{
+    const struct log_point seen = point_after(0);
+
+    (void)state;
+    elect();
+    answer_probe(seen);
+    answer_probe(seen);
+    const struct call call = f.calls[--f.call_count];
+    coordinator_scene_reply(MSG_PUBLISH, call.done, call.data, TG_UNREACHABLE, NULL);
+    assert_int_equal(read_table(), 0);
 }
 
 static void test_new_leader_serves_reads_with_one_participant(void **state)
@@ -242,6 +261,71 @@ static void test_lost_point_is_missed_after_later_entries(void **state)
     assert_false(state_lacks_point(coordinator_scene_state(&f.scene), &lost));
 }
 
+/* The log passes the point with a leader, as when the clock was restored too, and has many more gaps. */
+static void test_lost_point_is_missed_whatever_the_time(void **state)
+{
+    struct state *log = (struct state *)coordinator_scene_state(&f.scene);
+    const struct log_point known = point_after(0);
+    struct log_point lost = known;
+    uint64_t us = known.closed_us;
+
+    (void)state;
+    lost.closed_us += 1500;
+    for (int i = 0; i < 500; i++, us += 2000)
+        log_gaps_add(&log->gaps, (struct log_gap){us, us + 1000});
+    log->timestamp_us = us;
+    assert_false(state_lacks_point(log, &known));
+    assert_true(state_lacks_point(log, &lost));
+    for (int i = 0; i < LOG_GAPS_MAX; i++, us += 2000)
+        log_gaps_add(&log->gaps, (struct log_gap){us, us + 1000});
+    lost.since_us = known.closed_us + 1000; /* now a true point, whose gap is forgotten */
+    assert_false(state_lacks_point(log, &lost));
+}
+
+static void test_point_before_a_gap_stays_until_it_is_checked(void **state)
+{
+    const struct log_point lost = point_after(1);
+    struct log_points held = only(lost);
+    const struct log_points before = held;
+
+    (void)state;
+    elect();
+    for (int k = 0; k < 3; k++)
+        answer_probe((struct log_point){0});
+    assert_int_equal(read_table(), TG_BUSY); /* without points, only heartbeats tell */
+    for (int k = 0; k < 2; k++) {
+        assert_int_equal(
+            request(MSG_QUERY, &(struct msg_query){.kind = QUERY_CLUSTER, .user = "root"}), 0);
+        const struct log_point later = state_log_point(coordinator_scene_state(&f.scene));
+        assert_true(log_points_add(&held, &later));
+    }
+    log_points_trim(&held, &before);
+    assert_int_equal(held.count, 2);
+    assert_int_equal(request(MSG_HEARTBEAT, &(struct msg_heartbeat){.seen = held}), TG_BUSY);
+    run_check();
+    assert_int_equal(read_table(), TG_STALE);
+
+    const struct log_points checked = held;
+    log_points_trim(&held, &checked);
+    assert_int_equal(held.count, 1);
+    assert_true(held.list[0].closed_us > lost.closed_us);
+}
+
+static void test_versions_count_until_a_recovery(void **state)
+{
+    const struct state *log = coordinator_scene_state(&f.scene);
+    const struct tablet *tablet = log->catalog.tablets;
+    const version_t committed = tablet->table->committed;
+
+    (void)state;
+    assert_false(state_lacks_version(log, tablet->id, committed));
+    assert_true(state_lacks_version(log, tablet->id, committed + 1));
+    assert_true(state_lacks_version(log, log->next_tablet, 1));
+    fake_consensus_do(f.scene.fake, &(struct command){.type = COMMAND_RECOVER,
+                                                      .recover.skipped_ids = RECOVER_SKIPPED_IDS});
+    assert_false(state_lacks_version(log, tablet->id, committed + 1));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -251,6 +335,10 @@ int main(void)
         TEST(test_new_leader_serves_reads_with_one_participant),
         TEST(test_old_log_is_neither_served_nor_changed),
         TEST(test_lost_point_is_missed_after_later_entries),
+        TEST(test_participant_that_is_down_delays_nothing),
+        TEST(test_lost_point_is_missed_whatever_the_time),
+        TEST(test_point_before_a_gap_stays_until_it_is_checked),
+        TEST(test_versions_count_until_a_recovery),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

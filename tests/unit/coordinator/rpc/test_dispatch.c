@@ -182,11 +182,12 @@ static void test_heartbeat_epoch(void **state)
     assert_int_equal(reply.closed_us, coordinator_scene_state(&f->scene)->timestamp_us);
     msg_heartbeat_reply_close(&reply);
     assert_non_null(health_find(&f->health, 2));
-    message.seen.cluster = 1; /* the same id and epoch in another cluster */
+    message.seen.count = 1;
+    message.seen.list[0].cluster = 1; /* the same id and epoch in another cluster */
     msg_heartbeat_encode(&message, &header);
     call_and_run(f, MSG_HEARTBEAT, &header);
     assert_int_equal(f->err, TG_FENCED);
-    message.seen.cluster = 0;
+    message.seen.count = 0;
     message.epoch += 100;
     msg_heartbeat_encode(&message, &header);
     call_and_run(f, MSG_HEARTBEAT, &header);

@@ -38,7 +38,8 @@ static void test_csv_load(void **state)
     assert_int_equal(f.world.done.tablet_count, 1);
     assert_int_equal(f.world.done.tablets[0].sealed, 1);
     assert_int_equal(f.world.done.tablets[0].rows, 4);
-    assert_int_equal(f.world.messages[1], 1); /* pieces and seal together */
+    assert_int_equal(f.world.messages[1], 1);           /* pieces and seal together */
+    assert_int_equal(f.world.noted_us, FAKE_CLOSED_US); /* rule 28 */
     assert_int_equal(f.result.txn, FAKE_TXN);
     teardown(&f);
 }

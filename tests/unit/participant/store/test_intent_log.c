@@ -89,7 +89,8 @@ static void start_load(struct fixture *fixture, txn_id txn, size_t len, size_t o
                                           .piece_count = offset < len,
                                           .pieces = &piece,
                                           .seal_count = 1,
-                                          .seals = &meta};
+                                          .seals = &meta,
+                                          .seen.closed_us = txn};
     rowset_store_replicate_load(fixture->store, &message,
                                 slice_of(content.data + offset, len - offset), completion_signal,
                                 completion);
@@ -309,6 +310,16 @@ static void test_replay_revives_nothing(void **state)
     assert_int_equal(rowset_drop_txn(fixture->store, 5), 0);
     crash(fixture);
     assert_int_equal(count_staged(fixture), 0);
+}
+
+static void test_log_point_is_as_durable_as_its_seal(void **state)
+{
+    struct fixture *fixture = *state;
+    log_seal(fixture, 7);
+    for (int i = 0; i < 2; i++) { /* from the log, then from LMDB */
+        crash(fixture);
+        assert_int_equal(store_log_points(fixture->store).list[0].closed_us, 7);
+    }
 }
 
 static void test_earlier_laps_are_not_replayed(void **state)
@@ -592,6 +603,7 @@ int main(void)
         TEST(test_repeated_seal_is_compared),
         TEST(test_lookups_and_shutdown_commit_the_seal),
         TEST(test_replay_revives_nothing),
+        TEST(test_log_point_is_as_durable_as_its_seal),
         TEST(test_earlier_laps_are_not_replayed),
         TEST(test_log_of_a_copy_is_not_replayed),
         TEST(test_damage_loses_only_its_block),
