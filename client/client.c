@@ -458,6 +458,15 @@ static bool nothing_sent(const struct client *client, int err)
     return (err == TG_UNREACHABLE || err == TG_TIMEOUT) && !client->request.connected;
 }
 
+/* Such a node has not looked at the request. */
+static bool is_starting(const struct request *request)
+{
+    char value[8];
+
+    return request->reply->status == 503 && !request->source_used &&
+           http_reply_header(request->reply, "X-Tidegate-Starting", value, sizeof value) == 0;
+}
+
 static int transfer_to_any(struct client *client, const char *target)
 {
     for (unsigned tried = 1;; tried++) {
@@ -465,6 +474,10 @@ static int transfer_to_any(struct client *client, const char *target)
         client->request.https = client->https[client->current];
         client->request.err = 0;
         int err = transfer(client, target);
+        if (err == 0 && is_starting(&client->request) && tried < client->address_count) {
+            client->current = (client->current + 1) % client->address_count;
+            continue;
+        }
         if (client->request.headers_complete || err == TG_CANCELED || err == TG_NOMEM)
             return err;
         client->current = (client->current + 1) % client->address_count;

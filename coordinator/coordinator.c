@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Coordinator startup: lock the data directory, listen for RPC, run the preflight check or wait to
- * join if the directory is empty, open the core on Raft and the network, then listen for clients.
+/* Coordinator startup: lock the data directory, listen for RPC and HTTP, run the preflight check or wait to
+ * join if the directory is empty, open the core on Raft and the network, then serve clients.
  *
  * Everything that uses the state runs on one event loop. libuv's thread pool only does Raft's disk I/O. */
 #include "coordinator/coordinator.h"
@@ -115,6 +115,11 @@ static struct raft_node_server raft_server_of(const struct coordinator_info *inf
     return server;
 }
 
+static void on_raft_blocks(void *probes, const char *reason)
+{
+    http_probes_stand_in(probes, reason);
+}
+
 static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
 {
     const struct coordinator_infos *configured = &c->core.options.configured;
@@ -151,6 +156,8 @@ static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
     options.has_successor = coordinator_core_has_successor;
     options.ask_term = coordinator_core_ask_term;
     options.peers_data = &c->core;
+    options.blocks = on_raft_blocks;
+    options.blocks_data = &c->probes;
     return raft_node_open(c->loop, &options, clock_system(), &observer, &c->raft, msg);
 }
 
@@ -249,9 +256,9 @@ static int open_http(struct coordinator *c, struct tg_errmsg *msg)
         .idle_timeout_ms = 60000,
         .drain_timeout_ms = HTTP_DRAIN_MS_MAX,
     };
-    struct http_server_handlers handlers = {.on_request = api_handle, .ctx = c->frontend};
-    int err = http_server_open(c->loop, &options, &handlers, &c->http, msg);
 
+    coordinator_init_probes(c);
+    int err = http_probes_open(&c->probes, c->loop, &options, msg);
     return err != 0 ? tg_wrap(msg, err, "http port") : 0;
 }
 
@@ -289,6 +296,7 @@ static void on_tick(void *data)
     c->core.dispatch.disk_free_bytes = raft.disk_free_bytes;
     c->core.dispatch.disk = (enum status_disk)raft.disk;
     coordinator_metrics_tick(c);
+    coordinator_check_readiness(c);
     coordinator_core_tick(&c->core);
 }
 
@@ -310,8 +318,9 @@ static void fail_start(struct coordinator *c, int err, const char *reason)
 static void serve(struct coordinator *c)
 {
     struct tg_errmsg msg = {{0}};
-    int err = open_raft(c, &msg);
 
+    http_probes_stand_in(&c->probes, "it is loading its Raft log");
+    int err = open_raft(c, &msg);
     if (err == 0)
         err = coordinator_id_settle(c, &msg);
     if (err == 0)
@@ -320,10 +329,11 @@ static void serve(struct coordinator *c)
         err = open_frontend(c, &msg);
     if (err == 0)
         err = raft_node_start(c->raft, &msg);
+    http_probes_stand_in(&c->probes, NULL);
     if (err == 0) {
         c->core.dispatch.in_cluster = c->handlers.hide_status || c->joins;
         c->handlers.phase = STATUS_SERVING;
-        err = open_http(c, &msg);
+        http_probes_serve(&c->probes, &(struct http_server_handlers){api_handle, c->frontend});
     }
     if (err == 0)
         err = open_mysql(c, &msg);
@@ -372,6 +382,7 @@ static int start_join(struct coordinator *c, struct tg_errmsg *msg)
     log_info("join", "pending id=%" PRIu64 " rpc=%s raft=%s", c->own->id, c->own->rpc,
              c->own->raft);
     c->handlers.phase = STATUS_JOINING;
+    http_probes_set_starting(&c->probes, "it is waiting to be added to the cluster");
     return join_start(c->loop, &c->core.dispatch, c->options->cluster_secret, c->handlers.nonce,
                       join_done, c, &c->join, msg);
 }
@@ -418,9 +429,24 @@ static int start_discovery(struct coordinator *c, const struct raft_dir *dir, st
         return err;
     c->handlers.phase = STATUS_JOINING;
     c->handlers.hide_status = false;
+    http_probes_set_starting(&c->probes, discovery_reason(c->discovery));
     c->handlers.describe = describe_discovery;
     c->handlers.data = c;
     return 0;
+}
+
+/* If another process has both the port and the directory, the directory makes the clearer error. */
+static int open_http_and_dir(struct coordinator *c, struct raft_dir *dir, struct tg_errmsg *msg)
+{
+    struct tg_errmsg port_msg = {{0}};
+    const int port_err = open_http(c, &port_msg);
+
+    http_probes_stand_in(&c->probes, "it is opening its data directory");
+    int err = data_dir_open(c->options->data_dir, &c->lock, c->raft_dir, msg);
+    if (err == 0)
+        err = raft_dir_inspect(c->raft_dir, dir, msg);
+    http_probes_stand_in(&c->probes, NULL);
+    return err != 0 || port_err == 0 ? err : tg_fail(msg, port_err, "%s", port_msg.text);
 }
 
 static int start(struct coordinator *c, struct tg_errmsg *msg)
@@ -431,9 +457,7 @@ static int start(struct coordinator *c, struct tg_errmsg *msg)
     if (err == 0)
         err = open_tls(c, msg);
     if (err == 0)
-        err = data_dir_open(c->options->data_dir, &c->lock, c->raft_dir, msg);
-    if (err == 0)
-        err = raft_dir_inspect(c->raft_dir, &dir, msg);
+        err = open_http_and_dir(c, &dir, msg);
     bool fresh = err == 0 && (dir.kind == RAFT_DIR_EMPTY || dir.kind == RAFT_DIR_PARTIAL);
     if (err == 0)
         err = coordinator_id_load(c, dir.kind == RAFT_DIR_COMPLETE, msg);
@@ -452,6 +476,7 @@ static int start(struct coordinator *c, struct tg_errmsg *msg)
         return start_discovery(c, &dir, msg);
     if (dir.kind != RAFT_DIR_COMPLETE && c->options->join)
         return start_join(c, msg);
+    http_probes_set_starting(&c->probes, "it is waiting for the other coordinators");
     if (fresh && c->options->bootstrap && c->core.dispatch.peer_count > 1)
         return preflight_start(c->loop, &c->core.dispatch, c->options->cluster_secret,
                                &c->handlers.phase, preflight_done, c, &c->preflight, msg);

@@ -273,7 +273,7 @@ void coordinator_metrics_refresh(void *data)
     metrics_set_gauge("tidegate_participants", "registered participants",
                       state->participants.count);
     metrics_set_gauge("tidegate_http_connections", "open HTTP connections",
-                      http_server_connections(c->http));
+                      http_server_connections(c->probes.server));
     metrics_set_counter("tidegate_rpc_bad_frames_total", "invalid RPC frames and failed handshakes",
                         rpc_server_bad_frames(c->rpc));
 }

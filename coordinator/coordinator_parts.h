@@ -4,6 +4,7 @@
 #define TG_COORDINATOR_COORDINATOR_PARTS_H
 
 #include "common/base/alarms.h"
+#include "common/http/http_probes.h"
 #include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
 #include "coordinator/api/api.h"
@@ -61,7 +62,8 @@ struct coordinator {
     struct frontend *frontend;
     struct guard *guard;
     struct user_sync user_sync;
-    struct http_server *http;
+    struct http_probes probes;
+    struct readiness readiness;
     struct mysql_server *mysql;
     struct loop_timer *tick;
     struct tablet_counts counted, counting; /* by the last complete pass, and the current one */
@@ -73,6 +75,7 @@ struct coordinator {
     unsigned stop_pending; /* pending shutdown steps: servers, leadership transfer */
     bool transferring;
     bool transferred;
+    uint64_t transfer_due_ms; /* of the next attempt while draining */
     struct loop_timer *transfer_timer;
     int status;
 };
@@ -90,7 +93,11 @@ void coordinator_id_save_members(struct coordinator *c, const struct coordinator
 void coordinator_metrics_refresh(void *coordinator);
 /* Updates the alarms, and continues the count of tablets that a refresh could not finish, if any. */
 void coordinator_metrics_tick(struct coordinator *c);
-/* coordinator_stop.c: starts a graceful shutdown with the given exit status. */
+/* coordinator_stop.c: sets the callbacks of `probes`. */
+void coordinator_init_probes(struct coordinator *coordinator);
+/* Call on every tick, so that readiness does not depend on how often it is asked for. */
+void coordinator_check_readiness(struct coordinator *coordinator);
+/* Starts a shutdown without a drain, with the given exit status. */
 void coordinator_stop(struct coordinator *coordinator, int status);
 void coordinator_stop_on_signal(void *coordinator);
 

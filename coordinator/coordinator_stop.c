@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Graceful shutdown. Requests in flight finish while leadership is transferred. Then Raft closes,
- * failing pending proposals, and finally the remaining components close. */
+/* Graceful shutdown. The drain hands leadership over, and serves clients until they have left
+ * (common/http/http_probes.h). Then the ports close, then Raft, failing pending proposals, and finally the
+ * remaining components. */
 #include "common/base/log.h"
 #include "coordinator/coordinator_parts.h"
+#include "coordinator/health/ready_check.h"
 
 static void rpc_closed(void *data)
 {
@@ -54,7 +56,7 @@ static void close_raft(struct coordinator *c)
 
 static void step_done(struct coordinator *c)
 {
-    if (--c->stop_pending == 0)
+    if (--c->stop_pending == 0 && c->stopping)
         close_raft(c);
 }
 
@@ -100,8 +102,12 @@ static void on_transfer_timer(void *data)
 
 static void start_transfer(struct coordinator *c)
 {
-    c->transfer_timer = loop_timer_open(c->loop, on_transfer_timer, c);
+    if (c->transferring || c->handlers.phase != STATUS_SERVING || c->core.dispatch.peer_count < 2)
+        return;
+    if (c->transfer_timer == NULL)
+        c->transfer_timer = loop_timer_open(c->loop, on_transfer_timer, c);
     c->transferring = true;
+    c->transferred = false;
     c->stop_pending++;
     loop_timer_start(c->transfer_timer, COORDINATOR_TRANSFER_MS, 0);
     raft_node_transfer(c->raft, on_transferred, c);
@@ -113,22 +119,82 @@ void coordinator_stop(struct coordinator *c, int status)
         return;
     c->stopping = true;
     c->status = status;
-    c->stop_pending = 1;
-    if (c->http != NULL) {
+    c->stop_pending++;
+    http_probes_close(&c->probes);
+    if (c->probes.server != NULL) {
         c->stop_pending++;
-        http_server_close(c->http, COORDINATOR_HTTP_GRACE_MS, server_closed, c);
+        http_server_close(c->probes.server, COORDINATOR_HTTP_GRACE_MS, server_closed, c);
     }
     if (c->mysql != NULL) {
         c->stop_pending++;
         mysql_server_close(c->mysql, COORDINATOR_HTTP_GRACE_MS, server_closed, c);
     }
-    if (c->http != NULL && c->core.dispatch.peer_count > 1)
-        start_transfer(c);
+    start_transfer(c);
     step_done(c);
+}
+
+/* ---- readiness and the drain ---- */
+
+void coordinator_check_readiness(struct coordinator *c)
+{
+    const struct consensus *consensus = c->core.dispatch.consensus;
+    const struct coordinator_view view = {.self = c->core.dispatch.self,
+                                          .leader = consensus->ops->leader(consensus),
+                                          .is_leader = consensus_is_leader(consensus),
+                                          .applied_index = consensus->ops->applied_index(consensus),
+                                          .has_old_log = consensus->log_check == LOG_OLD,
+                                          .disk = c->core.dispatch.disk,
+                                          .state = consensus_state(consensus),
+                                          .peers = &c->core.peers.table,
+                                          .now_us = clock_monotonic_us(clock_system())};
+    struct tg_errmsg obstacle;
+
+    ready_check_coordinator(&view, &obstacle);
+    readiness_record(&c->readiness, obstacle.text, loop_now_ms(c->loop));
+}
+
+static const char *why_unready(void *data)
+{
+    struct coordinator *c = data;
+
+    coordinator_check_readiness(c);
+    return readiness_reason(&c->readiness, "", loop_now_ms(c->loop));
+}
+
+/* Also hands leadership over, again if an election has returned it. */
+static bool is_busy(void *data)
+{
+    struct coordinator *c = data;
+    const uint64_t now_ms = loop_now_ms(c->loop);
+
+    if (consensus_is_leader(c->core.dispatch.consensus) && now_ms >= c->transfer_due_ms) {
+        c->transfer_due_ms = now_ms + 2 * (uint64_t)COORDINATOR_TRANSFER_MS;
+        start_transfer(c);
+    }
+    if (c->mysql != NULL && now_ms >= c->probes.drain.began_ms + DRAIN_ACCEPT_MS)
+        mysql_server_drain(c->mysql);
+    return c->transferring || (c->mysql != NULL && mysql_server_is_busy(c->mysql, DRAIN_QUIET_MS));
+}
+
+static void on_drained(void *data)
+{
+    coordinator_stop(data, 0);
+}
+
+void coordinator_init_probes(struct coordinator *c)
+{
+    c->readiness.grace_ms = READINESS_GRACE_MS;
+    c->probes = (struct http_probes){
+        .why_unready = why_unready, .is_busy = is_busy, .drained = on_drained, .data = c};
 }
 
 void coordinator_stop_on_signal(void *data)
 {
+    struct coordinator *c = data;
+
     log_info("coordinator", "stopping");
-    coordinator_stop(data, 0);
+    if (c->stopping)
+        return;
+    c->core.dispatch.is_stopping = true;
+    http_probes_drain(&c->probes, c->options->drain_s * 1000);
 }

@@ -27,7 +27,7 @@ int discovery_start(struct loop *loop, const struct discovery_options *options,
 /* Takes note of who sent a MSG_STATUS, and fills in the response. */
 void discovery_status(struct discovery *discovery, const struct msg_status *request,
                       struct msg_status_reply *reply);
-/* What it waits for, and what the operator can do. The text changes, but its address stays until the close. */
+/* What it waits for, and what the operator can do. The text changes in place until discovery_close. */
 const char *discovery_reason(const struct discovery *discovery);
 /* Accepts NULL. Must not be called from `done`. */
 void discovery_close(struct discovery *discovery);

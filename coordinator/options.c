@@ -51,6 +51,9 @@ const struct config_option coordinator_option_table[] = {
          "Send Doris clients to the participants. If false, all loads are relayed, so that clients "
          "need only this address.",
          NULL),
+    NUMBER(drain_s, 0, 3600, "30",
+           "Seconds that running requests get to finish after SIGTERM; 0 stops the node at once.",
+           NULL),
 
     TEXT(coordinators, "",
          "Comma-separated host[:rpc_port] entries; the cluster then assigns ids, and adds and "

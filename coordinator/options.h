@@ -30,6 +30,7 @@ struct coordinator_options {
     uint64_t rpc_connections_max;
     bool strict_expect;
     bool redirect_loads;
+    uint64_t drain_s;
 
     char coordinators[OPTION_LIST_BYTES];
     bool bootstrap;

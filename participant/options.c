@@ -47,6 +47,9 @@ const struct config_option participant_option_table[] = {
     NUMBER(rpc_port, 0, 65535, "8060", "Port for RPC from other nodes; 0 picks a free port.", NULL),
     NUMBER(http_connections_max, 16, 65536, "4096",
            "Maximum number of HTTP connections; further ones receive a 503.", NULL),
+    NUMBER(drain_s, 0, 3600, "30",
+           "Seconds that running requests get to finish after SIGTERM; 0 stops the node at once.",
+           NULL),
 
     TEXT(coordinators, "127.0.0.1:9020", "Comma-separated RPC addresses of the coordinators.",
          "Cluster"),

@@ -34,6 +34,7 @@ struct participant_options {
     uint64_t thrift_idle_s;
     uint64_t scan_plan_ttl_s;
     uint64_t http_connections_max;
+    uint64_t drain_s;
 
     char coordinators[OPTION_LIST_BYTES];
     char cluster_secret[OPTION_TEXT_BYTES];

@@ -2,7 +2,7 @@
 /* The participant's process: its core (core.h), its ports, and the services behind them.
  *
  * One event loop runs HTTP, RPC and heartbeats. Loads and reads run on worker threads and post to
- * the loop. Shutdown stops accepting requests, cancels loads, reads and coordinator calls, joins
+ * the loop. After the drain (common/http/http_probes.h), shutdown stops accepting requests, cancels loads, reads and coordinator calls, joins
  * the workers (off the loop, which they may still need), stops the loop and closes the store. */
 #include "participant/participant.h"
 
@@ -18,6 +18,7 @@
 #include "common/base/memory_trim.h"
 #include "common/base/metrics.h"
 #include "common/base/random.h"
+#include "common/http/http_probes.h"
 #include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
 #include "participant/api/api.h"
@@ -46,7 +47,8 @@ struct participant {
     struct memory_trim trim;
     struct thrift_server *thrift; /* NULL if the port is off */
     struct rpc_server *rpc;
-    struct http_server *http;
+    struct connection_limits connections;
+    struct http_probes probes;
     struct api api;
     struct api_load load;
     struct user_sync user_sync;
@@ -71,7 +73,7 @@ static void joined(void *data)
     user_sync_start(&p->user_sync, p->loop, p->core.coordinators, p->api.login.guard, false,
                     atomic_load(&p->core.identity.node));
     log_info("participant", "serving node=%u http=%s rpc=%s", atomic_load(&p->core.identity.node),
-             address_format(http, p->options->advertise_host, http_server_port(p->http)),
+             address_format(http, p->options->advertise_host, http_server_port(p->probes.server)),
              address_format(rpc, p->options->advertise_host, rpc_server_port(p->rpc)));
 }
 
@@ -150,8 +152,6 @@ static int open_core(struct participant *p, struct tg_errmsg *msg)
     memory_budget_init(&p->sql_memory, &p->core.read_memory, p->options->sql_memory_bytes,
                        "statements",
                        "add WHERE or LIMIT, raise sql_memory_bytes, or " SQL_ENGINE_HINT);
-    memory_budget_init(&p->client_memory.budget, &p->memory, p->memory.limit / 4, "connections",
-                       NULL);
     return err;
 }
 
@@ -279,7 +279,7 @@ static void refresh_metrics(void *data)
     loop_refresh_metrics(p->loop);
     inbound_memory_refresh_metrics(&p->client_memory);
     metrics_set_gauge("tidegate_http_connections", "open HTTP connections",
-                      http_server_connections(p->http));
+                      http_server_connections(p->probes.server));
     metrics_set_counter("tidegate_rpc_bad_frames_total", "invalid RPC frames and failed handshakes",
                         rpc_server_bad_frames(p->rpc));
     metrics_set_counter("tidegate_clone_rounds_total", "successful clones",
@@ -365,26 +365,63 @@ static void advertise_thrift(const struct participant *p, char address[ADDRESS_B
         address_format(address, p->options->advertise_host, thrift_server_port(p->thrift));
 }
 
-static int open_servers(struct participant *p, struct tg_errmsg *msg)
+static const char *why_unready(void *data)
 {
-    struct connection_limits limits = fd_limit_apply(
+    const struct participant *p = data;
+
+    return registration_why_unready(p->core.registration);
+}
+
+static bool is_busy(void *data)
+{
+    const struct participant *p = data;
+
+    return registration_is_needed(p->core.registration) || task_service_is_busy(p->tasks) ||
+           guard_processes(p->api.login.guard)->first != NULL;
+}
+
+static int open_http(struct participant *p, struct tg_errmsg *msg)
+{
+    p->connections = fd_limit_apply(
         (struct connection_limits){.http = (unsigned)p->options->http_connections_max,
                                    .rpc = RPC_CONNECTIONS_MAX,
                                    .mysql = (unsigned)p->options->thrift_connections_max});
-    struct rpc_server_options rpc = {
-        .host = p->options->host,
-        .port = (uint16_t)p->options->rpc_port,
-        .secret = p->options->cluster_secret,
-        .connections_max = limits.rpc,
-    };
-    struct http_server_options http = {
+    const struct http_server_options http = {
         .host = p->options->host,
         .port = (uint16_t)p->options->http_port,
         .plain_port = (uint16_t)p->options->plain_http_port,
         .memory = &p->client_memory,
-        .connections_max = limits.http,
+        .connections_max = p->connections.http,
     };
-    struct http_server_handlers handlers = {.on_request = api_on_request, .ctx = &p->api};
+
+    memory_budget_init(&p->client_memory.budget, &p->memory, p->memory.limit / 4, "connections",
+                       NULL);
+    p->probes = (struct http_probes){
+        .why_unready = why_unready, .is_busy = is_busy, .drained = stop, .data = p};
+    int err = http_probes_open(&p->probes, p->loop, &http, msg);
+    return err != 0 ? tg_wrap(msg, err, "http port %u", http.port) : 0;
+}
+
+/* If another process has both the port and the directory, the directory makes the clearer error. */
+static int open_http_and_core(struct participant *p, struct tg_errmsg *msg)
+{
+    struct tg_errmsg port_msg = {{0}};
+    const int port_err = open_http(p, &port_msg);
+
+    http_probes_stand_in(&p->probes, "it is opening its store");
+    const int err = open_core(p, msg);
+    http_probes_stand_in(&p->probes, NULL);
+    return err != 0 || port_err == 0 ? err : tg_fail(msg, port_err, "%s", port_msg.text);
+}
+
+static int open_servers(struct participant *p, struct tg_errmsg *msg)
+{
+    struct rpc_server_options rpc = {
+        .host = p->options->host,
+        .port = (uint16_t)p->options->rpc_port,
+        .secret = p->options->cluster_secret,
+        .connections_max = p->connections.rpc,
+    };
 
     p->core.handlers.reads = p->api.read;
     p->core.handlers.sql = p->sql;
@@ -395,9 +432,8 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
         rpc_server_open(p->loop, &rpc, rpc_handlers_dispatch, &p->core.handlers, &p->rpc, msg);
     if (err != 0)
         return tg_wrap(msg, err, "rpc port %u", rpc.port);
-    err = http_server_open(p->loop, &http, &handlers, &p->http, msg);
-    return err != 0 ? tg_wrap(msg, err, "http port %u", http.port)
-                    : open_thrift(p, limits.mysql, msg);
+    http_probes_serve(&p->probes, &(struct http_server_handlers){api_on_request, &p->api});
+    return open_thrift(p, p->connections.mysql, msg);
 }
 
 static int join_cluster(struct participant *p, struct tg_errmsg *msg)
@@ -405,7 +441,7 @@ static int join_cluster(struct participant *p, struct tg_errmsg *msg)
     const char *host = p->options->advertise_host;
     struct registration_options node = {0};
 
-    address_format(node.http, host, http_server_port(p->http));
+    address_format(node.http, host, http_server_port(p->probes.server));
     address_format(node.rpc, host, rpc_server_port(p->rpc));
     advertise_thrift(p, node.thrift);
     memcpy(node.public_http, p->options->public_http, sizeof node.public_http);
@@ -459,7 +495,6 @@ static void http_closed(void *data)
 {
     struct participant *p = data;
 
-    p->http = NULL;
     user_sync_stop(&p->user_sync);
     participant_core_disconnect(&p->core);
     p->closing = (struct loop_work){.work = close_workers, .done = workers_closed, .data = p};
@@ -474,12 +509,24 @@ static void stop(void *data)
         return;
     loop_timer_close(p->check_timer);
     p->check_timer = NULL;
-    log_info("participant", "stopping");
+    http_probes_close(&p->probes);
     task_service_stop(p->tasks);
     sql_service_stop(p->sql);
     thrift_server_close(p->thrift);
     participant_core_stop(&p->core);
-    http_server_close(p->http, HTTP_GRACE_MS, http_closed, p);
+    http_server_close(p->probes.server, HTTP_GRACE_MS, http_closed, p);
+}
+
+static void drain(void *data)
+{
+    struct participant *p = data;
+
+    log_info("participant", "stopping");
+    if (participant_core_is_stopping(&p->core))
+        return;
+    if (p->options->drain_s > 0)
+        registration_drain(p->core.registration);
+    http_probes_drain(&p->probes, p->options->drain_s * 1000);
 }
 
 /* Runs after the loop has stopped. The store closes first, because its pending writes still update
@@ -512,15 +559,15 @@ int participant_run(const struct participant_options *options)
     if (err == 0)
         err = tls_open(p.loop, &options->tls, options->advertise_host, &p.tls, &msg);
     if (err == 0)
-        err = open_core(&p, &msg);
+        err = loop_on_stop_signal(p.loop, drain, &p);
+    if (err == 0)
+        err = open_http_and_core(&p, &msg);
     if (err == 0) {
         open_api(&p);
         open_sql(&p);
         open_tasks(&p);
         err = open_servers(&p, &msg);
     }
-    if (err == 0)
-        err = loop_on_stop_signal(p.loop, stop, &p);
     if (err == 0)
         err = join_cluster(&p, &msg);
     if (err != 0) {

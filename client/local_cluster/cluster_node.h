@@ -8,7 +8,7 @@
 #include "common/base/buf.h"
 
 enum {
-    CLUSTER_STOP_MS = 10000, /* after SIGTERM, before SIGKILL */
+    CLUSTER_STOP_MS = 45000, /* after SIGTERM, before SIGKILL; outlasts the default drain */
     CLUSTER_KILL_MS = 30000, /* after SIGKILL */
     CLUSTER_LOG_TAIL_BYTES = 3000
 };

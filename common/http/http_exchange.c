@@ -147,6 +147,7 @@ static void http_exchange_send_head(struct http_exchange *exchange, int status,
     exchange->responded = true;
     exchange->response_at = connection->out.len;
     exchange->keep_alive = exchange->head.request.keep_alive &&
+                           !connection->server->no_keep_alive &&
                            !connection->server->listener.closing && !connection->peer_ended &&
                            http_exchange_body_received(exchange);
     /* Responding discards the unread part of the body. */

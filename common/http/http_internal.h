@@ -27,6 +27,7 @@ enum {
     HTTP_SWEEP_MS = 250,     /* interval between timeout checks */
     HTTP_TIMED_ROUTES = 128, /* slots in the cache of latency histograms */
     HTTP_REFUSALS_MAX = 64,  /* rejected connections that may linger after their 503 */
+    HTTP_SHARED_CONNECTIONS_MAX = 32,
     HTTP_OUT_BYTES_MAX = 256 * 1024 * 1024, /* a stream that queues more is aborted */
     HTTP_OUT_KEEP_BYTES = 16 * 1024         /* larger output buffers are freed when empty */
 };
@@ -119,6 +120,8 @@ struct http_server {
     struct inbound_port clients;
     struct listener listener; /* port, then any plain_port */
     uint16_t port;
+    bool is_shared; /* see http_server_share */
+    bool no_keep_alive;
     size_t connection_count;                             /* excluding rejected ones */
     struct http_connection *rejected[HTTP_REFUSALS_MAX]; /* ring; entries may be NULL */
     size_t rejected_total;

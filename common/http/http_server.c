@@ -20,7 +20,7 @@ static void close_connection(void *connection)
 static void close_if_idle(void *data)
 {
     struct http_connection *connection = data;
-    if (connection->state == HTTP_CONNECTION_HEAD)
+    if (connection->state == HTTP_CONNECTION_HEAD && !connection->server->is_shared)
         http_connection_close(connection);
 }
 
@@ -44,9 +44,9 @@ static void http_server_defaults(struct http_server_options *options)
         options->drain_timeout_ms = HTTP_DRAIN_MS_MAX;
 }
 
-int http_server_open(struct loop *loop, const struct http_server_options *options,
-                     const struct http_server_handlers *handlers, struct http_server **out,
-                     struct tg_errmsg *msg)
+static struct http_server *http_server_new(struct loop *loop,
+                                           const struct http_server_options *options,
+                                           const struct http_server_handlers *handlers)
 {
     struct http_server *server = tg_must_calloc(1, sizeof *server);
     server->loop = loop;
@@ -57,6 +57,14 @@ int http_server_open(struct loop *loop, const struct http_server_options *option
                                             .connections_max = server->options.connections_max};
     server->handlers = *handlers;
     server->listener = (struct listener){.loop = loop, .ops = &LISTENER_OPS, .server = server};
+    return server;
+}
+
+int http_server_open(struct loop *loop, const struct http_server_options *options,
+                     const struct http_server_handlers *handlers, struct http_server **out,
+                     struct tg_errmsg *msg)
+{
+    struct http_server *server = http_server_new(loop, options, handlers);
     int err = listener_open(&server->listener, options->host, options->port, &server->port, msg);
     if (err == 0 && options->plain_port != 0)
         err = listener_open(&server->listener, options->host, options->plain_port,
@@ -65,6 +73,40 @@ int http_server_open(struct loop *loop, const struct http_server_options *option
         return tg_wrap(msg, err, "HTTP server");
     *out = server;
     return 0;
+}
+
+int http_server_share(struct loop *loop, const struct http_server *other,
+                      const struct http_server_handlers *handlers, struct http_server **out)
+{
+    const struct http_server_options options = {.connections_max = HTTP_SHARED_CONNECTIONS_MAX};
+    struct http_server *server = http_server_new(loop, &options, handlers);
+
+    server->is_shared = server->no_keep_alive = true;
+    int err = listener_share(&server->listener, &other->listener);
+    if (err == 0)
+        *out = server;
+    return err;
+}
+
+void http_server_allow_keep_alive(struct http_server *server, bool allow)
+{
+    server->no_keep_alive = !allow;
+}
+
+void http_server_stop_listening(struct http_server *server)
+{
+    listener_stop(&server->listener);
+}
+
+bool http_server_is_busy(const struct http_server *server)
+{
+    for (const struct listener_entry *at = server->listener.entries; at != NULL; at = at->next) {
+        const struct http_connection *connection = at->connection;
+
+        if (connection->exchange != NULL || connection->client.waiter.waiting)
+            return true;
+    }
+    return false;
 }
 
 uint16_t http_server_port(const struct http_server *server)

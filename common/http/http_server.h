@@ -129,7 +129,17 @@ struct http_server_options {
 int http_server_open(struct loop *loop, const struct http_server_options *options,
                      const struct http_server_handlers *handlers, struct http_server **server,
                      struct tg_errmsg *msg);
+/* Opens a small server that accepts from the sockets of `other`, whose loop must not run meanwhile. Each
+ * connection serves one request, for which http_server_close waits. Returns 0 or TG_IO. */
+int http_server_share(struct loop *loop, const struct http_server *other,
+                      const struct http_server_handlers *handlers, struct http_server **server);
 uint16_t http_server_port(const struct http_server *server);
+/* Whether later responses may leave their connection open. They may at first. */
+void http_server_allow_keep_alive(struct http_server *server, bool allow);
+/* Closes the ports. Open connections are still served. */
+void http_server_stop_listening(struct http_server *server);
+/* Whether a request is running, or waits for its turn. */
+bool http_server_is_busy(const struct http_server *server);
 /* Stops listening and closes idle connections. Requests in flight get grace_ms to finish. `closed`
  * is called when all connections are closed. */
 void http_server_close(struct http_server *server, uint64_t grace_ms, void (*closed)(void *data),

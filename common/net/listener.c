@@ -9,7 +9,7 @@
 
 static void release_if_closed(struct listener *listener)
 {
-    if (listener->socket_count > 0 || listener->entries != NULL)
+    if (!listener->closing || listener->socket_count > 0 || listener->entries != NULL)
         return;
     loop_timer_close(listener->sweep);
     loop_timer_close(listener->grace);
@@ -58,10 +58,10 @@ static void on_grace_over(void *data)
     struct listener *listener = data;
 
     visit(listener, listener->ops->close);
+    release_if_closed(listener);
 }
 
-int listener_open(struct listener *listener, const char *host, uint16_t port, uint16_t *bound,
-                  struct tg_errmsg *msg)
+static uv_tcp_t *add_socket(struct listener *listener)
 {
     TG_CHECK(!listener->closing && listener->socket_count < 2);
     if (listener->socket_count == 0) {
@@ -70,11 +70,41 @@ int listener_open(struct listener *listener, const char *host, uint16_t port, ui
     }
     uv_tcp_t *socket = &listener->sockets[listener->socket_count++];
     socket->data = listener;
-    int err =
-        tcp_listen(listener->loop, socket, host, port, on_connection, on_socket_closed, bound, msg);
+    return socket;
+}
+
+int listener_open(struct listener *listener, const char *host, uint16_t port, uint16_t *bound,
+                  struct tg_errmsg *msg)
+{
+    int err = tcp_listen(listener->loop, add_socket(listener), host, port, on_connection,
+                         on_socket_closed, bound, msg);
     if (err != 0)
         listener_close(listener, 0, NULL, NULL);
     return err;
+}
+
+int listener_share(struct listener *listener, const struct listener *other)
+{
+    TG_CHECK(!other->stopped);
+    for (unsigned i = 0; i < other->socket_count; i++) {
+        uv_tcp_t *socket = add_socket(listener);
+
+        if (tcp_listen_again(listener->loop, socket, &other->sockets[i], on_connection) != 0) {
+            listener_close(listener, 0, NULL, NULL);
+            return TG_IO;
+        }
+    }
+    return 0;
+}
+
+void listener_stop(struct listener *listener)
+{
+    if (listener->stopped)
+        return;
+    listener->stopped = true;
+    for (unsigned i = 0; i < listener->socket_count; i++)
+        if (!uv_is_closing((uv_handle_t *)&listener->sockets[i]))
+            uv_close((uv_handle_t *)&listener->sockets[i], on_socket_closed);
 }
 
 void listener_close(struct listener *listener, uint64_t grace_ms, void (*closed)(void *data),
@@ -84,11 +114,10 @@ void listener_close(struct listener *listener, uint64_t grace_ms, void (*closed)
     listener->closing = true;
     listener->closed = closed;
     listener->closed_data = data;
-    for (unsigned i = 0; i < listener->socket_count; i++)
-        if (!uv_is_closing((uv_handle_t *)&listener->sockets[i]))
-            uv_close((uv_handle_t *)&listener->sockets[i], on_socket_closed);
+    listener_stop(listener);
     visit(listener, listener->ops->stop);
-    loop_timer_start(listener->grace, grace_ms, 0);
+    /* After listener_stop, nothing may be left whose closing would release the listener. */
+    loop_timer_start(listener->grace, listener->entries != NULL ? grace_ms : 0, 0);
 }
 
 void listener_add(struct listener *listener, struct listener_entry *entry, void *connection)

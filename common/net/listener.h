@@ -36,6 +36,7 @@ struct listener {
     struct listener_entry *entries; /* oldest first */
     unsigned count;
     bool closing;
+    bool stopped;          /* it accepts no connections */
     unsigned socket_count; /* not yet closed */
     struct loop_timer *sweep, *grace;
     void (*closed)(void *data);
@@ -45,6 +46,11 @@ struct listener {
 /* Listens as tcp_listen does; call it again for a second port. A failure closes the listener. */
 int listener_open(struct listener *listener, const char *host, uint16_t port, uint16_t *bound,
                   struct tg_errmsg *msg);
+/* Instead of listener_open: accepts from the sockets of a listener on another loop, which must not be
+ * running. A failure, TG_IO, closes the listener. */
+int listener_share(struct listener *listener, const struct listener *other);
+/* Stops listening, and leaves the connections alone. May be repeated. */
+void listener_stop(struct listener *listener);
 /* Stops listening. On a later turn, once all connections are removed, calls `closed` (optional), then `release`. */
 void listener_close(struct listener *listener, uint64_t grace_ms, void (*closed)(void *data),
                     void *data);

@@ -82,6 +82,22 @@ int tcp_listen(struct loop *loop, uv_tcp_t *handle, const char *host, uint16_t p
                    uv_strerror(rc));
 }
 
+int tcp_listen_again(struct loop *loop, uv_tcp_t *handle, const uv_tcp_t *listening,
+                     uv_connection_cb on_connection)
+{
+    uv_os_fd_t fd;
+
+    TG_CHECK(uv_tcp_init(loop_uv(loop), handle) == 0);
+    if (uv_fileno((const uv_handle_t *)listening, &fd) != 0 ||
+        (fd = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1)) < 0)
+        return TG_IO;
+    if (uv_tcp_open(handle, fd) != 0) {
+        close(fd);
+        return TG_IO;
+    }
+    return uv_listen((uv_stream_t *)handle, TCP_BACKLOG, on_connection) == 0 ? 0 : TG_IO;
+}
+
 /* ---- connecting ---- */
 
 enum { ATTEMPT_DELAY_MS = 250 }; /* RFC 8305 section 5 */

@@ -62,7 +62,8 @@ MESSAGE_DECLARE(msg_declare_lost_reply, MSG_DECLARE_LOST_REPLY_FIELDS);
     F(ADDED(CHARS(ADDRESS_BYTES)), public_http) /* for clients */ \
     F(ADDED(BOOL), public_https)                                  \
     F(ADDED(CHARS(ADDRESS_BYTES)), thrift)                        \
-    F(ADDED(BOOL), starting) /* see health_is_starting */
+    F(ADDED(BOOL), starting) /* see health_is_starting */         \
+    F(ADDED(BOOL), stopping)
 RECORD_DECLARE(backend, BACKEND_FIELDS);
 
 #define MSG_BACKENDS_REPLY_FIELDS(F)                  \

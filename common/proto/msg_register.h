@@ -70,6 +70,15 @@ RECORD_DECLARE(tablet_backlog, TABLET_BACKLOG_FIELDS);
 /* A backlog below both is normal and is not reported. */
 enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64 };
 
+/* What a heartbeat asks the leader to check; see coordinator/health/ready_check.h. */
+enum heartbeat_phase {
+    PHASE_UNKNOWN = 0,  /* from a release without these checks */
+    PHASE_STARTING = 1, /* the node has not been ready yet */
+    PHASE_SERVING = 2,
+    PHASE_STOPPING = 3
+};
+enum { HEARTBEAT_OBSTACLE_BYTES = 128 };
+
 #define MSG_HEARTBEAT_FIELDS(F)                                                           \
     F(UINT(node_id), node)                                                                \
     F(UINT(uint64_t), epoch)                                                              \
@@ -93,7 +102,9 @@ enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64 };
     F(ADDED(UINT(uint64_t)), disk_reserve_bytes)                                          \
     F(ADDED(UINT(uint32_t)), alarms) /* see common/base/alarms.h */                       \
     F(ADDED(RECORD(log_points)), seen)                                                    \
-    F(ADDED(CHARS(PROGRAM_VERSION_BYTES)), program_version)
+    F(ADDED(CHARS(PROGRAM_VERSION_BYTES)), program_version)                               \
+    F(ADDED(UINT(uint8_t)), phase)          /* enum heartbeat_phase */                    \
+    F(ADDED(UINT(rowset_id)), since_rowset) /* from the last response in this phase, or 0 */
 MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
 
 #define VISIBLE_VERSION_FIELDS(F) \
@@ -120,7 +131,11 @@ RECORD_DECLARE(visible_version, VISIBLE_VERSION_FIELDS);
     F(ADDED(LIST(RECORD(replica_order), order_count, HEARTBEAT_TABLETS_MAX)), orders)         \
     F(ADDED(RECORD(rebucket_order)), rebucket)                                                \
     F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */                              \
-    F(ADDED(RECORD(log_point)), applied)
+    F(ADDED(RECORD(log_point)), applied)                                                      \
+    F(ADDED(UINT(uint8_t)), phase)          /* of the heartbeat */                            \
+    F(ADDED(UINT(rowset_id)), since_rowset) /* loads with lower ids began before the phase */ \
+    /* Why the node is not ready or, if it is stopping, why it is needed; else "". */         \
+    F(ADDED(CHARS(HEARTBEAT_OBSTACLE_BYTES)), obstacle)
 MESSAGE_DECLARE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 
 #endif

@@ -232,6 +232,7 @@ static void on_backends(struct api_request *request, const struct rpc_reply *res
     for (uint32_t i = 0; i < reply.count; i++) {
         struct backend *backend = &reply.list[i];
 
+        backend->alive &= !backend->stopping; /* connectors choose among these themselves */
         substitute_own_address(request, backend);
         /* Not address_split: an IPv6 host keeps its brackets, because connectors append ":port". */
         char *colon = strrchr(backend->public_http, ':');

@@ -68,7 +68,8 @@ static int preference(const struct operation *op, const struct tablet *tablet, n
             return 0;
     if (!health_is_alive(archive->health, node, now_ms))
         return 0;
-    if (!health_is_reachable(archive->health, node, now_ms))
+    if (!health_is_reachable(archive->health, node, now_ms) ||
+        health_is_stopping(archive->health, node))
         return 1;
     if (node == archive->last_failed)
         return 2;

@@ -174,6 +174,25 @@ static void raft_fsm_begin_interval(struct raft_fsm_shell *shell, uint64_t index
     raft_set_snapshot_threshold(shell->raft, SNAPSHOT_NEVER);
 }
 
+static void raft_fsm_blocks(const struct raft_fsm_shell *shell, const char *reason)
+{
+    if (shell->blocks != NULL && shell->started)
+        shell->blocks(shell->data, reason);
+}
+
+/* libraft applies all committed entries at once. The end is reported early, because the last few may be
+ * barriers, which do not come here. */
+static void raft_fsm_watch_replay(struct raft_fsm_shell *shell, uint64_t index)
+{
+    enum { LONG_ENTRIES = 10000, LAST_ENTRIES = 1000 };
+    const uint64_t ahead = shell->is_replaying ? LAST_ENTRIES : LONG_ENTRIES;
+    const bool is_replaying = raft_commit_index(shell->raft) >= index + ahead;
+
+    if (is_replaying != shell->is_replaying)
+        raft_fsm_blocks(shell, is_replaying ? "it is replaying its Raft log" : NULL);
+    shell->is_replaying = is_replaying;
+}
+
 static int raft_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
 {
     struct raft_fsm_shell *shell = fsm->data;
@@ -188,6 +207,7 @@ static int raft_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, v
     struct tg_errmsg msg = {""};
     struct slice entry = slice_of(buf->base, buf->len);
     int err = 0;
+    raft_fsm_watch_replay(shell, index);
     applying_index = index;
     if (raft_marks_reject(&shell->marks, index, entry))
         log_warn("raft", "skipped rejected entry index=%lu", (unsigned long)index);
@@ -253,10 +273,14 @@ static int raft_fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], u
  * fatal. Takes ownership of the buffer only on success. */
 static int raft_fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 {
+    enum { LONG_BYTES = 8 << 20 };
     struct raft_fsm_shell *shell = fsm->data;
     struct tg_errmsg msg = {""};
     uint64_t index = 0;
+    if (buf->len >= LONG_BYTES)
+        raft_fsm_blocks(shell, "it is restoring a snapshot");
     int err = raft_fsm_decode_snapshot(slice_of(buf->base, buf->len), shell->state, &index, &msg);
+    raft_fsm_blocks(shell, NULL);
     if (err != 0) {
         tg_wrap(&msg, err, "could not restore snapshot");
         if (shell->started)

@@ -48,8 +48,11 @@ struct raft_fsm_shell {
     struct apply_result *(*results)(void *data, uint64_t index, uint32_t *results_max);
     /* Must exit, so that the state cannot diverge from the peers'. Returns only in tests. */
     void (*fatal)(void *data, const char *reason);
+    /* Optional. Called with a reason before work that blocks the thread for long, and with NULL after it. */
+    void (*blocks)(void *data, const char *reason);
     void *data;
-    bool broken; /* fatal was called; nothing more is applied */
+    bool is_replaying; /* between such calls */
+    bool broken;       /* fatal was called; nothing more is applied */
 };
 
 /* state must be initialized and remains the caller's. The caller then sets raft, results, fatal and

@@ -499,6 +499,13 @@ static void node_ask_term(void *data, uint64_t id, uint64_t round)
         read_index_report(&node->core.reads, id, round, 0);
 }
 
+static void node_on_blocks(void *core, const char *reason)
+{
+    const struct raft_node *node = ((struct raft_core *)core)->options.data;
+    if (node->options.blocks != NULL)
+        node->options.blocks(node->options.blocks_data, reason);
+}
+
 static void node_open_core(struct raft_node *node, struct clock *clock,
                            const struct consensus_observer *observer)
 {
@@ -523,6 +530,7 @@ static void node_open_core(struct raft_node *node, struct clock *clock,
     if (observer != NULL)
         core.observer = *observer;
     raft_core_init(&node->core, &core);
+    node->core.shell.blocks = node_on_blocks;
 }
 
 int raft_node_open(struct loop *loop, const struct raft_node_options *options, struct clock *clock,

@@ -42,6 +42,8 @@ struct raft_node_options {
      * possibly from a pool thread. If NULL, the node logs the error and exits with status 70. */
     void (*fatal)(void *data, const char *reason);
     void *fatal_data;
+    void (*blocks)(void *data, const char *reason); /* after the start; see raft_fsm_shell */
+    void *blocks_data;
     /* Status of the other coordinators. Each callback may be NULL. */
     enum consensus_clock (*clock_state)(void *data, uint64_t wall_us, uint64_t monotonic_us);
     bool (*can_lead)(void *data, uint64_t id); /* alive, with free space and a correct clock */

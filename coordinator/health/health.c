@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/alarms.h"
 #include "common/base/log.h"
@@ -144,8 +145,14 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
         node->unreachable = false;
         node->reached_ms = now_ms;
     }
-    if (node->epoch != message->epoch)
+    if (node->epoch != message->epoch) {
         node->excluded_until_ms = 0;
+        node->was_reached = false;
+    }
+    if (message->phase == PHASE_STOPPING && !node->stopping) /* the last leader made lists too */
+        node->chosen_until_ms =
+            MAX(health->listed_ms, health->since_ms) + HEALTH_LIST_CACHE_MS + HEALTH_REDIRECT_MS;
+    node->stopping = message->phase == PHASE_STOPPING;
     node->epoch = message->epoch;
     node->previous_heartbeat_ms = node->heartbeat_ms;
     node->heartbeat_ms = now_ms;
@@ -174,7 +181,17 @@ bool health_is_starting(const struct health *health, node_id node)
 {
     const struct health_node *n = health_find(health, node);
 
+    for (uint32_t i = 0; n == NULL && i < health->log_reports.agreeing_count; i++)
+        if (health->log_reports.agreeing[i] == node) /* it has responded to a probe */
+            return false;
     return n == NULL || n->starting;
+}
+
+bool health_is_stopping(const struct health *health, node_id node)
+{
+    const struct health_node *n = health_find(health, node);
+
+    return n != NULL && n->stopping;
 }
 
 struct corrupt_version *health_take_corrupt(struct health *health, node_id id, uint32_t *count)
@@ -218,6 +235,7 @@ bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms
     if (n == NULL)
         return false;
     bool was_unreachable = n->unreachable;
+    n->was_reached |= ok;
     if (ok)
         n->reached_ms = now_ms;
     /* Compared with the last heartbeat, not the clock: a node that is down is left to its lease. */

@@ -17,6 +17,11 @@ enum {
 };
 
 enum {
+    HEALTH_LIST_CACHE_MS = 1000, /* how long coordinators reuse a list of participants */
+    HEALTH_REDIRECT_MS = 1000    /* the time that a client gets to follow a redirect */
+};
+
+enum {
     HEALTH_EXCLUDE_MS_MIN = 10000, /* see health_exclude_target */
     HEALTH_EXCLUDE_MS_MAX = 600000,
     HEALTH_REASON_BYTES = 256
@@ -29,11 +34,14 @@ struct health_node {
     uint64_t request_high; /* from that heartbeat */
     uint64_t *live;        /* ascending; owned */
     uint32_t live_count;
-    bool starting;       /* the last heartbeat was only its registration */
-    bool suspect;        /* an RPC failed since the last heartbeat */
-    bool unreachable;    /* it sends heartbeats, but probes fail */
-    uint64_t reached_ms; /* last successful probe, or when the node came up */
-    table_id offered;    /* the last table that it was asked to rebucket */
+    bool starting;            /* the last heartbeat was only its registration */
+    bool stopping;            /* according to the last heartbeat */
+    uint64_t chosen_until_ms; /* if so, until when requests that were sent to it may arrive */
+    bool was_reached;         /* by a probe, in this epoch */
+    bool suspect;             /* an RPC failed since the last heartbeat */
+    bool unreachable;         /* it sends heartbeats, but probes fail */
+    uint64_t reached_ms;      /* last successful probe, or when the node came up */
+    table_id offered;         /* the last table that it was asked to rebucket */
     uint64_t disk_free_bytes;
     uint64_t disk_total_bytes;
     uint64_t disk_reserve_bytes; /* 0 if it does not say */
@@ -72,6 +80,7 @@ struct log_reports {
 struct health {
     uint64_t since_ms; /* when this leadership began */
     uint64_t lease_ms;
+    uint64_t listed_ms; /* when the participants were last listed, to choose one for a client */
     uint32_t count;
     struct health_node nodes[NODES_MAX];
     struct replica_reports reports;
@@ -110,9 +119,12 @@ bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms
 bool health_is_online(const struct health *health, node_id node, uint64_t now_ms);
 /* True if clients may be redirected to the node. */
 bool health_is_reachable(const struct health *health, node_id node, uint64_t now_ms);
-/* True until the node's first heartbeat to this leader. It may still be saving its registration, and
- * refuses requests meanwhile, so clients are sent to it only if there is no other. */
+/* True between the node's registration and its next heartbeat, when it may still refuse requests, and until
+ * a new leader has heard from it. Clients are sent to it only if there is no other. */
 bool health_is_starting(const struct health *health, node_id node);
+/* True from SIGTERM until it registers again. It too gets new work only if there is no other. Loads still
+ * write to its replicas, which is safer than leaving them out. */
+bool health_is_stopping(const struct health *health, node_id node);
 /* Time since the last heartbeat, or since the start of leadership if there was none. */
 uint64_t health_heartbeat_age_ms(const struct health *health, node_id node, uint64_t now_ms);
 /* True if the load cannot still be running: its node's lease expired, its epoch ended, or a

@@ -17,6 +17,7 @@ void peer_table_set(struct peer_table *peers, uint64_t self, const struct coordi
     struct peer_table old = *peers;
 
     peers->count = 0;
+    peers->self = self;
     for (uint32_t i = 0; i < infos->count && peers->count < PEER_TABLE_MAX; i++) {
         const struct peer_status *known = peer_table_find(&old, infos->list[i].id);
         struct peer_status *peer = &peers->list[peers->count];
@@ -50,6 +51,10 @@ void peer_table_update(struct peer_table *peers, const struct msg_status_reply *
     peer->alarms = status->alarms;
     peer->feature_level = status->feature_level;
     peer->mysql_port = status->mysql_port;
+    peer->is_stopping = status->is_stopping;
+    peer->omits_us = status->voter_count > 0;
+    for (uint32_t i = 0; i < status->voter_count; i++)
+        peer->omits_us &= status->voters[i] != peers->self;
 }
 
 static bool responded_within(const struct peer_status *peer, uint64_t now_us, uint64_t ms)
@@ -107,8 +112,8 @@ bool peer_table_can_lead(const struct peer_table *peers, uint64_t id, uint64_t w
     int64_t offset;
     int64_t other_offset;
 
-    if (!peer_table_is_alive(peers, id, now_us) || peer->disk != STATUS_DISK_OK ||
-        !peer_status_clock_offset(peer, wall_us, now_us, &offset))
+    if (!peer_table_is_alive(peers, id, now_us) || peer->is_stopping ||
+        peer->disk != STATUS_DISK_OK || !peer_status_clock_offset(peer, wall_us, now_us, &offset))
         return false;
     ahead_of += -offset > PEER_CLOCK_AHEAD_US_MAX;
     for (uint32_t i = 0; i < peers->count; i++) {

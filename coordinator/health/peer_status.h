@@ -39,11 +39,14 @@ struct peer_status {
     uint16_t mysql_port;
     uint32_t feature_level;
     uint8_t log_check; /* enum consensus_log */
+    bool is_stopping;
+    bool omits_us; /* it leads, and lists the voters that it reaches without this node */
 };
 
 struct peer_table {
     uint32_t count;
     struct peer_status list[PEER_TABLE_MAX]; /* without this node */
+    uint64_t self;
 };
 
 const struct peer_status *peer_table_find(const struct peer_table *peers, uint64_t id);
@@ -60,7 +63,7 @@ bool peer_status_clock_offset(const struct peer_status *peer, uint64_t wall_us, 
 /* Judges the local clock by the median offset to recently seen peers; the lower median if even. */
 enum peer_clock peer_table_check_clock(const struct peer_table *peers, uint64_t wall_us,
                                        uint64_t now_us);
-/* True if the peer may become leader: it is alive, has free disk space, and its clock is not ahead
+/* True if the peer may become leader: it is alive and not stopping, has free disk space, and its clock is not ahead
  * of most others. */
 bool peer_table_can_lead(const struct peer_table *peers, uint64_t id, uint64_t wall_us,
                          uint64_t now_us);

@@ -234,7 +234,8 @@ static struct nodes usable_nodes(const struct job_view *view)
                                         NODES_MAX, nodes.list);
 
     for (uint32_t i = 0; i < online; i++)
-        if (health_is_reachable(view->health, nodes.list[i], view->now_ms))
+        if (health_is_reachable(view->health, nodes.list[i], view->now_ms) &&
+            !health_is_stopping(view->health, nodes.list[i]))
             nodes.list[nodes.count++] = nodes.list[i];
     return nodes;
 }

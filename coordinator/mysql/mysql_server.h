@@ -22,6 +22,10 @@ struct mysql_server;
 int mysql_server_open(struct loop *loop, struct frontend *frontend,
                       const struct mysql_server_options *options, struct mysql_server **server,
                       struct tg_errmsg *msg);
+/* Closes the port, and each connection once its statement has ended. May be repeated. */
+void mysql_server_drain(struct mysql_server *server);
+/* Whether a statement is running, or an open connection was sent something within quiet_ms. */
+bool mysql_server_is_busy(const struct mysql_server *server, uint64_t quiet_ms);
 /* Gives running statements grace_ms to finish, then frees the server and calls `closed`. */
 void mysql_server_close(struct mysql_server *server, uint64_t grace_ms, void (*closed)(void *data),
                         void *data);

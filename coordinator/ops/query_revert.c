@@ -73,15 +73,19 @@ static const struct participant_info *choose_participant(const struct query_call
 {
     const struct participants *all = &query_state(call)->participants;
     const uint64_t now_ms = query_now_ms(call);
+    const struct participant_info *stopping = NULL;
 
     for (uint32_t i = 0; i < all->count; i++) {
         const struct participant_info *participant =
             &all->list[(call->revert.target + i) % all->count];
 
-        if (health_is_reachable(call->context.health, participant->node, now_ms))
+        if (!health_is_reachable(call->context.health, participant->node, now_ms))
+            continue;
+        if (!health_is_stopping(call->context.health, participant->node))
             return participant;
+        stopping = participant;
     }
-    return NULL;
+    return stopping;
 }
 
 /* Asks for a revert, or for the counts of a dry run or of the revert that the table has. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "coordinator/health/ready_check.h"
 #include "coordinator/rpc/dispatch_request.h"
 
 const struct dispatch_peer *dispatch_peer_find(const struct dispatch *dispatch, uint64_t id)
@@ -21,6 +22,8 @@ void dispatch_list_backends(const struct dispatch *dispatch, struct msg_backends
     bool is_leader = consensus_is_leader(dispatch->consensus);
     uint64_t now_ms = clock_monotonic_ms(dispatch->clock);
 
+    if (is_leader)
+        dispatch->health->listed_ms = now_ms;
     backends->count = 0;
     memcpy(backends->time_zone, consensus_state(dispatch->consensus)->time_zone, NAME_BYTES);
     for (uint32_t i = 0; i < participants->count; i++) {
@@ -40,6 +43,7 @@ void dispatch_list_backends(const struct dispatch *dispatch, struct msg_backends
         backend->alive =
             !is_leader || health_is_reachable(dispatch->health, participant->node, now_ms);
         backend->starting = is_leader && health_is_starting(dispatch->health, participant->node);
+        backend->stopping = is_leader && health_is_stopping(dispatch->health, participant->node);
     }
 }
 
@@ -49,9 +53,11 @@ static void reply_with_backends(struct dispatch_request *request)
     dispatch_reply(request);
 }
 
+/* Until its log is checked, a new leader does not know which participants are running. */
 static void handle_backends(struct dispatch_request *request)
 {
-    dispatch_read_barrier(request, reply_with_backends);
+    if (request->dispatch->consensus->log_check != LOG_UNCHECKED || dispatch_check_log(request))
+        dispatch_read_barrier(request, reply_with_backends);
 }
 
 static void handle_status(struct dispatch_request *request)
@@ -83,6 +89,10 @@ static void handle_status(struct dispatch_request *request)
     reply->feature_level = dispatch->feature_level;
     reply->mysql_port = dispatch->mysql_port;
     members_infos(&state->coordinators, &reply->coordinators);
+    reply->is_stopping = dispatch->is_stopping;
+    if (consensus_is_leader(dispatch->consensus) && dispatch->peer_status != NULL)
+        ready_check_list_voters(state, dispatch->peer_status, clock_monotonic_us(dispatch->clock),
+                                reply);
     dispatch_reply(request);
 }
 

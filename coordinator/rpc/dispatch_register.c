@@ -5,6 +5,7 @@
 
 #include "common/base/log.h"
 #include "coordinator/daemon/log_check.h"
+#include "coordinator/health/ready_check.h"
 #include "coordinator/replica/replace_plan.h"
 #include "coordinator/rpc/dispatch_request.h"
 
@@ -132,7 +133,11 @@ static void reply_to_heartbeat(struct dispatch_request *request, bool after_barr
         dispatch_fail(request, err, "");
         return;
     }
-    health_offer_rebucketing(dispatch->health, request->state, message->node, &reply->rebucket);
+    ready_check_participant(request->state, dispatch->health, message,
+                            clock_monotonic_ms(dispatch->clock),
+                            dispatch->consensus->ops->elapsed_ms(dispatch->consensus), reply);
+    if (message->phase != PHASE_STOPPING)
+        health_offer_rebucketing(dispatch->health, request->state, message->node, &reply->rebucket);
     replica_reports_record(&dispatch->health->reports, request->state, message,
                            clock_monotonic_ms(dispatch->clock));
     reply->closed_position = dispatch->consensus->ops->applied_index(dispatch->consensus);

@@ -5,7 +5,6 @@
 #include <string.h>
 
 enum {
-    CACHE_MS = 1000,
     REFRESH_TIMEOUT_MS = 2000, /* then the stale list is used */
     WAITING_MAX = 8192
 };
@@ -16,23 +15,29 @@ void backend_list_init(struct backend_list *list, struct leader_link *link)
     list->link = link;
 }
 
-static const struct backend *next_of(struct backend_list *list, bool starting)
-{
-    for (uint32_t i = 0; i < list->backends.count; i++) {
-        const struct backend *backend = &list->backends.list[list->next++ % list->backends.count];
+/* In order of preference. */
+enum rank { SERVING, STARTING, STOPPING, DEAD };
 
-        list->next %= list->backends.count;
-        if (backend->alive && backend->starting == starting)
-            return backend;
-    }
-    return NULL;
+static enum rank rank_of(const struct backend *backend)
+{
+    return !backend->alive     ? DEAD
+           : backend->stopping ? STOPPING
+           : backend->starting ? STARTING
+                               : SERVING;
 }
 
 static const struct backend *next_alive(struct backend_list *list)
 {
-    const struct backend *backend = next_of(list, false);
+    for (enum rank rank = SERVING; rank != DEAD; rank++)
+        for (uint32_t i = 0; i < list->backends.count; i++) {
+            const struct backend *backend =
+                &list->backends.list[list->next++ % list->backends.count];
 
-    return backend != NULL ? backend : next_of(list, true);
+            list->next %= list->backends.count;
+            if (rank_of(backend) == rank)
+                return backend;
+        }
+    return NULL;
 }
 
 static void on_refreshed(void *data, const struct rpc_reply *response)
@@ -73,14 +78,15 @@ static void refresh(struct backend_list *list)
 /* Returns whether the list is now recent enough. */
 static bool update_locally(struct backend_list *list)
 {
+    const struct consensus *consensus = list->link->dispatch->consensus;
     uint64_t now_ms = loop_now_ms(list->link->loop);
 
-    if (consensus_is_leader(list->link->dispatch->consensus)) {
+    if (consensus_is_leader(consensus) && consensus->log_check != LOG_UNCHECKED) {
         dispatch_list_backends(list->link->dispatch, &list->backends);
         list->from_leader = true;
         list->updated_ms = now_ms;
     }
-    return list->from_leader && now_ms - list->updated_ms < CACHE_MS;
+    return list->from_leader && now_ms - list->updated_ms < HEALTH_LIST_CACHE_MS;
 }
 
 void backend_list_choose(struct backend_list *list, struct backend_wait *wait)

@@ -1788,6 +1788,33 @@ paths:
                   - {type: object, properties: {status: {type: string}, msg: {type: string}}}
         default: {$ref: '#/components/responses/Error'}
 
+  /api/live:
+    get:
+      operationId: getLive
+      tags: [Node]
+      summary: Check that the process responds, also while it starts or stops
+      servers: [*coordinator, *participant]
+      security: []
+      responses:
+        '200':
+          description: It does
+          content: {application/json: {schema: {$ref: '#/components/schemas/Envelope'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/ready:
+    get:
+      operationId: getReady
+      tags: [Node]
+      summary: Check that the node can serve, and that the next one may be restarted
+      description: Otherwise the status is 503, and `data` is the reason.
+      servers: [*coordinator, *participant]
+      security: []
+      responses:
+        '200':
+          description: The node is ready
+          content: {application/json: {schema: {$ref: '#/components/schemas/Envelope'}}}
+        default: {$ref: '#/components/responses/Error'}
+
   /api/bootstrap:
     get:
       operationId: getBootstrap

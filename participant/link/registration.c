@@ -5,9 +5,11 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/readiness.h"
 #include "common/base/uuid.h"
 #include "common/net/log_throttle.h"
 #include "common/proto/message.h"
@@ -17,7 +19,9 @@ enum {
     REGISTER_RETRY_MS = 500,
     NOT_FORMED_RETRY_MS = 200,
     HEARTBEAT_TIMEOUT_MS = 10000,
-    HEARTBEAT_ATTEMPT_MS = 1000
+    HEARTBEAT_ATTEMPT_MS = 1000,
+    STOPPING_HEARTBEAT_MS = 100,
+    STOPPING_LEADER_WAIT_MS = 3000 /* outlasts an election */
 };
 
 struct registration {
@@ -37,6 +41,11 @@ struct registration {
     bool joined;
     bool fenced;
     bool recovering; /* repeating a previous run's registration */
+    enum heartbeat_phase phase;
+    rowset_id since_rowset;
+    struct readiness readiness;
+    bool is_needed;    /* in PHASE_STOPPING */
+    uint64_t asked_ms; /* when the first heartbeat since the last response began, or 0 */
     /* Continuation of a failed save that will be retried, or NULL. */
     void (*after_retry)(struct loop_work *work);
     void (*closed)(void *data); /* closing if not NULL */
@@ -70,6 +79,8 @@ struct registration *registration_open(struct loop *loop, struct leader_client *
     m->hooks = *hooks;
     m->random = random;
     m->identity = identity;
+    m->phase = PHASE_STARTING;
+    m->readiness.grace_ms = READINESS_GRACE_MS + options->heartbeat_ms;
     if (m->record.node_uuid[0] == 0)
         uuid_generate(random, m->record.node_uuid);
     announce_cluster(m);
@@ -281,7 +292,54 @@ static void next_heartbeat(struct registration *m)
 {
     if (m->fenced)
         return;
-    loop_timer_start(m->timer, m->options.heartbeat_ms, 0);
+    const uint64_t ms = m->options.heartbeat_ms;
+    loop_timer_start(m->timer, m->phase == PHASE_STOPPING ? MIN(ms, STOPPING_HEARTBEAT_MS) : ms, 0);
+}
+
+static void set_phase(struct registration *m, enum heartbeat_phase phase)
+{
+    m->phase = phase;
+    m->since_rowset = 0;
+}
+
+/* A leader of an earlier release checks nothing, so it names no obstacle. */
+static void record_check(struct registration *m, const struct msg_heartbeat_reply *reply)
+{
+    const bool has_obstacle = reply->obstacle[0] != '\0';
+
+    m->asked_ms = 0;
+    if (reply->phase != PHASE_UNKNOWN && reply->phase != m->phase)
+        return;
+    m->since_rowset = reply->since_rowset;
+    m->is_needed = has_obstacle;
+    if (m->phase == PHASE_STOPPING && has_obstacle &&
+        strcmp(reply->obstacle, m->readiness.obstacle.text) != 0)
+        log_info("drain", "waiting reason=%s", log_quote(reply->obstacle));
+    readiness_record(&m->readiness, reply->obstacle, loop_now_ms(m->loop));
+    if (m->phase == PHASE_STARTING && !has_obstacle)
+        set_phase(m, PHASE_SERVING);
+}
+
+const char *registration_why_unready(const struct registration *m)
+{
+    return readiness_reason(&m->readiness,
+                            m->joined ? "no leader has responded to its heartbeats"
+                                      : "it has not registered with a leader yet",
+                            loop_now_ms(m->loop));
+}
+
+void registration_drain(struct registration *m)
+{
+    set_phase(m, PHASE_STOPPING);
+    m->is_needed = m->joined;
+    if (m->joined && !m->busy && !m->fenced)
+        loop_timer_start(m->timer, 0, 0);
+}
+
+bool registration_is_needed(const struct registration *m)
+{
+    return m->is_needed &&
+           (m->asked_ms == 0 || loop_now_ms(m->loop) - m->asked_ms < STOPPING_LEADER_WAIT_MS);
 }
 
 static void on_heartbeat_reply(void *data, const struct rpc_reply *reply)
@@ -304,6 +362,7 @@ static void on_heartbeat_reply(void *data, const struct rpc_reply *reply)
         return;
     }
     if (err == 0) {
+        record_check(m, &response);
         m->record.feature_level = response.feature_level;
         if (response.coordinator_count > 0)
             leader_client_learn(m->coordinators, response.coordinators, response.coordinator_count);
@@ -367,6 +426,10 @@ static void on_timer(void *data)
     memset(&m->heartbeat, 0, sizeof m->heartbeat);
     m->heartbeat.node = m->record.node;
     m->heartbeat.epoch = m->record.epoch;
+    m->heartbeat.phase = (uint8_t)m->phase;
+    m->heartbeat.since_rowset = m->since_rowset;
+    if (m->asked_ms == 0)
+        m->asked_ms = loop_now_ms(m->loop);
     m->busy = true;
     m->work = (struct loop_work){.work = fill_heartbeat, .done = heartbeat_filled, .data = m};
     loop_work_start(m->loop, &m->work);

@@ -187,6 +187,11 @@ void task_service_set_address(struct task_service *service, const char *address,
     service->https = https;
 }
 
+bool task_service_is_busy(const struct task_service *service)
+{
+    return service->entries != NULL;
+}
+
 void task_service_stop(struct task_service *service)
 {
     loop_timer_close(service->timer);

@@ -15,6 +15,8 @@ struct task_service *task_service_open(struct load_context *loads,
 /* Sets the "host:port" of error URLs. */
 void task_service_set_address(struct task_service *service, const char *address, bool https);
 void task_service_handle(struct task_service *service, struct rpc_request *request);
+/* Whether a task is running, or the leader has yet to learn its outcome. */
+bool task_service_is_busy(const struct task_service *service);
 /* Stops all tasks. No request may follow. */
 void task_service_stop(struct task_service *service);
 /* Then waits for them. Call from another thread while the loop runs, before closing the loads. */

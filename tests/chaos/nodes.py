@@ -22,12 +22,14 @@ STOP_S = 30
 DEFAULTS = {
     "coordinator": {
         "bootstrap": "true",
+        "drain_s": 1,
         "snapshot_bytes": "1m",
         "participant_lease_ms": 3000,
         **dict(option.split("=") for option in tide.AGGRESSIVE_EXPIRY),
     },
     "participant": {
         "load_lease_rate": 1,
+        "drain_s": 1,
         **dict(option.split("=") for option in tide.AGGRESSIVE_COMPACTION),
     },
 }

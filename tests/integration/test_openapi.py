@@ -160,6 +160,7 @@ def test_examples(cluster, subtests):
     tide.request(c.address(), "PUT", "/api/shop/_stream_load_2pc", b"", begin)
     nodes = {node.role: node for node in c.nodes()}
     compared = 0
+    c.wait_probes()
 
     for role, method, path, operation in operations():
         parameters = operation.get("parameters", [])

@@ -88,7 +88,7 @@ def c(cluster):
 # The policy, stated independently of the servers' tables. A route is named by its last constant
 # segment; "*" means that the privilege is needed on the whole database.
 ROUTES = {
-    "public": "/ /ui/ metrics bootstrap health _load_error_log",
+    "public": "/ /ui/ metrics bootstrap health live ready _load_error_log",
     "login": "backends frontends status query ui _whoami _tables _transactions _load_errors "
     "GET:_recycle_bin",
     "any": "_schema _timeline get_load_state enable_light_schema_change GET:_savepoint GET:_hold "

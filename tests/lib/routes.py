@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parents[2]
 ROW = r'\{"([A-Z*]+)",\s*"([^"]+)",\s*\w+,\s*(\w+),\s*([\w\s|]+)\}'
+PROBES = "/api/live", "/api/ready"  # common/http/http_probes.c serves them before either table
 
 
 class Route(NamedTuple):
@@ -43,6 +44,7 @@ def of(role):
     rows = re.findall(ROW, table)
     assert len(rows) == re.sub(r'"[^"]*"', "", table).count("{"), "could not parse every row"
     declared = operations().values() if role == "coordinator" else []
+    rows += [("GET", path, "HTTP_ANY_BODY", "NEED_NOTHING") for path in PROBES]
     return [route for row in declared for route in of_operation(row)] + [
         Route(method, path, body == "HTTP_ANY_BODY", frozenset(re.findall(r"\w+_\w+", need)))
         for method, path, body, need in rows

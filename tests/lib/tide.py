@@ -21,6 +21,7 @@ Environment:
 
 import base64
 import contextlib
+import functools
 import http.client
 import json
 import os
@@ -143,6 +144,13 @@ def run(program, *args, status=0, env=None, prefix=()):
     return result.stdout
 
 
+@functools.cache
+def defaults(programs):
+    """The options of a test's nodes. A drain would delay most stops, but 0.1.0 has none."""
+    has_drain = "drain" in run(os.path.join(programs, "tidegate-participant"), "--help")
+    return ["disk_reserve_bytes=1m"] + ["drain_s=0"] * has_drain
+
+
 def is_running(pid):
     try:
         state = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0]
@@ -237,6 +245,8 @@ def request(
             with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
                 connection.request(method, path, body, headers)
             response = Response(connection.getresponse())
+        if "x-tidegate-starting" in response.headers and path != "/api/ready":
+            raise ConnectionRefusedError(response.text())  # tests treat the two alike
         if response.status != 307 or not follow:
             return response
         authority, path = response.headers["location"].split("//", 1)[1].split("/", 1)
@@ -378,6 +388,14 @@ class Node:
         except NETWORK_ERRORS:
             return False
 
+    def why_unready(self):
+        """The reason that /api/ready gives, or "". It asks for more than ready() does."""
+        try:
+            response = request(self.http, "GET", "/api/ready", auth=None)
+            return "" if response.status == 200 else response.json()["data"]
+        except NETWORK_ERRORS as error:
+            return repr(error)
+
     def wait_ready(self, seconds=DEADLINE_S):
         wait_until(f"{self} is ready", lambda: not self.alive() or self.ready(), seconds, 0.02)
         assert self.alive(), f"{self} exited:\n{self.log_tail()}"
@@ -484,7 +502,7 @@ class Cluster:
             self.flags.append("--tls")
             self.tls.verify_flags |= ssl.VERIFY_X509_STRICT
         for role, options in (("coordinator", coordinator), ("participant", participant)):
-            merged = dict(option.split("=", 1) for option in ("disk_reserve_bytes=1m", *options))
+            merged = dict(option.split("=", 1) for option in (*defaults(programs), *options))
             self.flags += [f"--{role}-option={name}={value}" for name, value in merged.items()]
         self.coordinators = []
         self.participants = []
@@ -624,6 +642,9 @@ class Cluster:
         for node in self.nodes():
             node.wait_ready(seconds)
         self.leader()
+
+    def wait_probes(self):
+        wait_until("/api/ready succeeds", lambda: not any(n.why_unready() for n in self.nodes()))
 
     def wait_healthy(self, seconds=DEADLINE_S):
         self.wait_ready(seconds)

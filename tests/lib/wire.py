@@ -15,7 +15,7 @@ class NoResponse(ConnectionError):
 
 
 class NotSent(NoResponse):
-    """The connection failed, so the request had no effect."""
+    """The connection failed or the node is starting, so the request had no effect."""
 
 
 class Response:
@@ -92,6 +92,8 @@ class Connection:
             body = b"".join(pieces)
         elif "content-length" in headers:
             body = self._exactly(int(headers["content-length"]))
+        if "x-tidegate-starting" in headers:
+            raise NotSent("the node is starting")
         return Response(status, headers, body)
 
 

@@ -1,0 +1,226 @@
+# SPDX-License-Identifier: Apache-2.0
+"""GET /api/live and /api/ready, and the drain after SIGTERM."""
+
+import contextlib
+import fcntl
+import itertools
+import os
+import random
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import tide
+from tide import chunk, read_response, wait_until
+
+LOAD = "/api/d/t/_stream_load"
+QUIET_S = 1  # DRAIN_QUIET_MS and HEALTH_REDIRECT_MS
+
+
+def draining_cluster(cluster, count):
+    options = ["drain_s=600"]
+    c = cluster(count, count, coordinator=options, participant=options)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", buckets=3)
+    return c
+
+
+def wait_unready(node, reason):
+    wait_until(f"{node} says: {reason}", lambda: reason in node.why_unready())
+    assert tide.request(node.http, "GET", "/api/live", auth=None).status == 200
+
+
+def wait_stopped(node):
+    node.wait_exit()
+    assert "drain done" in node.log() and "stopped" in node.log_tail(1)
+
+
+@contextlib.contextmanager
+def blocking_open(path):
+    """Holds a lease on the file, so that another process that opens it waits."""
+    with open(path, "rb") as file:
+        fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)  # which is ignored
+        fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+        yield
+
+
+def test_live_while_starting(cluster):
+    c = cluster(1, 1, tls=True)
+    coordinator, participant = c.nodes()
+    for node, file, reason in (
+        (participant, "lock", "opening its store"),
+        (coordinator, "raft/metadata1", "opening its data directory"),
+    ):
+        node.kill()
+        with blocking_open(os.path.join(node.data, file)):
+            node.start(wait=False)
+            wait_unready(node, reason)
+            with tide.send(node.http, "GET", "/api/health", {}) as sock:
+                response = read_response(sock)
+            assert response.status == 503 and reason in response.text()
+            if node is participant:
+                coordinator.kill()
+        if node is participant:
+            wait_unready(node, "not registered")
+    c.wait_probes()
+
+
+@pytest.mark.slow
+def test_live_while_waiting_for_peers(cluster):
+    c = cluster(3, 1)
+    for node in c.nodes():
+        node.kill()
+    empty, alone = c.coordinators[:2]
+    empty.wipe()
+    empty.set_option("join", "true")
+    empty.set_option("bootstrap", "false")
+    empty.start(wait=False)
+    wait_unready(empty, "waiting")
+    alone.start(wait=False)
+    wait_unready(alone, "no leader")
+    # The command passes over the one that is starting, and needs none that is ready.
+    env = {"TIDEGATE_URL": f"{empty.http},{alone.http}"}
+    env |= {"TIDEGATE_CA_FILE": f"{c.certs}/ca.crt"} if c.tls else {}
+    assert "no_leader" in tide.run("tidegate", "status", "--json", status=None, env=env)
+
+
+@pytest.mark.slow
+def test_drain_ends_with_the_period_or_a_second_signal(cluster):
+    c = draining_cluster(cluster, 1)
+    node = c.participants[0]
+    with c.stall_load("t", "a", node):
+        node.signal(signal.SIGTERM)
+        wait_unready(node, "stopping")
+        node.stop()
+    assert "stopped" not in node.log()
+    node.set_option("drain_s", 1)
+    node.start()
+    with c.stall_load("t", "b", node):
+        assert node.stop() == 0
+    assert "drain expired" in node.log()
+
+
+@pytest.mark.slow
+def test_drain_refuses_clients_that_keep_coming(cluster):
+    c = draining_cluster(cluster, 1)
+    node = c.coordinators[0]
+    with tide.send(node.http, "POST", "/api/query/internal", {"Transfer-Encoding": "chunked"}) as s:
+        s.sendall(chunk(b'{"stmt":'))
+        node.get("/")  # a round trip, so the request above is running
+        node.signal(signal.SIGTERM)
+        wait_unready(node, "stopping")
+        wait_until("the port is closed", lambda: not node.ready())
+        s.sendall(chunk(b'"CREATE DATABASE e"}') + chunk(b""))
+        assert read_response(s).json()["code"] == 0
+    wait_stopped(node)
+
+
+@pytest.mark.slow
+def test_not_ready_while_a_transaction_lacks_it(cluster):
+    c = draining_cluster(cluster, 3)
+    first, second, third = c.participants
+    second.kill()
+    c.load_ok("t", "1\n2\n3\n4\n", node=first.http)
+    txn = c.precommit("t", "5\n", node=first.http)
+    with c.open_load("t") as finish:
+        second.start()
+        c.wait_repaired()
+        wait_unready(second, f"transaction {txn} ")
+        c.commit(txn)
+        wait_unready(second, f"transaction {txn + 1} ")
+        third.signal(signal.SIGTERM)  # too early, but the load has no quorum without it
+        wait_until("it waits", lambda: "is writing to it" in third.log())
+        assert finish(b"6\n").json()["Status"] == "Success"
+    wait_stopped(third)
+    c.load_ok("t", "7\n", node=first.http)
+    wait_until("it is ready", lambda: not second.why_unready())
+
+
+class Writers:
+    """Clients that choose a ready coordinator and never repeat a request."""
+
+    def __init__(self, c):
+        self.c = c
+        self.numbers = itertools.count()
+        self.acknowledged = []
+        self.stopping = False
+
+    def upload(self, address, number, headers, pauses):
+        """Sends the row after `pauses` empty lines. With Expect, a coordinator redirects."""
+        headers = {"Transfer-Encoding": "chunked", **headers}
+        with tide.send(address, "PUT", LOAD, headers) as sock:
+            if "Expect" in headers:
+                with sock.makefile("rb", buffering=0) as file:
+                    head = b"".join(iter(file.readline, b"\r\n")).decode()
+                if " 307 " in head:
+                    return self.upload(head.split("@")[1].split("/")[0], number, headers, pauses)
+                assert " 100 " in head, head
+            for _ in range(pauses):
+                sock.sendall(chunk(b"\n"))
+                time.sleep(0.1)
+            sock.sendall(chunk(b"%d\n" % number) + chunk(b""))
+            return read_response(sock).json()
+
+    def send(self, request):
+        """Calls request(address). Only a client that was stalled may find that its node has gone."""
+        while True:
+            node, asked = random.choice(self.c.coordinators), time.monotonic()
+            if node.why_unready():
+                continue
+            try:
+                return request(node.http)
+            except ConnectionRefusedError:
+                if time.monotonic() - asked < QUIET_S:
+                    raise
+
+    def load(self, redirects, two_phase, is_slow):
+        number = next(self.numbers)
+        headers = {"label": f"l{number}", "two_phase_commit": str(two_phase).lower()}
+        headers |= {"Expect": "100-continue"} if redirects else {}
+        pauses = random.randint(3, 12) if is_slow else 0
+        response = self.send(lambda address: self.upload(address, number, headers, pauses))
+        assert response.get("Status") == "Success", response
+        time.sleep(0.3 if is_slow else 0.02)
+        if two_phase:
+            txn = response["TxnId"]
+            response = self.send(lambda address: self.c.end_txn(txn, "commit", node=address))
+            assert response.get("status") == "Success", response
+        self.acknowledged.append(number)
+
+    def run(self, kind):
+        while not self.stopping:
+            self.load(*kind)
+
+
+@pytest.mark.slow
+def test_rolling_restart_fails_no_load(cluster):
+    c = draining_cluster(cluster, 3)
+    c.wait_probes()
+    writers = Writers(c)
+    kinds = list(itertools.product([False, True], repeat=3))
+
+    def roll(nodes):
+        for node in nodes:
+            node.signal(signal.SIGTERM)
+            wait_stopped(node)
+            node.start(wait=False)
+            wait_until(f"{node} is ready", lambda node=node: not node.why_unready())
+
+    with ThreadPoolExecutor(len(kinds) + 2) as pool:
+        running = [pool.submit(writers.run, kind) for kind in kinds]
+        try:
+            wait_until("loads run", lambda: len(writers.acknowledged) > 20)
+            # Kubernetes updates both sets at once. The leader goes last, so it has to hand over.
+            leader = c.leader()
+            coordinators = sorted(c.coordinators, key=lambda node: node is leader)
+            list(pool.map(roll, [c.participants, coordinators]))
+        finally:
+            writers.stopping = True
+    for writer in running:
+        writer.result()
+    assert any("leadership_handed_over" in node.log() for node in coordinators)
+    c.wait_published()
+    assert sorted(int(row[0]) for row in c.scan("t")) == sorted(writers.acknowledged)
+    assert {c.load_state(f"l{number}") for number in writers.acknowledged} == {"VISIBLE"}
