@@ -68,11 +68,11 @@ PROBLEM(leader_not_responding, WARNING, 0, "TidegateNoLeader",
     "runbook.md#coordinator-down")
 PROBLEM(coordinator_down, WARNING, 0, "TidegateNodeDown",
     "These coordinators do not respond. Loads and reads need a majority of the coordinators.",
-    "Start them; the end of the log says why one stopped. If its disk is lost, drop it, which needs a leader, and add one with a new ID.",
+    "Start them; the end of the log says why one stopped. If its disk is lost, start it with an empty one; with a configured ID, drop it and add one with a new ID.",
     "runbook.md#coordinator-down")
 PROBLEM(participant_down, WARNING, 0, "TidegateNodeDown",
     "These participants do not respond.",
-    "Start them; the end of the log says why one stopped. If its disk is lost, start it with --rejoin. If it is gone for good: tidegate node drop {participant}",
+    "Start them; the end of the log says why one stopped. If its disk is lost, start it with an empty one, and with --rejoin if it has a configured ID. If it is gone for good: tidegate node drop {participant}",
     "runbook.md#participant-down")
 PROBLEM(disk_full, WARNING, 0, "TidegateDiskFilling",
     "These nodes have less than disk_reserve_bytes free. A participant then stores no loads, and a coordinator does not lead.",

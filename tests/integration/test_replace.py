@@ -256,6 +256,44 @@ def test_interrupted_founding(unnumbered):
 
 
 @pytest.mark.slow
+def test_configured_ids_and_recovery(unnumbered):
+    c = unnumbered(3, 1)
+    first, second, third = c.coordinators
+    start_with_table(c)
+    c.load_ok("t", b"1\n")
+    c.wait_equal_states()
+
+    for node in c.coordinators:
+        node.kill()
+    for node in (first, third):
+        node.wipe()
+    tide.run("tidegate-coordinator", "--config", second.conf, "--recover-alone", "--accept-loss")
+    first.start(wait=False)
+    second.start()
+
+    def entry(number, node):
+        return f"{number}={node.name}.test:{port(node.raft)}:{port(node.rpc)}:{port(node.http)}"
+
+    c.coordinators = [first, second]
+    assert wait_voters(c, above=3) == [4, 2]
+
+    # One with a configured id joins, and later does without it.
+    third.set_option("coordinators", ",".join(map(entry, (4, 2, 9), (first, second, third))))
+    for name, value in (("coordinator_id", 9), ("join", "true"), ("bootstrap", "false")):
+        third.set_option(name, value)
+    start_and_wait_for(third, "join waiting")
+    tide.run("tidegate", "coordinator", "add", entry(9, third), "--url", c.address())
+    c.coordinators.append(third)
+    wait_voters(c)
+    for node in (first, third):
+        node.kill()
+    set_list([third], c.coordinators)
+    third.start()
+    c.load_eventually("t", b"2\n", {"label": "after"})
+    assert c.scan("t") == [["1"], ["2"]]
+
+
+@pytest.mark.slow
 def test_only_copy_is_not_replaced(unnumbered):
     c = unnumbered(1, 1)
     participant = c.participants[0]
