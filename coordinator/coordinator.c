@@ -190,7 +190,7 @@ static void on_removed(void *data)
              log_quote("no longer a member of the cluster; shutting down"));
     c->retires_log = coordinator_options_discover(c->options);
     /* One that was started after its removal is wanted, so its supervisor should start it again. */
-    coordinator_stop(c, c->retires_log && !c->had_leader ? EX_TEMPFAIL : 0);
+    coordinator_stop(c, c->retires_log && !c->core.was_member ? EX_TEMPFAIL : 0);
 }
 
 static int open_core(struct coordinator *c, struct tg_errmsg *msg)
@@ -292,7 +292,6 @@ static void on_tick(void *data)
     struct raft_node_stats raft;
 
     raft_node_stats(c->raft, &raft);
-    c->had_leader |= raft.leader != 0;
     c->core.dispatch.disk_free_bytes = raft.disk_free_bytes;
     c->core.dispatch.disk = (enum status_disk)raft.disk;
     coordinator_metrics_tick(c);

@@ -51,8 +51,7 @@ struct coordinator {
     struct founders members; /* as stored, or as reported on admission; may be empty */
     bool joins;              /* admitted to a cluster with an empty directory */
     bool founds;             /* a founder with an empty directory, without a configured id */
-    bool had_leader;
-    bool retires_log; /* it was removed, and its next start asks for a new id */
+    bool retires_log;        /* it was removed, and its next start asks for a new id */
     char raft_secret[OPTION_TEXT_BYTES + 20];
     struct raft_node *raft;
     struct rpc_network network;

@@ -65,7 +65,8 @@ struct coordinator_core {
 
     /* core_peers.c */
     struct peer_watch peers;
-    uint64_t peers_seen;                   /* coordinators.changes at the last update */
+    bool was_member;     /* since the start, it has led, or a leader has listed it */
+    uint64_t peers_seen; /* coordinators.changes at the last update */
     bool use_replicated[COORDINATORS_MAX]; /* per configured entry: prefer the replicated address */
     uint64_t address_check_ms, address_warning_ms; /* when they are next due */
 };

@@ -134,6 +134,7 @@ void core_peers_tick(struct coordinator_core *core)
 {
     memcpy(core->peers.message.cluster_uuid, consensus_state(core->env.consensus)->cluster_uuid,
            UUID_BYTES);
+    core->was_member |= consensus_is_leader(core->env.consensus);
     peer_watch_tick(&core->peers);
     check_addresses(core);
 }
@@ -142,10 +143,11 @@ void core_peers_tick(struct coordinator_core *core)
  * below a peer's next_id that is missing from its list has been removed. */
 static void on_peer_status(void *data, const struct msg_status_reply *status)
 {
-    const struct coordinator_core *core = data;
+    struct coordinator_core *core = data;
+    const bool is_listed = find(&status->coordinators, core->options.self) != NULL;
 
-    if (core->options.self < status->coordinators.next_id &&
-        find(&status->coordinators, core->options.self) == NULL)
+    core->was_member |= is_listed && status->leader == status->coordinator;
+    if (core->options.self < status->coordinators.next_id && !is_listed)
         core->env.removed(core->env.data);
 }
 
