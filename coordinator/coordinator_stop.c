@@ -147,10 +147,8 @@ void coordinator_check_readiness(struct coordinator *c)
                                           .state = consensus_state(consensus),
                                           .peers = &c->core.peers.table,
                                           .now_us = clock_monotonic_us(clock_system())};
-    struct tg_errmsg obstacle;
 
-    ready_check_coordinator(&view, &obstacle);
-    readiness_record(&c->readiness, obstacle.text, loop_now_ms(c->loop));
+    readiness_record(&c->readiness, ready_check_coordinator(&view), loop_now_ms(c->loop));
 }
 
 static const char *why_unready(void *data)

@@ -213,7 +213,7 @@ static bool is_voter(const struct state *state, uint64_t id)
 
 /* The leader's index is that of its last response, so a follower that keeps up has reached it. One that
  * lacks disk space cannot catch up, but still serves its clients. */
-static const char *find_obstacle(const struct coordinator_view *view)
+const char *ready_check_coordinator(const struct coordinator_view *view)
 {
     const struct peer_status *leader = peer_table_find(view->peers, view->leader);
 
@@ -234,11 +234,6 @@ static const char *find_obstacle(const struct coordinator_view *view)
     if (!view->is_leader && leader->omits_us)
         return "the leader has not reached it";
     return "";
-}
-
-void ready_check_coordinator(const struct coordinator_view *view, struct tg_errmsg *obstacle)
-{
-    snprintf(obstacle->text, sizeof obstacle->text, "%s", find_obstacle(view));
 }
 
 void ready_check_list_voters(const struct state *state, const struct peer_table *peers,

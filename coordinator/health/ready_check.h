@@ -36,8 +36,8 @@ struct coordinator_view {
     uint64_t now_us; /* monotonic */
 };
 
-/* Sets the obstacle, which is "" if there is none. */
-void ready_check_coordinator(const struct coordinator_view *view, struct tg_errmsg *obstacle);
+/* Returns the obstacle, a constant, or "" if there is none. */
+const char *ready_check_coordinator(const struct coordinator_view *view);
 /* For a leader: lists itself and the voters that it reaches. */
 void ready_check_list_voters(const struct state *state, const struct peer_table *peers,
                              uint64_t now_us, struct msg_status_reply *reply);

@@ -223,14 +223,6 @@ static void test_new_leader_prefers_participants_that_respond(void **state)
     assert_obstacle(beat(f, 2, PHASE_STOPPING), "on their way");
 }
 
-static const char *obstacle_of(const struct coordinator_view *view)
-{
-    static struct tg_errmsg obstacle;
-
-    ready_check_coordinator(view, &obstacle);
-    return obstacle.text;
-}
-
 static void test_coordinator(void **state)
 {
     struct fixture *f = *state;
@@ -245,28 +237,28 @@ static void test_coordinator(void **state)
     members->list[1] = (struct coordinator_record){.id = 2, .status = COORDINATOR_JOINING};
     peer_table_set(&peers, 2, &infos);
     peer_table_set(&leaders_peers, 1, &infos);
-    assert_obstacle(obstacle_of(&view), "no leader");
+    assert_obstacle(ready_check_coordinator(&view), "no leader");
     view.leader = 1;
-    assert_obstacle(obstacle_of(&view), "not responded");
+    assert_obstacle(ready_check_coordinator(&view), "not responded");
     ready_check_list_voters(view.state, &leaders_peers, 1, &status);
     peer_table_update(&peers, &status, 1);
-    assert_obstacle(obstacle_of(&view), "catching up");
+    assert_obstacle(ready_check_coordinator(&view), "catching up");
     view.applied_index = 9;
-    assert_obstacle(obstacle_of(&view), "not a voter");
+    assert_obstacle(ready_check_coordinator(&view), "not a voter");
     members->list[1].status = COORDINATOR_VOTING;
-    assert_obstacle(obstacle_of(&view), "not reached");
+    assert_obstacle(ready_check_coordinator(&view), "not reached");
     peer_table_update(&leaders_peers, &(struct msg_status_reply){.coordinator = 2}, 1);
     status.voter_count = 0;
     ready_check_list_voters(view.state, &leaders_peers, 1, &status);
     peer_table_update(&peers, &status, 1);
-    assert_none(obstacle_of(&view));
+    assert_none(ready_check_coordinator(&view));
     status.voter_count = 0; /* as from 0.1.0 */
     peer_table_update(&peers, &status, 1);
     view.applied_index = 1;
     view.disk = STATUS_DISK_FULL;
-    assert_none(obstacle_of(&view));
+    assert_none(ready_check_coordinator(&view));
     view.has_old_log = true;
-    assert_obstacle(obstacle_of(&view), "old copy");
+    assert_obstacle(ready_check_coordinator(&view), "old copy");
 
     assert_true(peer_table_can_lead(&leaders_peers, 2, 0, 1));
     peer_table_update(&leaders_peers,
