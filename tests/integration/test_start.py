@@ -194,7 +194,7 @@ def test_variables_of_a_server(role):
 
 def test_local_cluster_ignores_variables_that_would_break_it(cluster):
     env = {"DATA_DIR": "/missing", "HTTP_PORT": "1", "HOST": "192.0.2.1", "TLS_CA_FILE": "/missing"}
-    env |= {"ZONE": "inherited", "LOG_LEVEL": "loud"}
+    env |= {"REJOIN": "maybe", "ZONE": "inherited", "LOG_LEVEL": "loud"}
     info = ["log_level=info"]
     c = cluster(1, 1, info, info, env={f"TIDEGATE_{name}": value for name, value in env.items()})
     assert "inherited" in c.coordinators[0].get("/api/nodes").text()
