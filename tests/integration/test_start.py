@@ -55,6 +55,16 @@ def test_lifecycle(cluster):
         assert single.wait() == 1 and not coordinator.alive()
         assert "participant-1 was ended by signal 9" in single.output()
 
+    with SingleNode(c) as single, c.open_load("t") as finish:
+        ready = "tidegate", "status", "--ready", "--url", participant.http
+        wait_until("it is ready", lambda: participant.get("/api/ready").status == 200)
+        tide.run(*ready)
+        single.process.terminate()
+        wait_until("it drains", lambda: participant.get("/api/ready").status == 503)
+        tide.run(*ready, status=1)
+        assert finish(b"2\n").status == 200
+        assert single.wait() == 0
+
     with SingleNode(c) as single:
         participant.signal(signal.SIGSTOP)
         single.process.send_signal(signal.SIGINT)
