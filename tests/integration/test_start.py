@@ -90,7 +90,9 @@ def test_password_and_json_logs(cluster):
         # A client behind a mapped port is never sent to another address.
         auth = tide.basic_auth("root", "sesame")
         headers = {"Host": "mapped.example:1234", "Expect": "100-continue"}
-        load = tide.request(address, "PUT", "/api/d/t/_stream_load", b"1\n", headers, auth=auth)
+        load = tide.request(
+            address, "PUT", "/api/d/t/_stream_load", b"1\n", headers, follow=False, auth=auth
+        )
         assert load.status == 200 and load.json()["Status"] == "Success"
         assert tide.request(address, "GET", "/api/d/t/_scan", auth=auth).json() == {"k": 1}
         del headers["Expect"]
