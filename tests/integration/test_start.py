@@ -22,6 +22,7 @@ def arguments(node):
     return Path(f"/proc/{node.pid}/cmdline").read_text()
 
 
+@pytest.mark.slow
 def test_lifecycle(cluster):
     c = cluster(start=False, tls=False)
     os.makedirs(f"{c.folder}/lost+found")
