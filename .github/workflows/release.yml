@@ -1,0 +1,117 @@
+# SPDX-License-Identifier: Apache-2.0
+# For a tag vVERSION: builds and tests the package, the archive, the image and the chart, and publishes
+# them. Only the last job can write, and it runs none of the project's code.
+name: release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  build:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      # The oldest supported Debian, since the results need its glibc or a newer one.
+      image: debian:12
+      # As in test.yml. The tests in chroots also mount file systems.
+      options: --init --privileged --sysctl net.ipv6.conf.all.disable_ipv6=0
+    steps:
+      - name: Install make and git
+        run: |
+          apt-get update
+          apt-get install -y make git
+          git config --system safe.directory '*'
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Check that the tag names this version
+        run: grep -F "project(tidegate VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt
+      - run: make test
+      - run: make test-package test-dist
+      - run: mkdir release && cp build/*.deb build/dist/tidegate-* release
+      - uses: actions/upload-artifact@v4
+        with:
+          name: programs
+          path: release
+
+  containers:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          name: programs
+          path: build/programs
+      - name: Build the image from the tested archive
+        run: |
+          make image IMAGE=tidegate:release ARCHIVE='build/programs/*.tar.gz' \
+            IMAGE_FLAGS="--label org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+      - name: Load rows into the single node and into the cluster of compose.yaml
+        run: |
+          tar -xf build/programs/*.tar.gz -C build --strip-components=1
+          secret=$(openssl rand -hex 16)
+          export PATH=$PWD/build/bin:$PATH TIDEGATE_IMAGE=tidegate:release TIDEGATE_PASSWORD=$secret
+          export TIDEGATE_ROOT_PASSWORD=$secret TIDEGATE_CLUSTER_SECRET=$secret GRAFANA_PASSWORD=$secret
+
+          docker run --detach --name single --read-only --cap-drop all --env TIDEGATE_ROOT_PASSWORD \
+            --publish 127.0.0.1:8030:8030 tidegate:release
+          until [ "$(docker inspect --format '{{.State.Health.Status}}' single)" != starting ]; do sleep 1; done
+          docker inspect --format '{{.State.Health.Status}}' single | grep -x healthy
+          tests/package/load.sh
+          docker stop single
+
+          docker compose --file packaging/compose.yaml up --wait
+          tests/package/load.sh
+      - name: Save the image and package the chart
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          mkdir release
+          docker save tidegate:release | gzip >release/image.tar.gz
+          REPOSITORY=ghcr.io/${GITHUB_REPOSITORY,,} \
+            yq --inplace '.image.repository = strenv(REPOSITORY)' packaging/helm/tidegate/values.yaml
+          helm lint packaging/helm/tidegate
+          helm package packaging/helm/tidegate --version "$version" --app-version "$version" --destination release
+      - uses: actions/upload-artifact@v4
+        with:
+          name: containers
+          path: release
+
+  publish:
+    needs: containers
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions:
+      contents: write
+      packages: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+      GH_REPO: ${{ github.repository }}
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          merge-multiple: true
+      - name: Push the image
+        run: |
+          image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
+          docker load --input image.tar.gz
+          docker tag tidegate:release "$image"
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker push "$image"
+          docker inspect --format '{{index .RepoDigests 0}}' "$image" >tidegate-image.txt
+      - name: Create the release
+        run: |
+          sha256sum tidegate* >SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" --verify-tag --title "Tidegate ${GITHUB_REF_NAME#v}" \
+            --notes "See CHANGELOG.md. The image is \`$(cat tidegate-image.txt)\`." tidegate* SHA256SUMS
