@@ -38,6 +38,7 @@
 #   make test-bare     setup and demo in a minimal Debian chroot (root)
 #   make test-package  install the package and load into it in Debian 12 and 13 chroots (root)
 #   make test-dist     the same for the archive
+#   make test-containers  run the image and the Helm chart under podman (root)
 
 JOBS ?= $(shell nproc)
 # Stages that mostly wait come first, while the later ones are built. Chaos needs an idle machine.
@@ -196,6 +197,11 @@ test-dist: dist
 	for suite in bookworm trixie; do \
 	    scripts/test-bare 'tests/package/archive.sh /tmp/*.tar.gz' $$suite build/dist/* || exit; \
 	done
+
+.PHONY: test-containers
+test-containers: setup-test dist
+	scripts/setup bare image containers
+	$(PYTHON) tests/containers/run.py $(ARGS)
 
 clean:
 	rm -rf build-*

@@ -35,6 +35,13 @@ def test_source_patches_apply():
         subprocess.check_call(["patch", "-p1", "-sfF0", "--dry-run", "-i", patch], cwd=tide.SOURCE)
 
 
+def test_chart_has_the_version_of_the_programs():
+    """It is the default tag of the image."""
+    version = re.search(r"tidegate VERSION (\S+)", (tide.SOURCE / "CMakeLists.txt").read_text())[1]
+    chart = (tide.SOURCE / "packaging/helm/tidegate/Chart.yaml").read_text()
+    assert re.findall(r"^(?:version|appVersion): (.*)", chart, re.M) == [version] * 2
+
+
 def test_reliability_document():
     """In a row or list item, `path/file` is below tests/ and contains each `some_name` after it."""
     text = (tide.SOURCE / "docs/internals/reliability.md").read_text().split("## Test coverage")[1]

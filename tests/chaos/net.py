@@ -82,6 +82,10 @@ class Net:
         self.addresses[name] = address
         return address
 
+    def remove(self, name):
+        """Deletes a node's namespace. Its address is not used again."""
+        self._ip(f"link del v{self.addresses[name].split('.')[-1]}", f"netns del {name}")
+
     def _apply(self, names):
         for name in names:
             script = [f"add table {TABLE}", f"delete table {TABLE}", f"add table {TABLE}"]
