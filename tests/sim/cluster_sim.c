@@ -35,7 +35,8 @@ enum {
     STATEMENT_US_MAX = 5 * 1000 * 1000,
     PAUSE_INTERVAL_US = 3 * 1000 * 1000,
     SETTLE_US_MAX = 60 * 1000 * 1000,
-    SETTLE_STEP_US = 200 * 1000,
+    /* No multiple of a daemon's period, or each step could end while its entry is being replicated. */
+    SETTLE_STEP_US = 190 * 1000,
     COLLECT_US = 5 * 1000 * 1000,  /* time allowed for garbage collection */
     BALANCED_US = 4 * 1000 * 1000, /* time without a move; exceeds MOVE_IDLE_MS */
     REQUEST_US = 3 * 1000 * 1000,  /* time allowed for finding the leader */
