@@ -73,6 +73,8 @@ MESSAGE_DECLARE(msg_status, MSG_STATUS_FIELDS);
     F(ADDED(UINT(uint64_t)), founding)   /* 0 if the cluster was formed with configured ids */ \
     F(ADDED(UINT(uint64_t)), list_hash)  /* without an id: of its coordinators option */       \
     F(ADDED(RECORD(founders)), founders) /* only if the request has the nonce of one */        \
+    F(ADDED(RECORD(log_point)), applied)                                                       \
+    F(ADDED(UINT(uint64_t)), gaps_hash) /* of the log's gaps up to that point */               \
     F(ADDED(BOOL), is_stopping)                                                                \
     /* From a leader: itself and the voters that it reaches. */                                \
     F(ADDED(ARRAY(UINT(uint64_t), voter_count, COORDINATORS_MAX)), voters)

@@ -45,6 +45,8 @@ void peer_table_update(struct peer_table *peers, const struct msg_status_reply *
     peer->leader = status->leader;
     peer->applied_index = status->applied_index;
     peer->applied_us = status->last_timestamp_us;
+    peer->applied = status->applied;
+    peer->gaps_hash = status->gaps_hash;
     peer->disk = status->disk;
     peer->disk_free_bytes = status->disk_free_bytes;
     peer->log_check = status->log_check;

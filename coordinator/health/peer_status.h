@@ -33,6 +33,8 @@ struct peer_status {
     uint64_t leader;
     uint64_t applied_index;
     uint64_t applied_us; /* the timestamp of its state */
+    struct log_point applied;
+    uint64_t gaps_hash;
     enum status_disk disk;
     uint64_t disk_free_bytes;
     uint32_t alarms;

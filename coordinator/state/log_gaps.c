@@ -4,6 +4,9 @@
 
 #include <string.h>
 
+#include "common/base/checksum.h"
+#include "common/base/endian.h"
+
 RECORD_DEFINE(log_gap, LOG_GAP_FIELDS, );
 RECORD_DEFINE(log_gaps, LOG_GAPS_FIELDS, );
 
@@ -28,4 +31,13 @@ bool log_gaps_since(const struct log_gaps *gaps, uint64_t us, uint64_t *since_us
         i++;
     *since_us = i < gaps->count ? gaps->list[i].before_us : 0;
     return i < LOG_GAPS_MAX;
+}
+
+uint64_t log_gaps_hash(const struct log_gaps *gaps)
+{
+    uint8_t ends[LOG_GAPS_MAX][sizeof(uint64_t)];
+
+    for (uint32_t i = 0; i < gaps->count; i++)
+        store_u64le(ends[i], gaps->list[i].before_us);
+    return gaps->count > 0 ? checksum64(ends, gaps->count * sizeof *ends) : 0;
 }

@@ -27,5 +27,7 @@ void log_gaps_add(struct log_gaps *gaps, struct log_gap gap);
 /* Sets *since_us to the end of the last gap that begins before `us`, or to 0 if there is none. Returns
  * false if that gap may have been forgotten. */
 bool log_gaps_since(const struct log_gaps *gaps, uint64_t us, uint64_t *since_us);
+/* Equal on all nodes that have the same gaps; 0 without any. */
+uint64_t log_gaps_hash(const struct log_gaps *gaps);
 
 #endif

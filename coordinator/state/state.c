@@ -135,6 +135,20 @@ bool state_lacks_version(const struct state *state, tablet_id id, version_t vers
     return tablet != NULL ? version > tablet->table->committed : id >= state->next_tablet;
 }
 
+/* Each leader begins after a gap of its own, also two of the same term. The points tell until both logs have
+ * another gap, and the hashes from then on. */
+bool state_has_diverged(const struct state *state, const struct log_point *point,
+                        uint64_t gaps_hash)
+{
+    const struct log_point own = applied_point(state);
+
+    if (point->cluster != own.cluster || point->recoveries != own.recoveries ||
+        point->closed_us > own.closed_us)
+        return false;
+    return state_lacks_point(state, point) ||
+           (point->since_us == own.since_us && gaps_hash != log_gaps_hash(&state->gaps));
+}
+
 bool state_is_other_cluster(const struct state *state, const struct log_point *point)
 {
     return point->cluster != 0 && point->cluster != applied_point(state).cluster;

@@ -96,6 +96,10 @@ struct log_point state_log_point(const struct state *state);
 bool state_lacks_point(const struct state *state, const struct log_point *point);
 /* The same for a version that a replica has bound. */
 bool state_lacks_version(const struct state *state, tablet_id tablet, version_t version);
+/* True if a coordinator at this point, with this log_gaps_hash(), has applied entries that this log lacks.
+ * Nothing is known of one that is ahead. */
+bool state_has_diverged(const struct state *state, const struct log_point *point,
+                        uint64_t gaps_hash);
 bool state_is_other_cluster(const struct state *state, const struct log_point *point);
 
 /* True if a participant may delete the rowsets it has staged for this transaction (rule 10): the

@@ -62,6 +62,10 @@ PROBLEM(replicas_differ, CRITICAL, 0, "TidegateReplicasDiffer",
     "Replicas of these tables return different rows, and no majority agrees.",
     "Keep the logs, find the participant with the wrong rows, and rejoin it with an empty directory.",
     "runbook.md#replicas-differ")
+PROBLEM(coordinator_diverged, CRITICAL, 0, "",
+    "These coordinators have applied other log entries than the leader, because coordinators were started from old copies of their directories. If one of them leads, tables, labels and grants may change.",
+    "Stop them, and keep a copy of their directories. Then replace them like coordinators whose disks are lost.",
+    "runbook.md#a-coordinator-has-an-old-directory")
 PROBLEM(leader_not_responding, WARNING, 0, "TidegateNoLeader",
     "The leader did not report the status. It is busy, has just failed, or runs an older version.",
     "Try again, or ask it directly: tidegate status --url ADDRESS",

@@ -15,7 +15,7 @@ struct node_facts {
     uint64_t disk_free_bytes;
     uint32_t alarms; /* enum alarm */
     /* Coordinators only. */
-    bool votes, is_lagging, has_wrong_clock;
+    bool votes, is_lagging, has_wrong_clock, has_diverged;
 };
 
 /* A table, transaction or job that has some defect. */

@@ -74,6 +74,9 @@ static void add_coordinator(struct status_source *source, uint64_t id, const cha
         node->alarms = peer->alarms;
         node->is_lagging =
             source->facts.leader == context->self && peer->applied_index < source->applied[1];
+        node->has_diverged = source->facts.leader == context->self &&
+                             state_has_diverged(consensus_state(context->consensus), &peer->applied,
+                                                peer->gaps_hash);
         /* A slow response makes the peer's clock seem ahead, by up to the timeout. */
         (void)peer_status_clock_offset(peer, clock_wall_us(context->clock), now_us, &ahead_us);
         node->has_wrong_clock = ahead_us > PEER_CLOCK_AHEAD_US_MAX ||

@@ -326,6 +326,47 @@ static void test_versions_count_until_a_recovery(void **state)
     assert_false(state_lacks_version(log, tablet->id, committed + 1));
 }
 
+/* The status of coordinator 2, if it had applied these gaps. */
+static bool is_reported_diverged(const struct log_gaps *gaps, uint64_t closed_us)
+{
+    struct state *log = (struct state *)coordinator_scene_state(&f.scene);
+    const struct coordinator_infos members = {.count = 1, .list = {{.id = FAKE_CONSENSUS_ID + 1}}};
+    struct msg_status_reply status = {.coordinator = members.list[0].id,
+                                      .applied = state_log_point(log),
+                                      .gaps_hash = log_gaps_hash(gaps)};
+
+    status.applied.closed_us = closed_us;
+    status.applied.since_us = gaps->list[0].before_us;
+    log->coordinators.count = 1;
+    log->coordinators.list[0].id = status.coordinator;
+    peer_watch_set(&f.core.peers, &members);
+    peer_table_update(&f.core.peers.table, &status, clock_monotonic_us(&f.scene.clock.clock));
+    return status_source_facts(&f.core.status)->coordinators[0].has_diverged;
+}
+
+/* Both logs had a leader of the same term. Raft has kept the peer's entries, and appended this log's. */
+static void test_diverged_coordinator_is_reported(void **state)
+{
+    struct state *log = (struct state *)coordinator_scene_state(&f.scene);
+    const uint64_t us = point_after(0).closed_us;
+    struct log_gaps other = log->gaps;
+
+    (void)state;
+    log_gaps_add(&log->gaps, (struct log_gap){us, us + 200});
+    log->timestamp_us = us + 300;
+    assert_false(is_reported_diverged(&other, us));           /* behind */
+    assert_false(is_reported_diverged(&log->gaps, us + 400)); /* ahead */
+    assert_false(is_reported_diverged(&log->gaps, us + 300));
+    log_gaps_add(&other, (struct log_gap){us, us + 100});
+    assert_true(is_reported_diverged(&other, us + 300));
+
+    log_gaps_add(&log->gaps, (struct log_gap){us + 300, us + 500}); /* the next election */
+    log_gaps_add(&other, log->gaps.list[0]);
+    log->timestamp_us = us + 500;
+    assert_false(is_reported_diverged(&log->gaps, us + 500));
+    assert_true(is_reported_diverged(&other, us + 500));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -339,6 +380,7 @@ int main(void)
         TEST(test_lost_point_is_missed_whatever_the_time),
         TEST(test_point_before_a_gap_stays_until_it_is_checked),
         TEST(test_versions_count_until_a_recovery),
+        TEST(test_diverged_coordinator_is_reported),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -102,6 +102,8 @@ static void test_every_problem_is_reported(void **state)
     CASE(p[1].is_online = p[2].is_online = false, FINE " participant_down");
     assert_non_null(strstr(json, "tidegate node drop ID\""));
     CASE(f.log_is_old = true, "failing failing log_is_old");
+    CASE(c[1].has_diverged = true, FINE " coordinator_diverged");
+    CASE((f.log_is_old = true, c[1].has_diverged = true), "failing failing log_is_old");
     CASE((f.log_is_old = true, c[2].is_online = false), "failing failing log_is_old");
     assert_non_null(strstr(json, "\"id\":3,\"http\":\"\",\"condition\":\"down\""));
     CASE(f.participant_count = 0, "failing failing no_participants");
