@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Coordinator startup: lock the data directory, listen for RPC and HTTP, run the preflight check or wait to
- * join if the directory is empty, open the core on Raft and the network, then serve clients.
+/* Coordinator startup: lock the data directory, listen for RPC and HTTP, obtain an id or run the
+ * preflight check if the directory is empty, open the core on Raft and the network, then serve
+ * clients.
  *
  * Everything that uses the state runs on one event loop. libuv's thread pool only does Raft's disk I/O. */
 #include "coordinator/coordinator.h"
@@ -65,7 +66,7 @@ static struct daemon_options daemon_options_of(const struct coordinator_options 
 static int init_core(struct coordinator *c, struct tg_errmsg *msg)
 {
     struct coordinator_core_options options = {.self = c->id,
-                                               .founding = c->members.founding,
+                                               .bootstrap_id = c->members.bootstrap_id,
                                                .participant_lease_ms =
                                                    c->options->participant_lease_ms,
                                                .daemons = daemon_options_of(c->options)};
@@ -117,7 +118,7 @@ static struct raft_node_server raft_server_of(const struct coordinator_info *inf
 
 static void on_raft_blocks(void *probes, const char *reason)
 {
-    http_probes_stand_in(probes, reason);
+    http_probes_serve_in_background(probes, reason);
 }
 
 static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
@@ -137,12 +138,13 @@ static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
     for (uint32_t i = 0; i < configured->count; i++)
         options.servers[i] = raft_server_of(&configured->list[i]);
     options.bootstrap =
-        coordinator_options_discover(c->options) ? c->founds : c->options->bootstrap;
+        coordinator_options_discover(c->options) ? c->bootstraps : c->options->bootstrap;
     options.join = c->joins;
     /* Clusters with the same ids, addresses and secret must not mix their logs. */
     snprintf(c->raft_secret, sizeof c->raft_secret, "%s %016" PRIx64, c->options->cluster_secret,
-             c->members.founding);
-    options.cluster_secret = c->members.founding != 0 ? c->raft_secret : c->options->cluster_secret;
+             c->members.bootstrap_id);
+    options.cluster_secret =
+        c->members.bootstrap_id != 0 ? c->raft_secret : c->options->cluster_secret;
     options.election_timeout_ms = (unsigned)c->options->election_timeout_ms;
     options.heartbeat_ms = (unsigned)c->options->heartbeat_ms;
     options.snapshot_bytes = c->options->snapshot_bytes;
@@ -318,17 +320,17 @@ static void serve(struct coordinator *c)
 {
     struct tg_errmsg msg = {{0}};
 
-    http_probes_stand_in(&c->probes, "it is loading its Raft log");
+    http_probes_serve_in_background(&c->probes, "it is loading its Raft log");
     int err = open_raft(c, &msg);
     if (err == 0)
-        err = coordinator_id_settle(c, &msg);
+        err = coordinator_id_finish(c, &msg);
     if (err == 0)
         err = open_core(c, &msg);
     if (err == 0)
         err = open_frontend(c, &msg);
     if (err == 0)
         err = raft_node_start(c->raft, &msg);
-    http_probes_stand_in(&c->probes, NULL);
+    http_probes_serve_in_background(&c->probes, NULL);
     if (err == 0) {
         c->core.dispatch.in_cluster = c->handlers.hide_status || c->joins;
         c->handlers.phase = STATUS_SERVING;
@@ -356,7 +358,7 @@ static void preflight_done(void *data, int err, const char *reason)
         serve(c);
 }
 
-static void join_done(void *data, int err, const char *reason, const struct founders *members)
+static void join_done(void *data, int err, const char *reason, const struct member_list *members)
 {
     struct coordinator *c = data;
 
@@ -386,16 +388,16 @@ static int start_join(struct coordinator *c, struct tg_errmsg *msg)
                       join_done, c, &c->join, msg);
 }
 
-static void discovery_done(void *data, uint64_t id, const struct founders *members)
+static void discovery_done(void *data, uint64_t id, const struct member_list *members)
 {
     struct coordinator *c = data;
     struct tg_errmsg msg = {{0}};
 
     if (c->stopping)
         return;
-    c->founds = members->count > 0;
-    c->joins = !c->founds;
-    log_info("discovery", "%s id=%" PRIu64, c->founds ? "founder" : "admitted", id);
+    c->bootstraps = members->count > 0;
+    c->joins = !c->bootstraps;
+    log_info("discovery", "%s id=%" PRIu64, c->bootstraps ? "bootstrapping" : "admitted", id);
     int err = coordinator_id_claim(c, id, members, &msg);
     if (err == 0)
         err = init_core(c, &msg);
@@ -440,11 +442,11 @@ static int open_http_and_dir(struct coordinator *c, struct raft_dir *dir, struct
     struct tg_errmsg port_msg = {{0}};
     const int port_err = open_http(c, &port_msg);
 
-    http_probes_stand_in(&c->probes, "it is opening its data directory");
+    http_probes_serve_in_background(&c->probes, "it is opening its data directory");
     int err = data_dir_open(c->options->data_dir, &c->lock, c->raft_dir, msg);
     if (err == 0)
         err = raft_dir_inspect(c->raft_dir, dir, msg);
-    http_probes_stand_in(&c->probes, NULL);
+    http_probes_serve_in_background(&c->probes, NULL);
     return err != 0 || port_err == 0 ? err : tg_fail(msg, port_err, "%s", port_msg.text);
 }
 

@@ -3,14 +3,15 @@
  *
  * A directory that gets an id writes, in this order:
  *
- *     founders      if it is one
- *     lock          the id
- *     raft          the first configuration, if it is a founder
+ *     initial_members   if it is one
+ *     lock              the id
+ *     raft              the first configuration, if it is an initial member
  *     members
- *     join          deleted, with the nonce in it
+ *     join              deleted, with the nonce in it
  *
- * Only then does Raft start. Until the directory has a log, a restart ignores the id and asks again: with
- * the same nonce if Raft has never run, otherwise with a new one, which gets a new id (rule 30). */
+ * Only then does Raft start. Until the directory has a log, a restart ignores the id and asks
+ * again: with the same nonce if Raft has never run, otherwise with a new one, which gets a new id
+ * (rule 30). */
 #include <string.h>
 
 #include "common/base/log.h"
@@ -24,25 +25,25 @@ int coordinator_id_load(struct coordinator *c, bool has_log, struct tg_errmsg *m
     int err = 0;
 
     if (has_log)
-        err = members_file_read(dir, FOUNDERS_FILE, &c->handlers.founders, msg);
+        err = members_file_read(dir, INITIAL_MEMBERS_FILE, &c->handlers.initial_members, msg);
     else
-        err = data_dir_remove(dir, FOUNDERS_FILE, msg);
+        err = data_dir_remove(dir, INITIAL_MEMBERS_FILE, msg);
     if (err == 0 && !has_log && !discovers)
         err = data_dir_remove(dir, MEMBERS_FILE, msg);
     if (err == 0)
         err = members_file_read(dir, MEMBERS_FILE, &c->members, msg);
     if (c->members.members.count == 0)
-        c->members = c->handlers.founders;
+        c->members = c->handlers.initial_members;
     c->id = discovers ? 0 : c->options->coordinator_id;
     return err == 0 && discovers && has_log ? data_dir_owner(c->lock, &c->id, msg) : err;
 }
 
-int coordinator_id_claim(struct coordinator *c, uint64_t id, const struct founders *members,
+int coordinator_id_claim(struct coordinator *c, uint64_t id, const struct member_list *members,
                          struct tg_errmsg *msg)
 {
     uint64_t owner = 0;
     int err = members->count > 0
-                  ? members_file_write(c->options->data_dir, FOUNDERS_FILE, members, msg)
+                  ? members_file_write(c->options->data_dir, INITIAL_MEMBERS_FILE, members, msg)
                   : 0;
 
     if (err == 0)
@@ -56,15 +57,15 @@ int coordinator_id_claim(struct coordinator *c, uint64_t id, const struct founde
     return err;
 }
 
-int coordinator_id_settle(struct coordinator *c, struct tg_errmsg *msg)
+int coordinator_id_finish(struct coordinator *c, struct tg_errmsg *msg)
 {
     const bool discovers = coordinator_options_discover(c->options);
     int err = 0;
 
-    if ((c->joins || c->founds) && (discovers || c->members.founding != 0))
+    if ((c->joins || c->bootstraps) && (discovers || c->members.bootstrap_id != 0))
         err = members_file_write(c->options->data_dir, MEMBERS_FILE, &c->members, msg);
-    if (c->founds)
-        c->handlers.founders = c->members;
+    if (c->bootstraps)
+        c->handlers.initial_members = c->members;
     return err == 0 && discovers ? data_dir_remove(c->options->data_dir, "join", msg) : err;
 }
 
@@ -87,7 +88,7 @@ void coordinator_id_save_members(struct coordinator *c, const struct coordinator
     if (!coordinator_options_discover(c->options) || is_same_list(stored, members) ||
         members->next_id <= (stored->count > 0 ? stored->list[stored->count - 1].id : 0))
         return;
-    c->members = (struct founders){.founding = c->members.founding, .members = *members};
+    c->members = (struct member_list){.bootstrap_id = c->members.bootstrap_id, .members = *members};
     if (members_file_write(c->options->data_dir, MEMBERS_FILE, &c->members, &msg) != 0)
         log_warn("coordinator", "members_not_saved reason=%s", log_quote(msg.text));
 }

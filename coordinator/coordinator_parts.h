@@ -47,11 +47,11 @@ struct coordinator {
     struct preflight *preflight;
     struct join *join;
     struct discovery *discovery;
-    uint64_t id;             /* 0 until it has one */
-    struct founders members; /* as stored, or as reported on admission; may be empty */
-    bool joins;              /* admitted to a cluster with an empty directory */
-    bool founds;             /* a founder with an empty directory, without a configured id */
-    bool retires_log;        /* it was removed, and its next start asks for a new id */
+    uint64_t id;                /* 0 until it has one */
+    struct member_list members; /* as stored, or as reported on admission; may be empty */
+    bool joins;                 /* admitted to a cluster with an empty directory */
+    bool bootstraps;            /* an initial member, empty and without a configured id */
+    bool retires_log;           /* it was removed, and its next start asks for a new id */
     char raft_secret[OPTION_TEXT_BYTES + 20];
     struct raft_node *raft;
     struct rpc_network network;
@@ -74,18 +74,19 @@ struct coordinator {
     unsigned stop_pending; /* pending shutdown steps: servers, leadership transfer */
     bool transferring;
     bool transferred;
-    uint64_t transfer_due_ms; /* of the next attempt while draining */
+    uint64_t transfer_due_ms; /* of the next attempt during the drain */
     struct loop_timer *transfer_timer;
     int status;
 };
 
-/* coordinator_id.c: sets id, members and handlers.founders from the options and the locked directory. */
+/* coordinator_id.c: sets id, members and handlers.initial_members from the options and the locked
+ * directory. */
 int coordinator_id_load(struct coordinator *c, bool has_log, struct tg_errmsg *msg);
 /* Records the result of a discovery. Call it before Raft is opened. */
-int coordinator_id_claim(struct coordinator *c, uint64_t id, const struct founders *members,
+int coordinator_id_claim(struct coordinator *c, uint64_t id, const struct member_list *members,
                          struct tg_errmsg *msg);
-/* Call it after Raft is opened, and before it starts. */
-int coordinator_id_settle(struct coordinator *c, struct tg_errmsg *msg);
+/* Stores the members and deletes the nonce. Call it after Raft is opened, and before it starts. */
+int coordinator_id_finish(struct coordinator *c, struct tg_errmsg *msg);
 /* Stores a changed list of members. A failure is only logged. */
 void coordinator_id_save_members(struct coordinator *c, const struct coordinator_infos *members);
 /* coordinator_metrics.c: runs on the loop before each GET /metrics, so it must not block. */

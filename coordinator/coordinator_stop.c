@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Graceful shutdown. The drain hands leadership over, and serves clients until they have left
- * (common/http/http_probes.h). Then the ports close, then Raft, failing pending proposals, and finally the
- * remaining components. */
+ * (common/http/http_probes.h). Then the ports close, then Raft, failing pending proposals, and
+ * finally the remaining components. */
 #include "common/base/log.h"
 #include "coordinator/coordinator_parts.h"
 #include "coordinator/health/ready_check.h"

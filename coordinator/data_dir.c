@@ -101,8 +101,8 @@ int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_B
     int err = read_owner(*lock, &owner, msg);
     if (err != 0)
         return err;
-    private_dir_tighten(data_dir,
-                        (const char *[]){"lock", "join", "founders", "members", "raft", NULL});
+    private_dir_tighten(
+        data_dir, (const char *[]){"lock", "join", "initial_members", "members", "raft", NULL});
     snprintf(raft_dir, DATA_DIR_RAFT_BYTES, "%s/raft", data_dir);
     err = check_snapshot_format(raft_dir, msg);
     return err != 0 ? err : raft_dir_prepare(raft_dir, msg);

@@ -20,7 +20,8 @@ int data_dir_open(const char *path, int *lock, char raft_dir[DATA_DIR_RAFT_BYTES
  * a vote and log under a second id would count them twice. `fresh` means there is no Raft state, so
  * any previous owner is ignored. May return TG_IO. */
 int data_dir_claim(int lock, uint64_t id, bool fresh, struct tg_errmsg *msg);
-/* Reads the id of the owner of a directory that has a log. Returns TG_IO, or TG_REFUSED if there is none. */
+/* Reads the id of the owner of a directory that has a log. Returns TG_IO, or TG_REFUSED if there is
+ * none. */
 int data_dir_owner(int lock, uint64_t *id, struct tg_errmsg *msg);
 
 /* Deletes a file durably, if it exists. Returns TG_IO. */

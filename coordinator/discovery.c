@@ -36,9 +36,9 @@ struct discovery {
     struct poll polls[DISCOVERY_PEERS_MAX];
     bool ended;
     bool asking;
-    uint64_t asked_founding; /* of the leader's cluster */
-    uint64_t ask_ms;         /* not before this time */
-    uint64_t found_ms;       /* when to found a cluster, if nothing changes; or 0 */
+    uint64_t asked_bootstrap_id; /* of the leader's cluster */
+    uint64_t ask_ms;             /* not before this time */
+    uint64_t bootstrap_ms;       /* when to bootstrap, if nothing changes; or 0 */
     struct tg_errmsg reason, logged;
     uint64_t logged_ms;
 };
@@ -58,7 +58,7 @@ static void add_peer(struct discovery *d, const char *rpc)
     tg_fail(&peer->error, TG_BUSY, "connecting");
 }
 
-static void finish(struct discovery *d, uint64_t id, const struct founders *members)
+static void finish(struct discovery *d, uint64_t id, const struct member_list *members)
 {
     d->ended = true;
     loop_timer_stop(d->timer);
@@ -133,7 +133,7 @@ void discovery_status(struct discovery *d, const struct msg_status *request,
 
 /* ---- asking the leader ---- */
 
-static void on_entry(void *data, const struct rpc_reply *reply)
+static void on_assigned(void *data, const struct rpc_reply *reply)
 {
     struct discovery *d = data;
     struct msg_coordinator_reply response;
@@ -149,8 +149,8 @@ static void on_entry(void *data, const struct rpc_reply *reply)
     }
     if (msg_coordinator_reply_decode(reply->header, &response) != 0 || !response.admitted)
         return;
-    const struct founders members = {.founding = d->asked_founding,
-                                     .members = response.coordinators};
+    const struct member_list members = {.bootstrap_id = d->asked_bootstrap_id,
+                                        .members = response.coordinators};
     for (uint32_t i = 0; i < members.members.count && !d->ended; i++)
         if (strcmp(members.members.list[i].rpc, d->view.own.rpc) == 0)
             finish(d, members.members.list[i].id, &members);
@@ -158,7 +158,8 @@ static void on_entry(void *data, const struct rpc_reply *reply)
 
 static void ask(struct discovery *d, uint32_t leader)
 {
-    struct msg_coordinator message = {.action = COORDINATOR_ADMIN_ENTER, .nonce = d->view.nonce};
+    struct msg_coordinator message = {.action = COORDINATOR_ADMIN_ASSIGN_ID,
+                                      .nonce = d->view.nonce};
     struct buf header = BUF_INIT;
 
     if (d->asking || loop_now_ms(d->loop) < d->ask_ms)
@@ -167,9 +168,9 @@ static void ask(struct discovery *d, uint32_t leader)
     memcpy(message.rpc, d->view.own.rpc, sizeof message.rpc);
     memcpy(message.http, d->view.own.http, sizeof message.http);
     msg_coordinator_encode(&message, &header);
-    d->asked_founding = d->view.peers[leader].status.founding;
+    d->asked_bootstrap_id = d->view.peers[leader].status.bootstrap_id;
     d->asking = true;
-    if (!call(d, leader, MSG_COORDINATOR, &header, ASK_TIMEOUT_MS, on_entry, d))
+    if (!call(d, leader, MSG_COORDINATOR, &header, ASK_TIMEOUT_MS, on_assigned, d))
         d->asking = false;
 }
 
@@ -193,18 +194,18 @@ static void on_timer(void *data)
     struct discovery_plan plan;
 
     discovery_plan(&d->view, &plan);
-    if (plan.action != DISCOVERY_FOUND)
-        d->found_ms = 0;
-    else if (d->found_ms == 0)
-        d->found_ms = now_ms + d->options.options->bootstrap_wait_s * 1000;
+    if (plan.action != DISCOVERY_BOOTSTRAP)
+        d->bootstrap_ms = 0;
+    else if (d->bootstrap_ms == 0)
+        d->bootstrap_ms = now_ms + d->options.options->bootstrap_wait_s * 1000;
     if (plan.action == DISCOVERY_ADOPT ||
-        (plan.action == DISCOVERY_FOUND && now_ms >= d->found_ms)) {
-        finish(d, founders_find(&plan.founders, d->view.nonce), &plan.founders);
+        (plan.action == DISCOVERY_BOOTSTRAP && now_ms >= d->bootstrap_ms)) {
+        finish(d, initial_member_id(&plan.initial_members, d->view.nonce), &plan.initial_members);
         return;
     }
     if (plan.action == DISCOVERY_ASK)
         ask(d, plan.peer);
-    else if (plan.action == DISCOVERY_FOUND)
+    else if (plan.action == DISCOVERY_BOOTSTRAP)
         tg_fail(&d->reason, TG_BUSY,
                 "forming a new cluster, unless a node of an earlier one calls within "
                 "bootstrap_wait_s");

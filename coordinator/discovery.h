@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Obtains an id for a coordinator that has no log and no configured id. It polls the other coordinators, and
- * does what membership/discovery_plan.h decides. It never gives up. Loop thread only. */
+/* Obtains an id for a coordinator that has no log and no configured id. It polls the other
+ * coordinators, and does what membership/discovery_plan.h decides. It never gives up. Loop thread
+ * only. */
 #ifndef TG_COORDINATOR_DISCOVERY_H
 #define TG_COORDINATOR_DISCOVERY_H
 
@@ -15,19 +16,21 @@ struct discovery_options {
     uint64_t nonce;
     bool was_member;                        /* the data directory has had an id */
     const struct coordinator_infos *former; /* the members that it knew then */
-    /* Called once, from the loop. With nonces, `members` are the founders, and this node has to bootstrap
-     * Raft with them. Without, it has been added to them. */
-    void (*done)(void *data, uint64_t id, const struct founders *members);
+    /* Called once, from the loop. With nonces, `members` are the initial members, and this node has
+     * to bootstrap Raft with them. Without, it has been added to them. */
+    void (*done)(void *data, uint64_t id, const struct member_list *members);
     void *data;
 };
 
-/* Returns TG_INVALID or TG_TOO_LARGE for invalid options. */
+/* Copies `options`; options->options must outlive the discovery. Returns TG_INVALID or TG_TOO_LARGE
+ * for invalid options. */
 int discovery_start(struct loop *loop, const struct discovery_options *options,
                     struct discovery **discovery, struct tg_errmsg *msg);
 /* Takes note of who sent a MSG_STATUS, and fills in the response. */
 void discovery_status(struct discovery *discovery, const struct msg_status *request,
                       struct msg_status_reply *reply);
-/* What it waits for, and what the operator can do. The text changes in place until discovery_close. */
+/* What it waits for, and what the operator can do. The text changes in place until
+ * discovery_close. */
 const char *discovery_reason(const struct discovery *discovery);
 /* Accepts NULL. Must not be called from `done`. */
 void discovery_close(struct discovery *discovery);

@@ -47,7 +47,7 @@ struct join_peer {
     struct join *join;
     uint64_t id;
     char rpc[ADDRESS_BYTES];
-    uint64_t founding;
+    uint64_t bootstrap_id;
     bool in_flight;
 };
 
@@ -62,11 +62,12 @@ struct join {
     uint64_t logged_ms;
     uint32_t count;
     struct join_peer peers[JOIN_PEERS_MAX];
-    void (*done)(void *data, int err, const char *reason, const struct founders *members);
+    void (*done)(void *data, int err, const char *reason, const struct member_list *members);
     void *data;
 };
 
-static void finish(struct join *join, int err, const char *reason, const struct founders *members)
+static void finish(struct join *join, int err, const char *reason,
+                   const struct member_list *members)
 {
     join->finished = true;
     loop_timer_stop(join->timer);
@@ -102,7 +103,8 @@ static void on_join_response(void *data, const struct rpc_reply *reply)
         return;
     if (response.admitted) {
         finish(join, 0, "",
-               &(struct founders){.founding = peer->founding, .members = response.coordinators});
+               &(struct member_list){.bootstrap_id = peer->bootstrap_id,
+                                     .members = response.coordinators});
         return;
     }
     uint64_t now = loop_now_ms(join->loop);
@@ -133,7 +135,7 @@ static void on_status(void *data, const struct rpc_reply *reply)
     if (status.leader == 0 || status.leader != status.coordinator ||
         (client = rpc_pool_client(&join->pool, peer->id, peer->rpc, NULL)) == NULL)
         return;
-    peer->founding = status.founding;
+    peer->bootstrap_id = status.bootstrap_id;
     msg_coordinator_encode(&message, &header);
     peer->in_flight = true;
     rpc_client_call(client, MSG_COORDINATOR, slice_of(header.data, header.len), slice_of(NULL, 0),
@@ -161,7 +163,7 @@ static void poll_peers(void *data)
 int join_start(struct loop *loop, const struct dispatch *dispatch, const char *secret,
                uint64_t nonce,
                void (*done)(void *data, int err, const char *reason,
-                            const struct founders *members),
+                            const struct member_list *members),
                void *data, struct join **join, struct tg_errmsg *msg)
 {
     struct join *j = tg_must_calloc(1, sizeof *j);

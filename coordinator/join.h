@@ -28,7 +28,7 @@ int join_nonce(const char *data_dir, uint64_t id, struct random_source *random, 
 int join_start(struct loop *loop, const struct dispatch *dispatch, const char *secret,
                uint64_t nonce,
                void (*done)(void *data, int err, const char *reason,
-                            const struct founders *members),
+                            const struct member_list *members),
                void *data, struct join **join, struct tg_errmsg *msg);
 /* Cancels the join if it is in progress. Accepts NULL. Must not be called from `done`. */
 void join_close(struct join *join);

@@ -12,7 +12,7 @@
 _Static_assert(ADDRESS_BYTES == 264, "the widths of sscanf");
 enum { FILE_BYTES = 32 + COORDINATORS_MAX * (48 + 3 * ADDRESS_BYTES) };
 
-int members_file_read(const char *data_dir, const char *name, struct founders *list,
+int members_file_read(const char *data_dir, const char *name, struct member_list *list,
                       struct tg_errmsg *msg)
 {
     char text[FILE_BYTES];
@@ -25,7 +25,7 @@ int members_file_read(const char *data_dir, const char *name, struct founders *l
     if (code != 0)
         return tg_fail(msg, TG_IO, "could not read \"%s/%s\": %s", data_dir, name, strerror(code));
     const char *line = strtok_r(text, "\n", &save);
-    bool valid = line != NULL && sscanf(line, "%16" SCNx64, &list->founding) == 1;
+    bool valid = line != NULL && sscanf(line, "%16" SCNx64, &list->bootstrap_id) == 1;
     while (valid && (line = strtok_r(NULL, "\n", &save)) != NULL) {
         struct coordinator_info *info = &list->members.list[list->count];
 
@@ -37,12 +37,12 @@ int members_file_read(const char *data_dir, const char *name, struct founders *l
     return valid ? 0 : tg_fail(msg, TG_CORRUPT, "\"%s/%s\" is corrupt", data_dir, name);
 }
 
-int members_file_write(const char *data_dir, const char *name, const struct founders *list,
+int members_file_write(const char *data_dir, const char *name, const struct member_list *list,
                        struct tg_errmsg *msg)
 {
     struct buf text = BUF_INIT;
 
-    buf_printf(&text, "%016" PRIx64 "\n", list->founding);
+    buf_printf(&text, "%016" PRIx64 "\n", list->bootstrap_id);
     for (uint32_t i = 0; i < list->members.count; i++) {
         const struct coordinator_info *info = &list->members.list[i];
 

@@ -1,24 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The lists of coordinators in a data directory. With ids in the options, the list is there instead.
+/* The lists of coordinators in a data directory. With ids in the options, the list is there
+ * instead.
  *
- *     founders   those that formed the cluster, with their nonces; written before Raft is bootstrapped
- *     members    the latest known, by which a node finds the others before it has applied its log
+ *     initial_members   those that formed the cluster, with their nonces; written before Raft's log
+ *     members           the latest known, to find the others before the log is applied
  *
- * Both are text: the founding number, then one line "id nonce raft rpc http" per coordinator. */
+ * Both are text: the bootstrap id, then one line "id nonce raft rpc http" per coordinator. */
 #ifndef TG_COORDINATOR_MEMBERS_FILE_H
 #define TG_COORDINATOR_MEMBERS_FILE_H
 
 #include "common/base/err.h"
 #include "common/proto/msg_status.h"
 
-#define FOUNDERS_FILE "founders"
-#define MEMBERS_FILE  "members"
+#define INITIAL_MEMBERS_FILE "initial_members"
+#define MEMBERS_FILE         "members"
 
 /* The list is empty if the file does not exist. Returns TG_IO or TG_CORRUPT. */
-int members_file_read(const char *data_dir, const char *name, struct founders *list,
+int members_file_read(const char *data_dir, const char *name, struct member_list *list,
                       struct tg_errmsg *msg);
 /* Atomic and durable. Returns TG_IO or TG_NOMEM. */
-int members_file_write(const char *data_dir, const char *name, const struct founders *list,
+int members_file_write(const char *data_dir, const char *name, const struct member_list *list,
                        struct tg_errmsg *msg);
 
 /* Lists `own`, and those of `stored` that have neither its id nor the address of a newer one. */

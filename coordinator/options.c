@@ -57,9 +57,9 @@ const struct config_option coordinator_option_table[] = {
 
     TEXT(coordinators, "",
          "Comma-separated host[:rpc_port] entries; the cluster then assigns ids, and adds and "
-         "replaces "
-         "coordinators by itself. Or id=host:raft_port:rpc_port:http_port entries, including this "
-         "coordinator. List every member of a new cluster; afterwards the cluster maintains the "
+         "replaces coordinators by itself. Or id=host:raft_port:rpc_port:http_port entries, "
+         "including this coordinator. List every member of a new cluster; afterwards the cluster "
+         "maintains the "
          "list itself. Empty means a single coordinator.",
          "Cluster"),
     FLAG(bootstrap, "false", "Form a new cluster if all coordinators have empty data directories.",

@@ -86,8 +86,9 @@ bool coordinator_options_discover(const struct coordinator_options *options);
 int coordinator_options_peers(const struct coordinator_options *options,
                               char out[COORDINATORS_MAX][ADDRESS_BYTES], uint32_t *count,
                               struct tg_errmsg *msg);
-/* Parses a coordinators option with ids, which must include this node. For any other, returns one entry
- * built from advertise_host, the port options and coordinator_id. Returns TG_INVALID on failure. */
+/* Parses a coordinators option with ids, which must include this node. For any other, returns one
+ * entry built from advertise_host, the port options and coordinator_id. Returns TG_INVALID on
+ * failure. */
 int coordinator_options_addresses(const struct coordinator_options *options,
                                   struct coordinator_info out[COORDINATORS_MAX], uint32_t *count,
                                   struct tg_errmsg *msg);

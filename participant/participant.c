@@ -2,8 +2,9 @@
 /* The participant's process: its core (core.h), its ports, and the services behind them.
  *
  * One event loop runs HTTP, RPC and heartbeats. Loads and reads run on worker threads and post to
- * the loop. After the drain (common/http/http_probes.h), shutdown stops accepting requests, cancels loads, reads and coordinator calls, joins
- * the workers (off the loop, which they may still need), stops the loop and closes the store. */
+ * the loop. After the drain (common/http/http_probes.h), shutdown stops accepting requests, cancels
+ * loads, reads and coordinator calls, joins the workers (off the loop, which they may still need),
+ * stops the loop and closes the store. */
 #include "participant/participant.h"
 
 #include <inttypes.h>
@@ -408,9 +409,9 @@ static int open_http_and_core(struct participant *p, struct tg_errmsg *msg)
     struct tg_errmsg port_msg = {{0}};
     const int port_err = open_http(p, &port_msg);
 
-    http_probes_stand_in(&p->probes, "it is opening its store");
+    http_probes_serve_in_background(&p->probes, "it is opening its store");
     const int err = open_core(p, msg);
-    http_probes_stand_in(&p->probes, NULL);
+    http_probes_serve_in_background(&p->probes, NULL);
     return err != 0 || port_err == 0 ? err : tg_fail(msg, port_err, "%s", port_msg.text);
 }
 

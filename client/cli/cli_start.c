@@ -56,7 +56,8 @@ static bool logs_json(const struct start_call *call)
 
 /* ---- settings ---- */
 
-/* The servers receive the password in their environment, so it is neither stored nor shown by ps. */
+/* The servers receive the password in their environment, so it is neither stored nor shown by
+ * ps. */
 static int read_password(struct start_call *call, struct tg_errmsg *msg)
 {
     const char *file =

@@ -2,7 +2,8 @@
 /* The directory of a local cluster.
  *
  *   DIR/cluster.json                     nodes, process ids, addresses
- *   DIR/lock                             held while a command uses the directory; not empty if that is `start`
+ *   DIR/lock                             held while a command uses the directory;
+ *                                        not empty if that is `start`
  *   DIR/forming                          exists until the cluster is first ready
  *   DIR/certs/                           with TLS: the CA, and one certificate for all nodes
  *   DIR/coordinator-1/coordinator.conf   data/   log   pid
@@ -77,8 +78,8 @@ struct cluster_plan {
  * TG_TOO_LARGE. Close the cluster also after an error. */
 int cluster_dir_open(const char *path, bool make, struct cluster *cluster, struct tg_errmsg *msg);
 void cluster_dir_close(struct cluster *cluster);
-/* For `tidegate start`. Until the close, other commands fail at once instead of waiting for the lock.
- * Nodes are started as children that log to stderr and die with this process. */
+/* For `tidegate start`. Until the close, other commands fail at once instead of waiting for the
+ * lock. Nodes are started as children that log to stderr and die with this process. */
 void cluster_dir_set_foreground(struct cluster *cluster);
 
 /* Creates the node directories, configuration files with a random secret, and cluster.json. */
@@ -87,11 +88,11 @@ int cluster_dir_make(struct cluster *cluster, const struct cluster_plan *plan,
 /* Creates one node's directories and configuration file. */
 int cluster_dir_write_node(const struct cluster *cluster, const struct cluster_node *node,
                            const struct buf *conf, struct tg_errmsg *msg);
-/* Sets plan->port_offset from the value of --port-offset, unless that is NULL. "auto" finds an offset
- * whose ports are all free. Errors: TG_INVALID, TG_NOT_FOUND. */
+/* Sets plan->port_offset from the value of --port-offset, unless that is NULL. "auto" finds an
+ * offset whose ports are all free. Errors: TG_INVALID, TG_NOT_FOUND. */
 int cluster_dir_parse_offset(const char *text, struct cluster_plan *plan, struct tg_errmsg *msg);
-/* Writes the nodes' ports to their files and to cluster.json, unless they are unchanged, and makes all
- * of these durable. */
+/* Writes the nodes' ports to their files and to cluster.json, unless they are unchanged, and makes
+ * all of these durable. */
 int cluster_dir_save_ports(const struct cluster *cluster, struct tg_errmsg *msg);
 /* Names a node and assigns its ports. */
 void cluster_dir_set_node(struct cluster_node *node, bool is_coordinator, unsigned id,

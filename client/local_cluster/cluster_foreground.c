@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Supervises the nodes of a local cluster. Signals are blocked and then waited for, which also works
- * as PID 1, where the kernel discards those that have their default action. */
+/* Supervises the nodes of a local cluster. Signals are blocked and then waited for, which also
+ * works as PID 1, where the kernel discards those that have their default action. */
 #include "client/local_cluster/cluster_foreground.h"
 
 #include <signal.h>
@@ -96,8 +96,8 @@ static void on_signal(struct supervisor *s, int number)
     }
 }
 
-/* Starts the next node once the previous one serves, so that it has no failed attempts to log. There is
- * no deadline: recovery takes as long as it takes. */
+/* Starts the next node once the previous one serves, so that it has no failed attempts to log.
+ * There is no deadline: recovery takes as long as it takes. */
 static void continue_start(struct supervisor *s)
 {
     struct cluster *cluster = s->cluster;

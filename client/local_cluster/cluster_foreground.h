@@ -12,12 +12,13 @@ struct cluster_foreground {
     void *data;
 };
 
-/* Starts the nodes in order and waits. SIGINT or SIGTERM stops them in reverse order, and a second one
- * kills them. SIGHUP is passed on with TLS, and otherwise stops them too. If a node exits, the others
- * are stopped. No node runs on return, and the signals stay blocked. Call it before starting threads.
+/* Starts the nodes in order and waits. SIGINT or SIGTERM stops them in reverse order, and a second
+ * one kills them. SIGHUP is passed on with TLS, and otherwise stops them too. If a node exits, the
+ * others are stopped. No node runs on return, and the signals stay blocked. Call it before starting
+ * threads.
  *
- * Returns 0 after a clean stop. Errors: TG_CLOSED (a node exited), TG_CANCELED (they were killed), and
- * those of cluster_node_start. */
+ * Returns 0 after a clean stop. Errors: TG_CLOSED (a node exited), TG_CANCELED (they were killed),
+ * and those of cluster_node_start. */
 int cluster_foreground_run(struct cluster *cluster, const struct cluster_foreground *options,
                            struct tg_errmsg *msg);
 

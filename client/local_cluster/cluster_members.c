@@ -49,8 +49,8 @@ static bool slot_is_used(const struct cluster *cluster, const struct cluster_nod
     return false;
 }
 
-/* Chooses the first unused slot in the cluster's port range. The last node gives the offset, because
- * `tidegate start` can change the ports of the first. */
+/* Chooses the first unused slot in the cluster's port range. The last node gives the offset,
+ * because `tidegate start` can change the ports of the first. */
 static int choose_ports(const struct cluster *cluster, struct cluster_node *node,
                         struct tg_errmsg *msg)
 {

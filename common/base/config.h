@@ -62,8 +62,8 @@ void config_name_variables(const struct config_option *options, size_t count,
                            struct tg_errmsg *msg);
 /* Logs each variable that is not an option's, but resembles one. */
 void config_warn_of_typos(const struct config_option *options, size_t count);
-/* Parses --name value, --name=value and, for booleans, --name. Flags override the environment, which
- * overrides `--config FILE`. `--help` and `--version` set *help and *version.
+/* Parses --name value, --name=value and, for booleans, --name. Flags override the environment,
+ * which overrides `--config FILE`. `--help` and `--version` set *help and *version.
  *
  * A CONFIG_SECRET is replaced by the content of NAME_file, unless it overrides that option. It is
  * overwritten in argv. */

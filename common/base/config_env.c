@@ -81,7 +81,8 @@ void config_name_variables(const struct config_option *options, size_t count, st
     }
 }
 
-/* Stricter than the suggestion for an unknown flag, because most unknown variables are not typos. */
+/* Stricter than the suggestion for an unknown flag, because most unknown variables are not
+ * typos. */
 static bool resembles(const char *option, const char *name)
 {
     const size_t len = strlen(name);

@@ -118,7 +118,8 @@ int config_read_flags(const struct config_option *options, size_t count, int arg
         return err;
     if (err == 0 && reader.file != NULL)
         err = config_read_file(options, count, reader.file, into, msg);
-    /* Also after an error, so that it is reported in the log format that the environment asks for. */
+    /* Also after an error, so that it is reported in the log format that the environment asks
+     * for. */
     const int variables = config_read_environment(options, count, into, err == 0 ? msg : NULL);
     err = err != 0 ? err : variables;
     /* Apply the flags again so that they override the rest. */

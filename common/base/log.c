@@ -52,7 +52,8 @@ void log_set_sink(void (*new_sink)(void *data, enum log_level level, const char 
     pthread_mutex_unlock(&lock);
 }
 
-/* Libraries, assertions and fatal errors print to the stream stderr. Its lock protects `pending`. */
+/* Libraries, assertions and fatal errors print to the stream stderr. Its lock protects
+ * `pending`. */
 static ssize_t convert_stderr(void *data, const char *bytes, size_t len)
 {
     static char pending[LOG_LINE_BYTES];

@@ -9,8 +9,8 @@ enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARN, LOG_ERROR };
 
 struct tg_errmsg;
 
-/* Applies the options log_level and log_format. For JSON it also replaces the stream stderr with one
- * that converts each line. Call once, before starting threads. Errors: TG_INVALID, TG_NOMEM. */
+/* Applies the options log_level and log_format. For JSON it also replaces the stream stderr with
+ * one that converts each line. Call once, before starting threads. Errors: TG_INVALID, TG_NOMEM. */
 int log_configure(const char *program, const char *level, const char *format,
                   struct tg_errmsg *msg);
 /* Drops lines below this level. The default is LOG_INFO. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The two formats of a log line. Nothing here allocates or takes the log's lock, so it also serves a
- * process that is out of memory or has crashed. Everything else uses log.h. */
+/* The two formats of a log line. Nothing here allocates or takes the log's lock, so it also serves
+ * a process that is out of memory or has crashed. Everything else uses log.h. */
 #ifndef TG_COMMON_BASE_LOG_LINE_H
 #define TG_COMMON_BASE_LOG_LINE_H
 

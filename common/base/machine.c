@@ -61,8 +61,8 @@ static void read_v1_cpu(struct walk *walk)
                read_number(walk, "cpu.cfs_period_us", false));
 }
 
-/* In a container without its own cgroup namespace, the group is mounted as the root and its path does not
- * exist. Walking up to the root covers that too. */
+/* In a container without its own cgroup namespace, the group is mounted as the root and its path
+ * does not exist. Walking up to the root covers that too. */
 static void walk_up(struct walk *walk, const char *mount, const char *group,
                     void (*read_group)(struct walk *walk))
 {

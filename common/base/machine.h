@@ -9,8 +9,8 @@
 
 /* The lower of physical memory and the control group's limit, in bytes. */
 uint64_t machine_memory(void);
-/* The lower of the CPUs in the affinity mask, which the kernel restricts to the cpuset, and the control
- * group's quota. At least 1. It reads files, so keep the result. */
+/* The lower of the CPUs in the affinity mask, which the kernel restricts to the cpuset, and the
+ * control group's quota. At least 1. It reads files, so keep the result. */
 unsigned machine_cpus(void);
 
 /* Reads a file into `text`, NUL-terminated and truncated to `size`. Returns false if it cannot. */
@@ -22,8 +22,8 @@ struct cgroup_limits {
     uint64_t cpus; /* the quota, rounded up */
 };
 
-/* The lowest limits of the process's control group and its ancestors, version 2 or 1. See cgroups(7).
- * Does no I/O of its own. */
+/* The lowest limits of the process's control group and its ancestors, version 2 or 1. See
+ * cgroups(7). Does no I/O of its own. */
 struct cgroup_limits machine_cgroup_limits(machine_read_file *read_file, void *data);
 
 #endif

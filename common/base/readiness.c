@@ -5,11 +5,11 @@
 #include <stdio.h>
 #include <sys/param.h>
 
-void readiness_record(struct readiness *readiness, const char *obstacle, uint64_t now_ms)
+void readiness_record(struct readiness *readiness, const char *reason, uint64_t now_ms)
 {
-    snprintf(readiness->obstacle.text, sizeof readiness->obstacle.text, "%s", obstacle);
+    snprintf(readiness->reason.text, sizeof readiness->reason.text, "%s", reason);
     readiness->checked_ms = now_ms;
-    if (obstacle[0] != '\0')
+    if (reason[0] != '\0')
         return;
     readiness->was_ready = true;
     readiness->passed_ms = now_ms;
@@ -21,7 +21,7 @@ const char *readiness_reason(const struct readiness *readiness, const char *unch
     if (readiness->was_ready && now_ms - readiness->passed_ms <= readiness->grace_ms)
         return NULL;
     const bool is_recent = now_ms - readiness->checked_ms <= readiness->grace_ms;
-    return is_recent && readiness->obstacle.text[0] != '\0' ? readiness->obstacle.text : unchecked;
+    return is_recent && readiness->reason.text[0] != '\0' ? readiness->reason.text : unchecked;
 }
 
 enum drain_step drain_decide(const struct drain *drain, uint64_t now_ms)

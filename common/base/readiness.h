@@ -8,21 +8,21 @@
 
 #include "common/base/err.h"
 
-/* Longer than an election or the repair of a missed write, which would otherwise take nodes out of a load
- * balancer, often all at once. */
+/* Longer than an election or the repair of a missed write, which would otherwise take nodes out of
+ * a load balancer, often all at once. */
 enum { READINESS_GRACE_MS = 10000 };
 
-/* A node is ready from the first check that finds no obstacle until grace_ms after the last such check.
+/* A node is ready from the first check that passes until grace_ms after the last such check.
  * Set grace_ms and zero the rest. */
 struct readiness {
     uint64_t grace_ms;
     bool was_ready;
     uint64_t passed_ms, checked_ms;
-    struct tg_errmsg obstacle; /* of the last check; "" if it passed */
+    struct tg_errmsg reason; /* of the last check; "" if it passed */
 };
 
-/* `obstacle` is copied, and is "" if the check passed. */
-void readiness_record(struct readiness *readiness, const char *obstacle, uint64_t now_ms);
+/* `reason` is copied, and is "" if the check passed. */
+void readiness_record(struct readiness *readiness, const char *reason, uint64_t now_ms);
 /* Returns NULL if the node is ready, or else the reason: `unchecked` if no check is recent. */
 const char *readiness_reason(const struct readiness *readiness, const char *unchecked,
                              uint64_t now_ms);
@@ -47,8 +47,8 @@ enum drain_step {
     DRAIN_EXPIRED /* stop although the node is busy */
 };
 
-/* Each request that arrives within DRAIN_ACCEPT_MS gets the whole period, so a drain lasts at most their
- * sum. */
+/* Each request that arrives within DRAIN_ACCEPT_MS gets the whole period, so a drain lasts at most
+ * their sum. */
 enum drain_step drain_decide(const struct drain *drain, uint64_t now_ms);
 
 #endif

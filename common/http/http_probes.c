@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Loading the Raft log and opening the store block the loop's thread, and a liveness probe that timed out
- * meanwhile would have the node killed at every start. A stand-in therefore accepts from the same sockets,
- * on a loop of its own. It shares nothing else with the blocked loop but the certificates. */
+/* Loading the Raft log and opening the store block the loop's thread, and a liveness probe that
+ * timed out meanwhile would have the node killed at every start. A background server therefore
+ * accepts from the same sockets, on a loop of its own. It shares nothing else with the blocked loop
+ * but the certificates. */
 #include "common/http/http_probes.h"
 
 #include <inttypes.h>
@@ -13,7 +14,7 @@
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 
-enum { STAND_IN_GRACE_MS = 1000, DRAIN_POLL_MS = 20 };
+enum { BACKGROUND_GRACE_MS = 1000, DRAIN_POLL_MS = 20 };
 
 /* ---- responses ---- */
 
@@ -54,7 +55,7 @@ static void respond_starting(struct http_exchange *exchange, const char *reason)
 static void respond_ready(struct http_probes *probes, struct http_exchange *exchange)
 {
     const char *reason =
-        probes->is_draining ? "this node is stopping" : probes->why_unready(probes->data);
+        probes->is_stopping ? "this node is stopping" : probes->why_unready(probes->data);
 
     if (reason == NULL)
         probes->drain.used_ms = loop_now_ms(probes->loop);
@@ -86,7 +87,7 @@ int http_probes_open(struct http_probes *probes, struct loop *loop,
 
     probes->loop = loop;
     probes->starting = "it is opening its data directory";
-    if (err == 0) /* the stand-in could not take over an open connection */
+    if (err == 0) /* the background server could not take over an open connection */
         http_server_allow_keep_alive(probes->server, false);
     return err;
 }
@@ -104,9 +105,9 @@ void http_probes_serve(struct http_probes *probes, const struct http_server_hand
     http_server_allow_keep_alive(probes->server, true);
 }
 
-/* ---- the stand-in ---- */
+/* ---- the background server ---- */
 
-struct http_stand_in {
+struct http_background {
     const char *reason;
     struct loop *loop;
     struct http_server *server;
@@ -115,68 +116,69 @@ struct http_stand_in {
     struct loop_call end;
 };
 
-static void stand_in_on_request(void *ctx, struct http_exchange *exchange)
+static void background_on_request(void *ctx, struct http_exchange *exchange)
 {
-    const struct http_stand_in *stand_in = ctx;
+    const struct http_background *background = ctx;
 
-    respond_starting(exchange, stand_in->reason);
+    respond_starting(exchange, background->reason);
 }
 
-static void stand_in_run(void *loop)
+static void background_run(void *loop)
 {
     loop_run(loop);
 }
 
-static void stand_in_on_closed(void *loop)
+static void background_on_closed(void *loop)
 {
     loop_stop(loop);
 }
 
-static void stand_in_on_end(struct loop_call *call)
+static void background_on_end(struct loop_call *call)
 {
-    struct http_stand_in *stand_in = call->data;
+    struct http_background *background = call->data;
 
-    http_server_close(stand_in->server, STAND_IN_GRACE_MS, stand_in_on_closed, stand_in->loop);
+    http_server_close(background->server, BACKGROUND_GRACE_MS, background_on_closed,
+                      background->loop);
 }
 
-static void stand_in_close(struct http_stand_in *stand_in)
+static void background_close(struct http_background *background)
 {
-    if (stand_in == NULL)
+    if (background == NULL)
         return;
-    if (stand_in->server != NULL)
-        loop_post(stand_in->loop, &stand_in->end);
-    thread_pool_close(stand_in->thread);
-    loop_close(stand_in->loop);
-    free(stand_in);
+    if (background->server != NULL)
+        loop_post(background->loop, &background->end);
+    thread_pool_close(background->thread);
+    loop_close(background->loop);
+    free(background);
 }
 
-static struct http_stand_in *stand_in_open(const struct http_probes *probes, const char *reason)
+static struct http_background *background_open(const struct http_probes *probes, const char *reason)
 {
-    struct http_stand_in *stand_in = tg_must_calloc(1, sizeof *stand_in);
-    const struct http_server_handlers handlers = {.on_request = stand_in_on_request,
-                                                  .ctx = stand_in};
+    struct http_background *background = tg_must_calloc(1, sizeof *background);
+    const struct http_server_handlers handlers = {.on_request = background_on_request,
+                                                  .ctx = background};
 
-    stand_in->reason = reason;
-    stand_in->end = (struct loop_call){.run = stand_in_on_end, .data = stand_in};
-    if (loop_open(&stand_in->loop, NULL) != 0)
-        return stand_in;
-    loop_set_tls(stand_in->loop, loop_tls(probes->loop));
-    if (http_server_share(stand_in->loop, probes->server, &handlers, &stand_in->server) != 0)
-        return stand_in;
-    stand_in->item = (struct thread_pool_item){.run = stand_in_run, .data = stand_in->loop};
-    stand_in->thread = thread_pool_open(
+    background->reason = reason;
+    background->end = (struct loop_call){.run = background_on_end, .data = background};
+    if (loop_open(&background->loop, NULL) != 0)
+        return background;
+    loop_set_tls(background->loop, loop_tls(probes->loop));
+    if (http_server_share(background->loop, probes->server, &handlers, &background->server) != 0)
+        return background;
+    background->item = (struct thread_pool_item){.run = background_run, .data = background->loop};
+    background->thread = thread_pool_open(
         &(struct thread_pool_options){.threads_min = 1, .threads_max = 1, .queue_max = 1});
-    const int err = thread_pool_submit(stand_in->thread, &stand_in->item);
+    const int err = thread_pool_submit(background->thread, &background->item);
     TG_CHECK(err == 0);
-    return stand_in;
+    return background;
 }
 
-void http_probes_stand_in(struct http_probes *probes, const char *reason)
+void http_probes_serve_in_background(struct http_probes *probes, const char *reason)
 {
-    stand_in_close(probes->stand_in);
-    probes->stand_in = NULL;
-    if (reason != NULL && probes->server != NULL && !probes->is_draining)
-        probes->stand_in = stand_in_open(probes, reason);
+    background_close(probes->background);
+    probes->background = NULL;
+    if (reason != NULL && probes->server != NULL && !probes->is_stopping)
+        probes->background = background_open(probes, reason);
 }
 
 /* ---- the drain ---- */
@@ -206,9 +208,9 @@ static void poll_drain(void *data)
 
 void http_probes_drain(struct http_probes *probes, uint64_t period_ms)
 {
-    if (probes->is_draining)
+    if (probes->is_stopping)
         return;
-    probes->is_draining = true;
+    probes->is_stopping = true;
     if (period_ms == 0 || probes->starting != NULL) {
         probes->drained(probes->data);
         return;
@@ -223,8 +225,8 @@ void http_probes_drain(struct http_probes *probes, uint64_t period_ms)
 
 void http_probes_close(struct http_probes *probes)
 {
-    probes->is_draining = true;
-    http_probes_stand_in(probes, NULL);
+    probes->is_stopping = true;
+    http_probes_serve_in_background(probes, NULL);
     loop_timer_close(probes->timer);
     probes->timer = NULL;
 }

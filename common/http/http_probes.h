@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A server's HTTP port over the life of the process: GET /api/live and GET /api/ready, the response to
- * other requests during startup, and the drain. See "Probes" in docs/reference/http-api.md.
+/* A server's HTTP port over the life of the process: GET /api/live and GET /api/ready, the response
+ * to other requests during startup, and the drain. See "Probes" in docs/reference/http-api.md.
  *
  * Loop thread only. */
 #ifndef TG_COMMON_HTTP_HTTP_PROBES_H
@@ -9,25 +9,26 @@
 #include "common/base/readiness.h"
 #include "common/http/http_server.h"
 
-struct http_stand_in;
+struct http_background;
 
-/* The owner sets the first four members and zeroes the rest, of which it may read the next three. */
+/* The owner sets the first four members and zeroes the rest, of which it may read the next
+ * three. */
 struct http_probes {
     /* Returns NULL if the node is ready, or else the reason. */
     const char *(*why_unready)(void *data);
-    /* Whether a draining node has work besides its HTTP requests. Called every few milliseconds. */
+    /* Whether a stopping node has work besides its HTTP requests. Called every few milliseconds. */
     bool (*is_busy)(void *data);
     void (*drained)(void *data); /* the node must stop */
     void *data;
 
     struct http_server *server; /* closed by the owner, after http_probes_close */
-    bool is_draining;
+    bool is_stopping;
     struct drain drain;
 
     struct loop *loop;
     const char *starting;
     struct http_server_handlers routes;
-    struct http_stand_in *stand_in;
+    struct http_background *background;
     bool refuses;
     struct loop_timer *timer;
 };
@@ -39,14 +40,16 @@ int http_probes_open(struct http_probes *probes, struct loop *loop,
 void http_probes_set_starting(struct http_probes *probes, const char *reason);
 void http_probes_serve(struct http_probes *probes, const struct http_server_handlers *routes);
 
-/* Call before the loop's thread blocks for long. Another thread then accepts the connections, and responds
- * as during startup, with `reason`. The loop must not run until the call with NULL, which ends that and
- * waits up to a second for those connections. Without file descriptors, clients wait instead. */
-void http_probes_stand_in(struct http_probes *probes, const char *reason);
+/* Call before the loop's thread blocks for long. Another thread then accepts the connections, and
+ * responds as during startup, with `reason`. The loop must not run until the call with NULL, which
+ * ends that and waits up to a second for those connections. Without file descriptors, clients wait
+ * instead. */
+void http_probes_serve_in_background(struct http_probes *probes, const char *reason);
 
 /* Turns the node unready, and calls `drained` as drain_decide says, possibly before it returns. */
 void http_probes_drain(struct http_probes *probes, uint64_t period_ms);
-/* Turns the node unready, and ends a drain without calling `drained`. Accepts one that is not open. */
+/* Turns the node unready, and ends a drain without calling `drained`. Accepts one that is not
+ * open. */
 void http_probes_close(struct http_probes *probes);
 
 #endif

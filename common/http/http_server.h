@@ -129,8 +129,8 @@ struct http_server_options {
 int http_server_open(struct loop *loop, const struct http_server_options *options,
                      const struct http_server_handlers *handlers, struct http_server **server,
                      struct tg_errmsg *msg);
-/* Opens a small server that accepts from the sockets of `other`, whose loop must not run meanwhile. Each
- * connection serves one request, for which http_server_close waits. Returns 0 or TG_IO. */
+/* Opens a small server that accepts from the sockets of `other`, whose loop must not run meanwhile.
+ * Each connection serves one request, for which http_server_close waits. Returns 0 or TG_IO. */
 int http_server_share(struct loop *loop, const struct http_server *other,
                       const struct http_server_handlers *handlers, struct http_server **server);
 uint16_t http_server_port(const struct http_server *server);

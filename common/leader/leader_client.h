@@ -51,8 +51,8 @@ void leader_client_close(struct leader_client *client);
 bool leader_client_learn(struct leader_client *client, const char (*addresses)[ADDRESS_BYTES],
                          uint32_t count);
 
-/* Tells the coordinators which cluster this node belongs to ("" for none), so that empty ones do not form
- * another. If `exclusive`, the coordinators of other clusters are ignored. */
+/* Tells the coordinators which cluster this node belongs to ("" for none), so that empty ones do
+ * not form another. If `exclusive`, the coordinators of other clusters are ignored. */
 void leader_client_set_cluster(struct leader_client *client, const char *uuid, bool exclusive);
 
 /* Sends a request to the leader, retrying for up to timeout_ms. Takes ownership of header. attempt_ms

@@ -46,8 +46,8 @@ struct listener {
 /* Listens as tcp_listen does; call it again for a second port. A failure closes the listener. */
 int listener_open(struct listener *listener, const char *host, uint16_t port, uint16_t *bound,
                   struct tg_errmsg *msg);
-/* Instead of listener_open: accepts from the sockets of a listener on another loop, which must not be
- * running. A failure, TG_IO, closes the listener. */
+/* Instead of listener_open: accepts from the sockets of a listener on another loop, which must not
+ * be running. A failure, TG_IO, closes the listener. */
 int listener_share(struct listener *listener, const struct listener *other);
 /* Stops listening, and leaves the connections alone. May be repeated. */
 void listener_stop(struct listener *listener);

@@ -25,8 +25,8 @@ enum {
 int tcp_listen(struct loop *loop, uv_tcp_t *handle, const char *host, uint16_t port,
                uv_connection_cb on_connection, uv_close_cb on_close, uint16_t *bound,
                struct tg_errmsg *msg);
-/* Initializes handle, and accepts from a duplicate of a listening socket. Returns 0 or TG_IO; the caller
- * closes the handle in either case. */
+/* Initializes handle, and accepts from a duplicate of a listening socket. Returns 0 or TG_IO; the
+ * caller closes the handle in either case. */
 int tcp_listen_again(struct loop *loop, uv_tcp_t *handle, const uv_tcp_t *listening,
                      uv_connection_cb on_connection);
 

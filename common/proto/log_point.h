@@ -20,13 +20,15 @@ static inline bool log_point_is_after(const struct log_point *a, const struct lo
                                           : a->closed_us > b->closed_us;
 }
 
-/* What a participant presents, oldest first. A point after a gap does not imply those before it, because
- * it may come from an old copy. So the last one before each gap stays until a leader has checked it. */
+/* What a participant presents, oldest first. A point after a gap does not imply those before it,
+ * because it may come from an old copy. So the last one before each gap stays until a leader has
+ * checked it. */
 enum { LOG_POINTS_MAX = 8 };
 #define LOG_POINTS_FIELDS(F) F(ARRAY(RECORD(log_point), count, LOG_POINTS_MAX), list)
 RECORD_DECLARE(log_points, LOG_POINTS_FIELDS);
 
-/* Returns false, and changes nothing, unless the point is later than all others and of their cluster. */
+/* Returns false, and changes nothing, unless the point is later than all others and of their
+ * cluster. */
 bool log_points_add(struct log_points *points, const struct log_point *point);
 /* One log has all points of `checked`, so the last of them implies the others. */
 void log_points_trim(struct log_points *points, const struct log_points *checked);

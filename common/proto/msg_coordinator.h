@@ -15,17 +15,17 @@ enum coordinator_admin {
     COORDINATOR_ADMIN_TRANSFER = 4,    /* id, or 0 for the best candidate; replies once started */
     COORDINATOR_ADMIN_JOIN = 5,        /* id and nonce; a joining node polls for its admission */
     COORDINATOR_ADMIN_SET_ADDRESS = 6, /* id and addresses */
-    COORDINATOR_ADMIN_ENTER =
-        7 /* nonce and addresses; a node polls for a new id. TG_BUSY says why not yet */
+    /* Nonce and addresses; a node polls for a new id. TG_BUSY says why it has none yet. */
+    COORDINATOR_ADMIN_ASSIGN_ID = 7
 };
 
-#define MSG_COORDINATOR_FIELDS(F)                                        \
-    F(RANGE(enum coordinator_admin, 0, COORDINATOR_ADMIN_ENTER), action) \
-    F(RANGE(uint64_t, 0, UINT32_MAX), id)                                \
-    F(UINT(uint64_t), nonce)                                             \
-    F(CHARS(ADDRESS_BYTES), raft)                                        \
-    F(CHARS(ADDRESS_BYTES), rpc)                                         \
-    F(CHARS(ADDRESS_BYTES), http)                                        \
+#define MSG_COORDINATOR_FIELDS(F)                                            \
+    F(RANGE(enum coordinator_admin, 0, COORDINATOR_ADMIN_ASSIGN_ID), action) \
+    F(RANGE(uint64_t, 0, UINT32_MAX), id)                                    \
+    F(UINT(uint64_t), nonce)                                                 \
+    F(CHARS(ADDRESS_BYTES), raft)                                            \
+    F(CHARS(ADDRESS_BYTES), rpc)                                             \
+    F(CHARS(ADDRESS_BYTES), http)                                            \
     F(ADDED(RECORD(requester)), requester)
 MESSAGE_DECLARE(msg_coordinator, MSG_COORDINATOR_FIELDS);
 
@@ -41,13 +41,13 @@ RECORD_DECLARE(coordinator_health, COORDINATOR_HEALTH_FIELDS);
 
 /* Errors: TG_REFUSED (another change is in flight, the quorum would be lost, the node to add is not
  * waiting, or its data directory may not rejoin), TG_EXISTS (id or address taken), TG_NOT_FOUND. */
-#define MSG_COORDINATOR_REPLY_FIELDS(F)                          \
-    F(BOOL, admitted) /* JOIN, ENTER: the node may start Raft */ \
-    F(UINT(uint64_t), leader)                                    \
-    F(UINT(uint64_t), last_index) /* of the leader's log */      \
-    F(CHARS(UUID_BYTES), cluster_uuid)                           \
-    F(RECORD(coordinator_infos), coordinators)                   \
-    /* Parallel to coordinators.list. */                         \
+#define MSG_COORDINATOR_REPLY_FIELDS(F)                              \
+    F(BOOL, admitted) /* JOIN, ASSIGN_ID: the node may start Raft */ \
+    F(UINT(uint64_t), leader)                                        \
+    F(UINT(uint64_t), last_index) /* of the leader's log */          \
+    F(CHARS(UUID_BYTES), cluster_uuid)                               \
+    F(RECORD(coordinator_infos), coordinators)                       \
+    /* Parallel to coordinators.list. */                             \
     F(ARRAY(RECORD(coordinator_health), health_count, COORDINATORS_MAX), health)
 MESSAGE_DECLARE(msg_coordinator_reply, MSG_COORDINATOR_REPLY_FIELDS);
 

@@ -77,7 +77,7 @@ enum heartbeat_phase {
     PHASE_SERVING = 2,
     PHASE_STOPPING = 3
 };
-enum { HEARTBEAT_OBSTACLE_BYTES = 128 };
+enum { HEARTBEAT_REASON_BYTES = 128 };
 
 #define MSG_HEARTBEAT_FIELDS(F)                                                           \
     F(UINT(node_id), node)                                                                \
@@ -135,7 +135,7 @@ RECORD_DECLARE(visible_version, VISIBLE_VERSION_FIELDS);
     F(ADDED(UINT(uint8_t)), phase)          /* of the heartbeat */                            \
     F(ADDED(UINT(rowset_id)), since_rowset) /* loads with lower ids began before the phase */ \
     /* Why the node is not ready or, if it is stopping, why it is needed; else "". */         \
-    F(ADDED(CHARS(HEARTBEAT_OBSTACLE_BYTES)), obstacle)
+    F(ADDED(CHARS(HEARTBEAT_REASON_BYTES)), reason)
 MESSAGE_DECLARE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 
 #endif

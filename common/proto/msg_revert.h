@@ -14,26 +14,26 @@ enum { REVERT_KEYS_MAX = 10000, REVERT_KEYS_BYTES_MAX = 1024 * 1024, REVERT_PASS
     F(UINT(version_t), version)
 RECORD_DECLARE(revert_emptied, REVERT_EMPTIED_FIELDS);
 
-#define MSG_REVERT_FIELDS(F)                                                                          \
-    F(CHARS(NAME_BYTES), db)                                                                          \
-    F(CHARS(NAME_BYTES), table)                                                                       \
-    F(UINT(table_id), id)                                                                             \
-    F(CHARS(NAME_BYTES), user)                                                                        \
-    F(RANGE(version_t, 1, INT64_MAX), version)                                                        \
-    F(UINT(version_t), load)     /* DUPLICATE: the version that added the rows in question */         \
-    F(CHARS(LABEL_BYTES), label) /* of the transaction to commit; "" only to count */                 \
-    F(UINT(version_t), at)       /* the version to read, and to count a revert on top of */           \
-    F(BOOL, is_recount)          /* the revert has committed, as version `at` + 1 */                  \
-    F(RANGE(version_t, 1, INT64_MAX), written) /* the version whose keys may change */                \
-    F(UINT(version_t), base)                   /* the earliest version to read */                     \
-    /* UNIQUE: the reverts after `base`, and the loads after it that end up reverted. Ascending. */   \
-    F(LIST(UINT(version_t), passed_count, REVERT_PASSED_MAX), passed)                                 \
-    /* UNIQUE: the last version between `base` and `written` that emptied a partition is its base. */ \
-    F(LIST(RECORD(revert_emptied), emptied_count, REVERT_PARTITIONS_MAX), emptied)                    \
-    F(BOOL, only_inexact)     /* list no other skipped keys */                                        \
-    F(UINT(uint64_t), offset) /* list `limit` skipped keys, after so many */                          \
-    F(RANGE(uint32_t, 0, REVERT_KEYS_MAX), limit)                                                     \
-    /* The response comes within this time. The work continues; a count only if it is repeated. */    \
+#define MSG_REVERT_FIELDS(F)                                                                      \
+    F(CHARS(NAME_BYTES), db)                                                                      \
+    F(CHARS(NAME_BYTES), table)                                                                   \
+    F(UINT(table_id), id)                                                                         \
+    F(CHARS(NAME_BYTES), user)                                                                    \
+    F(RANGE(version_t, 1, INT64_MAX), version)                                                    \
+    F(UINT(version_t), load)     /* DUPLICATE: the version that added the rows in question */     \
+    F(CHARS(LABEL_BYTES), label) /* of the transaction to commit; "" only to count */             \
+    F(UINT(version_t), at)       /* the version to read, and to count a revert on top of */       \
+    F(BOOL, is_recount)          /* the revert has committed, as version `at` + 1 */              \
+    F(RANGE(version_t, 1, INT64_MAX), written) /* the version whose keys may change */            \
+    F(UINT(version_t), base)                   /* the earliest version to read */                 \
+    /* UNIQUE: the reverts after `base`, and the later loads that end up reverted. Ascending. */  \
+    F(LIST(UINT(version_t), passed_count, REVERT_PASSED_MAX), passed)                             \
+    /* UNIQUE: the last version between `base` and `written` to empty a partition is its base. */ \
+    F(LIST(RECORD(revert_emptied), emptied_count, REVERT_PARTITIONS_MAX), emptied)                \
+    F(BOOL, only_inexact)     /* list no other skipped keys */                                    \
+    F(UINT(uint64_t), offset) /* list `limit` skipped keys, after so many */                      \
+    F(RANGE(uint32_t, 0, REVERT_KEYS_MAX), limit)                                                 \
+    /* The response comes within this time. Work continues; a count only if it is repeated. */    \
     F(UINT(uint64_t), wait_ms)
 MESSAGE_DECLARE(msg_revert, MSG_REVERT_FIELDS);
 

@@ -34,12 +34,12 @@ RECORD_DECLARE(coordinator_info, COORDINATOR_INFO_FIELDS);
     F(ARRAY(RECORD(coordinator_info), count, COORDINATORS_MAX), list)
 RECORD_DECLARE(coordinator_infos, COORDINATOR_INFOS_FIELDS);
 
-/* The coordinators that formed a cluster without configured ids (rule 30). */
-#define FOUNDERS_FIELDS(F)                                                                         \
-    F(UINT(uint64_t), founding) /* random; tells apart clusters with the same ids and addresses */ \
-    F(RECORD(coordinator_infos), members)                                                          \
+/* The coordinators of a cluster. Only the list of its initial members has nonces (rule 30). */
+#define MEMBER_LIST_FIELDS(F)                                                                  \
+    F(UINT(uint64_t), bootstrap_id) /* tells apart clusters with the same ids and addresses */ \
+    F(RECORD(coordinator_infos), members)                                                      \
     F(ARRAY(UINT(uint64_t), count, COORDINATORS_MAX), nonces) /* of their data directories */
-RECORD_DECLARE(founders, FOUNDERS_FIELDS);
+RECORD_DECLARE(member_list, MEMBER_LIST_FIELDS);
 
 /* Who asks. The request may also be empty. */
 #define MSG_STATUS_FIELDS(F)                                                   \
@@ -49,34 +49,34 @@ RECORD_DECLARE(founders, FOUNDERS_FIELDS);
 MESSAGE_DECLARE(msg_status, MSG_STATUS_FIELDS);
 
 /* A coordinator that has no id yet is STATUS_JOINING, and lists only itself in `coordinators`. */
-#define MSG_STATUS_REPLY_FIELDS(F)                                                             \
-    F(UINT(uint64_t), coordinator)      /* Raft id of the sender */                            \
-    F(UINT(uint64_t), leader)           /* 0 if unknown */                                     \
-    F(CHARS(ADDRESS_BYTES), leader_rpc) /* "" if unknown */                                    \
-    F(CHARS(ADDRESS_BYTES), leader_http)                                                       \
-    F(CHARS(UUID_BYTES), cluster_uuid) /* "" until the cluster is formed */                    \
-    F(UINT(uint64_t), term)                                                                    \
-    F(UINT(uint64_t), applied_index)                                                           \
-    F(UINT(uint64_t), last_timestamp_us)                                                       \
-    F(RANGE(enum status_phase, 0, STATUS_JOINING), phase)                                      \
-    F(BOOL, in_cluster)        /* belongs to a cluster but has not applied its uuid yet */     \
-    F(UINT(uint64_t), nonce)   /* identifies the data directory while joining, else 0 */       \
-    F(UINT(uint64_t), wall_us) /* the sender's clock */                                        \
-    F(RANGE(enum status_disk, 0, STATUS_DISK_FULL), disk)                                      \
-    F(UINT(uint64_t), disk_free_bytes)                                                         \
-    F(RECORD(coordinator_infos), coordinators) /* as applied by the sender */                  \
-    F(ADDED(UINT(uint16_t)), mysql_port)                                                       \
-    F(ADDED(UINT(uint32_t)), feature_level)   /* the highest that the sender accepts */        \
-    F(ADDED(UINT(uint32_t)), alarms)          /* see common/base/alarms.h */                   \
-    F(ADDED(RANGE(uint8_t, 0, 2)), log_check) /* enum consensus_log */                         \
-    F(ADDED(CHARS(PROGRAM_VERSION_BYTES)), program_version)                                    \
-    F(ADDED(UINT(uint64_t)), founding)   /* 0 if the cluster was formed with configured ids */ \
-    F(ADDED(UINT(uint64_t)), list_hash)  /* without an id: of its coordinators option */       \
-    F(ADDED(RECORD(founders)), founders) /* only if the request has the nonce of one */        \
-    F(ADDED(RECORD(log_point)), applied)                                                       \
-    F(ADDED(UINT(uint64_t)), gaps_hash) /* of the log's gaps up to that point */               \
-    F(ADDED(BOOL), is_stopping)                                                                \
-    /* From a leader: itself and the voters that it reaches. */                                \
+#define MSG_STATUS_REPLY_FIELDS(F)                                                                 \
+    F(UINT(uint64_t), coordinator)      /* Raft id of the sender */                                \
+    F(UINT(uint64_t), leader)           /* 0 if unknown */                                         \
+    F(CHARS(ADDRESS_BYTES), leader_rpc) /* "" if unknown */                                        \
+    F(CHARS(ADDRESS_BYTES), leader_http)                                                           \
+    F(CHARS(UUID_BYTES), cluster_uuid) /* "" until the cluster is formed */                        \
+    F(UINT(uint64_t), term)                                                                        \
+    F(UINT(uint64_t), applied_index)                                                               \
+    F(UINT(uint64_t), last_timestamp_us)                                                           \
+    F(RANGE(enum status_phase, 0, STATUS_JOINING), phase)                                          \
+    F(BOOL, in_cluster)        /* belongs to a cluster but has not applied its uuid yet */         \
+    F(UINT(uint64_t), nonce)   /* identifies the data directory while joining, else 0 */           \
+    F(UINT(uint64_t), wall_us) /* the sender's clock */                                            \
+    F(RANGE(enum status_disk, 0, STATUS_DISK_FULL), disk)                                          \
+    F(UINT(uint64_t), disk_free_bytes)                                                             \
+    F(RECORD(coordinator_infos), coordinators) /* as applied by the sender */                      \
+    F(ADDED(UINT(uint16_t)), mysql_port)                                                           \
+    F(ADDED(UINT(uint32_t)), feature_level)   /* the highest that the sender accepts */            \
+    F(ADDED(UINT(uint32_t)), alarms)          /* see common/base/alarms.h */                       \
+    F(ADDED(RANGE(uint8_t, 0, 2)), log_check) /* enum consensus_log */                             \
+    F(ADDED(CHARS(PROGRAM_VERSION_BYTES)), program_version)                                        \
+    F(ADDED(UINT(uint64_t)), bootstrap_id)         /* 0 if it was formed with configured ids */    \
+    F(ADDED(UINT(uint64_t)), list_hash)            /* without an id: of its coordinators option */ \
+    F(ADDED(RECORD(member_list)), initial_members) /* if the request has the nonce of one */       \
+    F(ADDED(RECORD(log_point)), applied)                                                           \
+    F(ADDED(UINT(uint64_t)), gaps_hash) /* of the log's gaps up to that point */                   \
+    F(ADDED(BOOL), is_stopping)                                                                    \
+    /* From a leader: itself and the voters that it reaches. */                                    \
     F(ADDED(ARRAY(UINT(uint64_t), voter_count, COORDINATORS_MAX)), voters)
 MESSAGE_DECLARE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);
 

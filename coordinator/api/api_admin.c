@@ -203,8 +203,8 @@ void api_change_node(struct api_request *request, const struct op_args *args)
                      on_node_admin);
 }
 
-/* Clients that cannot reach the participants, or cannot use their TLS ports, are sent back to the address
- * that they used, which relays. */
+/* Clients that cannot reach the participants, or cannot use their TLS ports, are sent back to the
+ * address that they used, which relays. */
 static void substitute_own_address(const struct api_request *request, struct backend *backend)
 {
     const struct http_request *http = http_exchange_request(request->exchange);

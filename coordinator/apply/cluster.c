@@ -68,7 +68,8 @@ int apply_raise_feature_level(struct state *state, const struct command_feature_
             return tg_fail(&result->msg, TG_STALE,
                            "participant %u does not support feature level %u",
                            state->participants.list[i].node, command->level);
-    /* Level 1 notes no gaps. With this one, a copy that is raised again lacks the original's points. */
+    /* Level 1 notes no gaps. With this one, a copy that is raised again lacks the original's
+     * points. */
     if (state->feature_level < 2)
         log_gaps_add(&state->gaps, (struct log_gap){state->timestamp_us - 1, state->timestamp_us});
     state->feature_level = command->level;

@@ -180,8 +180,8 @@ static void raft_fsm_blocks(const struct raft_fsm_shell *shell, const char *reas
         shell->blocks(shell->data, reason);
 }
 
-/* libraft applies all committed entries at once. The end is reported early, because the last few may be
- * barriers, which do not come here. */
+/* libraft applies all committed entries at once. The end is reported early, because the last few
+ * may be barriers, which do not come here. */
 static void raft_fsm_watch_replay(struct raft_fsm_shell *shell, uint64_t index)
 {
     enum { LONG_ENTRIES = 10000, LAST_ENTRIES = 1000 };

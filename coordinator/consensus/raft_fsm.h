@@ -48,7 +48,8 @@ struct raft_fsm_shell {
     struct apply_result *(*results)(void *data, uint64_t index, uint32_t *results_max);
     /* Must exit, so that the state cannot diverge from the peers'. Returns only in tests. */
     void (*fatal)(void *data, const char *reason);
-    /* Optional. Called with a reason before work that blocks the thread for long, and with NULL after it. */
+    /* Optional. Called with a reason before work that blocks the thread for long, and with NULL
+     * after it. */
     void (*blocks)(void *data, const char *reason);
     void *data;
     bool is_replaying; /* between such calls */

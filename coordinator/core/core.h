@@ -24,7 +24,7 @@ enum { COORDINATOR_TICK_MS = 50, COORDINATOR_DAEMONS_MAX = 24 };
 
 struct coordinator_core_options {
     uint64_t self;
-    uint64_t founding; /* see struct founders */
+    uint64_t bootstrap_id; /* see struct member_list */
     struct coordinator_infos
         configured; /* the coordinators option or the stored members, including this node */
     uint64_t participant_lease_ms;

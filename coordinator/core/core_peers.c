@@ -173,7 +173,7 @@ void core_peers_open(struct coordinator_core *core)
     core->peers = (struct peer_watch){.network = core->env.network,
                                       .clock = core->env.clock,
                                       .self = core->options.self,
-                                      .founding = core->options.founding,
+                                      .bootstrap_id = core->options.bootstrap_id,
                                       .on_update = on_peer_status,
                                       .data = core};
     if (own != NULL)
@@ -285,7 +285,7 @@ static void on_term(void *data, const struct rpc_reply *reply)
     /* Another coordinator may have taken the address. */
     bool valid = reply->err == 0 && msg_status_reply_decode(reply->header, &status) == 0 &&
                  status.coordinator == request.id &&
-                 status.founding == request.core->options.founding;
+                 status.bootstrap_id == request.core->options.bootstrap_id;
     consensus->ops->report_term(consensus, request.id, request.round, valid ? status.term : 0);
 }
 

@@ -24,8 +24,8 @@ enum { LOG_CHECK_MS = 1000, LOG_CHECK_PROBES_MS = 250 /* for the rest, once a ma
     "stopped serving; a coordinator was started from an old copy of its directory; see \"A " \
     "coordinator has an old directory\" in docs/operate/runbook.md"
 
-/* Checks the points that a participant has presented, and the versions in its heartbeat, which may be NULL.
- * `points` is NULL after a failed probe. `node` is 0 if the log lacks the participant. */
+/* Checks the points that a participant has presented, and the versions in its heartbeat, which may
+ * be NULL. `points` is NULL after a failed probe. `node` is 0 if the log lacks the participant. */
 void log_check_report(struct consensus *consensus, struct health *health, node_id node,
                       const struct log_points *points, const struct msg_heartbeat *heartbeat);
 /* Confirms a missing point, and ends the wait for participants. Call it periodically. */

@@ -119,11 +119,11 @@ bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms
 bool health_is_online(const struct health *health, node_id node, uint64_t now_ms);
 /* True if clients may be redirected to the node. */
 bool health_is_reachable(const struct health *health, node_id node, uint64_t now_ms);
-/* True between the node's registration and its next heartbeat, when it may still refuse requests, and until
- * a new leader has heard from it. Clients are sent to it only if there is no other. */
+/* True between the node's registration and its next heartbeat, when it may still refuse requests,
+ * and until a new leader has heard from it. Clients are sent to it only if there is no other. */
 bool health_is_starting(const struct health *health, node_id node);
-/* True from SIGTERM until it registers again. It too gets new work only if there is no other. Loads still
- * write to its replicas, which is safer than leaving them out. */
+/* True from SIGTERM until it registers again. It too gets new work only if there is no other. Loads
+ * still write to its replicas, which is safer than leaving them out. */
 bool health_is_stopping(const struct health *health, node_id node);
 /* Time since the last heartbeat, or since the start of leadership if there was none. */
 uint64_t health_heartbeat_age_ms(const struct health *health, node_id node, uint64_t now_ms);

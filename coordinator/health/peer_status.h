@@ -65,8 +65,8 @@ bool peer_status_clock_offset(const struct peer_status *peer, uint64_t wall_us, 
 /* Judges the local clock by the median offset to recently seen peers; the lower median if even. */
 enum peer_clock peer_table_check_clock(const struct peer_table *peers, uint64_t wall_us,
                                        uint64_t now_us);
-/* True if the peer may become leader: it is alive and not stopping, has free disk space, and its clock is not ahead
- * of most others. */
+/* True if the peer may become leader: it is alive and not stopping, has free disk space, and its
+ * clock is not ahead of most others. */
 bool peer_table_can_lead(const struct peer_table *peers, uint64_t id, uint64_t wall_us,
                          uint64_t now_us);
 /* Sets the state of a peer's disk. Returns false if the peer has not responded recently. */

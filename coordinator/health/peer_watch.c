@@ -15,7 +15,7 @@ static bool is_other_cluster(const struct peer_watch *watch, const struct msg_st
     const char *own = watch->message.cluster_uuid, *theirs = status->cluster_uuid;
 
     return status->phase == STATUS_SERVING &&
-           (status->founding != watch->founding ||
+           (status->bootstrap_id != watch->bootstrap_id ||
             (own[0] != '\0' && theirs[0] != '\0' && strcmp(own, theirs) != 0));
 }
 

@@ -14,7 +14,7 @@ struct peer_watch {
     struct network *network;
     struct clock *clock;
     uint64_t self;
-    uint64_t founding;         /* see struct founders */
+    uint64_t bootstrap_id;     /* see struct member_list */
     struct msg_status message; /* to send; the owner keeps it up to date */
     /* Called after each response from this cluster has been recorded. */
     void (*on_update)(void *data, const struct msg_status_reply *status);

@@ -16,7 +16,7 @@ struct check {
     node_id node;
     rowset_id since;
     uint64_t now_ms, elapsed_ms;
-    struct tg_errmsg obstacle;
+    struct tg_errmsg reason;
     struct table_summary {
         table_id table;
         bool has_replica;
@@ -89,7 +89,7 @@ static int check_replicas(struct check *check)
             first = tablet;
     }
     return first == NULL ? 0
-                         : tg_fail(&check->obstacle, TG_BUSY,
+                         : tg_fail(&check->reason, TG_BUSY,
                                    "%u of its replicas are being repaired, such as tablet %" PRIu64,
                                    count, first->id);
 }
@@ -118,7 +118,8 @@ static bool writes_to_node(struct check *check, const struct txn_load *load)
            summary_of(check, load->table)->has_replica;
 }
 
-/* The first open transaction, among those that can still commit, with a load that matches; or NULL. */
+/* The first open transaction, among those that can still commit, with a load that matches; or
+ * NULL. */
 static const struct txn *find_txn(struct check *check, uint64_t age_ms_max,
                                   bool (*matches)(struct check *, const struct txn_load *))
 {
@@ -132,19 +133,19 @@ static const struct txn *find_txn(struct check *check, uint64_t age_ms_max,
     return NULL;
 }
 
-/* Transactions count only until the node is first ready. Later, one slow write would make it unready for
- * as long as that transaction's client likes. */
+/* Transactions count only until the node is first ready. Later, one slow write would make it
+ * unready for as long as that transaction's client likes. */
 static void check_ready(struct check *check, bool is_first)
 {
     const struct health_node *node = health_find(check->health, check->node);
     const struct txn *txn;
 
     if (node->unreachable || (is_first && !node->was_reached))
-        tg_fail(&check->obstacle, TG_BUSY, "the leader has not reached it at its advertise_host");
+        tg_fail(&check->reason, TG_BUSY, "the leader has not reached it at its advertise_host");
     else if (health_is_full(check->health, check->node) || check_replicas(check) != 0 || !is_first)
         return;
     else if ((txn = find_txn(check, READY_TXN_AGE_MS_MAX, lacks_node)) != NULL)
-        tg_fail(&check->obstacle, TG_BUSY,
+        tg_fail(&check->reason, TG_BUSY,
                 "transaction %" PRIu64 " was written without this node and has not finished",
                 txn->id);
 }
@@ -161,7 +162,7 @@ static int check_quorums(struct check *check)
         const struct others others = others_of(check, tablet);
         const uint32_t quorum = tablet_write_quorum(tablet);
         if (others.healthy < quorum && others.healthy + others.repairable >= quorum)
-            return tg_fail(&check->obstacle, TG_BUSY,
+            return tg_fail(&check->reason, TG_BUSY,
                            "tablet %" PRIu64 " needs it until another replica is repaired",
                            tablet->id);
     }
@@ -175,9 +176,9 @@ static void check_needed(struct check *check)
     if (check_quorums(check) != 0)
         check->since = 0; /* the loads that begin meanwhile need it too */
     else if (check->now_ms < health_find(check->health, check->node)->chosen_until_ms)
-        tg_fail(&check->obstacle, TG_BUSY, "requests may still be on their way to it");
+        tg_fail(&check->reason, TG_BUSY, "requests may still be on their way to it");
     else if ((txn = find_txn(check, UINT64_MAX, writes_to_node)) != NULL)
-        tg_fail(&check->obstacle, TG_BUSY, "transaction %" PRIu64 " is writing to it", txn->id);
+        tg_fail(&check->reason, TG_BUSY, "transaction %" PRIu64 " is writing to it", txn->id);
 }
 
 void ready_check_participant(const struct state *state, const struct health *health,
@@ -198,8 +199,8 @@ void ready_check_participant(const struct state *state, const struct health *hea
         check_ready(&check, message->phase == PHASE_STARTING);
     reply->phase = message->phase;
     reply->since_rowset = check.since;
-    snprintf(reply->obstacle, sizeof reply->obstacle, "%.*s", (int)sizeof reply->obstacle - 1,
-             check.obstacle.text);
+    snprintf(reply->reason, sizeof reply->reason, "%.*s", (int)sizeof reply->reason - 1,
+             check.reason.text);
 }
 
 /* ---- coordinators ---- */
@@ -211,8 +212,8 @@ static bool is_voter(const struct state *state, uint64_t id)
     return record != NULL ? record->status == COORDINATOR_VOTING : state->coordinators.count == 0;
 }
 
-/* The leader's index is that of its last response, so a follower that keeps up has reached it. One that
- * lacks disk space cannot catch up, but still serves its clients. */
+/* The leader's index is that of its last response, so a follower that keeps up has reached it. One
+ * that lacks disk space cannot catch up, but still serves its clients. */
 const char *ready_check_coordinator(const struct coordinator_view *view)
 {
     const struct peer_status *leader = peer_table_find(view->peers, view->leader);

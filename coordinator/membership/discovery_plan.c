@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Chooses between founding a cluster, joining one and waiting. */
+/* Chooses between bootstrapping a cluster, joining one and waiting. */
 #include "coordinator/membership/discovery_plan.h"
 
 #include <string.h>
 
-uint64_t founders_find(const struct founders *founders, uint64_t nonce)
+uint64_t initial_member_id(const struct member_list *initial_members, uint64_t nonce)
 {
-    for (uint32_t i = 0; i < founders->count && i < founders->members.count; i++)
-        if (founders->nonces[i] == nonce && nonce != 0)
-            return founders->members.list[i].id;
+    for (uint32_t i = 0; i < initial_members->count && i < initial_members->members.count; i++)
+        if (initial_members->nonces[i] == nonce && nonce != 0)
+            return initial_members->members.list[i].id;
     return 0;
 }
 
@@ -25,11 +25,11 @@ static bool is_member(const struct discovery_peer *peer)
 static bool plan_adoption(const struct discovery_view *view, struct discovery_plan *plan)
 {
     for (uint32_t i = 0; i < view->count; i++) {
-        const struct founders *founders = &view->peers[i].status.founders;
+        const struct member_list *initial_members = &view->peers[i].status.initial_members;
 
-        if (view->peers[i].responds && founders_find(founders, view->nonce) != 0) {
+        if (view->peers[i].responds && initial_member_id(initial_members, view->nonce) != 0) {
             plan->action = DISCOVERY_ADOPT;
-            plan->founders = *founders;
+            plan->initial_members = *initial_members;
             return true;
         }
     }
@@ -76,8 +76,8 @@ static bool knows_cluster(const struct discovery_view *view)
     return view->knows_cluster;
 }
 
-static int check_founder(const struct discovery_view *view, const struct discovery_peer *peer,
-                         struct tg_errmsg *msg)
+static int check_peer(const struct discovery_view *view, const struct discovery_peer *peer,
+                      struct tg_errmsg *msg)
 {
     const struct msg_status_reply *status = &peer->status;
 
@@ -99,7 +99,7 @@ static int check_founder(const struct discovery_view *view, const struct discove
     return 0;
 }
 
-static int check_founding(const struct discovery_view *view, struct tg_errmsg *msg)
+static int check_bootstrap(const struct discovery_view *view, struct tg_errmsg *msg)
 {
     bool is_listed = false;
 
@@ -110,7 +110,7 @@ static int check_founding(const struct discovery_view *view, struct tg_errmsg *m
                        "lost\" in docs/operate/runbook.md");
     for (uint32_t i = 0; i < view->listed; i++) {
         is_listed = is_listed || is_self(view, i);
-        if (!is_self(view, i) && check_founder(view, &view->peers[i], msg) != 0)
+        if (!is_self(view, i) && check_peer(view, &view->peers[i], msg) != 0)
             return TG_BUSY;
     }
     if (!view->bootstrap)
@@ -128,20 +128,20 @@ static int check_founding(const struct discovery_view *view, struct tg_errmsg *m
 
 void discovery_plan(const struct discovery_view *view, struct discovery_plan *plan)
 {
-    struct founders *founders = &plan->founders;
+    struct member_list *initial_members = &plan->initial_members;
 
     memset(plan, 0, sizeof *plan);
     if (plan_adoption(view, plan) || plan_join(view, plan) ||
-        check_founding(view, &plan->reason) != 0)
+        check_bootstrap(view, &plan->reason) != 0)
         return;
-    plan->action = DISCOVERY_FOUND;
-    founders->founding = view->nonce;
-    founders->count = founders->members.count = view->listed;
+    plan->action = DISCOVERY_BOOTSTRAP;
+    initial_members->bootstrap_id = view->nonce;
+    initial_members->count = initial_members->members.count = view->listed;
     for (uint32_t i = 0; i < view->listed; i++) {
         const struct msg_status_reply *status = &view->peers[i].status;
 
-        founders->nonces[i] = i == 0 ? view->nonce : status->nonce;
-        founders->members.list[i] = i == 0 ? view->own : status->coordinators.list[0];
-        founders->members.list[i].id = i + 1;
+        initial_members->nonces[i] = i == 0 ? view->nonce : status->nonce;
+        initial_members->members.list[i] = i == 0 ? view->own : status->coordinators.list[0];
+        initial_members->members.list[i].id = i + 1;
     }
 }

@@ -3,12 +3,12 @@
  *
  * It gets an id in one of two ways, and each gives an id to one data directory only:
  *
- * - The first coordinator of the list founds a cluster once all of the list are empty, and none knows of an
- *   earlier cluster. It records their nonces, and tells each one that asks with its nonce.
- * - The leader of a cluster adds it under a new id (members_plan_entry).
+ * - The first coordinator of the list bootstraps a cluster once all of the list are empty, and none
+ *   knows of an earlier cluster. It records their nonces, and tells each that asks with its nonce.
+ * - The leader of a cluster adds it under a new id (members_plan_assign).
  *
- * A directory loses its nonce before it starts Raft. So one that may have voted is never taken for a founder,
- * and neither is the empty one that replaces it. */
+ * A directory loses its nonce before it starts Raft. So one that may have voted is never taken for
+ * an initial member, and neither is the empty one that replaces it. */
 #ifndef TG_COORDINATOR_MEMBERSHIP_DISCOVERY_PLAN_H
 #define TG_COORDINATOR_MEMBERSHIP_DISCOVERY_PLAN_H
 
@@ -33,27 +33,26 @@ struct discovery_view {
     bool knows_cluster; /* it has been a member of one, or has heard from one of its nodes */
     uint32_t listed;    /* the first peers are the coordinators option, in its order */
     uint32_t count;
-    struct discovery_peer
-        peers[DISCOVERY_PEERS_MAX]; /* may include this node, which is not asked */
+    struct discovery_peer peers[DISCOVERY_PEERS_MAX]; /* may include this node */
 };
 
 enum discovery_action {
     DISCOVERY_WAIT = 0,
-    DISCOVERY_FOUND, /* found a cluster of `founders` */
-    DISCOVERY_ADOPT, /* it is one of the `founders` of a cluster */
-    DISCOVERY_ASK    /* ask `peer`, a leader, for an id */
+    DISCOVERY_BOOTSTRAP, /* form a cluster of `initial_members` */
+    DISCOVERY_ADOPT,     /* it is one of the `initial_members` of a cluster */
+    DISCOVERY_ASK        /* ask `peer`, a leader, for an id */
 };
 
 struct discovery_plan {
     enum discovery_action action;
     uint32_t peer;
-    struct founders founders;
+    struct member_list initial_members;
     struct tg_errmsg reason; /* WAIT: why, and what the operator can do */
 };
 
 void discovery_plan(const struct discovery_view *view, struct discovery_plan *plan);
 
-/* The id of the founder with this nonce, or 0. */
-uint64_t founders_find(const struct founders *founders, uint64_t nonce);
+/* The id of the initial member with this nonce, or 0. */
+uint64_t initial_member_id(const struct member_list *initial_members, uint64_t nonce);
 
 #endif

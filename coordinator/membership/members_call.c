@@ -21,8 +21,8 @@ struct members_calls {
     const struct peer_table *peers;
     enum status_disk disk; /* this coordinator's, which `peers` lacks */
     uint64_t disk_free_bytes;
-    uint64_t joiner,
-        joiner_seen_ms; /* the last member that was joining, and its last sign of life */
+    uint64_t joiner;         /* the last member that was joining */
+    uint64_t joiner_seen_ms; /* when it last responded */
 };
 
 struct call {
@@ -381,7 +381,7 @@ static bool joiner_is_gone(struct members_calls *calls, const struct coordinator
 }
 
 /* Sets the id of the call's message to the one that the step concerns. */
-static enum members_entry plan_entry(struct call *call, struct tg_errmsg *msg)
+static enum members_assign_step plan_assign(struct call *call, struct tg_errmsg *msg)
 {
     struct members_calls *calls = call->calls;
     struct members_view view = {.coordinators = &consensus_state(calls->consensus)->coordinators,
@@ -390,7 +390,7 @@ static enum members_entry plan_entry(struct call *call, struct tg_errmsg *msg)
     calls->consensus->ops->servers(calls->consensus, &view.servers);
     view.alive = list_alive(calls, &view.servers);
     view.joiner_is_gone = joiner_is_gone(calls, view.coordinators);
-    return members_plan_entry(&view, &call->message, &call->message.id, msg);
+    return members_plan_assign(&view, &call->message, &call->message.id, msg);
 }
 
 static void note_change(struct call *call, const char *action)
@@ -407,27 +407,27 @@ static void note_change(struct call *call, const char *action)
 }
 
 /* The barrier shows that a majority is alive, and that this node still leads it. */
-static void on_entry_barrier(struct consensus_request *request, int err,
-                             const struct apply_result *result)
+static void on_assign_barrier(struct consensus_request *request, int err,
+                              const struct apply_result *result)
 {
     struct call *call = request->data;
     struct tg_errmsg msg = {{0}};
-    const enum members_entry entry = err == 0 ? plan_entry(call, &msg) : MEMBERS_ENTRY_WAIT;
+    const enum members_assign_step step = err == 0 ? plan_assign(call, &msg) : MEMBERS_ASSIGN_WAIT;
 
     (void)result;
-    if (entry == MEMBERS_ENTRY_WAIT) {
+    if (step == MEMBERS_ASSIGN_WAIT) {
         refuse(call, err != 0 ? err : TG_BUSY, &msg);
-    } else if (entry == MEMBERS_ENTRY_ADMITTED) {
+    } else if (step == MEMBERS_ASSIGN_ADMITTED) {
         respond(call, true);
     } else {
-        note_change(call, entry == MEMBERS_ENTRY_ADD ? "add_node" : "replace_node");
+        note_change(call, step == MEMBERS_ASSIGN_ADD ? "add_node" : "replace_node");
         propose(call,
-                entry == MEMBERS_ENTRY_ADD ? COMMAND_COORDINATOR_ADD : COMMAND_COORDINATOR_DROP);
+                step == MEMBERS_ASSIGN_ADD ? COMMAND_COORDINATOR_ADD : COMMAND_COORDINATOR_DROP);
     }
 }
 
 /* Only the node that responds at an address may have it. */
-static void on_entrant_status(void *data, const struct rpc_reply *reply)
+static void on_assign_status(void *data, const struct rpc_reply *reply)
 {
     struct call *call = data;
     struct network *network = call->calls->network;
@@ -445,20 +445,20 @@ static void on_entrant_status(void *data, const struct rpc_reply *reply)
         return;
     }
     call->feature_level = status.feature_level;
-    call->request.done = on_entry_barrier;
+    call->request.done = on_assign_barrier;
     call->request.data = call;
     consensus_barrier(call->calls->consensus, 0, &call->request);
 }
 
-static int probe_entrant(struct call *call, struct tg_errmsg *msg)
+static int start_assign(struct call *call, struct tg_errmsg *msg)
 {
     const struct network_node to = {NETWORK_CANDIDATE, call->message.nonce, call->message.rpc};
     struct buf header = BUF_INIT;
 
-    if (plan_entry(call, msg) == MEMBERS_ENTRY_WAIT)
+    if (plan_assign(call, msg) == MEMBERS_ASSIGN_WAIT)
         return TG_BUSY;
     call->calls->network->call(call->calls->network, to, MSG_STATUS, &header,
-                               MEMBERS_PROBE_TIMEOUT_MS, on_entrant_status, call);
+                               MEMBERS_PROBE_TIMEOUT_MS, on_assign_status, call);
     return 0;
 }
 
@@ -529,10 +529,10 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
         if (err == 0)
             err = probe_candidate(call, &msg);
         break;
-    case COORDINATOR_ADMIN_ENTER:
+    case COORDINATOR_ADMIN_ASSIGN_ID:
         err = check_addresses(&call->message, &msg);
         if (err == 0)
-            err = probe_entrant(call, &msg);
+            err = start_assign(call, &msg);
         break;
     case COORDINATOR_ADMIN_DROP:
         call->request.done = on_drop_barrier;

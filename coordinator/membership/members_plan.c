@@ -164,7 +164,7 @@ static const struct coordinator_record *find_at(const struct coordinators *coord
     return NULL;
 }
 
-/* Until the founders are listed, next_id may be the id of one. */
+/* Until the initial members are listed, next_id may be the id of one. */
 static bool lists_all_servers(const struct members_view *view)
 {
     for (uint32_t i = 0; i < view->servers.count; i++)
@@ -173,8 +173,8 @@ static bool lists_all_servers(const struct members_view *view)
     return view->servers.count > 0;
 }
 
-static int check_entry(const struct members_view *view, const struct coordinator_record *old,
-                       struct tg_errmsg *msg)
+static int check_assign(const struct members_view *view, const struct coordinator_record *old,
+                        struct tg_errmsg *msg)
 {
     const struct coordinator_record *busy = coordinators_changing(view->coordinators);
 
@@ -200,9 +200,9 @@ static int check_entry(const struct members_view *view, const struct coordinator
     return 0;
 }
 
-enum members_entry members_plan_entry(const struct members_view *view,
-                                      const struct msg_coordinator *candidate, uint64_t *id,
-                                      struct tg_errmsg *msg)
+enum members_assign_step members_plan_assign(const struct members_view *view,
+                                             const struct msg_coordinator *candidate, uint64_t *id,
+                                             struct tg_errmsg *msg)
 {
     const struct coordinator_record *old = find_at(view->coordinators, candidate);
     const struct coordinator_record *busy = coordinators_changing(view->coordinators);
@@ -210,13 +210,13 @@ enum members_entry members_plan_entry(const struct members_view *view,
     if (busy != NULL && busy->status == COORDINATOR_JOINING) {
         *id = busy->id;
         if (busy == old && busy->nonce == candidate->nonce)
-            return MEMBERS_ENTRY_ADMITTED;
+            return MEMBERS_ASSIGN_ADMITTED;
         /* It has no vote, and would hold up every other change. */
         if ((busy == old || view->joiner_is_gone) && !is_alive(&view->alive, busy->id))
-            return MEMBERS_ENTRY_DROP;
+            return MEMBERS_ASSIGN_DROP;
     }
-    if (check_entry(view, old, msg) != 0)
-        return MEMBERS_ENTRY_WAIT;
+    if (check_assign(view, old, msg) != 0)
+        return MEMBERS_ASSIGN_WAIT;
     *id = old != NULL ? old->id : view->coordinators->next_id;
-    return old != NULL ? MEMBERS_ENTRY_DROP : MEMBERS_ENTRY_ADD;
+    return old != NULL ? MEMBERS_ASSIGN_DROP : MEMBERS_ASSIGN_ADD;
 }

@@ -60,8 +60,9 @@ enum members_admission {
 enum members_admission members_check_join(const struct coordinators *coordinators, uint64_t id,
                                           uint64_t nonce, struct tg_errmsg *msg);
 
-/* True if `own` is the only member and is listed at other addresses, as when a single node is about to
- * grow. With other members only an operator may move it, or a copy of its directory could take its place. */
+/* True if `own` is the only member and is listed at other addresses, as when a single node is about
+ * to grow. With other members only an operator may move it, or a copy of its directory could take
+ * its place. */
 bool members_sole_has_moved(const struct coordinators *coordinators,
                             const struct coordinator_info *own);
 
@@ -74,15 +75,15 @@ struct members_view {
     bool joiner_is_gone; /* the member that is joining has not responded for a long time */
 };
 
-enum members_entry {
-    MEMBERS_ENTRY_WAIT = 0, /* msg says why */
-    MEMBERS_ENTRY_DROP,     /* *id is in the way */
-    MEMBERS_ENTRY_ADD,      /* as *id */
-    MEMBERS_ENTRY_ADMITTED  /* it has been added as *id */
+enum members_assign_step {
+    MEMBERS_ASSIGN_WAIT = 0, /* msg says why */
+    MEMBERS_ASSIGN_DROP,     /* *id must be dropped first */
+    MEMBERS_ASSIGN_ADD,      /* as *id */
+    MEMBERS_ASSIGN_ADMITTED  /* it has been added as *id */
 };
-/* Chooses the next step for a COORDINATOR_ADMIN_ENTER. */
-enum members_entry members_plan_entry(const struct members_view *view,
-                                      const struct msg_coordinator *candidate, uint64_t *id,
-                                      struct tg_errmsg *msg);
+/* Chooses the next step for a COORDINATOR_ADMIN_ASSIGN_ID. */
+enum members_assign_step members_plan_assign(const struct members_view *view,
+                                             const struct msg_coordinator *candidate, uint64_t *id,
+                                             struct tg_errmsg *msg);
 
 #endif

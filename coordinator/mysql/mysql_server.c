@@ -44,7 +44,7 @@ struct mysql_server {
     struct mysql_server_options options;
     struct inbound_port clients;
     uint32_t last_id;
-    bool is_draining; /* no further statement starts */
+    bool is_stopping; /* no further statement starts */
     struct metric *refused, *started, *running;
 };
 
@@ -102,7 +102,7 @@ static void handle_input(struct connection *c)
 {
     struct mysql_session *s = &c->session;
 
-    while (s->in.len > 0 && !c->server->is_draining && inbound_take_turn(&c->client) &&
+    while (s->in.len > 0 && !c->server->is_stopping && inbound_take_turn(&c->client) &&
            mysql_session_advance(s))
         c->packet_ms = 0;
     if (s->in.len == 0 || s->running || c->sending.len > 0 || c->client.waiter.waiting)
@@ -130,7 +130,7 @@ static void advance(void *data)
         return;
     if (output->len > 0 || output->err != 0)
         send_output(c);
-    else if (c->server->is_draining && c->call == NULL)
+    else if (c->server->is_stopping && c->call == NULL)
         disconnect(c);
     else if (c->session.phase == MYSQL_ENDED)
         stream_shutdown(&c->stream);
@@ -410,7 +410,7 @@ int mysql_server_open(struct loop *loop, struct frontend *frontend,
 
 void mysql_server_drain(struct mysql_server *server)
 {
-    server->is_draining = true;
+    server->is_stopping = true;
     listener_stop(&server->listener);
     for (struct listener_entry *at = server->listener.entries; at != NULL; at = at->next)
         advance(at->connection);
@@ -431,6 +431,6 @@ bool mysql_server_is_busy(const struct mysql_server *server, uint64_t quiet_ms)
 void mysql_server_close(struct mysql_server *server, uint64_t grace_ms, void (*closed)(void *data),
                         void *data)
 {
-    server->is_draining = true;
+    server->is_stopping = true;
     listener_close(&server->listener, grace_ms, closed, data);
 }

@@ -2,8 +2,8 @@
 /* _revert (docs/guide/revert.md). A participant does the work. The leader keeps nothing about it: the label
  * of the transaction follows from the version, so a repeated request finds the revert running or committed.
  *
- * Loads may commit between the participant's read and its commit. The keys are then counted again, which
- * also finds those that such loads have left inexact. */
+ * Loads may commit between the participant's read and its commit. The keys are then counted again,
+ * which also finds those that such loads have left inexact. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

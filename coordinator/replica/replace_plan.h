@@ -3,16 +3,16 @@
  * address. That is a rejoin (rule 13): the id's replicas lag until they are verified and repaired.
  *
  * An empty directory may be a disk that is merely not mounted. So a takeover waits while the id has
- * anything that no running participant has, and the directory that was replaced can take the id back
- * in the same way. Pure. */
+ * anything that no running participant has, and the directory that was replaced can take the id
+ * back in the same way. Pure. */
 #ifndef TG_COORDINATOR_REPLICA_REPLACE_PLAN_H
 #define TG_COORDINATOR_REPLICA_REPLACE_PLAN_H
 
 #include "coordinator/health/health.h"
 #include "coordinator/state/state.h"
 
-/* Sets *node to the id to take over, or to 0 for an ordinary registration. Returns TG_CONFLICT if the
- * node has to wait. */
+/* Sets *node to the id to take over, or to 0 for an ordinary registration. Returns TG_CONFLICT if
+ * the node has to wait. */
 int replace_plan(const struct state *state, const struct health *health,
                  const struct msg_register *message, uint64_t now_ms, node_id *node,
                  struct tg_errmsg *msg);

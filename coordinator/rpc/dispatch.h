@@ -60,7 +60,7 @@ struct dispatch {
     uint32_t alarms;              /* see common/base/alarms.h */
     struct status_source *status; /* NULL disables the status */
     uint64_t self;
-    uint64_t founding;           /* see struct founders */
+    uint64_t bootstrap_id;       /* see struct member_list */
     uint64_t changelog_keep_ms;  /* see struct daemon_options */
     uint32_t recycle_bin_keep_s; /* likewise */
     uint32_t feature_level;      /* the highest to which this node lets the cluster rise */

@@ -155,7 +155,7 @@ void handle_heartbeat(struct dispatch_request *request)
     struct msg_heartbeat *message = request->message;
     const bool is_known = participants_find(&request->state->participants, message->node) != NULL;
 
-    /* Its id and epoch may be those of a participant here, and it would be told to delete its tablets. */
+    /* With the id and epoch of a participant here, it would be told to delete its tablets. */
     if (message->seen.count > 0 && state_is_other_cluster(request->state, message->seen.list)) {
         dispatch_fail(request, TG_FENCED, "this participant belongs to another cluster");
         return;

@@ -24,8 +24,8 @@ static void respond_startup_status(const struct rpc_handlers *handlers,
                                      .feature_level = FEATURE_LEVEL_MAX};
     struct buf header = BUF_INIT;
 
-    if (founders_find(&handlers->founders, sender->nonce) != 0)
-        reply.founders = handlers->founders;
+    if (initial_member_id(&handlers->initial_members, sender->nonce) != 0)
+        reply.initial_members = handlers->initial_members;
     else if (handlers->describe != NULL)
         handlers->describe(handlers->data, sender, &reply);
     msg_status_reply_encode(&reply, &header);
@@ -57,7 +57,7 @@ void rpc_handlers_call(void *ctx, struct rpc_request *request)
     if (handlers->phase != STATUS_SERVING && (!status || handlers->hide_status))
         rpc_request_fail(request, TG_NOT_LEADER, "this coordinator is starting");
     else if (handlers->phase != STATUS_SERVING ||
-             founders_find(&handlers->founders, sender.nonce) != 0)
+             initial_member_id(&handlers->initial_members, sender.nonce) != 0)
         respond_startup_status(handlers, &sender, request);
     else
         dispatch_call(handlers->dispatch, rpc_request_type(request), rpc_request_header(request),

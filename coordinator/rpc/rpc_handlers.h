@@ -15,7 +15,7 @@ struct rpc_handlers {
     uint64_t nonce;          /* identifies the data directory while joining */
     bool
         hide_status; /* member of a cluster: a status during startup would look like "no cluster" */
-    struct founders founders; /* of this node's cluster, if it is one of them */
+    struct member_list initial_members; /* of this node's cluster, if it is one of them */
     /* Optional. Completes the status during startup. */
     void (*describe)(void *data, const struct msg_status *request, struct msg_status_reply *reply);
     void *data;

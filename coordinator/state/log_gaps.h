@@ -24,8 +24,8 @@ RECORD_DECLARE(log_gaps, LOG_GAPS_FIELDS);
 /* Notes the span between two entries, of which elapsed_ms had a leader. */
 void log_gaps_note(struct log_gaps *gaps, struct log_gap span, uint64_t elapsed_ms);
 void log_gaps_add(struct log_gaps *gaps, struct log_gap gap);
-/* Sets *since_us to the end of the last gap that begins before `us`, or to 0 if there is none. Returns
- * false if that gap may have been forgotten. */
+/* Sets *since_us to the end of the last gap that begins before `us`, or to 0 if there is none.
+ * Returns false if that gap may have been forgotten. */
 bool log_gaps_since(const struct log_gaps *gaps, uint64_t us, uint64_t *since_us);
 /* Equal on all nodes that have the same gaps; 0 without any. */
 uint64_t log_gaps_hash(const struct log_gaps *gaps);

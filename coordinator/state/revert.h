@@ -11,10 +11,11 @@ const struct revert *revert_of_target(const struct table *table, version_t targe
 /* The version whose rows a revert of `target` hides or shows again. */
 version_t revert_load(const struct table *table, version_t target);
 /* The earliest version that a revert of `target` on top of version `at` may read. That is the one before
- * `target`, unless later reverts of a UNIQUE table have changed which of the loads up to it count, or
- * `target` undid a revert that may have been inexact. */
+ * `target`, unless later reverts of a UNIQUE table have changed which of the loads up to it count,
+ * or `target` undid a revert that may have been inexact. */
 version_t revert_base(const struct table *table, version_t target, version_t at);
-/* Fills in `written`, `base`, `passed` and `emptied`, given `version` and `at`. The caller closes the message. */
+/* Fills in `written`, `base`, `passed` and `emptied`, given `version` and `at`. The caller closes
+ * the message. */
 void revert_describe(const struct table *table, struct msg_revert *message);
 
 /* Checks what needs no rows: that the versions from its base on are readable, and that the table was

@@ -56,8 +56,8 @@ static void save_then(struct registration *m, void (*then)(struct loop_work *wor
 static void send_registration(struct registration *m);
 static void on_timer(void *data);
 
-/* With a configured id, the node is refused by another cluster and exits. Without, nobody may be there to
- * restart it, so it waits for its own. */
+/* With a configured id, the node is refused by another cluster and exits. Without, nobody may be
+ * there to restart it, so it waits for its own. */
 static void announce_cluster(const struct registration *m)
 {
     leader_client_set_cluster(m->coordinators, m->record.cluster_uuid, m->options.wanted == 0);
@@ -302,21 +302,21 @@ static void set_phase(struct registration *m, enum heartbeat_phase phase)
     m->since_rowset = 0;
 }
 
-/* A leader of an earlier release checks nothing, so it names no obstacle. */
+/* A leader of an earlier release checks nothing, so it gives no reason. */
 static void record_check(struct registration *m, const struct msg_heartbeat_reply *reply)
 {
-    const bool has_obstacle = reply->obstacle[0] != '\0';
+    const bool has_reason = reply->reason[0] != '\0';
 
     m->asked_ms = 0;
     if (reply->phase != PHASE_UNKNOWN && reply->phase != m->phase)
         return;
     m->since_rowset = reply->since_rowset;
-    m->is_needed = has_obstacle;
-    if (m->phase == PHASE_STOPPING && has_obstacle &&
-        strcmp(reply->obstacle, m->readiness.obstacle.text) != 0)
-        log_info("drain", "waiting reason=%s", log_quote(reply->obstacle));
-    readiness_record(&m->readiness, reply->obstacle, loop_now_ms(m->loop));
-    if (m->phase == PHASE_STARTING && !has_obstacle)
+    m->is_needed = has_reason;
+    if (m->phase == PHASE_STOPPING && has_reason &&
+        strcmp(reply->reason, m->readiness.reason.text) != 0)
+        log_info("drain", "waiting reason=%s", log_quote(reply->reason));
+    readiness_record(&m->readiness, reply->reason, loop_now_ms(m->loop));
+    if (m->phase == PHASE_STARTING && !has_reason)
         set_phase(m, PHASE_SERVING);
 }
 

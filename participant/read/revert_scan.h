@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds what reverting a version changes. Memory is bounded. The work follows the size of that version and,
- * where keys must be replayed, of the later loads in their range; never that of the table. Blocks, so it must
- * run on a worker thread. */
+/* Finds what reverting a version changes. Memory is bounded. The work follows the size of that
+ * version and, where keys must be replayed, of the later loads in their range; never that of the
+ * table. Blocks, so it must run on a worker thread. */
 #ifndef TG_PARTICIPANT_READ_REVERT_SCAN_H
 #define TG_PARTICIPANT_READ_REVERT_SCAN_H
 

@@ -95,8 +95,8 @@ struct log_point store_note_log_point(struct store *store, const struct log_poin
 struct log_points store_log_points(struct store *store);
 /* See log_points_trim. */
 void store_trim_log_points(struct store *store, const struct log_points *checked);
-/* Starts to store new points. Call it periodically. Unless this is the last call, it leaves them to the next
- * commit if there has been one since the previous call. */
+/* Starts to store new points. Call it periodically. Unless this is the last call, it leaves them to
+ * the next commit if there has been one since the previous call. */
 void store_save_log_points(struct store *store, bool is_last);
 
 /* Free and total bytes of the store's file system. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The points of the coordinators' log that this node has seen. They are stored with commits that happen
- * anyway, and with one of their own only if the node is idle. */
+/* The points of the coordinators' log that this node has seen. They are stored with commits that
+ * happen anyway, and with one of their own only if the node is idle. */
 #include "common/base/log.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"

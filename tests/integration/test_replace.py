@@ -217,7 +217,7 @@ def test_empty_coordinators_form_no_second_cluster(unnumbered):
 
 
 @pytest.mark.slow
-def test_interrupted_founding(unnumbered):
+def test_interrupted_bootstrap(unnumbered):
     c = unnumbered(5, 1)
     first, second, third, twin, _ = c.coordinators
     del c.coordinators[3:]
@@ -237,7 +237,7 @@ def test_interrupted_founding(unnumbered):
         node.start(wait=False)
     assert wait_voters(c, above=3) == [1, 4, 3]
 
-    # A founder that has lost only its log may have voted too.
+    # An initial member that has lost only its log may have voted too.
     third.kill()
     shutil.rmtree(Path(third.data, "raft"))
     third.start()

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-static void test_only_lasting_obstacles_end_readiness(void **state)
+static void test_only_lasting_failures_end_readiness(void **state)
 {
     struct readiness r = {.grace_ms = 100};
 
@@ -65,7 +65,7 @@ static void test_drain(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_only_lasting_obstacles_end_readiness),
+        cmocka_unit_test(test_only_lasting_failures_end_readiness),
         cmocka_unit_test(test_drain),
     };
 

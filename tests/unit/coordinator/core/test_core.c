@@ -261,7 +261,8 @@ static void test_lost_point_is_missed_after_later_entries(void **state)
     assert_false(state_lacks_point(coordinator_scene_state(&f.scene), &lost));
 }
 
-/* The log passes the point with a leader, as when the clock was restored too, and has many more gaps. */
+/* The log passes the point with a leader, as when the clock was restored too, and has many more
+ * gaps. */
 static void test_lost_point_is_missed_whatever_the_time(void **state)
 {
     struct state *log = (struct state *)coordinator_scene_state(&f.scene);

@@ -61,7 +61,8 @@ static int teardown(void **state)
 static void test_every_node_must_accept(void **state)
 {
     struct state_builder *b = *state;
-    struct peer_table peers = {1, {{.id = 2, .sent_us = NOW_US, .feature_level = OLD}}};
+    struct peer_table peers = {.count = 1,
+                               .list = {{.id = 2, .sent_us = NOW_US, .feature_level = OLD}}};
 
     assert_int_equal(add_coordinator(b, OLD), 0);
     assert_int_equal(start_participant(b, NEW), 0);
@@ -77,7 +78,7 @@ static void test_every_node_must_accept(void **state)
 static void test_status_must_be_newer_than_the_last_upgrade(void **state)
 {
     struct state_builder *b = *state;
-    struct peer_table peers = {1, {{.id = 2, .sent_us = 10}}};
+    struct peer_table peers = {.count = 1, .list = {{.id = 2, .sent_us = 10}}};
     struct feature_level_candidate candidate = {0};
 
     assert_int_equal(add_coordinator(b, OLD), 0);

@@ -26,7 +26,7 @@ struct fixture {
     uint64_t now_ms;
 };
 
-/* Sends a heartbeat as a participant does, and returns the obstacle. */
+/* Sends a heartbeat as a participant does, and returns the reason. */
 static const char *beat(struct fixture *f, node_id node, enum heartbeat_phase phase)
 {
     struct msg_heartbeat *message = &f->sent[node];
@@ -38,11 +38,11 @@ static const char *beat(struct fixture *f, node_id node, enum heartbeat_phase ph
     ready_check_participant(&f->b.state, &f->health, message, f->now_ms, f->b.state.elapsed_ms,
                             &f->reply);
     message->since_rowset = f->reply.since_rowset;
-    return f->reply.obstacle;
+    return f->reply.reason;
 }
 
-#define assert_obstacle(obstacle, text) assert_non_null(strstr(obstacle, text))
-#define assert_none(obstacle)           assert_string_equal(obstacle, "")
+#define assert_reason(reason, text) assert_non_null(strstr(reason, text))
+#define assert_none(reason)         assert_string_equal(reason, "")
 
 static int setup(void **state)
 {
@@ -110,12 +110,12 @@ static void test_ready_once_reached_and_repaired(void **state)
 
     change(f, COMMAND_REPLICA_LACKS, 1);
     f->sent[1].epoch++;
-    assert_obstacle(beat(f, 1, PHASE_STARTING), "advertise_host");
+    assert_reason(beat(f, 1, PHASE_STARTING), "advertise_host");
     health_probed(&f->health, 1, true, f->now_ms);
-    assert_obstacle(beat(f, 1, PHASE_STARTING), "1 of its replicas");
+    assert_reason(beat(f, 1, PHASE_STARTING), "1 of its replicas");
     assert_none(beat(f, 2, PHASE_STARTING));
     change(f, COMMAND_REPLICA_CATCH_UP, 1);
-    assert_obstacle(beat(f, 1, PHASE_SERVING), "1 of its replicas");
+    assert_reason(beat(f, 1, PHASE_SERVING), "1 of its replicas");
     change(f, COMMAND_REPLICA_VERIFY, 1);
     assert_none(beat(f, 1, PHASE_STARTING));
 }
@@ -135,7 +135,7 @@ static void test_faults_that_waiting_does_not_cure(void **state)
     f->now_ms += 5001; /* the first node of a cold start */
     assert_none(beat(f, 1, PHASE_STARTING));
     beat(f, 2, PHASE_SERVING);
-    assert_obstacle(beat(f, 1, PHASE_STARTING), "repaired");
+    assert_reason(beat(f, 1, PHASE_STARTING), "repaired");
     change(f, COMMAND_REPLICA_LACKS, 2); /* a lost tablet */
     change(f, COMMAND_REPLICA_LACKS, 3);
     for (node_id node = 1; node <= 3; node++)
@@ -147,7 +147,7 @@ static void test_waits_for_transactions_that_lack_it(void **state)
     struct fixture *f = *state;
     const struct apply_result before_start = begin(f, "a");
 
-    assert_obstacle(beat(f, 1, PHASE_STARTING), "without this node");
+    assert_reason(beat(f, 1, PHASE_STARTING), "without this node");
     assert_none(beat(f, 4, PHASE_STARTING));
     precommit(f, &before_start, 0);
     assert_none(beat(f, 1, PHASE_STARTING));
@@ -156,11 +156,11 @@ static void test_waits_for_transactions_that_lack_it(void **state)
     const struct apply_result while_lagging = begin(f, "b");
     repair(f, 1);
     begin(f, "after the repair");
-    assert_obstacle(beat(f, 1, PHASE_STARTING), "without this node");
+    assert_reason(beat(f, 1, PHASE_STARTING), "without this node");
     precommit(f, &while_lagging, 1);
-    assert_obstacle(beat(f, 1, PHASE_STARTING), "without this node");
+    assert_reason(beat(f, 1, PHASE_STARTING), "without this node");
     assert_int_equal(state_builder_finish(&f->b, COMMAND_TXN_COMMIT, while_lagging.txn), 0);
-    assert_obstacle(beat(f, 1, PHASE_STARTING), "repaired");
+    assert_reason(beat(f, 1, PHASE_STARTING), "repaired");
     repair(f, 1);
     assert_none(beat(f, 1, PHASE_STARTING));
 }
@@ -173,7 +173,7 @@ static void test_transactions_delay_only_the_start_and_not_for_good(void **state
     precommit(f, &load, 1);
     assert_none(beat(f, 1, PHASE_SERVING));
     state_builder_elapse(&f->b, READY_TXN_AGE_MS_MAX);
-    assert_obstacle(beat(f, 1, PHASE_STARTING), "without this node");
+    assert_reason(beat(f, 1, PHASE_STARTING), "without this node");
     state_builder_elapse(&f->b, 1);
     assert_none(beat(f, 1, PHASE_STARTING));
 }
@@ -185,11 +185,11 @@ static void test_needed_by_earlier_loads_and_redirects(void **state)
 
     assert_none(beat(f, 4, PHASE_STOPPING));
     f->health.listed_ms = f->now_ms;
-    assert_obstacle(beat(f, 1, PHASE_STOPPING), "on their way");
+    assert_reason(beat(f, 1, PHASE_STOPPING), "on their way");
     assert_true(health_is_stopping(&f->health, 1));
     begin(f, "later");
     f->health.listed_ms = f->now_ms += HEALTH_LIST_CACHE_MS + HEALTH_REDIRECT_MS;
-    assert_obstacle(beat(f, 1, PHASE_STOPPING), "is writing to it");
+    assert_reason(beat(f, 1, PHASE_STOPPING), "is writing to it");
     precommit(f, &load, 0);
     assert_none(beat(f, 1, PHASE_STOPPING));
     health_record_registration(&f->health, 1, 2, f->now_ms);
@@ -201,10 +201,10 @@ static void test_needed_for_a_quorum_until_a_repair(void **state)
     struct fixture *f = *state;
 
     change(f, COMMAND_REPLICA_LACKS, 1);
-    assert_obstacle(beat(f, 2, PHASE_STOPPING), "until another replica");
+    assert_reason(beat(f, 2, PHASE_STOPPING), "until another replica");
     const struct apply_result load = begin(f, "a");
     repair(f, 1);
-    assert_obstacle(beat(f, 2, PHASE_STOPPING), "is writing to it");
+    assert_reason(beat(f, 2, PHASE_STOPPING), "is writing to it");
     precommit(f, &load, 1);
     assert_none(beat(f, 2, PHASE_STOPPING));
     change(f, COMMAND_REPLICA_LACKS, 1);
@@ -220,7 +220,7 @@ static void test_new_leader_prefers_participants_that_respond(void **state)
     f->health.log_reports = (struct log_reports){.agreeing = {2}, .agreeing_count = 1};
     assert_true(health_is_starting(&f->health, 1));
     assert_false(health_is_starting(&f->health, 2));
-    assert_obstacle(beat(f, 2, PHASE_STOPPING), "on their way");
+    assert_reason(beat(f, 2, PHASE_STOPPING), "on their way");
 }
 
 static void test_coordinator(void **state)
@@ -237,16 +237,16 @@ static void test_coordinator(void **state)
     members->list[1] = (struct coordinator_record){.id = 2, .status = COORDINATOR_JOINING};
     peer_table_set(&peers, 2, &infos);
     peer_table_set(&leaders_peers, 1, &infos);
-    assert_obstacle(ready_check_coordinator(&view), "no leader");
+    assert_reason(ready_check_coordinator(&view), "no leader");
     view.leader = 1;
-    assert_obstacle(ready_check_coordinator(&view), "not responded");
+    assert_reason(ready_check_coordinator(&view), "not responded");
     ready_check_list_voters(view.state, &leaders_peers, 1, &status);
     peer_table_update(&peers, &status, 1);
-    assert_obstacle(ready_check_coordinator(&view), "catching up");
+    assert_reason(ready_check_coordinator(&view), "catching up");
     view.applied_index = 9;
-    assert_obstacle(ready_check_coordinator(&view), "not a voter");
+    assert_reason(ready_check_coordinator(&view), "not a voter");
     members->list[1].status = COORDINATOR_VOTING;
-    assert_obstacle(ready_check_coordinator(&view), "not reached");
+    assert_reason(ready_check_coordinator(&view), "not reached");
     peer_table_update(&leaders_peers, &(struct msg_status_reply){.coordinator = 2}, 1);
     status.voter_count = 0;
     ready_check_list_voters(view.state, &leaders_peers, 1, &status);
@@ -258,7 +258,7 @@ static void test_coordinator(void **state)
     view.disk = STATUS_DISK_FULL;
     assert_none(ready_check_coordinator(&view));
     view.has_old_log = true;
-    assert_obstacle(ready_check_coordinator(&view), "old copy");
+    assert_reason(ready_check_coordinator(&view), "old copy");
 
     assert_true(peer_table_can_lead(&leaders_peers, 2, 0, 1));
     peer_table_update(&leaders_peers,

@@ -46,24 +46,24 @@ static void expect(enum discovery_action action, const char *reason)
         fail_msg("the reason is \"%s\"", plan.reason.text);
 }
 
-static void test_only_the_first_founds(void **state)
+static void test_only_the_first_bootstraps(void **state)
 {
     (void)state;
     all_empty(1);
     expect(DISCOVERY_WAIT, "waiting for c0:9020");
     all_empty(0);
-    expect(DISCOVERY_FOUND, "");
-    assert_int_equal(plan.founders.members.count, 3);
-    assert_int_equal(founders_find(&plan.founders, 10), 1);
-    assert_int_equal(founders_find(&plan.founders, 12), 3);
-    assert_string_equal(plan.founders.members.list[2].rpc, "c2:9020");
+    expect(DISCOVERY_BOOTSTRAP, "");
+    assert_int_equal(plan.initial_members.members.count, 3);
+    assert_int_equal(initial_member_id(&plan.initial_members, 10), 1);
+    assert_int_equal(initial_member_id(&plan.initial_members, 12), 3);
+    assert_string_equal(plan.initial_members.members.list[2].rpc, "c2:9020");
     view.listed = view.count = 1;
-    expect(DISCOVERY_FOUND, "");
+    expect(DISCOVERY_BOOTSTRAP, "");
     view.bootstrap = false;
     expect(DISCOVERY_WAIT, "set bootstrap");
 }
 
-static void test_founding_needs_all(void **state)
+static void test_bootstrap_needs_all(void **state)
 {
     (void)state;
     all_empty(0);
@@ -81,7 +81,7 @@ static void test_founding_needs_all(void **state)
     expect(DISCOVERY_WAIT, "lacks this node");
 }
 
-static void test_earlier_cluster_prevents_founding(void **state)
+static void test_earlier_cluster_prevents_bootstrap(void **state)
 {
     (void)state;
     all_empty(0);
@@ -96,15 +96,15 @@ static void test_earlier_cluster_prevents_founding(void **state)
     expect(DISCOVERY_WAIT, "no leader responds");
 }
 
-static void test_founder_is_known_by_its_nonce(void **state)
+static void test_initial_member_is_known_by_its_nonce(void **state)
 {
     (void)state;
     all_empty(0);
-    expect(DISCOVERY_FOUND, "");
-    const struct founders founders = plan.founders;
+    expect(DISCOVERY_BOOTSTRAP, "");
+    const struct member_list initial_members = plan.initial_members;
     all_empty(2);
     set_member(0, 0);
-    view.peers[0].status.founders = founders;
+    view.peers[0].status.initial_members = initial_members;
     expect(DISCOVERY_ADOPT, "");
     view.nonce = 99; /* it has lost its disk, and may have voted */
     expect(DISCOVERY_WAIT, "no leader responds");
@@ -118,10 +118,10 @@ static void test_founder_is_known_by_its_nonce(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_only_the_first_founds),
-        cmocka_unit_test(test_founding_needs_all),
-        cmocka_unit_test(test_earlier_cluster_prevents_founding),
-        cmocka_unit_test(test_founder_is_known_by_its_nonce),
+        cmocka_unit_test(test_only_the_first_bootstraps),
+        cmocka_unit_test(test_bootstrap_needs_all),
+        cmocka_unit_test(test_earlier_cluster_prevents_bootstrap),
+        cmocka_unit_test(test_initial_member_is_known_by_its_nonce),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

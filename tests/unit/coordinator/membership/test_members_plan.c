@@ -189,7 +189,7 @@ static void test_join_requires_admission(void **state)
 
 /* ---- coordinators without a configured id ---- */
 
-struct entry_scene {
+struct assign_scene {
     struct coordinators list;
     struct coordinator_info own;
     struct members_view view;
@@ -197,9 +197,9 @@ struct entry_scene {
 };
 
 /* `count` voters, of which the first `alive` respond. Member i has the addresses "ci". */
-static void set_scene(struct entry_scene *s, uint32_t count, uint32_t alive, const char *address)
+static void set_scene(struct assign_scene *s, uint32_t count, uint32_t alive, const char *address)
 {
-    *s = (struct entry_scene){
+    *s = (struct assign_scene){
         .list = list_of(count),
         .own = {.id = 1, .rpc = "c1"},
         .view = {.coordinators = &s->list, .servers = voters_of(count), .own = &s->own},
@@ -210,65 +210,66 @@ static void set_scene(struct entry_scene *s, uint32_t count, uint32_t alive, con
     snprintf(s->candidate.rpc, ADDRESS_BYTES, "%s", address);
 }
 
-static void expect_entry(const struct entry_scene *s, enum members_entry entry, uint64_t wanted)
+static void expect_step(const struct assign_scene *s, enum members_assign_step step,
+                        uint64_t wanted)
 {
     uint64_t id = 0;
 
-    assert_int_equal(members_plan_entry(&s->view, &s->candidate, &id, NULL), entry);
-    if (entry != MEMBERS_ENTRY_WAIT)
+    assert_int_equal(members_plan_assign(&s->view, &s->candidate, &id, NULL), step);
+    if (step != MEMBERS_ASSIGN_WAIT)
         assert_int_equal(id, wanted);
 }
 
 static void test_empty_directory_gets_a_new_id(void **state)
 {
-    static struct entry_scene s;
+    static struct assign_scene s;
 
     (void)state;
     set_scene(&s, 3, 2, "c3");
     s.list.list[2].nonce = 7; /* even a copy of the directory that joined */
-    expect_entry(&s, MEMBERS_ENTRY_DROP, 3);
+    expect_step(&s, MEMBERS_ASSIGN_DROP, 3);
     s.list.list[2].status = COORDINATOR_LEAVING;
-    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+    expect_step(&s, MEMBERS_ASSIGN_WAIT, 0);
     s.list.count = s.view.servers.count = 2;
-    expect_entry(&s, MEMBERS_ENTRY_ADD, 4);
+    expect_step(&s, MEMBERS_ASSIGN_ADD, 4);
     s.list.count = 3;
     s.list.list[2].id = 4;
     s.list.list[2].status = COORDINATOR_JOINING;
-    expect_entry(&s, MEMBERS_ENTRY_ADMITTED, 4);
+    expect_step(&s, MEMBERS_ASSIGN_ADMITTED, 4);
     s.candidate.nonce = 8; /* it has started Raft, and restarted without a log */
-    expect_entry(&s, MEMBERS_ENTRY_DROP, 4);
+    expect_step(&s, MEMBERS_ASSIGN_DROP, 4);
 }
 
 static void test_running_member_is_not_evicted(void **state)
 {
-    static struct entry_scene s;
+    static struct assign_scene s;
 
     (void)state;
     set_scene(&s, 3, 3, "c3");
-    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+    expect_step(&s, MEMBERS_ASSIGN_WAIT, 0);
     s.list.list[2].status = COORDINATOR_JOINING;
-    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+    expect_step(&s, MEMBERS_ASSIGN_WAIT, 0);
     set_scene(&s, 5, 2, "c5"); /* no majority would be left */
-    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+    expect_step(&s, MEMBERS_ASSIGN_WAIT, 0);
 }
 
-static void test_entry_waits_for_other_changes(void **state)
+static void test_assign_waits_for_other_changes(void **state)
 {
-    static struct entry_scene s;
+    static struct assign_scene s;
 
     (void)state;
     set_scene(&s, 3, 3, "c4");
-    s.list = list_of(2); /* id 3 is a founder that is not listed yet */
-    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+    s.list = list_of(2); /* id 3 is an initial member that is not listed yet */
+    expect_step(&s, MEMBERS_ASSIGN_WAIT, 0);
     set_scene(&s, 3, 2, "c4");
     s.list.list[2].status = COORDINATOR_JOINING;
-    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+    expect_step(&s, MEMBERS_ASSIGN_WAIT, 0);
     s.view.joiner_is_gone = true;
-    expect_entry(&s, MEMBERS_ENTRY_DROP, 3);
+    expect_step(&s, MEMBERS_ASSIGN_DROP, 3);
     set_scene(&s, 1, 1, "c2");
-    expect_entry(&s, MEMBERS_ENTRY_ADD, 2);
+    expect_step(&s, MEMBERS_ASSIGN_ADD, 2);
     strcpy(s.own.rpc, "moved");
-    expect_entry(&s, MEMBERS_ENTRY_WAIT, 0);
+    expect_step(&s, MEMBERS_ASSIGN_WAIT, 0);
 }
 
 int main(void)
@@ -286,7 +287,7 @@ int main(void)
         cmocka_unit_test(test_join_requires_admission),
         cmocka_unit_test(test_empty_directory_gets_a_new_id),
         cmocka_unit_test(test_running_member_is_not_evicted),
-        cmocka_unit_test(test_entry_waits_for_other_changes),
+        cmocka_unit_test(test_assign_waits_for_other_changes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -213,8 +213,8 @@ static void test_revert_passes_an_earlier_reverted_load(void **state)
     close_table(&f);
 }
 
-/* Version 2 is reverted already, so the keys of version 4 are replayed. Version 3 makes the first one grow until
- * the others must leave the chunk. */
+/* Version 2 is reverted already, so the keys of version 4 are replayed. Version 3 makes the first
+ * one grow until the others must leave the chunk. */
 static void test_revert_replays_keys_in_chunks(void **state)
 {
     struct fixture f;
