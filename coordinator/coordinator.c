@@ -320,6 +320,8 @@ static void serve(struct coordinator *c)
 {
     struct tg_errmsg msg = {{0}};
 
+    if (c->stopping) /* the waits for other coordinators go on while the HTTP port closes */
+        return;
     http_probes_serve_in_background(&c->probes, "it is loading its Raft log");
     int err = open_raft(c, &msg);
     if (err == 0)

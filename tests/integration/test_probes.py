@@ -87,6 +87,29 @@ def test_live_while_waiting_for_peers(cluster):
 
 
 @pytest.mark.slow
+def test_stopping_coordinator_does_not_begin_to_serve(cluster):
+    c = cluster(3, 1)
+    for node in c.nodes():
+        node.kill()
+    for node in c.coordinators:
+        node.wipe()
+        node.set_option("bootstrap", "true")
+    stopping, *others = c.coordinators
+    offset = stopping.log_size()
+    stopping.start(wait=False)
+    wait_unready(stopping, "waiting for the other coordinators")
+    # The unsent body delays its exit, while the others complete its preflight check.
+    with tide.send(stopping.http, "PUT", LOAD, {"Content-Length": "9"}) as sock:
+        assert read_response(sock).status == 503
+        stopping.signal(signal.SIGTERM)
+        stopping.wait_log("coordinator stopping", offset)
+        for node in others:
+            node.start(wait=False)
+        assert stopping.wait_exit() == 0
+    assert "coordinator started" not in stopping.log(offset)
+
+
+@pytest.mark.slow
 def test_drain_ends_with_the_period_or_a_second_signal(cluster):
     c = draining_cluster(cluster, 1)
     node = c.participants[0]
