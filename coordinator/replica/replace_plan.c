@@ -72,13 +72,22 @@ static bool has_last_seal(const struct state *state, const struct txn *txn, node
     return false;
 }
 
-static int check_copies(const struct state *state, node_id node, const struct health *health,
-                        uint64_t now_ms, struct tg_errmsg *msg)
+/* Without a healthy replica to repair it from, a lagging one may have rows that no other has. Only a
+ * directory with data, which may have more, replaces that. */
+static unsigned copies_of(const struct tablet *tablet, node_id node, bool is_empty)
+{
+    const int slot = tablet_slot(tablet, node);
+
+    return tablet_healthy(tablet) | (is_empty && slot >= 0 ? 1u << slot : 0);
+}
+
+static int check_copies(const struct state *state, node_id node, bool is_empty,
+                        const struct health *health, uint64_t now_ms, struct tg_errmsg *msg)
 {
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
          tablet = tablet->hh.next)
         if (tablet->touched_count > 0 &&
-            has_last_copy(tablet, tablet_healthy(tablet), node, health, now_ms))
+            has_last_copy(tablet, copies_of(tablet, node, is_empty), node, health, now_ms))
             return tg_fail(msg, TG_CONFLICT,
                            "cannot replace participant %u: no running participant has its tablet "
                            "%" PRIu64 " of table %s%s; " ADVICE,
@@ -97,8 +106,8 @@ int replace_plan(const struct state *state, const struct health *health,
                  struct tg_errmsg *msg)
 {
     const struct participant_info *old = newest_at(&state->participants, message->rpc);
-    const bool is_foreign =
-        message->cluster_uuid[0] != '\0' && strcmp(message->cluster_uuid, state->cluster_uuid) != 0;
+    const bool is_empty = message->cluster_uuid[0] == '\0';
+    const bool is_foreign = !is_empty && strcmp(message->cluster_uuid, state->cluster_uuid) != 0;
 
     *node = 0;
     if (old == NULL || message->requested_id != 0 || is_foreign ||
@@ -110,7 +119,7 @@ int replace_plan(const struct state *state, const struct health *health,
                        "participant %u has the address %s, and its lease has not expired; if it "
                        "is still running, give this node another advertise_host",
                        old->node, old->rpc);
-    int err = message->rejoin ? 0 : check_copies(state, old->node, health, now_ms, msg);
+    int err = message->rejoin ? 0 : check_copies(state, old->node, is_empty, health, now_ms, msg);
     if (err == 0)
         *node = old->node;
     return err;

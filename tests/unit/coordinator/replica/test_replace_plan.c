@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "coordinator/state/replica.h"
 #include "tests/lib/state_builder.h"
 
 enum { LEASE_MS = 5000, NOW_MS = 100000 };
@@ -118,6 +119,20 @@ static void test_other_copies_must_be_running(void **state)
     expect(0, "has its tablet");
 }
 
+/* As while replicas are verified after a recovery. The directory that was replaced may be the remedy. */
+static void test_lagging_copy_may_be_the_last(void **state)
+{
+    (void)state;
+    create(1);
+    state_builder_load(&b, "d", "t", "a");
+    for (struct tablet *tablet = b.state.catalog.tablets; tablet != NULL; tablet = tablet->hh.next)
+        if (tablet->touched_count > 0)
+            replica_mark_lagging(&b.state.catalog, tablet, &tablet->replicas[0], 1);
+    expect(0, "has its tablet");
+    strcpy(message.cluster_uuid, b.state.cluster_uuid);
+    expect(1, NULL);
+}
+
 static void test_precommitted_rows_are_not_given_up(void **state)
 {
     (void)state;
@@ -132,11 +147,9 @@ static void test_precommitted_rows_are_not_given_up(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_which_directories_take_over),
-        TEST(test_running_participant_is_not_replaced),
-        TEST(test_only_copy_is_not_given_up),
-        TEST(test_other_copies_must_be_running),
-        TEST(test_precommitted_rows_are_not_given_up),
+        TEST(test_which_directories_take_over),  TEST(test_running_participant_is_not_replaced),
+        TEST(test_only_copy_is_not_given_up),    TEST(test_other_copies_must_be_running),
+        TEST(test_lagging_copy_may_be_the_last), TEST(test_precommitted_rows_are_not_given_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
