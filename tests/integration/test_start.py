@@ -56,7 +56,7 @@ def test_lifecycle(cluster):
         assert single.wait() == 1 and not coordinator.alive()
         assert "participant-1 was ended by signal 9" in single.output()
 
-    with SingleNode(c) as single, c.open_load("t") as finish:
+    with SingleNode(c, env={"TIDEGATE_DRAIN_S": "600"}) as single, c.open_load("t") as finish:
         ready = "tidegate", "status", "--ready", "--url", participant.http
         wait_until("it is ready", lambda: participant.get("/api/ready").status == 200)
         tide.run(*ready)

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import tide
 
+DEFAULTS = {"TIDEGATE_DISK_RESERVE_BYTES": "1m", "TIDEGATE_DRAIN_S": "0"}
+
 
 class SingleNode:
     """Ready when constructed. If it still runs at the end of a `with`, it must stop cleanly."""
@@ -22,7 +24,7 @@ class SingleNode:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=stderr,
-                env={**os.environ, "TIDEGATE_DISK_RESERVE_BYTES": "1m", **(env or {})},
+                env={**os.environ, **DEFAULTS, **(env or {})},
             )
         ready = re.compile(r'Tidegate is ready|"start","message":"ready')
         tide.wait_until(
