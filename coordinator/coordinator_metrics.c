@@ -70,6 +70,7 @@ static void update_alarms(struct coordinator *c, const struct raft_node_stats *r
                                   .delayed_loads = loads.delayed + loads.refused,
                                   .archive_failures = c->core.context.counters.archive_failures,
                                   .mismatches = c->core.context.counters.mismatches,
+                                  .other_cluster_requests = c->handlers.other_cluster_requests,
                                   .term = raft->term,
                                   .longest_turn_us = loop_longest_turn_us(c->loop),
                                   .disk_free_bytes = raft->disk_free_bytes,
@@ -274,6 +275,9 @@ void coordinator_metrics_refresh(void *data)
                       state->participants.count);
     metrics_set_gauge("tidegate_http_connections", "open HTTP connections",
                       http_server_connections(c->probes.server));
+    metrics_set_counter("tidegate_other_cluster_requests_total",
+                        "requests from nodes whose data belongs to another cluster",
+                        c->handlers.other_cluster_requests);
     metrics_set_counter("tidegate_rpc_bad_frames_total", "invalid RPC frames and failed handshakes",
                         rpc_server_bad_frames(c->rpc));
 }

@@ -28,6 +28,13 @@ groups:
           summary: The coordinators' log lacks commits, so all reads and loads are refused.
           runbook: docs/operate/monitoring.md#tidegatelogisold
 
+      - alert: TidegateOtherCluster
+        expr: sum by (cluster) (increase(tidegate_other_cluster_requests_total[5m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Nodes have the data of another cluster; the coordinators may have lost theirs.
+          runbook: docs/operate/monitoring.md#tidegateothercluster
+
       - alert: TidegateCoordinatorLagging
         expr: |
           tidegate_raft_applied_index

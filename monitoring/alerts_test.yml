@@ -40,6 +40,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_other_cluster_requests_total{cluster="bad"}
+        values: 0+100x60
+      - series: tidegate_other_cluster_requests_total{cluster="good"}
+        values: 7+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateOtherCluster", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_raft_applied_index{cluster="bad", instance="1"}
         values: 500+100x60
       - series: tidegate_raft_applied_index{cluster="bad", instance="2"}

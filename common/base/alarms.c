@@ -92,6 +92,7 @@ uint32_t alarms_update(struct alarm_history *history, const struct alarm_inputs 
     alarms |= when(now->certificate_expires_soon, ALARM_CERTIFICATE_EXPIRING);
     alarms |= when(now->certificate_refused, ALARM_CERTIFICATE_REFUSED);
     alarms |= when(INCREASE(login_failures, 1) >= 10, ALARM_LOGINS_FAILING);
+    alarms |= when(INCREASE(other_cluster_requests, 1) > 0, ALARM_OTHER_CLUSTER);
 #undef INCREASE
 #undef HAPPENED
     history->last = *now;

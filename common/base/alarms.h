@@ -24,7 +24,8 @@ enum alarm {
     ALARM_MISMATCH = 1 << 12,
     ALARM_CERTIFICATE_EXPIRING = 1 << 13,
     ALARM_CERTIFICATE_REFUSED = 1 << 14,
-    ALARM_LOGINS_FAILING = 1 << 15
+    ALARM_LOGINS_FAILING = 1 << 15,
+    ALARM_OTHER_CLUSTER = 1 << 16
 };
 
 /* What does not apply to a node stays 0. */
@@ -33,6 +34,7 @@ struct alarm_inputs {
     uint64_t commits, slow_commits, snapshots_refused;
     uint64_t loads, failed_loads, delayed_loads;
     uint64_t compaction_failures, archive_failures, corruptions, mismatches, login_failures;
+    uint64_t other_cluster_requests;
     /* Current values. */
     uint64_t term;
     uint64_t longest_turn_us;

@@ -32,13 +32,15 @@ static void respond_startup_status(const struct rpc_handlers *handlers,
     rpc_request_reply_take(request, 0, &header, NULL);
 }
 
-static void warn_of_other_cluster(const struct dispatch *dispatch, const struct msg_status *sender)
+static void warn_of_other_cluster(struct rpc_handlers *handlers, const struct msg_status *sender)
 {
+    const struct dispatch *dispatch = handlers->dispatch;
     const char *own = consensus_state(dispatch->consensus)->cluster_uuid;
 
-    if (sender->cluster_uuid[0] != '\0' && own[0] != '\0' &&
-        strcmp(sender->cluster_uuid, own) != 0 &&
-        log_throttle_allow("other cluster", sender->cluster_uuid,
+    if (sender->cluster_uuid[0] == '\0' || own[0] == '\0' || strcmp(sender->cluster_uuid, own) == 0)
+        return;
+    handlers->other_cluster_requests++;
+    if (log_throttle_allow("other cluster", sender->cluster_uuid,
                            clock_monotonic_ms(dispatch->clock)))
         log_error("coordinator", "other_cluster uuid=%s hint=%s", log_quote(sender->cluster_uuid),
                   OTHER_CLUSTER_HINT);
@@ -53,7 +55,7 @@ void rpc_handlers_call(void *ctx, struct rpc_request *request)
     if (status && rpc_request_header(request).len > 0)
         (void)msg_status_decode(rpc_request_header(request), &sender);
     if (handlers->phase == STATUS_SERVING)
-        warn_of_other_cluster(handlers->dispatch, &sender);
+        warn_of_other_cluster(handlers, &sender);
     if (handlers->phase != STATUS_SERVING && (!status || handlers->hide_status))
         rpc_request_fail(request, TG_NOT_LEADER, "this coordinator is starting");
     else if (handlers->phase != STATUS_SERVING ||

@@ -16,6 +16,7 @@ struct rpc_handlers {
     bool
         hide_status; /* member of a cluster: a status during startup would look like "no cluster" */
     struct member_list initial_members; /* of this node's cluster, if it is one of them */
+    uint64_t other_cluster_requests;    /* from nodes that named another cluster */
     /* Optional. Completes the status during startup. */
     void (*describe)(void *data, const struct msg_status *request, struct msg_status_reply *reply);
     void *data;

@@ -18,6 +18,10 @@ PROBLEM(log_is_old, OUTAGE, 0, "TidegateLogIsOld",
     "The coordinators' log lacks commits that participants have seen, because a coordinator was started from an old copy of its directory. Any table may lack rows, so all refuse reads and loads. Nothing is deleted.",
     "Stop the coordinators. Run tidegate-coordinator --config FILE --recover-alone --accept-loss on the one that has the newer log, usually the one that is down; do not choose by term. If that log is gone, run it on the leader, which loses the missing commits.",
     "runbook.md#a-coordinator-has-an-old-directory")
+PROBLEM(other_cluster, OUTAGE, ALARM_OTHER_CLUSTER, "TidegateOtherCluster",
+    "Nodes with the data of another cluster contacted these coordinators in the last two minutes. If all coordinators lost their directories, they have formed a new, empty cluster, and those nodes hold your tables. Nothing is deleted.",
+    "Do not empty those nodes, and load nothing. Stop the coordinators, and give them their old directories; if those are gone, restore a backup. If this is the right cluster, stop the nodes that log other_cluster, or correct their coordinators option.",
+    "runbook.md#all-coordinators-lost")
 PROBLEM(no_leader, OUTAGE, 0, "TidegateNoLeader",
     "No coordinator leads, so nothing can be committed, and only reads with consistency=local work.",
     "Start a majority of the coordinators. If they are running, check their logs, clocks and the network between them. If the disks of a majority are lost for good, recover from a survivor as the runbook describes; do not bootstrap again.",

@@ -36,7 +36,9 @@ def unnumbered(cluster):
     """A factory for stopped, empty clusters without ids. dns_shim.c resolves the coordinators."""
 
     def create(coordinators, participants):
-        c = cluster(coordinators, participants, coordinator=OPTIONS)
+        # The invalid option leaves the directories without waiting for a cluster to form.
+        c = cluster(coordinators, participants, [*OPTIONS, "log_level=none"], start=False)
+        c.start(status=1)
         c.env = {
             "LD_PRELOAD": f"{tide.BIN}/tests/libdns_shim.so",
             "TIDEGATE_TEST_DNS": c.top,
@@ -49,6 +51,7 @@ def unnumbered(cluster):
         set_list(c.nodes(), c.coordinators)
         for node in c.coordinators:
             set_dns(node, "127.0.0.1")
+            node.set_option("log_level", "info")
             node.set_option("bootstrap", "true")
             node.set_option("advertise_host", f"{node.name}.test")
             for name in ("raft", "rpc", "http"):
@@ -203,6 +206,8 @@ def test_empty_coordinators_form_no_second_cluster(unnumbered):
         node.start(wait=False)
     wait_voters(c)
     start_and_wait_for(participant, "other_cluster")
+    wait_until("the status says so", lambda: "other_cluster" in first.get("/api/status").text())
+    assert "old directories" in tide.run("tidegate", "status", "--url", first.http, status=None)
 
     # A coordinator of the old cluster has an id of the new one, but must not speak Raft with it.
     mounts[2]()

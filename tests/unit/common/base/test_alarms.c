@@ -31,6 +31,7 @@ static void test_alarms_begin_and_end(void **state)
         {{.compaction_failures = 2}, ALARM_COMPACTION_FAILING, 2},
         {{.archive_failures = 2}, ALARM_ARCHIVE_FAILING, 2},
         {{.login_failures = 10}, ALARM_LOGINS_FAILING, 1},
+        {{.other_cluster_requests = 1}, ALARM_OTHER_CLUSTER, 1},
         {{.snapshots_refused = 1}, ALARM_SNAPSHOTS_REFUSED, 360},
         {{.corruptions = 1}, ALARM_CORRUPTION, 360},
         {{.mismatches = 1}, ALARM_MISMATCH, 360},
