@@ -10,7 +10,7 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
   ulimits: {nofile: 65536}
   restart: unless-stopped
-  stop_grace_period: 45s # TIDEGATE_DRAIN_S, and time to shut down
+  stop_grace_period: 45s # TIDEGATE_DRAIN_S plus 15
 
 x-options: &options
   TIDEGATE_HOST: 0.0.0.0
@@ -62,7 +62,7 @@ services:
     volumes: ["participant3:/var/lib/tidegate"]
 
   gateway:
-    image: docker.io/library/haproxy:3.0-alpine
+    image: haproxy:3.0-alpine
     read_only: true
     cap_drop: [ALL]
     restart: unless-stopped
@@ -78,7 +78,7 @@ services:
       interval: 10s
 
   prometheus:
-    image: docker.io/prom/prometheus:v3.5.0
+    image: prom/prometheus:v3.5.0
     restart: unless-stopped
     ports: ["127.0.0.1:9090:9090"]
     volumes:
@@ -90,7 +90,7 @@ services:
       interval: 10s
 
   grafana:
-    image: docker.io/grafana/grafana:12.1.0
+    image: grafana/grafana:12.1.0
     restart: unless-stopped
     ports: ["127.0.0.1:3000:3000"]
     environment:

@@ -23,11 +23,16 @@ The service's options, one "name = value" per line, with underscores in the name
 .TP
 /var/lib/tidegate/{role}
 The service's data.
+.SH ENVIRONMENT
+TIDEGATE_ and an option's name in upper case, as in TIDEGATE_DATA_DIR, sets that option.
+It overrides the file, and a flag overrides it.
 .SH SIGNALS
-SIGTERM stops the server. SIGHUP reloads its certificates.
+SIGTERM stops the server, after its running requests have had drain_s seconds to finish.
+A second one ends it at once. SIGHUP reloads its certificates.
 .SH EXIT STATUS
 0 stopped; 1 could not start; 2 invalid option; 3 fenced or refused by the cluster;
-70 fatal disk, store or Raft error; 71 out of memory.
+70 fatal disk, store or Raft error; 71 out of memory;
+75 a coordinator was dropped while it was down, and joins again at its next start.
 """
 FLAG = re.compile(r"^  (?:-\w, |    )?(--[a-z][\w-]*)", re.M)
 COMMAND = re.compile(r"^  ([a-z][\w-]*) +(.*)", re.M)

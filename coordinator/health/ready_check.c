@@ -141,7 +141,8 @@ static void check_ready(struct check *check, bool is_first)
     const struct txn *txn;
 
     if (node->unreachable || (is_first && !node->was_reached))
-        tg_fail(&check->reason, TG_BUSY, "the leader has not reached it at its advertise_host");
+        tg_fail(&check->reason, TG_BUSY,
+                "the leader has not reached it; check advertise_host, DNS and the RPC port");
     else if (health_is_full(check->health, check->node) || check_replicas(check) != 0 || !is_first)
         return;
     else if ((txn = find_txn(check, READY_TXN_AGE_MS_MAX, lacks_node)) != NULL)
@@ -233,7 +234,7 @@ const char *ready_check_coordinator(const struct coordinator_view *view)
     if (!is_voter(view->state, view->self))
         return "it is not a voter";
     if (!view->is_leader && leader->omits_us)
-        return "the leader has not reached it";
+        return "the leader has not reached it; check advertise_host, DNS and the RPC port";
     return "";
 }
 

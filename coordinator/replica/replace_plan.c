@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the participant that a new data directory replaces, and checks that nothing depends on
- * it. */
+/* Finds the participant that a new data directory replaces, and what still depends on it. */
 #include "coordinator/replica/replace_plan.h"
 
 #include <inttypes.h>

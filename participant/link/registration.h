@@ -67,13 +67,12 @@ struct registration *registration_open(struct loop *loop, struct leader_client *
                                        struct node_identity *identity);
 /* Starts registering. Loop only. */
 void registration_start(struct registration *registration);
-/* Returns NULL if the node is ready, or else the reason, which is valid for this turn. Loop
- * only. */
+/* NULL if the node is ready, or else the reason, which is valid for this turn. Loop only. */
 const char *registration_why_unready(const struct registration *registration);
 /* Tells the leader that the node is stopping, so that new work goes elsewhere. Loop only. */
 void registration_drain(struct registration *registration);
 /* After that, true until the leader says that the node may stop, or has not responded for a few
- * seconds. */
+ * seconds. Loop only. */
 bool registration_is_needed(const struct registration *registration);
 /* Waits for the step in flight, then calls closed; no hook runs after that. Loop only. */
 void registration_close(struct registration *registration, void (*closed)(void *data), void *data);
