@@ -5,6 +5,7 @@ import os
 import threading
 
 import pytest
+
 import run
 
 PYTHON_TESTS = """
