@@ -178,6 +178,9 @@ def objects(*values):
         ("participant.options.root_password=x", "root_password"),
         ("participant.storage.size=100", "/participant/storage/size"),
         ("image.repository=", "image.repository is not set"),
+        ("image.repository=registry.test:5000/tidegate:1.0", "move that to image.tag"),
+        ("tls.existingSecret=my-tls", "tls.enabled is false"),
+        ("tls.hosts={db.test}", "tls.enabled is false"),
     ],
 )
 def test_mistakes_are_refused(value, message):

@@ -4,6 +4,12 @@ Refuses changes that would stop the cluster. It renders nothing. */}}
 {{- if not .Values.image.repository }}
   {{- fail "image.repository is not set; set it to where the image of Tidegate is stored" }}
 {{- end }}
+{{- if regexMatch ":[^/]*$" .Values.image.repository }}
+  {{- fail "image.repository includes a tag or a digest; move that to image.tag, a digest as TAG@sha256:DIGEST" }}
+{{- end }}
+{{- if and (not .Values.tls.enabled) (or .Values.tls.existingSecret .Values.tls.hosts) }}
+  {{- fail "tls.existingSecret or tls.hosts is set, but tls.enabled is false, so nothing would be encrypted; set tls.enabled, or remove them" }}
+{{- end }}
 {{- if gt (len $name) 40 }}
   {{- fail (printf "the name %q is too long for the labels of its pods; use a release name that makes it at most 40 characters" $name) }}
 {{- end }}
