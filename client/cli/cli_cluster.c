@@ -96,19 +96,30 @@ static int open_or_create(struct cluster_call *call, struct tg_errmsg *msg)
     return cluster_dir_make(cluster, &call->plan, msg);
 }
 
-/* A participant whose directory was deleted must not prevent the others from starting. */
-static void prune_deleted_participants(struct cluster *cluster)
+static bool has_most_coordinators(const struct cluster *cluster)
 {
+    unsigned all = 0, present = 0;
+
+    for (; all < cluster->count && cluster->nodes[all].is_coordinator; all++)
+        present += cluster_dir_check_conf(cluster, &cluster->nodes[all], NULL) == 0;
+    return 2 * present > all;
+}
+
+/* A node whose directory was deleted must not prevent the others from starting, if they can. */
+static void prune_deleted_nodes(struct cluster *cluster)
+{
+    if (!has_most_coordinators(cluster))
+        return;
     for (unsigned i = cluster->count; i-- > 0;) {
         struct cluster_node *node = &cluster->nodes[i];
         char conf[CLUSTER_PATH_BYTES];
 
-        cluster_dir_conf_path(cluster, node, conf);
-        if (node->is_coordinator || access(conf, F_OK) == 0 || errno != ENOENT)
+        if (cluster_dir_check_conf(cluster, node, NULL) == 0)
             continue;
+        cluster_dir_conf_path(cluster, node, conf);
         printf("Skipping %s: %s does not exist. If it is still a member, run:\n"
-               "tidegate node drop %u\n",
-               node->name, conf, node->id);
+               "tidegate %s drop %u\n",
+               node->name, conf, node->is_coordinator ? "coordinator" : "node", node->id);
         cluster_dir_remove(cluster, node);
     }
 }
@@ -118,6 +129,8 @@ static int start_nodes(struct cluster *cluster, unsigned *started, struct tg_err
     bool bootstrap = cluster_dir_is_forming(cluster);
     int err = 0;
 
+    for (unsigned i = 0; i < cluster->count && err == 0; i++)
+        err = cluster_dir_check_conf(cluster, &cluster->nodes[i], msg);
     for (unsigned i = 0; i < cluster->count && err == 0; i++)
         if (!cluster_node_is_running(cluster, &cluster->nodes[i]))
             err = cluster_dir_check_ports(&cluster->nodes[i], msg);
@@ -276,7 +289,7 @@ static int run_start(struct cluster_call *call)
     if (err != 0)
         return cli_failed(&msg);
     warn_ignored_flags(call);
-    prune_deleted_participants(cluster);
+    prune_deleted_nodes(cluster);
     prune_dropped_coordinators(cluster);
     err = start_nodes(cluster, &started, &msg);
     if (err == 0)

@@ -107,13 +107,27 @@ static void choose_port(uint16_t *port, uint64_t wanted)
         *port = (uint16_t)wanted;
 }
 
+static int check_distinct_ports(const struct cluster_node nodes[2], struct tg_errmsg *msg)
+{
+    const uint16_t ports[] = {nodes[0].http_port,  nodes[0].mysql_port, nodes[0].raft_port,
+                              nodes[0].rpc_port,   nodes[1].http_port,  nodes[1].rpc_port,
+                              nodes[1].thrift_port};
+
+    for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++)
+        for (size_t j = 0; j < i; j++)
+            if (ports[i] != 0 && ports[i] == ports[j])
+                return tg_fail(msg, TG_INVALID,
+                               "port %u is needed twice; give its TIDEGATE_ variable another one",
+                               ports[i]);
+    return 0;
+}
+
 /* Ports that are not asked for stay as they were. */
 static int set_ports(struct start_call *call, const struct cluster_plan *plan,
                      struct tg_errmsg *msg)
 {
     struct cluster *cluster = &call->cluster;
     struct cluster_node *nodes = cluster->nodes;
-    int err = 0;
 
     for (unsigned i = 0; i < cluster->count && call->offset_text != NULL; i++)
         cluster_dir_set_node(&nodes[i], nodes[i].is_coordinator, nodes[i].id, plan->port_offset);
@@ -122,6 +136,7 @@ static int set_ports(struct start_call *call, const struct cluster_plan *plan,
     choose_port(&nodes[0].raft_port, call->variables.raft_port);
     choose_port(&nodes[0].rpc_port, call->variables.rpc_port);
     choose_port(&nodes[1].thrift_port, call->variables.thrift_port);
+    int err = check_distinct_ports(nodes, msg);
     for (unsigned i = 0; i < cluster->count && err == 0; i++)
         err = cluster_dir_check_ports(&nodes[i], msg);
     return err != 0 ? err : cluster_dir_save_ports(cluster, msg);
@@ -150,6 +165,9 @@ static int open_or_create(struct start_call *call, struct cluster_plan *plan, st
                            "the cluster in %s is running in the background; stop it with tidegate "
                            "cluster stop",
                            cluster->dir);
+        err = cluster_dir_check_conf(cluster, &cluster->nodes[i], msg);
+        if (err != 0)
+            return err;
         cluster->nodes[i].pid = 0;
     }
     cluster_dir_set_foreground(cluster);

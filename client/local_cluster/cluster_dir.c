@@ -78,17 +78,21 @@ int cluster_dir_open(const char *path, bool make, struct cluster *cluster, struc
 {
     char full[PATH_MAX];
     char json[CLUSTER_PATH_BYTES];
+    struct stat status;
 
     memset(cluster, 0, sizeof *cluster);
     cluster->lock_fd = -1;
     if (make && mkdir(path, 0700) != 0 && errno != EEXIST)
-        return tg_fail(msg, TG_IO, "could not create %s: %s", path, strerror(errno));
+        return tg_fail(msg, TG_IO, "could not create %s: %s%s", path, strerror(errno),
+                       errno == ENOENT ? "; create its parent or mount its disk" : "");
     if (realpath(path, full) == NULL)
         return tg_fail(msg, errno == ENOENT ? TG_NOT_FOUND : TG_IO, "%s: %s", path,
                        strerror(errno));
     if (strlen(full) >= sizeof cluster->dir)
         return tg_fail(msg, TG_TOO_LARGE, "the path of %s is too long", path);
     memcpy(cluster->dir, full, strlen(full) + 1);
+    if (stat(full, &status) == 0 && !S_ISDIR(status.st_mode))
+        return tg_fail(msg, TG_INVALID, "%s is not a directory", cluster->dir);
     if (make && access(full, R_OK | W_OK | X_OK) != 0)
         return tg_fail(msg, TG_IO, "could not use %s: %s; it must be writable by user %u",
                        cluster->dir, strerror(errno), (unsigned)getuid());
@@ -178,6 +182,20 @@ void cluster_dir_conf_path(const struct cluster *cluster, const struct cluster_n
 {
     cluster_dir_path(cluster, node, node->is_coordinator ? "coordinator.conf" : "participant.conf",
                      out);
+}
+
+int cluster_dir_check_conf(const struct cluster *cluster, const struct cluster_node *node,
+                           struct tg_errmsg *msg)
+{
+    char path[CLUSTER_PATH_BYTES];
+
+    cluster_dir_conf_path(cluster, node, path);
+    if (access(path, F_OK) == 0 || errno != ENOENT)
+        return 0;
+    return tg_fail(
+        msg, TG_NOT_FOUND,
+        "%s does not exist; put back the directory of %s, or start empty with another --dir", path,
+        node->name);
 }
 
 void cluster_dir_option(const struct cluster *cluster, const struct cluster_node *node,

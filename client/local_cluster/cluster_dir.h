@@ -107,6 +107,9 @@ void cluster_dir_path(const struct cluster *cluster, const struct cluster_node *
                       const char *file, char out[CLUSTER_PATH_BYTES]);
 void cluster_dir_conf_path(const struct cluster *cluster, const struct cluster_node *node,
                            char out[CLUSTER_PATH_BYTES]);
+/* TG_NOT_FOUND if the node's configuration file has been deleted. msg may be NULL. */
+int cluster_dir_check_conf(const struct cluster *cluster, const struct cluster_node *node,
+                           struct tg_errmsg *msg);
 /* Returns NULL if there is no such node. */
 struct cluster_node *cluster_dir_find(struct cluster *cluster, const char *name);
 /* Removes the node from the list, invalidating pointers to later nodes. Keeps its directory. */

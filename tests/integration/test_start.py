@@ -6,6 +6,7 @@ import json
 import os
 import pty
 import re
+import shutil
 import signal
 import socket
 import subprocess
@@ -73,6 +74,26 @@ def test_lifecycle(cluster):
         c.sql("CREATE DATABASE coordinator_still_serves")
         single.process.send_signal(signal.SIGINT)
         assert single.wait() == 1 and not any(n.alive() for n in c.nodes())
+
+
+def test_mistakes_are_named(cluster):
+    c = cluster(start=False, tls=False)
+
+    def refusal(folder, **env):
+        flags = "--dir", folder, "--port-offset", c.ports.offset
+        return tide.run("tidegate", "start", *flags, env=env, status=1)
+
+    assert "create its parent" in refusal(f"{c.top}/missing/node")
+    Path(c.top, "file").touch()
+    assert "is not a directory" in refusal(f"{c.top}/file")
+
+    # The directory must not remember a port with which it cannot start.
+    taken = 8040 + c.ports.offset
+    assert f"port {taken} is needed twice" in refusal(c.folder, TIDEGATE_HTTP_PORT=str(taken))
+    assert f"= {taken}\n" not in Path(c.folder, "coordinator-1/coordinator.conf").read_text()
+
+    shutil.rmtree(f"{c.folder}/participant-1")
+    assert "participant.conf does not exist; put back" in refusal(c.folder)
 
 
 def test_password_and_json_logs(cluster):

@@ -133,6 +133,19 @@ def test_start_skips_removed_directory(cluster):
     assert listed(c) == [1]
 
 
+@pytest.mark.slow
+def test_start_skips_a_minority_of_deleted_coordinators(cluster):
+    c = cluster(3, 1)
+    c.tool("stop")
+    shutil.rmtree(f"{c.folder}/coordinator-1")
+    os.rename(f"{c.folder}/coordinator-2", f"{c.top}/away")
+    assert "coordinator.conf does not exist; put back" in c.tool("start", status=1)
+    os.rename(f"{c.top}/away", f"{c.folder}/coordinator-2")
+    c.coordinators.pop(0)
+    assert "tidegate coordinator drop 1" in c.tool("start")
+    c.sql("CREATE DATABASE after_the_loss")
+
+
 def test_start_keeps_the_nodes_that_can_run(cluster):
     c = cluster(1, 2)
     intact, lost = c.participants
