@@ -228,7 +228,7 @@ def test_interrupted_bootstrap(unnumbered):
     del c.coordinators[3:]
     set_list([*c.coordinators, twin], c.coordinators)
 
-    # The others cannot resolve the first, so they never learn that it has founded a cluster.
+    # The others cannot resolve the first, so they never learn that it has bootstrapped a cluster.
     for node in (second, third):
         node.start(wait=False, env={"TIDEGATE_TEST_DNS": node.folder})
     for _ in range(2):

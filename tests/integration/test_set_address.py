@@ -45,7 +45,7 @@ def start_with_table(cluster):
     c = cluster(3, 1)
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT")
-    wait_until("the founders are listed", lambda: len(c.members()) == 3)
+    wait_until("the initial members are listed", lambda: len(c.members()) == 3)
     return c
 
 
