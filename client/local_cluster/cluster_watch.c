@@ -38,19 +38,23 @@ static int http_get(const struct cluster *cluster, const struct cluster_node *no
     return err;
 }
 
-static bool responds(const struct cluster *cluster, const struct cluster_node *node)
+static bool is_ok(const struct cluster *cluster, const struct cluster_node *node, const char *path)
 {
     struct http_reply reply;
-    bool ok = http_get(cluster, node, node->is_coordinator ? "/" : "/api/health", &reply) == 0 &&
-              reply.status == 200;
+    bool ok = http_get(cluster, node, path, &reply) == 0 && reply.status == 200;
 
     http_reply_close(&reply);
     return ok;
 }
 
+static bool responds(const struct cluster *cluster, const struct cluster_node *node)
+{
+    return is_ok(cluster, node, node->is_coordinator ? "/" : "/api/health");
+}
+
 bool cluster_watch_serves(const struct cluster *cluster, const struct cluster_node *node)
 {
-    return responds(cluster, node);
+    return node->is_coordinator ? responds(cluster, node) : is_ok(cluster, node, "/api/ready");
 }
 
 /* Marks the listed ids in `has`, and their liveness in `alive` unless it is NULL. */

@@ -25,7 +25,7 @@ bool cluster_view_has(const struct cluster_view *view, const struct cluster_node
 bool cluster_view_lacks(const struct cluster_view *view, const struct cluster_node *node);
 /* Returns the leader's id, or 0 if it is unknown. */
 unsigned cluster_watch_leader(const struct cluster *cluster);
-/* Whether the node is ready, by a request that needs no password. */
+/* Whether a coordinator responds, or a participant passes its readiness probe. Needs no password. */
 bool cluster_watch_serves(const struct cluster *cluster, const struct cluster_node *node);
 /* Waits up to CLUSTER_WAIT_MS until one node, or all (only == NULL), is ready. Errors: TG_CLOSED (a
  * node exited), TG_REFUSED (it exited, possibly because it was dropped), TG_TIMEOUT. *culprit is

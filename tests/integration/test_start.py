@@ -59,7 +59,6 @@ def test_lifecycle(cluster):
 
     with SingleNode(c, env={"TIDEGATE_DRAIN_S": "600"}) as single, c.open_load("t") as finish:
         ready = "tidegate", "status", "--ready", "--url", participant.http
-        wait_until("it is ready", lambda: participant.get("/api/ready").status == 200)
         tide.run(*ready)
         single.process.terminate()
         wait_until("it drains", lambda: participant.get("/api/ready").status == 503)
