@@ -238,7 +238,13 @@ class Kubelet:
         self.pods = {}  # by name
         self.endpoints = {}  # (service, port name) -> the addresses that are ready
         self.errors = []
-        self.spawn(self.run)
+        self.closing = threading.Event()
+        self.thread = self.spawn(self.run)
+
+    def close(self):
+        """Stops starting pods and publishing names, which other tests then set."""
+        self.closing.set()
+        self.thread.join()
 
     def spawn(self, function):
         def guarded():
@@ -247,7 +253,9 @@ class Kubelet:
             except Exception as error:
                 self.errors.append(error)
 
-        threading.Thread(target=guarded, daemon=True).start()
+        thread = threading.Thread(target=guarded, daemon=True)
+        thread.start()
+        return thread
 
     def wait_until(self, what, condition, seconds=300):
         def checked():
@@ -297,11 +305,10 @@ class Kubelet:
 
     def run(self):
         later = sched.scheduler()
-        while True:
+        while not self.closing.wait(0.5):
             self.provide_volumes()
             self.run_pods()
             names, endpoints = self.read_endpoints()
             later.enter(DNS_DELAY_S, 0, podman.set_names, [names])
             later.enter(ENDPOINT_DELAY_S, 0, setattr, [self, "endpoints", endpoints])
             later.run(blocking=False)
-            time.sleep(0.5)

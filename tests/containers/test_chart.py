@@ -148,7 +148,7 @@ def release():
     c = Release()
     helm("install", "tidegate", CHART, *flags(*VALUES))
     c.password = kubernetes.secret("tidegate")["root-password"]
-    with pytest.MonkeyPatch.context() as patch:
+    with contextlib.closing(c.kubelet), pytest.MonkeyPatch.context() as patch:
         auth = tide.basic_auth("root", c.password)
         patch.setattr(tide, "request", functools.partial(tide.request, auth=auth, follow=False))
         c.wait_rolled_out()
