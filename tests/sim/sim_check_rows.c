@@ -119,16 +119,21 @@ static bool is_undone(const struct check_table *model, uint64_t tablet, version_
     return at < v;
 }
 
-/* Whether version `at` of a DUPLICATE table excludes version `v` because of reverts. */
-static bool is_reverted(const struct check_table *model, version_t v, version_t at)
+/* Whether version `at` of a DUPLICATE tablet excludes version `v` because of reverts. Nothing that happens
+ * to the table changes that while the tablet is dropped: it returns with the rows that it had. A read of a
+ * dropped tablet hides no loads. */
+static bool is_reverted(const struct check_table *model, uint64_t tablet, version_t v, version_t at)
 {
     bool reverted = false;
-    while (at > v && !model->versions[at - 1].truncate) {
+    if ((model->versions[at - 1].dropped & tablet) != 0)
+        return false;
+    while (at > v) {
         const struct check_version *version = &model->versions[at - 1];
-        reverted ^= version->toggles == v;
-        at = version->restore ? version->parent : at - 1;
+        const bool is_live = (version->dropped & tablet) == 0;
+        reverted ^= is_live && version->toggles == v;
+        at = is_live && version->restore ? version->parent : at - 1;
     }
-    return at == v && reverted;
+    return reverted;
 }
 
 /* Whether the query reads this version's rows as they are stored. */
@@ -156,7 +161,7 @@ static void expect_rows(const struct check_table *model, const struct sim_query 
             buf_clear(&log);
             buf_clear(out);
         }
-        if (!query->changes && is_reverted(model, v, query->version))
+        if (!query->changes && is_reverted(model, tablet, v, query->version))
             continue;
         if (v <= lost_kept || !sim_check_is_lost(model, query->tablet, v))
             append_version(model, query, v, is_sequential(model, query, v) ? out : &log);

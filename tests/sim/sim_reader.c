@@ -897,12 +897,17 @@ static void read_replicas(struct sim_readers *readers, const struct tablet *tabl
                                         .loss_generation = tablet->loss_generation,
                                         .clustered = tablet_partition(tablet)->clustering.mark,
                                         .replica_count = 1};
+    /* A version's hidden loads are defined only for its own partitions, so check all stored rows of others. */
+    static const struct hidden_loads none;
+    const struct hidden_loads *hidden = partition_is_dropped_at(tablet_partition(tablet), version)
+                                            ? &none
+                                            : &table->retention.hidden;
     struct schema schema;
     TG_CHECK(table_schema_between(table, changes ? query.after : version, version, &schema, NULL) ==
              0);
     for (unsigned i = 0; i < tablet->replica_count; i++)
         if ((replica.replicas[0] = tablet->replicas[i].node) != 0)
-            tablet_read_start(readers, NULL, &schema, &table->retention.hidden, &replica, query);
+            tablet_read_start(readers, NULL, &schema, hidden, &replica, query);
     schema_close(&schema);
 }
 
