@@ -812,7 +812,10 @@ static void report_tablet(struct compactor *c, tablet_id id, struct replica_repo
     *report = tablet->report;
     report->last = version_map_last(&state.map);
     compaction_report_clustering(&state, report);
-
+    /* The leader does not repeat a mark that was adopted. Work for it can also fall due later: after a
+     * restart, or when versions below it arrive or become visible. */
+    if (report->clustering_limit == 0 && tablet->prev == NULL)
+        activate(c, tablet);
     pthread_mutex_unlock(&c->lock);
     tablet_state_close(&state);
     report->spans = usage.spans;

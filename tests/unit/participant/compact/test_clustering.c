@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Replicas that have clustered to different degrees return the same rows in the same order. */
+#include <unistd.h>
+
 #include "participant/compact/compaction.h"
 #include "tests/lib/rowset_maker.h"
 #include "tests/lib/test_dir.h"
@@ -101,12 +103,41 @@ static void test_copied_restore_keeps_its_bulk_versions(void **state)
     }
 }
 
+/* As after a restart with automatic compaction turned off. The leader sends no further order. */
+static void test_adopted_mark_is_reached_without_an_order(void **state)
+{
+    tablet_id id = TABLET;
+    bool done = false;
+
+    open_duplicates(1);
+    load_bulk();
+    world.clustered = 1;
+    adopt_mark(first);
+    tablet_set_note_visible(local->tablets, TABLET, world.version);
+    local->flush_rowsets = 0;
+    struct compactor *compactor = compactor_open(local);
+    for (int polls = 0; !done && polls < 20000; polls++, usleep(1000)) {
+        struct msg_heartbeat heartbeat = {.tablets = &id, .tablet_count = 1};
+
+        compactor_report(compactor, &heartbeat);
+        done = heartbeat.reports[0].clustering_limit != 0;
+        heartbeat.tablets = NULL;
+        heartbeat.tablet_count = 0;
+        msg_heartbeat_close(&heartbeat);
+    }
+    compactor_close(compactor);
+    assert_true(done);
+    assert_int_equal(manifest()->span_count, 0);
+    close_world(state);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_step_splits_the_run_around_it),
         cmocka_unit_test(test_concurrent_flush_keeps_the_clustered_base),
         cmocka_unit_test(test_copied_restore_keeps_its_bulk_versions),
+        cmocka_unit_test(test_adopted_mark_is_reached_without_an_order),
         cmocka_unit_test(test_random_histories),
     };
 
