@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "coordinator/state/move.h"
 #include "coordinator/state/recycle_bin.h"
@@ -71,6 +72,51 @@ static bool has_last_seal(const struct state *state, const struct txn *txn, node
     return false;
 }
 
+/* True if each rowset that the transaction wrote to the tablet is sealed in one of `slots`. A replica
+ * that lags from this very version may have lost the rowset since. */
+static bool is_sealed_in(const struct txn *txn, const struct tablet *tablet, version_t version,
+                         unsigned slots)
+{
+    for (unsigned i = 0; i < tablet->replica_count; i++)
+        if (tablet->replicas[i].first_missing == version)
+            slots &= ~(1u << i);
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load_tablet *part = txn_load_part(&txn->loads[i], tablet->id);
+
+        if (part != NULL && (part->sealed & slots) == 0)
+            return false;
+    }
+    return true;
+}
+
+/* Replicas that missed different loads can complete each other, but repair takes rows only from a
+ * healthy replica while there is one. They would wait for the node, and the node for them. True if it
+ * is that healthy replica, and the running ones together have every committed version. */
+static bool others_have_all(const struct state *state, const struct tablet *tablet, node_id node,
+                            unsigned running)
+{
+    version_t wanted = tablet_last_touched(tablet);
+    version_t first_missing = 0; /* of the most complete one */
+
+    if (tablet->replicas[tablet_slot(tablet, node)].lagging)
+        return false;
+    for (unsigned i = 0; i < tablet->replica_count; i++)
+        if (tablet->replicas[i].diverged)
+            running &= ~(1u << i);
+        else if ((running >> i & 1) != 0)
+            first_missing = MAX(first_missing, tablet->replicas[i].first_missing);
+    for (const struct txn *txn = state->txns.publishing.last;
+         txn != NULL && first_missing != 0 && wanted >= first_missing; txn = txn->prev) {
+        const struct txn_publish_tablet *publish =
+            txn_find_publish(txn, tablet->table->id, tablet->id);
+
+        if (publish != NULL && txn_table_version(txn, tablet->table->id) == wanted &&
+            is_sealed_in(txn, tablet, wanted, running))
+            wanted = publish->prev;
+    }
+    return wanted < first_missing;
+}
+
 /* Without a healthy replica to repair it from, a lagging one may have rows that no other has. Only a
  * directory with data, which may have more, replaces that. */
 static unsigned copies_of(const struct tablet *tablet, node_id node, bool is_empty)
@@ -86,7 +132,8 @@ static int check_copies(const struct state *state, node_id node, bool is_empty,
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
          tablet = tablet->hh.next)
         if (tablet->touched_count > 0 &&
-            has_last_copy(tablet, copies_of(tablet, node, is_empty), node, health, now_ms))
+            has_last_copy(tablet, copies_of(tablet, node, is_empty), node, health, now_ms) &&
+            !others_have_all(state, tablet, node, running_slots(tablet, health, now_ms)))
             return tg_fail(msg, TG_CONFLICT,
                            "cannot replace participant %u: no running participant has its tablet "
                            "%" PRIu64 " of table %s%s; " ADVICE,

@@ -133,6 +133,40 @@ static void test_lagging_copy_may_be_the_last(void **state)
     expect(1, NULL);
 }
 
+/* Each of the other two missed one load, so participant 1 has the only healthy replica. */
+static void test_lagging_copies_complete_each_other(void **state)
+{
+    (void)state;
+    create(3);
+    struct tablet *tablet = b.state.catalog.tablets;
+    const int second = tablet_slot(tablet, 2), third = tablet_slot(tablet, 3);
+    txn_id txns[2];
+
+    state_builder_load(&b, "d", "t", "a");
+    for (int i = 0; i < 2; i++) {
+        const uint8_t sealed = (uint8_t)(7 ^ 1 << (i == 0 ? second : third));
+
+        assert_int_equal(state_builder_begin(&b, 2, "d", "t", i == 0 ? "b" : "c", true), 0);
+        txns[i] = b.last.txn;
+        assert_int_equal(state_builder_done(&b, txns[i], b.last.rowset, 1, sealed), 0);
+    }
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(state_builder_finish(&b, COMMAND_TXN_COMMIT, txns[i]), 0);
+    assert_int_equal(tablet_healthy(tablet), 1 << tablet_slot(tablet, 1));
+    expect(1, NULL);
+    for (node_id node = 2; node <= 3; node++) {
+        heard(node, LEASE_MS - 1);
+        expect(0, "has its tablet");
+        heard(node, 0);
+    }
+    tablet->replicas[second].diverged = true;
+    expect(0, "has its tablet");
+    tablet->replicas[second].diverged = false;
+    /* Participant 3 reports that it lost the version that only it and participant 1 sealed. */
+    replica_mark_lagging(&b.state.catalog, tablet, &tablet->replicas[third], 2);
+    expect(0, "has its tablet");
+}
+
 static void test_precommitted_rows_are_not_given_up(void **state)
 {
     (void)state;
@@ -147,9 +181,13 @@ static void test_precommitted_rows_are_not_given_up(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_which_directories_take_over),  TEST(test_running_participant_is_not_replaced),
-        TEST(test_only_copy_is_not_given_up),    TEST(test_other_copies_must_be_running),
-        TEST(test_lagging_copy_may_be_the_last), TEST(test_precommitted_rows_are_not_given_up),
+        TEST(test_which_directories_take_over),
+        TEST(test_running_participant_is_not_replaced),
+        TEST(test_only_copy_is_not_given_up),
+        TEST(test_other_copies_must_be_running),
+        TEST(test_lagging_copy_may_be_the_last),
+        TEST(test_precommitted_rows_are_not_given_up),
+        TEST(test_lagging_copies_complete_each_other),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
