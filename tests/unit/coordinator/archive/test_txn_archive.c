@@ -76,6 +76,20 @@ static int teardown(void **state)
     return 0;
 }
 
+/* Some responses end with the current log point, which every entry changes. */
+static struct slice without_log_point(const struct fixture *f, struct slice response)
+{
+    const struct log_point point = state_log_point(f->state);
+    struct buf end = BUF_INIT;
+
+    record_encode(log_point_record, &point, &end);
+    if (response.len >= end.len &&
+        memcmp(response.data + response.len - end.len, end.data, end.len) == 0)
+        response.len -= end.len;
+    buf_close(&end);
+    return response;
+}
+
 static void on_done(void *data, int err, const char *error, struct slice header)
 {
     struct fixture *f = data;
@@ -85,7 +99,8 @@ static void on_done(void *data, int err, const char *error, struct slice header)
     buf_clear(&f->last);
     buf_printf(&f->last, "%s %s ", tg_err_name(err), error);
     buf_append(&f->last, header.data, header.len);
-    buf_append(&f->all, f->last.data, f->last.len);
+    const struct slice lasting = without_log_point(f, buf_slice(&f->last));
+    buf_append(&f->all, lasting.data, lasting.len);
 }
 
 static bool responded(const struct fixture *f, const char *text)
