@@ -14,6 +14,10 @@ defaults:
   run:
     shell: bash
 
+env:
+  # HOST/PATH, without a tag. If it is unset, the image is only attached to the release.
+  IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY }}
+
 jobs:
   build:
     runs-on: ubuntu-24.04
@@ -78,10 +82,9 @@ jobs:
         run: |
           version=${GITHUB_REF_NAME#v}
           mkdir release
-          docker save tidegate:release | gzip >release/image.tar.gz
-          REPOSITORY=ghcr.io/${GITHUB_REPOSITORY,,} \
-            yq --inplace '.image.repository = strenv(REPOSITORY)' packaging/helm/tidegate/values.yaml
-          helm lint packaging/helm/tidegate
+          docker save tidegate:release | gzip >"release/tidegate-$version-image.tar.gz"
+          yq --inplace '.image.repository = strenv(IMAGE_REPOSITORY)' packaging/helm/tidegate/values.yaml
+          helm lint packaging/helm/tidegate --set image.repository=tidegate
           helm package packaging/helm/tidegate --version "$version" --app-version "$version" --destination release
       - uses: actions/upload-artifact@v4
         with:
@@ -103,15 +106,19 @@ jobs:
         with:
           merge-multiple: true
       - name: Push the image
+        if: env.IMAGE_REPOSITORY != ''
+        env:
+          USERNAME: ${{ vars.IMAGE_USERNAME || github.actor }}
+          PASSWORD: ${{ secrets.IMAGE_PASSWORD || github.token }}
         run: |
-          image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
-          docker load --input image.tar.gz
+          image=$IMAGE_REPOSITORY:${GITHUB_REF_NAME#v}
+          docker load --input tidegate-*-image.tar.gz
           docker tag tidegate:release "$image"
-          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker login "${IMAGE_REPOSITORY%%/*}" --username "$USERNAME" --password-stdin <<<"$PASSWORD"
           docker push "$image"
           docker inspect --format '{{index .RepoDigests 0}}' "$image" >tidegate-image.txt
       - name: Create the release
         run: |
           sha256sum tidegate* >SHA256SUMS
           gh release create "$GITHUB_REF_NAME" --verify-tag --title "Tidegate ${GITHUB_REF_NAME#v}" \
-            --notes "See CHANGELOG.md. The image is \`$(cat tidegate-image.txt)\`." tidegate* SHA256SUMS
+            --notes "See CHANGELOG.md." tidegate* SHA256SUMS
