@@ -103,7 +103,6 @@ static int open_rpc(struct coordinator *c, struct tg_errmsg *msg)
     };
 
     c->handlers.dispatch = &c->core.dispatch;
-    c->handlers.phase = STATUS_DISCOVERING;
     int err = rpc_server_open(c->loop, &options, rpc_handlers_call, &c->handlers, &c->rpc, msg);
     return err != 0 ? tg_wrap(msg, err, "rpc port") : 0;
 }
@@ -496,6 +495,7 @@ int coordinator_run(const struct coordinator_options *options)
     c.options = options;
     c.id = options->coordinator_id;
     c.lock = -1;
+    c.handlers.phase = STATUS_DISCOVERING;
     init_memory(&c);
     c.connections =
         fd_limit_apply((struct connection_limits){.http = (unsigned)options->http_connections_max,

@@ -7,6 +7,7 @@ import os
 import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
@@ -96,3 +97,14 @@ def test_copied_participant_fenced(c):
     ports = "--http-port 0 --rpc-port 0 --thrift-port 0".split()
     tide.run("tidegate-participant", "--config", node.conf, "--data-dir", copy, *ports, status=3)
     assert c.read("t") == ["1"]
+
+
+def test_coordinator_with_peers_exits_cleanly_if_it_cannot_start(cluster):
+    """It has no leadership to hand over yet."""
+    c = cluster(3, 1)
+    node = c.coordinators[0]
+    node.kill()
+    lock = Path(node.data, "lock")
+    lock.write_text("9 " + lock.read_text().partition(" ")[2])
+    output = tide.run("tidegate-coordinator", "--config", node.conf, status=1)
+    assert "belongs to coordinator 9, not to 1" in output
