@@ -4,7 +4,7 @@
  * block lists its holders, and a sweep asks each holder's checkpoint whether it still has that version.
  *
  * Invariant: a block is deleted only by a write transaction in which no holder needs it (is_needed).
- * A crash leaves at most blocks that nobody needs, which the sweep at startup deletes. */
+ * A crash leaves at most unreferenced blocks, which the sweep at startup deletes. */
 #include "participant/store/shared_store.h"
 
 #include <stdlib.h>
@@ -806,8 +806,8 @@ static void list_rowsets(struct sweep *s, const struct shared_place *place, stru
     fail_txn(s->txn, rowsets->err);
 }
 
-/* Whether no block at a place is needed. Nobody can read one whose state is unreadable; a repair stores it
- * anew. If so, appends the rowsets whose states go with the place to s->deleted. */
+/* Whether no block at a place is needed. A block with unreadable state cannot be read; a repair stores it
+ * again. If so, appends the rowsets whose states go with the place to s->deleted. */
 static bool is_garbage(struct sweep *s, const struct shared_place *place, struct slice value,
                        uint32_t *examined)
 {
