@@ -7,7 +7,7 @@ cmake_minimum_required(VERSION 3.25)
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release CACHE STRING "Release or Debug" FORCE)
 endif()
-project(tidegate VERSION 0.1.0 LANGUAGES C)
+project(tidegate VERSION 0.2.0 LANGUAGES C)
 
 list(APPEND CMAKE_MODULE_PATH "${CMAKE_SOURCE_DIR}/cmake")
 set(TIDEGATE_DEPS "${CMAKE_SOURCE_DIR}/build/deps"
@@ -48,6 +48,7 @@ set_source_files_properties(common/expr/functions_logic.c common/select/aggregat
                             common/types/vector.c
                             PROPERTIES COMPILE_OPTIONS -ftree-vectorize)
 tidegate_module(common/format  USES common/expr common/proto FOREIGN dep_zlib dep_zstd dep_archive)
+tidegate_module(common/parquet USES common/format)
 tidegate_module(common/net     USES common/base FOREIGN dep_uv dep_ssl dep_crypto dep_sodium)
 tidegate_module(common/http    USES common/net FOREIGN dep_uv dep_llhttp)
 tidegate_module(common/rpc     USES common/net common/codec FOREIGN dep_uv)
@@ -74,7 +75,7 @@ tidegate_module(coordinator/retention  USES coordinator/daemon common/operation)
 tidegate_module(coordinator/job        USES coordinator/daemon)
 tidegate_module(coordinator/status     USES coordinator/job coordinator/replica common/operation)
 tidegate_module(coordinator/ops        USES coordinator/parser coordinator/replica
-                                       coordinator/retention coordinator/status)
+                                       coordinator/retention coordinator/status common/select)
 tidegate_module(coordinator/rpc        USES coordinator/membership coordinator/ops)
 tidegate_module(coordinator/core       USES coordinator/rpc)
 tidegate_module(coordinator/statement  USES coordinator/rpc common/select)
@@ -98,28 +99,33 @@ tidegate_module(participant/tablet   USES participant/rowset)
 tidegate_module(participant/compact  USES participant/tablet)
 tidegate_module(participant/index    USES common/expr participant/tablet)
 tidegate_module(participant/link     USES ${COMMON})
-tidegate_module(participant/ingest   USES participant/convert participant/tablet participant/link)
+tidegate_module(participant/ingest   USES participant/convert participant/tablet participant/link
+                                     common/parquet)
 tidegate_module(participant/task     USES participant/ingest)
 tidegate_module(participant/task/kafka USES participant/task common/source FOREIGN dep_rdkafka)
 tidegate_module(participant/task/object USES participant/task common/s3)
-tidegate_module(participant/read     USES common/arrow participant/index participant/link)
+tidegate_module(participant/read     USES common/arrow common/parquet participant/index participant/link)
 tidegate_module(participant/sql      USES common/select participant/ingest participant/read)
 tidegate_module(participant/connector USES common/arrow participant/sql FOREIGN dep_uv)
+tidegate_module(participant/iceberg  USES common/catalog)
+tidegate_module(participant/lake     USES participant/iceberg participant/read common/s3)
+tidegate_module(participant/task/export USES participant/task participant/lake)
 tidegate_module(participant/repair   USES participant/tablet participant/link)
 tidegate_module(participant/api      USES participant/connector participant/repair participant/task)
 tidegate_module(participant          USES participant/api participant/compact participant/task/kafka
-                                     participant/task/object FOREIGN dep_uv)
+                                     participant/task/object participant/task/export FOREIGN dep_uv)
 tidegate_program(tidegate-participant participant)
 
 # ---- client ------------------------------------------------------------------------------------
 tidegate_module(client               USES common/operation FOREIGN dep_curl dep_crypto)
 tidegate_module(client/local_cluster USES client)
-tidegate_module(client/import        USES client common/arrow common/format)
+tidegate_module(client/import        USES client common/arrow common/parquet)
 tidegate_module(client/backup        USES client/import common/arrow common/s3
                                      FOREIGN dep_zstd dep_crypto)
 tidegate_module(client/cli           USES client/backup client/local_cluster FOREIGN dep_edit)
 tidegate_program(tidegate client/cli)
 
+include(Parquet)
 include(Install)
 
 enable_testing()

@@ -13,6 +13,8 @@
 #   make test          one build and the fast tests; needs no privileges
 #   make ci            the rest of CI (root); STAGES="lint asan" selects stages
 #   make test-engines  Flink, Spark, Kafka Connect and client recipes; ARGS="-k spark" selects
+#   make test-clients  released drivers, ORMs and tools with their defaults; ARGS="-k dbt" selects
+#   make test-lake     pyiceberg, DuckDB, ClickHouse and Spark read exports, with kills; the Parquet corpus
 #   make test-sources  load jobs against a real Kafka broker and S3 server, with kills
 #   make test-upgrade  build the previous release, and upgrade a cluster from it under load
 #   make docs          build the documentation as a site, in build/docs/site; fails on a broken link
@@ -96,6 +98,8 @@ rigs: setup-ci all
 
 demo: all
 	scripts/setup demo
+	[ ! -x build/bin/tidegate-parquet ] || scripts/build-libraries --clickhouse || \
+	    echo "setup: continuing without ClickHouse"
 	scripts/demo
 
 playground: all
@@ -116,9 +120,19 @@ test-engines: setup-test all
 	scripts/setup java engines
 	$(PYTHON) -m pytest tests/engines $(ARGS)
 
+.PHONY: test-clients
+test-clients: all
+	scripts/setup java clients
+	$${TIDEGATE_DEPS:-build/deps}/clients/libraries/bin/python -m pytest tests/clients $(ARGS)
+
 test-sources: setup-test all
 	scripts/setup java sources
 	$(PYTHON) -m pytest tests/sources $(ARGS)
+
+.PHONY: test-lake
+test-lake: all
+	scripts/setup java lake
+	$${TIDEGATE_DEPS:-build/deps}/lake/venv/bin/python -m pytest tests/lake $(ARGS)
 
 test-upgrade: setup-test all
 	$(PYTHON) -m pytest tests/upgrade $(ARGS)
@@ -133,7 +147,7 @@ reference: setup-test all
 	$(PYTHON) tests/lib/reference_pages.py
 
 format: setup-test
-	find common coordinator participant client tests bench cmake -name '*.[ch]' \
+	find common coordinator participant client tests bench cmake \( -name '*.[ch]' -o -name '*.cc' \) \
 	    -exec $(VENV)/clang-format -i {} +
 	$(VENV)/ruff check --quiet --select I --fix
 	$(VENV)/ruff format --quiet

@@ -55,12 +55,23 @@ tidegate_pkg(xxhash libxxhash)
 tidegate_pkg(crypto libcrypto)
 tidegate_pkg(ssl libssl)
 tidegate_pkg(sodium libsodium)
-tidegate_pkg(archive libarchive)
 tidegate_pkg(curl libcurl)
 tidegate_pkg(expat expat)
 tidegate_pkg(rdkafka rdkafka>=2.0.2)
 tidegate_pkg(edit libedit)
 tidegate_pkg(pcre2 libpcre2-8)
+
+# Only two filters of libarchive are used. The shared library also needs libxml2 and ICU, which would add
+# over 30 MB to the archive and the image, so take the static one where the system has it.
+find_library(ARCHIVE_STATIC libarchive.a)
+find_library(BZIP2_LIBRARY bz2)
+if(ARCHIVE_STATIC AND BZIP2_LIBRARY)
+  add_library(dep_archive STATIC IMPORTED GLOBAL) # so that it precedes what it needs when linking
+  set_target_properties(dep_archive PROPERTIES IMPORTED_LOCATION "${ARCHIVE_STATIC}")
+  target_link_libraries(dep_archive INTERFACE "${BZIP2_LIBRARY}" dep_lz4)
+else()
+  tidegate_pkg(archive libarchive)
+endif()
 
 find_path(UTHASH_INCLUDE uthash.h)
 if(UTHASH_INCLUDE)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # A module is a static library built from one folder. A program is a module plus its main.c.
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/bin")
-add_custom_target(programs COMMENT "the three programs")
+add_custom_target(programs COMMENT "the programs")
 set_property(GLOBAL PROPERTY TIDEGATE_MODULES "")
 
 # "coordinator/state" -> tg_coordinator_state

@@ -240,6 +240,7 @@ static int open_frontend(struct coordinator *c, struct tg_errmsg *msg)
 
     if (err != 0)
         return err;
+    c->core.dispatch.has_tls = loop_tls(c->loop) != NULL;
     c->core.dispatch.workers = query_workers_open(c->loop);
     c->frontend = frontend_open(&c->link, &options, random_system());
     return 0;
@@ -270,6 +271,7 @@ static int open_mysql(struct coordinator *c, struct tg_errmsg *msg)
     struct mysql_server_options options = {.host = c->options->host,
                                            .port = (uint16_t)port,
                                            .connections_max = c->connections.mysql,
+                                           .version = c->options->mysql_server_version,
                                            .allow_plain = c->options->allow_plain_mysql,
                                            .login_timeout_ms = 10000,
                                            .guard = c->guard,

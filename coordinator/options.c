@@ -42,6 +42,10 @@ const struct config_option coordinator_option_table[] = {
         "Port for MySQL clients. 0 means the HTTP port plus 1000, normally 9030, if that is free.",
         NULL),
     NUMBER(mysql_connections_max, 1, 65536, "1024", "Maximum number of MySQL connections.", NULL),
+    TEXT(mysql_server_version, "5.7.99",
+         "The version of MySQL that the MySQL port reports, for clients that refuse older ones. It "
+         "changes nothing else.",
+         NULL),
     NUMBER(http_connections_max, 16, 65536, "8192",
            "Maximum number of HTTP connections; further ones receive a 503.", NULL),
     NUMBER(rpc_connections_max, 16, 4096, "256", "Maximum number of RPC connections.", NULL),

@@ -26,6 +26,7 @@ struct coordinator_options {
     uint64_t rpc_port;
     uint64_t mysql_port;
     uint64_t mysql_connections_max;
+    char mysql_server_version[OPTION_TEXT_BYTES];
     uint64_t http_connections_max;
     uint64_t rpc_connections_max;
     bool strict_expect;

@@ -248,6 +248,22 @@ groups:
           summary: A Routine Load is over a million messages behind.
           runbook: docs/operate/monitoring.md#tidegateroutineloadlagging
 
+      - alert: TidegateExportFailing
+        expr: tidegate_export_failing > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: An error has paused an export, or its rounds keep failing.
+          runbook: docs/operate/monitoring.md#tidegateexportfailing
+
+      - alert: TidegateExportLagging
+        expr: tidegate_export_lag_seconds - tidegate_export_interval_seconds > 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: An export is over an hour late.
+          runbook: docs/operate/monitoring.md#tidegateexportlagging
+
       - alert: TidegateLoadJobFailed
         expr: tidegate_load_jobs_failed > 0
         for: 1m

@@ -365,6 +365,32 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_export_failing{cluster="bad"}
+        values: 1+0x60
+      - series: tidegate_export_failing{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateExportFailing", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_export_lag_seconds{cluster="bad"}
+        values: 4000+60x60
+      - series: tidegate_export_interval_seconds{cluster="bad"}
+        values: 60+0x60
+      - series: tidegate_export_lag_seconds{cluster="good"}
+        values: 4000+60x60
+      - series: tidegate_export_interval_seconds{cluster="good"}
+        values: 86400+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateExportLagging", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_load_jobs_failed{cluster="bad"}
         values: 1+0x60
       - series: tidegate_load_jobs_failed{cluster="good"}

@@ -316,6 +316,10 @@ static int open_loads(struct participant_core *core, struct tg_errmsg *msg)
                                         .body_bytes_max = o->streaming_load_max_mb << 20,
                                         .json_body_bytes_max = o->streaming_load_json_max_mb << 20,
                                         .publish_wait_ms = o->publish_timeout_ms};
+    core->loads.spools.dir = o->data_dir;
+    core->loads.spools.file_bytes_max = core->loads.body_bytes_max;
+    /* Spools must not cause other loads to be rejected. */
+    core->loads.spools.free_bytes_min = 2 * core->heartbeat.disk_reserve_bytes;
     load_metrics_init();
     snprintf(dir, sizeof dir, "%s/error_log", o->data_dir);
     int err = error_logs_open(dir, core->env.clock, core->env.random, &core->loads.errors, msg);

@@ -82,14 +82,17 @@ const struct config_option participant_option_table[] = {
     NUMBER(commit_visible_wait_ms, 0, 600000, "2000",
            "Milliseconds a two-phase commit waits for visibility before responding.", NULL),
     NUMBER(job_tasks_max, 1, 1024, "128",
-           "Maximum concurrent tasks of Routine Load and Broker Load; further ones take turns.",
-           NULL),
+           "Maximum concurrent tasks of loading and export jobs; further ones take turns.", NULL),
     {"job_allowed_hosts", CONFIG_STRING, FIELD(job_hosts.allowed), HOST_LIST_BYTES, 0, 0, "",
-     "Comma-separated names, *.domains, addresses and CIDR ranges that Routine Load and Broker "
-     "Load may reach. Empty means all but link-local addresses.",
+     "Comma-separated names, *.domains, addresses and CIDR ranges that Routine Load, Broker "
+     "Load and exports may reach. Empty means all but link-local addresses.",
      NULL},
     {"job_denied_hosts", CONFIG_STRING, FIELD(job_hosts.denied), HOST_LIST_BYTES, 0, 0, "",
      "Hosts that they may not reach, even if job_allowed_hosts includes them.", NULL},
+    TEXT(export_folders, "",
+         "Comma-separated absolute paths below which exports may write. All participants must see "
+         "the same files there. Empty allows only S3.",
+         NULL),
 
     NUMBER(scans_max, 1, 4096, "64", "Maximum concurrent reads; further ones are queued.", "Reads"),
     NUMBER(sql_statements_max, 1, 4096, "32",

@@ -60,6 +60,7 @@ struct participant_options {
     uint64_t commit_visible_wait_ms;
     uint64_t job_tasks_max;
     struct host_policy job_hosts;
+    char export_folders[4096];
 
     uint64_t sql_statements_max;
     uint64_t sql_memory_bytes;

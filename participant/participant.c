@@ -29,6 +29,7 @@
 #include "participant/sql/rebucketer.h"
 #include "participant/store/rowset_store.h"
 #include "participant/store/shared_store.h"
+#include "participant/task/export/export_source.h"
 #include "participant/task/kafka/kafka_source.h"
 #include "participant/task/object/object_source.h"
 
@@ -42,6 +43,7 @@ struct participant {
     struct rebucketer rebucketer;
     struct task_service *tasks;
     struct task_source kafka;
+    struct export_resources exports;
     struct sql_service *sql;
     struct memory_budget memory, sql_memory;
     struct inbound_memory client_memory;
@@ -190,10 +192,15 @@ static void open_api(struct participant *p)
 
 static void open_tasks(struct participant *p)
 {
-    struct task_source sources[2] = {[BROKER_LOAD] = object_source(&p->options->job_hosts)};
+    struct task_source sources[JOB_KINDS] = {[BROKER_LOAD] = object_source(&p->options->job_hosts)};
 
     kafka_source_open(&p->options->job_hosts, &p->memory, &p->kafka);
     sources[ROUTINE_LOAD] = p->kafka;
+    p->exports = (struct export_resources){.reads = p->api.read,
+                                           .reader = reader_context(&p->core),
+                                           .hosts = &p->options->job_hosts,
+                                           .folders = p->options->export_folders};
+    sources[EXPORT_JOB] = export_source(&p->exports);
     p->tasks = task_service_open(&p->core.loads, sources, (unsigned)p->options->job_tasks_max);
 }
 

@@ -9,8 +9,11 @@ from pathlib import Path
 
 import pytest
 
-pytest.register_assert_rewrite("tide", "background", "routine_load", "scalars", "shop")
+pytest.register_assert_rewrite(
+    "tide", "background", "export_history", "routine_load", "scalars", "shop"
+)
 
+import mariadb_server
 import tide
 
 CLONE_NEWNET = 0x40000000
@@ -41,6 +44,16 @@ def kafka(tmp_path_factory):
 
 
 @pytest.fixture
+def mariadb(tmp_path_factory):
+    """A running mariadb_server.Mariadb. Only `make ci` installs it, so mark the test as slow."""
+    if mariadb_server.PROGRAM is None:
+        pytest.skip("needs MariaDB; run scripts/setup ci")
+    with contextlib.closing(mariadb_server.Mariadb(tmp_path_factory.mktemp("mariadb"))) as server:
+        server.wait_ready()
+        yield server
+
+
+@pytest.fixture
 def runs_kafka_client():
     """For tests that start a Routine Load, which crashes a participant under TSan."""
     if b"__tsan_init" in Path(tide.BIN, "tidegate").read_bytes():
@@ -66,6 +79,8 @@ def pytest_runtest_setup(item):
         pytest.skip("needs root")
     if item.get_closest_marker("unsanitized") and tide.is_sanitized():
         pytest.skip("needs a build without sanitizers")
+    if item.get_closest_marker("parquet") and not Path(tide.BIN, "tidegate-parquet").exists():
+        pytest.skip("needs a build with tidegate-parquet")
     if item.get_closest_marker("failpoints") and not tide.has_failpoints():
         pytest.skip("needs a build with -DFAILPOINTS=ON")
 

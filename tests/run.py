@@ -207,7 +207,8 @@ def unit(report):
 def lint(report):
     """formatting, self-contained headers, ruff, cppcheck and the links of the documentation"""
     sources = files([*PRODUCT, "tests", "bench", "cmake"], "*.[ch]")
-    report.check("clang-format", [VENV_BIN / "clang-format", "--dry-run", "--Werror", *sources])
+    formatted = [*sources, *files(PRODUCT, "*.cc")]
+    report.check("clang-format", [VENV_BIN / "clang-format", "--dry-run", "--Werror", *formatted])
     report.check("ruff-format", [VENV_BIN / "ruff", "format", "--diff"])
     report.check("ruff", [VENV_BIN / "ruff", "check"])
     report.check("docs", ["make", "docs"])
@@ -225,7 +226,7 @@ def lint(report):
         --suppress=missingInclude --suppress=unmatchedSuppression --suppress=readdirCalled
         --suppress=shiftTooManyBitsSigned --suppress=invalidPointerCast"""
     os.makedirs("build/cppcheck", exist_ok=True)
-    report.check("cppcheck", cppcheck.split() + PRODUCT)
+    report.check("cppcheck", cppcheck.split() + files(PRODUCT, "*.c"))
 
 
 def clang(report):

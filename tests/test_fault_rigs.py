@@ -37,9 +37,9 @@ def test_sweep(name):
 def test_openssl_allocates_through_our_hooks(cluster):
     """It crashes after some failed allocations, which a short sweep would only sometimes pick."""
     c = cluster()
-    recorder = shim.Shim(c.top)
     for node in c.nodes():
         node.stop()
+        recorder = shim.Shim(node.folder)  # not shared: an address belongs to one process
         recorder.arm(shim.COUNT, ["alloc"], record=True)
         node.start(recorder.env)
         maps = Path(f"/proc/{node.pid}/maps").read_text()

@@ -7,7 +7,7 @@ import subprocess
 import ledger
 import next_version
 import tide
-from failpoints import POINTS
+from failpoints import EXPORT_POINTS, POINTS
 
 
 def product_source():
@@ -17,7 +17,7 @@ def product_source():
 
 def test_every_failpoint_is_tested():
     calls = "".join(re.findall(r"FAILPOINT(?:_ERROR)?\(([^;]*);", product_source()))
-    assert set(re.findall(r'"([a-z]+\.[a-z_]+)"', calls)) == set(POINTS)
+    assert set(re.findall(r'"([a-z]+\.[a-z_]+)"', calls)) == {*POINTS, *EXPORT_POINTS}
 
 
 def test_corruption_events_are_logged():

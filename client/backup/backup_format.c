@@ -9,6 +9,7 @@
 #include <zstd.h>
 
 #include "client/client.h"
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 
 #define TRAILER "\"sha256\":\"%s\"}\n"
@@ -57,8 +58,7 @@ static const char *sha256(struct slice bytes, char hex[HEX_BYTES])
     uint8_t digest[SHA256_DIGEST_LENGTH];
 
     TG_CHECK_MEMORY(SHA256(bytes.data, bytes.len, digest) != NULL);
-    for (size_t i = 0; i < sizeof digest; i++)
-        snprintf(hex + 2 * i, 3, "%02x", digest[i]);
+    ascii_print_hex(digest, sizeof digest, hex);
     return hex;
 }
 

@@ -411,7 +411,16 @@ static int import_labels(struct restore *r, const struct json_value *file)
     return err != 0 ? tg_wrap(r->session.msg, err, "could not restore the labels") : 0;
 }
 
-/* ---- Jobs ---- */
+/* ---- Views and jobs ---- */
+
+static int import_view(struct restore *r, const struct json_value *view)
+{
+    backup_session_target(&r->session, NULL, "_view");
+    int err = backup_session_call(&r->session, "POST", slice_str(backup_text(view, "record")));
+    return err != 0 ? tg_wrap(r->session.msg, err, "could not restore view %s.%s", r->target->name,
+                              backup_text(view, "name"))
+                    : 0;
+}
 
 static int import_job(struct restore *r, const struct json_value *job)
 {
@@ -455,8 +464,9 @@ static int create_tables(struct restore *r)
 {
     int err = create_staging(r);
 
-    return err != 0 ? err
-                    : for_each(r, json_value_get(r->target->snapshot, "tables"), create_table);
+    if (err == 0)
+        err = for_each(r, json_value_get(r->target->snapshot, "tables"), create_table);
+    return err != 0 ? err : for_each(r, json_value_get(r->target->snapshot, "views"), import_view);
 }
 
 static int load_tables(struct restore *r)

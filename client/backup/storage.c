@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/whole_file.h"
 
 #define TEMPORARY ".writing"
 
@@ -23,51 +24,12 @@ struct directory {
     bool is_new;
 };
 
-/* These return 0 or an errno value, and close the descriptor, which is -1 if it could not be opened. */
-
-static int write_durably(int fd, struct slice bytes)
-{
-    int error = fd < 0 ? errno : 0;
-
-    for (size_t at = 0; error == 0 && at < bytes.len;) {
-        const ssize_t n = write(fd, bytes.data + at, bytes.len - at);
-
-        if (n >= 0)
-            at += (size_t)n;
-        else if (errno != EINTR)
-            error = errno;
-    }
-    if (error == 0 && fsync(fd) != 0)
-        error = errno;
-    return fd >= 0 && close(fd) != 0 && error == 0 ? errno : error;
-}
-
-static int read_all(int fd, struct buf *out)
-{
-    enum { STEP = 1024 * 1024 };
-    int error = fd < 0 ? errno : 0;
-
-    for (ssize_t n = 1; error == 0 && n != 0;) {
-        if (out->len > STORAGE_OBJECT_BYTES_MAX)
-            error = EFBIG;
-        else if (buf_reserve(out, STEP) != 0)
-            error = ENOMEM;
-        else if ((n = read(fd, out->data + out->len, STEP)) >= 0)
-            out->len += (size_t)n;
-        else if (errno != EINTR)
-            error = errno;
-    }
-    if (fd >= 0)
-        close(fd);
-    return error;
-}
-
 static int put(struct storage *storage, const char *name, struct slice bytes, struct tg_errmsg *msg)
 {
     const struct directory *d = (struct directory *)storage;
     const int at = dirfd(d->dir);
-    int error =
-        write_durably(openat(at, TEMPORARY, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600), bytes);
+    int error = whole_file_write(
+        openat(at, TEMPORARY, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600), bytes);
 
     if (error == 0 && (renameat(at, TEMPORARY, at, name) != 0 || fsync(at) != 0))
         error = errno;
@@ -81,7 +43,8 @@ static int get(struct storage *storage, const char *name, struct buf *out, struc
     const struct directory *d = (struct directory *)storage;
 
     buf_clear(out);
-    const int error = read_all(openat(dirfd(d->dir), name, O_RDONLY | O_CLOEXEC), out);
+    const int error = whole_file_read(openat(dirfd(d->dir), name, O_RDONLY | O_CLOEXEC),
+                                      STORAGE_OBJECT_BYTES_MAX, out);
     return error == 0 ? 0
                       : tg_fail(msg, error == ENOENT ? TG_NOT_FOUND : TG_IO,
                                 "could not read \"%s/%s\": %s", d->path, name, strerror(error));
@@ -121,7 +84,7 @@ int storage_open_directory(const char *path, bool for_writing, struct storage **
     if (dir == NULL)
         return tg_fail(msg, TG_IO, "could not open \"%s\": %s", path, strerror(errno));
     const int error =
-        is_new ? write_durably(openat(dirfd(dir), "..", O_RDONLY | O_CLOEXEC), slice_of(NULL, 0))
+        is_new ? whole_file_write(openat(dirfd(dir), "..", O_RDONLY | O_CLOEXEC), slice_of(NULL, 0))
                : 0;
     int err = for_writing ? claim(dir, path, msg) : 0;
     if (error != 0)

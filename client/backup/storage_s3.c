@@ -38,18 +38,10 @@ static int put(struct storage *storage, const char *name, struct slice bytes, st
 
 static int get(struct storage *storage, const char *name, struct buf *out, struct tg_errmsg *msg)
 {
-    enum { STEP = 1024 * 1024 };
     struct bucket *b = (struct bucket *)storage;
     const char *url = url_of(b, name);
-    int err = object_get(b->client, url, &(struct object_info){.bytes = OBJECT_SIZE_UNKNOWN}, msg);
+    const int err = object_get_whole(b->client, url, STORAGE_OBJECT_BYTES_MAX, out, msg);
 
-    buf_clear(out);
-    for (size_t n = 1; err == 0 && n > 0;) {
-        TG_CHECK_MEMORY(buf_reserve(out, STEP) == 0);
-        err = object_read(b->client, out->data + out->len, STEP, &n, msg);
-        if ((out->len += n) > STORAGE_OBJECT_BYTES_MAX)
-            err = tg_fail(msg, TG_IO, "it is too large for a file of a backup");
-    }
     return err == 0 ? 0
                     : tg_wrap(msg, err == TG_NOT_FOUND ? err : TG_IO, "could not read \"%s\"", url);
 }

@@ -23,6 +23,7 @@ int cli_history(int argc, char **argv);
 int cli_changes(int argc, char **argv);
 int cli_timeline(int argc, char **argv);
 int cli_show(int argc, char **argv);
+int cli_export(int argc, char **argv);
 int cli_backup(int argc, char **argv);
 
 /* The first operation whose command starts with this word, or NULL. */

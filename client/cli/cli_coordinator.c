@@ -141,8 +141,10 @@ int cli_coordinator(int argc, char **argv)
         "  drop         remove a coordinator, whether or not it is running\n"
         "  transfer     transfer leadership\n\n"
         "ENTRY is ID=HOST:RAFT_PORT:RPC_PORT:HTTP_PORT, as in the coordinators option.\n"
-        "Each command waits up to --wait seconds for the change. IDs are never reused: to\n"
-        "replace a coordinator, drop it and add one with a new ID.",
+        "Each command waits up to --wait seconds for the change. IDs are never reused.\n\n"
+        "To replace a coordinator, start it under its old address with an empty data_dir: the\n"
+        "leader drops the old ID and assigns a new one. If the coordinators option lists IDs,\n"
+        "this is not automatic: drop the coordinator and add one with a new ID.",
         flags, sizeof flags / sizeof flags[0]};
     struct client *client;
     struct cli_args args;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Flag parsing for the subcommands. */
 #include "client/cli/cli_flags.h"
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/secret.h"
 #include "common/base/time_text.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -84,7 +84,6 @@ static const char *absolute_time(const char *text, size_t flag_index)
 static int set(const struct cli_usage *usage, const struct cli_flag *flag, const char *value)
 {
     struct string_list *list = flag->into;
-    char *end;
 
     switch (flag->kind) {
     case CLI_TEXT:
@@ -107,10 +106,9 @@ static int set(const struct cli_usage *usage, const struct cli_flag *flag, const
         secret_hide(value);
         return CLI_OK;
     case CLI_UINT: {
-        errno = 0;
-        unsigned long long number = strtoull(value, &end, 10);
+        uint64_t number;
 
-        if (value[0] < '0' || value[0] > '9' || *end != '\0' || errno != 0 || number > flag->max)
+        if (!ascii_parse_uint(value, 0, flag->max, &number))
             return cli_usage_error(usage, "--%s must be a number up to %" PRIu64 ", not '%s'",
                                    flag->name, flag->max, value);
         *(uint64_t *)flag->into = number;

@@ -261,8 +261,9 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
     if (f->first_line != NULL && survey->first_line == FIRST_LINE_DETECT)
         return cli_usage_error(usage, "--first-line must be names, data or skip");
     if (survey->format != NULL && strcmp(survey->format, "csv") != 0 &&
-        strcmp(survey->format, "json") != 0)
-        return cli_usage_error(usage, "--format must be csv or json; other formats need --table");
+        strcmp(survey->format, "json") != 0 && strcmp(survey->format, "parquet") != 0)
+        return cli_usage_error(usage,
+                               "--format must be csv, json or parquet; other formats need --table");
     if (survey->quote != NULL && strlen(survey->quote) > 1)
         return cli_usage_error(usage, "--quote must be one character, or '' for none");
     if (reserved != NULL)
@@ -369,7 +370,8 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
         warn_of_unknown_headers(&f->headers);
     if (rc == CLI_OK && (survey->separator != NULL || survey->quote != NULL) &&
         survey->format != NULL &&
-        (strcasecmp(survey->format, "json") == 0 || strcasecmp(survey->format, "arrow") == 0))
+        (strcasecmp(survey->format, "json") == 0 || strcasecmp(survey->format, "arrow") == 0 ||
+         strcasecmp(survey->format, "parquet") == 0))
         rc = cli_usage_error(usage, "--separator and --quote do not apply to --format %s",
                              survey->format);
     /* Repeating an overwrite is harmless, and skipping it would keep rows loaded in between. */
@@ -396,7 +398,7 @@ int cli_load(int argc, char **argv)
         {"key", 0, CLI_TEXT, &o->key, 0, "A,B", "with --create: make it a UNIQUE table"},
         {"dry-run", 'n', CLI_BOOL, &o->dry_run, 0, NULL, "only print what was detected"},
         {"label", 'l', CLI_TEXT, &o->label, 0, "TEXT", "label (default: derived from the files)"},
-        {"format", 'f', CLI_TEXT, &o->survey.format, 0, "FORMAT", "csv or json"},
+        {"format", 'f', CLI_TEXT, &o->survey.format, 0, "FORMAT", "csv, json or parquet"},
         {"encoding", 0, CLI_TEXT, &o->survey.encoding, 0, "NAME",
          "such as windows-1252, latin1 or utf-16 (default UTF-8)"},
         {"separator", 's', CLI_ANY_TEXT, &o->survey.separator, 0, "TEXT", "column separator"},

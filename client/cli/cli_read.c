@@ -43,7 +43,7 @@ struct read_flags {
     {"partitions", 0, CLI_TEXT, &(read).partitions, 0, "P,Q", "only these partitions"},   \
     {"limit", 'n', CLI_TEXT, &(read).limit, 0, "N", "maximum number of rows"},            \
     {"format", 'f', CLI_TEXT, &(read).format, 0, "FORMAT",                                \
-     "json (default), csv, csv_with_names or arrow"}
+     "json (default), csv, csv_with_names, arrow or parquet"}
 
 #define POINT_FLAGS(read)                                                                         \
     {"version", 'v', CLI_TEXT, &(read).version, 0, "N", "as of that version"},                    \
@@ -101,8 +101,8 @@ static int print_page(struct client *client, const struct read_flags *read, cons
 /* Pages that each start with a header cannot be concatenated: pyarrow would read only the first. */
 static bool has_header(const char *format)
 {
-    return format != NULL &&
-           (strcmp(format, "arrow") == 0 || strcmp(format, "csv_with_names") == 0);
+    return format != NULL && (strcmp(format, "arrow") == 0 || strcmp(format, "parquet") == 0 ||
+                              strcmp(format, "csv_with_names") == 0);
 }
 
 /* Follows the tokens of a feed to its end, unless there is a limit. */

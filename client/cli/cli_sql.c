@@ -14,6 +14,7 @@
 #include "client/cli/table_print.h"
 #include "common/base/check.h"
 #include "common/expr/sql_lexer.h"
+#include "common/operation/result.h"
 #include "common/types/ids.h"
 
 enum { STATEMENT_BYTES_MAX = 16 * 1024 * 1024, HISTORY_ENTRIES = 1000 };
@@ -31,8 +32,10 @@ static void print_no_effect(const struct json_value *list)
 {
     for (size_t i = 0; list != NULL && i < json_value_count(list); i++) {
         struct slice text = json_value_text(json_value_at(list, i));
+        const char *remark = result_note_remark(text);
 
-        printf("note: %.*s has no effect\n", (int)text.len, (const char *)text.data);
+        printf("note: %.*s%s%s\n", (int)text.len, (const char *)text.data,
+               remark[0] != '\0' ? " " : "", remark);
     }
 }
 
@@ -82,6 +85,7 @@ static int run_statement(struct shell *shell)
         unsigned long long changed = client_json_uint(data, "changed_values");
 
         printf("ok, %llu row%s\n", rows, rows == 1 ? "" : "s");
+        print_no_effect(json_value_get(data, "no_effect"));
         if (client_json_uint(data, "expired_rows") > 0)
             fprintf(stderr, "warning: the table's row TTL already hides some of the rows\n");
         if (changed > 0)

@@ -121,7 +121,7 @@ int cli_status(int argc, char **argv)
                                     "do. It needs only one coordinator.\n"
                                     "The exit status is 0 if all is well, 4 if there are only "
                                     "warnings, and 1 if a problem is critical\n"
-                                    "or no coordinator answers.",
+                                    "or no coordinator responds.",
                                     flags, sizeof flags / sizeof flags[0]};
     struct tg_errmsg msg = {{0}};
     struct json_doc *doc = NULL;

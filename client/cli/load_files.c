@@ -26,7 +26,7 @@ struct job {
     struct destination destination;
     struct survey_options survey;
     struct time_zone zone; /* of the load, to infer types in */
-    bool has_csv, used_encoding;
+    bool has_csv, used_encoding, warned_of_path;
     struct column_list columns;
     struct upload *uploads;
     size_t count; /* of open files */
@@ -40,6 +40,38 @@ static void on_signal(int number)
 {
     (void)number;
     interrupted = true;
+}
+
+/* Writers of partitioned datasets move a column's values from the files to directories NAME=VALUE. */
+static int check_path_fields(struct job *job, const char *path, const struct detection *found)
+{
+    struct tg_errmsg *msg = &job->destination.msg;
+
+    for (const char *at = path, *end; (end = strchr(at, '/')) != NULL; at = end + 1) {
+        const struct slice name = slice_of(at, strcspn(at, "=/"));
+        const int column = column_list_find(&job->columns, name);
+
+        if (name.len == 0 || at[name.len] != '=' ||
+            (column >= 0 ? found->has_column[column]
+                         : job->survey.ignore_unknown && !job->columns.inferred))
+            continue;
+        tg_fail(msg, TG_INVALID,
+                "the value in the directory name \"%.*s\" is not loaded; set it with --columns, or "
+                "use Broker Load's COLUMNS FROM PATH",
+                (int)(end - at), at);
+        if (job->options->strict)
+            return TG_INVALID;
+        fprintf(stderr, "warning: %s: %s\n", path, msg->text);
+        job->warned_of_path = true;
+    }
+    return 0;
+}
+
+static bool is_named_parquet(const char *path)
+{
+    const char *extension = strrchr(path, '.');
+
+    return extension != NULL && ascii_equal_nocase(slice_str(extension), ".parquet");
 }
 
 static int examine(struct job *job, const char *path)
@@ -56,6 +88,8 @@ static int examine(struct job *job, const char *path)
     if (err == 0)
         err = pass.source.read(&pass.source, start, sizeof start, UINT64_MAX, &len, msg);
     input_pass_close(&pass);
+    if (err == 0 && len == 0 && is_named_parquet(path)) /* it would pass for CSV without rows */
+        err = tg_fail(msg, TG_INVALID, "it has 0 bytes, so it is not a complete Parquet file");
     input_pass_open(&pass, &upload->file);
     if (err == 0)
         err = detect_input(&job->survey, slice_of(start, len), &pass.source, &job->columns, &found,
@@ -75,6 +109,8 @@ static int examine(struct job *job, const char *path)
         else
             fprintf(stderr, "warning: %s: %s; its first value is loaded\n", path, msg->text);
     }
+    if (err == 0 && found.has_fields && !job->survey.own_columns && !job->warned_of_path)
+        err = check_path_fields(job, path, &found);
     if (err == 0 && !job->options->quiet)
         printf("%s: %.*s\n", path, (int)found.description.len,
                (const char *)found.description.data);

@@ -33,6 +33,7 @@ static const struct {
     {"changes", cli_changes, "print the changes between two versions or times"},
     {"timeline", cli_timeline, "print the history of a table or database"},
     {"show", cli_show, "print who committed a version, when, and what it wrote"},
+    {"export", cli_export, "keep an Iceberg table up to date with a table"},
     {"backup", cli_backup, "create, verify or restore a backup of a database or the cluster"},
 };
 

@@ -16,8 +16,10 @@
 
 void column_list_close(struct column_list *list)
 {
-    for (uint32_t i = 0; i < list->count; i++)
+    for (uint32_t i = 0; i < list->count; i++) {
         free(list->comments[i]);
+        free(list->declared[i]);
+    }
     list->count = 0;
 }
 
@@ -135,7 +137,7 @@ int column_list_add(struct column_list *list, struct slice name, struct slice co
         return tg_fail(msg, TG_INVALID, "\"%.*s\" is not a valid column name", (int)name.len,
                        (const char *)name.data);
     copy_text(name, true, list->names[list->count], NAME_BYTES);
-    list->comments[list->count] = NULL;
+    list->comments[list->count] = list->declared[list->count] = NULL;
     if (copy_text(comment, true, text, sizeof text) > 0)
         list->comments[list->count] = tg_must_strdup(text);
     return (int)list->count++;
@@ -231,7 +233,10 @@ int column_list_print_definition(const struct column_list *list, const char *key
         buf_append_str(out, i == 0 ? " (\n    " : ",\n    ");
         ascii_backquote(list->names[column], out);
         buf_append_u8(out, ' ');
-        type_print_name(type, out);
+        if (type_is_nested(type))
+            buf_append_str(out, list->declared[column]);
+        else
+            type_print_name(type, out);
         if (list->comments[column] != NULL)
             print_comment(list->comments[column], out);
         reordered |= column != i;

@@ -21,6 +21,7 @@ struct column_list {
     uint32_t count;
     char names[COLUMNS_MAX][NAME_BYTES];
     char *comments[COLUMNS_MAX]; /* owned; NULL for none */
+    char *declared[COLUMNS_MAX]; /* likewise; the whole type in a file's schema, as SQL */
     struct type_guess types[COLUMNS_MAX];
 };
 

@@ -4,9 +4,9 @@
 
 #include <string.h>
 
+#include "client/import/survey_arrow.h"
 #include "client/import/survey_csv.h"
 #include "client/import/survey_json.h"
-#include "common/arrow/arrow_reader.h"
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/json.h"
@@ -41,57 +41,24 @@ static void describe_renamed(struct survey *s)
     }
 }
 
-/* The server matches the columns by name, but would silently skip those that the table lacks. */
-static int survey_arrow(struct survey *s)
+static bool starts_with(const struct survey *s, const char *mark)
 {
-    struct arrow_reader reader = {0};
-    bool has_unknown = false;
-    size_t used;
-    int err;
-
-    buf_append_str(s->headers, "format: arrow\r\n");
-    buf_append_str(s->description, "Arrow stream");
-    if (s->table->inferred)
-        return tg_fail(s->msg, TG_UNSUPPORTED,
-                       "--create needs CSV or JSON, not Arrow; create the table first");
-    if (s->options->format != NULL)
-        return tg_fail(s->msg, TG_INVALID, "it is an Arrow stream; omit --format");
-    if (s->options->own_columns)
-        return 0;
-    do
-        err = arrow_reader_next(&reader, buf_slice(&s->text), &used, s->msg);
-    while (err == TG_INCOMPLETE && !s->ended && (err = survey_read(s)) == 0);
-    TG_CHECK_MEMORY(err != TG_NOMEM);
-    if (err == TG_INCOMPLETE)
-        tg_fail(s->msg, err, "the Arrow stream is truncated");
-    for (uint32_t i = 0; err >= 0 && i < reader.field_count; i += reader.fields[i].size) {
-        struct slice name = reader.fields[i].name;
-        bool is_unknown = column_list_find(s->table, name) < 0;
-
-        if (is_unknown && slice_equal_str(name, "__index_level_0__")) /* pandas adds this */
-            continue;
-        has_unknown |= is_unknown;
-        if ((err = survey_add_field(s, name)) >= 0)
-            err = survey_link_fields(s);
-        if (err == 0 && is_unknown && s->fields.targets[s->fields.count - 1] >= 0)
-            err = tg_fail(s->msg, TG_INVALID, "rename Arrow column %u to \"%s\"", s->fields.count,
-                          s->fields.names[s->fields.count - 1]);
-    }
-    describe_missing(s);
-    if (!has_unknown) /* a list would hide further columns of a later stream in the file */
-        s->fields.linked = 0;
-    arrow_reader_close(&reader);
-    return err < 0 ? err : 0;
+    return s->text.len >= strlen(mark) && memcmp(s->text.data, mark, strlen(mark)) == 0;
 }
 
 static int survey_format(struct survey *s, const char *encoding, struct detection *result)
 {
     const struct survey_options *options = s->options;
     const char *error = body_signature_error(buf_slice(&s->text), false);
+    const bool is_parquet = starts_with(s, "PAR1\x15") ||
+                            (options->format != NULL && strcmp(options->format, "parquet") == 0);
     int err;
 
-    if (s->text.len >= 4 && memcmp(s->text.data, "\xFF\xFF\xFF\xFF", 4) == 0)
-        return survey_arrow(s);
+    if (is_parquet || starts_with(s, "\xFF\xFF\xFF\xFF")) {
+        err = is_parquet ? survey_parquet(s) : survey_arrow(s);
+        describe_missing(s);
+        return err;
+    }
     if (error != NULL && strstr(error, "UTF-16") != NULL)
         error = "it looks like UTF-16 without a byte order mark; give --encoding utf-16";
     if (error != NULL)
@@ -136,6 +103,8 @@ int detect_input(const struct survey_options *options, struct slice start,
     }
     if (s.repeated_key != NULL)
         memcpy(result->repeated_key, s.repeated_key, NAME_BYTES);
+    result->has_fields = s.fields.count > 0;
+    memcpy(result->has_column, s.fields.taken, sizeof result->has_column);
     form.skip = s.skip;
     if (form.skip > 0 || input_text_encoding(text) != NULL)
         result->form = form;

@@ -12,6 +12,8 @@ struct detection {
     struct buf headers;     /* Stream Load header lines */
     struct buf description; /* such as "gz, UTF-8, JSON array"; further lines are indented */
     char repeated_key[NAME_BYTES]; /* of which the server keeps only the first value, or "" */
+    bool has_fields;
+    bool has_column[COLUMNS_MAX]; /* per column of the table: a field is loaded into it */
     bool is_csv;
     bool used_encoding; /* the option decided how the input is read */
 };

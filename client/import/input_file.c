@@ -11,7 +11,7 @@
 
 #include "common/base/check.h"
 
-static const char *spool_dir(void)
+const char *input_file_spool_dir(void)
 {
     const char *dir = getenv("TMPDIR");
 
@@ -20,8 +20,8 @@ static const char *spool_dir(void)
 
 static int spool_error(struct tg_errmsg *msg)
 {
-    return tg_fail(msg, TG_IO, "could not copy the pipe to \"%s\": %s; set TMPDIR", spool_dir(),
-                   strerror(errno));
+    return tg_fail(msg, TG_IO, "could not copy the pipe to \"%s\": %s; set TMPDIR",
+                   input_file_spool_dir(), strerror(errno));
 }
 
 static int read_error(struct tg_errmsg *msg)
@@ -42,7 +42,7 @@ static int read_through(struct input_file *file, int fd, struct digest_stream *d
     if (fd == STDIN_FILENO || !S_ISREG(info.st_mode)) {
         char path[PATH_MAX];
 
-        snprintf(path, sizeof path, "%s/tidegate-XXXXXX", spool_dir());
+        snprintf(path, sizeof path, "%s/tidegate-XXXXXX", input_file_spool_dir());
         if ((file->spool = mkostemp(path, O_CLOEXEC)) < 0 || unlink(path) != 0)
             return spool_error(msg);
     }

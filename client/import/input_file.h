@@ -16,6 +16,8 @@ struct input_file {
 /* Reads the whole file once. Errors: TG_IO. The caller closes the file in either case. */
 int input_file_open(struct input_file *file, const char *path, struct tg_errmsg *msg);
 void input_file_close(struct input_file *file);
+/* TMPDIR, or /var/tmp. */
+const char *input_file_spool_dir(void);
 
 /* One pass over a file. Instead of reporting the end of a file that has changed, the source fails
  * with TG_CORRUPT. Passes are independent and may run in different threads. */

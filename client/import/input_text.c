@@ -85,6 +85,7 @@ static const char *choose_encoding(struct input_text *t)
         const char *bytes, *family, *name;
         size_t len;
     } MARKS[] = {{"\xFF\xFF\xFF\xFF", "arrow", NULL, 4}, /* not text */
+                 {"PAR1\x15", "parquet", NULL, 5},       /* likewise */
                  {"\xEF\xBB\xBF", "utf8", NULL, 3},        {"\xFF\xFE\0\0", "utf32", "UTF-32LE", 4},
                  {"\0\0\xFE\xFF", "utf32", "UTF-32BE", 4}, {"\xFF\xFE", "utf16", "UTF-16LE", 2},
                  {"\xFE\xFF", "utf16", "UTF-16BE", 2}};

@@ -10,7 +10,7 @@ enum first_line { FIRST_LINE_DETECT, FIRST_LINE_NAMES, FIRST_LINE_DATA, FIRST_LI
 
 /* What the user has specified. */
 struct survey_options {
-    const char *format;    /* "csv" or "json"; NULL to detect */
+    const char *format;    /* "csv", "json" or "parquet"; NULL to detect */
     const char *encoding;  /* passes input_text_is_encoding; NULL for UTF-8 */
     const char *separator; /* NULL to detect */
     const char *quote;     /* one character, "" for none; NULL to detect */

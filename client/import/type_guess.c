@@ -298,6 +298,20 @@ static bool kinds_merge(const struct type_guess *guess)
             ((guess->kinds & 1u << VALUE_NUMBER) && guess->has_number_string));
 }
 
+static int choose_declared(const struct type_guess *guess, enum column_role role,
+                           struct column_type *type, struct tg_errmsg *msg)
+{
+    if (guess->has_value || guess->has_marker)
+        return tg_fail(msg, TG_INVALID, "some files declare its type, and others do not");
+    *type = guess->declared;
+    if (role == ROLE_VALUE)
+        return 0;
+    if (type->kind == TYPE_STRING || type->kind == TYPE_VARBINARY)
+        *type = (struct column_type){.kind = type->kind == TYPE_STRING ? TYPE_VARCHAR : type->kind,
+                                     .length = VARCHAR_LENGTH_MAX};
+    return type_can_be_key(*type) ? 0 : tg_fail(msg, TG_INVALID, "its type cannot be a key");
+}
+
 int type_guess_choose(const struct type_guess *guess, enum column_role role, bool keep_markers,
                       struct column_type *type, struct tg_errmsg *msg)
 {
@@ -306,6 +320,8 @@ int type_guess_choose(const struct type_guess *guess, enum column_role role, boo
     const uint8_t scale = (uint8_t)guess->scale;
     const bool is_short = guess->digits + guess->scale + SPARE_DIGITS <= DECIMAL_PRECISION_64_MAX;
 
+    if (guess->declared.kind != 0)
+        return choose_declared(guess, role, type, msg);
     if (guess->longest > limit)
         return tg_fail(msg, TG_INVALID, "a value has %zu bytes, and a %scolumn holds at most %zu",
                        guess->longest, role == ROLE_VALUE ? "" : "key ", limit);

@@ -20,16 +20,17 @@ enum column_role { ROLE_VALUE, ROLE_SORT_KEY, ROLE_UNIQUE_KEY };
 
 /* Starts zeroed. */
 struct type_guess {
-    unsigned excluded; /* candidate types that do not hold some value */
-    unsigned kinds;    /* a bit for each enum value_kind seen */
-    size_t longest;    /* in bytes */
-    size_t digits;     /* most digits before the point */
-    size_t scale;      /* most digits after it, in a number or in the seconds of a time */
-    uint64_t spelling; /* a hash of what a conversion drops from the latest value */
-    bool has_value;    /* other than an empty field or a marker */
-    bool has_marker;   /* such as NULL or n/a, which only a text type keeps */
-    bool has_float;    /* a number with an exponent, an infinity or NaN */
-    bool may_merge;    /* different texts may be the same number or time */
+    struct column_type declared; /* by the schema of a file; its kind is 0 if there is none */
+    unsigned excluded;           /* candidate types that do not hold some value */
+    unsigned kinds;              /* a bit for each enum value_kind seen */
+    size_t longest;              /* in bytes */
+    size_t digits;               /* most digits before the point */
+    size_t scale;                /* most digits after it, in a number or in the seconds of a time */
+    uint64_t spelling;           /* a hash of what a conversion drops from the latest value */
+    bool has_value;              /* other than an empty field or a marker */
+    bool has_marker;             /* such as NULL or n/a, which only a text type keeps */
+    bool has_float;              /* a number with an exponent, an infinity or NaN */
+    bool may_merge;              /* different texts may be the same number or time */
     bool has_number_string;
     bool has_decimal_comma; /* a CSV field such as 2,50 or 1.200,5 */
     bool has_grouping_dot;  /* a CSV field such as 1.200, whose dot may separate thousands */

@@ -19,6 +19,7 @@
 
 #include "client/certificates.h"
 #include "client/local_cluster/cluster_json.h"
+#include "common/base/ascii.h"
 #include "common/base/buf.h"
 #include "common/base/config.h"
 #include "common/base/random.h"
@@ -353,14 +354,11 @@ static int find_offset(const struct cluster_plan *plan, uint64_t *offset, struct
 
 int cluster_dir_parse_offset(const char *text, struct cluster_plan *plan, struct tg_errmsg *msg)
 {
-    char *end;
-
     if (text == NULL)
         return 0;
     if (strcmp(text, "auto") == 0)
         return find_offset(plan, &plan->port_offset, msg);
-    plan->port_offset = strtoull(text, &end, 10);
-    if (text[0] < '0' || text[0] > '9' || *end != '\0' || plan->port_offset > CLUSTER_OFFSET_MAX ||
+    if (!ascii_parse_uint(text, 0, CLUSTER_OFFSET_MAX, &plan->port_offset) ||
         plan->port_offset % CLUSTER_OFFSET_STEP != 0)
         return tg_fail(msg, TG_INVALID, "--port-offset must be a multiple of %d up to %d, or auto",
                        CLUSTER_OFFSET_STEP, CLUSTER_OFFSET_MAX);
@@ -470,8 +468,7 @@ int cluster_dir_make(struct cluster *cluster, const struct cluster_plan *plan,
 
     set_nodes(cluster, plan, plan->port_offset);
     random_fill(random_system(), random, sizeof random);
-    for (size_t i = 0; i < sizeof random; i++)
-        snprintf(secret + 2 * i, 3, "%02x", random[i]);
+    ascii_print_hex(random, sizeof random, secret);
     for (unsigned i = 0; i < cluster->count; i++) {
         struct buf conf = BUF_INIT;
 

@@ -5,12 +5,13 @@
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/config.h"
 
-enum { NAME_BYTES = 64 };
+enum { NAME_BYTES = 64, VARIABLE_BYTES = NAME_BYTES + CLUSTER_DIR_BYTES };
 
 /* The options that the directory decides. */
 static const char layout[] = " coordinator_id participant_id data_dir coordinators bootstrap join "
@@ -63,9 +64,17 @@ char **cluster_env_for(const struct cluster *cluster, const struct cluster_node 
 
     while (environ[count] != NULL)
         count++;
-    char **entries = tg_must_calloc(count + 1, sizeof *entries);
+    char **entries = tg_must_calloc(1, (count + 2) * sizeof *entries + VARIABLE_BYTES);
     for (size_t i = 0; i < count; i++)
         if (is_passed(cluster, node, environ[i]))
             entries[kept++] = environ[i];
+    /* It is not in the file, so that the directory can be moved. */
+    if (!node->is_coordinator && config_getenv("export_folders") == NULL &&
+        !is_in_file(cluster, node, "export_folders", "") && strchr(cluster->dir, ',') == NULL) {
+        char *variable = entries[kept] = (char *)(entries + count + 2);
+
+        snprintf(variable, VARIABLE_BYTES, CONFIG_PREFIX "EXPORT_FOLDERS=%s/exports", cluster->dir);
+        (void)mkdir(strchr(variable, '=') + 1, 0700); /* an export reports a failure */
+    }
     return entries;
 }

@@ -6,7 +6,8 @@
 
 #include "client/local_cluster/cluster_dir.h"
 
-/* Returns the node's environment. The caller frees the array, but not its strings. */
+/* Returns the node's environment. Unless its export_folders are set, it allows "exports" in the cluster's
+ * directory, and creates that. The caller frees the array, but not its strings. */
 char **cluster_env_for(const struct cluster *cluster, const struct cluster_node *node);
 
 #endif

@@ -34,6 +34,7 @@ static int add_user(struct users *users, const struct user_change *change, uint6
         list[at] = list[at - 1];
     list[at] = (struct user){.id = id, .password = change->password};
     memcpy(list[at].name, change->name, NAME_BYTES);
+    memcpy(list[at].salted, change->salted, sizeof change->salted);
     users->list = list;
     return 0;
 }
@@ -104,6 +105,7 @@ static int change_user(struct users *users, struct user *user, const struct user
                                  : tg_fail(msg, TG_EXISTS, "user %s already exists", user->name);
     case USER_SET_PASSWORD:
         user->password = change->password;
+        memcpy(user->salted, change->salted, sizeof user->salted);
         return 0;
     case USER_DROP:
         remove_user(users, user);

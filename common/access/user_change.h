@@ -12,7 +12,8 @@ enum user_action { USER_CREATE, USER_SET_PASSWORD, USER_DROP, USER_GRANT, USER_R
     F(CHARS(NAME_BYTES), name)                         \
     F(BOOL, if_exists) /* or IF NOT EXISTS */          \
     F(RAW(struct password_hash), password)             \
-    F(RECORD(grant), grant)
+    F(RECORD(grant), grant)                            \
+    F(SINCE(2, CHARS(PASSWORD_SALTED_BYTES)), salted)
 RECORD_DECLARE(user_change, USER_CHANGE_FIELDS);
 
 /* Gives the table this version, which must be higher. After TG_INVALID, TG_EXISTS, TG_NOT_FOUND or

@@ -39,11 +39,12 @@ enum privilege {
     F(RANGE(uint32_t, 0, PRIV_ALL), privileges)
 RECORD_DECLARE(grant, GRANT_FIELDS);
 
-#define USER_FIELDS(F)                                        \
-    F(CHARS(NAME_BYTES), name)                                \
-    F(UINT(uint64_t), id) /* the timestamp of its creation */ \
-    F(RAW(struct password_hash), password)                    \
-    F(LIST(RECORD(grant), grant_count, GRANTS_PER_USER_MAX), grants)
+#define USER_FIELDS(F)                                               \
+    F(CHARS(NAME_BYTES), name)                                       \
+    F(UINT(uint64_t), id) /* the timestamp of its creation */        \
+    F(RAW(struct password_hash), password)                           \
+    F(LIST(RECORD(grant), grant_count, GRANTS_PER_USER_MAX), grants) \
+    F(SINCE(2, CHARS(PASSWORD_SALTED_BYTES)), salted) /* unless "", replaces `password` */
 RECORD_DECLARE(user, USER_FIELDS);
 
 /* The zero value is the empty table. */

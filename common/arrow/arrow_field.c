@@ -8,6 +8,9 @@
 #include "common/base/endian.h"
 #include "common/base/json.h"
 #include "common/base/utf8.h"
+#include "common/types/time_zone.h"
+#include "common/types/type_binary.h"
+#include "common/types/type_fast.h"
 
 enum { SCALAR_BYTES = 192 /* a sign, 78 digits and ARROW_SCALE_MAX zeros */, VIEW_INLINE_MAX = 12 };
 
@@ -208,7 +211,7 @@ static int find_scalar(const struct arrow_field *f, uint64_t row, char scratch[S
 
 /* ---- Text ---- */
 
-enum style { STYLE_PLAIN, STYLE_JSON, STYLE_KEY };
+enum style { STYLE_PLAIN, STYLE_JSON, STYLE_KEY, STYLE_BINARY };
 
 static int put_scalar(const struct arrow_field *f, uint64_t row, enum style style, struct buf *out)
 {
@@ -223,6 +226,10 @@ static int put_scalar(const struct arrow_field *f, uint64_t row, enum style styl
         return TG_LIMIT;
     if (out->len + text.len > ARROW_TEXT_BYTES_MAX)
         return TG_TOO_LARGE;
+    if (style == STYLE_BINARY) {
+        binary_append_text(text, out);
+        return 0;
+    }
     if (style == STYLE_JSON && kind == ARROW_BOOL)
         buf_append_str(out, text.data[0] == '1' ? "true" : "false");
     else if (style == STYLE_PLAIN || /* inf and nan end in a letter */
@@ -301,4 +308,217 @@ int arrow_field_print(const struct arrow_field *field, uint64_t row, bool as_jso
     int result = put_value(field, row, style, out);
 
     return out->err != 0 ? out->err : result;
+}
+
+int arrow_field_print_binary(const struct arrow_field *field, uint64_t row, struct buf *out)
+{
+    const int result = put_value(
+        field, row, field->value_type.kind >= ARROW_BYTES ? STYLE_BINARY : STYLE_PLAIN, out);
+
+    return out->err != 0 ? out->err : result;
+}
+
+/* ---- Values that need no text ---- */
+
+/* The years 1000 to 9998, in days since 1970. No zone moves them out of range. */
+enum { COPIED_DAY_MIN = -354285, COPIED_DAY_MAX = 2932531 };
+
+struct copy {
+    const struct arrow_field *field;
+    uint64_t row;
+    const struct time_zone *zone;
+    struct vector *out; /* has its rows and its NULLs */
+};
+
+/* Inlined, so that the sizes of the copies are constants. */
+static inline __attribute__((always_inline)) bool
+copy_sized(const struct copy *c, size_t from_width, size_t to_width, int64_t largest)
+{
+    const struct vector out = *c->out;
+    const uint8_t *from = c->field->values + c->row * from_width;
+    const struct arrow_type type = {.width = (uint32_t)from_width,
+                                    .is_unsigned = c->field->type.is_unsigned};
+    bool fits = true;
+
+    for (uint32_t i = 0; i < out.rows; i++, from += from_width) {
+        int64_t value = 0;
+
+        if (!vector_is_null(&out, i)) {
+            value = load_integer(&type, from);
+            fits &= value <= largest && value >= (type.is_unsigned ? 0 : -largest);
+            fits &= from_width < 16 || load_u64le(from + 8) == (value < 0 ? UINT64_MAX : 0);
+        }
+        const __int128 wide = value;
+        memcpy(out.fixed + i * to_width, &wide, to_width);
+    }
+    return fits;
+}
+
+static inline __attribute__((always_inline)) bool copy_from(const struct copy *c, size_t from_width,
+                                                            int64_t largest)
+{
+    switch (c->out->width) {
+    case 1:
+        return copy_sized(c, from_width, 1, INT8_MAX);
+    case 2:
+        return copy_sized(c, from_width, 2, INT16_MAX);
+    case 4:
+        return copy_sized(c, from_width, 4, INT32_MAX);
+    case 8:
+        return copy_sized(c, from_width, 8, largest);
+    default:
+        return copy_sized(c, from_width, 16, largest);
+    }
+}
+
+/* Only values of up to 64 bits. */
+static bool copy_numbers(const struct copy *c)
+{
+    const struct column_type type = c->out->type;
+    const int64_t largest = type.kind == TYPE_DECIMAL && type.precision <= DECIMAL_PRECISION_64_MAX
+                                ? (int64_t)TYPE_POW10[type.precision] - 1
+                                : INT64_MAX;
+
+    switch (c->field->type.width) {
+    case 1:
+        return copy_from(c, 1, largest);
+    case 2:
+        return copy_from(c, 2, largest);
+    case 4:
+        return copy_from(c, 4, largest);
+    case 8:
+        return copy_from(c, 8, largest);
+    case 16:
+        return copy_from(c, 16, largest);
+    default:
+        return false;
+    }
+}
+
+static bool read_time(const struct copy *c, int64_t time, union type_value *value)
+{
+    const struct arrow_type *type = &c->field->type;
+    const struct time_zone *zone = type->is_utc ? c->zone : NULL;
+    const int64_t day_us = SECONDS_PER_DAY * INT64_C(1000000);
+    int64_t us;
+
+    if (type->scale > c->out->type.scale &&
+        time % (int64_t)TYPE_POW10[type->scale - c->out->type.scale] != 0)
+        return false;
+    if (type->scale > DATETIME_SCALE_MAX)
+        us = time / (int64_t)TYPE_POW10[type->scale - DATETIME_SCALE_MAX];
+    else if (__builtin_mul_overflow(time,
+                                    type->kind == ARROW_DATE
+                                        ? day_us
+                                        : (int64_t)TYPE_POW10[DATETIME_SCALE_MAX - type->scale],
+                                    &us))
+        return false;
+    return us >= COPIED_DAY_MIN * day_us && us <= COPIED_DAY_MAX * day_us &&
+           !time_zone_repeats(zone, calendar_floor_div(us, 1000000)) && /* that is a loss */
+           type_from_instant(c->out->type, us, zone, value);
+}
+
+/* Booleans, doubles, dates and timestamps. */
+static bool copy_others(const struct copy *c)
+{
+    const struct arrow_field *f = c->field;
+
+    memset(c->out->fixed, 0, (size_t)c->out->rows * c->out->width);
+    for (uint32_t i = 0; i < c->out->rows; i++) {
+        const uint8_t *from = f->values + (c->row + i) * f->type.width;
+        uint8_t *to = c->out->fixed + (size_t)i * c->out->width;
+        union type_value value = {.i128 = 0};
+
+        if (vector_is_null(c->out, i))
+            continue;
+        if (f->type.kind == ARROW_BOOL) {
+            *to = bit_at(f->values, c->row + i);
+            continue;
+        }
+        if (f->type.kind == ARROW_FLOAT) {
+            memcpy(&value, from, sizeof(double));
+            if (!isnormal(value.f64) && value.i64 != 0)
+                return false;
+        } else if (!read_time(c, load_integer(&f->type, from), &value)) {
+            return false;
+        }
+        if (c->out->width == 4)
+            memcpy(to, &value, 4);
+        else
+            memcpy(to, &value, 8);
+    }
+    return true;
+}
+
+static bool copy_strings(const struct arrow_field *f, uint64_t row, uint32_t count,
+                         size_t *bytes_left, struct vector *out)
+{
+    const size_t limit = out->type.kind == TYPE_STRING ? STRING_BYTES_MAX : out->type.length;
+    char scratch[SCALAR_BYTES];
+
+    for (uint32_t i = 0; i < count; i++) {
+        struct slice text = {0};
+        const int result =
+            is_null(f, row + i) ? ARROW_IS_NULL : find_scalar(f, row + i, scratch, &text);
+
+        if (result < 0 || text.len > limit || text.len > *bytes_left)
+            return false;
+        *bytes_left -= text.len;
+        if ((result == ARROW_IS_NULL ? vector_append_null(out)
+                                     : vector_append_bytes(out, text.data, text.len)) != 0)
+            return false;
+    }
+    /* The values are valid if their concatenation is, and none starts within a character. */
+    for (uint32_t i = 0; i < count; i++)
+        if (out->ends[i] < out->bytes_len && (out->bytes[out->ends[i]] & 0xC0) == 0x80)
+            return false;
+    return out->bytes_len == 0 || utf8_valid(out->bytes, out->bytes_len);
+}
+
+static bool has_same_form(const struct arrow_type *from, struct column_type to)
+{
+    switch (from->kind) {
+    case ARROW_BOOL:
+        return to.kind == TYPE_BOOLEAN;
+    case ARROW_NUMBER:
+        return to.kind == TYPE_DECIMAL
+                   ? from->scale == to.scale
+                   : from->scale == 0 && to.kind >= TYPE_TINYINT && to.kind <= TYPE_LARGEINT;
+    case ARROW_FLOAT:
+        return to.kind == TYPE_DOUBLE && from->width == sizeof(double);
+    case ARROW_DATE:
+        return to.kind == TYPE_DATE && from->width == 4;
+    case ARROW_TIMESTAMP:
+        return to.kind == TYPE_DATETIME;
+    case ARROW_BYTES:
+    case ARROW_FIXED_BYTES:
+    case ARROW_VIEW:
+        return to.kind == TYPE_CHAR || to.kind == TYPE_VARCHAR || to.kind == TYPE_STRING;
+    default:
+        return false;
+    }
+}
+
+bool arrow_field_copy(const struct arrow_field *field, uint64_t row, uint32_t count,
+                      const struct time_zone *zone, size_t *bytes_left, struct vector *out)
+{
+    const struct copy copy = {.field = field, .row = row, .zone = zone, .out = out};
+
+    vector_clear(out);
+    if (!has_same_form(&field->value_type, out->type) || row + count > field->length ||
+        vector_reserve(out, count, 0) != 0)
+        return false;
+    if (out->width == 0)
+        return copy_strings(field, row, count, bytes_left, out);
+    if (field->has_dictionary)
+        return false;
+    out->rows = count;
+    for (uint32_t i = 0; field->validity != NULL && i < count; i++) {
+        if (!is_null(field, row + i))
+            continue;
+        if (!out->has_nulls && vector_use_nulls(out) != 0)
+            return false;
+        out->nulls[i] = 1;
+    }
+    return field->type.kind == ARROW_NUMBER ? copy_numbers(&copy) : copy_others(&copy);
 }

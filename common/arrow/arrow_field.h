@@ -31,8 +31,10 @@ enum arrow_kind {
 
 struct arrow_type {
     enum arrow_kind kind;
-    uint32_t width; /* bytes of a value or offset; elements of ARROW_FIXED_LIST */
-    int32_t scale;  /* fractional digits of a number, or of seconds */
+    uint32_t width;    /* bytes of a value or offset; elements of ARROW_FIXED_LIST */
+    int32_t scale;     /* fractional digits of a number, or of seconds */
+    uint8_t precision; /* of a decimal; 0 for an integer */
+    bool is_binary;
     bool is_unsigned;
     bool is_utc; /* a timestamp with a time zone */
 };
@@ -63,5 +65,13 @@ enum { ARROW_IS_NULL = 1 };
  * is out of range), TG_CORRUPT (an offset or
  * index is out of range), TG_TOO_LARGE (`out` would exceed ARROW_TEXT_BYTES_MAX) or TG_NOMEM. */
 int arrow_field_print(const struct arrow_field *field, uint64_t row, bool as_json, struct buf *out);
+/* The same, but a string or a binary value becomes the text form of a VARBINARY with its bytes. */
+int arrow_field_print_binary(const struct arrow_field *field, uint64_t row, struct buf *out);
+
+/* Replaces the rows of `out` with `count` values from `row` on, if it is certain that converting their text
+ * to its type would give the same, with no error or loss. Otherwise, or without memory, returns false and
+ * leaves garbage. Times in UTC go to `zone`. Strings use up *bytes_left, even after a failure. */
+bool arrow_field_copy(const struct arrow_field *field, uint64_t row, uint32_t count,
+                      const struct time_zone *zone, size_t *bytes_left, struct vector *out);
 
 #endif

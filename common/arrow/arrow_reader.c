@@ -4,6 +4,7 @@
 #include "common/arrow/arrow_reader.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/arrow/flatbuf.h"
 #include "common/base/endian.h"
@@ -17,7 +18,7 @@ enum { ENCODING_ID, ENCODING_INDEX_TYPE };
 enum { BATCH_LENGTH, BATCH_NODES, BATCH_BUFFERS, BATCH_COMPRESSION, BATCH_VARIADIC_COUNTS };
 enum { DICTIONARY_ID, DICTIONARY_BATCH, DICTIONARY_IS_DELTA };
 enum { INT_BITS, INT_SIGNED };
-enum { DECIMAL_SCALE = 1, DECIMAL_BITS };
+enum { DECIMAL_PRECISION, DECIMAL_SCALE, DECIMAL_BITS };
 enum { TIME_UNIT, TIME_BITS, TIMESTAMP_ZONE = 1 };
 enum { FLOAT_PRECISION = 0, FIXED_SIZE = 0 };
 enum { KIND_INT = 2 };
@@ -27,32 +28,33 @@ static const struct {
     enum arrow_kind kind;
     uint32_t width;
     const char *unsupported;
+    bool is_binary;
 } TYPES[] = {
     [0] = {.unsupported = "unknown"},
-    [1] = {ARROW_NULL, 0, NULL},
-    [KIND_INT] = {ARROW_NUMBER, 0, NULL},
-    [3] = {ARROW_FLOAT, 0, NULL},
-    [4] = {ARROW_BYTES, 4, NULL},
-    [5] = {ARROW_BYTES, 4, NULL},
-    [6] = {ARROW_BOOL, 0, NULL},
-    [7] = {ARROW_NUMBER, 0, NULL},
-    [8] = {ARROW_DATE, 0, NULL},
-    [9] = {ARROW_TIME, 0, NULL},
-    [10] = {ARROW_TIMESTAMP, 8, NULL},
+    [1] = {ARROW_NULL, 0, NULL, false},
+    [KIND_INT] = {ARROW_NUMBER, 0, NULL, false},
+    [3] = {ARROW_FLOAT, 0, NULL, false},
+    [4] = {ARROW_BYTES, 4, NULL, true},
+    [5] = {ARROW_BYTES, 4, NULL, false},
+    [6] = {ARROW_BOOL, 0, NULL, false},
+    [7] = {ARROW_NUMBER, 0, NULL, false},
+    [8] = {ARROW_DATE, 0, NULL, false},
+    [9] = {ARROW_TIME, 0, NULL, false},
+    [10] = {ARROW_TIMESTAMP, 8, NULL, false},
     [11] = {.unsupported = "interval"},
-    [12] = {ARROW_LIST, 4, NULL},
-    [13] = {ARROW_STRUCT, 0, NULL},
+    [12] = {ARROW_LIST, 4, NULL, false},
+    [13] = {ARROW_STRUCT, 0, NULL, false},
     [14] = {.unsupported = "union"},
-    [15] = {ARROW_FIXED_BYTES, 0, NULL},
-    [16] = {ARROW_FIXED_LIST, 0, NULL},
-    [17] = {ARROW_MAP, 4, NULL},
+    [15] = {ARROW_FIXED_BYTES, 0, NULL, true},
+    [16] = {ARROW_FIXED_LIST, 0, NULL, false},
+    [17] = {ARROW_MAP, 4, NULL, false},
     [18] = {.unsupported = "duration"},
-    [19] = {ARROW_BYTES, 8, NULL},
-    [20] = {ARROW_BYTES, 8, NULL},
-    [21] = {ARROW_LIST, 8, NULL},
+    [19] = {ARROW_BYTES, 8, NULL, true},
+    [20] = {ARROW_BYTES, 8, NULL, false},
+    [21] = {ARROW_LIST, 8, NULL, false},
     [22] = {.unsupported = "run_end_encoded"},
-    [23] = {ARROW_VIEW, 16, NULL},
-    [24] = {ARROW_VIEW, 16, NULL},
+    [23] = {ARROW_VIEW, 16, NULL, true},
+    [24] = {ARROW_VIEW, 16, NULL, false},
     [25] = {.unsupported = "list_view"},
     [26] = {.unsupported = "large_list_view"},
 };
@@ -87,9 +89,11 @@ static int unsupported(struct tg_errmsg *msg, const char *type)
 static bool read_number(struct flat_table t, bool is_int, struct arrow_type *type)
 {
     uint64_t bits = is_int ? flat_uint(t, INT_BITS, 4, 0) : flat_uint(t, DECIMAL_BITS, 4, 128);
+    const uint64_t digits = is_int ? 0 : flat_uint(t, DECIMAL_PRECISION, 4, 0);
 
     type->width = (uint32_t)bits / 8;
     type->is_unsigned = is_int && flat_uint(t, INT_SIGNED, 1, 0) == 0;
+    type->precision = is_int ? 0 : (uint8_t)MAX(1, MIN(digits, UINT8_MAX));
     type->scale = is_int ? 0 : (int32_t)flat_uint(t, DECIMAL_SCALE, 4, 0);
     return bits >= 8 && bits <= 256 && (bits & (bits - 1)) == 0 &&
            type->scale >= -ARROW_SCALE_MAX && type->scale <= ARROW_SCALE_MAX;
@@ -142,7 +146,8 @@ static int read_type(struct flat_table t, struct arrow_field *f, struct tg_errms
         kind = 0;
     if (TYPES[kind].unsupported != NULL)
         return unsupported(msg, TYPES[kind].unsupported);
-    f->type = (struct arrow_type){.kind = TYPES[kind].kind, .width = TYPES[kind].width};
+    f->type = (struct arrow_type){
+        .kind = TYPES[kind].kind, .width = TYPES[kind].width, .is_binary = TYPES[kind].is_binary};
     if (!read_parameters(flat_table(t, FIELD_TYPE), kind == KIND_INT, &f->type))
         return malformed(msg, "type");
     if (f->type.kind == ARROW_FLOAT && f->type.width == 0)

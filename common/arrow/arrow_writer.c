@@ -59,10 +59,12 @@ static enum ArrowType arrow_type_of(struct column_type type, enum arrow_mapping 
         [TYPE_DOUBLE] = NANOARROW_TYPE_DOUBLE,  [TYPE_DECIMAL] = NANOARROW_TYPE_DECIMAL128,
         [TYPE_DATE] = NANOARROW_TYPE_DATE32,    [TYPE_DATETIME] = NANOARROW_TYPE_TIMESTAMP,
         [TYPE_ARRAY] = NANOARROW_TYPE_LIST,     [TYPE_MAP] = NANOARROW_TYPE_MAP,
-        [TYPE_STRUCT] = NANOARROW_TYPE_STRUCT,
+        [TYPE_STRUCT] = NANOARROW_TYPE_STRUCT,  [TYPE_VARBINARY] = NANOARROW_TYPE_BINARY,
     };
     bool is_time = type.kind == TYPE_DATE || type.kind == TYPE_DATETIME;
 
+    if (mapping == ARROW_ICEBERG && (type.kind == TYPE_TINYINT || type.kind == TYPE_SMALLINT))
+        return NANOARROW_TYPE_INT32;
     if (TYPES[type.kind] == NANOARROW_TYPE_UNINITIALIZED || (is_time && mapping == ARROW_CONNECTOR))
         return NANOARROW_TYPE_STRING;
     return TYPES[type.kind];
@@ -101,8 +103,10 @@ static bool add_node(struct arrow_writer *w, const struct type_node *tree, const
         return false;
     if (node->type == NANOARROW_TYPE_MAP)
         schema = schema->children[0];
+    if (mapping == ARROW_CONNECTOR)
+        mapping = ARROW_NATURAL;
     for (uint32_t at = 1, i = 0; at < tree->size; at += tree[at].size)
-        if (!add_node(w, &tree[at], tree[at].name, ARROW_NATURAL, schema->children[i++]))
+        if (!add_node(w, &tree[at], tree[at].name, mapping, schema->children[i++]))
             return false;
     return true;
 }
@@ -145,6 +149,31 @@ int arrow_writer_open(const struct result_column *columns, uint32_t count,
     w->pool = json_pool_open();
     attach(&w->view, &w->empty);
     return 0;
+}
+
+static bool set_field_ids(struct ArrowSchema *schema, uint32_t *id)
+{
+    struct ArrowBuffer metadata;
+    char text[16];
+
+    snprintf(text, sizeof text, "%u", (*id)++);
+    bool ok = ArrowMetadataBuilderInit(&metadata, NULL) == 0 &&
+              ArrowMetadataBuilderAppend(&metadata, ArrowCharView("PARQUET:field_id"),
+                                         ArrowCharView(text)) == 0 &&
+              ArrowSchemaSetMetadata(schema, (const char *)metadata.data) == 0;
+    ArrowBufferReset(&metadata);
+    if (strcmp(schema->format, "+m") == 0)
+        schema = schema->children[0];
+    for (int64_t i = 0; ok && i < schema->n_children; i++)
+        ok = set_field_ids(schema->children[i], id);
+    return ok;
+}
+
+int arrow_writer_set_field(struct arrow_writer *w, uint32_t column, uint32_t id, bool required)
+{
+    if (required)
+        w->schema.children[column]->flags &= ~ARROW_FLAG_NULLABLE;
+    return set_field_ids(w->schema.children[column], &id) ? 0 : TG_NOMEM;
 }
 
 void arrow_writer_close(struct arrow_writer *w)
@@ -296,6 +325,10 @@ static int view_fixed(struct node *node, const struct vector *from, uint32_t beg
         return TG_NOMEM;
     if (node->type == NANOARROW_TYPE_BOOL) {
         pack_bits(to, values, rows, true);
+    } else if (node->type == NANOARROW_TYPE_INT32) {
+        for (uint32_t i = 0; i < rows; i++)
+            ((int32_t *)to)[i] =
+                from->width == 1 ? ((const int8_t *)values)[i] : ((const int16_t *)values)[i];
     } else if (node->type == NANOARROW_TYPE_DATE32) {
         for (uint32_t i = 0; i < rows; i++)
             ((int32_t *)to)[i] = days_of(((const uint32_t *)values)[i]);
@@ -363,7 +396,7 @@ static int append_text(struct node *node, const struct vector *from, uint32_t ro
 static int view_text(struct node *node, const struct vector *from, uint32_t begin, uint32_t rows,
                      struct ArrowArrayView *view)
 {
-    if (from->width > 0 || !is_utf8(from, begin, rows)) {
+    if (from->width > 0 || (node->type == NANOARROW_TYPE_STRING && !is_utf8(from, begin, rows))) {
         vector_clear(&node->text);
         for (uint32_t row = begin; row < begin + rows; row++) {
             int err = append_text(node, from, row);
@@ -418,7 +451,7 @@ static int view_node(struct node *node, const struct vector *from, uint32_t begi
             return TG_NOMEM;
         view->null_count = pack_bits(bits, from->nulls + begin, rows, false);
     }
-    if (node->type == NANOARROW_TYPE_STRING)
+    if (node->type == NANOARROW_TYPE_STRING || node->type == NANOARROW_TYPE_BINARY)
         return view_text(node, from, begin, rows, view);
     if (node->size == 1)
         return view_fixed(node, from, begin, rows, view);

@@ -12,7 +12,8 @@ enum arrow_mapping {
     ARROW_NATURAL,
     /* DATE and DATETIME columns are text, because Doris's connectors guess the unit and the zone of
      * a timestamp. Elements of nested types are unchanged. */
-    ARROW_CONNECTOR
+    ARROW_CONNECTOR,
+    ARROW_ICEBERG /* TINYINT and SMALLINT are int32, at any depth */
 };
 
 struct arrow_writer;
@@ -22,6 +23,11 @@ int arrow_writer_open(const struct result_column *columns, uint32_t count,
                       enum arrow_mapping mapping, struct arrow_writer **writer);
 /* Accepts NULL. */
 void arrow_writer_close(struct arrow_writer *writer);
+
+/* Gives a column the Parquet field id `id`, and the other nodes of its type the following ones, in
+ * preorder. Returns 0 or TG_NOMEM. */
+int arrow_writer_set_field(struct arrow_writer *writer, uint32_t column, uint32_t id,
+                           bool required);
 
 void arrow_writer_schema(struct arrow_writer *writer, struct buf *out);
 /* Appends rows [begin, begin + rows) as one record batch; nothing if rows is 0. Fails with TG_NOMEM,

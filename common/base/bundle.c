@@ -16,7 +16,7 @@ static const char *const SYSTEM_CA_FILES[] = {
 };
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;
-static char zone_dir[PATH_MAX], ca_file[PATH_MAX]; /* empty if absent */
+static char zone_dir[PATH_MAX], ca_file[PATH_MAX], converter[PATH_MAX]; /* empty if absent */
 
 static void find(const char *bin, const char *name, char out[PATH_MAX])
 {
@@ -35,6 +35,14 @@ static void find_all(void)
     *slash = '\0';
     find(self, "zoneinfo", zone_dir);
     find(self, "ca-certificates.crt", ca_file);
+    if (snprintf(converter, PATH_MAX, "%s/tidegate-parquet", self) >= PATH_MAX)
+        converter[0] = '\0';
+}
+
+const char *bundle_converter(void)
+{
+    pthread_once(&once, find_all);
+    return converter[0] != '\0' ? converter : NULL;
 }
 
 const char *bundle_zone_dir(void)

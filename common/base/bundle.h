@@ -12,4 +12,7 @@ const char *bundle_zone_dir(void);
  * libraries know only Debian's path, so it is the system's file, or else the archive's. */
 const char *bundle_ca_file(void);
 
+/* Where tidegate-parquet is if it is installed: beside this program. NULL if that place is unknown. */
+const char *bundle_converter(void);
+
 #endif

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/base/utf8.h"
@@ -167,7 +168,7 @@ void json_writer_int(struct json_writer *writer, int64_t value)
 void json_writer_uint(struct json_writer *writer, uint64_t value)
 {
     before_item(writer);
-    buf_printf(writer->out, "%" PRIu64, value);
+    ascii_append_uint(value, writer->out);
 }
 
 void json_writer_bool(struct json_writer *writer, bool value)

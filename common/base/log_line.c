@@ -9,6 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/time_text.h"
 #include "common/base/utf8.h"
 
 enum { TAIL_BYTES = sizeof "...\"}" /* its NUL becomes the newline */ };
@@ -70,17 +71,15 @@ void log_line_write(char line[LOG_LINE_BYTES], size_t len)
     }
 }
 
+/* Signal handlers call this, so it avoids gmtime_r, which locks and may allocate. */
 void log_line_error(const char *module, const char *format, ...)
 {
-    char message[LOG_LINE_BYTES], line[LOG_LINE_BYTES], seconds[24] = "", time[48];
+    char message[LOG_LINE_BYTES], line[LOG_LINE_BYTES], time[TIME_TEXT_SIZE];
     struct timespec now = {0};
-    struct tm day;
     va_list args;
 
     clock_gettime(CLOCK_REALTIME, &now);
-    if (gmtime_r(&now.tv_sec, &day) != NULL)
-        strftime(seconds, sizeof seconds, "%Y-%m-%dT%H:%M:%S", &day);
-    snprintf(time, sizeof time, "%s.%06dZ", seconds, (int)(now.tv_nsec / 1000));
+    time_text_print((uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000, time);
     va_start(args, format);
     vsnprintf(message, sizeof message, format, args);
     va_end(args);

@@ -147,7 +147,8 @@ void metric_add(struct metric *metric, uint64_t n)
     atomic_fetch_add_explicit(&metric->value, (int64_t)n, memory_order_relaxed);
 }
 
-void metric_set_count(struct metric *metric, uint64_t n)
+/* Sets a counter to a total that is maintained elsewhere. */
+static void metric_set_count(struct metric *metric, uint64_t n)
 {
     atomic_store_explicit(&metric->value, (int64_t)n, memory_order_relaxed);
 }

@@ -49,9 +49,7 @@ struct metric *metric_histogram(const char *name, const char *help,
                                 const struct metric_buckets *buckets,
                                 const struct metric_label *labels, size_t label_count);
 
-void metric_add(struct metric *metric, uint64_t n); /* counter */
-/* Sets a counter to a total that is maintained elsewhere. */
-void metric_set_count(struct metric *metric, uint64_t n);
+void metric_add(struct metric *metric, uint64_t n);         /* counter */
 void metric_set(struct metric *metric, int64_t value);      /* gauge */
 void metric_gauge_add(struct metric *metric, int64_t by);   /* adds to a gauge */
 void metric_observe(struct metric *metric, uint64_t value); /* histogram */

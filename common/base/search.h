@@ -1,11 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Binary search for a position, which bsearch() cannot report. */
+/* Helpers for sorted arrays. */
 #ifndef TG_COMMON_BASE_SEARCH_H
 #define TG_COMMON_BASE_SEARCH_H
 
 #include <stdint.h>
 
-/* Sets the uint32_t variable `at` to the first index below `count` for which `is_before` is false, or to
+/* For qsort() and bsearch() over uint64_t, such as ids and versions. */
+static inline int compare_u64(const void *a, const void *b)
+{
+    const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+
+    return (x > y) - (x < y);
+}
+
+/* Binary search for a position, which bsearch() cannot report.
+ * Sets the uint32_t variable `at` to the first index below `count` for which `is_before` is false, or to
  * `count`. `is_before` is an expression in `at`. It must be true up to some index, and false from there on. */
 #define BINARY_SEARCH(at, count, is_before)                     \
     do {                                                        \

@@ -20,6 +20,14 @@ bool auto_column_is_unique_key(const struct schema *schema)
            column < schema->columns + schema->key_count;
 }
 
+void auto_own_add(struct auto_own *own, struct auto_span span)
+{
+    if (own->count > 0 && own->spans[own->count - 1].end == span.first)
+        own->spans[own->count - 1].end = span.end;
+    else if (own->count < AUTO_OWN_MAX && span.first < span.end)
+        own->spans[own->count++] = span;
+}
+
 void auto_values_init(struct auto_values *values, const struct schema *schema, uint64_t first,
                       uint64_t end)
 {
@@ -66,6 +74,9 @@ int auto_values_supply(struct auto_values *v, int64_t supplied)
         return 0;
     if (v->is_unique_key && value >= v->first && value < v->next)
         return v->err = TG_INVALID;
+    for (uint32_t i = 0; v->own != NULL && i < v->own->count; i++)
+        if (value >= v->own->spans[i].first && value < v->own->spans[i].end)
+            return 0;
     const uint32_t at = find_span(v, value);
     struct auto_span *span = &v->supplied[at];
     if (at < v->count && span->first <= value)
@@ -89,8 +100,27 @@ int auto_values_supply(struct auto_values *v, int64_t supplied)
     return 0;
 }
 
+void auto_values_skip_gaps(struct auto_values *v)
+{
+    enum { RUN = 1 << 25 /* more rows than a statement can list */ };
+
+    TG_CHECK(v->first == v->next);
+    for (uint32_t at = find_span(v, v->next);
+         at < v->count && v->supplied[at].first < v->next + RUN &&
+         v->supplied[at].end + RUN <= v->range_end;
+         at++)
+        v->first = v->next = v->supplied[at].end;
+}
+
 int auto_values_generate(struct auto_values *v, int64_t *value)
 {
+    if (v->given != NULL) {
+        if (v->given_count == 0)
+            return v->err = TG_LIMIT;
+        v->given_count--;
+        *value = *v->given++;
+        return 0;
+    }
     if (v->next >= v->free_end) {
         const bool is_first = v->first == v->next;
         uint32_t at = find_span(v, v->next);
@@ -105,6 +135,21 @@ int auto_values_generate(struct auto_values *v, int64_t *value)
     }
     *value = (int64_t)v->next++;
     return 0;
+}
+
+int auto_values_reserve(struct auto_values *v, uint64_t count, struct auto_span *reserved)
+{
+    int64_t value;
+
+    while (auto_values_generate(v, &value) == 0) {
+        const uint64_t first = (uint64_t)value;
+
+        v->next = MIN(first + count, v->free_end);
+        *reserved = (struct auto_span){first, v->next};
+        if (v->next - first == count)
+            return 0;
+    }
+    return v->err;
 }
 
 void auto_values_report(const struct auto_values *v, struct auto_report *report)

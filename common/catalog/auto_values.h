@@ -27,6 +27,16 @@ static inline bool auto_spans_overlap(struct auto_span a, struct auto_span b)
     F(LIST(RECORD(auto_span), supplied_count, AUTO_SPANS_MAX), supplied)
 RECORD_DECLARE(auto_report, AUTO_REPORT_FIELDS);
 
+/* Keys that an SQL transaction has generated and told its client. Supplying one means that row, so it is no
+ * conflict. Spans beyond the limit are left out. */
+enum { AUTO_OWN_MAX = 64 };
+struct auto_own {
+    struct auto_span spans[AUTO_OWN_MAX];
+    uint32_t count;
+};
+
+void auto_own_add(struct auto_own *own, struct auto_span span);
+
 struct auto_values {
     bool is_unique_key;
     int err; /* of a failed call */
@@ -38,6 +48,10 @@ struct auto_values {
     struct auto_span supplied[AUTO_SPANS_MAX + 1];
     uint32_t count;
     uint64_t gap;
+    /* If not NULL, the next values to generate, which an earlier load has reserved. Borrowed. */
+    const int64_t *given;
+    size_t given_count;
+    const struct auto_own *own; /* may be NULL; borrowed */
 };
 
 /* Whether a generated value that equals a supplied one could replace a row. */
@@ -47,8 +61,13 @@ void auto_values_init(struct auto_values *values, const struct schema *schema, u
                       uint64_t end);
 /* Notes a value that a row has. TG_INVALID if it is a key that the load may have generated. */
 int auto_values_supply(struct auto_values *values, int64_t value);
+/* Before any is generated, leaves out small gaps between the supplied values. MySQL's drivers assume that
+ * the values of one INSERT are consecutive. */
+void auto_values_skip_gaps(struct auto_values *values);
 /* TG_LIMIT if the range is used up. */
 int auto_values_generate(struct auto_values *values, int64_t *value);
+/* Generates `count` consecutive values, for no rows. Fails likewise. */
+int auto_values_reserve(struct auto_values *values, uint64_t count, struct auto_span *reserved);
 /* Fills a zeroed report, which the caller closes. */
 void auto_values_report(const struct auto_values *values, struct auto_report *report);
 

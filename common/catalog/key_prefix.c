@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
+#include "common/types/type_binary.h"
 
 /* Unlike in a load, a value is never rounded or truncated: that would select different rows. */
 static int append_value(const struct schema_column *column, const struct time_zone *zone,
@@ -18,6 +19,14 @@ static int append_value(const struct schema_column *column, const struct time_zo
 
     if (text->len == 2 && memcmp(bytes, "\\N", 2) == 0)
         return vector_append_null(vector);
+    if (column->type.kind == TYPE_VARBINARY) {
+        const int err = binary_append_value(buf_slice(text), vector);
+
+        return err != TG_INVALID
+                   ? err
+                   : tg_fail(msg, err, "key column %s is binary; write its value as in 0x00FF",
+                             column->name);
+    }
     if (type_is_bytes(column->type))
         return vector_append_bytes(vector, bytes, text->len);
     enum type_parse_result result = type_parse(column->type, bytes, text->len, &rules, &value);

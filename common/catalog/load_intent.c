@@ -2,10 +2,10 @@
 /* Parsing and encoding of commit conditions and overwrites. */
 #include "common/catalog/load_intent.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/catalog/partition.h"
 
@@ -19,13 +19,7 @@ RECORD_DEFINE(load_intent, LOAD_INTENT_FIELDS, );
 static int parse_version(const char *name, const char *text, version_t *version,
                          struct tg_errmsg *msg)
 {
-    char *end;
-
-    if (text == NULL)
-        return 0;
-    errno = 0;
-    *version = strtoull(text, &end, 10);
-    if (*text < '0' || *text > '9' || *end != '\0' || errno == ERANGE)
+    if (text != NULL && !ascii_parse_uint(text, 0, UINT64_MAX, version))
         return tg_fail(msg, TG_INVALID, "header '%s' must be a version number, not '%.64s'", name,
                        text);
     return 0;

@@ -13,7 +13,9 @@ static bool has_url(void *record)
 
 static bool has_target(void *record)
 {
-    return ((struct load_job *)record)->target_count > 0;
+    const struct load_job *job = record;
+
+    return job->target_count > 0 && (job->kind == EXPORT_JOB) == (job->lake.location != NULL);
 }
 
 RECORD_DEFINE(job_fingerprint, JOB_FINGERPRINT_FIELDS, );
@@ -24,6 +26,8 @@ RECORD_DEFINE(job_batch, JOB_BATCH_FIELDS, );
 RECORD_DEFINE(job_path, JOB_PATH_FIELDS, .validate = has_url);
 RECORD_DEFINE(job_target, JOB_TARGET_FIELDS, );
 RECORD_DEFINE(job_limits, JOB_LIMITS_FIELDS, );
+RECORD_DEFINE(export_progress, EXPORT_PROGRESS_FIELDS, );
+RECORD_DEFINE(job_export, JOB_EXPORT_FIELDS, );
 RECORD_DEFINE(load_job, LOAD_JOB_FIELDS, .validate = has_target);
 
 struct job_cursor *load_job_cursor(const struct load_job *job, int32_t partition)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The replicated record of a Routine Load or Broker Load. See docs/guide/jobs.md. All functions are pure. */
+/* The replicated record of a Routine Load, Broker Load or export. See docs/guide/jobs.md. All functions are pure. */
 #ifndef TG_COMMON_CATALOG_LOAD_JOB_H
 #define TG_COMMON_CATALOG_LOAD_JOB_H
 
@@ -13,10 +13,12 @@ enum {
     JOB_URL_BYTES_MAX = 4096,
     JOB_ERROR_URL_BYTES = 512,
     JOB_TASKS_MAX = 64, /* of one job at a time */
+    EXPORT_LOCATION_BYTES = 512,
     JOB_RATIO_ONE = 1000000000
 };
 
-enum load_job_kind { ROUTINE_LOAD, BROKER_LOAD };
+enum load_job_kind { ROUTINE_LOAD, BROKER_LOAD, EXPORT_JOB /* since feature level 2 */ };
+enum { JOB_KINDS = EXPORT_JOB + 1 };
 
 /* The last three are final. */
 enum load_job_state {
@@ -83,19 +85,39 @@ RECORD_DECLARE(job_path, JOB_PATH_FIELDS);
     F(LIST(RECORD(job_path), path_count, JOB_PATHS_MAX), paths)
 RECORD_DECLARE(job_target, JOB_TARGET_FIELDS);
 
-#define JOB_LIMITS_FIELDS(F)                                            \
-    F(UINT(uint64_t), tasks) /* at a time; 0 for one per participant */ \
-    F(UINT(uint64_t), batch_seconds)                                    \
-    F(UINT(uint64_t), batch_rows)                                       \
-    F(UINT(uint64_t), batch_bytes)                                      \
-    F(UINT(uint64_t), error_rows)      /* UINT64_MAX for any number */  \
-    F(UINT(uint64_t), error_ratio)     /* up to JOB_RATIO_ONE */        \
+#define JOB_LIMITS_FIELDS(F)                                                    \
+    F(UINT(uint64_t), tasks)         /* at a time; 0 for one per participant */ \
+    F(UINT(uint64_t), batch_seconds) /* or the interval of an export */         \
+    F(UINT(uint64_t), batch_rows)                                               \
+    F(UINT(uint64_t), batch_bytes)                                              \
+    F(UINT(uint64_t), error_rows)      /* UINT64_MAX for any number */          \
+    F(UINT(uint64_t), error_ratio)     /* up to JOB_RATIO_ONE */                \
     F(UINT(uint64_t), timeout_seconds) /* of a Broker Load */
 RECORD_DECLARE(job_limits, JOB_LIMITS_FIELDS);
 
+/* What a location holds. The last three count one round, or in a job all of them. */
+#define EXPORT_PROGRESS_FIELDS(F)                                              \
+    F(UINT(uint64_t), number)   /* of the metadata file; 0 if there is none */ \
+    F(UINT(version_t), version) /* of its current snapshot */                  \
+    F(UINT(uint64_t), rows)                                                    \
+    F(UINT(uint64_t), bytes)                                                   \
+    F(UINT(uint64_t), files)                                                   \
+    F(UINT(uint64_t), rows_written)                                            \
+    F(UINT(uint64_t), bytes_written)                                           \
+    F(UINT(uint64_t), bytes_rewritten) /* the part that replaced other files */
+RECORD_DECLARE(export_progress, EXPORT_PROGRESS_FIELDS);
+
+#define JOB_EXPORT_FIELDS(F)                                                              \
+    F(TEXT(EXPORT_LOCATION_BYTES), location) /* see export_location.h; holds no secret */ \
+    F(UINT(uint64_t), keep_seconds)                                                       \
+    F(UINT(uint64_t), file_rows)                                                          \
+    F(BOOL, keep_dropped_partitions)                                                      \
+    F(RECORD(export_progress), progress)
+RECORD_DECLARE(job_export, JOB_EXPORT_FIELDS);
+
 #define LOAD_JOB_FIELDS(F)                                                                      \
     F(UINT(uint64_t), id)                                                                       \
-    F(RANGE(enum load_job_kind, 0, BROKER_LOAD), kind)                                          \
+    F(RANGE(enum load_job_kind, 0, EXPORT_JOB), kind)                                           \
     F(UINT(db_id), db)                                                                          \
     F(CHARS(LABEL_BYTES), name) /* or label */                                                  \
     F(CHARS(NAME_BYTES), owner)                                                                 \
@@ -123,12 +145,18 @@ RECORD_DECLARE(job_limits, JOB_LIMITS_FIELDS);
     F(UINT(txn_id), txn)                                                                        \
     F(UINT(uint32_t), objects) /* once it has finished */                                       \
     /* It may not go on as it is defined; see `reason`. Cleared by altering the job. */         \
-    F(SINCE(2, BOOL), outdated)
+    F(SINCE(2, BOOL), outdated)                                                                 \
+    F(SINCE(2, RECORD(job_export)), lake) /* of an export */
 RECORD_DECLARE(load_job, LOAD_JOB_FIELDS);
 
 static inline bool load_job_has_ended(const struct load_job *job)
 {
     return job->state >= LOAD_JOB_STOPPED;
+}
+
+static inline bool export_is_to_folder(const struct load_job *job)
+{
+    return job->lake.location[0] == 'f';
 }
 
 /* NULL if the job does not read the partition. */

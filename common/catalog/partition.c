@@ -183,13 +183,6 @@ struct partition *partition_by_name(const struct partition_map *map, const char 
     return NULL;
 }
 
-static int compare_u64(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a;
-    uint64_t y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 static int compare_id(const void *id, const void *partition)
 {
     return compare_u64(id, &((const struct partition *)partition)->id);
@@ -286,18 +279,11 @@ bool partition_overlaps_any(const struct partition *partition, const struct buf 
 {
     for (uint32_t i = 0; i < partition->range_count && count > 0; i++) {
         const struct partition_range *range = &partition->ranges[i];
-        size_t low = 0, high = count / 2;
+        uint32_t at; /* the first range that ends above the partition's start */
 
-        while (low < high) { /* finds the first range that ends above the partition's start */
-            size_t middle = low + (high - low) / 2;
-
-            if (slice_compare(buf_slice(&bounds[2 * middle + 1]), buf_slice(&range->from)) <= 0)
-                low = middle + 1;
-            else
-                high = middle;
-        }
-        if (low < count / 2 &&
-            slice_compare(buf_slice(&bounds[2 * low]), buf_slice(&range->to)) < 0)
+        BINARY_SEARCH(at, count / 2,
+                      slice_compare(buf_slice(&bounds[2 * at + 1]), buf_slice(&range->from)) <= 0);
+        if (at < count / 2 && slice_compare(buf_slice(&bounds[2 * at]), buf_slice(&range->to)) < 0)
             return true;
     }
     return partition->range_count == 0;

@@ -79,7 +79,11 @@ bool period_in_calendar(int64_t time)
     return year >= 0 && year <= 9999;
 }
 
-void period_print(enum period_unit unit, int64_t time, char out[PERIOD_TEXT_BYTES])
+enum { PERIOD_TEXT_BYTES = 16 };
+
+/* Formats a time in the calendar as in Doris's partition names: 2024, 202403, 2024_09, 20240301 and
+ * so on down to seconds. */
+static void period_print(enum period_unit unit, int64_t time, char out[PERIOD_TEXT_BYTES])
 {
     int64_t second = time - period_start(PERIOD_DAY, time, 0);
     uint64_t digits = (uint64_t)(date_digits(date_of(time)) * 1000000 + second / 3600 * 10000 +

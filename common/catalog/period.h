@@ -6,8 +6,6 @@
 
 #include "common/catalog/partition.h"
 
-enum { PERIOD_TEXT_BYTES = 16 };
-
 /* Ignores case. PERIOD_NONE for an unknown name. */
 enum period_unit period_unit_parse(const char *name);
 const char *period_unit_name(enum period_unit unit);
@@ -18,9 +16,6 @@ int64_t period_time_of(struct column_type type, const void *value);
 int64_t period_start(enum period_unit unit, int64_t time, int32_t offset);
 /* Whether the year is in 0..9999. */
 bool period_in_calendar(int64_t time);
-/* Formats a time in the calendar as in Doris's partition names: 2024, 202403, 2024_09, 20240301 and
- * so on down to seconds. */
-void period_print(enum period_unit unit, int64_t time, char out[PERIOD_TEXT_BYTES]);
 /* Appends a time as a bound for a DATE, a DATETIME, or an INT or wider that holds yyyymmdd. A time
  * before the calendar is the minimum, and one after it is MAXVALUE. */
 void period_key(struct column_type type, int64_t time, struct buf *key);

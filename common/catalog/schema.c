@@ -8,6 +8,8 @@
 
 #include "common/base/check.h"
 #include "common/base/utf8.h"
+#include "common/types/type_binary.h"
+#include "common/types/type_nested_default.h"
 #include "common/types/type_widen.h"
 
 static const struct column_type DELETE_SIGN_TYPE = {.kind = TYPE_TINYINT};
@@ -24,6 +26,7 @@ static void close_column(struct schema_column *column)
 {
     free(column->default_text);
     free(column->comment);
+    free(column->mysql_type);
     free(column->tree);
     buf_close(&column->initial);
 }
@@ -42,6 +45,7 @@ static int copy_column(const struct schema_column *from, struct schema_column *t
     *to = *from;
     to->default_text = from->default_text != NULL ? tg_must_strdup(from->default_text) : NULL;
     to->comment = from->comment != NULL ? tg_must_strdup(from->comment) : NULL;
+    to->mysql_type = from->mysql_type != NULL ? tg_must_strdup(from->mysql_type) : NULL;
     to->tree = from->tree_size > 0 ? tg_must_malloc(from->tree_size * sizeof *to->tree) : NULL;
     if (to->tree != NULL)
         memcpy(to->tree, from->tree, from->tree_size * sizeof *to->tree);
@@ -109,6 +113,8 @@ void schema_print_type(const struct schema_column *column, struct buf *out)
 {
     if (column->tree != NULL)
         type_tree_print(column->tree, out);
+    else if (column->bits != 0)
+        buf_printf(out, "BIT(%u)", (unsigned)column->bits);
     else
         type_print_name(column->type, out);
 }
@@ -129,6 +135,9 @@ int schema_add_column(struct schema *schema, const struct schema_column *column,
     if (column->comment != NULL && strlen(column->comment) > SCHEMA_COMMENT_MAX)
         return tg_fail(msg, TG_INVALID, "column '%s': the comment is longer than %d bytes",
                        column->name, SCHEMA_COMMENT_MAX);
+    if (column->mysql_type != NULL && strlen(column->mysql_type) > SCHEMA_MYSQL_TYPE_MAX)
+        return tg_fail(msg, TG_LIMIT, "column '%s': the type is longer than %d bytes; use VARCHAR",
+                       column->name, SCHEMA_MYSQL_TYPE_MAX);
     if (schema_find(schema, column->name, strlen(column->name)) >= 0)
         return tg_fail(msg, TG_EXISTS, "column '%s' is specified more than once", column->name);
     if (schema->column_count >= COLUMNS_MAX)
@@ -151,7 +160,7 @@ int schema_append_column(struct schema *schema, const struct schema_column *colu
     schema->columns = columns;
     if (copy_column(column, &columns[schema->column_count]) != 0)
         return TG_NOMEM;
-    schema->column_count++;
+    columns[schema->column_count++].is_binary = column->type.kind == TYPE_VARBINARY;
     schema->key_count += column->is_key;
     return 0;
 }
@@ -178,16 +187,20 @@ static enum type_parse_result parse_default(const struct schema_column *column)
 {
     const struct type_rules rules = {.tree = column->tree};
     const char *text = column->default_text;
-    struct buf document = BUF_INIT;
+    enum type_parse_result result = TYPE_BAD;
+    struct buf parsed = BUF_INIT;
     union type_value value;
 
     if (!type_is_bytes(column->type))
         return type_parse(column->type, text, strlen(text), &rules, &value);
-    if (!type_is_nested(column->type))
-        return type_check_bytes(column->type, text, strlen(text));
-    enum type_parse_result result = type_parse_nested(slice_str(text), &rules, &document);
-    TG_CHECK_MEMORY(document.err == 0);
-    buf_close(&document);
+    if (type_is_nested(column->type))
+        result = type_parse_nested_default(slice_str(text), column->tree, &parsed);
+    else if (column->type.kind != TYPE_VARBINARY)
+        result = type_check_bytes(column->type, text, strlen(text));
+    else if (binary_append_parsed(slice_str(text), &parsed))
+        result = type_check_bytes(column->type, (const char *)parsed.data, parsed.len);
+    TG_CHECK_MEMORY(parsed.err == 0);
+    buf_close(&parsed);
     return result;
 }
 
@@ -256,7 +269,7 @@ static int check_keys(const struct schema *schema, struct tg_errmsg *msg)
         if (!type_can_be_key(column->type))
             return tg_fail(msg, TG_INVALID,
                            "column '%s': %s cannot be a key column; use an integer, DECIMAL, DATE, "
-                           "DATETIME, CHAR, VARCHAR, IPV4 or IPV6",
+                           "DATETIME, CHAR, VARCHAR, IPV4, IPV6 or a short VARBINARY",
                            column->name, type_schema_name(column->type));
         keys++;
     }
@@ -321,6 +334,7 @@ uint64_t schema_bytes(const struct schema *schema)
         const struct schema_column *column = &schema->columns[i];
         bytes += (1 + column->tree_size) * 2 * NAME_BYTES + column->initial.len +
                  (column->comment != NULL ? strlen(column->comment) : 0) +
+                 (column->mysql_type != NULL ? strlen(column->mysql_type) : 0) +
                  (column->default_text != NULL ? strlen(column->default_text) : 0);
     }
     return bytes;
@@ -370,8 +384,48 @@ uint32_t schema_visible_count(const struct schema *schema)
 {
     uint32_t count = schema->column_count;
 
-    return count - (schema->has_sequence && count > 0 &&
-                    strcmp(schema->columns[count - 1].name, COLUMN_NAME_SEQUENCE) == 0);
+    return count - (schema_has_hidden_key(schema) ||
+                    (schema->has_sequence && count > 0 &&
+                     strcmp(schema->columns[count - 1].name, COLUMN_NAME_SEQUENCE) == 0));
+}
+
+bool schema_has_hidden_key(const struct schema *schema)
+{
+    return schema->column_count > 0 && schema->columns[0].place == COLUMN_PLACE_HIDDEN;
+}
+
+/* The other columns fill the positions that the key leaves, in their stored order. */
+uint32_t schema_declared(const struct schema *schema, uint32_t n)
+{
+    uint32_t later_keys = 0;
+
+    TG_CHECK(n < schema->column_count);
+    if (schema_has_hidden_key(schema))
+        return (n + 1) % schema->column_count;
+    for (uint32_t i = 0; i < schema->key_count && schema->columns[i].place != 0; i++) {
+        if (schema->columns[i].place == n + 1)
+            return i;
+        later_keys += schema->columns[i].place > n + 1;
+    }
+    return n + later_keys;
+}
+
+uint32_t schema_position(const struct schema *schema, uint32_t index)
+{
+    bool is_key[COLUMN_PLACE_HIDDEN + 1] = {0};
+    uint32_t n = 0;
+
+    TG_CHECK(index < schema->column_count);
+    if (schema->columns[0].place == 0)
+        return index;
+    if (index < schema->key_count)
+        return schema_has_hidden_key(schema) ? schema->column_count - 1
+                                             : schema->columns[index].place - 1;
+    for (uint32_t i = 0; i < schema->key_count; i++)
+        is_key[schema->columns[i].place - 1] = true;
+    for (uint32_t before = index - schema->key_count; is_key[n] || before > 0; n++)
+        before -= !is_key[n];
+    return n;
 }
 
 int schema_find_sequence(const struct schema *schema)

@@ -12,8 +12,9 @@
 #include "common/types/type_tree.h"
 
 enum {
-    SCHEMA_COMMENT_MAX = 4096, /* bytes of a column's comment */
-    SCHEMA_INITIAL_MAX = 512   /* bytes of its initial value, which each of its rowsets repeats */
+    SCHEMA_COMMENT_MAX = 4096,     /* bytes of a column's comment */
+    SCHEMA_MYSQL_TYPE_MAX = 65535, /* bytes of its mysql_type */
+    SCHEMA_INITIAL_MAX = 512 /* bytes of its initial value, which each of its rowsets repeats */
 };
 
 enum key_model { KEY_DUPLICATE = 1, KEY_UNIQUE = 2, KEY_AGGREGATE = 3 };
@@ -49,6 +50,9 @@ enum column_rule {
 
 #define COLUMN_NAME_DELETE_SIGN "__DORIS_DELETE_SIGN__"
 #define COLUMN_NAME_SEQUENCE    "__DORIS_SEQUENCE_COL__"
+/* The constant key of a DUPLICATE table that has no column whose type can be a key. */
+#define COLUMN_NAME_HIDDEN_KEY "__DORIS_KEY__"
+enum { COLUMN_PLACE_HIDDEN = COLUMNS_MAX + 1 };
 
 enum schema_default {
     DEFAULT_NONE = 0,
@@ -76,6 +80,18 @@ struct schema_column {
     /* The value in rows that were written without the column: its default when it was added. */
     bool has_initial;   /* otherwise NULL */
     struct buf initial; /* as in a vector of `type`; owned */
+    /* Since feature level 2. */
+    bool
+        is_binary; /* derived from `type` by schema_append_column; makes its record need that level */
+    /* Of a key column: its position as declared, from 1, or COLUMN_PLACE_HIDDEN. 0 in all columns if they
+     * were declared in the stored order. See schema_declared. */
+    uint32_t place;
+    uint8_t
+        bits; /* an integer that was declared as BIT(bits), or 0; INSERT reads a string as its bits */
+    bool updates_now; /* ON UPDATE CURRENT_TIMESTAMP */
+    /* Of a column that was declared in MySQL's dialect: its type as MariaDB prints it, such as
+     * "int(10) unsigned". Parsed in that dialect, it gives `type`. Otherwise NULL; owned. */
+    char *mysql_type;
 };
 
 /* See row_ttl.h. `seconds` is 0 if rows do not expire. */
@@ -139,8 +155,16 @@ uint64_t schema_bytes(const struct schema *schema);
 /* The AUTO_INCREMENT column, or NULL. */
 const struct schema_column *schema_auto_column(const struct schema *schema);
 
-/* column_count, less a trailing COLUMN_NAME_SEQUENCE, which is loaded and read only by name. */
+/* column_count, less COLUMN_NAME_SEQUENCE or COLUMN_NAME_HIDDEN_KEY, which are loaded and read only by
+ * name. */
 uint32_t schema_visible_count(const struct schema *schema);
+/* The index of the column that users see at position n < column_count. The visible ones come first.
+ * Use it wherever columns are listed or matched by position: the key is stored first, wherever it was
+ * declared. */
+uint32_t schema_declared(const struct schema *schema, uint32_t n);
+/* The inverse. */
+uint32_t schema_position(const struct schema *schema, uint32_t index);
+bool schema_has_hidden_key(const struct schema *schema);
 /* The index of the column with RULE_SEQUENCE; -1 if none. */
 int schema_find_sequence(const struct schema *schema);
 /* Whether any column has a rule other than RULE_REPLACE. */

@@ -5,7 +5,10 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/catalog/declared_type.h"
 #include "common/types/time_zone.h"
+#include "common/types/type_binary.h"
+#include "common/types/type_nested_default.h"
 #include "common/types/type_widen.h"
 
 RECORD_DEFINE(column_change, COLUMN_CHANGE_FIELDS, );
@@ -15,7 +18,8 @@ static int find_visible(const struct schema *schema, const char *name)
 {
     int at = schema_find(schema, name, strlen(name));
 
-    return at < (int)schema_visible_count(schema) ? at : -1;
+    return at >= 0 && schema_position(schema, (uint32_t)at) < schema_visible_count(schema) ? at
+                                                                                           : -1;
 }
 
 /* Doris's message, including its grammar. */
@@ -30,17 +34,46 @@ static void set_text(char **text, const char *value)
     *text = value != NULL ? tg_must_strdup(value) : NULL;
 }
 
+/* Makes the places of the key follow the move of a column between two declared positions. */
+static void shift_places(struct schema *schema, uint32_t from, uint32_t to)
+{
+    for (uint32_t i = 0; i < schema->key_count && !schema_has_hidden_key(schema); i++) {
+        uint32_t *place = &schema->columns[i].place;
+
+        if (*place == from + 1)
+            *place = to + 1;
+        else if (*place > from + 1 && *place <= to + 1)
+            --*place;
+        else if (*place > to && *place <= from)
+            ++*place;
+    }
+}
+
+/* The key of a table with places keeps its stored order, so any column can go anywhere. */
+static void move_declared(struct schema *schema, uint32_t at, uint32_t from, uint32_t to)
+{
+    shift_places(schema, from, to);
+    if (at >= schema->key_count)
+        schema_move_column(schema, at, schema_declared(schema, to));
+}
+
 static int place(struct schema *schema, uint32_t at, const struct column_change *change,
                  struct tg_errmsg *msg)
 {
-    uint32_t to = change->first ? 0 : at;
+    const uint32_t from = schema_position(schema, at);
+    uint32_t to = change->first ? 0 : from;
 
     if (change->after[0] != '\0') {
         int after = find_visible(schema, change->after);
 
         if (after < 0)
             return fail_unknown(change->after, msg);
-        to = (uint32_t)after + ((uint32_t)after < at);
+        to = schema_position(schema, (uint32_t)after);
+        to += to < from;
+    }
+    if (schema->columns[0].place != 0) {
+        move_declared(schema, at, from, to);
+        return 0;
     }
     if (to != at && (to < schema->key_count || at < schema->key_count))
         return tg_fail(
@@ -81,7 +114,9 @@ static int freeze_default(struct schema_column *column, int64_t local_us, struct
     if (text == NULL)
         value = default_now(column, local_us);
     else if (type_is_nested(column->type))
-        type_parse_nested(slice_str(text), &rules, &column->initial);
+        type_parse_nested_default(slice_str(text), column->tree, &column->initial);
+    else if (column->type.kind == TYPE_VARBINARY)
+        binary_append_parsed(slice_str(text), &column->initial);
     else if (type_is_bytes(column->type))
         buf_append_str(&column->initial, text);
     else
@@ -98,7 +133,7 @@ static int add(struct schema *schema, const struct column_change *change, int64_
                bool *parsed, struct tg_errmsg *msg)
 {
     const struct schema_column *given = &change->column;
-    uint32_t at = schema_visible_count(schema);
+    uint32_t at = schema_visible_count(schema) + schema_has_hidden_key(schema);
 
     if (given->is_key || given->default_kind == DEFAULT_AUTO_INCREMENT)
         return tg_fail(msg, TG_UNSUPPORTED,
@@ -115,7 +150,8 @@ static int add(struct schema *schema, const struct column_change *change, int64_
                        "the table has used all %d column ids; copy the rows to a new table",
                        COLUMN_IDS_MAX);
     int err = schema_add_column(schema, given, msg);
-    if (err != 0 || (err = schema_revalidate(schema, parsed, msg)) != 0)
+    if (err != 0 || (err = schema_revalidate(schema, parsed, msg)) != 0 ||
+        (err = declared_type_check_default(given, msg)) != 0)
         return err;
     schema_move_column(schema, schema->column_count - 1, at);
     schema->columns[at].typed_by = schema->id;
@@ -128,9 +164,11 @@ static int add(struct schema *schema, const struct column_change *change, int64_
 static int check_type(const struct schema_column *column, const struct schema_column *given,
                       struct tg_errmsg *msg)
 {
+    struct schema_column changed = *given;
     struct buf from = BUF_INIT, to = BUF_INIT;
     int err = 0;
 
+    changed.rule = column->rule; /* it stays if it is omitted */
     schema_print_type(column, &from);
     schema_print_type(given, &to);
     if (buf_cstr(&from) == NULL || buf_cstr(&to) == NULL)
@@ -142,6 +180,12 @@ static int check_type(const struct schema_column *column, const struct schema_co
                     "Can not change %.100s to %.100s: column '%s' can only get a wider type of the "
                     "same kind; add a new column instead",
                     (const char *)from.data, (const char *)to.data, column->name);
+    else if (!declared_type_includes(&changed, column))
+        err = tg_fail(msg, TG_UNSUPPORTED,
+                      "Can not change column '%s' to %.100s, which lacks some of its values or "
+                      "reorders its members; add a new column instead",
+                      column->name,
+                      given->mysql_type != NULL ? given->mysql_type : (const char *)to.data);
     buf_close(&from);
     buf_close(&to);
     return err;
@@ -179,6 +223,9 @@ static int modify(struct schema *schema, uint32_t at, const struct column_change
     if (err == 0)
         err = schema_widen_column(column, given->type);
     column->typed_by = schema->id;
+    column->bits = given->bits;
+    set_text(&column->mysql_type, given->mysql_type);
+    column->updates_now |= given->updates_now;
     if (!column->is_key && column->default_kind != DEFAULT_AUTO_INCREMENT)
         column->nullable = given->nullable;
     if (err == 0 && given->default_kind != DEFAULT_NONE) {
@@ -186,9 +233,23 @@ static int modify(struct schema *schema, uint32_t at, const struct column_change
         column->default_scale = given->default_scale;
         set_text(&column->default_text, given->default_text);
     }
+    if (err == 0)
+        err = declared_type_check_default(column, msg);
     if (err == 0 && given->comment != NULL)
         set_text(&column->comment, given->comment);
     return err != 0 ? err : place(schema, at, change, msg);
+}
+
+/* The initial value stays. */
+static int drop_default(struct schema_column *column, struct tg_errmsg *msg)
+{
+    if (column->default_kind == DEFAULT_AUTO_INCREMENT)
+        return tg_fail(msg, TG_UNSUPPORTED, "Can not change AUTO_INCREMENT, in column '%s'",
+                       column->name);
+    column->default_kind = DEFAULT_NONE;
+    column->default_scale = 0;
+    set_text(&column->default_text, NULL);
+    return 0;
 }
 
 static int rename_column(struct schema *schema, int at, const char name[NAME_BYTES],
@@ -216,6 +277,8 @@ static int apply_clause(struct schema *schema, int at, const struct column_chang
     parsed[schema->columns[at].id] &= change->action != COLUMN_MODIFY;
     if (change->action == COLUMN_RENAME)
         return rename_column(schema, at, change->new_name, msg);
+    if (change->drops_default)
+        return drop_default(&schema->columns[at], msg);
     if (change->action == COLUMN_MODIFY)
         return modify(schema, (uint32_t)at, change, msg);
     if (change->action == COLUMN_COMMENT) {
@@ -225,6 +288,10 @@ static int apply_clause(struct schema *schema, int at, const struct column_chang
     if (schema->columns[at].is_key || schema->columns[at].rule == RULE_SEQUENCE)
         return tg_fail(msg, TG_INVALID, "Can not drop %s column '%s'; copy the rows to a new table",
                        schema->columns[at].is_key ? "key" : "sequence", name);
+    if (schema_visible_count(schema) == 1)
+        return tg_fail(msg, TG_INVALID, "Can not drop the only column '%s'; drop the table", name);
+    if (schema->columns[0].place != 0)
+        shift_places(schema, schema_position(schema, (uint32_t)at), schema->column_count - 1);
     schema_remove_column(schema, (uint32_t)at);
     return 0;
 }

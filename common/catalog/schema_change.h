@@ -17,7 +17,8 @@ enum column_action { COLUMN_ADD, COLUMN_DROP, COLUMN_RENAME, COLUMN_MODIFY, COLU
     F(BOOL, if_exists) /* for ADD: IF NOT EXISTS */                              \
     F(BOOL, first)                                                               \
     F(CHARS(NAME_BYTES), after) /* "" if not given */                            \
-    F(CHARS(NAME_BYTES), new_name)
+    F(CHARS(NAME_BYTES), new_name)                                               \
+    F(SINCE(2, BOOL), drops_default) /* MODIFY does only that */
 RECORD_DECLARE(column_change, COLUMN_CHANGE_FIELDS);
 
 #define SCHEMA_CHANGE_FIELDS(F)                                                                   \

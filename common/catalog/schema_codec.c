@@ -10,6 +10,7 @@ static bool validate_column(void *record)
     const struct schema_column *column = record;
     return schema_validate_type(column, NULL) == 0 && column->name[0] != '\0' &&
            schema_initial_fits(column) &&
+           column->is_binary == (column->type.kind == TYPE_VARBINARY) &&
            (column->default_kind == DEFAULT_TEXT) == (column->default_text != NULL);
 }
 
@@ -40,8 +41,30 @@ static RECORD_DEFINE(type_node, TYPE_NODE_FIELDS, );
     F(ADDED(RANGE(uint8_t, RULE_REPLACE, RULE_SEQUENCE)), rule)           \
     F(ADDED(UINT(uint32_t)), typed_by)                                    \
     F(ADDED(BOOL), has_initial)                                           \
-    F(ADDED(BUF(SCHEMA_INITIAL_MAX)), initial)
+    F(ADDED(BUF(SCHEMA_INITIAL_MAX)), initial)                            \
+    F(SINCE(2, BOOL), is_binary)                                          \
+    F(SINCE(2, RANGE(uint32_t, 0, COLUMN_PLACE_HIDDEN)), place)           \
+    F(SINCE(2, RANGE(uint8_t, 0, 64)), bits)                              \
+    F(SINCE(2, BOOL), updates_now)                                        \
+    F(SINCE(2, TEXT(SCHEMA_MYSQL_TYPE_MAX)), mysql_type)
 RECORD_DEFINE(schema_column, COLUMN_FIELDS, .validate = validate_column);
+
+/* Whether schema_declared is a permutation. */
+static bool places_are_valid(const struct schema *schema)
+{
+    bool taken[COLUMN_PLACE_HIDDEN + 1] = {0};
+
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        const uint32_t place = schema->columns[i].place;
+        const bool is_hidden = place == COLUMN_PLACE_HIDDEN && schema->key_count == 1;
+
+        if ((place != 0) != (i < schema->key_count && schema->columns[0].place != 0) ||
+            (place > schema->column_count && !is_hidden) || (place != 0 && taken[place]))
+            return false;
+        taken[place] = true;
+    }
+    return true;
+}
 
 /* Derives key_count and has_sequence. Key columns must come first, and ids and names must be unique. */
 static bool validate_schema(void *record)
@@ -56,7 +79,7 @@ static bool validate_schema(void *record)
             return false;
     }
     schema->has_sequence = schema_find_sequence(schema) >= 0;
-    return true;
+    return places_are_valid(schema);
 }
 
 #define SCHEMA_FIELDS(F)                                               \

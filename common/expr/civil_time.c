@@ -50,15 +50,24 @@ uint32_t civil_month_days(int64_t year, uint32_t month)
     return (uint32_t)(calendar_days(year, month + 1, 1) - calendar_days(year, month, 1));
 }
 
-/* A week belongs to the year of its Sunday (U, V, X) or of its Thursday (u, v, x). */
+/* A week belongs to the year of its first day, or of its fourth. */
+int64_t civil_week(int64_t time, int mode, int64_t *year)
+{
+    const bool from_monday = (mode & 1) != 0, by_fourth = from_monday != ((mode & 4) != 0);
+    const int64_t day =
+        days_of(time) - civil_field(time, from_monday ? 'W' : 'w') + (by_fourth ? 3 : 0);
+
+    *year = (mode & 2) != 0 ? calendar_date_of(day).year : civil_field(time, 'Y');
+    return calendar_floor_div(day - calendar_days(*year, 1, 1), 7) + 1;
+}
+
 static int64_t week_field(int64_t time, int letter)
 {
-    int64_t day =
-        days_of(time) + (isupper(letter) ? -civil_field(time, 'w') : 3 - civil_field(time, 'W'));
-    int64_t year = tolower(letter) == 'u' ? civil_field(time, 'Y') : calendar_date_of(day).year;
+    int64_t year;
+    const int64_t week =
+        civil_week(time, (isupper(letter) ? 0 : 1) | (tolower(letter) == 'u' ? 0 : 2), &year);
 
-    return tolower(letter) == 'x' ? year
-                                  : calendar_floor_div(day - calendar_days(year, 1, 1), 7) + 1;
+    return tolower(letter) == 'x' ? year : week;
 }
 
 int64_t civil_field(int64_t time, int letter)

@@ -19,6 +19,8 @@ uint32_t civil_month_days(int64_t year, uint32_t month);
 /* The number that a numeric format letter such as 'Y' stands for. Also: 'Q' is the quarter, 'W' the
  * weekday from Monday = 0, and 'a' the weekday from Sunday = 1. */
 int64_t civil_field(int64_t time, int letter);
+/* The week and its year, for a mode of MySQL's WEEK(), 0 to 7. */
+int64_t civil_week(int64_t time, int mode, int64_t *year);
 /* Translates the three Java patterns that Doris also accepts; returns other formats unchanged. */
 struct slice civil_format(struct slice format);
 /* The first specifier of the format that is one of `letters`, or 0. */

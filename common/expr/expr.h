@@ -12,6 +12,7 @@
 #include "common/base/random.h"
 #include "common/expr/sql_tree.h"
 #include "common/types/time_zone.h"
+#include "common/types/type_tree.h"
 #include "common/types/vector.h"
 
 enum { EXPR_MEMORY_MAX = 256 * 1024 * 1024 /* of a program's results, for one batch */ };
@@ -74,7 +75,9 @@ typedef struct expr *expr_resolver(void *ctx, const char *name);
 typedef struct expr *expr_substitute(void *ctx, const struct sql_node *node);
 void expr_program_substitute(struct expr_program *p, expr_substitute *substitute);
 
-struct expr *expr_input(struct expr_program *p, struct column_type type);
+/* `tree` has the element types of a nested type, and is borrowed. Without it, subscripts are refused. */
+struct expr *expr_input(struct expr_program *p, struct column_type type,
+                        const struct type_node *tree);
 /* The tree is not needed afterwards. */
 struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr_resolver *resolve,
                        void *ctx);
@@ -86,13 +89,16 @@ struct expr *expr_bind_in_zone(struct expr_program *p, const struct sql_node *no
 struct expr *expr_bind_predicate(struct expr_program *p, const struct sql_node *node,
                                  expr_resolver *resolve, void *ctx);
 /* Converts a value for a column of `type`; with `exact`, any loss is EXPR_INEXACT. For
- * variable-length types the result is text, which the caller must still check against the type. */
+ * variable-length types the result is text, or VARBINARY if both types are, which the caller must still check against the type. */
 struct expr *expr_assign(struct expr_program *p, struct expr *value, struct column_type type,
                          bool exact);
 struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column_type type);
 /* Whether a cast or an assignment converts `value` itself to this kind of type. */
 bool expr_program_casts(const struct expr_program *p, const struct expr *value,
                         enum type_kind kind);
+
+/* Whether calls of the function with the same arguments may have different results. */
+bool expr_function_is_random(const char *name, uint32_t argument_count);
 
 struct column_type expr_type(const struct expr *e);
 /* The type of a result that may come from either of two branches. */

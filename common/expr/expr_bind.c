@@ -6,8 +6,11 @@
 #include <strings.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
+#include "common/base/check.h"
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
+#include "common/types/type_binary.h"
 #include "common/types/type_widen.h"
 
 enum { DOUBLE_DIGITS = 15 /* that survive a conversion to DOUBLE */ };
@@ -43,6 +46,19 @@ static struct expr *number_literal(struct expr_program *p, struct slice number)
     if (type_parse(EXPR_TYPE(DOUBLE), text, number.len, NULL, &parsed) != TYPE_PARSED)
         return NULL;
     return expr_literal(p, EXPR_TYPE(DOUBLE), &(struct expr_value){.f = parsed.f64});
+}
+
+static struct expr *string_literal(struct expr_program *p, const struct sql_node *node)
+{
+    struct column_type type = EXPR_TYPE(STRING);
+
+    if (node->literal != SQL_LITERAL_TEXT)
+        type = TYPE_BLOB;
+    struct expr *e =
+        expr_literal(p, type, &(struct expr_value){.s = slice_of(node->text, node->len)});
+    if (e != NULL)
+        e->is_bits = node->literal == SQL_LITERAL_BITS;
+    return e;
 }
 
 static bool is_constant_text(const struct expr *e)
@@ -85,31 +101,13 @@ static struct expr *as_time(struct expr_program *p, struct expr *e)
 static struct expr *as_seconds(struct expr_program *p, struct expr *e)
 {
     struct expr *number =
-        is_constant_text(e) ? number_literal(p, vector_bytes(e->column, 0)) : NULL;
+        is_constant_text(e) && !e->is_bits ? number_literal(p, vector_bytes(e->column, 0)) : NULL;
 
     if (number != NULL)
         e = number;
     if (e->family == CLASS_EXACT && e->type.scale <= DATETIME_SCALE_MAX)
         return e;
     return expr_cast(p, e, decimal_type(DECIMAL_PRECISION_MAX, DATETIME_SCALE_MAX));
-}
-
-struct column_type expr_common_type(struct column_type a, struct column_type b)
-{
-    const enum expr_class x = expr_class_of(a), y = expr_class_of(b);
-
-    if (type_equal(a, b))
-        return a;
-    if (x == CLASS_TIME && y == CLASS_TIME)
-        return (struct column_type){.kind = TYPE_DATETIME, .scale = MAX(a.scale, b.scale)};
-    if (x > CLASS_REAL || y > CLASS_REAL)
-        return EXPR_TYPE(STRING);
-    if (x == CLASS_REAL || y == CLASS_REAL)
-        return EXPR_TYPE(DOUBLE);
-    if (a.kind != TYPE_DECIMAL && b.kind != TYPE_DECIMAL)
-        return a.kind > b.kind ? a : b;
-    return decimal_type(MAX(decimal_whole_digits(a), decimal_whole_digits(b)),
-                        MAX(a.scale, b.scale));
 }
 
 static bool has_class(struct expr *const *args, uint32_t count, enum expr_class family)
@@ -163,6 +161,8 @@ static void make_comparable(struct expr_program *p, struct expr **args, uint32_t
     if (!time && !has_class(args, count, CLASS_EXACT) && !has_class(args, count, CLASS_REAL))
         return;
     for (uint32_t i = 0; i < count; i++) {
+        if (!time && (args[i] = expr_bits_as_number(p, args[i])) == NULL)
+            return;
         if (is_constant_text(args[i]) && (args[i] = comparand(p, args[i], time)) == NULL)
             return;
         if (args[i]->family == CLASS_EXACT) {
@@ -209,19 +209,6 @@ static void convert_comparison(struct expr_program *p, struct expr **args, uint3
 
 /* ---- Calls ---- */
 
-static bool has_name(const char *names, const char *name)
-{
-    const size_t len = strlen(name);
-
-    while (*names != 0) {
-        size_t n = strcspn(names, " ");
-        if (n == len && strncasecmp(names, name, len) == 0)
-            return true;
-        names += n + (names[n] == ' ');
-    }
-    return false;
-}
-
 /* The letter of argument `index`, or 0 if the function does not take that many. */
 static char parameter(const char *signature, uint32_t index, uint32_t count)
 {
@@ -245,22 +232,33 @@ static bool takes(const struct expr_function *f, uint32_t count)
 /* Among functions of the same name, prefers the one that takes `count` arguments. */
 static const struct expr_function *find_function(const char *name, uint32_t count)
 {
-    static const struct expr_function *const TABLES[] = {EXPR_LOGIC,   EXPR_NUMERIC, EXPR_STRING,
-                                                         EXPR_PATTERN, EXPR_TIME,    EXPR_JSON};
+    static const struct expr_function *const TABLES[] = {
+        EXPR_LOGIC, EXPR_NUMERIC, EXPR_STRING, EXPR_PATTERN, EXPR_TIME, EXPR_JSON, EXPR_NESTED};
     const struct expr_function *found = NULL;
 
     for (size_t i = 0; i < sizeof TABLES / sizeof TABLES[0]; i++)
         for (const struct expr_function *f = TABLES[i]; f->names != NULL; f++)
-            if (has_name(f->names, name) && (found == NULL || takes(f, count)))
+            if (ascii_list_has(f->names, ' ', slice_str(name)) &&
+                (found == NULL || takes(f, count)))
                 found = f;
     return found;
+}
+
+bool expr_function_is_random(const char *name, uint32_t argument_count)
+{
+    const struct expr_function *f = find_function(name, argument_count);
+
+    return f != NULL && f->is_random;
 }
 
 static struct column_type letter_type(int letter, struct column_type common)
 {
     switch (letter) {
     case 's':
+    case 'x':
         return EXPR_TYPE(STRING);
+    case 'y':
+        return TYPE_BLOB;
     case 'i':
         return EXPR_TYPE(BIGINT);
     case 'f':
@@ -292,7 +290,8 @@ static struct expr *convert(struct expr_program *p, struct expr *e, int letter,
         return e;
     if (letter == 'n' && (real || e->family == CLASS_TIME))
         return expr_cast(p, e, real ? EXPR_TYPE(DOUBLE) : EXPR_TYPE(BIGINT));
-    if (strchr("na=", letter) != NULL || (letter == 's' && type_is_bytes(e->type)) ||
+    if (strchr("na=", letter) != NULL || (letter == 'x' && type_is_bytes(e->type)) ||
+        (letter == 's' && type_is_bytes(e->type) && e->type.kind != TYPE_VARBINARY) ||
         (letter == 'i' && e->type.kind <= TYPE_BIGINT))
         return e;
     return expr_cast(p, e, letter_type(letter, common));
@@ -307,12 +306,64 @@ static bool folds_text(struct expr *const *args, uint32_t count)
     return has_class(args, count, CLASS_TEXT);
 }
 
+/* A call may copy or search the largest type once per argument, and a coordinator's loop binds indexes. */
+static bool charge_nested(struct expr_program *p, struct expr *const *args, uint32_t count)
+{
+    uint64_t largest = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        if (args[i]->tree != NULL)
+            largest = MAX(largest, args[i]->tree->size);
+    p->nested_cost += largest * count;
+    return p->nested_cost <= UINT64_C(4) * TYPE_NODES_MAX;
+}
+
+/* Gives the arguments that are compared, or that can be the result, the same element types. */
+static const struct type_node *unify_nested(struct expr_program *p, const struct expr_function *f,
+                                            struct expr **args, uint32_t count)
+{
+    uint32_t found = 0;
+
+    while (found < count && args[found]->tree == NULL)
+        found++;
+    struct expr **chosen = found < count ? tg_must_calloc(count, sizeof(struct expr *)) : NULL;
+    if (chosen == NULL)
+        return NULL;
+    found = 0;
+    for (uint32_t i = 0; i < count; i++)
+        if (strchr("=co", parameter(f->signature, i, count)) != NULL)
+            chosen[found++] = args[i];
+    const struct type_node *tree = expr_unify_nested(p, chosen, found);
+    for (uint32_t i = count; i-- > 0;)
+        if (strchr("=co", parameter(f->signature, i, count)) != NULL)
+            args[i] = chosen[--found];
+    free(chosen);
+    return tree;
+}
+
 static struct expr *apply(struct expr_program *p, const struct expr_function *f, const char *name,
                           struct expr **args, uint32_t count)
 {
     struct column_type common = EXPR_TYPE(BOOLEAN);
     bool typed = false, real = false;
 
+    if (p->refuses_text_folding && !charge_nested(p, args, count))
+        return expr_fail(p, TG_INVALID,
+                         "the expression uses large nested values too often; simplify it");
+    /* Their text has another order than their elements. Stored jobs and indexes must still bind, so
+     * only statements are refused. */
+    for (uint32_t i = 0; p->substitute != NULL && i < count; i++)
+        if (type_is_nested(args[i]->type) &&
+            ascii_list_has("< <= > >= greatest least", ' ', slice_str(name)))
+            return expr_fail(p, TG_UNSUPPORTED,
+                             "'%s' cannot order ARRAY, MAP or STRUCT values; use an element, or "
+                             "CAST them to STRING",
+                             name);
+    if (f->bind != NULL)
+        return f->bind(p, f, args, count);
+    const struct type_node *tree = unify_nested(p, f, args, count);
+    if (p->err != 0)
+        return NULL;
     if (f->signature[0] == '=')
         convert_comparison(p, args, count);
     else if (f->signature[0] == 'o')
@@ -323,6 +374,8 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
             (!args[i]->is_constant || vector_is_null(args[i]->column, 0)))
             return expr_fail(p, TG_INVALID, "argument %u of %s must be a constant other than NULL",
                              i + 1, name);
+        if (letter == 'n' && (args[i] = expr_bits_as_number(p, args[i])) == NULL)
+            return NULL;
         real |= letter == 'n' && (args[i]->family == CLASS_REAL || args[i]->family > CLASS_TIME);
         if ((letter == 'c' || letter == 'o') && !args[i]->is_untyped) {
             common = typed ? expr_common_type(common, args[i]->type) : args[i]->type;
@@ -337,8 +390,14 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
     if (p->err != 0)
         return NULL;
     char result = f->signature[strlen(f->signature) - 1];
-    return expr_call(p, f, result == '1' ? args[0]->type : letter_type(result, common), args,
-                     count);
+    for (uint32_t i = 0; i < count && result == 'x'; i++)
+        if (args[i]->type.kind == TYPE_VARBINARY)
+            result = 'y';
+    struct expr *e =
+        expr_call(p, f, result == '1' ? args[0]->type : letter_type(result, common), args, count);
+    if (e != NULL && result == 'c')
+        e->tree = tree;
+    return e;
 }
 
 /* Returns the result of a clock function in p->now_zone. */
@@ -364,13 +423,24 @@ static struct expr *bind_call(struct expr_program *p, const struct sql_node *nod
         return expr_fail(p, TG_UNSUPPORTED,
                          "function '%.64s' is not supported: there are no BITMAP or HLL columns",
                          node->text);
+    if (f == NULL && strcasecmp(node->text, "row") == 0)
+        return expr_fail(p, TG_INVALID, "a row such as (a, b) can only be compared with rows");
     if (f == NULL)
         return expr_fail(p, TG_INVALID, "unknown function '%.64s'", node->text);
     if (!takes(f, count))
         return expr_fail(p, TG_INVALID, "function '%s' does not take %u argument%s", node->text,
                          count, count == 1 ? "" : "s");
     if (f->is_random && p->env.random == NULL)
-        return expr_fail(p, TG_UNSUPPORTED, "function '%s' is only available in loads", node->text);
+        return expr_fail(p, TG_UNSUPPORTED,
+                         "function '%s' is only available in loads and in the values of "
+                         "statements; to filter a table by it, select it in a subquery",
+                         node->text);
+    /* An alias or the operand of CASE is bound once per use, but must have one value per row. Only a
+     * statement's tree is known to outlive the program. */
+    for (struct expr *e = p->newest; f->is_random && p->substitute != NULL && e != NULL;
+         e = e->older)
+        if (e->random_call == node)
+            return e;
     struct expr **args = calloc(count + 1, sizeof(struct expr *));
     if (args == NULL)
         return expr_fail(p, TG_NOMEM, "out of memory");
@@ -379,6 +449,8 @@ static struct expr *bind_call(struct expr_program *p, const struct sql_node *nod
             expr_bind_in_zone(p, node->args[i], resolve, ctx, f->uses_time ? NULL : p->now_zone);
     struct expr *e = p->err == 0 ? apply(p, f, node->text, args, count) : NULL;
     free(args);
+    if (e != NULL && f->is_random)
+        e->random_call = node;
     return e != NULL && f->is_clock && p->now_zone != NULL ? in_now_zone(p, e) : e;
 }
 
@@ -407,8 +479,7 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
         return e != NULL ? e
                          : expr_fail(p, TG_INVALID, "the number %.64s is out of range", node->text);
     case SQL_NODE_STRING:
-        return expr_literal(p, EXPR_TYPE(STRING),
-                            &(struct expr_value){.s = slice_of(node->text, node->len)});
+        return string_literal(p, node);
     case SQL_NODE_COLUMN:
         e = resolve(ctx, node->text);
         return e != NULL ? e : expr_fail(p, TG_INVALID, "unknown column '%.64s'", node->text);
@@ -441,7 +512,7 @@ struct expr *expr_bind_predicate(struct expr_program *p, const struct sql_node *
                                  expr_resolver *resolve, void *ctx)
 {
     /* A condition in quotes would be NULL for every row. */
-    if (node->kind == SQL_NODE_STRING)
+    if (node->kind == SQL_NODE_STRING && node->literal != SQL_LITERAL_BITS)
         return expr_fail(p, TG_INVALID,
                          "expected a condition, found a string; remove the quotes around it");
     return expr_cast(p, expr_bind(p, node, resolve, ctx), EXPR_TYPE(BOOLEAN));

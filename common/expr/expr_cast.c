@@ -2,12 +2,15 @@
 /* Conversions between types. The rarer ones go through text, and so agree with loads and reads. */
 #include <math.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/json.h"
+#include "common/base/utf8.h"
 #include "common/expr/civil_time.h"
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
+#include "common/types/type_binary.h"
 #include "common/types/type_convert.h"
 #include "common/types/type_widen.h"
 
@@ -63,22 +66,53 @@ static void parse_batch(struct expr *e, uint32_t rows)
     }
 }
 
-/* Also accepts a time of day without an offset, which it puts on an arbitrary date. */
+/* A TIME that is no time of day is packed with month 0, whole days as the year, and day 1 if it is negative. */
+static bool parse_clock(struct column_type type, struct slice clock, union type_value *value)
+{
+    enum { HOURS_MAX = 838 };
+    char text[TYPE_TEXT_MAX] = "2000-01-01 ";
+    const size_t at = strlen(text), sign = clock.len > 0 && clock.data[0] == '-';
+    const size_t len = clock.len - sign;
+
+    if (len == 0 || at + len >= sizeof text)
+        return false;
+    memcpy(text + at, clock.data + sign, len);
+    if (strchr(text, ':') == NULL || strspn(text + at, "0123456789:., AaPpMm") != len)
+        return false;
+    if (sign == 0 && type_parse(type, text, at + len, NULL, value) == TYPE_PARSED)
+        return true;
+    char *rest;
+    const unsigned long hours = strtoul(text + at, &rest, 10);
+    if (rest == text + at || *rest != ':' || hours > HOURS_MAX || strpbrk(rest, "Mm") != NULL)
+        return false;
+    text[at] = '0';
+    memmove(text + at + 1, rest, strlen(rest) + 1);
+    if (type_parse(type, text, strlen(text), NULL, value) != TYPE_PARSED)
+        return false;
+    const int64_t us = (int64_t)hours * US_PER_HOUR + (int64_t)type_datetime_us(value->i64);
+    value->i64 = type_pack_datetime(type_pack_date((uint32_t)(us / US_PER_DAY), 0, (uint32_t)sign),
+                                    (uint64_t)(us % US_PER_DAY));
+    return true;
+}
+
+int64_t expr_clock_us(int64_t time)
+{
+    const int64_t us = (int64_t)type_datetime_us(time);
+
+    if (civil_field(time, 'm') != 0)
+        return us;
+    return (civil_field(time, 'Y') * US_PER_DAY + us) * (civil_field(time, 'd') == 1 ? -1 : 1);
+}
+
+/* Also accepts a TIME, which has neither a date nor an offset. */
 static void clock_batch(struct expr *e, uint32_t rows)
 {
     parse_batch(e, rows);
     for (uint32_t row = 0; e->has_losses && e->program->err == 0 && row < rows; row++) {
-        const struct slice clock = vector_bytes(e->args[0]->column, row);
-        char text[TYPE_TEXT_MAX] = "2000-01-01 ";
-        const size_t at = strlen(text);
         union type_value value;
 
-        if (expr_state_at(&e->result, row) != EXPR_MALFORMED || clock.len == 0 ||
-            at + clock.len >= sizeof text)
-            continue;
-        memcpy(text + at, clock.data, clock.len);
-        if (strchr(text, ':') != NULL && strspn(text + at, "0123456789:., AaPpMm") == clock.len &&
-            type_parse(e->type, text, at + clock.len, NULL, &value) == TYPE_PARSED) {
+        if (expr_state_at(&e->result, row) == EXPR_MALFORMED &&
+            parse_clock(e->type, vector_bytes(e->args[0]->column, row), &value)) {
             e->result.nulls[row] = EXPR_VALUE;
             if (e->has_marks)
                 e->marks.fixed[row] = 0;
@@ -122,10 +156,18 @@ static uint8_t check_document(struct expr *e, struct slice text)
     return err == 0 ? EXPR_VALUE : err == TG_NOMEM ? expr_no_memory(e->program) : EXPR_MALFORMED;
 }
 
-/* CAST to CHAR(n) or VARCHAR(n) keeps n characters. */
+/* CAST to CHAR(n) or VARCHAR(n) keeps n characters, and to VARBINARY(n), n bytes. */
 static uint8_t text_to_text(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     out->s = v[0].s;
+    if (e->type.kind == TYPE_VARBINARY) {
+        if (out->s.len <= e->type.length)
+            return EXPR_VALUE;
+        out->s.len = e->type.length;
+        return EXPR_ROUNDED;
+    }
+    if (e->has_binary && !utf8_valid(out->s.data, out->s.len))
+        return EXPR_MALFORMED;
     if (e->type.kind != TYPE_CHAR && e->type.kind != TYPE_VARCHAR)
         return type_is_document(e->type) ? check_document(e, out->s) : EXPR_VALUE;
     out->s.len = 0;
@@ -364,9 +406,31 @@ struct expr *expr_cast_clock(struct expr_program *p, struct expr *text)
     return expr_call(p, &PARSE_CLOCK, type, &text, 1);
 }
 
-struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column_type type)
+struct expr *expr_bits_as_number(struct expr_program *p, struct expr *e)
+{
+    uint64_t number;
+
+    if (e == NULL || !e->is_bits)
+        return e;
+    if (!binary_to_number(vector_bytes(e->column, 0), &number))
+        return expr_fail(p, TG_INVALID, "a literal of more than 64 bits is not a number");
+    const struct column_type type = {.kind = number > INT64_MAX ? TYPE_LARGEINT : TYPE_BIGINT};
+    return expr_literal(p, type, &(struct expr_value){.i = number});
+}
+
+/* Some values take their type from what they are converted to. */
+static struct expr *adapt(struct expr_program *p, struct expr *value, struct column_type type)
 {
     if (p->err != 0)
+        return NULL;
+    if (type.kind == TYPE_VARBINARY && value->function != NULL && value->function->decodes)
+        return expr_call(p, value->function, TYPE_BLOB, value->args, value->count);
+    return expr_class_of(type) <= CLASS_REAL ? expr_bits_as_number(p, value) : value;
+}
+
+struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column_type type)
+{
+    if ((value = adapt(p, value, type)) == NULL)
         return NULL;
     if (type_equal(value->type, type))
         return value;
@@ -397,8 +461,10 @@ struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column
 struct expr *expr_assign(struct expr_program *p, struct expr *value, struct column_type type,
                          bool exact)
 {
-    if (p->err != 0)
+    if ((value = adapt(p, value, type)) == NULL)
         return NULL;
+    if (type_is_bytes(type) && value->type.kind == TYPE_VARBINARY && type.kind != TYPE_VARBINARY)
+        return expr_cast(p, value, EXPR_TYPE(STRING));
     if (type_is_bytes(type))
         return as_text(p, value);
     if (type.kind == TYPE_BOOLEAN && !exact && value->type.kind != TYPE_BOOLEAN &&
@@ -418,6 +484,26 @@ struct expr *expr_assign(struct expr_program *p, struct expr *value, struct colu
     }
     value = as_text_for(p, value, type);
     return expr_call(p, &PARSE_EXACT, type, &value, 1);
+}
+
+struct column_type expr_common_type(struct column_type a, struct column_type b)
+{
+    const enum expr_class x = expr_class_of(a), y = expr_class_of(b);
+
+    if (type_equal(a, b))
+        return a;
+    if (x == CLASS_TIME && y == CLASS_TIME)
+        return (struct column_type){.kind = TYPE_DATETIME, .scale = MAX(a.scale, b.scale)};
+    if (a.kind == TYPE_VARBINARY || b.kind == TYPE_VARBINARY)
+        return TYPE_BLOB;
+    if (x > CLASS_REAL || y > CLASS_REAL)
+        return EXPR_TYPE(STRING);
+    if (x == CLASS_REAL || y == CLASS_REAL)
+        return EXPR_TYPE(DOUBLE);
+    if (a.kind != TYPE_DECIMAL && b.kind != TYPE_DECIMAL)
+        return a.kind > b.kind ? a : b;
+    return decimal_type(MAX(decimal_whole_digits(a), decimal_whole_digits(b)),
+                        MAX(a.scale, b.scale));
 }
 
 bool expr_program_casts(const struct expr_program *p, const struct expr *value, enum type_kind kind)

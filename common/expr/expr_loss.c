@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "common/expr/expr_node.h"
+#include "common/types/type_binary.h"
 
 enum { SHOWN_BYTES = 256 /* of an argument, in a message */, SHOWN_ARGUMENTS = 3 };
 
@@ -137,6 +138,11 @@ static void print_value(const struct expr *e, uint32_t row, struct buf *out)
     const struct slice text = text_of(e, row, scratch);
     const size_t len = type_truncated_len(shown, (const char *)text.data, text.len);
 
+    if (e->type.kind == TYPE_VARBINARY) {
+        binary_append_text(slice_of(text.data, len), out);
+        buf_append_str(out, len < text.len ? "..." : "");
+        return;
+    }
     buf_append_str(out, quote);
     for (size_t i = 0; i < len; i++)
         buf_append_u8(out, MAX(text.data[i], (uint8_t)' '));

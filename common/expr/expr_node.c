@@ -295,9 +295,14 @@ static struct expr *new_node(struct expr_program *p, struct column_type type, ui
     return p->newest = e;
 }
 
-struct expr *expr_input(struct expr_program *p, struct column_type type)
+struct expr *expr_input(struct expr_program *p, struct column_type type,
+                        const struct type_node *tree)
 {
-    return new_node(p, type, 0);
+    struct expr *e = new_node(p, type, 0);
+
+    if (e != NULL)
+        e->tree = tree;
+    return e;
 }
 
 struct column_type expr_type(const struct expr *e)
@@ -350,6 +355,7 @@ struct expr *expr_call(struct expr_program *p, const struct expr_function *funct
     for (uint32_t i = 0; i < count; i++) {
         e->args[i] = args[i];
         e->is_constant &= args[i]->is_constant;
+        e->has_binary |= args[i]->type.kind == TYPE_VARBINARY;
         if (e->depth <= args[i]->depth)
             e->depth = args[i]->depth + 1;
     }

@@ -14,7 +14,7 @@ enum expr_class {
     CLASS_REAL,    /* f */
     CLASS_TIME,    /* i: a packed DATETIME, also for DATE */
     CLASS_ADDRESS, /* i: as stored, which sorts correctly */
-    CLASS_TEXT     /* s: UTF-8 */
+    CLASS_TEXT     /* s: UTF-8, except for VARBINARY */
 };
 
 enum expr_layout {
@@ -60,10 +60,11 @@ typedef uint8_t expr_row(struct expr *e, const struct expr_value *v, struct expr
  *   n a number    t DATE or DATETIME           = a type comparable to the other '='
  *   c the common type of all 'c'               o first as '=', then as 'c'
  *   w CASE's alternating 'b' and 'c'           e exact seconds, with at most 6 fractional digits
- *   h as 't', or text with only a time of day
+ *   h as 't', or text with only a TIME            x as 's', but a binary value stays one
  *
  * A capital requires a constant. Arguments after '|' are optional, and '*' repeats the last. The
- * result is s, i, f, b or c as above, d DATE, t DATETIME, j JSON, or 1 as the first argument. */
+ * result is s, i, f, b or c as above, d DATE, t DATETIME, j JSON, y VARBINARY, x VARBINARY if
+ * an argument is and otherwise text, or 1 as the first argument. */
 struct expr_function {
     const char *names; /* separated by spaces; NULL ends a table */
     const char *signature;
@@ -75,25 +76,32 @@ struct expr_function {
     bool is_exact;       /* its EXPR_ROUNDED is the fault EXPR_INEXACT */
     enum expr_use use;
     bool is_random;
-    bool uses_time;                  /* the clock, the program's zone or the tz database */
-    bool is_clock;                   /* its result is the current local time */
+    bool decodes;   /* its text result may be binary instead, if that is what it is converted to */
+    bool uses_time; /* the clock, the program's zone or the tz database */
+    bool is_clock;  /* its result is the current local time */
     void (*prepare)(struct expr *e); /* may refine e->type, set e->data or call expr_fail */
     void (*release)(void *data);
     void (*batch)(struct expr *e, uint32_t rows); /* replaces the loop over `row` */
+    /* Replaces the conversion of the arguments and the call. `args` has space for one more. */
+    struct expr *(*bind)(struct expr_program *p, const struct expr_function *f, struct expr **args,
+                         uint32_t count);
 };
 
 extern const struct expr_function EXPR_LOGIC[], EXPR_NUMERIC[], EXPR_STRING[], EXPR_PATTERN[],
-    EXPR_TIME[], EXPR_JSON[];
+    EXPR_TIME[], EXPR_JSON[], EXPR_NESTED[];
 
 struct expr {
     struct expr_program *program;
     const struct expr_function *function; /* NULL for inputs and literals */
     struct column_type type;
+    const struct type_node *tree; /* of a nested type, if its element types are known */
     enum expr_class family;
     enum expr_layout layout;
     __int128 min, max;   /* of expr_value.i */
     bool is_constant;    /* `column` has one row, which stands for all */
     bool is_untyped;     /* the literal NULL */
+    bool is_bits;        /* a literal of the kind SQL_LITERAL_BITS */
+    bool has_binary;     /* an argument is VARBINARY, so positions count bytes */
     bool trims_fraction; /* as text, it has no fraction of only zeros */
     uint32_t depth;
     uint64_t batch;              /* for which `column` is valid */
@@ -105,6 +113,7 @@ struct expr {
     uint64_t search;       /* for which `loss` is valid */
     struct expr_loss loss; /* see expr_loss.c */
     void *data;
+    const struct sql_node *random_call; /* that it was bound from; only compared */
     struct expr *older;
     struct expr_value *values; /* the arguments of the current row */
     uint32_t count;
@@ -115,8 +124,9 @@ struct expr_program {
     struct expr_env env;
     expr_substitute *substitute;
     const struct time_zone *now_zone; /* only during expr_bind_in_zone */
-    bool refuses_text_folding;        /* binding then takes time in proportion to the expression */
-    struct expr *newest;              /* owns all nodes, through `older` */
+    uint64_t nested_cost; /* with refuses_text_folding: element types that binding has visited */
+    bool refuses_text_folding; /* binding then takes time in proportion to the expression */
+    struct expr *newest;       /* owns all nodes, through `older` */
     bool tracks_losses, is_strict, allows_empty;
     uint64_t searches;
     uint32_t nodes;
@@ -154,8 +164,15 @@ bool expr_reserve_text(struct expr *e, size_t bytes);
 
 /* The marks of this batch, which start as zero. NULL unless losses are tracked, and after an error. */
 uint8_t *expr_marks(struct expr *e);
+/* The number that a literal with is_bits stands for. Returns any other expression, or NULL, unchanged. */
+struct expr *expr_bits_as_number(struct expr_program *p, struct expr *e);
+/* Converts nested values to common element types, and returns those. NULL, and no change, if there are none. */
+const struct type_node *expr_unify_nested(struct expr_program *p, struct expr **args,
+                                          uint32_t count);
 /* Casts text for the signature letter 'h'. */
 struct expr *expr_cast_clock(struct expr_program *p, struct expr *text);
+/* The microseconds since midnight of such an argument. Those of a TIME may be negative or exceed a day. */
+int64_t expr_clock_us(int64_t time);
 
 /* Ends a row function whose result is in program->text. */
 static inline uint8_t expr_return_text(struct expr *e, struct expr_value *out)

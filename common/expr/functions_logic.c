@@ -259,6 +259,19 @@ static uint8_t extreme(struct expr *e, const struct expr_value *v, struct expr_v
     return EXPR_VALUE;
 }
 
+/* The position of the first argument among the others, or 0. */
+static uint8_t position_in_list(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    uint8_t faults = 0;
+
+    for (uint32_t i = e->count; i-- > 0;) {
+        faults |= v[i].state & EXPR_FAULTS;
+        if (i > 0 && (v[0].state | v[i].state) == EXPR_VALUE && order(e, v, 0, i) == EQUAL)
+            out->i = i;
+    }
+    return faults;
+}
+
 const struct expr_function EXPR_LOGIC[] = {
     {"= ==", "==:b", .batch = comparison, .variant = EQUAL},
     {"!= <>", "==:b", .batch = comparison, .variant = LESS | GREATER},
@@ -268,6 +281,7 @@ const struct expr_function EXPR_LOGIC[] = {
     {">=", "==:b", .batch = comparison, .variant = GREATER | EQUAL},
     {"<=>", "==:b", .row = null_safe_equal, .sees_nulls = true},
     {"in", "==*:b", .row = in_list, .sees_nulls = true},
+    {"field", "==*:i", .row = position_in_list, .sees_nulls = true},
     {"and", "bb:b", .batch = and_or, .variant = false, .sees_nulls = true, .use = USE_DECISIVE},
     {"or", "bb:b", .batch = and_or, .variant = true, .sees_nulls = true, .use = USE_DECISIVE},
     {"xor", "bb:b", .batch = comparison, .variant = LESS | GREATER},

@@ -3,6 +3,7 @@
 #include <math.h>
 #include <sys/param.h>
 
+#include "common/base/random.h"
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
 
@@ -255,6 +256,26 @@ static uint8_t power(struct expr *e, const struct expr_value *v, struct expr_val
     return real_result(e, v, pow(v[0].f, v[1].f), out);
 }
 
+static uint8_t pi(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    (void)v;
+    out->f = M_PI;
+    return EXPR_VALUE;
+}
+
+static void rand_batch(struct expr *e, uint32_t rows)
+{
+    struct random_seeded seeded;
+
+    random_seeded_init(&seeded, random_u64(e->program->env.random));
+    for (uint32_t row = 0; row < rows; row++) {
+        const double value = (double)(random_u64(&seeded.source) >> 11) * 0x1p-53;
+
+        expr_store(e, row, EXPR_VALUE, &(struct expr_value){.f = value});
+    }
+}
+
 const struct expr_function EXPR_NUMERIC[] = {
     {"+", "nn:1", .batch = arithmetic_batch, .variant = '+', .prepare = arithmetic_type},
     {"-", "nn:1", .batch = arithmetic_batch, .variant = '-', .prepare = arithmetic_type},
@@ -273,6 +294,8 @@ const struct expr_function EXPR_NUMERIC[] = {
     {"truncate", "n|I:1", .row = rounded, .math = trunc, .prepare = rounded_type},
     {"floor", "n|I:1", .row = rounded, .math = floor, .prepare = rounded_type},
     {"ceil ceiling", "n|I:1", .row = rounded, .math = ceil, .prepare = rounded_type},
+    {"pi", ":f", .row = pi},
+    {"rand random", ":f", .batch = rand_batch, .is_random = true},
     {"sqrt", "f:f", .row = real_function, .math = sqrt},
     {"exp", "f:f", .row = real_function, .math = exp},
     {"ln", "f:f", .row = logarithm, .math = log},

@@ -45,14 +45,15 @@ static void charge_steps(const struct expr *e, int64_t steps)
 }
 
 /* Backtracks only to the most recent '%'. */
-static EXPR_INLINE uint8_t match_like(struct slice text, struct slice pattern, bool any_case,
-                                      int64_t *steps, struct expr_value *out)
+static EXPR_INLINE uint8_t match_like(struct slice text, struct slice pattern, int escape,
+                                      bool any_case, bool is_binary, int64_t *steps,
+                                      struct expr_value *out)
 {
     size_t t = 0, p = 0, retry = 0, after_percent = 0;
 
     for (; t < text.len; --*steps) {
         const int c = p < pattern.len ? pattern.data[p] : -1;
-        const bool escaped = c == '\\' && p + 1 < pattern.len;
+        const bool escaped = c == escape && p + 1 < pattern.len;
 
         if (*steps == 0)
             return EXPR_TOO_SLOW;
@@ -61,7 +62,7 @@ static EXPR_INLINE uint8_t match_like(struct slice text, struct slice pattern, b
             retry = t = p == pattern.len ? text.len : t;
         } else if (c == '_') {
             p++;
-            t = expr_next_char(text, t);
+            t = is_binary ? t + 1 : expr_next_char(text, t);
         } else if (c >= 0 &&
                    (pattern.data[p + escaped] == text.data[t] ||
                     (any_case && tolower(pattern.data[p + escaped]) == tolower(text.data[t])))) {
@@ -69,7 +70,7 @@ static EXPR_INLINE uint8_t match_like(struct slice text, struct slice pattern, b
             t++;
         } else if (after_percent > 0) {
             p = after_percent;
-            t = retry = expr_next_char(text, retry);
+            t = retry = is_binary ? retry + 1 : expr_next_char(text, retry);
         } else {
             return EXPR_VALUE;
         }
@@ -80,11 +81,20 @@ static EXPR_INLINE uint8_t match_like(struct slice text, struct slice pattern, b
     return EXPR_VALUE;
 }
 
+static void check_escape(struct expr *e)
+{
+    const struct slice text = e->count > 2 ? expr_constant(e->args[2]).s : slice_str("\\");
+
+    if (text.len != 1 || text.data[0] == '%' || text.data[0] == '_')
+        expr_fail(e->program, TG_INVALID, "ESCAPE takes one ASCII character other than %% and _");
+}
+
 static uint8_t like(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
+    const int escape = e->count > 2 ? v[2].s.data[0] : '\\';
     const int64_t budget = step_budget(e, v[0].s);
     int64_t steps = budget;
-    const uint8_t state = match_like(v[0].s, v[1].s, false, &steps, out);
+    const uint8_t state = match_like(v[0].s, v[1].s, escape, false, e->has_binary, &steps, out);
 
     charge_steps(e, budget - steps);
     if (budget - steps >= STEPS_MIN)
@@ -96,7 +106,8 @@ bool like_matches(const char *pattern, const char *text, bool any_case)
 {
     struct expr_value value = {.i = 0};
 
-    match_like(slice_str(text), slice_str(pattern), any_case, &(int64_t){INT64_MAX}, &value);
+    match_like(slice_str(text), slice_str(pattern), '\\', any_case, false, &(int64_t){INT64_MAX},
+               &value);
     return value.i != 0;
 }
 
@@ -382,7 +393,7 @@ static uint8_t regexp_replace(struct expr *e, const struct expr_value *v, struct
 #define REGEX .prepare = regex_open, .release = regex_close, .batch = regex_batch
 
 const struct expr_function EXPR_PATTERN[] = {
-    {"like", "ss:b", .row = like},
+    {"like", "xx|S:b", .row = like, .prepare = check_escape},
     {"regexp rlike", "sS:b", .row = regexp, REGEX},
     {"regexp_extract", "sSi:s", .row = regexp_extract, REGEX},
     {"regexp_replace", "sSs:s", .row = regexp_replace, REGEX},

@@ -1,28 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* String functions. Positions count characters from 1. */
+/* String functions. Positions count from 1: bytes if an argument is binary, otherwise characters. */
 #include <inttypes.h>
 #include <openssl/evp.h>
 #include <stdio.h>
 #include <zlib.h>
 
+#include "common/base/ascii.h"
 #include "common/base/base64.h"
 #include "common/base/utf8.h"
 #include "common/base/uuid.h"
 #include "common/expr/expr_node.h"
+#include "common/types/type_binary.h"
 
 enum { LEFT = 1, RIGHT = 2 };
 
-static int64_t chars(struct slice text)
+static int64_t chars(const struct expr *e, struct slice text)
 {
-    return (int64_t)utf8_count(text.data, text.len);
+    return (int64_t)(e->has_binary ? text.len : utf8_count(text.data, text.len));
 }
 
-static struct slice first_chars(struct slice text, __int128 count)
+static struct slice first_chars(const struct expr *e, struct slice text, __int128 count)
 {
     size_t len = 0;
 
     for (; count > 0 && len < text.len; count--)
-        len = expr_next_char(text, len);
+        len = e->has_binary ? len + 1 : expr_next_char(text, len);
     return slice_of(text.data, len);
 }
 
@@ -31,9 +33,9 @@ static struct slice skip_bytes(struct slice text, size_t count)
     return slice_of(text.data + count, text.len - count);
 }
 
-static struct slice skip_chars(struct slice text, __int128 count)
+static struct slice skip_chars(const struct expr *e, struct slice text, __int128 count)
 {
-    return skip_bytes(text, first_chars(text, count).len);
+    return skip_bytes(text, first_chars(e, text, count).len);
 }
 
 /* Splits *rest at the first separator. If there is none, *before is all of it. */
@@ -69,8 +71,7 @@ static uint8_t length(struct expr *e, const struct expr_value *v, struct expr_va
 
 static uint8_t char_length(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
-    (void)e;
-    out->i = chars(v[0].s);
+    out->i = chars(e, v[0].s);
     return EXPR_VALUE;
 }
 
@@ -124,27 +125,25 @@ static uint8_t concat_ws(struct expr *e, const struct expr_value *v, struct expr
 
 static uint8_t substring(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
-    __int128 start = v[1].i < 0 ? chars(v[0].s) + v[1].i : v[1].i - 1;
+    __int128 start = v[1].i < 0 ? chars(e, v[0].s) + v[1].i : v[1].i - 1;
 
     if (start >= 0)
-        out->s = skip_chars(v[0].s, start);
+        out->s = skip_chars(e, v[0].s, start);
     if (e->count > 2)
-        out->s = first_chars(out->s, v[2].i);
+        out->s = first_chars(e, out->s, v[2].i);
     return EXPR_VALUE;
 }
 
 static uint8_t left(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
-    (void)e;
-    out->s = first_chars(v[0].s, v[1].i);
+    out->s = first_chars(e, v[0].s, v[1].i);
     return EXPR_VALUE;
 }
 
 /* As in Doris, a negative length is a position from the start. */
 static uint8_t right(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
-    (void)e;
-    out->s = skip_chars(v[0].s, v[1].i < 0 ? -v[1].i - 1 : chars(v[0].s) - v[1].i);
+    out->s = skip_chars(e, v[0].s, v[1].i < 0 ? -v[1].i - 1 : chars(e, v[0].s) - v[1].i);
     return EXPR_VALUE;
 }
 
@@ -175,8 +174,8 @@ static uint8_t trim(struct expr *e, const struct expr_value *v, struct expr_valu
 
 static uint8_t pad(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
-    const int64_t step = chars(v[2].s);
-    __int128 missing = v[1].i - chars(v[0].s);
+    const int64_t step = chars(e, v[2].s);
+    __int128 missing = v[1].i - chars(e, v[0].s);
 
     if (v[1].i < 0)
         return EXPR_NULL;
@@ -188,7 +187,7 @@ static uint8_t pad(struct expr *e, const struct expr_value *v, struct expr_value
         return EXPR_TOO_LONG;
     if (e->function->variant == RIGHT)
         append(e, v[0].s);
-    while (missing > 0 && append(e, first_chars(v[2].s, missing)))
+    while (missing > 0 && append(e, first_chars(e, v[2].s, missing)))
         missing -= step;
     if (e->function->variant == LEFT)
         append(e, v[0].s);
@@ -220,7 +219,7 @@ static uint8_t reverse(struct expr *e, const struct expr_value *v, struct expr_v
     uint8_t *to = text.len > 0 ? buf_extend(&e->program->text, text.len) : NULL;
 
     for (size_t at = 0, end; to != NULL && at < text.len; at = end) {
-        end = expr_next_char(text, at);
+        end = e->has_binary ? at + 1 : expr_next_char(text, at);
         memcpy(to + text.len - end, text.data + at, end - at);
     }
     return expr_return_text(e, out);
@@ -231,11 +230,11 @@ static uint8_t locate(struct expr *e, const struct expr_value *v, struct expr_va
 {
     const struct slice text = v[e->function->variant].s;
     const __int128 start = e->count > 2 ? v[2].i : 1;
-    struct slice rest = skip_chars(text, start - 1), before;
+    struct slice rest = skip_chars(e, text, start - 1), before;
 
-    if (start >= 1 && start <= chars(text) + 1 &&
+    if (start >= 1 && start <= chars(e, text) + 1 &&
         split(&rest, v[1 - e->function->variant].s, &before))
-        out->i = start + chars(before);
+        out->i = start + chars(e, before);
     return EXPR_VALUE;
 }
 
@@ -280,6 +279,46 @@ static uint8_t substring_index(struct expr *e, const struct expr_value *v, struc
 
 /* ---- Encodings and hashes ---- */
 
+static void check_hex(struct expr *e)
+{
+    if (e->args[0]->family != CLASS_TEXT && e->args[0]->type.kind > TYPE_LARGEINT)
+        expr_fail(e->program, TG_INVALID,
+                  "hex takes an integer, text or a binary value; add a CAST");
+}
+
+/* As in MySQL, a negative number is shown in two's complement, with 64 bits. */
+static uint8_t hex(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    if (e->args[0]->family != CLASS_TEXT) {
+        if (v[0].i < INT64_MIN || v[0].i > UINT64_MAX)
+            return EXPR_OVERFLOW;
+        buf_printf(&e->program->text, "%" PRIX64, (uint64_t)v[0].i);
+        return expr_return_text(e, out);
+    }
+    binary_append_text(v[0].s, &e->program->text);
+    const uint8_t state = expr_return_text(e, out);
+    if (state == EXPR_VALUE)
+        out->s = skip_bytes(out->s, binary_text_len(0));
+    return state;
+}
+
+/* An odd number of digits has an implied leading zero. */
+static uint8_t unhex(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    int byte = 0;
+
+    for (size_t i = 0; i < v[0].s.len; i++) {
+        const int digit = ascii_hex_digit(v[0].s.data[i]);
+
+        if (digit < 0)
+            return EXPR_MALFORMED;
+        byte = (byte << 4 | digit) & 0xFF;
+        if ((v[0].s.len - i) % 2 == 1)
+            buf_append_u8(&e->program->text, (uint8_t)byte);
+    }
+    return expr_return_text(e, out);
+}
+
 static uint8_t to_base64(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     base64_encode(v[0].s, &e->program->text);
@@ -291,7 +330,7 @@ static uint8_t from_base64(struct expr *e, const struct expr_value *v, struct ex
     struct buf *text = &e->program->text;
 
     if (base64_decode(v[0].s, text) == TG_INVALID ||
-        (text->len > 0 && !utf8_valid(text->data, text->len)))
+        (e->type.kind != TYPE_VARBINARY && text->len > 0 && !utf8_valid(text->data, text->len)))
         return EXPR_MALFORMED;
     return expr_return_text(e, out);
 }
@@ -350,39 +389,68 @@ static void uuid_batch(struct expr *e, uint32_t rows)
     }
 }
 
+static uint8_t compare_text(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    const int sign = slice_compare(v[0].s, v[1].s);
+
+    out->i = (sign > 0) - (sign < 0);
+    return EXPR_VALUE;
+}
+
+static uint8_t find_in_set(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    const struct slice set = v[1].s;
+
+    for (size_t at = 0, number = 1; set.len > 0 && at <= set.len && out->i == 0; number++) {
+        const uint8_t *comma = memchr(set.data + at, ',', set.len - at);
+        const size_t len = comma != NULL ? (size_t)(comma - set.data) - at : set.len - at;
+
+        out->i = slice_equal(v[0].s, slice_of(set.data + at, len)) ? (__int128)number : 0;
+        at += len + 1;
+    }
+    return EXPR_VALUE;
+}
+
 #define DIGEST .prepare = open_digest, .release = close_digest
 
 const struct expr_function EXPR_STRING[] = {
-    {"length", "s:i", .row = length},
-    {"char_length character_length", "s:i", .row = char_length},
-    {"ascii", "s:i", .row = ascii},
+    {"length octet_length", "x:i", .row = length},
+    {"char_length character_length", "x:i", .row = char_length},
+    {"ascii", "x:i", .row = ascii},
     {"lower lcase", "s:s", .batch = case_batch, .variant = 'A'},
     {"upper ucase", "s:s", .batch = case_batch, .variant = 'a'},
-    {"concat", "s*:s", .row = concat},
-    {"concat_ws", "ss*:s", .row = concat_ws, .sees_nulls = true},
-    {"substring substr", "si|i:s", .row = substring},
-    {"left strleft", "si:s", .row = left},
-    {"right strright", "si:s", .row = right},
-    {"starts_with", "ss:b", .row = starts_or_ends, .variant = LEFT},
-    {"ends_with", "ss:b", .row = starts_or_ends, .variant = RIGHT},
-    {"trim", "s|s:s", .row = trim, .variant = LEFT | RIGHT},
-    {"ltrim", "s|s:s", .row = trim, .variant = LEFT},
-    {"rtrim", "s|s:s", .row = trim, .variant = RIGHT},
-    {"lpad", "sis:s", .row = pad, .variant = LEFT},
-    {"rpad", "sis:s", .row = pad, .variant = RIGHT},
-    {"repeat", "si:s", .row = repeat},
-    {"replace", "sss:s", .row = replace},
-    {"reverse", "s:s", .row = reverse},
-    {"instr", "ss:i", .row = locate, .variant = 0},
-    {"locate", "ss|i:i", .row = locate, .variant = 1},
-    {"split_part", "ssi:s", .row = split_part, .null_is_result = true},
-    {"substring_index", "ssi:s", .row = substring_index},
-    {"to_base64", "s:s", .row = to_base64},
-    {"from_base64", "s:s", .row = from_base64},
-    {"md5", "s:s", .row = digest, .variant = NID_md5, DIGEST},
-    {"sha1 sha", "s:s", .row = digest, .variant = NID_sha1, DIGEST},
-    {"sha2", "sI:s", .row = digest, DIGEST},
-    {"crc32", "s:i", .row = checksum},
+    {"concat", "x*:x", .row = concat},
+    {"concat_ws", "xx*:x", .row = concat_ws, .sees_nulls = true},
+    {"substring substr mid", "xi|i:x", .row = substring},
+    {"left strleft", "xi:x", .row = left},
+    {"right strright", "xi:x", .row = right},
+    {"starts_with", "xx:b", .row = starts_or_ends, .variant = LEFT},
+    {"ends_with", "xx:b", .row = starts_or_ends, .variant = RIGHT},
+    {"trim", "x|x:x", .row = trim, .variant = LEFT | RIGHT},
+    {"ltrim", "x|x:x", .row = trim, .variant = LEFT},
+    {"rtrim", "x|x:x", .row = trim, .variant = RIGHT},
+    {"lpad", "xix:x", .row = pad, .variant = LEFT},
+    {"rpad", "xix:x", .row = pad, .variant = RIGHT},
+    {"repeat", "xi:x", .row = repeat},
+    {"replace", "xxx:x", .row = replace},
+    {"reverse", "x:x", .row = reverse},
+    {"instr", "xx:i", .row = locate, .variant = 0},
+    {"locate", "xx|i:i", .row = locate, .variant = 1},
+    {"strcmp", "xx:i", .row = compare_text},
+    {"find_in_set", "ss:i", .row = find_in_set},
+    {"split_part", "xxi:x", .row = split_part, .null_is_result = true},
+    {"substring_index", "xxi:x", .row = substring_index},
+    {"hex", "a:s", .row = hex, .prepare = check_hex},
+    {"unhex", "s:y", .row = unhex},
+    {"to_base64 to_base64_binary", "x:s", .row = to_base64},
+    {"from_base64", "s:s", .row = from_base64, .decodes = true},
+    {"from_base64_binary", "s:y", .row = from_base64},
+    {"md5", "x:s", .row = digest, .variant = NID_md5, DIGEST},
+    {"sha1 sha", "x:s", .row = digest, .variant = NID_sha1, DIGEST},
+    {"sha2", "xI:s", .row = digest, DIGEST},
+    {"crc32", "x:i", .row = checksum},
     {"uuid", ":s", .batch = uuid_batch, .is_random = true},
     {0},
 };

@@ -13,6 +13,7 @@
 #include "common/expr/expr_node.h"
 
 enum { UNIX_SECONDS_DIGITS = 12 /* up to the year 9999 */ };
+enum { IN_UTC = 1, WITH_YEAR = 1 }; /* variants */
 
 static int64_t us_of(const struct expr_value *time)
 {
@@ -57,15 +58,66 @@ static void now_type(struct expr *e)
 static uint8_t now(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     (void)v;
+    static const struct time_zone UTC = {0};
     const struct expr_env *env = &e->program->env;
     const __int128 unit = decimal_power(DATETIME_SCALE_MAX - e->type.scale);
 
-    return return_local(env->zone, env->now_us / unit * unit, out);
+    return return_local(e->function->variant == IN_UTC ? &UTC : env->zone,
+                        env->now_us / unit * unit, out);
 }
 
 static uint8_t field(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     out->i = civil_field((int64_t)v[0].i, (int)e->function->variant);
+    return EXPR_VALUE;
+}
+
+static uint8_t week(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const bool with_year = e->function->variant == WITH_YEAR;
+    const int mode = e->count > 1 ? (int)(v[1].i & 7) : 0;
+    int64_t year;
+
+    out->i = civil_week((int64_t)v[0].i, with_year ? mode | 2 : mode, &year);
+    out->i += with_year ? 100 * year : 0;
+    return EXPR_VALUE;
+}
+
+/* As in MySQL, a year below 100 is between 1970 and 2069. */
+static uint8_t make_date(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    if (v[0].i < 0 || v[0].i > 9999 || v[1].i < 1)
+        return EXPR_NULL;
+    const int64_t year = (int64_t)v[0].i + (v[0].i < 70 ? 2000 : v[0].i < 100 ? 1900 : 0);
+    return return_time((calendar_days(year, 1, 1) + v[1].i - 1) * US_PER_DAY, out);
+}
+
+/* MySQL counts from the year 0, which it does not take for a leap year. */
+static uint8_t to_days(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    out->i = calendar_floor_div(us_of(&v[0]), US_PER_DAY) - calendar_days(0, 1, 1);
+    return EXPR_VALUE;
+}
+
+static uint8_t from_days(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    return return_time((calendar_days(0, 1, 1) + v[0].i) * US_PER_DAY, out);
+}
+
+static uint8_t time_to_sec(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    out->i = expr_clock_us((int64_t)v[0].i) / US_PER_SECOND;
+    return EXPR_VALUE;
+}
+
+static uint8_t hour(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    out->i = llabs(expr_clock_us((int64_t)v[0].i)) / US_PER_HOUR;
     return EXPR_VALUE;
 }
 
@@ -89,9 +141,31 @@ static void with_clock(struct expr *e)
     e->type.kind = TYPE_DATETIME;
 }
 
+static void with_microseconds(struct expr *e)
+{
+    e->type = (struct column_type){.kind = TYPE_DATETIME, .scale = DATETIME_SCALE_MAX};
+}
+
 static uint8_t add_time(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     return return_time(us_of(&v[0]) + v[1].i * e->function->variant, out);
+}
+
+static void with_fraction(struct expr *e)
+{
+    with_clock(e);
+    e->trims_fraction = e->type.scale == 0 && e->args[1]->type.scale > 0;
+    e->type.scale = MAX(e->type.scale, e->args[1]->type.scale);
+}
+
+static uint8_t add_seconds(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    __int128 us;
+
+    if (!decimal_shift(v[1].i, DATETIME_SCALE_MAX - e->args[1]->type.scale, &us) ||
+        us > INT64_MAX || us < INT64_MIN)
+        return EXPR_OVERFLOW;
+    return return_time(us_of(&v[0]) + us * e->function->variant, out);
 }
 
 /* The day is clamped to the length of the new month. */
@@ -129,6 +203,23 @@ static uint8_t date_diff(struct expr *e, const struct expr_value *v, struct expr
 static uint8_t time_diff(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     out->i = (us_of(&v[0]) - us_of(&v[1])) / e->function->variant;
+    return EXPR_VALUE;
+}
+
+/* Counts only whole months: those after which the day and the time have come round again. */
+static uint8_t months_diff(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    int64_t months[2], rest[2];
+
+    for (int i = 0; i < 2; i++) {
+        const int64_t time = (int64_t)v[i].i;
+
+        months[i] = civil_field(time, 'Y') * 12 + civil_field(time, 'm');
+        rest[i] = civil_field(time, 'd') * US_PER_DAY + (int64_t)type_datetime_us(time);
+    }
+    const int64_t diff = months[0] - months[1];
+    out->i = (diff - (diff > 0 && rest[0] < rest[1]) + (diff < 0 && rest[0] > rest[1])) /
+             e->function->variant;
     return EXPR_VALUE;
 }
 
@@ -364,23 +455,31 @@ static void instant_batch(struct expr *e, uint32_t rows)
 }
 
 const struct expr_function EXPR_TIME[] = {
-    {"now current_timestamp", "|I:t", .row = now, .prepare = now_type, .uses_time = true,
-     .is_clock = true},
+    {"now current_timestamp localtime localtimestamp", "|I:t", .row = now, .prepare = now_type,
+     .uses_time = true, .is_clock = true},
     {"curdate current_date", ":d", .row = now, .uses_time = true, .is_clock = true},
+    {"utc_timestamp", "|I:t", .row = now, .variant = IN_UTC, .prepare = now_type,
+     .uses_time = true},
+    {"utc_date", ":d", .row = now, .variant = IN_UTC, .uses_time = true},
+    {"makedate", "ii:d", .row = make_date},
+    {"to_days", "t:i", .row = to_days},
+    {"from_days", "i:d", .row = from_days},
+    {"time_to_sec", "h:i", .row = time_to_sec},
     {"date to_date", "t:d", .row = same_time},
     {"timestamp", "t:1", .row = same_time, .prepare = with_clock},
     {"year", "t:i", .row = field, .variant = 'Y'},
     {"quarter", "t:i", .row = field, .variant = 'Q'},
     {"month", "t:i", .row = field, .variant = 'm'},
     {"day dayofmonth", "t:i", .row = field, .variant = 'd'},
-    {"hour", "h:i", .row = field, .variant = 'H'},
+    {"hour", "h:i", .row = hour},
     {"minute", "h:i", .row = field, .variant = 'i'},
     {"second", "h:i", .row = field, .variant = 's'},
     {"microsecond", "h:i", .row = field, .variant = 'f'},
     {"dayofyear", "t:i", .row = field, .variant = 'j'},
     {"dayofweek", "t:i", .row = field, .variant = 'a'},
     {"weekday", "t:i", .row = field, .variant = 'W'},
-    {"week", "t:i", .row = field, .variant = 'U'},
+    {"week", "t|i:i", .row = week},
+    {"yearweek", "t|i:i", .row = week, .variant = WITH_YEAR},
     {"weekofyear", "t:i", .row = field, .variant = 'v'},
     {"years_add", "ti:1", .row = add_months, .variant = 12},
     {"years_sub", "ti:1", .row = add_months, .variant = -12},
@@ -396,15 +495,23 @@ const struct expr_function EXPR_TIME[] = {
     {"hours_sub", "ti:1", .row = add_time, .variant = -US_PER_HOUR, .prepare = with_clock},
     {"minutes_add", "ti:1", .row = add_time, .variant = US_PER_MINUTE, .prepare = with_clock},
     {"minutes_sub", "ti:1", .row = add_time, .variant = -US_PER_MINUTE, .prepare = with_clock},
-    {"seconds_add", "ti:1", .row = add_time, .variant = US_PER_SECOND, .prepare = with_clock},
-    {"seconds_sub", "ti:1", .row = add_time, .variant = -US_PER_SECOND, .prepare = with_clock},
+    {"seconds_add", "te:1", .row = add_seconds, .variant = 1, .prepare = with_fraction},
+    {"seconds_sub", "te:1", .row = add_seconds, .variant = -1, .prepare = with_fraction},
+    {"microseconds_add", "ti:1", .row = add_time, .variant = 1, .prepare = with_microseconds},
+    {"microseconds_sub", "ti:1", .row = add_time, .variant = -1, .prepare = with_microseconds},
     {"dayname", "t:s", .row = field_name, .variant = 'W'},
     {"monthname", "t:s", .row = field_name, .variant = 'M'},
     {"last_day", "t:d", .row = last_day},
     {"datediff", "tt:i", .row = date_diff},
+    {"years_diff", "tt:i", .row = months_diff, .variant = 12},
+    {"quarters_diff", "tt:i", .row = months_diff, .variant = 3},
+    {"months_diff", "tt:i", .row = months_diff, .variant = 1},
+    {"weeks_diff", "tt:i", .row = time_diff, .variant = 7 * US_PER_DAY},
+    {"days_diff", "tt:i", .row = time_diff, .variant = US_PER_DAY},
     {"hours_diff", "tt:i", .row = time_diff, .variant = US_PER_HOUR},
     {"minutes_diff", "tt:i", .row = time_diff, .variant = US_PER_MINUTE},
     {"seconds_diff", "tt:i", .row = time_diff, .variant = US_PER_SECOND},
+    {"microseconds_diff", "tt:i", .row = time_diff, .variant = 1},
     {"date_trunc", "tS:1", .row = date_trunc, .prepare = find_unit},
     {"date_format", "ts:s", .row = date_format},
     {"str_to_date", "sS:t", .row = str_to_date, .prepare = parsed_type},

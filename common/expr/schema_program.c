@@ -32,7 +32,7 @@ static struct expr *input_at(struct schema_program *p, int index)
         return NULL;
     const struct schema_column *column = &p->schema->columns[index];
     if (p->inputs[index] == NULL &&
-        (p->inputs[index] = expr_input(p->program, column->type)) != NULL)
+        (p->inputs[index] = expr_input(p->program, column->type, column->tree)) != NULL)
         p->ids[p->id_count++] = column->id;
     return p->inputs[index];
 }
@@ -74,6 +74,7 @@ uint32_t schema_program_bind_index(struct schema_program *p, const struct index_
     struct expr_program *program = p->program;
     const char *text = index->terms;
 
+    program->nested_cost = 0;
     for (uint32_t count = 0; count < INDEX_TERMS_MAX && program->err == 0; count++) {
         struct sql_tree tree;
         size_t used = 0;

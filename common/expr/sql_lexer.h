@@ -11,11 +11,21 @@
 #include "common/base/err.h"
 
 enum { SQL_TOKEN_BYTES = 65536 };
+/* The version of MySQL that the server reports, 5.7.99, as versioned comments write it. */
+enum { SQL_MYSQL_VERSION_ID = 50799 };
 
 enum sql_token_kind { SQL_END, SQL_WORD, SQL_QUOTED_NAME, SQL_NUMBER, SQL_STRING, SQL_SYMBOL };
 
+/* What an SQL_STRING stands for. */
+enum sql_literal {
+    SQL_LITERAL_TEXT,   /* 'a', N'a', _utf8mb4'a' */
+    SQL_LITERAL_BINARY, /* X'61', _binary'a', and quoted bytes that are not UTF-8 */
+    SQL_LITERAL_BITS /* 0x61, 0b01, b'01': binary, but a number where one is expected, as in MariaDB */
+};
+
 struct sql_token {
     enum sql_token_kind kind;
+    enum sql_literal literal;
     const char *at; /* where it starts in the statement */
     size_t raw_len;
     char *text; /* unquoted and unescaped; valid until the next token */
@@ -32,19 +42,30 @@ struct sql_lexer {
     struct sql_token token;
     char *scratch;     /* len + 1 bytes */
     size_t quoted_max; /* bytes of quoted text; at first SQL_TOKEN_BYTES */
+    bool checks_names; /* a name that is not UTF-8 is an error */
     bool has_secret;   /* sql_lexer_fail does not quote the token */
+    bool is_statement;
+    /* The starts and ends of executed versioned comments before the token; odd within one. A piece of the
+     * text can be parsed on its own only if this is the same for its first and last token. */
+    size_t versioned_marks;
     int err;
     struct tg_errmsg *msg;
 };
 
-/* Reads the first token. 0, TG_NOMEM or TG_SYNTAX. */
+/* Reads the first token of a statement. The text of a versioned comment, which starts with `!` or `M!`,
+ * is part of it unless the comment names a later version than ours. 0, TG_NOMEM or TG_SYNTAX. */
 int sql_lexer_open(struct sql_lexer *lexer, const char *text, size_t len, struct tg_errmsg *msg);
+/* The same for a stored expression or a load's header, which skips all comments and reads 0x1 as a name. */
+int sql_lexer_open_expression(struct sql_lexer *lexer, const char *text, size_t len,
+                              struct tg_errmsg *msg);
 void sql_lexer_close(struct sql_lexer *lexer);
 /* Advances to the next token. */
 void sql_lexer_step(struct sql_lexer *lexer);
 
 /* Whether the token is this keyword (case-insensitive, unquoted) or symbol. */
 bool sql_lexer_is(const struct sql_lexer *lexer, const char *what);
+/* The same for a list that ends with NULL. */
+bool sql_lexer_is_any(const struct sql_lexer *lexer, const char *const *words);
 /* Consumes the token if it matches. */
 bool sql_lexer_take(struct sql_lexer *lexer, const char *what);
 /* Consumes the token, or fails with "expected …". */

@@ -21,5 +21,7 @@ const struct sql_node *sql_parse_next(struct sql_builder *b);
 bool sql_at_reserved_word(const struct sql_lexer *lexer);
 /* Whether `name` can be written as a function's name without backquotes. */
 bool sql_is_function_word(const char *name);
+/* Writes "@name" for the token after an @, without consuming it. */
+void sql_user_variable_name(struct sql_lexer *lexer, char *name, size_t size);
 
 #endif

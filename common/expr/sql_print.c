@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "common/expr/sql_parse.h"
+#include "common/types/type_binary.h"
 
 struct printer {
     sql_renamer *rename;
@@ -26,6 +27,20 @@ static void print_quoted(struct slice text, char quote, struct buf *out)
             buf_append_u8(out, *c);
     }
     buf_append(out, &quote, 1);
+}
+
+/* In an expression, 0x61 would be a name. Only up to 64 bits can be a number. */
+static void print_binary(const struct sql_node *node, struct buf *out)
+{
+    if (node->len > 0 && (node->literal != SQL_LITERAL_BITS || node->len > sizeof(uint64_t))) {
+        buf_append_str(out, "_binary ");
+        binary_append_text(slice_of(node->text, node->len), out);
+        return;
+    }
+    buf_append_str(out, node->literal == SQL_LITERAL_BITS ? "b'" : "X'");
+    for (size_t bit = 0; bit < 8 * node->len; bit++)
+        buf_append_u8(out, ((uint8_t)node->text[bit / 8] & 0x80 >> bit % 8) != 0 ? '1' : '0');
+    buf_append_u8(out, '\'');
 }
 
 static bool is_call(const struct sql_node *node, const char *name)
@@ -109,6 +124,8 @@ static void print_node(const struct printer *p, const struct sql_node *node, boo
     } else if (node->kind == SQL_NODE_COLUMN) {
         print_quoted(slice_str(p->rename != NULL ? p->rename(p->ctx, node->text) : node->text), '`',
                      p->out);
+    } else if (node->literal != SQL_LITERAL_TEXT) {
+        print_binary(node, p->out);
     } else if (node->kind == SQL_NODE_STRING) {
         print_quoted(slice_of(node->text, node->len), '\'', p->out);
     } else {
@@ -119,4 +136,9 @@ static void print_node(const struct printer *p, const struct sql_node *node, boo
 void sql_print(const struct sql_node *node, sql_renamer *rename, void *ctx, struct buf *out)
 {
     print_node(&(struct printer){rename, ctx, out, out->len}, node, false);
+}
+
+void sql_print_string(struct slice text, struct buf *out)
+{
+    print_quoted(text, '\'', out);
 }

@@ -24,7 +24,7 @@ void sql_tree_close(struct sql_tree *tree)
 bool sql_node_equal(const struct sql_node *a, const struct sql_node *b)
 {
     if (a->kind != b->kind || a->len != b->len || a->size != b->size || a->count != b->count ||
-        !type_equal(a->type, b->type) ||
+        !type_equal(a->type, b->type) || a->literal != b->literal ||
         (a->kind == SQL_NODE_STRING ? memcmp(a->text, b->text, a->len)
                                     : strcasecmp(a->text, b->text)) != 0)
         return false;
@@ -127,6 +127,8 @@ struct sql_node *sql_node_qualify(struct sql_builder *b, const struct sql_node *
 {
     if (b->variable == NULL)
         sql_lexer_fail_at(&b->lexer, TG_SYNTAX, "write a name that contains '.' in backquotes");
+    if (b->lexer.err != 0)
+        return NULL;
     name->qualifier = qualifier;
     return name;
 }

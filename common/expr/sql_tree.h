@@ -20,6 +20,8 @@ enum sql_node_kind {
 struct sql_node {
     enum sql_node_kind kind;
     struct column_type type;          /* SQL_NODE_CAST */
+    enum sql_literal literal;         /* SQL_NODE_STRING */
+    bool in_subquery;                 /* of an expression */
     const struct sql_node *qualifier; /* SQL_NODE_COLUMN: the name before a dot, or NULL */
     uint32_t count;
     struct sql_node **args; /* a node may be an argument of several others */
@@ -46,9 +48,12 @@ struct sql_builder {
     struct sql_lexer lexer;
     struct sql_tree *tree;
     const char *expected; /* for a syntax error at the current token */
-    /* Set for a statement, which may also have qualified names. Returns the literal for @@name, or for
-     * a function such as "user()"; NULL if there is none. */
+    /* Set for a statement, which may also have qualified names. Returns the literal for @@name, for
+     * "@name", or for a function such as "user()"; NULL if there is none. */
     struct sql_node *(*variable)(struct sql_builder *b, const char *name);
+    /* Optional. Parses a query within an expression, up to its ')', and returns the node that stands for it. */
+    struct sql_node *(*subquery)(struct sql_builder *b);
+    bool pipes_concatenate; /* sql_mode has PIPES_AS_CONCAT */
 };
 struct sql_node *sql_node_new(struct sql_builder *b, enum sql_node_kind kind, const char *text);
 struct sql_node *sql_node_string(struct sql_builder *b, struct slice text);

@@ -25,6 +25,8 @@ static const struct {
     {"DECIMALV2", {.kind = TYPE_DECIMAL, .precision = 9}},
     {"DECIMALV3", {.kind = TYPE_DECIMAL, .precision = 38, .scale = 9}},
     {"NUMERIC", {.kind = TYPE_DECIMAL, .precision = 38, .scale = 9}},
+    {"DEC", {.kind = TYPE_DECIMAL, .precision = 38, .scale = 9}},
+    {"FIXED", {.kind = TYPE_DECIMAL, .precision = 38, .scale = 9}},
     {"DATE", {.kind = TYPE_DATE}},
     {"DATEV1", {.kind = TYPE_DATE}},
     {"DATEV2", {.kind = TYPE_DATE}},
@@ -34,8 +36,16 @@ static const struct {
     {"CHAR", {.kind = TYPE_CHAR, .length = 1}},
     {"CHARACTER", {.kind = TYPE_CHAR, .length = 1}},
     {"VARCHAR", {.kind = TYPE_VARCHAR, .length = VARCHAR_LENGTH_MAX}},
+    {"NCHAR", {.kind = TYPE_CHAR, .length = 1}},
+    {"NVARCHAR", {.kind = TYPE_VARCHAR, .length = VARCHAR_LENGTH_MAX}},
     {"STRING", {.kind = TYPE_STRING}},
     {"TEXT", {.kind = TYPE_STRING}},
+    {"BINARY", {.kind = TYPE_VARBINARY, .length = 1}},
+    {"VARBINARY", {.kind = TYPE_VARBINARY, .length = STRING_BYTES_MAX}},
+    {"TINYBLOB", {.kind = TYPE_VARBINARY, .length = UINT8_MAX}},
+    {"BLOB", {.kind = TYPE_VARBINARY, .length = STRING_BYTES_MAX}},
+    {"MEDIUMBLOB", {.kind = TYPE_VARBINARY, .length = STRING_BYTES_MAX}},
+    {"LONGBLOB", {.kind = TYPE_VARBINARY, .length = STRING_BYTES_MAX}},
     {"JSON", {.kind = TYPE_JSON}},
     {"JSONB", {.kind = TYPE_JSON}},
     {"VARIANT", {.kind = TYPE_VARIANT}},
@@ -43,9 +53,9 @@ static const struct {
     {"IPV6", {.kind = TYPE_IPV6}},
 };
 
-static const char *const unsupported_types[] = {"AGG_STATE", "ARRAY",          "BITMAP",    "HLL",
-                                                "MAP",       "QUANTILE_STATE", "STRUCT",    "TIME",
-                                                "TIMESTAMP", "TIMESTAMPTZ",    "VARBINARY", NULL};
+static const char *const unsupported_types[] = {"AGG_STATE", "ARRAY",          "BITMAP", "HLL",
+                                                "MAP",       "QUANTILE_STATE", "STRUCT", "TIME",
+                                                "TIMESTAMP", "TIMESTAMPTZ",    NULL};
 
 uint32_t sql_type_parameter(struct sql_lexer *lexer, const char *what, uint32_t max)
 {
@@ -76,6 +86,7 @@ static void parse_type_parameters(struct sql_lexer *lexer, struct column_type *t
     switch (type->kind) {
     case TYPE_CHAR:
     case TYPE_VARCHAR:
+    case TYPE_VARBINARY:
         if (!sql_lexer_take(lexer, "*"))
             type->length = sql_type_parameter(lexer, "a length in bytes", UINT32_MAX);
         break;
@@ -117,6 +128,8 @@ int sql_type_parse(struct sql_lexer *lexer, struct column_type *type)
         *type = types[i].type;
         if (type->kind == TYPE_DOUBLE)
             sql_lexer_take(lexer, "PRECISION");
+        if (type->kind == TYPE_CHAR && sql_lexer_take(lexer, "VARYING"))
+            *type = (struct column_type){.kind = TYPE_VARCHAR, .length = VARCHAR_LENGTH_MAX};
         if (type->kind == TYPE_VARIANT && sql_lexer_is(lexer, "<"))
             sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
                               "VARIANT<...> is not supported; use VARIANT or STRUCT<...>");

@@ -29,7 +29,7 @@ static const struct {
     {"\xFD\x37zXZ", OTHER("xz")},
     {"\x89LZO", PACKED("lzop", "lzop", LOAD_LZOP)},
     {"PK\x03\x04", OTHER("ZIP")},
-    {"PAR1\x15", COLUMNAR("Parquet")},
+    {"PAR1\x15", .error = "the body is a Parquet file; send it with format: parquet"},
     {"ORC?__", COLUMNAR("ORC")},     /* the length of a short compressed chunk follows */
     {"ORC\n?\x12", COLUMNAR("ORC")}, /* an uncompressed row index follows */
     {"\xFF\x06__sNaPpY", OTHER("Snappy")},

@@ -39,13 +39,20 @@ struct field_change {
     const char *column; /* borrowed from the mapping */
 };
 
+struct vector;
+
 struct field_rows {
     const char *text; /* 64 bytes after the last field are readable */
     uint32_t rows;
     uint32_t columns;       /* fields per row */
     const uint32_t *begins; /* field f of row r: text[begins[r * columns + f], ends[…]) */
     const uint32_t *ends;
-    const struct slice *lines; /* source text of each row, for the error log */
+    const struct slice *lines; /* source text of each row; see field_rows_line */
+    /* May be NULL, as may each element. A field that has a vector here has no text. Its first `rows` values
+     * are of the type of the only column that reads it, and print_line replaces `lines`. */
+    const struct vector *const *values;
+    void (*print_line)(const void *reader, uint32_t row, struct buf *out);
+    const void *reader;
     const struct field_bad *bad;
     uint32_t bad_count;
     const struct field_literal *literals; /* ascending by row */
@@ -58,5 +65,16 @@ struct field_rows {
     bool done;                      /* no complete row remains in the reader's buffer */
     bool broken;                    /* the load must fail, with the reason of the last bad row */
 };
+
+/* The source text of a row, for the error log. It may be in `scratch`. */
+static inline struct slice field_rows_line(const struct field_rows *rows, uint32_t row,
+                                           struct buf *scratch)
+{
+    if (rows->values == NULL)
+        return rows->lines[row];
+    buf_clear(scratch);
+    rows->print_line(rows->reader, row, scratch);
+    return scratch->len > 0 ? buf_slice(scratch) : slice_str("");
+}
 
 #endif

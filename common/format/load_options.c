@@ -9,6 +9,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/ascii.h"
 #include "common/base/doris_status.h"
 #include "common/proto/txn_2pc_response.h"
 
@@ -108,10 +109,8 @@ static int read_transaction(const struct reader *r)
         snprintf(o->comment, sizeof o->comment, "%s", comment);
     if (txn == NULL)
         return 0;
-    char *end;
-    errno = 0;
-    unsigned long long id = strtoull(txn, &end, 10);
-    if (*txn < '0' || *txn > '9' || *end != 0 || errno == ERANGE || id == 0)
+    uint64_t id;
+    if (!ascii_parse_uint(txn, 1, UINT64_MAX, &id))
         return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "Invalid txn_id: '%.64s'", txn);
     if (!o->two_phase_commit)
         return tg_fail(r->msg, TG_INVALID,
@@ -153,6 +152,7 @@ static int read_format(const struct reader *r)
                    {"mysql_text", LOAD_CSV, 0, CSV_MYSQL},
                    {"postgres_text", LOAD_CSV, 0, CSV_POSTGRES},
                    {"arrow", LOAD_ARROW, 0, CSV_DORIS},
+                   {"parquet", LOAD_ARROW, 0, CSV_DORIS},
                    {"json", LOAD_JSON, 0, CSV_DORIS}};
     struct load_options *o = r->options;
     const char *value = header(r, "format");
@@ -162,13 +162,14 @@ static int read_format(const struct reader *r)
     for (size_t i = 0; i < sizeof FORMATS / sizeof FORMATS[0]; i++) {
         if (strcasecmp(FORMATS[i].name, value) == 0) {
             o->format = FORMATS[i].format;
+            o->is_parquet = strcasecmp(value, "parquet") == 0;
             o->skip_lines = FORMATS[i].skip;
             o->named_header = FORMATS[i].skip > 0;
             o->dialect = FORMATS[i].dialect;
             return 0;
         }
     }
-    bool columnar = strcasecmp(value, "parquet") == 0 || strcasecmp(value, "orc") == 0;
+    bool columnar = strcasecmp(value, "orc") == 0;
     return tg_fail(r->msg, TG_INVALID, DORIS_INTERNAL "unknown data format, format=%.64s%s", value,
                    columnar ? "; convert the file with pyarrow and send it with format: arrow"
                             : "");

@@ -40,6 +40,7 @@ struct load_options {
     char label[LABEL_BYTES]; /* from the header, else default_label; may be "" with txn_id */
     char comment[LOAD_COMMENT_MAX];
     enum load_format format;
+    bool is_parquet; /* with LOAD_ARROW: a converter makes the stream from each file */
     enum load_compression compression;
     bool framed; /* see frame.h; set by the source, not by a header */
     uint64_t timeout_ms;
@@ -51,6 +52,9 @@ struct load_options {
     struct load_intent intent; /* borrows `partitions` */
     double max_filter_ratio;
     bool strict_mode;
+    bool zero_is_auto; /* a 0 in an AUTO_INCREMENT column gets a value; not a header */
+    bool is_sql;       /* integers are rounded, and declared lengths hold; not a header */
+    const struct auto_own *own_keys; /* of its SQL transaction, or NULL; borrowed; not a header */
     bool report_conversions;
     bool has_zone; /* from a header */
     struct time_zone zone;

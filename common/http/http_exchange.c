@@ -14,6 +14,11 @@ const struct http_request *http_exchange_request(const struct http_exchange *exc
     return &exchange->head.request;
 }
 
+struct loop *http_exchange_loop(const struct http_exchange *exchange)
+{
+    return exchange->connection->server->loop;
+}
+
 void http_exchange_on_close(struct http_exchange *exchange, void (*on_close)(void *data),
                             void *data)
 {

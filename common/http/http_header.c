@@ -54,6 +54,10 @@ int http_head_scan(struct http_head_scan *scan, const uint8_t *bytes, size_t len
         } else if (!scan->first_line_done &&
                    at >= HTTP_TARGET_BYTES_MAX + HTTP_REQUEST_LINE_OVERHEAD) {
             return http_head_scan_fail(scan, TG_TOO_LARGE, 414, "request target too long");
+        } else if (scan->first_line_done) {
+            while (at + 1 < limit && bytes[at + 1] >= ' ' && bytes[at + 1] < 0x7f)
+                at++; /* none of the checks above applies to the rest of a line's text */
+            scan->at = at;
         }
     }
     if (scan->at >= HTTP_HEAD_BYTES_MAX)

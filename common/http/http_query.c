@@ -2,13 +2,13 @@
 /* Strict parsing of a query string. */
 #include "common/http/http_query.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/http/http_server.h"
 
@@ -58,12 +58,9 @@ bool http_query_text(struct http_query *query, const char *name, char *out, size
 uint64_t http_query_parse_uint(struct http_query *query, const char *name, const char *text,
                                uint64_t min, uint64_t max)
 {
-    char *end;
+    uint64_t value;
 
-    errno = 0;
-    uint64_t value = strtoull(text, &end, 10);
-    if (text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0 && value >= min &&
-        value <= max)
+    if (ascii_parse_uint(text, min, max, &value))
         return value;
     http_query_fail(query, "invalid %s '%s'; expected an integer in %" PRIu64 "..%" PRIu64, name,
                     text, min, max);
@@ -81,8 +78,9 @@ uint64_t http_query_uint(struct http_query *query, const char *name, uint64_t mi
     return query->err == 0 ? value : fallback;
 }
 
-const char *http_query_choice(struct http_query *query, const char *name,
-                              const char *const *choices)
+/* Returns the entry of the NULL-terminated `choices` that matches, ignoring case, or NULL. */
+static const char *http_query_choice(struct http_query *query, const char *name,
+                                     const char *const *choices)
 {
     char text[WORD_BYTES];
 

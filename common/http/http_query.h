@@ -30,9 +30,6 @@ bool http_query_text(struct http_query *query, const char *name, char *out, size
 uint64_t http_query_uint(struct http_query *query, const char *name, uint64_t min, uint64_t max,
                          uint64_t fallback);
 bool http_query_bool(struct http_query *query, const char *name, bool fallback);
-/* Returns the entry of the NULL-terminated `choices` that matches, ignoring case, or NULL. */
-const char *http_query_choice(struct http_query *query, const char *name,
-                              const char *const *choices);
 
 /* Parses text from elsewhere, such as a path segment, as a decimal number. Returns 0 on error. */
 uint64_t http_query_parse_uint(struct http_query *query, const char *name, const char *text,

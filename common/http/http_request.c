@@ -10,10 +10,16 @@
 
 enum { HTTP_QUERY_NAME_BYTES = 128 };
 
+/* Most lookups are for absent headers, and end at the first byte. */
+static bool has_name(const struct http_header *header, const char *name)
+{
+    return header->name[0] == name[0] && strcmp(header->name, name) == 0;
+}
+
 const char *http_request_raw_header(const struct http_request *request, const char *name)
 {
     for (size_t i = 0; i < request->header_count; i++)
-        if (strcmp(request->headers[i].name, name) == 0)
+        if (has_name(&request->headers[i], name))
             return request->headers[i].value;
     return NULL;
 }
@@ -50,7 +56,7 @@ static bool has_conflicting_values(const struct http_request *request, const cha
 {
     const char *first = NULL;
     for (size_t i = 0; i < request->header_count; i++) {
-        if (strcmp(request->headers[i].name, name) != 0)
+        if (!has_name(&request->headers[i], name))
             continue;
         if (first != NULL && strcmp(request->headers[i].value, first) != 0)
             return true;

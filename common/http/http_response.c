@@ -4,6 +4,8 @@
 
 #include <stdio.h>
 
+#include "common/base/ascii.h"
+
 static const struct {
     int status;
     const char *text;
@@ -46,7 +48,7 @@ static const struct {
     {507, "Insufficient Storage"},
 };
 
-const char *http_status_text(int status)
+static const char *http_status_text(int status)
 {
     for (size_t i = 0; i < sizeof http_statuses / sizeof http_statuses[0]; i++)
         if (http_statuses[i].status == status)
@@ -87,10 +89,13 @@ void http_response_write_head(struct buf *out, const struct http_response_head *
         buf_append_str(out, response->content_type);
         buf_append_str(out, "\r\n");
     }
-    if (response->framing == HTTP_RESPONSE_LENGTH)
-        buf_printf(out, "Content-Length: %zu\r\n", response->length);
-    else if (response->framing == HTTP_RESPONSE_CHUNKED)
+    if (response->framing == HTTP_RESPONSE_LENGTH) {
+        buf_append_str(out, "Content-Length: ");
+        ascii_append_uint(response->length, out);
+        buf_append_str(out, "\r\n");
+    } else if (response->framing == HTTP_RESPONSE_CHUNKED) {
         buf_append_str(out, "Transfer-Encoding: chunked\r\n");
+    }
     buf_append_str(out,
                    response->keep_alive ? "Connection: keep-alive\r\n" : "Connection: close\r\n");
     if (response->status == 401) /* required by RFC 9110 section 15.5.2 */

@@ -26,7 +26,6 @@ struct http_response_head {
     time_t now;
 };
 
-const char *http_status_text(int status);
 void http_response_write_head(struct buf *out, const struct http_response_head *response);
 void http_response_write_chunk_size(struct buf *out, size_t len);
 

@@ -33,7 +33,7 @@ struct http_route {
     uint32_t need; /* for the gate; see common/access/users.h */
 };
 
-/* Returns true if the request may reach the route's handler, and responds otherwise. The connection is
+/* Returns true if the request may reach the route's handler, and otherwise responds, now or later. The connection is
  * anonymous until the gate sets params->user, or a request meets no gate. */
 typedef bool http_gate(void *ctx, struct http_exchange *exchange, const struct http_route *route,
                        struct http_params *params);

@@ -147,6 +147,7 @@ void http_server_close(struct http_server *server, uint64_t grace_ms, void (*clo
 size_t http_server_connections(const struct http_server *server);
 
 const struct http_request *http_exchange_request(const struct http_exchange *exchange);
+struct loop *http_exchange_loop(const struct http_exchange *exchange);
 /* Sets the callback that runs exactly once when the exchange ends, even if the connection is
  * lost. */
 void http_exchange_on_close(struct http_exchange *exchange, void (*on_close)(void *data),

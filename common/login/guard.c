@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The only place where a password is checked. */
+/* The only place where a password is checked.
+ *
+ * A salted hash is too slow to check for each request, so a login only looks at what guard_hash has found out.
+ * A wrong password needs that work even if the right one is known: an unknown user must take as long. */
 #include "common/login/guard.h"
 
 #include <inttypes.h>
 #include <pthread.h>
 #include <sodium.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,15 +20,28 @@
 #include "common/net/log_throttle.h"
 #include "common/proto/msg_query.h"
 
+enum { MISSES_MAX = 256 };
+
+struct known_password {
+    bool is_set;
+    struct password_digest digest;
+};
+
 struct guard {
     struct clock *clock;
     struct user root;
     uint8_t hash_key[crypto_shorthash_KEYBYTES];
     struct metric *failures, *throttled;
     struct process_list processes;
+    struct hash_wait *hash_waits;
 
     pthread_mutex_t lock; /* for the following */
     struct users users;
+    uint32_t salted_count;                          /* of the users */
+    struct known_password *known;                   /* parallel to them */
+    uint8_t unknown_key[crypto_shorthash_KEYBYTES]; /* from the oldest one's salted hash */
+    uint64_t misses[MISSES_MAX]; /* a ring of the last wrong passwords; see miss_key */
+    uint64_t miss_count;
     uint64_t expires_ms;
     struct throttle throttle;
 };
@@ -57,6 +74,7 @@ void guard_close(struct guard *guard)
     if (guard == NULL)
         return;
     record_close(users_record, &guard->users);
+    free(guard->known);
     pthread_mutex_destroy(&guard->lock);
     free(guard);
 }
@@ -96,6 +114,150 @@ static uint64_t throttle_key(const struct guard *guard, const struct attempt *at
     return keyed_hash(guard, parts, sizeof parts);
 }
 
+/* ---- Salted hashes ---- */
+
+/* Anyone can learn the result for any unknown name. Its key is the same on all nodes and after a restart, so that
+ * asking twice tells nothing. It has a random salt in it, or the results would let a password be guessed offline. */
+static bool is_salted(const struct guard *guard, const char *name, const struct user *user)
+{
+    uint64_t hash;
+
+    crypto_shorthash((uint8_t *)&hash, (const uint8_t *)name, strlen(name), guard->unknown_key);
+    return user != NULL ? user->salted[0] != '\0'
+                        : (hash >> 32) * guard->users.count >> 32 < guard->salted_count;
+}
+
+/* NULL unless the user has a salted hash. */
+static struct known_password *known_of(const struct guard *guard, const struct user *user)
+{
+    return user != NULL && user->salted[0] != '\0' ? &guard->known[user - guard->users.list] : NULL;
+}
+
+static const char *salted_of(const struct user *user)
+{
+    return user != NULL ? user->salted : "";
+}
+
+static uint64_t miss_key(const struct guard *guard, const char *name, const char *salted,
+                         const char *password)
+{
+    const uint64_t parts[] = {keyed_hash(guard, name, strnlen(name, NAME_BYTES - 1)),
+                              keyed_hash(guard, salted, strlen(salted)),
+                              keyed_hash(guard, password, strnlen(password, PASSWORD_LENGTH_MAX))};
+
+    return keyed_hash(guard, parts, sizeof parts);
+}
+
+/* Returns 0, TG_DENIED or TG_INCOMPLETE. */
+static int recall(const struct guard *guard, const char *name, const struct user *user,
+                  const char *password)
+{
+    const struct known_password *known = known_of(guard, user);
+    const struct password_digest given = password_digest_of(password);
+
+    if (password[0] == '\0' || strlen(password) > PASSWORD_LENGTH_MAX || strlen(name) >= NAME_BYTES)
+        return TG_DENIED;
+    if (known != NULL && known->is_set && password_digest_equal(&given, &known->digest))
+        return 0;
+    const uint64_t key = miss_key(guard, name, salted_of(user), password);
+    for (size_t i = 0; i < MISSES_MAX; i++)
+        if (guard->misses[i] == key)
+            return TG_DENIED;
+    return TG_INCOMPLETE;
+}
+
+void guard_hash(struct guard *guard, const char *name, const char *password)
+{
+    char salted[PASSWORD_SALTED_BYTES];
+
+    pthread_mutex_lock(&guard->lock);
+    const struct user *user = users_find(&guard->users, name);
+    const bool is_known = recall(guard, name, user, password) != TG_INCOMPLETE;
+    snprintf(salted, sizeof salted, "%s", salted_of(user));
+    pthread_mutex_unlock(&guard->lock);
+    if (is_known)
+        return;
+    const bool matches = password_salted_matches(salted, password);
+
+    pthread_mutex_lock(&guard->lock);
+    user = users_find(&guard->users, name);
+    if (!matches)
+        guard->misses[guard->miss_count++ % MISSES_MAX] = miss_key(guard, name, salted, password);
+    else if (strcmp(salted_of(user), salted) == 0)
+        *known_of(guard, user) = (struct known_password){true, password_digest_of(password)};
+    pthread_mutex_unlock(&guard->lock);
+}
+
+struct hash_wait **guard_hash_waits(struct guard *guard)
+{
+    return &guard->hash_waits;
+}
+
+bool guard_is_salted(struct guard *guard, const char *name)
+{
+    const struct user *user;
+
+    pthread_mutex_lock(&guard->lock);
+    const bool salted = find_user(guard, name, &user, NULL) == 0 && is_salted(guard, name, user);
+    pthread_mutex_unlock(&guard->lock);
+    return salted;
+}
+
+/* A wrong response is a guess, but so is the right one before the password is known. They are therefore
+ * throttled apart from other guesses, and too many only turn off this path. */
+bool guard_login_cached(struct guard *guard, const char *name,
+                        const uint8_t nonce[PASSWORD_NONCE_BYTES], struct slice response,
+                        const char *peer, uint64_t *id)
+{
+    const uint64_t now_ms = clock_monotonic_ms(guard->clock);
+    const uint64_t key = throttle_key(guard, &(struct attempt){.user = name, .peer = peer});
+    const struct user *user;
+    bool passes = false;
+
+    pthread_mutex_lock(&guard->lock);
+    const struct known_password *known =
+        find_user(guard, name, &user, NULL) == 0 ? known_of(guard, user) : NULL;
+    if (known != NULL && known->is_set && throttle_wait_ms(&guard->throttle, key, now_ms) == 0 &&
+        throttle_wait_ms(&guard->throttle, ~key, now_ms) == 0) {
+        passes = password_digest_proves(&known->digest, nonce, response);
+        if (passes)
+            *id = user->id;
+        else
+            throttle_fail(&guard->throttle, ~key, true, random_u64(random_system()), now_ms);
+    }
+    pthread_mutex_unlock(&guard->lock);
+    return passes;
+}
+
+/* Keeps what is known about the hashes that stay. */
+static void replace_users(struct guard *guard, struct users *users)
+{
+    struct known_password *known = tg_must_calloc(users->count + 1, sizeof *known);
+    const struct user *oldest = NULL;
+
+    guard->salted_count = 0;
+    for (uint32_t i = 0; i < users->count; i++) {
+        const struct user *user = &users->list[i], *old = users_find(&guard->users, user->name);
+
+        if (user->salted[0] == '\0')
+            continue;
+        guard->salted_count++;
+        if (strcmp(salted_of(old), user->salted) == 0)
+            known[i] = *known_of(guard, old);
+        if (oldest == NULL || user->id < oldest->id)
+            oldest = user;
+    }
+    crypto_generichash(guard->unknown_key, sizeof guard->unknown_key,
+                       (const uint8_t *)salted_of(oldest), strlen(salted_of(oldest)), NULL, 0);
+    free(guard->known);
+    guard->known = known;
+    record_close(users_record, &guard->users);
+    guard->users = *users;
+    *users = (struct users){0};
+}
+
+/* ---- Logins ---- */
+
 /* An unknown user gets the same work and the same responses as a wrong password. */
 static int verify(struct guard *guard, struct attempt *attempt, const struct user *user,
                   struct tg_errmsg *msg)
@@ -112,7 +274,15 @@ static int verify(struct guard *guard, struct attempt *attempt, const struct use
     const struct password_hash given =
         attempt->nonce != NULL ? password_hash_of_response(&stored, attempt->nonce, attempt->secret)
                                : password_hash_of((const char *)attempt->secret.data);
-    if (password_hash_equal(&given, &stored) && user != NULL) {
+    int err = password_hash_equal(&given, &stored) ? 0 : TG_DENIED;
+    if (is_salted(guard, attempt->user, user))
+        err = attempt->nonce != NULL
+                  ? TG_DENIED
+                  : recall(guard, attempt->user, user, (const char *)attempt->secret.data);
+    if (err == TG_INCOMPLETE)
+        return tg_fail(msg, err, "the password of user '%s' has not been checked yet; retry",
+                       attempt->user);
+    if (err == 0 && user != NULL) {
         attempt->id = user->id;
         return 0;
     }
@@ -148,8 +318,19 @@ static int log_in(struct guard *guard, struct attempt *attempt, struct tg_errmsg
 int guard_login(struct guard *guard, const char *user, const char *password, const char *peer,
                 struct tg_errmsg *msg)
 {
-    return log_in(
-        guard, &(struct attempt){.user = user, .peer = peer, .secret = slice_str(password)}, msg);
+    uint64_t id;
+
+    return guard_login_id(guard, user, password, peer, &id, msg);
+}
+
+int guard_login_id(struct guard *guard, const char *user, const char *password, const char *peer,
+                   uint64_t *id, struct tg_errmsg *msg)
+{
+    struct attempt attempt = {.user = user, .peer = peer, .secret = slice_str(password)};
+    int err = log_in(guard, &attempt, msg);
+
+    *id = attempt.id;
+    return err;
 }
 
 int guard_login_mysql(struct guard *guard, const char *user,
@@ -222,11 +403,8 @@ uint64_t guard_confirm(struct guard *guard, struct users *users, uint64_t asked_
     if (users != NULL && users->version < guard->users.version && !has_expired(guard)) {
         record_close(users_record, users);
     } else {
-        if (users != NULL) {
-            record_close(users_record, &guard->users);
-            guard->users = *users;
-            *users = (struct users){0};
-        }
+        if (users != NULL)
+            replace_users(guard, users);
         guard->expires_ms = asked_ms + USERS_LEASE_MS;
     }
     const uint64_t version = guard->users.version;

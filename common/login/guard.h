@@ -3,6 +3,7 @@
  * table of users. Thread-safe; no function waits for I/O.
  *
  * The checks return 0 or:
+ *   TG_INCOMPLETE  only from a login with a password: call guard_hash() and repeat it; see hash_queue.h
  *   TG_DENIED   unknown user or wrong password
  *   TG_LIMIT    too many failed logins; the password was not looked at
  *   TG_REFUSED  a privilege is missing
@@ -15,6 +16,7 @@
 #include "common/login/process_list.h"
 
 struct guard;
+struct hash_wait;
 
 /* root_password may be a hash in MySQL's notation. Never returns NULL. */
 struct guard *guard_open(const char *root_password, struct clock *clock);
@@ -23,10 +25,24 @@ void guard_close(struct guard *guard); /* accepts NULL */
 /* peer is the client's IP address. */
 int guard_login(struct guard *guard, const char *user, const char *password, const char *peer,
                 struct tg_errmsg *msg);
-/* The same for mysql_native_password. Sets *id for guard_check_session(). */
+/* The same. This and the next two set *id for guard_check_session(). */
+int guard_login_id(struct guard *guard, const char *user, const char *password, const char *peer,
+                   uint64_t *id, struct tg_errmsg *msg);
+/* The fast path of caching_sha2_password. False says only that the password itself is needed. */
+bool guard_login_cached(struct guard *guard, const char *user,
+                        const uint8_t nonce[PASSWORD_NONCE_BYTES], struct slice response,
+                        const char *peer, uint64_t *id);
+/* For mysql_native_password. */
 int guard_login_mysql(struct guard *guard, const char *user,
                       const uint8_t nonce[PASSWORD_NONCE_BYTES], struct slice response,
                       const char *peer, uint64_t *id, struct tg_errmsg *msg);
+/* Whether the user has a salted hash. Unknown names have one as often as users do. */
+bool guard_is_salted(struct guard *guard, const char *user);
+/* Checks a password against a salted hash, and remembers the result. Slow, unless it is
+ * known already. */
+void guard_hash(struct guard *guard, const char *user, const char *password);
+/* The list of hash_queue.c, which is not thread-safe. */
+struct hash_wait **guard_hash_waits(struct guard *guard);
 /* Checks that a user who logged in earlier has not been dropped since. */
 int guard_check_session(struct guard *guard, const char *user, uint64_t id, struct tg_errmsg *msg);
 /* See users_check(). */

@@ -4,12 +4,16 @@
 
 #include <arpa/inet.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "common/base/address.h"
+#include "common/base/ascii.h"
+#include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/http/http_relay.h"
+#include "common/login/hash_queue.h"
 #include "common/login/throttle.h"
 #include "common/net/auth.h"
 #include "common/proto/msg_read.h"
@@ -116,7 +120,7 @@ static int check_host(const struct http_login *login, const struct http_request 
     if (host == NULL || request->secure)
         return 0;
     const size_t len = strcspn(host, ":");
-    snprintf(name, sizeof name, "%.*s", (int)len, host);
+    ascii_copy(name, sizeof name, slice_of(host, len));
     if (len < sizeof name && (!is_public_name(name) || has_name(login->host, name) ||
                               has_name(login->allowed_hosts, name)))
         return 0;
@@ -140,7 +144,12 @@ int http_login_check(const struct http_login *login, const struct http_request *
 
     if (need == NEED_NOTHING)
         return 0;
-    int err = auth_parse_basic(http_request_header(request, "authorization"), &basic, msg);
+    const char *header = http_request_header(request, "authorization");
+    /* Only Iceberg clients need Bearer. Elsewhere the scheme stays free for real tokens. */
+    if (header != NULL && strncasecmp(header, "Bearer", 6) == 0 &&
+        strncmp(request->path, "/iceberg/", 9) != 0)
+        header = NULL;
+    int err = auth_parse_basic(header, &basic, msg);
     if (err == 0)
         err = guard_login(login->guard, basic.user, basic.password,
                           http_login_client(login, request), msg);
@@ -156,6 +165,45 @@ int http_login_check(const struct http_login *login, const struct http_request *
         read_bound_take_suffix(table, &(struct read_bound){0});
     return guard_check(login->guard, basic.user, need & ~(uint32_t)VERSIONED,
                        http_param(params, "{db}"), table, msg);
+}
+
+struct deferred {
+    struct hash_wait *wait;
+    struct http_exchange *exchange;
+    void (*handle)(void *ctx, struct http_exchange *exchange);
+    void *ctx;
+};
+
+static void on_hashed(void *data)
+{
+    const struct deferred deferred = *(struct deferred *)data;
+
+    free(data);
+    http_exchange_on_close(deferred.exchange, NULL, NULL);
+    deferred.handle(deferred.ctx, deferred.exchange);
+}
+
+static void on_abandoned(void *data)
+{
+    struct deferred *deferred = data;
+
+    hash_queue_cancel(deferred->wait);
+    free(deferred);
+}
+
+void http_login_defer(const struct http_login *login, struct http_exchange *exchange,
+                      void (*handle)(void *ctx, struct http_exchange *exchange), void *ctx)
+{
+    const struct http_request *request = http_exchange_request(exchange);
+    struct deferred *deferred = tg_must_malloc(sizeof *deferred);
+    struct auth_basic basic;
+
+    TG_CHECK(auth_parse_basic(http_request_header(request, "authorization"), &basic, NULL) == 0);
+    *deferred = (struct deferred){.exchange = exchange, .handle = handle, .ctx = ctx};
+    deferred->wait =
+        hash_queue_add(login->guard, http_exchange_loop(exchange), basic.user, basic.password,
+                       http_login_client(login, request), on_hashed, deferred);
+    http_exchange_on_close(exchange, on_abandoned, deferred);
 }
 
 void http_login_refuse(struct http_exchange *exchange, int err, const char *message)

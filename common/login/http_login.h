@@ -22,6 +22,11 @@ struct http_login {
 int http_login_check(const struct http_login *login, const struct http_request *request,
                      uint32_t need, struct http_params *params, struct tg_errmsg *msg);
 
+/* After TG_INCOMPLETE: calls `handle` with the request again once its password has been checked. The
+ * exchange's on_close must be unused. */
+void http_login_defer(const struct http_login *login, struct http_exchange *exchange,
+                      void (*handle)(void *ctx, struct http_exchange *exchange), void *ctx);
+
 /* The client's IP address, also behind a trusted proxy. Points into the request. */
 const char *http_login_client(const struct http_login *login, const struct http_request *request);
 

@@ -25,7 +25,8 @@ static int auth_no_basic(struct tg_errmsg *msg)
 int auth_parse_basic(const char *header, struct auth_basic *basic, struct tg_errmsg *msg)
 {
     memset(basic, 0, sizeof *basic);
-    if (header == NULL || strncasecmp(header, "Basic ", 6) != 0)
+    if (header == NULL ||
+        (strncasecmp(header, "Basic ", 6) != 0 && strncasecmp(header, "Bearer ", 7) != 0))
         return auth_no_basic(msg);
     const char *encoded = header + 6;
     encoded += strspn(encoded, " ");

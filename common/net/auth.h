@@ -15,7 +15,8 @@ struct auth_basic {
     char password[AUTH_PASSWORD_BYTES];
 };
 
-/* Parses an Authorization value, which may be NULL. On failure returns TG_DENIED with Doris's
+/* Parses an Authorization value, which may be NULL. The token of the scheme Bearer, which is all that some
+ * Iceberg clients can send, is read like the credentials of Basic. On failure returns TG_DENIED with Doris's
  * message, AUTH_NO_BASIC. */
 #define AUTH_NO_BASIC "no valid Basic authorization"
 int auth_parse_basic(const char *header, struct auth_basic *basic, struct tg_errmsg *msg);

@@ -11,7 +11,9 @@
 
 enum { RESERVED_FDS = 384 };
 
-struct connection_limits fd_limit_fit(struct connection_limits wanted, uint64_t open_files)
+/* Reduces `wanted` so that, out of open_files descriptors, enough remain for storage, outbound
+ * links and 503 responses. No limit is reduced to 0. */
+static struct connection_limits fd_limit_fit(struct connection_limits wanted, uint64_t open_files)
 {
     uint64_t per_http = 1 + wanted.relays;
     uint64_t available = MAX(open_files - MIN(RESERVED_FDS, open_files * 3 / 4), 4);

@@ -13,9 +13,6 @@ struct connection_limits {
     bool relays;    /* each HTTP connection may open a second one */
 };
 
-/* Reduces `wanted` so that, out of open_files descriptors, enough remain for storage, outbound
- * links and 503 responses. No limit is reduced to 0. */
-struct connection_limits fd_limit_fit(struct connection_limits wanted, uint64_t open_files);
 /* Raises the soft RLIMIT_NOFILE to the hard limit and fits `wanted` to it, logging a warning if
  * it had to be reduced. Call once at startup. */
 struct connection_limits fd_limit_apply(struct connection_limits wanted);

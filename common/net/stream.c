@@ -208,6 +208,13 @@ size_t stream_unsent(const struct stream *stream)
            (stream->tls != NULL ? stream->tls->unencrypted : 0);
 }
 
+void stream_describe_tls(const struct stream *stream, const char **cipher, const char **protocol)
+{
+    *cipher = *protocol = "";
+    if (stream->tls != NULL && stream->tls->session.established)
+        tls_session_describe(&stream->tls->session, cipher, protocol);
+}
+
 size_t stream_buffered(const struct stream *stream)
 {
     /* An estimate, because OpenSSL's allocator is global. */

@@ -63,6 +63,8 @@ int stream_write_now(struct stream *stream, uv_buf_t *bufs, unsigned count);
 size_t stream_unsent(const struct stream *stream);
 /* Bytes of ciphertext and TLS state that the stream holds. */
 size_t stream_buffered(const struct stream *stream);
+/* The names of the cipher and the protocol version, as static strings; "" without TLS. */
+void stream_describe_tls(const struct stream *stream, const char **cipher, const char **protocol);
 /* Ends the output; input continues. No write may be pending. */
 void stream_shutdown(struct stream *stream);
 /* Describes a status of this stream. Valid until on_closed. */

@@ -173,3 +173,10 @@ void tls_session_end(struct tls_session *session)
     if (!session->failed && (SSL_get_shutdown(session->ssl) & SSL_SENT_SHUTDOWN) == 0)
         SSL_shutdown(session->ssl);
 }
+
+void tls_session_describe(const struct tls_session *session, const char **cipher,
+                          const char **protocol)
+{
+    *cipher = SSL_get_cipher_name(session->ssl);
+    *protocol = SSL_get_version(session->ssl);
+}

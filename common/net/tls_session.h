@@ -37,6 +37,9 @@ void tls_session_fail(struct tls_session *session, const char *reason);
 
 /* The rest need an established session, and do nothing after a failure. */
 
+/* Static strings. */
+void tls_session_describe(const struct tls_session *session, const char **cipher,
+                          const char **protocol);
 /* Decrypts up to cap bytes. Returns fewer only if the input is used up, has ended or is invalid. */
 size_t tls_session_read(struct tls_session *session, uint8_t *bytes, size_t cap);
 void tls_session_write(struct tls_session *session, const void *bytes, size_t len);

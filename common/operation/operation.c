@@ -2,7 +2,6 @@
 /* The table of operations, and the checks of their parameters. */
 #include "common/operation/operation.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -61,16 +60,6 @@ void op_args_init(struct op_args *args, const struct operation *op, enum op_synt
         args->values[i].number = op->parameters[i].fallback;
 }
 
-static bool parse_number(const struct op_parameter *p, struct op_value *value)
-{
-    char *end;
-
-    errno = 0;
-    value->number = strtoull(value->text, &end, 10);
-    return value->text[0] >= '0' && value->text[0] <= '9' && *end == '\0' && errno == 0 &&
-           value->number >= p->min && value->number <= p->max;
-}
-
 static bool parse_choice(const char *choices, struct op_value *value)
 {
     value->number = 0;
@@ -109,7 +98,7 @@ int op_args_set(struct op_args *args, const struct op_parameter *p, const char *
     TG_CHECK(len < sizeof value->text);
     memcpy(value->text, text, len + 1);
     value->given = true;
-    if (p->type == OP_NUMBER && !parse_number(p, value))
+    if (p->type == OP_NUMBER && !ascii_parse_uint(value->text, p->min, p->max, &value->number))
         return tg_fail(msg, TG_INVALID,
                        "invalid %s '%s'; expected an integer in %" PRIu64 "..%" PRIu64, name, text,
                        p->min, p->max);

@@ -92,6 +92,14 @@ void result_printf(struct result *out, const char *format, ...)
     result_text(out, text);
 }
 
+void result_cell(struct result *out, const char *text)
+{
+    if (text != NULL && out->types[out->next] == RESULT_NUMBER)
+        append(out, true, slice_str(text));
+    else
+        result_text(out, text);
+}
+
 void result_uint(struct result *out, uint64_t number)
 {
     char text[NUMBER_BYTES];

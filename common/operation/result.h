@@ -10,7 +10,7 @@
 
 #include "common/base/json.h"
 
-enum { RESULT_COLUMNS_MAX = 32 };
+enum { RESULT_COLUMNS_MAX = 40 };
 
 enum result_type { RESULT_TEXT, RESULT_NUMBER, RESULT_JSON /* a JSON value; text in SQL */ };
 
@@ -44,6 +44,7 @@ void result_printf(struct result *out, const char *format, ...)
 void result_uint(struct result *out, uint64_t number);
 void result_int(struct result *out, int64_t number);
 void result_uint_if(struct result *out, bool present, uint64_t number); /* else NULL */
+void result_cell(struct result *out, const char *text); /* of any type, as text; may be NULL */
 /* NULL for "" and for 0. */
 void result_text_or_null(struct result *out, const char *text);
 void result_uint_or_null(struct result *out, uint64_t number);
@@ -78,5 +79,12 @@ int result_print_objects(struct slice result, const char *list, size_t max, stru
 /* The inverse of result_print, for the replies of a 0.1.0 leader, which has no other form. Returns 0,
  * TG_SYNTAX, TG_CORRUPT or TG_NOMEM. */
 int result_parse(struct slice json, struct buf *result);
+
+/* A cell of a result without columns names a clause that has no effect, unless it is a whole sentence.
+ * Returns what to show after it and a space, or "". */
+static inline const char *result_note_remark(struct slice note)
+{
+    return note.len > 0 && note.data[note.len - 1] == '.' ? "" : "has no effect";
+}
 
 #endif

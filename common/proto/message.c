@@ -13,11 +13,13 @@
 #include "common/proto/msg_read.h"
 #include "common/proto/msg_register.h"
 #include "common/proto/msg_replicate.h"
+#include "common/proto/msg_reserve.h"
 #include "common/proto/msg_revert.h"
 #include "common/proto/msg_sql.h"
 #include "common/proto/msg_status.h"
 #include "common/proto/msg_task.h"
 #include "common/proto/msg_txn.h"
+#include "common/proto/msg_view.h"
 
 /* A record nested in a message. */
 #define PART_DEFINE(tag, FIELDS, ...) RECORD_DEFINE(tag, FIELDS, .skip_unknown = true, __VA_ARGS__)
@@ -142,6 +144,7 @@ static bool object_has_url(void *record)
 }
 
 PART_DEFINE(job_object, JOB_OBJECT_FIELDS, .validate = object_has_url);
+PART_DEFINE(export_tag, EXPORT_TAG_FIELDS, );
 MESSAGE_DEFINE(msg_task, MSG_TASK_FIELDS);
 MESSAGE_DEFINE(msg_task_reply, MSG_TASK_REPLY_FIELDS);
 
@@ -150,9 +153,13 @@ MESSAGE_DEFINE(msg_task_reply, MSG_TASK_REPLY_FIELDS);
 PART_DEFINE(users_poll, USERS_POLL_FIELDS);
 PART_DEFINE(requester, REQUESTER_FIELDS);
 PART_DEFINE(sql_variable, SQL_VARIABLE_FIELDS);
+PART_DEFINE(sql_transaction, SQL_TRANSACTION_FIELDS);
 PART_DEFINE(sql_session, SQL_SESSION_FIELDS);
 PART_DEFINE(sql_column, SQL_COLUMN_FIELDS);
+RECORD_DEFINE(view_def, VIEW_DEF_FIELDS, );
 MESSAGE_DEFINE(msg_sql_open, MSG_SQL_OPEN_FIELDS);
+MESSAGE_DEFINE(msg_sql_txn, MSG_SQL_TXN_FIELDS);
+MESSAGE_DEFINE(msg_close_time_reply, MSG_CLOSE_TIME_REPLY_FIELDS);
 MESSAGE_DEFINE(msg_sql_cursor, MSG_SQL_CURSOR_FIELDS);
 MESSAGE_DEFINE(msg_sql_reply, MSG_SQL_REPLY_FIELDS);
 
@@ -273,6 +280,8 @@ MESSAGE_DEFINE(msg_txn_begin_reply, MSG_TXN_BEGIN_REPLY_FIELDS,
                .validate = validate_txn_begin_reply);
 MESSAGE_DEFINE(msg_load_done, MSG_LOAD_DONE_FIELDS);
 MESSAGE_DEFINE(msg_txn_reply, MSG_TXN_REPLY_FIELDS);
+MESSAGE_DEFINE(msg_reserve, MSG_RESERVE_FIELDS);
+MESSAGE_DEFINE(msg_reserve_reply, MSG_RESERVE_REPLY_FIELDS);
 MESSAGE_DEFINE(msg_load_lease, MSG_LOAD_LEASE_FIELDS);
 MESSAGE_DEFINE(msg_load_lease_reply, MSG_LOAD_LEASE_REPLY_FIELDS);
 MESSAGE_DEFINE(msg_load, MSG_LOAD_FIELDS);

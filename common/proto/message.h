@@ -30,6 +30,8 @@ enum { MESSAGE_VERSION = 2 };
     X(TXN_2PC, 23, msg_txn_2pc_record, msg_txn_2pc_reply_record)                      \
     X(LOAD_LEASE, 24, msg_load_lease_record, msg_load_lease_reply_record)             \
     X(LOAD, 25, msg_load_record, msg_txn_reply_record)                                \
+    X(RESERVE, 88, msg_reserve_record, msg_reserve_reply_record)                      \
+    X(CLOSE_TIME, 81, NULL, msg_close_time_reply_record)                              \
     X(READ_DATABASE, 29, msg_read_point_record, msg_read_database_reply_record)       \
     X(READ_POINT, 30, msg_read_point_record, msg_read_point_reply_record)             \
     X(QUERY, 31, msg_query_record, msg_query_reply_record)                            \
@@ -42,7 +44,9 @@ enum { MESSAGE_VERSION = 2 };
     X(REVERT, 79, msg_revert_record, msg_revert_reply_record)                         \
     /* From any coordinator to a participant. */                                      \
     X(SQL_OPEN, 70, msg_sql_open_record, msg_sql_reply_record)                        \
+    X(SQL_TXN, 80, msg_sql_txn_record, NULL)                                          \
     X(SQL_FETCH, 71, msg_sql_cursor_record, msg_sql_reply_record)                     \
+    X(SQL_INPUT, 84, msg_sql_cursor_record, msg_sql_reply_record)                     \
     X(SQL_CLOSE, 72, msg_sql_cursor_record, NULL)                                     \
     X(LOAD_STATS, 75, NULL, msg_load_stats_reply_record)                              \
     X(LOAD_ERRORS, 76, NULL, msg_load_errors_reply_record)                            \

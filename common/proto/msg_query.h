@@ -18,6 +18,10 @@ enum query_kind {
     QUERY_INFORMATION_SCHEMA = 20, /* text: one of its tables; db, table: filters, "" matches all */
     QUERY_USERS =
         22, /* poll; the reply holds an encoded struct users, or nothing if it is unchanged */
+    QUERY_VIEW = 112, /* db, table; the response is a view_def. Since feature level 2. */
+    /* db, table, each of which may be ""; label: "tables" or "namespaces" to list those of db. The
+     * response is that of the Iceberg REST catalog. Since feature level 2. */
+    QUERY_ICEBERG = 120,
 /* db, table; text: the query string of the URL, or the body. */
 #define OPERATION(name, number, ...) QUERY_##name = number,
 #define RPC_OPERATION                OPERATION
@@ -50,6 +54,9 @@ enum {
     F(BOOL, wait)              /* for another version */
 RECORD_DECLARE(users_poll, USERS_POLL_FIELDS);
 
+/* In which form a statement describes a table (docs/reference/mysql.md). */
+enum query_dialect { DIALECT_DORIS, DIALECT_MYSQL, DIALECT_DUMP };
+
 #define MSG_QUERY_FIELDS(F)                                            \
     F(RANGE(enum query_kind, 1, QUERY_KIND_END - 1), kind)             \
     F(CHARS(NAME_BYTES), db)                                           \
@@ -62,7 +69,9 @@ RECORD_DECLARE(users_poll, USERS_POLL_FIELDS);
     F(UINT(uint64_t), request_lo)                                      \
     F(ADDED(RECORD(users_poll)), poll)                                 \
     F(ADDED(BOOL), wants_result) /* 0.1.0 neither sets nor heeds it */ \
-    F(ADDED(CHARS(CLIENT_ADDRESS_BYTES)), client)
+    F(ADDED(CHARS(CLIENT_ADDRESS_BYTES)), client)                      \
+    F(ADDED(RANGE(enum query_dialect, 0, DIALECT_DUMP)), dialect)      \
+    F(ADDED(CHARS(NAME_BYTES)), time_zone) /* of a statement's session, if it has set one */
 MESSAGE_DECLARE(msg_query, MSG_QUERY_FIELDS);
 
 /* data is a result (common/operation/result.h) only if that was wanted. Otherwise it is JSON for the

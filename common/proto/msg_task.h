@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_TASK: the leader starts, polls or stops a task of a load job on a participant. The response
+/* MSG_TASK: the leader starts, polls or stops a task of a job on a participant. The response
  * comes when the task ends, or with its progress after at most TASK_POLL_MS. */
 #ifndef TG_COMMON_PROTO_MSG_TASK_H
 #define TG_COMMON_PROTO_MSG_TASK_H
@@ -10,7 +10,9 @@
 enum {
     TASK_POLL_MS = 500,
     TASK_LEASE_MS = 10000, /* a task that is not polled for this long stops */
-    TASK_OBJECTS_MAX = 100000
+    TASK_OBJECTS_MAX = 100000,
+    TASK_TAGS_MAX = 512,
+    TASK_METADATA_BYTES_MAX = 7 * 1024 * 1024
 };
 
 enum task_action { TASK_PROBE, TASK_LOAD, TASK_POLL, TASK_STOP };
@@ -22,13 +24,19 @@ enum task_action { TASK_PROBE, TASK_LOAD, TASK_POLL, TASK_STOP };
     F(UINT(uint64_t), bytes)            /* 0 if unknown */
 RECORD_DECLARE(job_object, JOB_OBJECT_FIELDS);
 
+/* A savepoint. */
+#define EXPORT_TAG_FIELDS(F)   \
+    F(CHARS(NAME_BYTES), name) \
+    F(UINT(version_t), version)
+RECORD_DECLARE(export_tag, EXPORT_TAG_FIELDS);
+
 #define MSG_TASK_FIELDS(F)                                                             \
     F(RANGE(enum task_action, 0, TASK_STOP), action)                                   \
     F(UINT(uint64_t), id) /* random */                                                 \
     /* The rest is only for TASK_PROBE and TASK_LOAD. */                               \
     F(UINT(uint64_t), job)                                                             \
     F(UINT(uint64_t), generation) /* `source` is constant within one */                \
-    F(RANGE(enum load_job_kind, 0, BROKER_LOAD), kind)                                 \
+    F(RANGE(enum load_job_kind, 0, EXPORT_JOB), kind)                                  \
     F(CHARS(LABEL_BYTES), name)                                                        \
     F(CHARS(NAME_BYTES), owner)                                                        \
     F(CHARS(NAME_BYTES), db)                                                           \
@@ -44,7 +52,11 @@ RECORD_DECLARE(job_object, JOB_OBJECT_FIELDS);
     /* Broker Load. */                                                                 \
     F(UINT(txn_id), txn)                                                               \
     F(LIST(RECORD(job_object), object_count, TASK_OBJECTS_MAX), objects)               \
-    F(ADDED(BOOL), fixed_partitions) /* a probe needs offsets only for `cursors` */
+    F(ADDED(BOOL), fixed_partitions) /* a probe needs offsets only for `cursors` */    \
+    /* Export. */                                                                      \
+    F(ADDED(RECORD(job_export)), lake)                                                 \
+    F(ADDED(CHARS(NAME_BYTES)), cluster)                                               \
+    F(ADDED(LIST(RECORD(export_tag), tag_count, TASK_TAGS_MAX)), tags)
 MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
 
 enum task_outcome {
@@ -56,12 +68,17 @@ enum task_outcome {
 };
 
 /* Errors: TG_BUSY (not started) and TG_NOT_FOUND (no such task). */
-#define MSG_TASK_REPLY_FIELDS(F)                                                        \
-    F(RANGE(enum task_outcome, 0, TASK_FAILED), outcome)                                \
-    F(CHARS(TG_ERRMSG_MAX), error)                                                      \
-    F(RECORD(job_batch), batch) /* while it runs, only counts.bytes */                  \
-    F(UINT(uint32_t), loads)    /* that it added to the transaction of a Broker Load */ \
-    F(LIST(RECORD(job_object), object_count, TASK_OBJECTS_MAX), objects)
+#define MSG_TASK_REPLY_FIELDS(F)                                                            \
+    F(RANGE(enum task_outcome, 0, TASK_FAILED), outcome)                                    \
+    F(CHARS(TG_ERRMSG_MAX), error)                                                          \
+    F(RECORD(job_batch), batch) /* while it runs, only counts.bytes */                      \
+    F(UINT(uint32_t), loads)    /* that it added to the transaction of a Broker Load */     \
+    F(LIST(RECORD(job_object), object_count, TASK_OBJECTS_MAX), objects)                    \
+    /* Export. */                                                                           \
+    F(ADDED(RECORD(export_progress)), exported) /* also after an error */                   \
+    F(ADDED(UINT(uint64_t)), due_in_ms)         /* until a snapshot expires; 0 for never */ \
+    F(ADDED(BUF(JOB_URL_BYTES_MAX)), metadata_url)                                          \
+    F(ADDED(BUF(TASK_METADATA_BYTES_MAX)), metadata)
 MESSAGE_DECLARE(msg_task_reply, MSG_TASK_REPLY_FIELDS);
 
 #endif

@@ -201,7 +201,10 @@ MESSAGE_DECLARE(msg_load_failed, MSG_LOAD_FAILED_FIELDS);
     F(CHARS(NAME_BYTES), user)                                                       \
     F(UINT(uint64_t), timeout_ms)                 /* for begin; 0 for the default */ \
     F(UINT(uint64_t), wait_visible_ms)            /* for commit */                   \
-    F(ADDED(RECORD(commit_condition)), condition) /* for commit */
+    F(ADDED(RECORD(commit_condition)), condition) /* for commit */                   \
+    /* For begin: a participant without which it cannot commit, or 0. */             \
+    F(ADDED(UINT(node_id)), node)                                                    \
+    F(ADDED(UINT(uint64_t)), epoch)
 MESSAGE_DECLARE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
 
 #define MSG_TXN_2PC_REPLY_FIELDS(F)                                 \

@@ -64,10 +64,10 @@ OPERATION(TIMELINE, 6, step, op_timeline, .level = 1, .need = NEED_ANY,
     .parameters = {
         {"from", "SINCE", .type = OP_TIME},
         {"to", "UNTIL", OP_TIME, .fallback = UINT64_MAX},
-        /* Apache Hudi's names, including actions that never occur here, and revert. */
+        /* Apache Hudi's names, including actions that never occur here, and our own. */
         {"action", "ACTION", OP_CHOICE,
          .choices = "commit, deltacommit, rollback, clean, savepoint, restore, compaction, "
-                    "logcompaction, clustering, replacecommit, indexing, archive, revert"},
+                    "logcompaction, clustering, replacecommit, indexing, archive, revert, export"},
         {"state", "STATE", OP_CHOICE, .choices = "REQUESTED, INFLIGHT, COMPLETED"},
         {"label", "LABEL", OP_TEXT, .max = 255},
         {"limit", "LIMIT", OP_NUMBER, .min = 1, .max = QUERY_ROWS_MAX, .fallback = 100},
@@ -404,6 +404,9 @@ OPERATION(CLUSTER_BACKUP, 100, step, op_backup_cluster, .level = 2, .need = PRIV
 OPERATION(JOB_IMPORT, 101, step, op_import_job, .level = 2, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/{db}/_job", .takes_body = true)
 
+OPERATION(VIEW_IMPORT, 110, step, op_import_view, .level = 2, .need = PRIV_CREATE,
+    .method = "POST", .path = "/api/{db}/_view", .takes_body = true)
+
 OPERATION(CLUSTER_RESTORE, 102, step, op_finish_restore, .level = 2, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/_finish_restore", .takes_body = true)
 
@@ -434,7 +437,8 @@ OPERATION(SHOW_FRONTENDS, 29, lister, op_show_frontends, .level = 1, .need = NEE
         {"EditLogPort", NULL, RESULT_NUMBER}, {"HttpPort", NULL, RESULT_NUMBER},
         {"QueryPort", NULL, RESULT_NUMBER}, {"RpcPort", NULL, RESULT_NUMBER},
         {"ArrowFlightSqlPort", NULL, RESULT_NUMBER}, {"Role", NULL, RESULT_TEXT},
-        {"IsMaster", NULL, RESULT_TEXT}, {"Alive", NULL, RESULT_TEXT}})
+        {"IsMaster", NULL, RESULT_TEXT}, {"Alive", NULL, RESULT_TEXT},
+        {"Version", NULL, RESULT_TEXT}})
 
 OPERATION(SHOW_PARTITIONS, 30, lister, op_show_partitions, .level = 1, .need = NEED_ANY,
     .sql = {.keywords = "SHOW PARTITIONS", .operands = "FROM {table}"},
@@ -445,12 +449,17 @@ OPERATION(SHOW_PARTITIONS, 30, lister, op_show_partitions, .level = 1, .need = N
         {"RowCount", NULL, RESULT_NUMBER}})
 
 OPERATION(SHOW_CREATE_DB, 31, lister, op_show_create_database, .level = 1, .need = NEED_ANY,
-    .sql = {"SHOW CREATE DATABASE", "{db}", "SHOW CREATE SCHEMA"},
+    .sql = {"SHOW CREATE DATABASE", "[if_not_exists] {db}", "SHOW CREATE SCHEMA"},
+    .parameters = {{"if_not_exists", "IF NOT EXISTS", .type = OP_SWITCH}},
     .columns = {{"Database", NULL, RESULT_TEXT}, {"Create Database", NULL, RESULT_TEXT}})
 
 OPERATION(SHOW_CREATE_TABLE, 32, lister, op_show_create_table, .level = 1, .need = NEED_ANY,
     .sql = {.keywords = "SHOW CREATE TABLE", .operands = "{table}"},
     .columns = {{"Table", NULL, RESULT_TEXT}, {"Create Table", NULL, RESULT_TEXT}})
+
+OPERATION(SHOW_CREATE_VIEW, 111, lister, op_show_create_view, .level = 2, .need = NEED_ANY,
+    .sql = {.keywords = "SHOW CREATE VIEW", .operands = "{table}"},
+    .columns = {{"View", NULL, RESULT_TEXT}, {"Create View", NULL, RESULT_TEXT}})
 
 OPERATION(DESCRIBE, 33, lister, op_describe, .level = 1, .need = NEED_ANY,
     .sql = {.keywords = "DESCRIBE", .operands = "{table}", .synonym = "DESC"},

@@ -102,7 +102,6 @@ void rpc_client_set_fail_fast(struct rpc_client *client, uint64_t fail_fast_ms);
  * that the next call resolves again. Done automatically on TG_FENCED and TG_NOT_LEADER. */
 void rpc_client_reresolve(struct rpc_client *client);
 const char *rpc_client_address(const struct rpc_client *client);
-size_t rpc_client_queued_bytes(const struct rpc_client *client);
 bool rpc_client_connected(const struct rpc_client *client);
 /* Calls in flight complete with TG_CANCELED before this returns. Accepts NULL. */
 void rpc_client_close(struct rpc_client *client);

@@ -349,6 +349,11 @@ static void rpc_client_reject(struct rpc_client *client, struct rpc_call *call, 
     loop_turn_hook_arm(client->loop, &client->hook);
 }
 
+static size_t queued_bytes(const struct rpc_client *client)
+{
+    return client->waiting_bytes + (client->link == NULL ? 0 : client->link->link.queued_bytes);
+}
+
 void rpc_client_call_take(struct rpc_client *client, uint16_t type, struct buf *header,
                           struct buf *payload, uint64_t timeout_ms, rpc_done *done, void *data)
 {
@@ -371,7 +376,7 @@ void rpc_client_call_take(struct rpc_client *client, uint16_t type, struct buf *
     } else if (call->header.len > RPC_HEADER_BYTES_MAX ||
                call->payload.len > RPC_PAYLOAD_BYTES_MAX) {
         rpc_client_reject(client, call, TG_TOO_LARGE, "request exceeds the maximum frame size");
-    } else if (rpc_client_queued_bytes(client) + bytes > RPC_QUEUED_BYTES_MAX) {
+    } else if (queued_bytes(client) + bytes > RPC_QUEUED_BYTES_MAX) {
         rpc_client_reject(client, call, TG_BUSY, "send queue to this node is full");
     } else if (rpc_client_is_unresponsive(client)) {
         rpc_client_reject(client, call, TG_UNREACHABLE, client->unreachable.text);
@@ -413,11 +418,6 @@ void rpc_client_set_fail_fast(struct rpc_client *client, uint64_t fail_fast_ms)
 const char *rpc_client_address(const struct rpc_client *client)
 {
     return client->address;
-}
-
-size_t rpc_client_queued_bytes(const struct rpc_client *client)
-{
-    return client->waiting_bytes + (client->link == NULL ? 0 : client->link->link.queued_bytes);
 }
 
 bool rpc_client_connected(const struct rpc_client *client)

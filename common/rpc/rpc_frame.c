@@ -80,7 +80,10 @@ int rpc_frame_decode(const uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES],
     return 0;
 }
 
-int rpc_frame_open(struct rpc_frame_preamble *preamble, const uint8_t *body, const char **reason)
+/* Points the frame's parts into body, which must hold all of them. Returns TG_CORRUPT on a checksum
+ * mismatch. */
+static int rpc_frame_open(struct rpc_frame_preamble *preamble, const uint8_t *body,
+                          const char **reason)
 {
     struct rpc_frame *frame = &preamble->frame;
     if (frame->text.len > 0) {

@@ -56,9 +56,6 @@ struct rpc_frame_preamble {
  * static error message in *reason. */
 int rpc_frame_decode(const uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES],
                      struct rpc_frame_preamble *out, const char **reason);
-/* Points the frame's parts into body, which must hold all of them. Returns TG_CORRUPT on a checksum
- * mismatch. */
-int rpc_frame_open(struct rpc_frame_preamble *preamble, const uint8_t *body, const char **reason);
 
 /* Reassembles frames from a byte stream. */
 struct rpc_reader {

@@ -180,6 +180,23 @@ int object_read(struct object_client *client, uint8_t *out, size_t cap, size_t *
     return 0;
 }
 
+int object_get_whole(struct object_client *client, const char *url, size_t max, struct buf *out,
+                     struct tg_errmsg *msg)
+{
+    enum { STEP = 64 * 1024 };
+    int err = object_get(client, url, &(struct object_info){.bytes = OBJECT_SIZE_UNKNOWN}, msg);
+
+    buf_clear(out);
+    for (size_t n = 1; err == 0 && n > 0;) {
+        if (buf_reserve(out, STEP) != 0)
+            return no_memory(msg);
+        err = object_read(client, out->data + out->len, out->capacity - out->len, &n, msg);
+        if ((out->len += n) > max)
+            err = tg_fail(msg, TG_TOO_LARGE, "it has more than %zu bytes", max);
+    }
+    return err;
+}
+
 /* ---- Listing ---- */
 
 static int call(struct transfer *t, struct transfer_request request, struct buf *query,
@@ -315,4 +332,12 @@ int object_create(struct object_client *client, const char *url, struct slice by
     int err = transfer_call(&client->transfer, &request, msg);
 
     return client->transfer.status == 501 ? object_put(client, url, bytes, msg) : err;
+}
+
+int object_delete(struct object_client *client, const char *url, struct tg_errmsg *msg)
+{
+    const int err = transfer_call(&client->transfer,
+                                  &(struct transfer_request){.method = "DELETE", .url = url}, msg);
+
+    return err == TG_NOT_FOUND ? 0 : err;
 }

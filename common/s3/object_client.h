@@ -28,6 +28,9 @@ int object_get(struct object_client *client, const char *url, struct object_info
  * mixes two versions, and never ends early without an error. */
 int object_read(struct object_client *client, uint8_t *out, size_t cap, size_t *n,
                 struct tg_errmsg *msg);
+/* Replaces the contents of `out` with an object. TG_TOO_LARGE beyond `max` bytes. */
+int object_get_whole(struct object_client *client, const char *url, size_t max, struct buf *out,
+                     struct tg_errmsg *msg);
 
 /* Visits the keys that start with the key of `url`. Unless `recursive`, the server may leave out those
  * with a further slash. */
@@ -41,5 +44,7 @@ int object_put(struct object_client *client, const char *url, struct slice bytes
  * Servers without conditional writes replace it. */
 int object_create(struct object_client *client, const char *url, struct slice bytes,
                   struct tg_errmsg *msg);
+/* Succeeds if the object does not exist. */
+int object_delete(struct object_client *client, const char *url, struct tg_errmsg *msg);
 
 #endif

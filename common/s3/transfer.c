@@ -11,6 +11,7 @@
 #include <strings.h>
 
 #include "common/base/address.h"
+#include "common/base/ascii.h"
 #include "common/base/bundle.h"
 #include "common/base/clock.h"
 #include "common/s3/s3_xml.h"
@@ -102,8 +103,7 @@ static bool sign(struct transfer *t, struct slice body)
 
     if (SHA256(body.data, body.len, digest) == NULL)
         return false;
-    for (size_t i = 0; i < sizeof digest; i++)
-        snprintf(hex + 2 * i, 3, "%02x", digest[i]);
+    ascii_print_hex(digest, sizeof digest, hex);
     snprintf(scope, sizeof scope, "aws:amz:%s:s3", object_settings_region(s));
     return SET(t, AWS_SIGV4, scope) && SET(t, USERNAME, s->access_key) &&
            SET(t, PASSWORD, s->secret_key) && add_header(t, "x-amz-content-sha256: ", hex) &&

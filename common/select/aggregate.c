@@ -7,6 +7,8 @@
 #include <strings.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
+#include "common/base/utf8.h"
 #include "common/expr/decimal.h"
 
 enum { AVG_DIGITS = 4 /* added to the scale, as by a division */, MALLOC_OVERHEAD = 24 };
@@ -18,6 +20,10 @@ struct state {
             uint8_t *text;
             uint32_t len, capacity;
         };
+        struct {
+            double mean, squares; /* the sum of the squared distances from the mean */
+        };
+        uint32_t first; /* the position of its values among the sorted ones */
     };
     int64_t count; /* of rows that are not NULL; MIN and MAX stop at 1 */
     int64_t carry; /* the sum is value + carry * 2^128 */
@@ -35,21 +41,51 @@ static bool is_real(struct column_type type)
 
 enum aggregate_kind aggregate_kind_of(const struct sql_node *node)
 {
-    static const char *const NAMES[] = {"", "count", "sum", "avg", "min", "max"};
+    static const struct {
+        const char *name;
+        enum aggregate_kind kind;
+    } NAMES[] = {{"count", AGGREGATE_COUNT},
+                 {"sum", AGGREGATE_SUM},
+                 {"avg", AGGREGATE_AVG},
+                 {"var_pop", AGGREGATE_VAR_POP},
+                 {"variance", AGGREGATE_VAR_POP},
+                 {"var_samp", AGGREGATE_VAR_SAMP},
+                 {"stddev_pop", AGGREGATE_STDDEV_POP},
+                 {"stddev", AGGREGATE_STDDEV_POP},
+                 {"std", AGGREGATE_STDDEV_POP},
+                 {"stddev_samp", AGGREGATE_STDDEV_SAMP},
+                 {"median", AGGREGATE_MEDIAN},
+                 {"percentile", AGGREGATE_PERCENTILE},
+                 {"group_concat", AGGREGATE_GROUP_CONCAT},
+                 {"min", AGGREGATE_MIN},
+                 {"any_value", AGGREGATE_MIN},
+                 {"max", AGGREGATE_MAX}};
 
     if (node->kind != SQL_NODE_CALL)
         return AGGREGATE_NONE;
     const size_t len = strcspn(node->text, "(");
-    for (enum aggregate_kind kind = AGGREGATE_COUNT; kind <= AGGREGATE_MAX; kind++)
-        if (len == strlen(NAMES[kind]) && strncasecmp(node->text, NAMES[kind], len) == 0)
-            return kind;
+    for (size_t i = 0; i < sizeof NAMES / sizeof NAMES[0]; i++)
+        if (len == strlen(NAMES[i].name) && strncasecmp(node->text, NAMES[i].name, len) == 0)
+            return NAMES[i].kind;
     return AGGREGATE_NONE;
+}
+
+static bool keeps_values(const struct aggregate *a)
+{
+    return a->kind >= AGGREGATE_MEDIAN && a->kind <= AGGREGATE_GROUP_CONCAT;
+}
+
+bool aggregate_ignores_order(const struct aggregate *a)
+{
+    return !is_real(a->input) && (a->kind < AGGREGATE_VAR_POP || a->kind >= AGGREGATE_MIN);
 }
 
 static struct column_type result_type(enum aggregate_kind kind, struct column_type input)
 {
-    if (kind >= AGGREGATE_MIN)
+    if (kind >= AGGREGATE_GROUP_CONCAT)
         return input;
+    if (kind >= AGGREGATE_VAR_POP)
+        return (struct column_type){.kind = TYPE_DOUBLE};
     if (kind == AGGREGATE_COUNT || (kind == AGGREGATE_SUM && input.kind <= TYPE_BIGINT))
         return (struct column_type){.kind = TYPE_BIGINT};
     if (input.kind != TYPE_DECIMAL)
@@ -61,20 +97,65 @@ static struct column_type result_type(enum aggregate_kind kind, struct column_ty
                                                    : MIN(input.scale + AVG_DIGITS, available));
 }
 
+static bool check_arguments(struct dml_context *ctx, struct aggregate *a, bool distinct)
+{
+    const struct sql_node *call = a->call;
+
+    if (a->kind == AGGREGATE_PERCENTILE) {
+        const bool has_number = call->count == 2 && call->args[1]->kind == SQL_NODE_NUMBER;
+
+        a->fraction = has_number ? strtod(call->args[1]->text, NULL) : 2;
+        if (a->fraction > 1)
+            dml_fail(ctx, TG_INVALID, "function '%s' takes a value and a number from 0 to 1",
+                     call->text);
+    } else if (a->kind == AGGREGATE_GROUP_CONCAT) { /* see sql_form_aggregate */
+        if (call->count == 0 || call->count % 2 != 0 || call->args[1]->kind != SQL_NODE_STRING ||
+            !type_is_bytes(a->input))
+            dml_fail(ctx, TG_INVALID, "function '%s' takes the values to concatenate", call->text);
+        else if (a->input.kind != TYPE_VARBINARY &&
+                 !utf8_valid(call->args[1]->text, call->args[1]->len))
+            dml_fail(ctx, TG_INVALID, "the SEPARATOR of text must be valid UTF-8");
+    } else if (call->count != 1 && (a->kind != AGGREGATE_COUNT || (call->count > 1 && !distinct))) {
+        dml_fail(ctx, TG_INVALID, "function '%s' takes one argument", call->text);
+    }
+    if (a->kind >= AGGREGATE_SUM && a->kind <= AGGREGATE_PERCENTILE && a->input.kind > TYPE_DECIMAL)
+        dml_fail(ctx, TG_INVALID, "function '%s' takes a number; CAST its argument", call->text);
+    return ctx->err == 0;
+}
+
+/* Sorts by the group, and then by the value or as a GROUP_CONCAT asks. */
+static void open_sorter(struct dml_context *ctx, struct aggregate *a, const struct vector *args)
+{
+    struct sorter *s = &a->kept;
+
+    s->limit = UINT64_MAX;
+    row_buffer_add_column(ctx, &s->rows, (struct column_type){.kind = TYPE_INT});
+    row_buffer_add_columns(ctx, &s->rows, args, a->call->count);
+    if ((s->keys = dml_calloc(ctx, a->call->count + 1, sizeof *s->keys)) == NULL)
+        return;
+    s->key_count = 1;
+    if (a->kind != AGGREGATE_GROUP_CONCAT)
+        s->keys[s->key_count++].column = 1;
+    for (uint32_t i = 2; i < a->call->count; i += 2) {
+        const bool descending = strcmp(a->call->args[i + 1]->text, "1") == 0;
+
+        s->keys[s->key_count++] = (struct sort_key){i + 1, descending, !descending};
+    }
+}
+
 bool aggregate_open(struct dml_context *ctx, struct aggregate *a, const struct sql_node *call,
                     const struct vector *args)
 {
     const bool distinct = strstr(call->text, "(DISTINCT)") != NULL;
 
     *a = (struct aggregate){
-        .call = call, .kind = aggregate_kind_of(call), .input.kind = TYPE_BIGINT};
-    if (call->count != 1 && (a->kind != AGGREGATE_COUNT || (call->count > 1 && !distinct)))
-        return dml_fail(ctx, TG_INVALID, "function '%s' takes one argument", call->text);
+        .call = call, .kind = aggregate_kind_of(call), .input.kind = TYPE_BIGINT, .fraction = 0.5};
     if (call->count > 0)
         a->input = args[0].type;
-    if ((a->kind == AGGREGATE_SUM || a->kind == AGGREGATE_AVG) && a->input.kind > TYPE_DECIMAL)
-        return dml_fail(ctx, TG_INVALID, "function '%s' takes a number; CAST its argument",
-                        call->text);
+    if (!check_arguments(ctx, a, distinct))
+        return false;
+    if (keeps_values(a))
+        open_sorter(ctx, a, args);
     a->result = result_type(a->kind, a->input);
     if (distinct && a->kind < AGGREGATE_MIN) {
         row_buffer_add_column(ctx, &a->seen.keys, (struct column_type){.kind = TYPE_INT});
@@ -89,6 +170,7 @@ void aggregate_close(struct dml_context *ctx, struct aggregate *a)
         free(states_of(a)[i].text);
     buf_close(&a->states);
     row_set_close(ctx, &a->seen);
+    sorter_close(ctx, &a->kept);
     dml_charge(ctx, &a->charged, 0);
 }
 
@@ -235,18 +317,73 @@ static int extreme_text(struct aggregate *a, const struct rows r, bool is_max)
     return 0;
 }
 
+static double real_at(const struct vector *v, uint32_t row)
+{
+    union type_value value;
+
+    memcpy(&value, vector_fixed(v, row), v->width);
+    if (is_real(v->type))
+        return v->type.kind == TYPE_FLOAT ? (double)value.f32 : value.f64;
+    const double unscaled = v->width == 1   ? value.i8
+                            : v->width == 2 ? value.i16
+                            : v->width == 4 ? value.i32
+                            : v->width == 8 ? (double)value.i64
+                                            : (double)value.i128;
+    return v->type.scale == 0 ? unscaled : unscaled / (double)decimal_power(v->type.scale);
+}
+
+/* Welford's method, which does not subtract two large sums (Knuth, TAOCP 4.2.2). */
+static void add_to_variance(struct state *states, const struct rows r)
+{
+    for (uint32_t i = r.begin; i < r.end; i++) {
+        struct state *s = &states[r.groups[i]];
+
+        if (vector_is_null(r.args, i))
+            continue;
+        const double x = real_at(r.args, i), distance = x - s->mean;
+        s->mean += distance / (double)++s->count;
+        s->squares += distance * (x - s->mean);
+    }
+}
+
+/* The groups as a column, followed by the arguments. The caller frees the array, but no column. */
+static struct vector *with_groups(struct dml_context *ctx, const struct aggregate *a,
+                                  const struct rows *r)
+{
+    struct vector *columns = dml_calloc(ctx, a->call->count + 1, sizeof *columns);
+
+    if (columns == NULL)
+        return NULL;
+    vector_init(&columns[0], (struct column_type){.kind = TYPE_INT});
+    columns[0].fixed = (uint8_t *)r->groups;
+    for (uint32_t i = 0; i < a->call->count; i++)
+        columns[i + 1] = r->args[i];
+    return columns;
+}
+
+static void keep_values(struct dml_context *ctx, struct aggregate *a, const struct rows r)
+{
+    struct vector *columns = with_groups(ctx, a, &r);
+    uint32_t selected[DML_BATCH_ROWS];
+    uint32_t count = 0;
+
+    for (uint32_t i = r.begin; i < r.end; i++)
+        if (!vector_is_null(r.args, i))
+            selected[count++] = i;
+    count_rows(states_of(a), r, 1);
+    if (columns != NULL && count > 0)
+        row_buffer_gather(ctx, &a->kept.rows, columns, selected, count);
+    free(columns);
+}
+
 /* Replaces the rows by those that are new to their groups. */
 static bool keep_distinct(struct dml_context *ctx, struct aggregate *a, struct rows *r)
 {
     const struct row_buffer *keys = &a->seen.keys;
-    struct vector *columns = dml_calloc(ctx, keys->column_count, sizeof *columns);
+    struct vector *columns = with_groups(ctx, a, r);
 
     if (columns == NULL)
         return false;
-    vector_init(&columns[0], keys->columns[0].type);
-    columns[0].fixed = (uint8_t *)r->groups;
-    for (uint32_t i = 1; i < keys->column_count; i++)
-        columns[i] = r->args[i - 1];
     r->begin = keys->rows;
     row_set_add(ctx, &a->seen, columns, r->end, NULL);
     r->end = keys->rows;
@@ -263,7 +400,11 @@ bool aggregate_add(struct dml_context *ctx, struct aggregate *a, const struct ve
 
     if (a->seen.keys.column_count > 0 && !keep_distinct(ctx, a, &r))
         return false;
-    if (a->kind < AGGREGATE_MIN) {
+    if (keeps_values(a)) {
+        keep_values(ctx, a, r);
+    } else if (a->kind >= AGGREGATE_VAR_POP && a->kind < AGGREGATE_MIN) {
+        add_to_variance(states_of(a), r);
+    } else if (a->kind < AGGREGATE_MIN) {
         count_rows(states_of(a), r, a->call->count);
         if (a->kind != AGGREGATE_COUNT)
             sum_rows(states_of(a), r);
@@ -298,16 +439,74 @@ static bool finish_sum(const struct aggregate *a, const struct state *s, union t
            v->i128 > -bound && v->i128 < bound;
 }
 
-bool aggregate_result(struct dml_context *ctx, const struct aggregate *a, uint32_t group,
+static bool sort_kept(struct dml_context *ctx, struct aggregate *a)
+{
+    uint32_t first = 0;
+
+    for (size_t i = 0; i < a->states.len / sizeof(struct state); i++) {
+        states_of(a)[i].first = first;
+        first += (uint32_t)states_of(a)[i].count;
+    }
+    TG_CHECK(first == a->kept.rows.rows);
+    return sorter_sort(ctx, &a->kept);
+}
+
+/* Interpolates between the two nearest values, as SQL's PERCENTILE_CONT does. */
+static double percentile(const struct aggregate *a, const struct state *s)
+{
+    const double position = a->fraction * (double)(s->count - 1),
+                 weight = position - floor(position);
+    const uint32_t *order = a->kept.order + s->first + (uint32_t)position;
+    const double low = real_at(&a->kept.rows.columns[1], order[0]);
+    const double high = weight > 0 ? real_at(&a->kept.rows.columns[1], order[1]) : low;
+
+    return low == high ? low : low * (1 - weight) + high * weight;
+}
+
+static bool concatenate(struct dml_context *ctx, const struct aggregate *a, const struct state *s,
+                        struct vector *out)
+{
+    const struct sql_node *separator = a->call->args[1];
+    struct buf text = BUF_INIT;
+
+    buf_reserve(&text, 1);
+    for (uint32_t i = 0; i < s->count && text.len <= STRING_BYTES_MAX; i++) {
+        const struct slice value =
+            vector_bytes(&a->kept.rows.columns[1], a->kept.order[s->first + i]);
+
+        buf_append(&text, separator->text, i > 0 ? separator->len : 0);
+        buf_append(&text, value.data, value.len);
+    }
+    if (text.len > STRING_BYTES_MAX)
+        dml_fail(ctx, TG_INVALID,
+                 "the result of group_concat is longer than 1 MiB; use smaller groups");
+    else if (dml_check(ctx, text.err))
+        dml_check(ctx, vector_append_bytes(out, text.data, text.len));
+    buf_close(&text);
+    return ctx->err == 0;
+}
+
+bool aggregate_result(struct dml_context *ctx, struct aggregate *a, uint32_t group,
                       struct vector *out)
 {
     const struct state *s = &states_of(a)[group];
     union type_value value = s->value;
+    const bool is_sample = a->kind == AGGREGATE_VAR_SAMP || a->kind == AGGREGATE_STDDEV_SAMP;
 
+    if (keeps_values(a) && a->kept.order == NULL && !sort_kept(ctx, a))
+        return false;
     if (a->kind == AGGREGATE_COUNT)
         value.i64 = s->count;
-    else if (s->count == 0)
+    else if (s->count <= is_sample)
         return dml_check(ctx, vector_append_null(out));
+    else if (a->kind == AGGREGATE_GROUP_CONCAT)
+        return concatenate(ctx, a, s, out);
+    else if (keeps_values(a))
+        value.f64 = percentile(a, s);
+    else if (a->kind == AGGREGATE_VAR_POP || a->kind == AGGREGATE_VAR_SAMP)
+        value.f64 = s->squares / (double)(s->count - is_sample);
+    else if (a->kind == AGGREGATE_STDDEV_POP || a->kind == AGGREGATE_STDDEV_SAMP)
+        value.f64 = sqrt(s->squares / (double)(s->count - is_sample));
     else if (out->width == 0)
         return dml_check(ctx, vector_append_bytes(out, s->text, s->len));
     else if (a->kind < AGGREGATE_MIN && !finish_sum(a, s, &value))

@@ -1,16 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* COUNT, SUM, AVG, MIN and MAX over numbered groups. Sums of integers and decimals are exact, and
+/* Aggregate functions over numbered groups. Sums of integers and decimals are exact, and
  * only the total can overflow, so the order of the rows does not matter. */
 #ifndef TG_COMMON_SELECT_AGGREGATE_H
 #define TG_COMMON_SELECT_AGGREGATE_H
 
 #include "common/select/row_set.h"
+#include "common/select/sorter.h"
 
 enum aggregate_kind {
     AGGREGATE_NONE,
     AGGREGATE_COUNT,
     AGGREGATE_SUM,
     AGGREGATE_AVG,
+    AGGREGATE_VAR_POP, /* from here to MIN, the order of the rows can show in the result */
+    AGGREGATE_VAR_SAMP,
+    AGGREGATE_STDDEV_POP,
+    AGGREGATE_STDDEV_SAMP,
+    AGGREGATE_MEDIAN, /* this and the next two keep all their values */
+    AGGREGATE_PERCENTILE,
+    AGGREGATE_GROUP_CONCAT,
     AGGREGATE_MIN,
     AGGREGATE_MAX
 };
@@ -21,6 +29,8 @@ struct aggregate {
     struct column_type input, result;
     struct row_set seen; /* DISTINCT: the group and the arguments */
     struct buf states;   /* one per group */
+    struct sorter kept;  /* the group and the arguments */
+    double fraction;     /* of a percentile */
     size_t text_bytes;
     struct memory_charge charged;
 };
@@ -35,8 +45,10 @@ bool aggregate_reserve(struct dml_context *ctx, struct aggregate *a, uint32_t co
 /* Adds each of at most DML_BATCH_ROWS rows to its group. */
 bool aggregate_add(struct dml_context *ctx, struct aggregate *a, const struct vector *args,
                    uint32_t *groups, uint32_t rows);
-/* Appends a group's result. */
-bool aggregate_result(struct dml_context *ctx, const struct aggregate *a, uint32_t group,
+/* Whether the result is the same for any order of the rows. */
+bool aggregate_ignores_order(const struct aggregate *a);
+/* Appends a group's result. No rows may be added afterwards. */
+bool aggregate_result(struct dml_context *ctx, struct aggregate *a, uint32_t group,
                       struct vector *out);
 
 #endif

@@ -2,10 +2,14 @@
 /* Errors, memory accounting and constants. */
 #include "common/select/context.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/base/clock.h"
 #include "common/base/fair_share.h"
+#include "common/catalog/declared_type.h"
+#include "common/types/type_binary.h"
 
 static void close_zone(struct dml_context *ctx)
 {
@@ -84,6 +88,8 @@ bool dml_check(struct dml_context *ctx, int err)
         dml_fail(ctx, err, "%s", tg_strerror(err));
     else if (ctx->stop != NULL && atomic_load(ctx->stop))
         dml_fail(ctx, TG_CANCELED, "the statement was canceled");
+    else if (ctx->deadline_ms != 0 && clock_monotonic_ms(clock_system()) >= ctx->deadline_ms)
+        dml_fail(ctx, TG_TIMEOUT, "the statement takes too long");
     return ctx->err == 0;
 }
 
@@ -132,7 +138,8 @@ bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct v
     const size_t len = node->len;
 
     /* Fast path for the values of a long INSERT. */
-    if (node->kind == SQL_NODE_STRING ||
+    if ((node->kind == SQL_NODE_STRING &&
+         (node->literal == SQL_LITERAL_TEXT || text->type.kind == TYPE_VARBINARY)) ||
         (node->kind == SQL_NODE_NUMBER && node->text[0] > '0' &&
          strspn(node->text, "0123456789.") == len && node->text[len - 1] != '.'))
         return dml_check(ctx, vector_append_bytes(text, node->text, len));
@@ -162,4 +169,63 @@ bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct v
     }
     expr_program_close(p);
     return ctx->err == 0;
+}
+
+static bool binary_constant(struct dml_context *ctx, const struct sql_node *node,
+                            struct vector *text)
+{
+    struct vector bytes;
+
+    vector_init(&bytes, TYPE_BLOB);
+    if (dml_constant(ctx, node, &bytes))
+        dml_check(ctx, vector_append_row(text, &bytes, 0));
+    vector_close(&bytes);
+    return ctx->err == 0;
+}
+
+bool dml_check_member(struct dml_context *ctx, const struct schema_column *column,
+                      struct column_type given)
+{
+    if (given.kind <= TYPE_DECIMAL && declared_type_has_members(column))
+        dml_fail(ctx, TG_UNSUPPORTED,
+                 "a number for column '%s' could mean a member or its position; give the member as "
+                 "a string",
+                 column->name);
+    return ctx->err == 0;
+}
+
+static bool member_constant(struct dml_context *ctx, const struct sql_node *node,
+                            const struct schema_column *column, struct vector *text)
+{
+    if (!dml_constant(ctx, node, text) || vector_is_null(text, text->rows - 1))
+        return ctx->err == 0;
+    struct expr_program *p = dml_program_open(ctx);
+    const struct expr *e = expr_bind(p, node, no_column, NULL);
+
+    if (dml_check_program(ctx, p))
+        dml_check_member(ctx, column, expr_type(e));
+    expr_program_close(p);
+    return ctx->err == 0;
+}
+
+bool dml_column_constant(struct dml_context *ctx, const struct sql_node *node,
+                         const struct schema_column *column, struct vector *text)
+{
+    const struct column_type type = column->type;
+    const uint8_t bits = column->bits;
+    const unsigned width = bits != 0 ? bits : 64;
+    char digits[TYPE_TEXT_MAX];
+    uint64_t number;
+
+    if (type.kind == TYPE_VARBINARY)
+        return binary_constant(ctx, node, text);
+    if (node->kind != SQL_NODE_STRING && declared_type_has_members(column))
+        return member_constant(ctx, node, column, text);
+    if (node->kind != SQL_NODE_STRING ||
+        (bits == 0 && (node->literal != SQL_LITERAL_BITS || !type_json_is_bare(type))))
+        return dml_constant(ctx, node, text);
+    if (!binary_to_number(slice_of(node->text, node->len), &number) || number >> (width - 1) > 1)
+        return dml_fail(ctx, TG_INVALID, "the value has more than %u bits", width);
+    snprintf(digits, sizeof digits, "%" PRIu64, number);
+    return dml_check(ctx, vector_append_bytes(text, digits, strlen(digits)));
 }

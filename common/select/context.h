@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 
 #include "common/base/memory_account.h"
+#include "common/catalog/schema.h"
 #include "common/expr/expr.h"
 #include "common/proto/msg_sql.h"
 
@@ -21,8 +22,12 @@ struct dml_context {
     struct memory_budget *memory;
     const atomic_bool *stop; /* optional; cancels the statement */
     uint64_t memory_wait_ms; /* optional; how long to wait for memory */
+    uint64_t deadline_ms; /* optional; on the system's monotonic clock; ends it with TG_TIMEOUT */
     struct memory_account *account;
     struct time_zone zone;
+    bool is_dry_run;       /* no SELECT outputs a row, so every scan that could run does */
+    bool refuses_losses;   /* a projection fails instead of making NULL of a value it cannot read */
+    uint64_t joined_pairs; /* of rows that its joins have compared */
     uint64_t pattern_cost; /* of all its programs */
     int err;
     struct tg_errmsg msg;
@@ -53,5 +58,12 @@ void *dml_calloc(struct dml_context *ctx, size_t count, size_t size);
 bool dml_charge(struct dml_context *ctx, struct memory_charge *charged, size_t bytes);
 /* Appends the value of an expression without columns to a STRING vector. */
 bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct vector *text);
+/* The same, for a column of a table: the text of the value, or the bytes of a binary one. */
+bool dml_column_constant(struct dml_context *ctx, const struct sql_node *node,
+                         const struct schema_column *column, struct vector *text);
+/* Refuses a number for an ENUM or a SET, which MySQL takes for a position and a load for a member. The literal
+ * NULL has a numeric type, and must not be checked. */
+bool dml_check_member(struct dml_context *ctx, const struct schema_column *column,
+                      struct column_type given);
 
 #endif

@@ -40,12 +40,12 @@ void projection_close(struct projection *p)
 }
 
 struct expr *projection_input(struct dml_context *ctx, struct projection *p, uint32_t column,
-                              struct column_type type)
+                              struct column_type type, const struct type_node *tree)
 {
     for (uint32_t i = 0; i < p->in.column_count; i++)
         if (source_at(p, i) == column)
             return expr_at(&p->inputs, i);
-    struct expr *e = expr_input(p->program, type);
+    struct expr *e = expr_input(p->program, type, tree);
     buf_append(&p->sources, &column, sizeof column);
     if (dml_check(ctx, p->sources.err) && append(ctx, p, &p->inputs, e))
         row_buffer_add_column(ctx, &p->in, type);
@@ -101,6 +101,23 @@ static const struct vector *evaluate(struct dml_context *ctx, struct projection 
     return ctx->err == 0 ? result : NULL;
 }
 
+static void check_losses(struct dml_context *ctx, struct expr *e, uint32_t rows)
+{
+    for (uint32_t row = 0; row < rows && ctx->err == 0 && expr_has_losses(e); row++) {
+        const struct expr_loss loss = expr_find_loss(e, row);
+        struct buf reason = BUF_INIT;
+
+        if (loss.kind != EXPR_LOSS_VALUE)
+            continue;
+        expr_loss_print(loss, &reason);
+        if (dml_check(ctx, reason.err))
+            dml_fail(ctx, TG_DATA_QUALITY,
+                     "nothing was written: %.*s; to store NULL, SET enable_insert_strict = OFF",
+                     (int)reason.len, (const char *)reason.data);
+        buf_close(&reason);
+    }
+}
+
 bool projection_run(struct dml_context *ctx, struct projection *p, const struct vector *columns,
                     uint32_t begin, uint32_t count)
 {
@@ -127,6 +144,8 @@ bool projection_run(struct dml_context *ctx, struct projection *p, const struct 
     for (uint32_t i = 0; i < p->out.column_count && ctx->err == 0; i++) {
         const struct vector *result = evaluate(ctx, p, expr_at(&p->outputs, i), count);
 
+        if (result != NULL && ctx->refuses_losses)
+            check_losses(ctx, expr_at(&p->outputs, i), count);
         if (result != NULL)
             dml_check(ctx, vector_append_range(&p->out.columns[i], result, 0, count));
     }

@@ -17,7 +17,7 @@ bool projection_open(struct dml_context *ctx, struct projection *p);
 void projection_close(struct projection *p);
 /* The expression that stands for a column of the batches. */
 struct expr *projection_input(struct dml_context *ctx, struct projection *p, uint32_t column,
-                              struct column_type type);
+                              struct column_type type, const struct type_node *tree);
 bool projection_add_condition(struct dml_context *ctx, struct projection *p, struct expr *e);
 /* Appends a column to p->out. */
 bool projection_add_output(struct dml_context *ctx, struct projection *p, struct expr *e);

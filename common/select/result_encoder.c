@@ -8,6 +8,7 @@
 
 #include "common/base/endian.h"
 #include "common/base/json.h"
+#include "common/types/type_binary.h"
 
 enum { MYSQL_NULL = 0xFB, MYSQL_LENGTH_2 = 0xFC, MYSQL_LENGTH_3 = 0xFD };
 
@@ -27,6 +28,12 @@ static void put_json(const struct vector *column, uint32_t row, struct buf *out)
         return;
     }
     const struct slice text = cell_text(column, row, printed);
+    if (column->type.kind == TYPE_VARBINARY) {
+        buf_append_u8(out, '"');
+        binary_append_text(text, out);
+        buf_append_str(out, "\",");
+        return;
+    }
     /* inf and nan need quotes. */
     if (column->width > 0 && type_json_is_bare(column->type) && isdigit(text.data[text.len - 1]))
         buf_append(out, text.data, text.len);
@@ -100,8 +107,8 @@ static void on_columns(void *data, const struct dml_column *columns, uint32_t co
     for (uint32_t i = 0; e->columns != NULL && i < count; i++) {
         const struct column_type type = columns[i].type;
 
-        e->columns[e->column_count++] =
-            (struct sql_column){"", type.kind, type.precision, type.scale, type.length};
+        e->columns[e->column_count++] = (struct sql_column){
+            "", type.kind, type.precision, type.scale, type.length, columns[i].mysql_int};
         snprintf(e->columns[i].name, sizeof e->columns[i].name, "%s", columns[i].name);
     }
 }

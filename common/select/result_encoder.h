@@ -3,7 +3,7 @@
 #ifndef TG_COMMON_SELECT_RESULT_ENCODER_H
 #define TG_COMMON_SELECT_RESULT_ENCODER_H
 
-#include "common/select/select.h"
+#include "common/select/query.h"
 
 enum { RESULT_CHUNK_BYTES = 256 * 1024, RESULT_BUFFER_BYTES_MAX = 24 * 1024 * 1024 };
 

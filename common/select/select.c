@@ -5,11 +5,13 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/select/select_plan.h"
 
 struct run {
     struct dml_context *ctx;
     const struct dml_select *select;
+    const struct dml_scan *outer; /* of a subquery */
     const struct dml_output *output;
     struct select_plan plan;
     uint64_t to_skip, to_output;
@@ -101,13 +103,13 @@ static bool add_rows(void *data, const struct vector *columns, uint32_t count)
 /* Order shows in the order of groups, and in the rounding of floating-point sums. */
 static bool ignores_order(const struct run *r)
 {
-    for (uint32_t i = 0; i < r->plan.aggregate_count; i++) {
-        const uint8_t kind = r->plan.aggregates[i].input.kind;
-
-        if (kind == TYPE_FLOAT || kind == TYPE_DOUBLE)
+    if (!r->plan.is_grouped)
+        return r->outer != NULL && r->outer->any_order && r->select->order.offset == 0 &&
+               r->select->order.limit == DML_NO_LIMIT && !r->select->distinct;
+    for (uint32_t i = 0; i < r->plan.aggregate_count; i++)
+        if (!aggregate_ignores_order(&r->plan.aggregates[i]))
             return false;
-    }
-    return r->plan.is_grouped && r->select->group_by.count == 0;
+    return r->select->group_by.count == 0;
 }
 
 static void read_table(struct run *r, const struct dml_table *table)
@@ -116,10 +118,12 @@ static void read_table(struct run *r, const struct dml_table *table)
     const struct projection *first = plan->is_grouped ? &plan->arguments : &plan->result;
     const bool needs_all = plan->is_grouped || plan->sorter.key_count > 0 || r->select->distinct ||
                            r->select->having != NULL;
+    const bool filters_here = table->is_derived && r->select->where != NULL;
+    const uint64_t limit = needs_all || filters_here ? DML_NO_LIMIT : plan->sorter.limit;
     const struct dml_scan scan = {.select = r->select,
                                   .column_count = first->in.column_count,
                                   .columns = (const void *)first->sources.data,
-                                  .limit = needs_all ? DML_NO_LIMIT : plan->sorter.limit,
+                                  .limit = plan->matches_nothing ? 0 : limit,
                                   .combines_rows = needs_all,
                                   .any_order = ignores_order(r),
                                   .rows = add_rows,
@@ -134,7 +138,7 @@ static void read_table(struct run *r, const struct dml_table *table)
 static void finish_groups(struct run *r)
 {
     struct dml_context *ctx = r->ctx;
-    const struct select_plan *plan = &r->plan;
+    struct select_plan *plan = &r->plan;
     const struct row_buffer *keys = &plan->groups.keys;
     struct row_buffer rows = {0};
     bool more = row_buffer_add_columns(ctx, &rows, keys->columns, keys->column_count);
@@ -170,144 +174,38 @@ static void finish_sort(struct run *r)
     }
 }
 
+bool dml_run_subquery(struct dml_context *ctx, const struct dml_select *select,
+                      const struct dml_table *table, const struct dml_scan *outer,
+                      const struct dml_output *output)
+{
+    struct run *r = tg_must_calloc(1, sizeof *r); /* too large for the stack, as runs nest */
+    const struct row_buffer *results = &r->plan.result.out;
+
+    r->ctx = ctx;
+    r->select = select;
+    r->outer = outer;
+    r->output = output;
+    r->to_skip = ctx->is_dry_run ? UINT64_MAX : select->order.offset;
+    r->to_output = ctx->session->describes ? 0 : select->order.limit;
+    if (select_plan_open(ctx, &r->plan, select, table, outer) && output->columns != NULL)
+        output->columns(output->data, r->plan.columns, r->plan.column_count);
+    if (row_buffer_add_columns(ctx, &r->batch, results->columns, results->column_count) &&
+        r->to_output > 0) {
+        read_table(r, table);
+        if (ctx->err == 0 && r->plan.is_grouped)
+            finish_groups(r);
+        if (ctx->err == 0 && r->plan.sorter.key_count > 0)
+            finish_sort(r);
+    }
+    row_buffer_close(&r->batch);
+    row_buffer_close(&r->after_offset);
+    select_plan_close(ctx, &r->plan);
+    free(r);
+    return ctx->err == 0;
+}
+
 bool dml_run_select(struct dml_context *ctx, const struct dml_select *select,
                     const struct dml_table *table, const struct dml_output *output)
 {
-    struct run r = {.ctx = ctx,
-                    .select = select,
-                    .output = output,
-                    .to_skip = select->order.offset,
-                    .to_output = select->order.limit};
-    const struct row_buffer *results = &r.plan.result.out;
-
-    if (select_plan_open(ctx, &r.plan, select, table) && output->columns != NULL)
-        output->columns(output->data, r.plan.columns, r.plan.column_count);
-    if (row_buffer_add_columns(ctx, &r.batch, results->columns, results->column_count) &&
-        r.to_output > 0) {
-        read_table(&r, table);
-        if (ctx->err == 0 && r.plan.is_grouped)
-            finish_groups(&r);
-        if (ctx->err == 0 && r.plan.sorter.key_count > 0)
-            finish_sort(&r);
-    }
-    row_buffer_close(&r.batch);
-    row_buffer_close(&r.after_offset);
-    select_plan_close(ctx, &r.plan);
-    return ctx->err == 0;
-}
-
-/* ---- UNION: a table whose scan runs the branches, one at a time ---- */
-
-struct branches {
-    struct dml_context *ctx;
-    const struct dml_statement *statement;
-    const struct dml_table *tables;
-    uint32_t column_count;
-    struct dml_column *columns;
-    const struct dml_scan *scan;
-    struct projection casts; /* of the current branch, to the common types */
-    bool more;
-};
-
-static const struct dml_table *table_of(const struct dml_select *select,
-                                        const struct dml_table *tables)
-{
-    static const struct dml_table ONE_EMPTY_ROW = {.rows = 1};
-
-    return select->table == DML_NO_TABLE ? &ONE_EMPTY_ROW : &tables[select->table];
-}
-
-/* A type's kind stays 0 while all branches have the literal NULL. */
-static void unify_columns(struct branches *u, const struct select_plan *plan)
-{
-    if (u->columns == NULL) {
-        u->column_count = plan->column_count;
-        u->columns = dml_calloc(u->ctx, u->column_count, sizeof *u->columns);
-    }
-    if (plan->column_count != u->column_count)
-        dml_fail(u->ctx, TG_INVALID,
-                 "the parts of a UNION have %u and %u columns; they need the same number",
-                 u->column_count, plan->column_count);
-    for (uint32_t i = 0; i < u->column_count && u->ctx->err == 0; i++) {
-        const struct sql_node *node = plan->items[i].node;
-        const struct dml_column *from = &plan->columns[i];
-        struct dml_column *to = &u->columns[i];
-
-        if (to->name == NULL)
-            to->name = from->name;
-        if (node == NULL || node->kind != SQL_NODE_NULL)
-            to->type = to->type.kind == 0 ? from->type : expr_common_type(to->type, from->type);
-    }
-}
-
-static bool describe_branches(struct branches *u)
-{
-    for (uint32_t i = 0; i < u->statement->select_count && u->ctx->err == 0; i++) {
-        const struct dml_select *select = &u->statement->selects[i];
-        struct select_plan plan = {0};
-
-        if (select_plan_open(u->ctx, &plan, select, table_of(select, u->tables)))
-            unify_columns(u, &plan);
-        select_plan_close(u->ctx, &plan);
-    }
-    for (uint32_t i = 0; i < u->column_count && u->ctx->err == 0; i++)
-        if (u->columns[i].type.kind == 0)
-            u->columns[i].type.kind = TYPE_TINYINT;
-    return u->ctx->err == 0;
-}
-
-static void on_branch_columns(void *data, const struct dml_column *columns, uint32_t count)
-{
-    struct branches *u = data;
-
-    projection_open(u->ctx, &u->casts);
-    for (uint32_t i = 0; i < count && u->ctx->err == 0; i++) {
-        struct expr *input = projection_input(u->ctx, &u->casts, i, columns[i].type);
-
-        projection_add_output(u->ctx, &u->casts,
-                              expr_cast(u->casts.program, input, u->columns[i].type));
-    }
-}
-
-static bool on_branch_rows(void *data, const struct vector *columns, uint32_t rows)
-{
-    struct branches *u = data;
-
-    u->more = projection_run(u->ctx, &u->casts, columns, 0, rows) &&
-              u->scan->rows(u->scan->data, u->casts.out.columns, rows);
-    return u->more;
-}
-
-static void scan_branches(void *data, const struct dml_scan *scan)
-{
-    struct branches *u = data;
-    const struct dml_output output = {on_branch_columns, on_branch_rows, u};
-
-    u->scan = scan;
-    for (uint32_t i = 0; i < u->statement->select_count && u->more && u->ctx->err == 0; i++) {
-        const struct dml_select *select = &u->statement->selects[i];
-
-        dml_run_select(u->ctx, select, table_of(select, u->tables), &output);
-        projection_close(&u->casts);
-    }
-}
-
-bool dml_run_query(struct dml_context *ctx, const struct dml_statement *statement,
-                   const struct dml_table *tables, const struct dml_output *output)
-{
-    struct branches u = {.ctx = ctx, .statement = statement, .tables = tables, .more = true};
-
-    if (statement->outer.items.count == 0)
-        return dml_run_select(ctx, statement->selects, table_of(statement->selects, tables),
-                              output);
-    if (describe_branches(&u)) {
-        const struct dml_table table = {.column_count = u.column_count,
-                                        .columns = u.columns,
-                                        .scan = scan_branches,
-                                        .data = &u};
-
-        dml_run_select(ctx, &statement->outer, &table, output);
-    }
-    free(u.columns);
-    return ctx->err == 0;
+    return dml_run_subquery(ctx, select, table, NULL, output);
 }

@@ -5,6 +5,10 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "common/base/ascii.h"
+#include "common/select/names.h"
+#include "common/select/pushdown.h"
+
 enum { AGGREGATES_MAX = 4096 };
 
 struct binder {
@@ -25,22 +29,34 @@ struct scope {
 
 static struct select_item item_of(const struct binder *b, const struct sql_node *node)
 {
-    for (uint32_t i = 0; node->kind == SQL_NODE_COLUMN && i < b->table->column_count; i++)
-        if (strcasecmp(b->table->columns[i].name, node->text) == 0)
-            return (struct select_item){node, (int)i};
-    return (struct select_item){node, -1};
+    return (struct select_item){node, names_find(b->ctx, b->select, b->table, node)};
 }
 
-static bool same_item(struct select_item a, struct select_item b)
+/* For expressions that are written alike apart from their qualifiers. */
+static bool same_columns(const struct binder *b, const struct sql_node *x, const struct sql_node *y)
 {
-    return a.column == b.column && (a.column >= 0 || sql_node_equal(a.node, b.node));
+    for (uint32_t i = 0; i < x->count; i++)
+        if (!same_columns(b, x->args[i], y->args[i]))
+            return false;
+    return x->qualifier == y->qualifier || item_of(b, x).column == item_of(b, y).column;
+}
+
+static bool same_node(const struct binder *b, const struct sql_node *x, const struct sql_node *y)
+{
+    return sql_node_equal(x, y) && same_columns(b, x, y);
+}
+
+static bool same_item(const struct binder *b, struct select_item x, struct select_item y)
+{
+    return x.column == y.column && (x.column >= 0 || same_node(b, x.node, y.node));
 }
 
 /* This and the next two functions return an index, or -1. */
-static int find_item(const struct select_item *items, uint32_t count, struct select_item item)
+static int find_item(const struct binder *b, const struct select_item *items, uint32_t count,
+                     struct select_item item)
 {
     for (uint32_t i = 0; i < count; i++)
-        if (same_item(items[i], item))
+        if (same_item(b, items[i], item))
             return (int)i;
     return -1;
 }
@@ -55,7 +71,7 @@ static int find_alias(const struct binder *b, const struct sql_node *node)
     for (uint32_t i = 0; i < plan->column_count; i++) {
         if (strcasecmp(plan->columns[i].name, node->text) != 0)
             continue;
-        if (found >= 0 && !same_item(plan->items[found], plan->items[i]))
+        if (found >= 0 && !same_item(b, plan->items[found], plan->items[i]))
             dml_fail(b->ctx, TG_INVALID,
                      "column '%.64s' is ambiguous; give the result columns distinct aliases",
                      node->text);
@@ -76,6 +92,15 @@ static int find_alias_or_position(const struct binder *b, const struct sql_node 
     return -1;
 }
 
+/* As in MySQL, a name that several joined tables have is not ambiguous if it is a result column's. */
+static struct select_item column_or_alias(const struct binder *b, const struct sql_node *node,
+                                          bool sees_aliases)
+{
+    const int alias = sees_aliases && names_is_ambiguous(b->table, node) ? find_alias(b, node) : -1;
+
+    return alias >= 0 ? b->plan->items[alias] : item_of(b, node);
+}
+
 /* ---- Expressions ---- */
 
 /* substitute() has resolved every known name. */
@@ -91,18 +116,24 @@ static bool sees_groups(const struct scope *s)
     return s->binder->plan->is_grouped && s->projection == &s->binder->plan->result;
 }
 
+static const struct type_node *tree_of(const struct binder *b, struct select_item item)
+{
+    return item.column >= 0 ? b->table->columns[item.column].tree : NULL;
+}
+
 /* The group key or table column that the item is, if the scope has it. */
 static struct expr *find_input(const struct scope *s, struct select_item item)
 {
     const struct binder *b = s->binder;
     const bool grouped = sees_groups(s);
-    const int at = grouped ? find_item(b->keys, b->select->group_by.count, item) : item.column;
+    const int at = grouped ? find_item(b, b->keys, b->select->group_by.count, item) : item.column;
 
     if (at < 0)
         return NULL;
     return projection_input(b->ctx, s->projection, (uint32_t)at,
                             grouped ? b->plan->groups.keys.columns[at].type
-                                    : b->table->columns[at].type);
+                                    : b->table->columns[at].type,
+                            tree_of(b, item));
 }
 
 static void fail_ungrouped(const struct binder *b, int column)
@@ -130,6 +161,17 @@ static void add_condition(struct scope s, const struct sql_node *node)
             expr_bind_predicate(s.projection->program, node, unknown_name, &s));
 }
 
+/* The text of nested values has another order than their elements. */
+static void check_ordered(const struct binder *b, const char *user, const struct projection *p,
+                          uint32_t output)
+{
+    if (b->ctx->err == 0 && type_is_nested(p->out.columns[output].type))
+        dml_fail(
+            b->ctx, TG_UNSUPPORTED,
+            "'%s' cannot order ARRAY, MAP or STRUCT values; use an element, or CAST them to STRING",
+            user);
+}
+
 static bool add_aggregate(struct binder *b, const struct sql_node *call)
 {
     struct select_plan *plan = b->plan;
@@ -142,6 +184,12 @@ static bool add_aggregate(struct binder *b, const struct sql_node *call)
         if (!add_output((struct scope){b, &plan->arguments, "another aggregate", NO_ALIASES},
                         item_of(b, call->args[i])))
             return false;
+    const enum aggregate_kind kind = aggregate_kind_of(call);
+    const bool is_extreme = kind == AGGREGATE_MAX ||
+                            (kind == AGGREGATE_MIN && strcasestr(call->text, "any_value") == NULL);
+    for (uint32_t i = 0; i < call->count; i++)
+        if (is_extreme || (kind == AGGREGATE_GROUP_CONCAT && i > 0))
+            check_ordered(b, call->text, &plan->arguments, first + i);
     struct aggregate *list = realloc(plan->aggregates, (plan->aggregate_count + 1) * sizeof *list);
     if (list == NULL)
         return dml_check(b->ctx, TG_NOMEM);
@@ -161,12 +209,61 @@ static struct expr *bind_aggregate(const struct scope *s, const struct sql_node 
                  s->clause);
         return NULL;
     }
-    while (i < plan->aggregate_count && !sql_node_equal(plan->aggregates[i].call, call))
+    while (i < plan->aggregate_count && !same_node(b, plan->aggregates[i].call, call))
         i++;
     if (i == plan->aggregate_count && !add_aggregate(b, call))
         return NULL;
     return projection_input(b->ctx, s->projection, b->select->group_by.count + i,
-                            plan->aggregates[i].result);
+                            plan->aggregates[i].result, NULL);
+}
+
+/* Outside of aggregates. */
+static bool is_random(const struct sql_node *node)
+{
+    if (node == NULL || node->kind == SQL_NODE_COLUMN || aggregate_kind_of(node) != AGGREGATE_NONE)
+        return false;
+    for (uint32_t i = 0; i < node->count; i++)
+        if (is_random(node->args[i]))
+            return true;
+    return node->kind == SQL_NODE_CALL && expr_function_is_random(node->text, node->count);
+}
+
+static struct expr *bind_alias(const struct scope *s, int alias)
+{
+    const struct select_plan *plan = s->binder->plan;
+
+    /* The results are evaluated again for the rows that a condition keeps. */
+    if (strcmp(s->clause, "HAVING") == 0 && is_random(plan->items[alias].node)) {
+        dml_fail(s->binder->ctx, TG_UNSUPPORTED,
+                 "HAVING cannot use the random column '%.64s'; select it in a subquery",
+                 plan->columns[alias].name);
+        return NULL;
+    }
+    return projection_output(s->projection, (uint32_t)alias);
+}
+
+/* MySQL compares a number with the position of a member, but only its text is stored. */
+static void check_members(const struct scope *s, const struct sql_node *call)
+{
+    const struct binder *b = s->binder;
+    bool has_number = false;
+
+    if (!ascii_list_has("= == != <> < <= > >= <=> in", ' ', slice_str(call->text)))
+        return;
+    for (uint32_t i = 0; i < call->count; i++)
+        has_number |= call->args[i]->kind == SQL_NODE_NUMBER;
+    for (uint32_t i = 0; has_number && i < call->count; i++) {
+        const int alias = s->aliases == ALIASES_FIRST ? find_alias(b, call->args[i]) : -1;
+        const int column =
+            alias >= 0 ? b->plan->items[alias].column
+                       : column_or_alias(b, call->args[i], s->aliases == COLUMNS_FIRST).column;
+
+        if (column >= 0 && b->table->columns[column].has_members)
+            dml_fail(b->ctx, TG_UNSUPPORTED,
+                     "a number compared with column '%s' could mean a member or its position; give "
+                     "the member as a string",
+                     b->table->columns[column].name);
+    }
 }
 
 static struct expr *substitute(void *data, const struct sql_node *node)
@@ -179,14 +276,20 @@ static struct expr *substitute(void *data, const struct sql_node *node)
         return NULL;
     if (aggregate_kind_of(node) != AGGREGATE_NONE)
         return bind_aggregate(s, node);
-    const struct select_item item = item_of(b, node);
-    struct expr *input = find_input(s, item);
-    const int alias = s->aliases == ALIASES_FIRST || (s->aliases == COLUMNS_FIRST && input == NULL)
-                          ? find_alias(b, node)
-                          : -1;
+    if (node->kind == SQL_NODE_CALL)
+        check_members(s, node);
+    int alias = s->aliases == ALIASES_FIRST ? find_alias(b, node) : -1;
 
     if (alias >= 0)
-        return projection_output(s->projection, (uint32_t)alias);
+        return bind_alias(s, alias);
+    const struct select_item item = column_or_alias(b, node, s->aliases == COLUMNS_FIRST);
+    struct expr *input = find_input(s, item);
+
+    if (s->aliases == COLUMNS_FIRST && input == NULL && (alias = find_alias(b, node)) >= 0)
+        return bind_alias(s, alias);
+    if (item.column < 0 && node->qualifier != NULL)
+        dml_fail(b->ctx, TG_INVALID, "unknown column '%.64s.%.64s'", node->qualifier->text,
+                 node->text[0] != 0 ? node->text : "*");
     if (input == NULL && item.column >= 0 && dml_check_program(b->ctx, s->projection->program))
         fail_ungrouped(b, item.column);
     return input;
@@ -222,14 +325,20 @@ static bool any_aggregate(struct dml_terms terms)
 static bool expand_items(const struct binder *b)
 {
     const struct dml_terms *terms = &b->select->items;
-    const uint32_t visible = b->table->column_count - b->table->hidden_count;
     struct select_plan *plan = b->plan;
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < terms->count; i++) {
-        if (terms->list[i].node == NULL && visible == 0)
-            return dml_fail(b->ctx, TG_INVALID, "SELECT * needs a table; add FROM");
-        count += terms->list[i].node != NULL ? 1 : visible;
+    for (uint32_t i = 0; i < terms->count && b->ctx->err == 0; i++) {
+        const struct dml_term *term = &terms->list[i];
+        const uint32_t before = count;
+
+        count += term->node != NULL;
+        for (uint32_t n = 0; term->node == NULL && n < b->table->column_count; n++)
+            count += names_star_column(b->select, b->table, term, n) >= 0;
+        if (count == before && term->star_of != NULL)
+            dml_fail(b->ctx, TG_INVALID, "unknown column '%.64s.*'", term->star_of->text);
+        else if (count == before)
+            dml_fail(b->ctx, TG_INVALID, "SELECT * needs a table; add FROM");
     }
     if (count > SQL_COLUMNS_MAX)
         return dml_fail(b->ctx, TG_INVALID, "the result has more than %d columns", SQL_COLUMNS_MAX);
@@ -240,14 +349,45 @@ static bool expand_items(const struct binder *b)
 
         if (term->node != NULL) {
             plan->items[plan->column_count] = item_of(b, term->node);
+            const int column = plan->items[plan->column_count].column;
+            plan->columns[plan->column_count].mysql_int =
+                column >= 0 ? b->table->columns[column].mysql_int : 0;
+            plan->columns[plan->column_count].has_members =
+                column >= 0 && b->table->columns[column].has_members;
+            plan->columns[plan->column_count].tree = tree_of(b, plan->items[plan->column_count]);
             plan->columns[plan->column_count++].name = term->name;
         }
-        for (uint32_t c = 0; term->node == NULL && c < visible; c++) {
-            plan->items[plan->column_count].column = (int)c;
+        for (uint32_t n = 0; term->node == NULL && n < b->table->column_count; n++) {
+            const int c = names_star_column(b->select, b->table, term, n);
+
+            if (c < 0)
+                continue;
+            plan->items[plan->column_count].column = c;
             plan->columns[plan->column_count++] = b->table->columns[c];
         }
     }
     return b->ctx->err == 0;
+}
+
+static bool has_false_part(struct binder *b, const struct sql_node *node)
+{
+    struct projection p = {0};
+
+    if (pushdown_is_call(node, "and"))
+        return has_false_part(b, node->args[0]) || has_false_part(b, node->args[1]);
+    if (!pushdown_is_constant(node) || node->kind == SQL_NODE_STRING || !open_projection(b, &p)) {
+        projection_close(&p);
+        return false;
+    }
+    struct scope s = {b, &p, "WHERE", NO_ALIASES};
+    struct expr *e = expr_bind_predicate(p.program, node, unknown_name, &s);
+    expr_begin(p.program, 1);
+    const struct vector *value = expr_eval(p.program, e);
+    const bool is_false =
+        value != NULL && value->fixed[0] == 0 && (expr_state_at(value, 0) & EXPR_FAULTS) == 0;
+
+    projection_close(&p);
+    return is_false;
 }
 
 /* If the table applies the condition, it is bound only to report errors before any output. */
@@ -256,12 +396,16 @@ static void bind_where(struct binder *b)
     struct projection *p = b->plan->is_grouped ? &b->plan->arguments : &b->plan->result;
     struct projection unused = {0};
 
-    if (b->table->scan != NULL) {
+    if (b->table->scan != NULL && !b->table->is_derived) {
         p = &unused;
         open_projection(b, p);
     }
     add_condition((struct scope){b, p, "WHERE; use HAVING", NO_ALIASES}, b->select->where);
     projection_close(&unused);
+    /* In a dry run, the values of subqueries are not the real ones. */
+    b->plan->matches_nothing = !b->ctx->is_dry_run && b->select->where != NULL &&
+                               b->table->scan != NULL && b->ctx->err == 0 &&
+                               has_false_part(b, b->select->where);
 }
 
 static void bind_group_by(struct binder *b)
@@ -271,8 +415,8 @@ static void bind_group_by(struct binder *b)
 
     b->keys = dml_calloc(b->ctx, terms->count, sizeof *b->keys);
     for (uint32_t i = 0; i < terms->count && b->ctx->err == 0; i++) {
-        const struct select_item item = item_of(b, terms->list[i].node);
-        const int at = item.column < 0 ? find_alias_or_position(b, item.node) : -1;
+        const struct select_item item = column_or_alias(b, terms->list[i].node, true);
+        const int at = item.column < 0 ? find_alias_or_position(b, terms->list[i].node) : -1;
 
         b->keys[i] = at >= 0 ? plan->items[at] : item;
         add_output((struct scope){b, &plan->arguments, "GROUP BY", NO_ALIASES}, b->keys[i]);
@@ -283,9 +427,9 @@ static void bind_group_by(struct binder *b)
 /* Whether the value follows from the result columns, so that it does not affect DISTINCT. */
 static bool follows_from_items(const struct binder *b, const struct sql_node *node)
 {
-    const struct select_item item = item_of(b, node);
+    const struct select_item item = column_or_alias(b, node, true);
 
-    if (find_item(b->plan->items, b->plan->column_count, item) >= 0)
+    if (find_item(b, b->plan->items, b->plan->column_count, item) >= 0)
         return true;
     for (uint32_t i = 0; i < node->count; i++)
         if (!follows_from_items(b, node->args[i]))
@@ -304,11 +448,11 @@ static void bind_order_by(struct binder *b)
     sorter->keys = dml_calloc(b->ctx, order->by.count, sizeof *sorter->keys);
     for (uint32_t i = 0; i < order->by.count && b->ctx->err == 0; i++) {
         const struct dml_term *term = &order->by.list[i];
-        const struct select_item item = item_of(b, term->node);
+        const struct select_item item = column_or_alias(b, term->node, true);
         int at = find_alias_or_position(b, term->node);
 
         if (at < 0)
-            at = find_item(plan->items, plan->column_count, item);
+            at = find_item(b, plan->items, plan->column_count, item);
         if (at < 0) {
             if (b->select->distinct && !follows_from_items(b, term->node))
                 dml_fail(b->ctx, TG_INVALID,
@@ -316,13 +460,72 @@ static void bind_order_by(struct binder *b)
             at = (int)plan->result.out.column_count;
             add_output((struct scope){b, &plan->result, "ORDER BY", COLUMNS_FIRST}, item);
         }
+        check_ordered(b, "ORDER BY", &plan->result, (uint32_t)at);
         sorter->keys[sorter->key_count++] =
             (struct sort_key){(uint32_t)at, term->descending, term->nulls_first};
     }
 }
 
+static bool mentions(const struct sql_node *node, const char *name)
+{
+    for (uint32_t i = 0; i < node->count; i++)
+        if (mentions(node->args[i], name))
+            return true;
+    return node->kind == SQL_NODE_COLUMN && strcasecmp(node->text, name) == 0;
+}
+
+/* Whether the outer query or a later clause may use a result column. */
+static bool is_needed(const struct binder *b, const struct dml_scan *outer, uint32_t column)
+{
+    const struct dml_select *select = b->select;
+    const char *name = b->plan->columns[column].name;
+    bool needed = outer == NULL || select->distinct ||
+                  (select->having != NULL && mentions(select->having, name));
+
+    for (uint32_t i = 0; !needed && i < outer->column_count; i++)
+        needed = outer->columns[i] == column;
+    for (uint32_t i = 0; !needed && i < select->order.by.count; i++) {
+        const struct sql_node *node = select->order.by.list[i].node;
+
+        needed = mentions(node, name) || find_alias_or_position(b, node) == (int)column ||
+                 same_item(b, b->plan->items[column], column_or_alias(b, node, true));
+    }
+    return needed;
+}
+
+static void bind_items(struct binder *b, const struct dml_scan *outer)
+{
+    static const struct sql_node NO_VALUE = {.kind = SQL_NODE_NULL};
+    struct select_plan *plan = b->plan;
+
+    for (uint32_t i = 0; i < plan->column_count && b->ctx->err == 0; i++) {
+        struct select_item item = {&NO_VALUE, -1};
+
+        if (is_needed(b, outer, i))
+            item = plan->items[i];
+        if (add_output((struct scope){b, &plan->result, "SELECT", NO_ALIASES}, item))
+            plan->columns[i].type = plan->result.out.columns[i].type;
+    }
+}
+
+bool select_bind_on_join(struct dml_context *ctx, struct projection *p,
+                         const struct dml_table *join, const struct sql_node *node,
+                         bool is_condition)
+{
+    struct select_plan no_plan = {0};
+    const struct dml_select no_select = {0};
+    struct binder b = {ctx, &no_plan, &no_select, join, NULL};
+    struct scope s = {&b, p, "ON", NO_ALIASES};
+
+    expr_program_substitute(p->program, substitute);
+    return projection_add_output(
+        ctx, p,
+        (is_condition ? expr_bind_predicate : expr_bind)(p->program, node, unknown_name, &s));
+}
+
 bool select_plan_open(struct dml_context *ctx, struct select_plan *plan,
-                      const struct dml_select *select, const struct dml_table *table)
+                      const struct dml_select *select, const struct dml_table *table,
+                      const struct dml_scan *outer)
 {
     struct binder b = {ctx, plan, select, table, NULL};
     const struct row_buffer *out = &plan->result.out;
@@ -335,9 +538,7 @@ bool select_plan_open(struct dml_context *ctx, struct select_plan *plan,
         return false;
     bind_where(&b);
     bind_group_by(&b);
-    for (uint32_t i = 0; i < plan->column_count && ctx->err == 0; i++)
-        if (add_output((struct scope){&b, &plan->result, "SELECT", NO_ALIASES}, plan->items[i]))
-            plan->columns[i].type = out->columns[i].type;
+    bind_items(&b, outer);
     add_condition((struct scope){&b, &plan->result, "HAVING",
                                  plan->is_grouped ? COLUMNS_FIRST : ALIASES_FIRST},
                   select->having);

@@ -18,6 +18,7 @@ struct select_plan {
         int column;                  /* of the table, or -1 for any other expression */
     } * items;
 
+    bool matches_nothing; /* WHERE is false whatever the rows are */
     bool is_grouped;
     struct projection arguments; /* the group keys, then the arguments of each aggregate */
     struct row_set groups;
@@ -30,9 +31,15 @@ struct select_plan {
     struct sorter sorter;
 };
 
-/* Borrows from the select and the table. Close the plan even on failure. */
+/* Borrows from the select and the table. `outer` is NULL, or as for dml_run_subquery(). Close the
+ * plan even on failure. */
 bool select_plan_open(struct dml_context *ctx, struct select_plan *plan,
-                      const struct dml_select *select, const struct dml_table *table);
+                      const struct dml_select *select, const struct dml_table *table,
+                      const struct dml_scan *outer);
 void select_plan_close(struct dml_context *ctx, struct select_plan *plan);
+/* Adds an output to an open projection of the rows of a join. */
+bool select_bind_on_join(struct dml_context *ctx, struct projection *p,
+                         const struct dml_table *join, const struct sql_node *node,
+                         bool is_condition);
 
 #endif

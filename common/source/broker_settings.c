@@ -71,7 +71,7 @@ static const struct extension *find_extension(const char *url)
                                              ".zstd", ".lzo", ".deflate"};
     static const struct extension extensions[] = {
         {".json", "json", true},   {".jsonl", "json", true},   {".ndjson", "json", true},
-        {".arrow", "arrow", true}, {".arrows", "arrow", true}, {".parquet", "Parquet", false},
+        {".arrow", "arrow", true}, {".arrows", "arrow", true}, {".parquet", "parquet", true},
         {".orc", "ORC", false},    {".avro", "Avro", false},   {".snappy", "Snappy", false}};
     struct slice name = slice_of(url, (size_t)object_url_shown(url));
 
@@ -89,9 +89,10 @@ int broker_check_format(const struct job_target *target, const char *url, struct
     const struct extension *extension = find_extension(url);
 
     if (extension != NULL && !extension->is_supported)
-        return tg_fail(msg, TG_UNSUPPORTED,
-                       "%s is not supported; convert \"%.*s\" to CSV, JSON or an Arrow stream",
-                       extension->format, object_url_shown(url), url);
+        return tg_fail(
+            msg, TG_UNSUPPORTED,
+            "%s is not supported; convert \"%.*s\" to CSV, JSON, Parquet or an Arrow stream",
+            extension->format, object_url_shown(url), url);
     if (extension != NULL && properties_get(&target->headers, "format") == NULL)
         return tg_fail(msg, TG_INVALID,
                        "\"%.*s\" would be read as CSV; add FORMAT AS \"%s\", or narrow the pattern",

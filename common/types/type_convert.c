@@ -14,6 +14,7 @@
 
 #include "common/base/check.h"
 #include "common/base/json.h"
+#include "common/types/type_binary.h"
 #include "common/types/type_fast.h"
 #include "common/types/type_internal.h"
 #include "common/types/type_tree.h"
@@ -424,6 +425,30 @@ static void convert_bytes(struct convert *c)
         out->bytes_len = (size_t)(to - out->bytes);
 }
 
+static void convert_binary(struct convert *c)
+{
+    struct vector *out = c->out;
+    size_t end = out->bytes_len;
+
+    for (uint32_t i = 0; i < c->count; i++) {
+        uint32_t text_len;
+        const char *p = field(c, i, &text_len);
+        size_t len = 0;
+        const bool parsed = binary_parse(slice_of(p, text_len), out->bytes + end, &len);
+
+        if (parsed && len <= c->type.length) {
+            end += len;
+        } else {
+            if (!is_null_field(p, text_len))
+                set_bad(c, i, parsed ? CONVERT_BAD_TOO_LONG : CONVERT_BAD_VALUE);
+            set_null(c, i);
+        }
+        out->ends[out->rows + i] = (uint32_t)end;
+    }
+    if ((c->flags & CONVERT_NOMEM) == 0)
+        out->bytes_len = end;
+}
+
 static enum type_parse_result check_json(struct convert *c, struct json_pool *pool, const char *p,
                                          uint32_t len)
 {
@@ -549,6 +574,9 @@ static void convert_all(struct convert *c)
     case TYPE_VARCHAR:
     case TYPE_STRING:
         convert_bytes(c);
+        break;
+    case TYPE_VARBINARY:
+        convert_binary(c);
         break;
     default:
         TG_NOT_REACHED();

@@ -23,7 +23,7 @@ enum type_convert_flags {
 enum type_convert_bad {
     /* Malformed or out of range. The row is NULL, unless only an element of it is at fault. */
     CONVERT_BAD_VALUE = 1,
-    /* Too long: strings are truncated at a character boundary, documents become NULL. */
+    /* Too long: strings are truncated at a character boundary, documents and binary values become NULL. */
     CONVERT_BAD_TOO_LONG = 2,
     CONVERT_BAD_INEXACT = 3, /* see TYPE_INEXACT; the row is NULL */
     CONVERT_BAD_ROUNDED = 4  /* see TYPE_ROUNDED; the row has its value */

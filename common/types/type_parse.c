@@ -153,7 +153,9 @@ enum type_parse_result type_parse(struct column_type type, const char *text, siz
 
 static size_t bytes_limit(struct column_type type)
 {
-    return type.kind == TYPE_CHAR || type.kind == TYPE_VARCHAR ? type.length : STRING_BYTES_MAX;
+    return type.kind == TYPE_CHAR || type.kind == TYPE_VARCHAR || type.kind == TYPE_VARBINARY
+               ? type.length
+               : STRING_BYTES_MAX;
 }
 
 enum type_parse_result type_check_bytes(struct column_type type, const char *text, size_t len)

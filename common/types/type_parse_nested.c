@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Converts the text of an ARRAY, MAP or STRUCT to JSON. Each level splits its text at the commas
  * outside quotes and brackets, so the type, not the input, bounds the recursion. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,11 +9,13 @@
 #include "common/base/json.h"
 #include "common/base/utf8.h"
 #include "common/types/type_internal.h"
+#include "common/types/type_nested_default.h"
 #include "common/types/type_tree.h"
 
 struct parser {
     const struct type_rules *rules;
     struct buf *out;
+    bool is_default;
     bool lossy;    /* an element became null or was truncated */
     bool rounded;  /* an element was, or was left out; see type_rules.notes_rounding */
     bool too_long; /* the output has exceeded STRING_BYTES_MAX */
@@ -323,6 +326,25 @@ static bool match_by_position(struct parser *p, const struct type_node *node, st
     return items.state == SPLIT_LAST;
 }
 
+/* SQL's {1, 'x'} has the fields col1, col2 and so on, which stand for positions. */
+static bool match_numbered(struct parser *p, const struct type_node *node, struct items items,
+                           struct slice *values)
+{
+    unsigned number = 1;
+
+    if (p->is_default || !match_by_position(p, node, items, values))
+        return false;
+    for (uint32_t at = 1; at < node->size; at += node[at].size) {
+        char expected[24];
+        struct slice name;
+
+        snprintf(expected, sizeof expected, "\"col%u\"", number++);
+        if (split(&values[at], ':', &name) != SPLIT_MORE || !slice_equal_str(name, expected))
+            return false;
+    }
+    return true;
+}
+
 /* A colon alone does not make an item a name and a value: times and addresses contain colons. */
 static bool match_fields(struct parser *p, const struct type_node *node, struct items items,
                          struct slice *values)
@@ -347,7 +369,7 @@ static bool match_fields(struct parser *p, const struct type_node *node, struct 
             values[at] = item;
     }
     if (!any_known)
-        return !any_quoted && match_by_position(p, node, all, values);
+        return (any_quoted ? match_numbered : match_by_position)(p, node, all, values);
     p->rounded |= drops;
     return all_named && items.state == SPLIT_LAST;
 }
@@ -381,10 +403,10 @@ static bool put_nested(struct parser *p, const struct type_node *node, struct sl
     return node->type.kind == TYPE_MAP ? put_map(p, node, items) : put_struct(p, node, items);
 }
 
-enum type_parse_result type_parse_nested(struct slice text, const struct type_rules *rules,
-                                         struct buf *out)
+static enum type_parse_result parse(struct slice text, const struct type_rules *rules,
+                                    bool is_default, struct buf *out)
 {
-    struct parser p = {.rules = rules, .out = out};
+    struct parser p = {.rules = rules, .out = out, .is_default = is_default};
 
     buf_clear(out);
     bool ok = utf8_valid(text.data, text.len) && put_nested(&p, rules->tree, text);
@@ -393,4 +415,16 @@ enum type_parse_result type_parse_nested(struct slice text, const struct type_ru
     if (!ok)
         return TYPE_BAD;
     return p.lossy ? TYPE_INEXACT : p.rounded && rules->notes_rounding ? TYPE_ROUNDED : TYPE_PARSED;
+}
+
+enum type_parse_result type_parse_nested(struct slice text, const struct type_rules *rules,
+                                         struct buf *out)
+{
+    return parse(text, rules, false, out);
+}
+
+enum type_parse_result type_parse_nested_default(struct slice text, const struct type_node *tree,
+                                                 struct buf *out)
+{
+    return parse(text, &(struct type_rules){.tree = tree}, true, out);
 }

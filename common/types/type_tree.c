@@ -31,6 +31,8 @@ static int validate_node(const struct type_node *node, unsigned depth, struct tg
 
     if (kind == TYPE_JSON || kind == TYPE_VARIANT)
         return tg_fail(msg, TG_INVALID, "JSON and VARIANT cannot be element types; use STRING");
+    if (kind == TYPE_VARBINARY)
+        return tg_fail(msg, TG_INVALID, "VARBINARY cannot be an element type; use STRING");
     if (!type_is_nested(node->type))
         return node->size == 1 ? type_validate(node->type, msg) : malformed(msg);
     if (depth == TYPE_DEPTH_MAX)

@@ -32,6 +32,8 @@ bool type_widens(struct column_type from, struct column_type to)
 {
     enum family family = family_of(from);
 
+    if (from.kind == TYPE_VARBINARY)
+        return to.kind == TYPE_VARBINARY && to.length >= from.length;
     if (family == FAMILY_NONE || family != family_of(to))
         return type_equal(from, to);
     if (to.kind < from.kind || to.scale < from.scale)

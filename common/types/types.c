@@ -38,6 +38,7 @@ static const struct type_info TYPES[] = {
     [TYPE_ARRAY] = {"ARRAY", "ARRAY", 0, false},
     [TYPE_MAP] = {"MAP", "MAP", 0, false},
     [TYPE_STRUCT] = {"STRUCT", "STRUCT", 0, false},
+    [TYPE_VARBINARY] = {"VARBINARY", "BINARY", 0, false},
 };
 
 static bool is_known(struct column_type type)
@@ -72,7 +73,7 @@ bool type_is_document(struct column_type type)
 bool type_can_be_key(struct column_type type)
 {
     return type.kind != TYPE_FLOAT && type.kind != TYPE_DOUBLE && type.kind != TYPE_STRING &&
-           !type_is_document(type);
+           !type_is_document(type) && type.length <= VARCHAR_LENGTH_MAX;
 }
 
 bool type_json_is_bare(struct column_type type)
@@ -89,7 +90,7 @@ void type_print_name(struct column_type type, struct buf *out)
         buf_printf(out, "(%u,%u)", (unsigned)type.precision, (unsigned)type.scale);
     else if (type.kind == TYPE_DATETIME && type.scale > 0)
         buf_printf(out, "(%u)", (unsigned)type.scale);
-    else if (type.kind == TYPE_CHAR || type.kind == TYPE_VARCHAR)
+    else if (type.kind == TYPE_CHAR || type.kind == TYPE_VARCHAR || type.kind == TYPE_VARBINARY)
         buf_printf(out, "(%u)", type.length);
 }
 
@@ -138,6 +139,8 @@ int type_validate(struct column_type type, struct tg_errmsg *msg)
         return validate_length(type, CHAR_LENGTH_MAX, msg);
     case TYPE_VARCHAR:
         return validate_length(type, VARCHAR_LENGTH_MAX, msg);
+    case TYPE_VARBINARY:
+        return validate_length(type, STRING_BYTES_MAX, msg);
     default:
         return 0;
     }

@@ -34,7 +34,8 @@ enum type_kind {
     TYPE_ARRAY = 19,
     TYPE_MAP = 20,
     TYPE_STRUCT = 21,
-    TYPE_KIND_LAST = TYPE_STRUCT
+    TYPE_VARBINARY = 22, /* since feature level 2; see type_binary.h */
+    TYPE_KIND_LAST = TYPE_VARBINARY
 };
 
 enum {
@@ -43,7 +44,7 @@ enum {
     DATETIME_SCALE_MAX = 6,
     CHAR_LENGTH_MAX = 255,
     VARCHAR_LENGTH_MAX = 65533,
-    STRING_BYTES_MAX = 1048576, /* longest STRING or document */
+    STRING_BYTES_MAX = 1048576, /* longest STRING, VARBINARY or document */
     TYPE_TEXT_MAX = 64          /* longest text of a fixed-width value, including the NUL */
 };
 
@@ -51,7 +52,7 @@ struct column_type {
     uint8_t kind;      /* enum type_kind */
     uint8_t precision; /* DECIMAL */
     uint8_t scale;     /* DECIMAL; DATETIME: digits of the fraction */
-    uint32_t length;   /* CHAR, VARCHAR: bytes */
+    uint32_t length;   /* CHAR, VARCHAR, VARBINARY: bytes */
 };
 
 /* In memory and in blocks (little-endian):
@@ -61,7 +62,7 @@ struct column_type {
  *   DATE 4: year << 9 | month << 5 | day, as an unsigned number that sorts as the date does
  *   DATETIME 8: that packed date << 37 | microseconds of the day
  *   IPV4 4, IPV6 16: the address with its top bit flipped, so that it sorts as a signed number
- *   CHAR, VARCHAR, STRING and documents: bytes (width 0) */
+ *   CHAR, VARCHAR, STRING, VARBINARY and documents: bytes (width 0) */
 unsigned type_width(struct column_type type);
 bool type_is_bytes(struct column_type type);
 /* ARRAY, MAP or STRUCT, whose element types are described in type_tree.h. */
@@ -141,7 +142,7 @@ enum type_parse_result type_parse(struct column_type type, const char *text, siz
  * outside 0..9999. */
 bool type_from_instant(struct column_type type, int64_t unix_us, const struct time_zone *zone,
                        union type_value *value);
-/* Checks bytes for CHAR/VARCHAR (length), STRING (limit), documents (well-formed JSON). */
+/* Checks bytes for CHAR/VARCHAR/VARBINARY (length), STRING (limit), documents (well-formed JSON). */
 enum type_parse_result type_check_bytes(struct column_type type, const char *text, size_t len);
 /* The length of the longest prefix that fits the column and ends at a character boundary. */
 size_t type_truncated_len(struct column_type type, const char *text, size_t len);

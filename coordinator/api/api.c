@@ -10,9 +10,11 @@
 
 #include "common/base/json.h"
 #include "common/base/metrics.h"
+#include "common/proto/msg_sql.h"
 #include "coordinator/api/api_admin.h"
 #include "coordinator/api/api_cluster.h"
 #include "coordinator/api/api_forward.h"
+#include "coordinator/api/api_iceberg.h"
 #include "coordinator/api/api_load_history.h"
 #include "coordinator/api/api_operation.h"
 #include "coordinator/api/api_query.h"
@@ -127,7 +129,7 @@ static void post_query(void *ctx, struct http_exchange *exchange, const struct h
     check_catalog(request, params->value[0]);
     if (params->count > 1)
         memcpy(request->db, params->value[1], sizeof request->db);
-    api_request_read(request, QUERY_TEXT_MAX, api_query);
+    api_request_read(request, SQL_LONG_TEXT_MAX, api_query);
 }
 
 /* ---- this node ---- */
@@ -221,11 +223,17 @@ static bool admit(void *ctx, struct http_exchange *exchange, const struct http_r
 
     if (err == 0)
         return true;
+    if (err == TG_INCOMPLETE) {
+        http_login_defer(&frontend->options.login, exchange, api_handle, ctx);
+        return false;
+    }
     if (err == TG_REFUSED)
         api_operation_log_refusal(frontend, http, route, params);
     if (http_request_header(http, "authorization") == NULL)
         tg_fail(&msg, err, "Need auth information.");
-    if ((route->need & DORIS) == 0 || (err != TG_DENIED && err != TG_REFUSED))
+    if (strncmp(route->pattern, API_ICEBERG, strlen(API_ICEBERG)) == 0)
+        api_iceberg_fail(exchange, err, msg.text);
+    else if ((route->need & DORIS) == 0 || (err != TG_DENIED && err != TG_REFUSED))
         http_login_refuse(exchange, err, msg.text);
     else if (route->handle == put_stream_load || route->handle == put_2pc)
         api_respond_load_error(api_request_open(frontend, exchange), msg.text);
@@ -242,6 +250,12 @@ static const struct http_route routes[] = {
     {"GET", "/ui", console_get_file, HTTP_NO_BODY, NEED_LOGIN},
     {"GET", "/ui/", console_redirect, HTTP_NO_BODY, NEED_NOTHING},
     {"GET", "/ui/{file}", console_get_file, HTTP_NO_BODY, NEED_LOGIN},
+    {"GET", "/iceberg/v1/config", api_iceberg_config, HTTP_NO_BODY, NEED_LOGIN},
+    {"GET", "/iceberg/v1/namespaces", api_iceberg_get, HTTP_NO_BODY, NEED_LOGIN},
+    {"GET", "/iceberg/v1/namespaces/{db}", api_iceberg_get, HTTP_NO_BODY, NEED_ANY},
+    {"GET", "/iceberg/v1/namespaces/{db}/tables", api_iceberg_get, HTTP_NO_BODY, NEED_ANY},
+    {"GET", "/iceberg/v1/namespaces/{db}/tables/{table}", api_iceberg_get, HTTP_NO_BODY,
+     PRIV_SELECT},
     {"GET", "/api/_whoami", get_whoami, HTTP_NO_BODY, NEED_LOGIN},
     {"GET", "/api/_load_stats", api_load_stats, HTTP_NO_BODY, PRIV_ADMIN},
     {"GET", "/api/_load_errors", api_load_errors, HTTP_NO_BODY, NEED_LOGIN},

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
 #include "common/base/json.h"
@@ -44,9 +45,10 @@ struct api_request *api_request_open(struct frontend *frontend, struct http_exch
     request->refcount = 1; /* held by the exchange */
     auth_parse_basic(http_request_header(http_exchange_request(exchange), "authorization"),
                      &request->user, NULL);
-    snprintf(request->requester.user, NAME_BYTES, "%.*s", NAME_BYTES - 1, request->user.user);
-    snprintf(request->requester.client, CLIENT_ADDRESS_BYTES, "%s",
-             http_login_client(&frontend->options.login, http_exchange_request(exchange)));
+    ascii_copy(request->requester.user, NAME_BYTES, slice_str(request->user.user));
+    ascii_copy(
+        request->requester.client, CLIENT_ADDRESS_BYTES,
+        slice_str(http_login_client(&frontend->options.login, http_exchange_request(exchange))));
     http_exchange_on_close(exchange, api_request_closed, request);
     return request;
 }

@@ -4,11 +4,13 @@
 
 #include "common/base/check.h"
 #include "common/types/type_widen.h"
+#include "coordinator/apply/exports.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/load_jobs.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/table_schemas.h"
+#include "coordinator/state/views.h"
 
 enum { SCHEMA_BYTES_MAX = 2 * 1024 * 1024 /* encoded, so that it fits in a response */ };
 
@@ -68,6 +70,8 @@ static int check_draft(const struct state *state, const struct table *table,
         return err;
     table_map_columns(table, draft, partitions.columns, partitions.column_count);
     err = partition_map_check_columns(&partitions, draft, msg);
+    if (err == 0)
+        err = export_check_schema(state, table, draft, msg);
     if (err == 0)
         err = table_check_schema_limits(table, draft, msg);
     if (err == 0)
@@ -134,18 +138,26 @@ int apply_rename_table(struct state *state, const struct command_alter_schema *c
                        struct apply_result *result)
 {
     struct database *database;
-    struct table *table;
+    struct table *table = NULL;
     int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
 
-    if (err != 0 || (err = catalog_find_table(database, command->table, &table, &result->msg)) != 0)
+    if (err != 0)
+        return err;
+    const struct view_def *view = views_find(database, command->table);
+    if (view == NULL &&
+        (err = catalog_find_table(database, command->table, &table, &result->msg)) != 0)
         return err;
     if (command->new_name[0] == '\0')
         return tg_fail(&result->msg, TG_INVALID, "a table must have a name");
-    if (catalog_table(database, command->new_name) != NULL)
+    if (catalog_has_name(database, command->new_name))
         return tg_fail(&result->msg, TG_EXISTS, "Table name[%s] is already used",
                        command->new_name);
-    catalog_rename_table(&state->catalog, table, command->new_name);
-    result->table = table->id;
+    if (view != NULL) {
+        views_rename(database, command->table, command->new_name);
+    } else {
+        catalog_rename_table(&state->catalog, table, command->new_name);
+        result->table = table->id;
+    }
     result->time_us = state_take_time(state);
     return 0;
 }

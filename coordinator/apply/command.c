@@ -217,7 +217,8 @@ static uint32_t body_timestamps(const struct command *command)
         return 2 * command->summarize.count + 1;
     if (command->type == COMMAND_SAVEPOINT_CREATE || command->type == COMMAND_SAVEPOINT_DROP ||
         command->type == COMMAND_HOLD_EXPIRE || command->type == COMMAND_INDEX_CHANGE ||
-        command->type == COMMAND_REBUCKET_STEP || command->type == COMMAND_LOAD_JOB_RETRY)
+        command->type == COMMAND_REBUCKET_STEP || command->type == COMMAND_LOAD_JOB_RETRY ||
+        command->type == COMMAND_EXPORT_ADVANCE)
         return 2;
     return 1;
 }
@@ -262,6 +263,7 @@ bool command_changes_past_reads(const struct command *command)
     case COMMAND_AUDIT:
     case COMMAND_HOLD_SET:
     case COMMAND_LOAD_JOB_ADVANCE:
+    case COMMAND_EXPORT_ADVANCE:
         return false;
     default:
         return true;

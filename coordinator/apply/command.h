@@ -14,10 +14,12 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/catalog/schema_change.h"
+#include "common/catalog/table_change.h"
 #include "common/catalog/txn.h"
 #include "common/codec/record.h"
 #include "common/proto/msg_register.h"
 #include "common/proto/msg_txn.h"
+#include "common/proto/msg_view.h"
 #include "coordinator/state/catalog.h"
 #include "coordinator/state/instant.h"
 #include "coordinator/state/load_jobs.h"
@@ -97,6 +99,12 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(INLINE(request_key), key)                           \
     F(SINCE(2, UINT(uint32_t)), recycle_s) /* DROP: time in the recycle bin; 0 deletes at once */
 
+#define COMMAND_VIEW_FIELDS(F)                    \
+    F(INLINE(request_key), key)                   \
+    F(CHARS(NAME_BYTES), db)                      \
+    F(RANGE(enum view_mode, 0, VIEW_ALTER), mode) \
+    F(RECORD(view_def), view)
+
 /* Recovers or purges the newest entry of the recycle bin that has these names, and the id unless it is 0. */
 #define COMMAND_RECYCLED_FIELDS(F)                          \
     F(INLINE(request_key), key)                             \
@@ -135,6 +143,11 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(INLINE(request_key), key)                          \
     F(RECORD(schema_change), change) /* ALTER_COLUMNS */ \
     F(CHARS(NAME_BYTES), new_name)   /* RENAME_TABLE, RENAME_DB */
+
+#define COMMAND_CHANGE_TABLES_FIELDS(F) \
+    F(INLINE(request_key), key)         \
+    F(RECORD(table_changes), changes)   \
+    F(UINT(uint32_t), recycle_s) /* as in DROP_TABLE */
 
 /* The candidates are the live participants, in the leader's order of preference. */
 #define COMMAND_CREATE_TABLE_FIELDS(F)                                                        \
@@ -444,13 +457,15 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
  *     LOAD_JOB_ADVANCE   adds a batch without rows to it
  *     LOAD_JOB_RETRY     replaces the transaction of a Broker Load
  *     LOAD_JOB_COMMIT    commits that transaction and finishes the job
- *     LOAD_JOB_FAIL      pauses a Routine Load or cancels a Broker Load
- *     LOAD_JOB_CANCEL    cancels either, even if it is paused */
+ *     EXPORT_ADVANCE     records what a round of an export has committed, and moves its hold
+ *     LOAD_JOB_FAIL      cancels a Broker Load, and pauses other jobs
+ *     LOAD_JOB_CANCEL    cancels any job, even if it is paused */
 #define COMMAND_JOB_STEP_FIELDS(F)                                          \
     F(RECORD(job_batch), batch)                                             \
     F(CHARS(TG_ERRMSG_MAX), reason)                                         \
     F(UINT(uint32_t), loads) /* that the transaction must have to commit */ \
-    F(UINT(uint32_t), objects)
+    F(UINT(uint32_t), objects)                                              \
+    F(SINCE(2, RECORD(export_progress)), exported)
 
 /* ---- The command table ----
  *
@@ -493,6 +508,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(DROP_DB, 11, name, apply_drop_db, 1, STATEMENT(name), FREES_SPACE)                       \
         X(DROP_TABLE, 13, name, apply_drop_table, 1, STATEMENT(name), FREES_SPACE)                 \
         X(TRUNCATE_TABLE, 14, name, apply_truncate_table, 1, STATEMENT(name), FREES_SPACE)         \
+    BODY(view, COMMAND_VIEW_FIELDS, )                                                              \
+        X(SET_VIEW, 240, view, apply_set_view, 2, STATEMENT(view), NEW_WORK)                       \
     BODY(recycled, COMMAND_RECYCLED_FIELDS, )                                                      \
         X(RECYCLE_RECOVER, 185, recycled, apply_recycle_recover, 2, STATEMENT(recycled))           \
         X(RECYCLE_PURGE, 186, recycled, apply_recycle_purge, 2, STATEMENT(recycled), FREES_SPACE)  \
@@ -517,6 +534,9 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(ALTER_COLUMNS, 115, alter_schema, apply_alter_columns, 1, STATEMENT(alter_schema))       \
         X(RENAME_TABLE, 116, alter_schema, apply_rename_table, 1, STATEMENT(alter_schema))         \
     X(RENAME_DB, 145, alter_schema, apply_rename_db, 1, STATEMENT(alter_schema))                 \
+    BODY(change_tables, COMMAND_CHANGE_TABLES_FIELDS, )                                            \
+        X(CHANGE_TABLES, 220, change_tables, apply_change_tables, 2, STATEMENT(change_tables),     \
+          FREES_SPACE)                                                                             \
     BODY(rename_dbs, COMMAND_RENAME_DBS_FIELDS, )                                                  \
         X(RENAME_DBS, 206, rename_dbs, apply_rename_dbs, 2, STATEMENT(rename_dbs))                 \
     BODY(alter_table, COMMAND_ALTER_TABLE_FIELDS, )                                                \
@@ -563,6 +583,7 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(LOAD_JOB_COMMIT, 156, job_step, apply_load_job_commit, 1)                                \
         X(LOAD_JOB_FAIL, 157, job_step, apply_load_job_fail, 1)                                    \
         X(LOAD_JOB_CANCEL, 158, job_step, apply_load_job_cancel, 1)                                \
+        X(EXPORT_ADVANCE, 245, job_step, apply_export_advance, 2, FREES_SPACE)                     \
     BODY(begin, COMMAND_BEGIN_FIELDS, )                                                            \
         X(TXN_BEGIN, 20, begin, apply_txn_begin, 1, NEW_WORK)                                      \
     BODY(load_start, COMMAND_LOAD_START_FIELDS, )                                                  \

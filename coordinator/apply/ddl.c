@@ -12,6 +12,7 @@
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/archive_table.h"
 #include "coordinator/state/replication.h"
+#include "coordinator/state/views.h"
 
 int apply_create_db(struct state *state, const struct command_name *command,
                     struct apply_result *result)
@@ -108,11 +109,12 @@ int apply_drop_db(struct state *state, const struct command_name *command,
         return tg_fail(&result->msg, TG_NOT_FOUND,
                        "Can't drop database '%s'; database doesn't exist", command->db);
     }
-    if (database->tables != NULL && !command->force)
+    if ((database->tables != NULL || database->view_count > 0) && !command->force)
         return tg_fail(&result->msg, TG_REFUSED,
                        "Can't drop database '%s'; it still has %u tables: drop them first, or use "
                        "DROP DATABASE %s FORCE",
-                       command->db, HASH_CNT(hh_name, database->tables), command->db);
+                       command->db, HASH_CNT(hh_name, database->tables) + database->view_count,
+                       command->db);
 
     result->time_us = state_take_time(state);
     recycle_database(state, database, result->time_us, command->recycle_s);
@@ -226,9 +228,9 @@ int apply_create_table(struct state *state, const struct command_create_table *c
     if (err != 0)
         return err;
     struct table *table = catalog_table(database, command->table);
-    if (table != NULL) {
+    if (catalog_has_name(database, command->table)) {
         result->repeated = true;
-        result->table = table->id;
+        result->table = table != NULL ? table->id : 0;
         if (command->if_not_exists)
             return 0;
         return tg_fail(&result->msg, TG_EXISTS, "Table '%s' already exists", command->table);
@@ -367,6 +369,8 @@ int apply_drop_table(struct state *state, const struct command_name *command,
         result->repeated = true;
         if (command->if_exists)
             return 0;
+        if (views_find(database, command->table) != NULL)
+            return views_fail_no_table(command->table, &result->msg);
         return tg_fail(&result->msg, TG_NOT_FOUND, "Unknown table '%s'", command->table);
     }
     result->table = table->id;

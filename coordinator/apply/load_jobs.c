@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commands on Routine Loads and Broker Loads. */
+/* Commands on Routine Loads and Broker Loads, and those that exports share with them. */
 #include "coordinator/apply/load_jobs.h"
 
 #include <inttypes.h>
@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
 #include "common/base/fair_share.h"
+#include "coordinator/apply/exports.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
@@ -49,6 +50,8 @@ static void set_state(struct state *state, struct load_job *job, enum load_job_s
     job->changed_elapsed_ms = state->elapsed_ms;
     job->window_rows = job->window_errors = 0;
     snprintf(job->reason, sizeof job->reason, "%s", reason);
+    if (load_job_has_ended(job) && job->kind == EXPORT_JOB)
+        export_drop_hold(state, job);
     if (load_job_has_ended(job))
         load_jobs_retire(&state->load_jobs, job);
     else
@@ -59,7 +62,7 @@ static void set_state(struct state *state, struct load_job *job, enum load_job_s
  * so a Broker Load is only kept from committing, and the leader cancels it. */
 static void suspend(struct state *state, struct load_job *job, const char *reason)
 {
-    if (job->kind == ROUTINE_LOAD) {
+    if (job->kind != BROKER_LOAD) {
         job->failed = true;
         set_state(state, job, LOAD_JOB_PAUSED, reason);
     } else {
@@ -142,7 +145,9 @@ static int check_name(const struct state *state, const struct load_job *job,
 {
     if (load_jobs_named(&state->load_jobs, job->kind, db->id, job->name) != NULL)
         return tg_fail(msg, TG_EXISTS, "Name %s already used in db %s", job->name, db->name);
-    return txn_check_state_growth(state, msg) != 0 ? TG_LIMIT : 0;
+    if (txn_check_state_growth(state, msg) != 0)
+        return TG_LIMIT;
+    return job->kind == EXPORT_JOB ? export_check_new(state, job, msg) : 0;
 }
 
 static void add_job(struct state *state, const struct load_job *given, enum load_job_state initial,
@@ -155,6 +160,8 @@ static void add_job(struct state *state, const struct load_job *given, enum load
     job->created_us = job->changed_us = state->timestamp_us;
     job->changed_elapsed_ms = state->elapsed_ms;
     job->txn = txn;
+    if (job->kind == EXPORT_JOB)
+        export_add_hold(state, job);
 }
 
 int apply_load_job_create(struct state *state, const struct command_load_job *command,
@@ -227,6 +234,9 @@ int apply_load_job_alter(struct state *state, const struct command_load_job *com
         return fail_stale(&result->msg);
     if (job->state != LOAD_JOB_PAUSED)
         return tg_fail(&result->msg, TG_INVALID, "Only supports modification of PAUSED jobs");
+    if (job->kind == EXPORT_JOB && job->outdated &&
+        export_check_location(state, &command->job, &result->msg) != 0)
+        return TG_EXISTS;
     record_close(load_job_record, job);
     record_copy(load_job_record, &command->job, job);
     job->generation++;
@@ -309,8 +319,10 @@ static bool still_fits(const struct job_target *target, const struct schema *old
         const char *name = old->columns[i].name;
         const int at = schema_find_id(now, old->columns[i].id);
         const char *new_name = at >= 0 ? now->columns[at].name : name;
+        const uint32_t position = schema_position(old, i);
 
-        moved = moved || (i < count && at != (int)i);
+        moved = moved ||
+                (position < count && (at < 0 || schema_position(now, (uint32_t)at) != position));
         if (strcmp(name, new_name) == 0 ||
             (names_column(target, new_name) && schema_find(old, new_name, strlen(new_name)) < 0))
             continue;
@@ -335,6 +347,8 @@ void load_jobs_follow_schema(struct state *state, const struct table *table)
         struct tg_errmsg why;
         bool fits = true;
 
+        if (job->kind == EXPORT_JOB)
+            continue;
         for (uint32_t t = 0; fits && t < job->target_count; t++)
             fits = job->targets[t].table != table->id ||
                    still_fits(&job->targets[t], old, &table->schema, &why);
@@ -359,7 +373,7 @@ int apply_load_job_fail(struct state *state, const struct command_job_step *comm
         return fail_stale(&result->msg);
     job->failed = true;
     keep_error_url(job, &command->batch);
-    set_state(state, job, job->kind == ROUTINE_LOAD ? LOAD_JOB_PAUSED : LOAD_JOB_CANCELLED,
+    set_state(state, job, job->kind == BROKER_LOAD ? LOAD_JOB_CANCELLED : LOAD_JOB_PAUSED,
               command->reason);
     return 0;
 }

@@ -13,7 +13,7 @@ int load_job_check_batch(const struct state *state, const struct job_batch *batc
 /* The batch must have passed the check. */
 void load_job_add_batch(struct state *state, const struct job_batch *batch);
 
-/* Pauses the user's running Routine Loads and has the leader cancel their Broker Loads. */
+/* Pauses the user's running Routine Loads and exports, and has the leader cancel their Broker Loads. */
 void load_jobs_suspend_owner(struct state *state, const char *owner);
 
 /* Call after table_set_schema. Marks the jobs whose fields would now be ignored or go to other columns as

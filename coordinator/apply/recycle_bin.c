@@ -232,7 +232,7 @@ static int recover_table(struct state *state, const struct recycle_entry *entry,
 {
     if (authorize_name(state, entry, name, msg) != 0)
         return TG_REFUSED;
-    if (catalog_table(entry->database, name) != NULL)
+    if (catalog_has_name(entry->database, name))
         return fail_name_taken(entry, name, msg);
     catalog_recover_table(&state->catalog, entry->table, name);
     renew_holds(state, entry->table);

@@ -671,8 +671,6 @@ void raft_node_stats(const struct raft_node *node, struct raft_node_stats *stats
     stats->snapshots_taken = core->shell.snapshots_taken;
     stats->snapshots_refused = node->snapshots_refused;
     stats->snapshots_restored = core->shell.snapshots_restored;
-    stats->links_accepted = links->accepted;
-    stats->links_connected = links->connected;
     stats->links_refused = links->refused_malformed + links->refused_auth +
                            links->refused_identity + links->refused_timeout + links->refused_limit;
     stats->messages_sent = core->guard.messages_sent;

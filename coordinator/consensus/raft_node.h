@@ -91,7 +91,7 @@ struct raft_node_stats {
     uint64_t read_rounds;
     uint64_t entries_applied, bytes_applied;
     uint64_t snapshots_taken, snapshots_refused, snapshots_restored;
-    uint64_t links_accepted, links_connected, links_refused;
+    uint64_t links_refused;
     uint64_t messages_sent, syncs;
     uint64_t append_ms;      /* age of the oldest local log write in flight, or 0 */
     enum proposer_disk disk; /* local disk */

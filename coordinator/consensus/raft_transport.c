@@ -260,8 +260,6 @@ static void raft_transport_on_link(struct raft_link *link, struct uv_stream_s *s
                 route->failures++;
             status = link->err == TG_CANCELED ? RAFT_CANCELED : RAFT_NOCONNECTION;
             raft_transport_record_failure(transport, link);
-        } else {
-            transport->stats.connected++;
         }
         link->request->cb(link->request, stream, status);
     }

@@ -57,7 +57,7 @@ struct raft_transport;
 
 /* Connection counters since startup. */
 struct raft_transport_stats {
-    uint64_t accepted, connected;
+    uint64_t accepted;
     uint64_t refused_malformed, refused_auth, refused_identity, refused_timeout, refused_limit;
     uint64_t connect_failed;
 };

@@ -33,7 +33,7 @@ static const struct daemon_type *const daemon_types[] = {
     &repair_daemon,        /* clones what replicas lack */
     &timeline_daemon,      /* summarizes and archives timelines */
     &expiry_daemon,        /* deletes old records from the archive */
-    &job_daemon,           /* runs Routine Loads and Broker Loads */
+    &job_daemon,           /* runs Routine Loads, Broker Loads and exports */
     &clean_daemon,         /* expires versions; clustering; dynamic partitions */
     &recycle_daemon,       /* purges expired entries of the recycle bin */
     &move_daemon,          /* adds and removes replicas */
@@ -113,6 +113,7 @@ void coordinator_core_open(struct coordinator_core *core, const struct coordinat
         env->consensus, env->network, env->clock, core->options.self,
         coordinator_core_configured(core, core->options.self), &core->peers.table);
     dispatch->txns = txn_manager_open(env->consensus, &core->health, env->archive, env->clock);
+    txn_manager_set_precommit_timeout(dispatch->txns, core->options.daemons.precommit_timeout_ms);
     core->status = (struct status_source){
         .context = &core->context, .jobs = &dispatch->jobs, .repairs = &dispatch->repairs};
     dispatch->status = &core->status;

@@ -9,6 +9,7 @@
 
 #include "common/base/alarms.h"
 #include "common/base/log.h"
+#include "common/base/search.h"
 #include "coordinator/state/rebucket.h"
 
 static const char DISK_LOW[] = "less than 10% of its disk is free";
@@ -81,18 +82,10 @@ void health_evict_unregistered(struct health *health, const struct participants 
     }
 }
 
-static int by_value(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a;
-    uint64_t y = *(const uint64_t *)b;
-
-    return x < y ? -1 : x > y;
-}
-
 static int by_tablet(const void *a, const void *b)
 {
-    return by_value(&((const struct tablet_backlog *)a)->tablet,
-                    &((const struct tablet_backlog *)b)->tablet);
+    return compare_u64(&((const struct tablet_backlog *)a)->tablet,
+                       &((const struct tablet_backlog *)b)->tablet);
 }
 
 static void take_backlog(struct health_node *node, struct msg_heartbeat *message)
@@ -133,7 +126,7 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
     message->live = NULL;
     message->live_count = 0;
     if (node->live_count > 0)
-        qsort(node->live, node->live_count, sizeof *node->live, by_value);
+        qsort(node->live, node->live_count, sizeof *node->live, compare_u64);
     free(node->corrupt);
     node->corrupt = message->corrupt;
     node->corrupt_count = message->corrupt_count;
@@ -288,7 +281,7 @@ bool health_load_is_lost(const struct health *health, const struct participants 
     if (node == NULL || node->epoch != key->epoch || key->request > node->request_high)
         return false;
     return node->live_count == 0 || bsearch(&key->request, node->live, node->live_count,
-                                            sizeof *node->live, by_value) == NULL;
+                                            sizeof *node->live, compare_u64) == NULL;
 }
 
 static bool must_stop(const struct state *state, const struct msg_heartbeat *message,

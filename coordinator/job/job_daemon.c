@@ -108,11 +108,15 @@ static void propose(void *daemon, const struct command *command)
 
 static struct job_view view_of(struct daemon *daemon)
 {
+    const struct job_daemon *d = (const struct job_daemon *)daemon;
+
     return (struct job_view){.state = daemon_state(daemon),
                              .health = daemon->context->health,
                              .random = daemon->context->random,
                              .now_ms = daemon_now_ms(daemon),
                              .elapsed_ms = daemon_elapsed_ms(daemon),
+                             .planners = d->planners,
+                             .planner_count = d->planner_count,
                              .send = send_task,
                              .propose = propose,
                              .data = daemon};
@@ -130,7 +134,7 @@ static void remove_planner(struct job_daemon *d, uint32_t i, const struct job_vi
 static void plan_jobs(struct daemon *daemon)
 {
     struct job_daemon *d = (struct job_daemon *)daemon;
-    const struct job_view view = view_of(daemon);
+    struct job_view view = view_of(daemon);
     const struct load_jobs *jobs = &view.state->load_jobs;
 
     for (uint32_t i = d->planner_count; i-- > 0;)
@@ -143,6 +147,7 @@ static void plan_jobs(struct daemon *daemon)
             planner = d->planners[d->planner_count++] = tg_must_malloc(sizeof *planner);
             job_planner_init(planner, &jobs->list[i], view.now_ms);
         }
+        view.planner_count = d->planner_count;
         job_planner_plan(&view, planner);
     }
 }
@@ -199,6 +204,40 @@ static void print_header(const char *name, const char *type, const char *help, s
     buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
 
+static void print_exports(const struct daemon *daemon, struct buf *out)
+{
+    static const struct {
+        const char *name, *type, *help;
+    } table[] = {
+        {"tidegate_export_lag_seconds", "gauge", "age of the oldest version that is not exported"},
+        {"tidegate_export_interval_seconds", "gauge", "the job's interval"},
+        {"tidegate_export_written_bytes_total", "counter", "bytes of data files committed"},
+        {"tidegate_export_rewritten_bytes_total", "counter", "those that replaced other files"},
+        {"tidegate_export_task_failures_total", "counter", "failed rounds"},
+        {"tidegate_export_failing", "gauge",
+         "1 if an error paused the job, or rounds keep failing"}};
+    const struct state *state = daemon_state(daemon);
+    const uint64_t now_us = clock_wall_us(daemon->context->clock);
+
+    for (size_t series = 0; series < sizeof table / sizeof table[0]; series++) {
+        print_header(table[series].name, table[series].type, table[series].help, out);
+        for (uint32_t i = 0; i < state->load_jobs.count; i++) {
+            const struct load_job *job = &state->load_jobs.list[i];
+            if (job->kind != EXPORT_JOB)
+                continue;
+            const struct job_planner *planner = job_daemon_find(daemon, job);
+            const uint64_t values[] = {export_lag_seconds(state, job, now_us),
+                                       job->limits.batch_seconds,
+                                       job->lake.progress.bytes_written,
+                                       job->lake.progress.bytes_rewritten,
+                                       planner->failures,
+                                       job->failed || planner->error[0] != '\0'};
+            buf_printf(out, "%s{id=\"%" PRIu64 "\",name=\"%s\"} %" PRIu64 "\n", table[series].name,
+                       job->id, job->name, values[series]);
+        }
+    }
+}
+
 void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
 {
     static const struct {
@@ -235,4 +274,5 @@ void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
     print_header("tidegate_load_jobs_failed", "gauge",
                  "jobs that an error cancelled in the last hour", out);
     buf_printf(out, "tidegate_load_jobs_failed %u\n", failed);
+    print_exports(daemon, out);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A Routine Load retries a failed task from the replicated offsets. A Broker Load cannot take rows out
- * of its transaction, so after any failure it starts again in a new generation. */
+ * of its transaction, so after any failure it starts again in a new generation. An export retries from
+ * whatever its location holds. */
 #include "coordinator/job/job_planner.h"
 
 #include <inttypes.h>
@@ -11,6 +12,7 @@
 
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
+#include "coordinator/apply/exports.h"
 #include "coordinator/state/txn_access.h"
 
 enum {
@@ -39,6 +41,7 @@ void job_planner_init(struct job_planner *planner, const struct load_job *job, u
     *planner =
         (struct job_planner){.job = job->id,
                              .generation = job->generation,
+                             .kind = job->kind,
                              .probes = tg_must_calloc(job->target_count, sizeof *planner->probes)};
     if (job->kind == BROKER_LOAD && job->generation > 1)
         planner->slots[JOB_PROBE_SLOT].due_ms = now_ms + backoff_ms(job->generation);
@@ -179,6 +182,33 @@ static void finish_task(const struct job_view *view, struct job_planner *planner
     }
 }
 
+/* A round that failed may have committed earlier versions. It is retried sooner, but not at once. */
+static void finish_round(const struct job_view *view, struct job_planner *planner,
+                         const struct msg_task_reply *reply)
+{
+    const struct load_job *job = job_of(view, planner);
+    struct job_slot *slot = &planner->slots[0];
+    const uint64_t took_ms = view->now_ms - slot->started_ms;
+
+    if (reply->exported.number > job->lake.progress.number)
+        propose(view, planner, COMMAND_EXPORT_ADVANCE,
+                (struct command_job_step){.exported = reply->exported});
+    if (reply->outcome == TASK_FAILED)
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", reply->error);
+    if (reply->outcome != TASK_DONE) {
+        fail_task(view, planner, slot, reply->error);
+        slot->due_ms = MAX(slot->due_ms, view->now_ms + took_ms);
+        return;
+    }
+    slot->task = 0;
+    slot->failures = 0;
+    slot->due_ms = MAX(slot->started_ms + job->limits.batch_seconds * 1000,
+                       view->now_ms + EXPORT_REST_FACTOR * took_ms);
+    planner->error[0] = '\0';
+    planner->round.is_done = true;
+    planner->round.expiry_ms = reply->due_in_ms != 0 ? view->now_ms + reply->due_in_ms : 0;
+}
+
 void job_planner_replied(const struct job_view *view, struct job_planner *planner, uint64_t task,
                          int err, const struct msg_task_reply *reply)
 {
@@ -196,6 +226,9 @@ void job_planner_replied(const struct job_view *view, struct job_planner *planne
     } else if (err != 0) {
         fail_task(view, planner, slot,
                   err == TG_NOT_FOUND ? "the task was lost" : tg_strerror(err));
+    } else if (planner->kind == EXPORT_JOB) {
+        if (reply->outcome != TASK_RUNNING)
+            finish_round(view, planner, reply);
     } else {
         slot->bytes = reply->batch.counts.bytes;
         if (reply->batch.error_url != NULL)
@@ -213,6 +246,8 @@ void job_planner_applied(const struct job_view *view, struct job_planner *planne
                          const struct apply_result *result)
 {
     planner->proposals--;
+    if (result == NULL || result->err != 0)
+        planner->round.is_done = false;
     if (result != NULL && result->err == TG_DATA_QUALITY)
         give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s%s%s", result->msg.text,
                 planner->bad_row[0] != '\0' ? "; first error: " : "", planner->bad_row);
@@ -222,14 +257,9 @@ void job_planner_applied(const struct job_view *view, struct job_planner *planne
 
 /* ---- Tasks ---- */
 
-struct nodes {
-    uint32_t count;
-    node_id list[NODES_MAX];
-};
-
-static struct nodes usable_nodes(const struct job_view *view)
+struct job_nodes job_usable_nodes(const struct job_view *view)
 {
-    struct nodes nodes = {0};
+    struct job_nodes nodes = {0};
     uint32_t online = health_candidates(view->health, &view->state->participants, view->now_ms,
                                         NODES_MAX, nodes.list);
 
@@ -247,7 +277,7 @@ static bool is_ready(const struct job_view *view, const struct job_slot *slot)
 
 /* Completes the order with what all tasks have in common, and sends it. */
 static void start_task(const struct job_view *view, struct job_planner *planner,
-                       const struct nodes *nodes, struct msg_task order)
+                       const struct job_nodes *nodes, struct msg_task order)
 {
     const struct load_job *job = job_of(view, planner);
     const struct catalog *catalog = &view->state->catalog;
@@ -300,7 +330,7 @@ static void poll_task(const struct job_view *view, struct job_planner *planner,
 
 /* When the number of tasks changes, two may read the same partition. Only one of them commits. */
 static void plan_routine(const struct job_view *view, struct job_planner *planner,
-                         const struct nodes *nodes, uint32_t tasks)
+                         const struct job_nodes *nodes, uint32_t tasks)
 {
     const struct load_job *job = job_of(view, planner);
     /* A partition that appears later is read whole, or its first messages would be lost. */
@@ -411,7 +441,7 @@ static bool has_turn(const struct load_job *list, const struct load_job *job)
 }
 
 static void plan_broker(const struct job_view *view, struct job_planner *planner,
-                        const struct nodes *nodes, uint32_t tasks)
+                        const struct job_nodes *nodes, uint32_t tasks)
 {
     const struct load_job *job = job_of(view, planner);
     uint32_t done = 0;
@@ -445,7 +475,94 @@ static void plan_broker(const struct job_view *view, struct job_planner *planner
                                           .objects = planner->objects});
 }
 
-/* ---- Both ---- */
+/* ---- Export ---- */
+
+uint64_t export_lag_seconds(const struct state *state, const struct load_job *job, uint64_t now_us)
+{
+    const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
+    const struct export_progress *progress = &job->lake.progress;
+    uint64_t since_us = job->created_us;
+
+    if (load_job_has_ended(job) || !table_is_live(table) ||
+        (progress->number > 0 && progress->version >= table->visible))
+        return 0;
+    if (progress->number > 0 && progress->version + 1 >= table->retention.horizon)
+        since_us = MAX(since_us, table_version_time(table, progress->version + 1));
+    return (now_us - MIN(since_us, now_us)) / 1000000;
+}
+
+/* Changes with any savepoint, because their creation times are unique and rise. */
+static uint64_t sum_savepoints(const struct table_retention *retention)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < retention->savepoint_count; i++)
+        sum = sum * 31 + retention->savepoints[i].created_us;
+    return sum;
+}
+
+/* Rounds start in the order in which they became due. They have no deadline, because a table can have any
+ * size, so other users get the reserve of fair_share.h. */
+static bool round_has_turn(const struct job_view *view, const struct job_planner *planner,
+                           uint32_t limit)
+{
+    uint32_t running = 0, ahead = 0, own_ahead = 0;
+
+    for (uint32_t i = 0; i < view->planner_count; i++) {
+        const struct job_planner *other = view->planners[i];
+        const bool runs = other->kind == EXPORT_JOB && other->slots[0].task != 0;
+
+        if (runs ||
+            (other->round.waits_ms != 0 && other->round.waits_ms < planner->round.waits_ms)) {
+            running += runs;
+            ahead++;
+            own_ahead += other->round.user == planner->round.user;
+        }
+    }
+    return running < limit ? ahead < limit : fair_share_available(limit, running, own_ahead) > 0;
+}
+
+static void plan_export(const struct job_view *view, struct job_planner *planner,
+                        const struct job_nodes *nodes)
+{
+    const struct load_job *job = job_of(view, planner);
+    const struct table *table = catalog_table_by_id(&view->state->catalog, job->targets[0].table);
+    const struct table_retention *retention = &table->retention;
+
+    if (!is_ready(view, &planner->slots[0]))
+        return;
+    const uint64_t savepoints = sum_savepoints(retention);
+    if (planner->round.is_done && planner->round.version == table->visible &&
+        planner->round.savepoints == savepoints &&
+        (planner->round.expiry_ms == 0 || view->now_ms < planner->round.expiry_ms)) {
+        planner->round.waits_ms = 0;
+        return;
+    }
+    if (planner->round.waits_ms == 0)
+        planner->round.waits_ms = view->now_ms + 1;
+    planner->round.user = fair_share_user(job->owner);
+    if (!round_has_turn(view, planner, EXPORT_ROUNDS_PER_NODE * nodes->count))
+        return;
+
+    _Static_assert((int)TASK_TAGS_MAX >= SAVEPOINTS_MAX, "every savepoint becomes a tag");
+    struct export_tag tags[SAVEPOINTS_MAX];
+    struct msg_task order = {
+        .lake = job->lake, .tag_count = retention->savepoint_count, .tags = tags};
+
+    for (uint32_t i = 0; i < retention->savepoint_count; i++) {
+        memcpy(tags[i].name, retention->savepoints[i].name, sizeof tags[i].name);
+        tags[i].version = retention->savepoints[i].version;
+    }
+    order.lake.progress.version = export_held_version(table, job);
+    snprintf(order.cluster, sizeof order.cluster, "%s", view->state->cluster_uuid);
+    planner->round.is_done = false;
+    planner->round.waits_ms = 0;
+    planner->round.version = table->visible;
+    planner->round.savepoints = savepoints;
+    start_task(view, planner, nodes, order);
+}
+
+/* ---- All kinds ---- */
 
 void job_planner_plan(const struct job_view *view, struct job_planner *planner)
 {
@@ -458,7 +575,13 @@ void job_planner_plan(const struct job_view *view, struct job_planner *planner)
         return;
     for (uint32_t i = 0; i < job->target_count; i++) {
         const struct table *table =
-            catalog_table_by_id(&view->state->catalog, job->targets[i].table);
+            catalog_stored_table(&view->state->catalog, job->targets[i].table);
+        /* A new export could not continue without a gap, so this one waits for RECOVER. */
+        if (job->kind == EXPORT_JOB && table != NULL && !table_is_live(table)) {
+            planner->round.waits_ms = 0;
+            planner->error[0] = '\0';
+            return;
+        }
         if (!table_is_live(table)) {
             give_up(view, planner, COMMAND_LOAD_JOB_CANCEL, "table %s was dropped",
                     job->targets[i].name);
@@ -471,15 +594,20 @@ void job_planner_plan(const struct job_view *view, struct job_planner *planner)
         give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", job->reason);
         return;
     }
-    if (!load_job_allows(view->state, job, job->owner, PRIV_LOAD)) {
+    const bool is_export = job->kind == EXPORT_JOB;
+    if (!load_job_allows(view->state, job, job->owner, is_export ? PRIV_SELECT : PRIV_LOAD)) {
         give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
-                "Access denied; the job's owner '%s' needs LOAD_PRIV on its tables", job->owner);
+                "Access denied; the job's owner '%s' needs %s on its tables", job->owner,
+                is_export ? "SELECT_PRIV" : "LOAD_PRIV");
         return;
     }
-    const struct nodes nodes = usable_nodes(view);
+    const struct job_nodes nodes = job_usable_nodes(view);
     if ((job->kind == BROKER_LOAD && end_attempt(view, planner)) || nodes.count == 0)
         return;
     const uint32_t tasks =
         (uint32_t)MIN(job->limits.tasks > 0 ? job->limits.tasks : nodes.count, JOB_TASKS_MAX);
-    (job->kind == ROUTINE_LOAD ? plan_routine : plan_broker)(view, planner, &nodes, tasks);
+    if (is_export)
+        plan_export(view, planner, &nodes);
+    else
+        (job->kind == ROUTINE_LOAD ? plan_routine : plan_broker)(view, planner, &nodes, tasks);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides which tasks and commands a load job needs, without I/O. A planner holds what the leader knows about
+/* Decides which tasks and commands a job needs, without I/O. A planner holds what the leader knows about
  * one generation of a job. Losing it is safe: apply refuses whatever is stale. See docs/internals/execution.md. */
 #ifndef TG_COORDINATOR_JOB_JOB_PLANNER_H
 #define TG_COORDINATOR_JOB_JOB_PLANNER_H
@@ -9,7 +9,12 @@
 #include "coordinator/apply/apply.h"
 #include "coordinator/health/health.h"
 
-enum { JOB_ATTEMPTS_MAX = 20, JOB_PROBE_SLOT = JOB_TASKS_MAX };
+enum {
+    JOB_ATTEMPTS_MAX = 20,
+    JOB_PROBE_SLOT = JOB_TASKS_MAX,
+    EXPORT_REST_FACTOR = 4,    /* an export rests this many times as long as its last round took */
+    EXPORT_ROUNDS_PER_NODE = 4 /* at a time, on average; later ones wait */
+};
 
 /* Runs one task at a time. */
 struct job_slot {
@@ -27,6 +32,7 @@ struct job_slot {
 
 struct job_planner {
     uint64_t job, generation;
+    enum load_job_kind kind;
     uint32_t proposals; /* in flight; no task starts meanwhile */
     struct job_slot slots[JOB_TASKS_MAX + 1];
     uint64_t failures;
@@ -39,6 +45,15 @@ struct job_planner {
     uint64_t bytes; /* of all objects */
     struct job_counts counts;
     char error_url[JOB_ERROR_URL_BYTES];
+    /* Export. It uses the first slot. */
+    struct {
+        bool is_done;        /* the last round succeeded, and the log has its progress */
+        version_t version;   /* this and the next: of the table, when that round started */
+        uint64_t savepoints; /* a checksum */
+        uint64_t expiry_ms;  /* when a snapshot expires; 0 for never */
+        uint64_t waits_ms;   /* since when it waits for other exports; 0 if it does not */
+        uint64_t user;       /* fair_share_user() of the owner */
+    } round;
 };
 
 /* The callbacks copy their arguments. Outcomes arrive later, through the two functions below. */
@@ -47,6 +62,8 @@ struct job_view {
     const struct health *health;
     struct random_source *random;
     uint64_t now_ms, elapsed_ms;
+    struct job_planner *const *planners; /* of all jobs */
+    uint32_t planner_count;
     void (*send)(void *data, const struct job_planner *planner, node_id node,
                  const struct msg_task *task);
     void (*propose)(void *data, const struct command *command);
@@ -64,6 +81,17 @@ void job_planner_plan(const struct job_view *view, struct job_planner *planner);
 void job_planner_init(struct job_planner *planner, const struct load_job *job, uint64_t now_ms);
 /* Stops its tasks, unless view is NULL. */
 void job_planner_close(const struct job_view *view, struct job_planner *planner);
+
+struct job_nodes {
+    uint32_t count;
+    node_id list[NODES_MAX];
+};
+
+/* The participants that can run a task. Needs only the view's state, health and now_ms. */
+struct job_nodes job_usable_nodes(const struct job_view *view);
+
+/* The age of the oldest version that an export lacks, or 0. Times are since the epoch. */
+uint64_t export_lag_seconds(const struct state *state, const struct load_job *job, uint64_t now_us);
 
 uint32_t job_planner_task_count(const struct job_planner *planner);
 /* Offsets from the cursor to the end of its partition at the last probe, or -1 if unknown. */

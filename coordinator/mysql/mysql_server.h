@@ -8,6 +8,7 @@
 
 struct mysql_server_options {
     const char *host;
+    const char *version; /* of MySQL, to report */
     uint16_t port;
     unsigned connections_max;
     uint64_t login_timeout_ms;

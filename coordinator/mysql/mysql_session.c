@@ -5,12 +5,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/base/endian.h"
+#include "common/base/fair_share.h"
 #include "coordinator/parser/variables.h"
-
-enum { WARNINGS_MAX = 64 };
 
 static const struct column_type text_type = {.kind = TYPE_VARCHAR, .length = VARCHAR_LENGTH_MAX};
 static const struct column_type number_type = {.kind = TYPE_BIGINT};
@@ -24,18 +25,13 @@ static bool autocommit(const struct mysql_session *s)
 
 static struct mysql_status status_of(const struct mysql_session *s)
 {
-    struct mysql_status status = {.warnings = s->warning_count};
-
-    if (autocommit(s))
-        status.flags |= MYSQL_STATUS_AUTOCOMMIT;
-    /* Without this flag, some drivers report a successful rollback without asking. */
-    if (s->in_transaction || s->expects_commit)
-        status.flags |= MYSQL_STATUS_IN_TRANSACTION;
-    return status;
+    return (struct mysql_status){.flags = mysql_transaction_flags(&s->transaction),
+                                 .warnings = s->warning_count};
 }
 
 static void respond_ok(struct mysql_session *s)
 {
+    s->row_count = 0;
     mysql_write_ok(&s->out, status_of(s), 0, "");
 }
 
@@ -49,6 +45,7 @@ respond_error(struct mysql_session *s, enum mysql_error code, const char *format
     va_start(args, format);
     vsnprintf(message, sizeof message, format, args);
     va_end(args);
+    warnings_add(&s->warnings, true, (uint16_t)code, message);
     mysql_write_error(&s->out, code, message);
     if (s->phase != MYSQL_READY)
         s->phase = MYSQL_ENDED;
@@ -56,12 +53,21 @@ respond_error(struct mysql_session *s, enum mysql_error code, const char *format
 
 static void warn(struct mysql_session *s, struct slice subject, const char *remark)
 {
-    if (s->warning_count == WARNINGS_MAX)
+    char message[2 * TG_ERRMSG_MAX];
+
+    snprintf(message, sizeof message, "%.*s%s%s", (int)subject.len, (const char *)subject.data,
+             remark[0] != '\0' ? " " : "", remark);
+    warnings_add(&s->warnings, false, ER_UNKNOWN_ERROR, message);
+    s->warning_count = s->warnings.count;
+}
+
+static void respond_row(struct mysql_session *s, struct slice row, int err)
+{
+    if (err == 0 && mysql_write_row(&s->out, row))
         return;
-    buf_printf(&s->warnings, "%.*s %s", (int)subject.len, (const char *)subject.data, remark);
-    buf_append_u8(&s->warnings, 0);
-    TG_CHECK_MEMORY(s->warnings.err == 0);
-    s->warning_count++;
+    s->phase = MYSQL_ENDED;
+    respond_error(s, ER_UNKNOWN_ERROR, "could not send a row: %s",
+                  tg_strerror(err != 0 ? err : TG_CORRUPT));
 }
 
 static void respond_result(struct mysql_session *s, struct slice result)
@@ -72,7 +78,7 @@ static void respond_result(struct mysql_session *s, struct slice result)
     result_open(&in, result);
     if (in.column_count == 0) {
         while (result_has_more(&in) && result_read(&in, &text))
-            warn(s, text, "has no effect");
+            warn(s, text, result_note_remark(text));
         respond_ok(s);
         return;
     }
@@ -81,7 +87,7 @@ static void respond_result(struct mysql_session *s, struct slice result)
         mysql_write_column(&s->out, in.names[i],
                            in.types[i] == RESULT_NUMBER ? number_type : text_type);
     mysql_write_eof(&s->out, status_of(s));
-    while (result_has_more(&in)) {
+    while (result_has_more(&in) && s->phase != MYSQL_ENDED) {
         struct buf row = BUF_INIT;
 
         for (uint32_t i = 0; i < in.column_count; i++)
@@ -89,34 +95,58 @@ static void respond_result(struct mysql_session *s, struct slice result)
                 mysql_append_text(&row, text);
             else
                 mysql_append_null(&row);
-        mysql_write_buf(&s->out, &row);
+        respond_row(s, buf_slice(&row), row.err);
+        buf_close(&row);
     }
-    mysql_write_eof(&s->out, status_of(s));
+    if (s->phase != MYSQL_ENDED)
+        mysql_write_eof(&s->out, status_of(s));
 }
 
-/* The info text is Doris's. */
+/* The info text is Doris's, except for that of an UPDATE, which drivers parse. */
 static void respond_written(struct mysql_session *s, const struct msg_sql_reply *write)
 {
-    char info[TG_ERRMSG_MAX] = "";
+    const struct sql_transaction *open = &write->transaction;
+    const bool is_open = open->id[0] != '\0';
+    const char *label = is_open ? open->label : write->label;
+    char info[TG_ERRMSG_MAX] = "", remark[TG_ERRMSG_MAX];
+    struct slice note;
 
-    if (write->txn != 0) {
-        snprintf(info, sizeof info, "{'label':'%s', 'status':'%s', 'txnId':'%" PRIu64 "'}",
-                 write->label, write->visible ? "VISIBLE" : "COMMITTED", write->txn);
+    for (const char *notes = write->notes; sql_next_note(&notes, &note);)
+        warn(s, note, result_note_remark(note));
+    if (write->txn != 0 || is_open) {
+        const char *state = write->visible ? "VISIBLE" : "COMMITTED";
+
+        snprintf(info, sizeof info, "{'label':'%s', 'status':'%s', 'txnId':'%" PRIu64 "'}", label,
+                 is_open ? "PREPARE" : state, is_open ? open->txn : write->txn);
         if (write->changed_values > 0) {
-            char remark[64];
-
-            snprintf(remark, sizeof remark, "rounded %" PRIu64 " value%s", write->changed_values,
+            snprintf(remark, sizeof remark, "%s %" PRIu64 " value%s",
+                     write->is_lenient ? "changed" : "rounded", write->changed_values,
                      write->changed_values == 1 ? "" : "s");
-            warn(s, slice_str(write->label), remark);
+            warn(s, slice_str(label), remark);
+        }
+        if (write->filtered_rows > 0) {
+            snprintf(remark, sizeof remark, "filtered %" PRIu64 " row%s: %s", write->filtered_rows,
+                     write->filtered_rows == 1 ? "" : "s", write->first_error);
+            warn(s, slice_str(label), remark);
         }
         if (write->expired_rows > 0)
-            warn(s, slice_str(write->label), "has rows that the table's row TTL already hides");
+            warn(s, slice_str(label), "has rows that the table's row TTL already hides");
         if (!write->visible)
-            warn(s, slice_str(write->label), "is committed but not visible yet; do not repeat it");
-        if (!autocommit(s))
-            warn(s, slice_str(write->label), "is already committed, although autocommit is off");
+            warn(s, slice_str(label), "is committed but not visible yet; do not repeat it");
     }
-    mysql_write_ok(&s->out, status_of(s), write->affected_rows, info);
+    if (write->is_update)
+        snprintf(info, sizeof info, "Rows matched: %" PRIu64 "  Changed: %" PRIu64 "  Warnings: %u",
+                 write->matched_rows, write->affected_rows, (unsigned)status_of(s).warnings);
+    const uint64_t rows =
+        write->is_update && s->found_rows ? write->matched_rows : write->affected_rows;
+    s->row_count = (int64_t)rows;
+    if (write->generated_id != 0) {
+        variables_store_number(&s->sql, "last_insert_id", (int64_t)write->generated_id);
+        variables_store_number(&s->sql, "identity", (int64_t)write->generated_id);
+    }
+    struct mysql_status status = status_of(s);
+    status.insert_id = write->insert_id;
+    mysql_write_ok(&s->out, status, rows, info);
 }
 
 /* ---- Statements ---- */
@@ -128,17 +158,39 @@ static void start(struct mysql_session *s, struct slice text)
     s->host.start(s->host.data, &s->sql, text);
 }
 
-static void start_change(struct mysql_session *s, struct slice text)
+/* Returns whether the verdict lets the statement go on. */
+static bool obey(struct mysql_session *s, const struct mysql_verdict *verdict)
 {
-    if (variables_number(&s->sql, "transaction_read_only") != 0)
-        respond_error(s, ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION,
-                      "the session is read-only; use SET SESSION TRANSACTION READ WRITE");
-    else if (s->in_transaction)
-        respond_error(s, ER_NOT_SUPPORTED_YET,
-                      "changes after BEGIN are not supported, because every statement commits by "
-                      "itself; COMMIT first, or use a load with two-phase commit");
-    else
-        start(s, text);
+    if (verdict->error != 0) {
+        respond_error(s, verdict->error, "%s", verdict->msg.text);
+    } else if (verdict->msg.text[0] != '\0') {
+        warnings_add(&s->warnings, false, ER_UNKNOWN_ERROR, verdict->msg.text);
+        s->warning_count = s->warnings.count;
+    }
+    return verdict->error == 0;
+}
+
+/* Returns whether to execute s->statement now. After a commit or rollback, it is executed again. */
+static bool admit(struct mysql_session *s, struct slice text)
+{
+    const struct mysql_verdict verdict = mysql_transaction_admit(&s->transaction, &s->statement);
+
+    if (!obey(s, &verdict))
+        return false;
+    s->sql.step = verdict.step;
+    if (verdict.step <= SQL_TXN_WRITE)
+        return true;
+    buf_append(&s->deferred, text.data, text.len);
+    TG_CHECK_MEMORY(s->deferred.err == 0);
+    start(s, slice_str(verdict.step == SQL_TXN_COMMIT ? "COMMIT" : ""));
+    return false;
+}
+
+static void respond_to_control(struct mysql_session *s)
+{
+    respond_ok(s);
+    if (s->statement.transaction.release)
+        s->phase = MYSQL_ENDED;
 }
 
 /* Asks the leader whether statement.db exists. */
@@ -162,35 +214,6 @@ static void finish_use(struct mysql_session *s)
     respond_ok(s);
 }
 
-static void end_transaction(struct mysql_session *s)
-{
-    s->in_transaction = false;
-    s->expects_commit = false;
-}
-
-static int assign_values(const struct mysql_session *s, struct sql_session *to,
-                         struct tg_errmsg *msg)
-{
-    struct cursor row;
-    int err = 0;
-
-    cursor_init(&row, s->values.data, s->values.len);
-    cursor_u32le(&row); /* its length */
-    for (uint32_t i = 0; i < s->statement.name_count && err == 0; i++) {
-        const char *name = s->statement.names[i];
-        char value[SQL_VARIABLE_BYTES_MAX] = "";
-        struct slice cell;
-        bool has_value = mysql_cell_decode(&row, &cell);
-
-        if (cell.len > 0 && cell.len < sizeof value)
-            memcpy(value, cell.data, cell.len);
-        if (row.err != 0 || strlen(value) != cell.len)
-            return tg_fail(msg, TG_INVALID, "the value for '%s' is too long or is not text", name);
-        err = variables_set(to, name, has_value ? value : NULL, msg);
-    }
-    return err;
-}
-
 /* Applies all assignments or none. */
 static void finish_set(struct mysql_session *s)
 {
@@ -199,41 +222,36 @@ static void finish_set(struct mysql_session *s)
     struct tg_errmsg msg;
 
     variables_copy(&s->sql, &changed);
-    if (assign_values(s, &changed, &msg) != 0) {
+    const int err = mysql_values_assign(&s->values, &s->statement, &changed, &msg);
+    if (err != 0) {
         variables_close(&changed);
-        respond_error(s, ER_WRONG_VALUE_FOR_VAR, "%s", msg.text);
+        respond_error(s, mysql_error_of(err, msg.text), "%s", msg.text);
         return;
     }
     variables_close(&s->sql);
     s->sql = changed;
-    if (!had_autocommit && autocommit(s))
-        end_transaction(s); /* MySQL commits here */
+    for (uint32_t i = 0; i < s->statement.name_count; i++) {
+        const char *name = s->statement.names[i], *remark = variables_remark(&s->sql, name);
+
+        if (remark != NULL)
+            warn(s, slice_str(name), remark);
+        if (strcasecmp(name, "character_set_client") == 0)
+            s->charset = MYSQL_CHARSET_UTF8;
+    }
+    if (!had_autocommit && autocommit(s)) {
+        s->statement = (struct session_statement){.kind = STATEMENT_TRANSACTION,
+                                                  .transaction.verb = TRANSACTION_COMMIT};
+        if (!admit(s, slice_str("")))
+            return;
+    }
     respond_ok(s);
 }
 
-static void rollback(struct mysql_session *s)
-{
-    bool wrote = s->expects_commit;
-
-    end_transaction(s);
-    if (wrote)
-        respond_error(
-            s, ER_WARNING_NOT_COMPLETE_ROLLBACK,
-            "could not roll back: every statement commits by itself, even with autocommit "
-            "off; use RESTORE TABLE to return to an earlier version");
-    else
-        respond_ok(s);
-}
-
-/* SHOW VARIABLES or SHOW WARNINGS. */
-static void show(struct mysql_session *s)
+static void show_warnings(struct mysql_session *s)
 {
     struct result result = {0};
 
-    if (s->statement.kind == STATEMENT_SHOW_VARIABLES)
-        variables_show(&s->sql, s->statement.pattern, &result);
-    else
-        variables_show_warnings(buf_slice(&s->warnings), &result);
+    warnings_show(&s->warnings, &s->statement.warnings, &result);
     if (result.bytes.err == 0)
         respond_result(s, buf_slice(&result.bytes));
     else
@@ -245,18 +263,26 @@ static void execute(struct mysql_session *s, struct slice text)
 {
     const struct session_statement *statement = &s->statement;
 
+    mysql_transaction_notice(&s->transaction, text);
+    if (!admit(s, text))
+        return;
     switch (statement->kind) {
     case STATEMENT_EMPTY:
         respond_error(s, ER_EMPTY_QUERY, "Query was empty");
         break;
+    case STATEMENT_NO_EFFECT:
+        respond_ok(s);
+        break;
     case STATEMENT_SELECT:
-    case STATEMENT_INSERT_OR_DELETE:
+    case STATEMENT_DML_WRITE:
     case STATEMENT_OPERATION:
     case STATEMENT_DDL:
     case STATEMENT_KILL_QUERY:
     case STATEMENT_KILL_CONNECTION:
     case STATEMENT_SHOW_PROCESSLIST:
-        (statement->effect == STATEMENT_READS ? start : start_change)(s, text);
+    case STATEMENT_SHOW_VARIABLES:
+    case STATEMENT_SHOW_STATUS:
+        start(s, text);
         break;
     case STATEMENT_SET:
         start(s, buf_slice(&statement->select));
@@ -264,25 +290,37 @@ static void execute(struct mysql_session *s, struct slice text)
     case STATEMENT_USE:
         start_use(s);
         break;
-    case STATEMENT_BEGIN:
-        s->in_transaction = true;
-        respond_ok(s);
+    case STATEMENT_TRANSACTION:
+        respond_to_control(s);
         break;
-    case STATEMENT_COMMIT:
-        end_transaction(s);
-        respond_ok(s);
-        break;
-    case STATEMENT_ROLLBACK:
-        rollback(s);
-        break;
-    case STATEMENT_SHOW_VARIABLES:
     case STATEMENT_SHOW_WARNINGS:
-        if (statement->is_global)
-            start(s, text);
-        else
-            show(s);
+        show_warnings(s);
         break;
     }
+}
+
+/* Lets the statement read the outcome of the previous one. */
+static void begin_statement(struct mysql_session *s)
+{
+    variables_store_number(&s->sql, "row_count()", s->row_count);
+    variables_store_number(&s->sql, "warning_count", s->warnings.count);
+    variables_store_number(&s->sql, "error_count", s->warnings.error_count);
+    variables_store_number(&s->sql, "in_transaction", s->transaction.is_started);
+    s->row_count = -1;
+    if (s->statement.kind != STATEMENT_SHOW_WARNINGS)
+        warnings_clear(&s->warnings);
+}
+
+static bool is_ascii(struct slice text)
+{
+    uint64_t bits = 0;
+    size_t i = 0;
+
+    for (; i + sizeof bits <= text.len; i += sizeof bits)
+        bits |= load_u64le(text.data + i);
+    for (; i < text.len; i++)
+        bits |= text.data[i];
+    return (bits & UINT64_C(0x8080808080808080)) == 0;
 }
 
 static void handle_query(struct mysql_session *s, struct slice text)
@@ -292,9 +330,12 @@ static void handle_query(struct mysql_session *s, struct slice text)
 
     if (s->host.time_zone != NULL)
         variables_set_cluster_zone(&s->sql, s->host.time_zone(s->host.data));
-    if (s->statement.kind != STATEMENT_SHOW_WARNINGS)
-        buf_close(&s->warnings);
-    if (err == 0)
+    begin_statement(s);
+    if (s->charset == MYSQL_CHARSET_OTHER && !is_ascii(text))
+        respond_error(s, ER_UNKNOWN_CHARACTER_SET,
+                      "the statement is not ASCII, and the client's character set is not UTF-8; "
+                      "connect with utf8mb4");
+    else if (err == 0)
         execute(s, text);
     else
         respond_error(s, mysql_error_of(err, msg.text), "%s", msg.text);
@@ -303,17 +344,41 @@ static void handle_query(struct mysql_session *s, struct slice text)
 
 /* ---- Results ---- */
 
+/* Dump tools quote a value by its column's type, and replace an unquoted NaN or infinity with NULL. */
+static struct column_type announced_type(const struct mysql_session *s,
+                                         const struct sql_column *column)
+{
+    const struct column_type type = mysql_type_of(column);
+    const bool is_text = !(s->task.is_active && s->task.command == MYSQL_COM_STMT_EXECUTE);
+    const bool is_dump = is_text && variables_number(&s->sql, "sql_quote_show_create") != 0;
+
+    /* JavaScript's drivers return a BIGINT as a string, which an ORM does not match with its id. Binary rows
+     * keep the stored type, which decides their layout. */
+    if (is_text && column->mysql_int == MYSQL_INT_UNSIGNED)
+        return MYSQL_UNSIGNED_INT;
+    if (is_text && column->mysql_int == MYSQL_INT_SIGNED)
+        return (struct column_type){.kind = TYPE_INT};
+    return is_dump && (type.kind == TYPE_FLOAT || type.kind == TYPE_DOUBLE)
+               ? (struct column_type){.kind = TYPE_VARCHAR, .length = TYPE_TEXT_MAX}
+               : type;
+}
+
 void mysql_session_columns(struct mysql_session *s, const struct sql_column *columns,
                            uint32_t count)
 {
+    if (s->sql.describes && s->phase != MYSQL_ENDED) {
+        mysql_task_columns(&s->task, columns, count, status_of(s), &s->out);
+        return;
+    }
+    if (s->statement.kind == STATEMENT_SET)
+        mysql_values_columns(&s->values, columns, count);
     if (s->statement.kind == STATEMENT_SET || s->phase == MYSQL_ENDED)
         return;
     mysql_write_column_count(&s->out, count);
     for (uint32_t i = 0; i < count; i++) {
-        const struct sql_column *c = &columns[i];
+        const char *name = mysql_task_column_name(&s->task, i, count, columns[i].name);
 
-        mysql_write_column(&s->out, slice_str(c->name),
-                           (struct column_type){c->kind, c->precision, c->scale, c->length});
+        mysql_write_column(&s->out, slice_str(name), announced_type(s, &columns[i]));
     }
     mysql_write_eof(&s->out, status_of(s));
 }
@@ -322,20 +387,17 @@ void mysql_session_rows(struct mysql_session *s, struct slice rows)
 {
     struct cursor in;
 
+    if (s->sql.describes)
+        return;
     if (s->statement.kind == STATEMENT_SET) {
-        buf_append(&s->values, rows.data, rows.len);
+        mysql_values_rows(&s->values, rows);
         return;
     }
     cursor_init(&in, rows.data, rows.len);
     while (cursor_left(&in) > 0 && s->phase != MYSQL_ENDED) {
         struct slice row = cursor_bytes(&in, cursor_u32le(&in));
 
-        if (in.err == 0) {
-            mysql_write_packet(&s->out, row);
-        } else {
-            s->phase = MYSQL_ENDED;
-            respond_error(s, ER_UNKNOWN_ERROR, "a participant sent a truncated row");
-        }
+        respond_row(s, row, in.err);
     }
 }
 
@@ -345,8 +407,6 @@ static void respond_outcome(struct mysql_session *s, const struct sql_outcome *o
     enum statement_effect effect = s->statement.effect;
     bool unknown = effect != STATEMENT_READS && tg_err_may_have_applied(outcome->err);
 
-    if (effect == STATEMENT_WRITES_ROWS && (outcome->err == 0 || unknown) && !autocommit(s))
-        s->expects_commit = true;
     if (unknown)
         respond_error(s, ER_ERROR_DURING_COMMIT, "the statement may have been applied: %s",
                       outcome->message);
@@ -364,13 +424,48 @@ static void respond_outcome(struct mysql_session *s, const struct sql_outcome *o
         mysql_write_eof(&s->out, status_of(s));
 }
 
+static void finish_statement(struct mysql_session *s, const struct sql_outcome *outcome)
+{
+    const enum sql_txn_step step = s->sql.step;
+    const struct mysql_verdict verdict =
+        mysql_transaction_finish(&s->transaction, &s->statement, step, outcome);
+    struct buf deferred = s->deferred;
+
+    s->sql.step = SQL_TXN_NONE;
+    buf_init(&s->deferred);
+    if (s->phase != MYSQL_ENDED && obey(s, &verdict)) {
+        if (step == SQL_TXN_COMMIT || step == SQL_TXN_ROLLBACK)
+            execute(s, buf_slice(&deferred));
+        else if (step == SQL_TXN_SNAPSHOT && outcome->err == 0)
+            respond_ok(s);
+        else
+            respond_outcome(s, outcome);
+    }
+    buf_close(&deferred);
+}
+
+void mysql_session_read_file(struct mysql_session *s, const char *name)
+{
+    if (s->upload.kind == MYSQL_UPLOAD_NONE && s->phase != MYSQL_ENDED)
+        mysql_upload_begin_file(&s->upload, name, &s->out);
+    s->upload.is_wanted = true;
+}
+
 void mysql_session_done(struct mysql_session *s, const struct sql_outcome *outcome)
 {
     TG_CHECK(s->running);
+    if (s->upload.kind == MYSQL_UPLOAD_FILE && !s->upload.has_ended && s->phase != MYSQL_ENDED) {
+        mysql_upload_fail(&s->upload, outcome->err != 0 ? outcome->err : TG_CORRUPT,
+                          outcome->message);
+        return;
+    }
+    mysql_upload_close(&s->upload);
     s->running = false;
-    if (s->phase != MYSQL_ENDED)
-        respond_outcome(s, outcome);
-    buf_close(&s->values);
+    if (s->phase != MYSQL_ENDED && s->sql.describes)
+        mysql_task_described(&s->task, outcome, status_of(s), &s->out);
+    else if (!s->sql.describes)
+        finish_statement(s, outcome);
+    mysql_values_close(&s->values);
 }
 
 /* ---- Packets ---- */
@@ -384,27 +479,64 @@ static bool copy_name(char out[NAME_BYTES], struct slice name)
     return true;
 }
 
-static void authenticate(struct mysql_session *s, struct slice response)
+/* The name may follow Doris's catalog. */
+static bool copy_database(char out[NAME_BYTES], struct slice name)
 {
-    struct tg_errmsg msg;
-    int err = guard_login_mysql(s->host.guard, s->sql.user, s->nonce, response, s->host.peer,
-                                &s->user_id, &msg);
+    const size_t len = strlen("internal.");
 
-    if (err != 0) {
-        respond_error(s, mysql_error_of(err, msg.text), "%s", msg.text);
-        return;
-    }
+    if (name.len > len && strncasecmp((const char *)name.data, "internal.", len) == 0)
+        name = slice_of(name.data + len, name.len - len);
+    return copy_name(out, name);
+}
+
+static void finish_login(struct mysql_session *s)
+{
+    memcpy(s->sql.user, s->auth.user, sizeof s->sql.user);
+    s->sql.db[0] = '\0';
     if (s->host.admit != NULL && !s->host.admit(s->host.data, s->sql.user)) {
         respond_error(s, ER_CON_COUNT_ERROR,
                       "Too many connections; close some or raise mysql_connections_max");
         return;
     }
     s->phase = MYSQL_AUTHENTICATED;
+    s->task.request.user = s->task.prepared.user = fair_share_user(s->sql.user);
+    variables_close(&s->sql);
     variables_init(&s->sql, s->id);
+    if (s->charset != MYSQL_CHARSET_UTF8)
+        warn(s, slice_str("the client's character set"), "has no effect: all text is UTF-8");
     if (s->statement.db[0] != '\0')
         start_use(s);
     else
         finish_use(s);
+}
+
+static void continue_login(struct mysql_session *s, enum mysql_auth_step step)
+{
+    s->phase = step == MYSQL_AUTH_FAILED ? MYSQL_ENDED : MYSQL_AUTHENTICATING;
+    s->running = step == MYSQL_AUTH_HASHES;
+    if (step == MYSQL_AUTH_HASHES)
+        s->host.hash(s->host.data, s->auth.user, s->auth.password);
+    else if (step == MYSQL_AUTH_PASSED)
+        finish_login(s);
+}
+
+void mysql_session_hashed(struct mysql_session *s)
+{
+    s->running = false;
+    if (s->phase != MYSQL_ENDED)
+        continue_login(s, mysql_auth_hashed(&s->auth, &s->out));
+}
+
+static void begin_login(struct mysql_session *s, const struct mysql_login *login)
+{
+    if (login->collation != 0)
+        s->charset = mysql_charset_of(login->collation);
+    if (copy_name(s->auth.user, slice_str(login->user)) &&
+        copy_database(s->statement.db, slice_str(login->db)))
+        continue_login(s, mysql_auth_begin(&s->auth, login->plugin, login->response, &s->out));
+    else
+        respond_error(s, ER_HANDSHAKE_ERROR, "the user or database name is longer than %d bytes",
+                      NAME_BYTES - 1);
 }
 
 /* Whatever followed the request goes to TLS. Otherwise, packets injected in plain text would pass for
@@ -416,38 +548,57 @@ static void handle_tls_request(struct mysql_session *s, struct slice *input)
                       "Bad handshake: TLS is not configured; turn it off, or set tls_cert_file");
         return;
     }
-    s->secure = true;
+    s->auth.secure = true;
     s->host.start_tls(s->host.data, *input);
     input->len = 0;
 }
 
 static void handle_login(struct mysql_session *s, struct slice payload)
 {
-    struct mysql_login login;
+    struct mysql_login login = {0};
     struct tg_errmsg msg;
 
-    if (s->host.start_tls != NULL && !s->secure && !s->host.allow_plain) {
+    if (s->host.start_tls != NULL && !s->auth.secure && !s->host.allow_plain) {
         respond_error(s, ER_SECURE_TRANSPORT_REQUIRED,
                       "this port requires TLS; turn it on in the client, or set allow_plain_mysql");
     } else if (mysql_login_decode(payload, &login, &msg) != 0) {
         respond_error(s, ER_HANDSHAKE_ERROR, "%s", msg.text);
-    } else if (!copy_name(s->sql.user, slice_str(login.user)) ||
-               !copy_name(s->statement.db, slice_str(login.db))) {
-        respond_error(s, ER_HANDSHAKE_ERROR, "the user or database name is longer than %d bytes",
-                      NAME_BYTES - 1);
-    } else if (strcmp(login.plugin, MYSQL_AUTH_PLUGIN) != 0) {
-        s->phase = MYSQL_AUTH_SWITCHED;
-        mysql_write_auth_switch(&s->out, s->nonce);
     } else {
-        authenticate(s, login.response);
+        s->multi_statements = login.multi_statements;
+        begin_login(s, &login);
     }
+    s->found_rows = login.found_rows;
+    s->local_files = login.local_files;
+}
+
+static void reset(struct mysql_session *s)
+{
+    mysql_transaction_reset(&s->transaction);
+    mysql_prepared_close(&s->task.prepared);
+    variables_close(&s->sql);
+    variables_init(&s->sql, s->id);
+    warnings_clear(&s->warnings);
+}
+
+/* As with any login, a failure ends the connection. */
+static void change_user(struct mysql_session *s, struct slice argument)
+{
+    struct mysql_login login;
+    struct tg_errmsg msg;
+
+    reset(s);
+    s->phase = MYSQL_AUTHENTICATING;
+    if (mysql_change_user_decode(argument, &login, &msg) == 0)
+        begin_login(s, &login);
+    else
+        respond_error(s, ER_HANDSHAKE_ERROR, "%s", msg.text);
 }
 
 /* Responds if the user may no longer run commands. */
 static bool check_user(struct mysql_session *s)
 {
     struct tg_errmsg msg;
-    int err = guard_check_session(s->host.guard, s->sql.user, s->user_id, &msg);
+    int err = guard_check_session(s->host.guard, s->sql.user, s->auth.user_id, &msg);
 
     if (err == TG_DENIED)
         s->phase = MYSQL_ENDED;
@@ -456,24 +607,92 @@ static bool check_user(struct mysql_session *s)
     return err == 0;
 }
 
-static void handle_command(struct mysql_session *s, struct slice payload)
+static void continue_task(struct mysql_session *s)
 {
-    struct cursor in;
-
-    cursor_init(&in, payload.data, payload.len);
-    uint8_t command = cursor_u8(&in);
-    struct slice argument = cursor_bytes(&in, cursor_left(&in));
+    struct slice text;
 
     s->warning_count = 0;
-    if ((command == MYSQL_COM_QUERY || command == MYSQL_COM_INIT_DB || command == MYSQL_COM_PING) &&
-        !check_user(s))
+    switch (mysql_task_next(&s->task, &s->sql, status_of(s), &s->out, &text)) {
+    case MYSQL_STEP_NONE:
+        break;
+    case MYSQL_STEP_WORK:
+        s->running = s->host.work != NULL;
+        if (s->running)
+            s->host.work(s->host.data);
+        else
+            mysql_task_work(&s->task);
+        break;
+    case MYSQL_STEP_RUN:
+        if (check_user(s))
+            handle_query(s, text);
+        break;
+    case MYSQL_STEP_DESCRIBE:
+        start(s, text);
+        break;
+    }
+}
+
+bool mysql_session_has_step(const struct mysql_session *s)
+{
+    return s->phase == MYSQL_READY &&
+           (s->running ? s->upload.is_wanted && s->upload.has_ended : s->task.is_active);
+}
+
+void mysql_session_work(struct mysql_session *s)
+{
+    mysql_task_work(&s->task);
+}
+
+void mysql_session_worked(struct mysql_session *s)
+{
+    s->running = false;
+}
+
+void mysql_session_interrupt(struct mysql_session *s)
+{
+    mysql_task_interrupt(&s->task);
+}
+
+static void set_option(struct mysql_session *s, struct slice argument)
+{
+    enum { MULTI_STATEMENTS_ON, MULTI_STATEMENTS_OFF };
+
+    if (argument.len < 2 || argument.data[0] > MULTI_STATEMENTS_OFF || argument.data[1] != 0) {
+        respond_error(s, ER_UNKNOWN_COM_ERROR, "COM_SET_OPTION names an unknown option");
+        return;
+    }
+    s->multi_statements = argument.data[0] == MULTI_STATEMENTS_ON;
+    mysql_write_eof(&s->out, status_of(s));
+}
+
+static void respond_statistics(struct mysql_session *s)
+{
+    struct buf text = BUF_INIT;
+
+    if (s->host.statistics != NULL)
+        s->host.statistics(s->host.data, &text);
+    mysql_write_buf(&s->out, &text);
+}
+
+static bool needs_user(uint8_t command)
+{
+    return command == MYSQL_COM_QUERY || command == MYSQL_COM_INIT_DB ||
+           command == MYSQL_COM_PING || command == MYSQL_COM_STMT_PREPARE ||
+           command == MYSQL_COM_FIELD_LIST || command == MYSQL_COM_STATISTICS;
+}
+
+static void handle_command(struct mysql_session *s, uint8_t command, struct slice argument)
+{
+    s->warning_count = 0;
+    if ((needs_user(command) && !check_user(s)) ||
+        mysql_task_begin(&s->task, command, argument, s->multi_statements, &s->sql))
         return;
     switch (command) {
     case MYSQL_COM_QUERY:
         handle_query(s, argument);
         break;
     case MYSQL_COM_INIT_DB:
-        if (argument.len > 0 && copy_name(s->statement.db, argument))
+        if (argument.len > 0 && copy_database(s->statement.db, argument))
             start_use(s);
         else
             respond_error(s, ER_BAD_DB_ERROR, "Unknown database: the name is not valid");
@@ -481,26 +700,81 @@ static void handle_command(struct mysql_session *s, struct slice payload)
     case MYSQL_COM_PING:
         respond_ok(s);
         break;
+    case MYSQL_COM_SET_OPTION:
+        set_option(s, argument);
+        break;
+    case MYSQL_COM_STATISTICS:
+        respond_statistics(s);
+        break;
     case MYSQL_COM_RESET_CONNECTION:
-        variables_close(&s->sql);
-        variables_init(&s->sql, s->id);
-        buf_close(&s->warnings);
-        rollback(s);
+        reset(s);
+        respond_ok(s);
+        break;
+    case MYSQL_COM_CHANGE_USER:
+        change_user(s, argument);
         break;
     case MYSQL_COM_QUIT:
         s->phase = MYSQL_ENDED;
         break;
-    case MYSQL_COM_STMT_PREPARE:
-        respond_error(s, ER_UNSUPPORTED_PS,
-                      "server-side prepared statements are not supported; let the driver fill in "
-                      "the parameters");
-        break;
     case MYSQL_COM_STMT_SEND_LONG_DATA:
     case MYSQL_COM_STMT_CLOSE:
-        break; /* these have no response */
+    case MYSQL_COM_STMT_RESET:
+    case MYSQL_COM_STMT_FETCH:
+        mysql_prepared_command(&s->task.prepared, command, argument, status_of(s), &s->out);
+        break;
     default:
         respond_error(s, ER_UNKNOWN_COM_ERROR, "command 0x%02x is not supported", command);
     }
+}
+
+static void handle_long_command(struct mysql_session *s)
+{
+    struct mysql_upload *u = &s->upload;
+    const uint8_t command = u->command;
+    const bool has_task = command == MYSQL_COM_QUERY || command == MYSQL_COM_STMT_PREPARE ||
+                          command == MYSQL_COM_STMT_EXECUTE;
+
+    /* CHANGE_USER would return this memory in the name of another user. */
+    if (!has_task && (u->total > MYSQL_INPUT_MAX || command == MYSQL_COM_CHANGE_USER))
+        mysql_upload_fail(u, TG_TOO_LARGE,
+                          "only a statement may be as long as 'max_allowed_packet'");
+    if (u->err != 0) {
+        if (!has_task) /* the client may expect no response */
+            s->phase = MYSQL_ENDED;
+        respond_error(s, mysql_error_of(u->err, u->msg.text), "%s", u->msg.text);
+        mysql_upload_close(u);
+        return;
+    }
+    mysql_request_adopt(&s->task.request, &u->bytes);
+    mysql_upload_close(u);
+    handle_command(s, command, buf_slice(&s->task.request.input));
+    if (!s->task.is_active)
+        mysql_request_close(&s->task.request);
+}
+
+/* Returns whether it has got a step further, which for the timeout is also every megabyte. */
+static bool continue_upload(struct mysql_session *s, struct slice *input)
+{
+    struct mysql_upload *u = &s->upload;
+    const uint64_t before = u->total;
+
+    if (!mysql_upload_read(u, input, &s->out)) {
+        s->phase = MYSQL_ENDED;
+        respond_error(s, ER_NET_PACKETS_OUT_OF_ORDER, "Got packets out of order");
+    } else if (u->kind == MYSQL_UPLOAD_COMMAND && u->has_ended) {
+        handle_long_command(s);
+    } else if (u->err != 0 && u->has_ended) {
+        const struct tg_errmsg msg = u->msg;
+
+        mysql_session_done(s, &(struct sql_outcome){.err = u->err, .message = msg.text});
+    } else if (u->kind == MYSQL_UPLOAD_FILE && u->err == 0 && (u->bytes.len > 0 || u->has_ended)) {
+        u->is_wanted = false;
+        s->host.input(s->host.data, buf_slice(&u->bytes));
+        buf_close(&u->bytes);
+    } else {
+        return before >> 20 != u->total >> 20;
+    }
+    return true;
 }
 
 /* Returns false if the packet is incomplete. */
@@ -510,8 +784,11 @@ static bool handle_packet(struct mysql_session *s, struct slice *input)
     uint8_t sequence = ready ? 0 : s->out.sequence;
     size_t max = ready ? QUERY_TEXT_MAX : MYSQL_LOGIN_BYTES_MAX;
     struct slice payload;
-    int err = mysql_packet_take(input, sequence, max, &payload);
+    int err = ready ? mysql_upload_begin_command(&s->upload, input, &s->out) : TG_NOT_FOUND;
 
+    if (err != TG_NOT_FOUND)
+        return err == 0;
+    err = mysql_packet_take(input, sequence, max, &payload);
     if (err == TG_INCOMPLETE)
         return false;
     s->out.sequence = (uint8_t)(sequence + 1);
@@ -525,13 +802,14 @@ static bool handle_packet(struct mysql_session *s, struct slice *input)
     else if (err != 0)
         respond_error(s, ER_NET_PACKETS_OUT_OF_ORDER, "Got packets out of order");
     else if (ready)
-        handle_command(s, payload);
-    else if (s->phase == MYSQL_GREETED && !s->secure && mysql_is_tls_request(payload))
+        handle_command(s, payload.len > 0 ? payload.data[0] : 0,
+                       payload.len > 0 ? slice_of(payload.data + 1, payload.len - 1) : payload);
+    else if (s->phase == MYSQL_GREETED && !s->auth.secure && mysql_is_tls_request(payload))
         handle_tls_request(s, input);
     else if (s->phase == MYSQL_GREETED)
         handle_login(s, payload);
     else
-        authenticate(s, payload);
+        continue_login(s, mysql_auth_receive(&s->auth, payload, &s->out));
     return true;
 }
 
@@ -542,8 +820,19 @@ bool mysql_session_advance(struct mysql_session *s)
     /* Reading cannot pause instead, because it is what detects that the client has left. */
     if (s->in.err != 0 || s->in.len - s->in_used > MYSQL_INPUT_MAX)
         s->phase = MYSQL_ENDED;
-    if (s->in_used < s->in.len && s->phase != MYSQL_ENDED && !s->running &&
-        s->out.bytes.len < MYSQL_OUTPUT_PAUSE) {
+    if (s->phase != MYSQL_ENDED &&
+        (mysql_upload_awaits_client(&s->upload) || s->upload.is_wanted)) {
+        struct slice input = s->in.len > 0
+                                 ? slice_of(s->in.data + s->in_used, s->in.len - s->in_used)
+                                 : slice_str("");
+
+        handled = continue_upload(s, &input);
+        s->in_used = s->in.len - input.len;
+    } else if (mysql_session_has_step(s) && s->out.bytes.len < MYSQL_OUTPUT_PAUSE) {
+        continue_task(s);
+        handled = true;
+    } else if (s->in_used < s->in.len && s->phase != MYSQL_ENDED && !s->running &&
+               s->out.bytes.len < MYSQL_OUTPUT_PAUSE) {
         struct slice input = slice_of(s->in.data + s->in_used, s->in.len - s->in_used);
 
         handled = handle_packet(s, &input);
@@ -560,33 +849,48 @@ bool mysql_session_advance(struct mysql_session *s)
     return handled;
 }
 
-void mysql_session_refuse(struct mysql_session *s, const char *message)
+bool mysql_session_refuse(struct mysql_session *s, const char *message)
 {
     if (s->phase == MYSQL_ENDED)
-        return;
+        return false;
+    if (s->upload.kind == MYSQL_UPLOAD_COMMAND) {
+        mysql_upload_fail(&s->upload, TG_NOMEM, message);
+        return true;
+    }
     s->phase = MYSQL_ENDED;
     if (!s->running) {
         s->out.sequence = 1;
         respond_error(s, ER_OUT_OF_RESOURCES, "%s", message);
     }
+    return false;
 }
 
 void mysql_session_init(struct mysql_session *s, uint32_t id, const struct mysql_host *host,
                         struct random_source *random)
 {
     *s = (struct mysql_session){.id = id, .host = *host, .sql.encoding = SQL_ROWS_MYSQL};
+    s->transaction = (struct mysql_transaction){.sql = &s->sql, .host = host->transactions};
+    s->task.request.memory = host->request_memory;
+    s->task.prepared.memory = host->prepared_memory;
+    s->auth = (struct mysql_auth){.guard = host->guard, .peer = host->peer};
     /* Some drivers handle the nonce as an ASCII string. */
-    random_fill(random, s->nonce, sizeof s->nonce);
-    for (size_t i = 0; i < sizeof s->nonce; i++)
-        s->nonce[i] = (uint8_t)('0' + s->nonce[i] % 64);
-    mysql_write_greeting(&s->out, VARIABLES_MYSQL_VERSION, id, s->nonce, host->start_tls != NULL);
+    random_fill(random, s->auth.nonce, sizeof s->auth.nonce);
+    for (size_t i = 0; i < sizeof s->auth.nonce; i++)
+        s->auth.nonce[i] = (uint8_t)('0' + s->auth.nonce[i] % 64);
+    mysql_write_greeting(&s->out, host->version != NULL ? host->version : VARIABLES_MYSQL_VERSION,
+                         id, s->auth.nonce, host->start_tls != NULL);
 }
 
 void mysql_session_close(struct mysql_session *s)
 {
+    mysql_transaction_reset(&s->transaction);
+    buf_close(&s->deferred);
     variables_close(&s->sql);
     buf_close(&s->in);
     buf_close(&s->out.bytes);
-    buf_close(&s->values);
-    buf_close(&s->warnings);
+    buf_close(&s->out.types);
+    mysql_task_close(&s->task);
+    mysql_upload_close(&s->upload);
+    mysql_values_close(&s->values);
+    warnings_clear(&s->warnings);
 }

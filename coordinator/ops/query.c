@@ -164,6 +164,10 @@ static int start(struct query_call *call, const struct msg_query *message, struc
         start_handler(call, kind);
     } else if (kind == QUERY_INFORMATION_SCHEMA) {
         query_list(call, query_list_information);
+    } else if (kind == QUERY_VIEW) {
+        query_after_barrier(call, query_send_view);
+    } else if (kind == QUERY_ICEBERG) {
+        query_after_barrier(call, query_iceberg);
     } else if (kind == QUERY_USERS) {
         query_poll_users(call, &message->poll);
     } else if (kind == QUERY_HEALTH || kind == QUERY_STATUS) {
@@ -195,6 +199,8 @@ void query_run(const struct query_context *context, const struct msg_query *mess
     memcpy(call->client, message->client, sizeof call->client);
     buf_append(&call->text, message->text.data, message->text.len);
     call->key = (struct request_key){.epoch = message->request_hi, .request = message->request_lo};
+    call->dialect = message->dialect;
+    memcpy(call->time_zone, message->time_zone, sizeof call->time_zone);
     call->wants_result = message->wants_result;
     const int err = buf_cstr(&call->text) != NULL ? start(call, message, &msg) : TG_NOMEM;
     if (err != 0)

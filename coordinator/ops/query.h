@@ -39,8 +39,9 @@ struct query_context {
     struct network *network;       /* if NULL, reverts fail */
     struct query_waits *waits;     /* if NULL, a change responds once it is in the log */
     struct query_workers *workers; /* if NULL, their work is done on the calling thread */
-    struct query_growth *growth;   /* may be NULL */
-    uint64_t self;                 /* this coordinator's id */
+    bool has_tls;
+    struct query_growth *growth; /* may be NULL */
+    uint64_t self;               /* this coordinator's id */
     uint32_t recycle_bin_keep_s;
     uint16_t mysql_port;
     const struct daemon *repairs, *publisher; /* if NULL, query_declare_lost fails */

@@ -170,6 +170,27 @@ static void print_routine_loads(const struct load_jobs *jobs, db_id db, struct j
     json_writer_array_end(out);
 }
 
+/* The member is left out if there are none, as at feature level 1. */
+static void print_views(const struct database *db, struct json_writer *out)
+{
+    if (db->view_count == 0)
+        return;
+    json_member_array(out, "views");
+    for (uint32_t i = 0; i < db->view_count && out->out->len <= QUERY_DATA_MAX; i++) {
+        struct buf bytes = BUF_INIT, text = BUF_INIT;
+
+        record_encode(view_def_record, &db->views[i], &bytes);
+        TG_CHECK_MEMORY(bytes.err == 0);
+        base64_encode(buf_slice(&bytes), &text);
+        json_writer_object(out);
+        json_member_str(out, "name", db->views[i].name);
+        print_text(out, "record", &text);
+        json_writer_object_end(out);
+        buf_close(&bytes);
+    }
+    json_writer_array_end(out);
+}
+
 /* Also leaves the statements to check in call->text. */
 static int print_database(struct query_call *call, const struct database *db,
                           struct json_writer *out, struct tg_errmsg *msg)
@@ -193,6 +214,7 @@ static int print_database(struct query_call *call, const struct database *db,
     print_labels_in(&txns->publishing, db->id, TXN_COMMITTED, out);
     json_writer_array_end(out);
     print_routine_loads(&state->load_jobs, db->id, out);
+    print_views(db, out);
     json_member_array(out, "tables");
     for (const struct table *t = db->tables; t != NULL && err == 0; t = t->hh_name.next) {
         print_table(t, out);
@@ -247,8 +269,8 @@ static void print_user(const struct user *user, struct json_writer *out)
 
     json_writer_object(out);
     json_member_str(out, "name", user->name);
-    buf_append_u8(&hash, '*');
-    for (size_t i = 0; i < sizeof user->password.bytes; i++)
+    buf_append_str(&hash, user->salted[0] != '\0' ? user->salted : "*");
+    for (size_t i = 0; user->salted[0] == '\0' && i < sizeof user->password.bytes; i++)
         buf_printf(&hash, "%02X", user->password.bytes[i]);
     print_text(out, "password_hash", &hash);
     json_member_array(out, "grants");
@@ -305,6 +327,8 @@ static bool prepare_job(const struct state *state, struct load_job *job)
 static void print_job(const struct state *state, const struct load_job *original,
                       struct json_writer *out)
 {
+    static const char *const kinds[] = {
+        [ROUTINE_LOAD] = "Routine Load", [BROKER_LOAD] = "Broker Load", [EXPORT_JOB] = "Export"};
     const struct database *db = catalog_database_by_id(&state->catalog, original->db);
     struct buf bytes = BUF_INIT, text = BUF_INIT;
     struct load_job job;
@@ -317,7 +341,7 @@ static void print_job(const struct state *state, const struct load_job *original
         json_writer_object(out);
         json_member_str(out, "database", db->name);
         json_member_str(out, "name", job.name);
-        json_member_str(out, "kind", job.kind == ROUTINE_LOAD ? "Routine Load" : "Broker Load");
+        json_member_str(out, "kind", kinds[job.kind]);
         print_text(out, "record", &text);
         json_writer_object_end(out);
     }

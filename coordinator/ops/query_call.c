@@ -10,6 +10,7 @@
 #include "coordinator/ops/query_note.h"
 #include "coordinator/state/archive_expiry.h"
 #include "coordinator/state/txn_access.h"
+#include "coordinator/state/views.h"
 
 struct query_call *query_open(const struct query_context *context, query_done *done, void *data)
 {
@@ -120,12 +121,17 @@ void query_submit(struct query_call *call, struct command *command)
 
 /* ---- Privileges ---- */
 
+bool query_is_empty_built_in(const struct query_call *call, const char *db)
+{
+    return strcmp(db, "mysql") == 0 && catalog_database(&query_state(call)->catalog, db) == NULL;
+}
+
 int query_authorize(const struct query_call *call, uint32_t need, const char *db, const char *table,
                     struct tg_errmsg *msg)
 {
     if (db[0] == '\0' && need != NEED_LOGIN && need != PRIV_ADMIN)
         return tg_fail(msg, TG_INVALID, "No database selected.");
-    if (need == NEED_ANY && ddl_is_information_schema(db))
+    if (need == NEED_ANY && (ddl_is_information_schema(db) || query_is_empty_built_in(call, db)))
         need = NEED_LOGIN;
     return users_check(&query_state(call)->users, call->user, need, db, table, msg);
 }
@@ -141,6 +147,13 @@ static void query_free(struct query_call *call)
 {
     if (call->has_ddl)
         ddl_close(&call->ddl);
+    else
+        record_close(view_def_record, &call->ddl.view);
+    for (uint32_t i = 0; i < call->draft.source_count; i++) {
+        record_close(view_def_record, &call->draft.sources[i].definition);
+        buf_close(&call->draft.sources[i].trees);
+    }
+    free(call->draft.sources);
     query_end_growth(call);
     record_close(load_job_record, &call->draft.job);
     msg_declare_lost_reply_close(&call->lost);
@@ -287,25 +300,59 @@ static int list_no_effect(const struct query_call *call, struct result *out, str
     return 0;
 }
 
-void query_finish(struct query_call *call)
+static void drop_progress(struct query_progress *progress)
 {
+    buf_close(&progress->result.bytes);
+    buf_close(&progress->names);
+    free(progress);
+}
+
+/* Completes the call, unless it returns true. */
+static bool continue_output(void *data, int err)
+{
+    struct query_call *call = data;
     struct tg_errmsg msg = {{0}};
-    struct result result = {0};
     struct json_writer out;
 
-    json_writer_init(&out, &result.bytes, 0);
-    if (call->list != NULL && call->args.op != NULL)
-        query_begin_result(call, &result);
-    const int err = call->print != NULL  ? call->print(call, &out, &msg)
-                    : call->list != NULL ? call->list(call, &result, &msg)
-                                         : list_no_effect(call, &result, &msg);
+    if (call->progress == NULL) {
+        call->progress = tg_must_calloc(1, sizeof *call->progress);
+        if (call->list != NULL && call->args.op != NULL)
+            query_begin_result(call, &call->progress->result);
+    }
+    struct query_progress *progress = call->progress;
+    struct result *result = &progress->result;
+    json_writer_init(&out, &result->bytes, 0);
+    if (err == 0)
+        err = call->print != NULL  ? call->print(call, &out, &msg)
+              : call->list != NULL ? call->list(call, result, &msg)
+                                   : list_no_effect(call, result, &msg);
+    if (err == TG_INCOMPLETE && progress->next < progress->names.len)
+        return true;
     if (err != 0)
         query_fail(call, err, msg.text);
     else if (call->print != NULL)
-        query_respond(call, &result.bytes);
+        query_respond(call, &result->bytes);
     else
-        query_respond_result(call, &result);
-    buf_close(&result.bytes);
+        query_respond_result(call, result);
+    drop_progress(progress);
+    return false;
+}
+
+void query_finish(struct query_call *call)
+{
+    while (continue_output(call, 0)) {
+        if (call->context.workers == NULL)
+            continue;
+        /* It starts over when its turn comes, so that it holds nothing while it waits. */
+        drop_progress(call->progress);
+        call->progress = NULL;
+        const int err =
+            query_workers_take_turns(call->context.workers, call->user, continue_output, call);
+        if (err != 0)
+            query_fail(call, err,
+                       err == TG_BUSY ? "too many listings are waiting; retry later" : "");
+        return;
+    }
 }
 
 static void on_barrier(struct consensus_request *request, int err,
@@ -429,7 +476,16 @@ int query_find_table(const struct query_call *call, const struct table **table,
     if (err != 0)
         return err;
     *table = catalog_table(db, call->table);
+    if (*table == NULL && views_find(db, call->table) != NULL)
+        return views_fail_no_table(call->table, msg);
     if (*table == NULL)
         return query_fail_unknown_table(call, call->table, msg);
     return 0;
+}
+
+const struct view_def *query_find_view(const struct query_call *call)
+{
+    const struct database *db = catalog_database(&query_state(call)->catalog, call->db);
+
+    return db != NULL ? views_find(db, call->table) : NULL;
 }

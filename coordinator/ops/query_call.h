@@ -9,7 +9,8 @@
 #include "coordinator/parser/ddl.h"
 
 /* Appends a call's rows, from the current state. For a statement, it first begins the result; an
- * operation's is begun with the columns of its row. Returns 0 or an error. */
+ * operation's is begun with the columns of its row. Returns 0 or an error, or TG_INCOMPLETE to be called again
+ * with the same result in a later turn of the loop. */
 typedef int query_lister(const struct query_call *call, struct result *out, struct tg_errmsg *msg);
 /* The same for an HTTP response that is not rows. */
 typedef int query_printer(const struct query_call *call, struct json_writer *out,
@@ -21,11 +22,26 @@ typedef int query_step(struct query_call *call, struct tg_errmsg *msg);
 /* Runs on a worker. It may change the call, but must not complete it or use its context. */
 typedef int query_work(struct query_call *call, struct tg_errmsg *msg);
 
+/* A table or view that a new view reads. A table has no query; one that is not copied yet, no columns. */
+struct view_source {
+    char db[NAME_BYTES];
+    struct view_def definition;
+    struct buf trees; /* the type nodes of a table's nested columns, in their order */
+};
+
+/* Where a lister goes on after TG_INCOMPLETE. */
+struct query_progress {
+    struct result result;
+    struct buf names; /* of what it has chosen to list */
+    size_t next;      /* an offset in them */
+};
+
 struct query_call {
     struct consensus_request request;
     struct query_context context;
     char db[NAME_BYTES]; /* these two: as the request or its statement names them */
     char table[NAME_BYTES];
+    char request_db[NAME_BYTES]; /* for the further tables of a statement */
     char label[LABEL_BYTES];
     char user[NAME_BYTES];
     char client[CLIENT_ADDRESS_BYTES];
@@ -33,7 +49,9 @@ struct query_call {
     struct buf text;        /* NUL-terminated */
     struct op_args args;    /* args.op is NULL unless it is an operation */
     bool wants_result;      /* as in MSG_QUERY */
-    bool has_one_row;       /* HTTP gets that instead of the operation's list */
+    enum query_dialect dialect;
+    char time_zone[NAME_BYTES]; /* as in MSG_QUERY */
+    bool has_one_row;           /* HTTP gets that instead of the operation's list */
     struct ddl ddl;
     bool has_ddl;
     query_step *after_barrier, *after_apply;
@@ -46,7 +64,10 @@ struct query_call {
         table_id table;
         char name[NAME_BYTES]; /* of the object, for the response */
         uint32_t distribution_count, distribution[DISTRIBUTION_COLUMNS_MAX];
+        bool replication_grows;
         struct load_job job;
+        uint32_t source_count;
+        struct view_source *sources;
         struct buf response;
     } draft;
     struct {
@@ -54,6 +75,10 @@ struct query_call {
         bool is_repeated; /* an earlier request began it */
         bool is_recount;  /* the participant was asked about the committed revert */
     } revert;
+    struct {
+        uint64_t task;
+        node_id node;
+    } fetch; /* of an Iceberg table's metadata */
     /* For the audit trail. */
     bool is_change;         /* its commands carry a note, and a refusal is logged */
     bool is_logged;         /* a command took effect or may have, so a failure is no refusal */
@@ -66,6 +91,7 @@ struct query_call {
     bool is_growing;    /* counted in context.growth */
     query_lister *list; /* at most one of these two is set */
     query_printer *print;
+    struct query_progress *progress; /* while one of them runs */
     struct txn_query search;
     uint64_t label_free_until; /* see COMMAND_TXN_BEGIN */
     txn_search_done *searched;
@@ -151,6 +177,10 @@ bool query_may_see(const struct query_call *call, const char *db, const char *ta
 int query_find_db(const struct query_call *call, const struct database **db, struct tg_errmsg *msg);
 int query_find_table(const struct query_call *call, const struct table **table,
                      struct tg_errmsg *msg);
+/* Whether it is `mysql`, which clients log in to, and no user has created a database of that name. */
+bool query_is_empty_built_in(const struct query_call *call, const char *db);
+/* NULL if they name none. */
+const struct view_def *query_find_view(const struct query_call *call);
 /* Returns TG_NOT_FOUND for a table of call->db, and says so if the user could recover it. */
 int query_fail_unknown_table(const struct query_call *call, const char name[NAME_BYTES],
                              struct tg_errmsg *msg);
@@ -163,6 +193,8 @@ int query_check_size(const struct buf *out, struct tg_errmsg *msg);
 
 /* Parses call->text with ddl_parse() and executes it. */
 query_step query_ddl;
+query_step query_iceberg;
+query_step query_set_view, query_send_view;
 void query_show_transactions(struct query_call *call);
 void query_change_jobs(struct query_call *call);
 bool query_owns_job(const struct query_call *call, const struct load_job *job);
@@ -175,8 +207,11 @@ void query_load_state(struct query_call *call);
 void query_print_instant(const struct state *state, const struct instant *instant,
                          const struct table *table, struct buf *json);
 
-/* The names of the tables in information_schema. The caller frees the list. */
-const char **query_information_tables(size_t *count);
+/* The result of a SHOW statement on the catalog, with the FULL and LIKE of call->ddl. */
+int query_list_form(const struct query_call *call, const struct show_form *form, struct result *out,
+                    struct tg_errmsg *msg);
+/* Returns TG_NOT_FOUND for a table of information_schema. */
+int query_fail_unknown_information(const char *name, struct tg_errmsg *msg);
 
 query_printer query_print_schema;
 query_printer query_print_count;
@@ -186,12 +221,9 @@ query_printer query_print_status;
 
 query_lister query_list_grants;
 query_lister query_list_jobs;
-query_lister query_list_columns;
 query_lister query_list_variables;
 query_lister query_list_warnings;
 query_lister query_list_information;
-query_lister query_list_databases;
-query_lister query_list_tables;
-query_lister query_list_indexes;
+query_lister query_list_catalog;
 
 #endif

@@ -93,7 +93,7 @@ int query_print_schema(const struct query_call *call, struct json_writer *out,
                                                          : "DUP_KEYS");
     json_member_array(out, "properties");
     for (uint32_t i = 0; i < schema_visible_count(schema); i++)
-        print_column(schema, &schema->columns[i], out);
+        print_column(schema, &schema->columns[schema_declared(schema, i)], out);
     json_writer_array_end(out);
     json_writer_object_end(out);
     return 0;

@@ -1,14 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Statements that create and change load jobs. Their commands are built after a barrier. */
+/* Statements that create and change jobs. Their commands are built after a barrier. */
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/base64.h"
+#include "common/base/check.h"
+#include "coordinator/apply/exports.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/ops/query_call.h"
 #include "coordinator/parser/job_settings.h"
 
 static int fail_unknown(const struct ddl *ddl, struct tg_errmsg *msg)
 {
+    if (ddl->job.kind == EXPORT_JOB)
+        return tg_fail(msg, TG_NOT_FOUND, "there is no export named %s; see SHOW EXPORT",
+                       ddl->job.name);
     if (ddl->job.kind == BROKER_LOAD)
         return tg_fail(msg, TG_NOT_FOUND,
                        "There is no uncompleted job that matches, on tables with your LOAD_PRIV");
@@ -32,6 +38,40 @@ static int record_zone(const struct query_call *call, const struct table *table,
     return tg_fail(msg, TG_INVALID, "a job has at most %d properties", PROPERTIES_MAX);
 }
 
+/* An export sends the rows out of the cluster, and restricts the table. A folder is on a server's disk. */
+static int authorize_export(const struct query_call *call, const struct load_job *job,
+                            const char *table, struct tg_errmsg *msg)
+{
+    int err = query_authorize(call, PRIV_SELECT, call->db, table, msg);
+
+    if (err == 0)
+        err = query_authorize(call, PRIV_ALTER, call->db, table, msg);
+    return err == 0 && export_is_to_folder(job) ? query_authorize(call, PRIV_ADMIN, "", "", msg)
+                                                : err;
+}
+
+/* Finds the export that the statement changes. Whoever may alter the table may halt it, but only its owner
+ * and administrators may make it send rows. */
+static int find_export(const struct query_call *call, const struct database *db,
+                       const struct load_job **found, struct tg_errmsg *msg)
+{
+    const struct state *state = query_state(call);
+    const struct ddl *ddl = &call->ddl;
+    const struct load_job *job = *found =
+        load_jobs_named(&state->load_jobs, EXPORT_JOB, db->id, ddl->job.name);
+    const struct table *table =
+        job != NULL ? catalog_table_by_id(&state->catalog, job->targets[0].table) : NULL;
+
+    if (table == NULL || !query_selects_job(call, job, PRIV_ALL))
+        return fail_unknown(ddl, msg);
+    if (ddl->kind == DDL_CONTROL_JOBS && ddl->job.state != LOAD_JOB_RUNNING)
+        return query_owns_job(call, job)
+                   ? 0
+                   : query_authorize(call, PRIV_ALTER, db->name, table->name, msg);
+    return query_owns_job(call, job) ? authorize_export(call, job, table->name, msg)
+                                     : query_authorize(call, PRIV_ADMIN, "", "", msg);
+}
+
 static int build_create(const struct query_call *call, const struct database *db,
                         struct load_job *job, struct tg_errmsg *msg)
 {
@@ -40,16 +80,39 @@ static int build_create(const struct query_call *call, const struct database *db
     for (uint32_t i = 0; i < job->target_count; i++) {
         struct job_target *target = &job->targets[i];
         const struct table *table = catalog_table(db, target->name);
-        int err = query_authorize(call, PRIV_LOAD, db->name, target->name, msg);
+        int err = job->kind == EXPORT_JOB
+                      ? authorize_export(call, job, target->name, msg)
+                      : query_authorize(call, PRIV_LOAD, db->name, target->name, msg);
 
         if (err != 0)
             return err;
         if (table == NULL)
             return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", target->name);
         target->table = table->id;
-        if ((err = record_zone(call, table, &target->headers, msg)) != 0)
+        if (job->kind != EXPORT_JOB && (err = record_zone(call, table, &target->headers, msg)) != 0)
             return err;
     }
+    return 0;
+}
+
+/* An export from a backup has the original's location until it is given another. */
+static int relocate(struct load_job *job, const struct load_job *given, struct tg_errmsg *msg)
+{
+    if (!job->outdated)
+        return tg_fail(msg, TG_INVALID,
+                       "export %s was not restored from a backup, or already has its new location; "
+                       "stop it and create another",
+                       job->name);
+    if (export_is_to_folder(job) != export_is_to_folder(given) ||
+        export_locations_overlap(job->lake.location, given->lake.location))
+        return tg_fail(msg, TG_INVALID,
+                       "the new location of export %s must be %s too, and outside that of the "
+                       "original",
+                       job->name, export_is_to_folder(job) ? "a folder" : "on S3");
+    free(job->lake.location);
+    job->lake.location = tg_must_strdup(given->lake.location);
+    job->outdated = false;
+    snprintf(job->reason, sizeof job->reason, "restored from a backup");
     return 0;
 }
 
@@ -59,6 +122,14 @@ static int build_alter(const struct query_call *call, const struct database *db,
     const struct load_job *old =
         load_jobs_named(&query_state(call)->load_jobs, ROUTINE_LOAD, db->id, call->ddl.job.name);
 
+    if (call->ddl.job.kind == EXPORT_JOB) {
+        const int err = find_export(call, db, &old, msg);
+
+        if (err != 0)
+            return err;
+        record_copy(load_job_record, old, job);
+        return call->ddl.job.lake.location != NULL ? relocate(job, &call->ddl.job, msg) : 0;
+    }
     if (old == NULL || !query_selects_job(call, old, PRIV_LOAD))
         return fail_unknown(&call->ddl, msg);
     record_copy(load_job_record, old, job);
@@ -67,12 +138,19 @@ static int build_alter(const struct query_call *call, const struct database *db,
     return query_owns_job(call, old) ? 0 : query_authorize(call, PRIV_ADMIN, "", "", msg);
 }
 
-static int build_control(const struct query_call *call, struct command_job_control *control,
-                         struct tg_errmsg *msg)
+static int build_control(const struct query_call *call, const struct database *db,
+                         struct command_job_control *control, struct tg_errmsg *msg)
 {
     const struct load_jobs *jobs = &query_state(call)->load_jobs;
     const struct load_job *named = &call->ddl.job;
 
+    if (named->kind == EXPORT_JOB) {
+        const int err = find_export(call, db, &named, msg);
+
+        if (err == 0)
+            control->jobs[control->count++] = named->id;
+        return err;
+    }
     for (uint32_t i = 0; i < jobs->count; i++)
         if (query_selects_job(call, &jobs->list[i], PRIV_LOAD))
             control->jobs[control->count++] = jobs->list[i].id;
@@ -137,11 +215,12 @@ static int propose_job(struct query_call *call, struct tg_errmsg *msg)
     return 0;
 }
 
-static int propose_control(struct query_call *call, struct tg_errmsg *msg)
+static int propose_control(struct query_call *call, const struct database *db,
+                           struct tg_errmsg *msg)
 {
     struct command command = {.type = COMMAND_LOAD_JOB_CONTROL,
                               .job_control = {.key = call->key, .state = call->ddl.job.state}};
-    int err = build_control(call, &command.job_control, msg);
+    int err = build_control(call, db, &command.job_control, msg);
 
     if (err == 0)
         query_submit(call, &command);
@@ -160,8 +239,10 @@ static int propose(struct query_call *call, struct tg_errmsg *msg)
     }
     call->request.done = on_applied;
     int err = query_find_db(call, &db, msg);
+    if (err == 0 && call->ddl.job.kind == EXPORT_JOB)
+        err = state_require_level(query_state(call), 2, "an export", msg);
     if (err != 0 || call->ddl.kind == DDL_CONTROL_JOBS)
-        return err != 0 ? err : propose_control(call, msg);
+        return err != 0 ? err : propose_control(call, db, msg);
     record_close(load_job_record, job); /* of an attempt that needed the archive */
     err = (call->ddl.kind == DDL_CREATE_JOB ? build_create : build_alter)(call, db, job, msg);
     memcpy(job->owner, call->user, sizeof job->owner);
@@ -193,12 +274,28 @@ static int decode_import(struct query_call *call, struct tg_errmsg *msg)
                                      "this or an earlier release");
 }
 
+/* The location and the version numbers in it belong to the original, which may still run. */
+static void detach_export(struct load_job *job)
+{
+    job->lake.progress = (struct export_progress){0};
+    properties_remove(&job->targets[0].headers, "skip_to_version");
+    job->outdated = true;
+    job->failed = false;
+    snprintf(job->reason, sizeof job->reason,
+             "it was restored from a backup, and needs a location of its own; set one with ALTER "
+             "EXPORT ... TO");
+}
+
 static int bind_import(struct query_call *call, struct tg_errmsg *msg)
 {
     struct load_job *job = &call->draft.job;
     const struct database *db = NULL;
     int err = query_find_db(call, &db, msg);
 
+    if (err == 0 && job->kind == EXPORT_JOB) {
+        err = state_require_level(query_state(call), 2, "an export", msg);
+        detach_export(job);
+    }
     if (err != 0)
         return err;
     job->db = db->id;

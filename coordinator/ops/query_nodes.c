@@ -6,6 +6,7 @@
 
 #include "coordinator/health/table_health.h"
 #include "coordinator/ops/query_call.h"
+#include "coordinator/parser/variables.h"
 #include "coordinator/state/move.h"
 
 /* One node's replicas, excluding purged tables. */
@@ -300,6 +301,7 @@ int op_show_frontends(const struct query_call *call, struct result *out, struct 
                        (peer != NULL && peer_table_is_alive(context->peers, node->id,
                                                             clock_monotonic_us(context->clock))),
                    out);
+        result_text(out, VARIABLES_DORIS_VERSION);
     }
     return 0;
 }

@@ -59,8 +59,9 @@ static bool has_no_secrets(enum ddl_kind kind)
 static void print_statement(const struct ddl *ddl, struct slice text, struct buf *out)
 {
     const bool hides = !has_no_secrets(ddl->kind);
-    const char *end = NULL;    /* of the previous token */
-    unsigned value = UINT_MAX; /* the token that is the value of a property */
+    const char *location = ddl->job.lake.location; /* of an export */
+    const char *end = NULL;                        /* of the previous token */
+    unsigned value = UINT_MAX;                     /* the token that is the value of a property */
     struct sql_lexer lexer;
     struct tg_errmsg msg;
 
@@ -77,11 +78,15 @@ static void print_statement(const struct ddl *ddl, struct slice text, struct buf
         const bool is_name = n != value && token.kind == SQL_STRING && sql_lexer_is(&lexer, "=");
         if (is_name)
             value = n + 2;
-        if (hides && !is_name && (token.kind == SQL_STRING || n == value))
+        if (token.kind == SQL_STRING && location != NULL) { /* it is the first string */
+            buf_printf(out, "'%s'", location);
+            location = NULL;
+        } else if (hides && !is_name && (token.kind == SQL_STRING || n == value)) {
             buf_append_str(out, "'***'");
-        else
+        } else {
             buf_append(out, token.at,
                        token.raw_len < AUDIT_DETAIL_BYTES ? token.raw_len : AUDIT_DETAIL_BYTES);
+        }
     }
     sql_lexer_close(&lexer);
 }

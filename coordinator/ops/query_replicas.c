@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "coordinator/ops/query_call.h"
 
 /* Null if the digest chain is unknown; see struct tablet. */
@@ -10,8 +11,7 @@ static void print_digest(const struct tablet *tablet, struct json_writer *out)
 {
     char text[2 * sizeof tablet->chain.bytes + 1];
 
-    for (size_t i = 0; i < sizeof tablet->chain.bytes; i++)
-        snprintf(text + 2 * i, 3, "%02x", tablet->chain.bytes[i]);
+    ascii_print_hex(tablet->chain.bytes, sizeof tablet->chain.bytes, text);
     json_writer_key(out, "digest");
     if (tablet->chain_known)
         json_writer_str(out, text);

@@ -6,92 +6,36 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/catalog/partition_key.h"
-#include "common/expr/like.h"
+#include "coordinator/ops/column_text.h"
+#include "coordinator/ops/information_tables.h"
 #include "coordinator/ops/query_call.h"
 #include "coordinator/ops/table_text.h"
 #include "coordinator/parser/ddl_index.h"
+#include "coordinator/parser/show_statement.h"
 #include "coordinator/parser/variables.h"
-
-static int by_name(const void *a, const void *b)
-{
-    return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
-/* Prints the names that match the LIKE pattern, sorted, each with table_type unless that is NULL.
- * Frees `names`. */
-static int print_names(const struct query_call *call, const char *column, const char *table_type,
-                       const char **names, size_t count, struct result *out, struct tg_errmsg *msg)
-{
-    const struct ddl *ddl = &call->ddl;
-    struct result_column columns[] = {{column, RESULT_TEXT}, {"Table_type", RESULT_TEXT}};
-    int err = 0;
-
-    qsort(names, count, sizeof *names, by_name);
-    result_begin(out, columns, table_type != NULL ? 2 : 1);
-    for (size_t i = 0; i < count && err == 0; i++) {
-        if (ddl->filter == DDL_FILTER_LIKE && !like_matches(ddl->pattern, names[i], false))
-            continue;
-        result_text(out, names[i]);
-        if (table_type != NULL)
-            result_text(out, table_type);
-        err = query_check_size(&out->bytes, msg);
-    }
-    free(names);
-    return err;
-}
-
-int query_list_databases(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
-{
-    const struct catalog *catalog = &query_state(call)->catalog;
-    const char **names = tg_must_calloc(HASH_CNT(hh, catalog->databases) + 1, sizeof *names);
-    size_t count = 0;
-
-    for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next)
-        if (db->id != SYSTEM_DB_ID && query_may_see(call, db->name, ""))
-            names[count++] = db->name;
-    return print_names(call, "Database", NULL, names, count, out, msg);
-}
-
-int query_list_tables(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
-{
-    const struct database *db;
-    char column[sizeof "Tables_in_" + NAME_BYTES] = "Tables_in_";
-    size_t count = 0;
-
-    if (ddl_is_information_schema(call->db)) {
-        const char **views = query_information_tables(&count);
-
-        return print_names(call, "Tables_in_" INFORMATION_SCHEMA,
-                           call->ddl.full ? "SYSTEM VIEW" : NULL, views, count, out, msg);
-    }
-    int err = query_find_db(call, &db, msg);
-    if (err != 0)
-        return err;
-    const char **names = tg_must_calloc(HASH_CNT(hh_name, db->tables) + 1, sizeof *names);
-    for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next)
-        if (query_may_see(call, db->name, table->name))
-            names[count++] = table->name;
-    strcat(column, db->name);
-    return print_names(call, column, call->ddl.full ? "BASE TABLE" : NULL, names, count, out, msg);
-}
+#include "coordinator/parser/warnings.h"
 
 int op_show_create_database(const struct query_call *call, struct result *out,
                             struct tg_errmsg *msg)
 {
     const struct database *db;
     struct buf text = BUF_INIT;
-    int err = ddl_is_information_schema(call->db) ? 0 : query_find_db(call, &db, msg);
+    int err = ddl_is_information_schema(call->db) || query_is_empty_built_in(call, call->db)
+                  ? 0
+                  : query_find_db(call, &db, msg);
 
     if (err != 0)
         return err;
     buf_append_str(&text, "CREATE DATABASE ");
+    if (query_arg(call, "if_not_exists")->given)
+        buf_append_str(&text, "IF NOT EXISTS ");
     ascii_backquote(call->db, &text);
     result_text(out, call->db);
     result_take(out, &text);
     return 0;
 }
 
-/* This and the next describe a new session, as every HTTP request has. */
+/* This and the next describe a new session. Only 0.1.0 coordinators ask the leader for them. */
 int query_list_variables(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
     struct sql_session session = {0};
@@ -99,7 +43,7 @@ int query_list_variables(const struct query_call *call, struct result *out, stru
     (void)msg;
     variables_init(&session, 0);
     variables_set_cluster_zone(&session, query_state(call)->time_zone);
-    variables_show(&session, call->ddl.pattern, out);
+    variables_show(&session, call->ddl.pattern, true, out);
     variables_close(&session);
     return 0;
 }
@@ -108,7 +52,7 @@ int query_list_warnings(const struct query_call *call, struct result *out, struc
 {
     (void)call;
     (void)msg;
-    variables_show_warnings(slice_str(""), out);
+    warnings_show(&(struct warnings){0}, &(struct warnings_filter){0}, out);
     return 0;
 }
 
@@ -177,7 +121,8 @@ static void print_index(const struct table *table, const struct index_def *index
     buf_close(&text);
 }
 
-int query_list_indexes(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+static int list_doris_indexes(const struct query_call *call, struct result *out,
+                              struct tg_errmsg *msg)
 {
     /* Doris's columns, then State. */
     static const struct result_column columns[] = {
@@ -198,19 +143,53 @@ int query_list_indexes(const struct query_call *call, struct result *out, struct
     return 0;
 }
 
+int query_list_catalog(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+{
+    return call->ddl.kind == DDL_SHOW_INDEX && call->dialect == DIALECT_DORIS
+               ? list_doris_indexes(call, out, msg)
+               : query_list_form(call, call->ddl.show, out, msg);
+}
+
+/* Like query_find_table, but describes a table of information_schema in `own`, which is zero at first. The
+ * caller closes its schema. */
+static int find_described(const struct query_call *call, struct table *own,
+                          const struct table **table, struct tg_errmsg *msg)
+{
+    const struct information_table *source = information_table_find(call->table, false);
+
+    *table = own;
+    if (!ddl_is_information_schema(call->db))
+        return query_find_table(call, table, msg);
+    if (source == NULL)
+        return query_fail_unknown_information(call->table, msg);
+    information_table_describe(source, own);
+    return 0;
+}
+
 int op_describe(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
+    static const struct show_form form = {
+        .kind = DDL_SHOW_COLUMNS,
+        .source = "COLUMNS",
+        .like = "COLUMN_NAME",
+        .columns = "COLUMN_NAME,DECLARED_TYPE,IS_NULLABLE,COLUMN_KEY,COLUMN_DEFAULT,EXTRA"};
     const struct table *table;
     struct buf text = BUF_INIT;
-    int err = query_find_table(call, &table, msg);
 
+    if (call->dialect != DIALECT_DORIS || ddl_is_information_schema(call->db) ||
+        query_find_view(call) != NULL)
+        return query_list_form(call, &form, out, msg);
+    const int err = query_find_table(call, &table, msg);
     if (err != 0)
         return err;
     for (uint32_t i = 0; i < schema_visible_count(&table->schema); i++) {
-        const struct schema_column *column = &table->schema.columns[i];
+        const struct schema_column *column =
+            &table->schema.columns[schema_declared(&table->schema, i)];
 
         result_text(out, column->name);
-        schema_print_type(column, &text);
+        struct schema_column stored = *column;
+        stored.mysql_type = NULL;
+        column_text_type(&stored, TYPE_AS_DECLARED, &text);
         result_take(out, &text);
         result_text(out, column->nullable ? "Yes" : "No");
         result_text(out, column->is_key ? "true" : "false");
@@ -226,13 +205,17 @@ int op_describe(const struct query_call *call, struct result *out, struct tg_err
 int op_show_create_table(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
     const struct table *table;
+    struct table own = {0};
     struct buf text = BUF_INIT;
-    int err = query_find_table(call, &table, msg);
 
+    if (query_find_view(call) != NULL)
+        return op_show_create_view(call, out, msg);
+    int err = find_described(call, &own, &table, msg);
     if (err != 0)
         return err;
-    table_text_print(table, &text);
+    table_text_print(table, call->dialect, &text);
     result_text(out, table->name);
     result_take(out, &text);
+    schema_close(&own.schema);
     return 0;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* SHOW ROUTINE LOAD [TASK] and SHOW LOAD, with Doris's columns. */
+/* SHOW ROUTINE LOAD [TASK] and SHOW LOAD, with Doris's columns; SHOW EXPORT. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,6 +15,9 @@ struct row {
     const struct load_job *job;
     const struct job_planner *planner;
     const char *state, *db, *table;
+    version_t latest; /* this and the next: for an export */
+    uint64_t lag_seconds;
+    bool is_dropped;   /* the table */
     bool shows_errors; /* they may quote rows */
 };
 
@@ -31,7 +34,7 @@ static const char *state_name(const struct query_call *call, const struct load_j
 
     if (job->state == LOAD_JOB_RUNNING && job->kind == BROKER_LOAD)
         return planner_of(call, job)->slot_count > 0 ? "LOADING" : "PENDING";
-    if (job->state == LOAD_JOB_RUNNING && !load_job_is_positioned(job))
+    if (job->state == LOAD_JOB_RUNNING && job->kind == ROUTINE_LOAD && !load_job_is_positioned(job))
         return "NEED_SCHEDULE";
     /* Clients take FINISHED to mean that they can read the rows. */
     return txn != NULL && txn->state == TXN_COMMITTED ? "LOADING" : names[job->state];
@@ -348,6 +351,63 @@ static void print_load(const struct row *row, struct result *out)
     result_text(out, row->db);
 }
 
+/* ---- Export ---- */
+
+static void export_properties(const struct row *row, struct json_writer *out)
+{
+    const struct load_job *job = row->job;
+    const struct properties *headers = &job->targets[0].headers;
+
+    json_member_uint(out, "interval", job->limits.batch_seconds);
+    json_member_uint(out, "keep_seconds", job->lake.keep_seconds);
+    json_member_uint(out, "file_rows", job->lake.file_rows);
+    json_member_bool(out, "keep_dropped_partitions", job->lake.keep_dropped_partitions);
+    for (uint32_t i = 0; i < headers->count; i++)
+        json_member_str(out, headers->list[i].name, headers->list[i].value);
+    for (uint32_t i = 0; i < job->source.count; i++)
+        json_member_str(out, job->source.list[i].name, "******");
+}
+
+static const struct result_column export_columns[] = {
+    {"Id", RESULT_NUMBER},           {"Name", RESULT_TEXT},
+    {"DbName", RESULT_TEXT},         {"TableName", RESULT_TEXT},
+    {"State", RESULT_TEXT},          {"Location", RESULT_TEXT},
+    {"Version", RESULT_NUMBER},      {"LatestVersion", RESULT_NUMBER},
+    {"LagSeconds", RESULT_NUMBER},   {"MetadataNumber", RESULT_NUMBER},
+    {"Rows", RESULT_NUMBER},         {"Bytes", RESULT_NUMBER},
+    {"Files", RESULT_NUMBER},        {"RowsWritten", RESULT_NUMBER},
+    {"BytesWritten", RESULT_NUMBER}, {"BytesRewritten", RESULT_NUMBER},
+    {"Properties", RESULT_TEXT},     {"Reason", RESULT_TEXT},
+    {"LastError", RESULT_TEXT},      {"CreateTime", RESULT_TEXT},
+    {"User", RESULT_TEXT},           {"Comment", RESULT_TEXT}};
+
+static void print_export(const struct row *row, struct result *out)
+{
+    const struct load_job *job = row->job;
+    const struct export_progress *done = &job->lake.progress;
+    const uint64_t numbers[] = {
+        done->version, row->latest, row->lag_seconds,   done->number,        done->rows,
+        done->bytes,   done->files, done->rows_written, done->bytes_written, done->bytes_rewritten};
+
+    result_uint(out, job->id);
+    result_text(out, job->name);
+    result_text(out, row->db);
+    result_text(out, row->table);
+    result_text(out, row->state);
+    result_text(out, error_text(row, job->lake.location));
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+        result_uint(out, numbers[i]);
+    print_object(out, row, export_properties);
+    if (row->is_dropped && !load_job_has_ended(job)) /* another table may have its name */
+        result_text(out, "its table was dropped; the export waits for RECOVER");
+    else
+        result_text(out, error_text(row, job->reason));
+    result_text(out, error_text(row, row->planner->error));
+    result_datetime(out, job->created_us);
+    result_text(out, job->owner);
+    result_text(out, job->comment);
+}
+
 /* ---- Listing ---- */
 
 static struct row row_of(const struct query_call *call, const struct load_job *job)
@@ -360,6 +420,12 @@ static struct row row_of(const struct query_call *call, const struct load_job *j
                         .state = state_name(call, job),
                         .db = catalog_database_by_id(&state->catalog, job->db)->name,
                         .table = table != NULL ? table->name : job->targets[0].name,
+                        .latest = table != NULL ? table->visible : 0,
+                        .is_dropped = !table_is_live(table),
+                        .lag_seconds =
+                            job->kind == EXPORT_JOB
+                                ? export_lag_seconds(state, job, clock_wall_us(call->context.clock))
+                                : 0,
                         .shows_errors = query_owns_job(call, job) ||
                                         load_job_allows(state, job, call->user, PRIV_SELECT)};
 }
@@ -396,6 +462,9 @@ int query_list_jobs(const struct query_call *call, struct result *out, struct tg
     if (ddl->kind == DDL_SHOW_TASKS) {
         print = print_tasks;
         result_begin(out, RESULT_COLUMNS(task_columns));
+    } else if (ddl->job.kind == EXPORT_JOB) {
+        print = print_export;
+        result_begin(out, RESULT_COLUMNS(export_columns));
     } else if (ddl->job.kind == BROKER_LOAD) {
         print = print_load;
         result_begin(out, RESULT_COLUMNS(load_columns));

@@ -5,6 +5,8 @@
 
 #include "common/base/check.h"
 #include "coordinator/ops/query_call.h"
+#include "coordinator/ops/table_text.h"
+#include "coordinator/parser/ddl_alter.h"
 #include "coordinator/parser/ddl_index.h"
 #include "coordinator/state/replication.h"
 
@@ -141,19 +143,97 @@ static int copy_table(struct query_call *call, struct tg_errmsg *msg)
                : 0;
 }
 
+/* The proposer refuses a command of a later level too, but cannot say why. */
+static int check_level(const struct query_call *call, const struct command *command,
+                       struct tg_errmsg *msg)
+{
+    const struct state *state = query_state(call);
+
+    if (call->ddl.index_needs_level_2)
+        return state_require_level(state, 2, "a binary value in an index", msg);
+    if (command->type == COMMAND_ALTER_TABLE && command->alter_table.replication != 0)
+        return state_require_level(state, 2, "changing replication_num", msg);
+    if (state->feature_level == FEATURE_LEVEL_MAX)
+        return 0;
+    return state_require_level(state, command_level(command),
+                               command->type == COMMAND_CREATE_TABLE ||
+                                       command->type == COMMAND_ALTER_COLUMNS
+                                   ? "a type, an attribute or the order of the columns"
+                                   : "the statement",
+                               msg);
+}
+
 /* Returns TG_BUSY if the command has to wait for others that grow the state. */
 static int propose(struct query_call *call, struct command *command, struct tg_errmsg *msg)
 {
     const bool grows = command->type == COMMAND_CREATE_TABLE ||
                        command->type == COMMAND_ALTER_COLUMNS ||
                        command->type == COMMAND_PARTITION_ADD || call->ddl.indexes.count > 0;
-    int err = grows ? query_begin_growth(call, msg) : 0;
+    int err = check_level(call, command, msg);
 
-    if (command->type == COMMAND_ALTER_TABLE && command->alter_table.replication != 0)
-        err = state_require_level(query_state(call), 2, "changing replication_num", msg);
+    if (err == 0 && grows)
+        err = query_begin_growth(call, msg);
     if (err == 0)
         query_propose(call, command, NULL);
     return err;
+}
+
+static int change_tables(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {.type = COMMAND_CHANGE_TABLES,
+                              .change_tables = {.key = call->key,
+                                                .changes = call->ddl.tables,
+                                                .recycle_s = recycle_s(call)}};
+    const char *feature =
+        call->ddl.kind == DDL_DROP_VIEW ? "DROP VIEW" : "changing several tables in one statement";
+    const int err = state_require_level(query_state(call), 2, feature, msg);
+
+    return err != 0 ? err : propose(call, &command, msg);
+}
+
+static int create_table(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {.type = COMMAND_CREATE_TABLE};
+
+    build_create_table(call, &command);
+    const int err = propose(call, &command, msg);
+    partition_map_close(&command.create_table.window);
+    return err;
+}
+
+/* Replaces the statement with the definition of its source, under the new name. */
+static int parse_source(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct buf *text = &call->draft.response;
+    struct ddl *ddl = &call->ddl;
+    const bool if_not_exists = ddl->if_exists;
+
+    ddl_close(ddl);
+    const int err = ddl_parse((const char *)text->data, text->len, ddl, msg);
+    call->has_ddl = err == 0;
+    ddl->if_exists = if_not_exists;
+    memcpy(ddl->table, call->table, sizeof ddl->table);
+    if (call->draft.replication_grows)
+        ddl->replication = 0;
+    return err;
+}
+
+static int create_like(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct ddl *ddl = &call->ddl;
+    const char *db = ddl->source_db[0] != '\0' ? ddl->source_db : call->request_db;
+    struct database *database;
+    struct table *source;
+    int err = query_authorize(call, NEED_ANY, db, ddl->source_table, msg);
+
+    if (err != 0 || (err = catalog_find_db(&query_state(call)->catalog, db, &database, msg)) != 0 ||
+        (err = catalog_find_table(database, ddl->source_table, &source, msg)) != 0)
+        return err;
+    table_text_print(source, DIALECT_DORIS, &call->draft.response);
+    TG_CHECK_MEMORY(call->draft.response.err == 0);
+    call->draft.replication_grows = source->replication_grows;
+    query_offload(call, parse_source, create_table);
+    return 0;
 }
 
 static int resolve_indexes(struct query_call *call, struct tg_errmsg *msg)
@@ -248,6 +328,8 @@ static const struct statement_handler {
     [DDL_RENAME_DATABASE] = {PRIV_ADMIN, .command = COMMAND_RENAME_DB, .build = build_alter_schema},
     [DDL_CREATE_TABLE] = {PRIV_CREATE, .command = COMMAND_CREATE_TABLE,
                           .build = build_create_table},
+    [DDL_CREATE_TABLE_LIKE] = {PRIV_CREATE, .after_barrier = create_like},
+    [DDL_CHANGE_TABLES] = {NEED_ANY, .after_barrier = change_tables}, /* and see authorize_steps */
     [DDL_ALTER_TABLE] = {PRIV_ALTER, .command = COMMAND_ALTER_TABLE, .build = build_alter_table},
     [DDL_ALTER_COLUMNS] = {PRIV_ALTER, .command = COMMAND_ALTER_COLUMNS,
                            .build = build_alter_schema},
@@ -257,14 +339,17 @@ static const struct statement_handler {
     [DDL_ADD_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},
     [DDL_DROP_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},
     [DDL_TRUNCATE_PARTITIONS] = {PRIV_LOAD, .after_barrier = change_partitions},
+    [DDL_CREATE_VIEW] = {PRIV_CREATE, .after_barrier = query_set_view},
+    [DDL_REPLACE_VIEW] = {PRIV_CREATE | PRIV_DROP, .after_barrier = query_set_view},
+    [DDL_DROP_VIEW] = {PRIV_DROP, .after_barrier = change_tables},
     [DDL_CREATE_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
     [DDL_DROP_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
     [DDL_BUILD_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
     [DDL_SET_BLOOM_FILTERS] = {PRIV_ALTER, .after_barrier = change_indexes},
-    [DDL_SHOW_INDEX] = {NEED_ANY, .list = query_list_indexes},
-    [DDL_SHOW_DATABASES] = {NEED_LOGIN, .list = query_list_databases},
-    [DDL_SHOW_TABLES] = {NEED_ANY, .list = query_list_tables},
-    [DDL_SHOW_COLUMNS] = {NEED_ANY, .list = query_list_columns},
+    [DDL_SHOW_INDEX] = {NEED_ANY, .list = query_list_catalog},
+    [DDL_SHOW_DATABASES] = {NEED_LOGIN, .list = query_list_catalog},
+    [DDL_SHOW_TABLES] = {NEED_ANY, .list = query_list_catalog},
+    [DDL_SHOW_COLUMNS] = {NEED_ANY, .list = query_list_catalog},
     [DDL_SET_TIME_ZONE] = {PRIV_ADMIN, .run = query_set_time_zone},
     [DDL_SHOW_TRANSACTION] = {NEED_ANY, .run = query_show_transactions},
     [DDL_CHANGE_USER] = {PRIV_ADMIN, .run = query_change_user},
@@ -279,16 +364,37 @@ static const struct statement_handler {
 };
 
 /* Grants follow names, so a rename must not give its user access to the table's rows. */
-static int authorize_rename(const struct query_call *call, struct tg_errmsg *msg)
+static int authorize_rename(const struct query_call *call, const char *db, const char *from,
+                            const char *to, struct tg_errmsg *msg)
 {
-    const uint32_t after =
-        users_privileges(&query_state(call)->users, call->user, call->db, call->ddl.new_name);
-    int err = query_authorize(call, PRIV_CREATE, call->db, call->ddl.new_name, msg);
+    const uint32_t after = users_privileges(&query_state(call)->users, call->user, db, to);
+    int err = query_authorize(call, PRIV_CREATE, db, to, msg);
 
     return err != 0
                ? err
                : query_authorize(call, PRIV_ALTER | (after & (PRIV_SELECT | PRIV_LOAD | PRIV_DROP)),
-                                 call->db, call->ddl.table, msg);
+                                 db, from, msg);
+}
+
+/* Also gives each step its database. */
+static int authorize_steps(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct table_changes *tables = &call->ddl.tables;
+    int err = 0;
+
+    for (uint32_t i = 0; i < tables->count && err == 0; i++) {
+        struct table_change *step = &tables->list[i];
+
+        if (step->db[0] == '\0')
+            memcpy(step->db, call->request_db, sizeof step->db);
+        if (table_change_is_drop(step) || step->action == TABLE_REPLACE)
+            err = query_authorize(call, PRIV_DROP, step->db, step->table, msg);
+        else
+            err = authorize_rename(call, step->db, step->table, step->other, msg);
+        if (err == 0 && (step->action == TABLE_SWAP || step->action == TABLE_REPLACE))
+            err = authorize_rename(call, step->db, step->other, step->table, msg);
+    }
+    return err;
 }
 
 /* Takes the names from the statement, and checks the user's privileges on them. */
@@ -304,10 +410,15 @@ static int authorize(struct query_call *call, struct tg_errmsg *msg)
         memcpy(ddl->user.name, call->user, sizeof call->user);
     const bool is_own_account = (ddl->kind == DDL_SET_PASSWORD || ddl->kind == DDL_SHOW_GRANTS) &&
                                 !ddl->full && strcmp(ddl->user.name, call->user) == 0;
-    int err = query_authorize(call, is_own_account ? NEED_LOGIN : handlers[ddl->kind].need,
-                              call->db, ddl->table, msg);
+    const bool changes_export = ddl->job.kind == EXPORT_JOB && ddl->kind != DDL_SHOW_JOBS;
+    const uint32_t need = changes_export ? NEED_ANY : handlers[ddl->kind].need;
+    int err = query_authorize(call, is_own_account ? NEED_LOGIN : need, call->db, ddl->table, msg);
 
-    return err == 0 && ddl->kind == DDL_RENAME_TABLE ? authorize_rename(call, msg) : err;
+    if (err == 0 && ddl->assumed_db[0] != '\0' && strcmp(ddl->assumed_db, call->request_db) != 0)
+        return tg_fail(msg, TG_UNSUPPORTED, DDL_MOVE_ERROR);
+    if (err == 0 && ddl->kind == DDL_RENAME_TABLE)
+        return authorize_rename(call, call->db, ddl->table, ddl->new_name, msg);
+    return err == 0 ? authorize_steps(call, msg) : err;
 }
 
 static int parse_whole(struct query_call *call, struct tg_errmsg *msg)
@@ -317,6 +428,15 @@ static int parse_whole(struct query_call *call, struct tg_errmsg *msg)
 
     call->has_ddl = err == 0;
     return err;
+}
+
+static void choose_dialect(struct query_call *call)
+{
+    const struct database *db = catalog_database(&query_state(call)->catalog, call->db);
+    const struct table *table = db != NULL ? catalog_table(db, call->table) : NULL;
+
+    if (table != NULL)
+        ddl_alter_choose_dialect(&call->ddl, &table->schema);
 }
 
 static int execute(struct query_call *call, struct tg_errmsg *msg)
@@ -329,6 +449,8 @@ static int execute(struct query_call *call, struct tg_errmsg *msg)
         return err;
     if (!call->ddl.is_partial && (err = query_record_time_zone(call, msg)) != 0)
         return err;
+    if (!call->ddl.is_partial && call->ddl.kind == DDL_ALTER_COLUMNS)
+        choose_dialect(call);
     if (call->ddl.is_partial) {
         query_offload(call, parse_whole, execute);
     } else if (handler->run != NULL) {
@@ -351,6 +473,7 @@ int query_ddl(struct query_call *call, struct tg_errmsg *msg)
 {
     int err = ddl_parse_target((const char *)call->text.data, call->text.len, &call->ddl, msg);
 
+    memcpy(call->request_db, call->db, sizeof call->db);
     call->has_ddl = err == 0;
     return err != 0 ? err : execute(call, msg);
 }

@@ -78,10 +78,47 @@ static int record_offset(const struct query_call *call, struct schema_change *ch
     return 0;
 }
 
+/* Compares them four times a year, over the range of MySQL's TIMESTAMP. */
+static bool have_same_offsets(const struct time_zone *a, const struct time_zone *b)
+{
+    for (int64_t instant = 0; instant <= INT32_MAX; instant += 91 * 86400)
+        if (time_zone_offset(a, instant) != time_zone_offset(b, instant))
+            return false;
+    return true;
+}
+
+/* A TIMESTAMP becomes a DATETIME, whose values readers take for times in the cluster's zone. A session in
+ * another zone, such as that of a dump, would fill it with other times than it means. */
+static int check_timestamp(const struct query_call *call, struct tg_errmsg *msg)
+{
+    const char *cluster_name = query_state(call)->time_zone;
+    struct time_zone cluster = {0}, session = {0};
+
+    if (call->ddl.timestamp_column[0] == '\0' || call->time_zone[0] == '\0')
+        return 0;
+    int err = time_zone_open_recorded(cluster_name, &cluster, msg);
+    if (err == 0)
+        err = time_zone_open_recorded(call->time_zone, &session, msg);
+    if (err == 0 && !have_same_offsets(&cluster, &session))
+        err =
+            tg_fail(msg, TG_UNSUPPORTED,
+                    "column '%s' cannot be a TIMESTAMP, because its values would not be converted "
+                    "from the session's time zone %.48s to the cluster's, %.48s; declare it as "
+                    "DATETIME, or write the values in the cluster's zone, as a dump does with "
+                    "--skip-tz-utc if its server has that zone",
+                    call->ddl.timestamp_column, session.name, cluster.name);
+    time_zone_close(&cluster);
+    time_zone_close(&session);
+    return err;
+}
+
 int query_record_time_zone(struct query_call *call, struct tg_errmsg *msg)
 {
     const struct state *state = query_state(call);
+    const int err = check_timestamp(call, msg);
 
+    if (err != 0)
+        return err;
     if (state->feature_level < 2)
         return call->ddl.change.ttl.zone[0] == '\0' && call->ddl.kind != DDL_SET_TIME_ZONE
                    ? 0

@@ -119,17 +119,53 @@ static bool admit_own_password(const struct query_call *call)
     return true;
 }
 
-void query_change_user(struct query_call *call)
+/* A user keeps the kind of hash, and an empty password needs no salt. */
+static bool wants_salt(const struct query_call *call)
 {
-    if (!admit_own_password(call)) {
-        query_fail(call, TG_LIMIT,
-                   "could not set the password: it was changed too often; retry in a minute");
-        return;
-    }
+    const struct state *state = query_state(call);
+    const struct user *user = users_find(&state->users, call->ddl.user.name);
+    const struct password_hash empty = password_hash_of("");
+
+    if (call->ddl.password[0] == '\0' || call->ddl.plugin != DDL_PLUGIN_DEFAULT)
+        return call->ddl.password[0] != '\0' && call->ddl.plugin == DDL_PLUGIN_SALTED;
+    if (user != NULL && call->ddl.user.action == USER_SET_PASSWORD &&
+        !password_hash_equal(&user->password, &empty))
+        return user->salted[0] != '\0';
+    return call->context.has_tls && state_require_level(state, 2, "", NULL) == 0;
+}
+
+static int salt_password(struct query_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
+    call->ddl.user.password = (struct password_hash){{0}};
+    password_salted_of(call->ddl.password, random_system(), call->ddl.user.salted);
+    return 0;
+}
+
+static int propose_change(struct query_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
     query_propose(
         call,
         &(struct command){.type = COMMAND_USER_CHANGE, .user_change = {call->key, call->ddl.user}},
         on_changed);
+    return 0;
+}
+
+void query_change_user(struct query_call *call)
+{
+    struct tg_errmsg msg;
+
+    if (call->ddl.plugin == DDL_PLUGIN_SALTED &&
+        state_require_level(query_state(call), 2, PASSWORD_PLUGIN_SALTED, &msg) != 0)
+        query_fail(call, TG_UNSUPPORTED, msg.text);
+    else if (!admit_own_password(call))
+        query_fail(call, TG_LIMIT,
+                   "could not set the password: it was changed too often; retry in a minute");
+    else if (wants_salt(call))
+        query_offload(call, salt_password, propose_change);
+    else
+        propose_change(call, &msg);
 }
 
 /* ---- SHOW GRANTS, in Doris's notation ---- */
@@ -177,6 +213,18 @@ static void print_user(const struct user *user, struct result *out)
         print_level(user, names, out);
 }
 
+/* As in MySQL, but always without the hash. */
+static void print_create_user(const struct user *user, struct result *out)
+{
+    char text[NAME_BYTES + 128];
+
+    snprintf(text, sizeof text, "CREATE USER for %s@%%", user->name);
+    result_begin(out, &(struct result_column){text, RESULT_TEXT}, 1);
+    snprintf(text, sizeof text, "CREATE USER '%s'@'%%' IDENTIFIED WITH '%s' AS '<secret>'",
+             user->name, user->salted[0] != '\0' ? PASSWORD_PLUGIN_SALTED : PASSWORD_PLUGIN_NATIVE);
+    result_text(out, text);
+}
+
 int query_list_grants(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
     static const struct result_column columns[] = {{"UserIdentity", RESULT_TEXT},
@@ -192,6 +240,10 @@ int query_list_grants(const struct query_call *call, struct result *out, struct 
 
     if (first == NULL)
         return tg_fail(msg, TG_NOT_FOUND, "Unknown user '%s'", name);
+    if (call->ddl.shows_create_user) {
+        print_create_user(first, out);
+        return 0;
+    }
     result_begin(out, RESULT_COLUMNS(columns));
     print_user(first, out);
     for (uint32_t i = 0; call->ddl.full && i < users->count; i++)

@@ -28,12 +28,23 @@ struct task {
     struct task *prev, *next;
 };
 
+/* The first of the list is always posted to the loop. */
+struct stepper {
+    struct query_workers *workers; /* NULL once they are stopped */
+    uint64_t user;
+    bool (*step)(void *data, int err);
+    void *data;
+    struct loop_call post;
+    struct stepper *prev, *next;
+};
+
 struct query_workers {
     struct loop *loop;
     struct thread_pool *pool;
     atomic_bool stopped;
     struct task *tasks;
     size_t bytes; /* of the tasks */
+    struct stepper *steppers;
 };
 
 struct query_workers *query_workers_open(struct loop *loop)
@@ -60,6 +71,15 @@ void query_workers_stop(struct query_workers *w)
     thread_pool_close(w->pool);
     while (w->tasks != NULL)
         complete(w, w->tasks, TG_NOT_LEADER);
+    for (bool is_posted = true; w->steppers != NULL; is_posted = false) {
+        struct stepper *stepper = w->steppers;
+
+        DL_DELETE(w->steppers, stepper);
+        stepper->workers = NULL;
+        stepper->step(stepper->data, TG_NOT_LEADER);
+        if (!is_posted)
+            free(stepper);
+    }
 }
 
 void query_workers_close(struct query_workers *w)
@@ -119,5 +139,48 @@ int query_workers_submit(struct query_workers *w, const char *user, size_t bytes
     }
     DL_APPEND(w->tasks, task);
     w->bytes += bytes;
+    return 0;
+}
+
+static void on_turn(struct loop_call *post)
+{
+    struct stepper *stepper = post->data;
+    struct query_workers *w = stepper->workers;
+
+    if (w == NULL) {
+        free(stepper);
+        return;
+    }
+    if (!stepper->step(stepper->data, 0)) {
+        DL_DELETE(w->steppers, stepper);
+        free(stepper);
+    }
+    if (w->steppers != NULL)
+        loop_post(w->loop, &w->steppers->post);
+}
+
+int query_workers_take_turns(struct query_workers *w, const char *user,
+                             bool (*step)(void *data, int err), void *data)
+{
+    const uint64_t id = fair_share_user(user);
+    uint64_t total = 0, held = 0;
+
+    if (atomic_load(&w->stopped))
+        return TG_NOT_LEADER;
+    for (const struct stepper *other = w->steppers; other != NULL; other = other->next) {
+        total++;
+        held += other->user == id;
+    }
+    if (fair_share_available(POOL.queue_max, total, held) == 0)
+        return TG_BUSY;
+    struct stepper *stepper = tg_must_malloc(sizeof *stepper);
+    *stepper = (struct stepper){.workers = w,
+                                .user = id,
+                                .step = step,
+                                .data = data,
+                                .post = {.run = on_turn, .data = stepper}};
+    DL_APPEND(w->steppers, stepper);
+    if (total == 0)
+        loop_post(w->loop, &stepper->post);
     return 0;
 }

@@ -4,6 +4,7 @@
 #ifndef TG_COORDINATOR_OPS_QUERY_WORKERS_H
 #define TG_COORDINATOR_OPS_QUERY_WORKERS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/net/loop.h"
@@ -23,5 +24,10 @@ void query_workers_close(struct query_workers *workers);
  * TG_NOT_LEADER or TG_NOMEM; then neither function is called. */
 int query_workers_submit(struct query_workers *workers, const char *user, size_t bytes,
                          int (*work)(void *data), void (*done)(void *data, int err), void *data);
+/* For long work that needs the state. Calls `step` with 0 on the loop, at most once per turn, until it returns
+ * false; or for the last time with TG_NOT_LEADER. One such work runs at a time, so that only one holds memory. Returns
+ * TG_BUSY or TG_NOT_LEADER; then `step` is not called. */
+int query_workers_take_turns(struct query_workers *workers, const char *user,
+                             bool (*step)(void *data, int err), void *data);
 
 #endif

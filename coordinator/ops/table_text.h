@@ -4,10 +4,12 @@
 #define TG_COORDINATOR_OPS_TABLE_TEXT_H
 
 #include "common/base/buf.h"
+#include "common/proto/msg_query.h"
 #include "coordinator/state/catalog.h"
 
-/* Appends a CREATE TABLE statement that ddl_parse() accepts. */
-void table_text_print(const struct table *table, struct buf *out);
+/* Appends a CREATE TABLE statement from which ddl_parse() makes the same table. One of information_schema
+ * has only its columns. */
+void table_text_print(const struct table *table, enum query_dialect dialect, struct buf *out);
 
 /* The same in parts, for a restore. The first is what follows the name, up to the properties; it has
  * no partitions, and AUTO_INCREMENT starts above the values in use. The properties lack

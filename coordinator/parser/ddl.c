@@ -11,22 +11,29 @@
 #include "coordinator/parser/ddl_alter.h"
 #include "coordinator/parser/ddl_index.h"
 #include "coordinator/parser/ddl_job.h"
+#include "coordinator/parser/ddl_mysql.h"
+#include "coordinator/parser/ddl_names.h"
 #include "coordinator/parser/ddl_partition.h"
 #include "coordinator/parser/ddl_table.h"
 #include "coordinator/parser/ddl_tuning.h"
 #include "coordinator/parser/ddl_user.h"
+#include "coordinator/parser/ddl_view.h"
+#include "coordinator/parser/show_statement.h"
 
 void ddl_close(struct ddl *ddl)
 {
     schema_close(&ddl->schema);
     record_close(schema_change_record, &ddl->change);
+    record_close(table_changes_record, &ddl->tables);
     partition_map_close(&ddl->partitions);
     free(ddl->comment);
     ddl->comment = NULL;
     buf_close(&ddl->no_effect);
+    buf_close(&ddl->mysql_types);
     tdestroy(ddl->no_effect_set, free);
     ddl->no_effect_set = NULL;
     record_close(index_list_record, &ddl->indexes);
+    record_close(view_def_record, &ddl->view);
     record_close(load_job_record, &ddl->job);
     record_close(properties_record, &ddl->job_properties);
     record_close(properties_record, &ddl->source_properties);
@@ -64,6 +71,7 @@ static int parse_index(struct sql_lexer *lexer, struct ddl *ddl, enum ddl_kind k
 {
     ddl->kind = kind;
     ddl_index_parse_name(lexer, ddl);
+    ddl_index_take_method(lexer);
     if (ddl->table[0] == '\0' && sql_lexer_expect(lexer, "ON") == 0)
         parse_table_name(lexer, ddl);
     ddl_end_target(lexer, ddl);
@@ -88,22 +96,30 @@ static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
         return ddl_user_parse(lexer, USER_CREATE, ddl);
     if (sql_lexer_take(lexer, "ROUTINE"))
         return ddl_job_parse_create(lexer, ddl);
+    if (sql_lexer_take(lexer, "EXPORT"))
+        return ddl_job_parse_create_export(lexer, ddl);
     if (sql_lexer_take(lexer, "INDEX"))
         return parse_index(lexer, ddl, DDL_CREATE_INDEX);
+    if (sql_lexer_take(lexer, "UNIQUE") && sql_lexer_expect(lexer, "INDEX") == 0) {
+        if (parse_index(lexer, ddl, DDL_CREATE_INDEX) == 0)
+            ddl_mysql_warn_unique(ddl, ddl->index);
+        return lexer->err;
+    }
     if (take_database_keyword(lexer)) {
         ddl->kind = DDL_CREATE_DATABASE;
         ddl->if_exists = ddl_take_if_exists(lexer, true);
         parse_new_database(lexer, ddl->db);
         ddl_end_target(lexer, ddl);
+        while (ddl_mysql_take_charset(lexer, ddl))
+            continue;
         ddl_tuning_list_properties(lexer, ddl);
         return lexer->err;
     }
-    sql_lexer_reject(lexer, "CREATE",
-                     (const char *const[]){"ROLE", "VIEW", "MATERIALIZED VIEW", NULL});
+    sql_lexer_reject(lexer, "CREATE", (const char *const[]){"ROLE", "MATERIALIZED VIEW", NULL});
     if (!sql_lexer_take(lexer, "TABLE"))
         return lexer->err != 0
                    ? lexer->err
-                   : sql_lexer_fail(lexer, "DATABASE, TABLE, INDEX, USER or ROUTINE LOAD");
+                   : sql_lexer_fail(lexer, "DATABASE, TABLE, VIEW, INDEX, USER or ROUTINE LOAD");
     ddl->kind = DDL_CREATE_TABLE;
     ddl->if_exists = ddl_take_if_exists(lexer, true);
     parse_table_name(lexer, ddl);
@@ -115,16 +131,56 @@ static bool take_partition_keyword(struct sql_lexer *lexer)
     return sql_lexer_take(lexer, "PARTITION") || sql_lexer_take(lexer, "PARTITIONS");
 }
 
+/* A constraint that is not enforced is not stored, so its statement is an ALTER TABLE without changes. */
+static bool take_added_constraint(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->kind = DDL_CREATE_INDEX;
+    const enum constraint constraint = ddl_mysql_take_constraint(lexer, ddl);
+
+    if (constraint == CONSTRAINT_PRIMARY) {
+        sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                          "adding a PRIMARY KEY is not supported; copy the rows to a new table");
+    } else if (constraint == CONSTRAINT_INDEX || constraint == CONSTRAINT_UNIQUE) {
+        ddl_mysql_parse_index(lexer, ddl, constraint == CONSTRAINT_UNIQUE);
+    } else {
+        ddl->kind = DDL_ALTER_TABLE;
+        ddl->index[0] = '\0';
+    }
+    return constraint != CONSTRAINT_NONE;
+}
+
+static bool take_dropped_constraint(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    char name[NAME_BYTES];
+
+    if (sql_lexer_is(lexer, "PRIMARY"))
+        sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                          "DROP PRIMARY KEY is not supported: a table's key cannot change; copy "
+                          "the rows to a new table");
+    if (sql_lexer_take(lexer, "INDEX") || sql_lexer_take(lexer, "KEY")) {
+        parse_index(lexer, ddl, DDL_DROP_INDEX);
+        return true;
+    }
+    if (sql_lexer_take(lexer, "FOREIGN"))
+        sql_lexer_expect(lexer, "KEY");
+    else if (!sql_lexer_take(lexer, "CONSTRAINT") && !sql_lexer_take(lexer, "CHECK"))
+        return false;
+    ddl_take_if_exists(lexer, false);
+    if (sql_lexer_name(lexer, "the name of a constraint", name, sizeof name) == 0)
+        ddl_no_effect(ddl, "DROP CONSTRAINT %s", name);
+    return true;
+}
+
 /* ADD PARTITION ... | DROP PARTITION [IF EXISTS] name [FORCE] | a column clause */
 static int parse_add_or_drop(struct sql_lexer *lexer, struct ddl *ddl)
 {
     bool add = sql_lexer_is(lexer, "ADD");
 
     sql_lexer_step(lexer);
-    if (sql_lexer_take(lexer, "INDEX"))
-        return parse_index(lexer, ddl, add ? DDL_CREATE_INDEX : DDL_DROP_INDEX);
+    if (add ? take_added_constraint(lexer, ddl) : take_dropped_constraint(lexer, ddl))
+        return lexer->err;
     if (!take_partition_keyword(lexer))
-        return ddl_alter_parse(lexer, add ? COLUMN_ADD : COLUMN_DROP, ddl);
+        return ddl_alter_parse(lexer, add ? CLAUSE_ADD : CLAUSE_DROP, ddl);
     ddl->kind = add ? DDL_ADD_PARTITIONS : DDL_DROP_PARTITIONS;
     if (add) {
         ddl->definitions_at = (size_t)(lexer->token.at - lexer->text);
@@ -144,9 +200,11 @@ static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
         return ddl_user_parse(lexer, USER_SET_PASSWORD, ddl);
     if (sql_lexer_take(lexer, "ROUTINE"))
         return ddl_job_parse_alter(lexer, ddl);
+    if (sql_lexer_take(lexer, "EXPORT"))
+        return ddl_job_parse_alter_export(lexer, ddl);
     if (sql_lexer_take(lexer, "DATABASE")) {
         ddl->kind = DDL_RENAME_DATABASE;
-        sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
+        ddl_parse_database_name(lexer, ddl->db);
         sql_lexer_expect(lexer, "RENAME");
         sql_lexer_take(lexer, "TO");
         return parse_new_database(lexer, ddl->new_name);
@@ -160,13 +218,22 @@ static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
     if (sql_lexer_is(lexer, "ADD") || sql_lexer_is(lexer, "DROP"))
         return parse_add_or_drop(lexer, ddl);
     if (sql_lexer_take(lexer, "MODIFY"))
-        return ddl_alter_parse(lexer, COLUMN_MODIFY, ddl);
+        return ddl_alter_parse(lexer, CLAUSE_MODIFY, ddl);
+    if (sql_lexer_take(lexer, "ALTER"))
+        return ddl_alter_parse(lexer, CLAUSE_ALTER, ddl);
+    if (sql_lexer_take(lexer, "CHANGE"))
+        return ddl_alter_parse(lexer, CLAUSE_CHANGE, ddl);
     if (sql_lexer_take(lexer, "RENAME"))
-        return ddl_alter_parse(lexer, COLUMN_RENAME, ddl);
-    sql_lexer_reject(lexer, "ALTER TABLE",
-                     (const char *const[]){"REPLACE", "ORDER BY", "ENABLE FEATURE", NULL});
+        return ddl_alter_parse(lexer, CLAUSE_RENAME, ddl);
+    if (sql_lexer_take(lexer, "REPLACE"))
+        return ddl_names_parse_alter_replace(lexer, ddl);
+    if (sql_lexer_take(lexer, "DISABLE") || sql_lexer_take(lexer, "ENABLE")) {
+        sql_lexer_reject(lexer, "ALTER TABLE ENABLE", (const char *const[]){"FEATURE", NULL});
+        return sql_lexer_expect(lexer, "KEYS"); /* as in InnoDB, indexes stay in use */
+    }
+    sql_lexer_reject(lexer, "ALTER TABLE", (const char *const[]){"ORDER BY", NULL});
     if (!sql_lexer_take(lexer, "SET"))
-        return sql_lexer_fail(lexer, "ADD, DROP, MODIFY, RENAME or SET");
+        return sql_lexer_fail(lexer, "ADD, DROP, MODIFY, CHANGE, RENAME, REPLACE or SET");
     return ddl_table_parse_properties(lexer, ddl);
 }
 
@@ -176,17 +243,14 @@ static int parse_drop(struct sql_lexer *lexer, struct ddl *ddl)
         return ddl_user_parse(lexer, USER_DROP, ddl);
     if (sql_lexer_take(lexer, "INDEX"))
         return parse_index(lexer, ddl, DDL_DROP_INDEX);
-    bool database = take_database_keyword(lexer);
-
-    if (!database && !sql_lexer_take(lexer, "TABLE"))
+    if (sql_lexer_take(lexer, "TABLE") || sql_lexer_take(lexer, "TABLES"))
+        return ddl_names_parse_drop_table(lexer, ddl);
+    if (!take_database_keyword(lexer))
         return lexer->err != 0 ? lexer->err
                                : sql_lexer_fail(lexer, "DATABASE, TABLE, INDEX or USER");
-    ddl->kind = database ? DDL_DROP_DATABASE : DDL_DROP_TABLE;
+    ddl->kind = DDL_DROP_DATABASE;
     ddl->if_exists = ddl_take_if_exists(lexer, false);
-    if (database)
-        sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
-    else
-        parse_table_name(lexer, ddl);
+    ddl_parse_database_name(lexer, ddl->db);
     ddl->force = sql_lexer_take(lexer, "FORCE");
     return lexer->err;
 }
@@ -240,41 +304,17 @@ static int parse_transaction_filter(struct sql_lexer *lexer, struct ddl *ddl)
     return lexer->err;
 }
 
-/* FROM|IN table [FROM|IN db] */
-static int parse_from_table(struct sql_lexer *lexer, struct ddl *ddl)
-{
-    if (!sql_lexer_take(lexer, "IN"))
-        sql_lexer_expect(lexer, "FROM");
-    parse_table_name(lexer, ddl);
-    return ddl_parse_from(lexer, ddl);
-}
-
 /* The SHOW statements on databases and tables. */
 static int parse_show_catalog(struct sql_lexer *lexer, struct ddl *ddl)
 {
     ddl->full = sql_lexer_take(lexer, "FULL");
-    if (sql_lexer_take(lexer, "COLUMNS") || sql_lexer_take(lexer, "FIELDS")) {
-        ddl->kind = DDL_SHOW_COLUMNS;
-        parse_from_table(lexer, ddl);
-        return parse_like(lexer, ddl);
-    }
-    if (sql_lexer_take(lexer, "DATABASES") || sql_lexer_take(lexer, "SCHEMAS")) {
-        ddl->kind = DDL_SHOW_DATABASES;
-        return parse_like(lexer, ddl);
-    }
-    if (sql_lexer_take(lexer, "TABLES")) {
-        ddl->kind = DDL_SHOW_TABLES;
-        ddl_parse_from(lexer, ddl);
-        return parse_like(lexer, ddl);
-    }
+    if (show_statement_parse(lexer, ddl))
+        return lexer->err;
     if (!ddl->full && sql_lexer_take(lexer, "CREATE")) { /* the supported forms are operations */
+        if (sql_lexer_take(lexer, "USER"))
+            return ddl_user_parse_show_create(lexer, ddl);
         sql_lexer_reject(lexer, "SHOW CREATE", (const char *const[]){"ROUTINE LOAD", "LOAD", NULL});
         return sql_lexer_fail(lexer, "TABLE");
-    }
-    if (sql_lexer_take(lexer, "INDEX") || sql_lexer_take(lexer, "INDEXES") ||
-        sql_lexer_take(lexer, "KEY") || sql_lexer_take(lexer, "KEYS")) {
-        ddl->kind = DDL_SHOW_INDEX;
-        return parse_from_table(lexer, ddl);
     }
     if (sql_lexer_take(lexer, "TRANSACTION")) {
         ddl->kind = DDL_SHOW_TRANSACTION;
@@ -291,13 +331,14 @@ static int parse_show_catalog(struct sql_lexer *lexer, struct ddl *ddl)
 
 static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    sql_lexer_reject(lexer, "SHOW",
-                     (const char *const[]){"ALTER TABLE", "STREAM LOAD", "USERS", NULL});
+    sql_lexer_reject(lexer, "SHOW", (const char *const[]){"STREAM LOAD", "USERS", NULL});
     if (sql_lexer_take(lexer, "LOAD"))
         return ddl_job_parse_show_load(lexer, ddl);
     ddl->full = sql_lexer_take(lexer, "ALL");
     if (sql_lexer_take(lexer, "ROUTINE"))
         return ddl_job_parse_show_routine(lexer, ddl);
+    if (sql_lexer_take(lexer, "EXPORT") || sql_lexer_take(lexer, "EXPORTS"))
+        return ddl_job_parse_show_export(lexer, ddl);
     if (sql_lexer_is(lexer, "GRANTS") || ddl->full)
         return ddl_user_parse_show_grants(lexer, ddl);
     return parse_show_catalog(lexer, ddl);
@@ -351,19 +392,22 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
             return ddl_job_parse_control(lexer, state, ddl);
     if (sql_lexer_take(lexer, "LOAD"))
         return ddl_job_parse_load(lexer, ddl);
-    sql_lexer_reject(lexer, "the statement",
-                     (const char *const[]){"UPDATE", "EXPLAIN", "BACKUP", NULL});
+    sql_lexer_reject(lexer, "the statement", (const char *const[]){"EXPLAIN", "BACKUP", NULL});
+    if (ddl_view_is_statement(lexer))
+        return ddl_view_parse(lexer, ddl);
     if (sql_lexer_take(lexer, "CREATE"))
         return parse_create(lexer, ddl);
     if (sql_lexer_take(lexer, "ALTER"))
         return parse_alter(lexer, ddl);
     if (sql_lexer_take(lexer, "DROP"))
         return parse_drop(lexer, ddl);
+    if (sql_lexer_take(lexer, "RENAME"))
+        return ddl_names_parse_rename(lexer, ddl);
     if (sql_lexer_take(lexer, "BUILD") && sql_lexer_expect(lexer, "INDEX") == 0)
         return parse_index(lexer, ddl, DDL_BUILD_INDEX);
     if (sql_lexer_take(lexer, "TRUNCATE")) {
         ddl->kind = DDL_TRUNCATE_TABLE;
-        sql_lexer_expect(lexer, "TABLE");
+        sql_lexer_take(lexer, "TABLE");
         parse_table_name(lexer, ddl);
         if (!take_partition_keyword(lexer))
             return lexer->err;
@@ -430,8 +474,8 @@ int ddl_parse_added(const char *text, size_t len, struct ddl *ddl, struct tg_err
         return tg_fail(msg, TG_INVALID, "table %s is not partitioned", ddl->table);
     int err = sql_lexer_open(&lexer, text, len, msg);
     if (err == 0) {
-        lexer.next = ddl->definitions_at;
-        sql_lexer_step(&lexer);
+        while (lexer.token.kind != SQL_END && lexer.token.at < text + ddl->definitions_at)
+            sql_lexer_step(&lexer);
         ddl_partition_parse(&lexer, ddl);
         if (sql_lexer_take(&lexer, "DISTRIBUTED"))
             ddl_table_parse_distribution(&lexer, ddl);

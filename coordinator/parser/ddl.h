@@ -14,6 +14,8 @@
 #include "common/catalog/load_job.h"
 #include "common/catalog/schema.h"
 #include "common/catalog/schema_change.h"
+#include "common/catalog/table_change.h"
+#include "common/proto/msg_view.h"
 #include "common/types/ids.h"
 
 enum { DDL_BUCKETS_DEFAULT = 10, DDL_PATTERN_BYTES = 256 };
@@ -22,20 +24,25 @@ enum ddl_kind {
     DDL_CREATE_DATABASE,
     DDL_DROP_DATABASE,
     DDL_CREATE_TABLE,
+    DDL_CREATE_TABLE_LIKE,
     DDL_ALTER_TABLE,
     DDL_ALTER_COLUMNS,
     DDL_RENAME_TABLE,
+    DDL_CHANGE_TABLES, /* DROP or RENAME of several tables; REPLACE WITH TABLE */
     DDL_RENAME_DATABASE,
     DDL_DROP_TABLE,
     DDL_TRUNCATE_TABLE,
     DDL_ADD_PARTITIONS,
     DDL_DROP_PARTITIONS,
     DDL_TRUNCATE_PARTITIONS,
+    DDL_CREATE_VIEW,
+    DDL_REPLACE_VIEW, /* also ALTER VIEW */
+    DDL_DROP_VIEW,
     DDL_CREATE_INDEX,
     DDL_DROP_INDEX,
     DDL_BUILD_INDEX,
     DDL_SET_BLOOM_FILTERS,
-    DDL_SHOW_INDEX,
+    DDL_SHOW_INDEX, /* this and the next three: see struct show_form */
     DDL_SHOW_DATABASES,
     DDL_SHOW_TABLES,
     DDL_SHOW_COLUMNS,
@@ -44,7 +51,7 @@ enum ddl_kind {
     DDL_CHANGE_USER, /* CREATE and DROP USER, GRANT, REVOKE */
     DDL_SET_PASSWORD,
     DDL_SHOW_GRANTS,
-    DDL_CREATE_JOB, /* CREATE ROUTINE LOAD, LOAD LABEL */
+    DDL_CREATE_JOB, /* CREATE ROUTINE LOAD, LOAD LABEL, CREATE EXPORT */
     DDL_ALTER_JOB,
     DDL_CONTROL_JOBS, /* PAUSE, RESUME, STOP, CANCEL */
     DDL_SHOW_JOBS,
@@ -76,9 +83,17 @@ struct ddl {
     uint8_t replication;   /* 0 = not given */
     bool write_all;
     bool occ;
-    char sequence_column[NAME_BYTES]; /* "" if none */
-    char *comment;                    /* owned, NULL if none */
+    char sequence_column[NAME_BYTES];                     /* "" if none */
+    char *comment;                                        /* owned, NULL if none */
+    char source_db[NAME_BYTES], source_table[NAME_BYTES]; /* LIKE */
+    uint32_t constraint_count;
     /* ALTER TABLE */
+    char assumed_db
+        [NAME_BYTES]; /* unless "", the request's database must be this, or a table would move */
+    struct table_changes tables; /* owned; a db of "" is that of the request */
+    /* For each clause of `change` that both dialects have: its index as a uint32_t, and the mysql_type that
+     * it would have, with a NUL. See ddl_alter_choose_dialect. */
+    struct buf mysql_types;
     struct schema_change change; /* owned */
     char new_name[NAME_BYTES];
     /* CREATE TABLE and ALTER TABLE */
@@ -92,16 +107,25 @@ struct ddl {
     uint64_t retention_versions; /* 0 = not given */
     struct buf no_effect;        /* ignored clauses and properties, each followed by a NUL; owned */
     void *no_effect_set;         /* the same, as a tree of <search.h>; owned */
-    uint32_t ignored_columns;    /* that those clauses have named */
+    char timestamp_column[NAME_BYTES]; /* the last that was declared as TIMESTAMP, or "" */
+    uint32_t ignored_columns;          /* that those clauses have named */
     /* CREATE TABLE and statements on indexes */
     char index[NAME_BYTES];
     uint32_t bloom_columns;    /* that properties have named */
     struct index_list indexes; /* to add; owned; see ddl_index_resolve */
+    bool index_needs_level_2;  /* for its expression; set by ddl_index_resolve */
+
+    /* CREATE and ALTER VIEW */
+    enum view_mode view_mode;
+    struct view_def view; /* owned; the query as written, and only names in the columns, if any */
 
     char time_zone[TIME_ZONE_RECORDED_BYTES]; /* SET GLOBAL */
 
     /* Statements on users. An empty name is the current user. */
     struct user_change user;
+    char password[PASSWORD_LENGTH_MAX + 1]; /* "" if it is empty, or given as a hash */
+    enum { DDL_PLUGIN_DEFAULT, DDL_PLUGIN_NATIVE, DDL_PLUGIN_SALTED } plugin;
+    bool shows_create_user; /* instead of the grants */
 
     /* Statements on load jobs; all owned. The properties are as written; see job_settings.h. */
     struct load_job job; /* kind, name, comment, targets without ids, and the state to set */
@@ -111,7 +135,8 @@ struct ddl {
     uint64_t limit, offset;
 
     /* SHOW */
-    bool full; /* FULL or ALL */
+    const struct show_form *show; /* of a statement that lists the catalog */
+    bool full;                    /* FULL or ALL */
     enum ddl_filter filter;
     uint64_t filter_id;
     char pattern[DDL_PATTERN_BYTES]; /* LIKE pattern, label or status */
@@ -135,6 +160,8 @@ void ddl_close(struct ddl *ddl);
 struct sql_lexer;
 /* [db .] table. Leaves db unchanged if it is not given. */
 int ddl_parse_table_name(struct sql_lexer *lexer, char db[NAME_BYTES], char table[NAME_BYTES]);
+/* [internal.]db */
+int ddl_parse_database_name(struct sql_lexer *lexer, char db[NAME_BYTES]);
 /* [FROM|IN db], into ddl->db. */
 int ddl_parse_from(struct sql_lexer *lexer, struct ddl *ddl);
 /* A string literal that fits in `size` bytes with its NUL. */
@@ -145,6 +172,8 @@ int ddl_end_target(struct sql_lexer *lexer, struct ddl *ddl);
 
 /* Consumes IF EXISTS, or IF NOT EXISTS if `negated`. Returns false if IF does not follow. */
 bool ddl_take_if_exists(struct sql_lexer *lexer, bool negated);
+
+#define DDL_MOVE_ERROR     "a table cannot move to another database; copy its rows instead"
 
 #define INFORMATION_SCHEMA "information_schema"
 bool ddl_is_information_schema(const char *db);

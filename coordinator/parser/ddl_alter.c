@@ -3,8 +3,12 @@
 #include "coordinator/parser/ddl_alter.h"
 
 #include <stdlib.h>
+#include <string.h>
 
+#include "common/base/check.h"
+#include "common/base/endian.h"
 #include "coordinator/parser/ddl_column.h"
+#include "coordinator/parser/ddl_names.h"
 #include "coordinator/parser/ddl_tuning.h"
 
 /* Returns NULL after an error. */
@@ -23,15 +27,17 @@ static struct column_change *append(struct sql_lexer *lexer, struct schema_chang
     return &list[change->count++];
 }
 
-static void parse_column(struct sql_lexer *lexer, enum column_action action, bool if_exists,
+static void parse_column(struct sql_lexer *lexer, struct column_change start, bool is_mysql,
                          struct ddl *ddl)
 {
     struct column_change *change = append(lexer, &ddl->change);
 
     if (change == NULL)
         return;
-    *change = (struct column_change){.action = action, .if_exists = if_exists};
-    ddl_column_parse_change(lexer, change);
+    *change = start;
+    ddl_column_parse_change(lexer, ddl, is_mysql, change);
+    if (change->action == COLUMN_DROP && !sql_lexer_take(lexer, "CASCADE"))
+        sql_lexer_take(lexer, "RESTRICT"); /* as in MariaDB, neither has an effect */
     if (change->action != COLUMN_ADD && change->action != COLUMN_MODIFY)
         return;
     change->first = sql_lexer_take(lexer, "FIRST");
@@ -39,14 +45,64 @@ static void parse_column(struct sql_lexer *lexer, enum column_action action, boo
         sql_lexer_name(lexer, "a column name", change->after, sizeof change->after);
 }
 
-static void parse_clause(struct sql_lexer *lexer, enum column_action action, struct ddl *ddl)
+/* Appends a change that has only the name of its column. The encoding requires an id and a type. */
+static void parse_name(struct sql_lexer *lexer, struct column_change start, struct ddl *ddl)
 {
-    sql_lexer_expect(lexer, "COLUMN");
-    bool if_exists = (action == COLUMN_ADD || action == COLUMN_DROP) &&
-                     ddl_take_if_exists(lexer, action == COLUMN_ADD);
-    bool several = action == COLUMN_ADD && sql_lexer_take(lexer, "(");
+    struct column_change *change = append(lexer, &ddl->change);
+
+    if (change == NULL)
+        return;
+    *change = start;
+    change->column = (struct schema_column){.id = 1, .type.kind = TYPE_INT};
+    sql_lexer_name(lexer, "a column name", change->column.name, sizeof change->column.name);
+}
+
+static void parse_drop_default(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    parse_name(lexer, (struct column_change){.action = COLUMN_MODIFY, .drops_default = true}, ddl);
+    if (sql_lexer_is(lexer, "SET"))
+        sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                          "ALTER COLUMN ... SET is not supported; use MODIFY COLUMN");
+    sql_lexer_expect(lexer, "DROP");
+    sql_lexer_expect(lexer, "DEFAULT");
+}
+
+/* CHANGE old new definition is a RENAME, and then a MODIFY of the new name. */
+static void parse_change(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    parse_name(lexer, (struct column_change){.action = COLUMN_RENAME}, ddl);
+    parse_column(lexer, (struct column_change){.action = COLUMN_MODIFY}, true, ddl);
+    if (lexer->err != 0)
+        return;
+    struct column_change *modify = &ddl->change.list[ddl->change.count - 1];
+    memcpy(modify[-1].new_name, modify->column.name, NAME_BYTES);
+}
+
+/* Doris requires the keyword COLUMN, so a clause without it is MySQL's. */
+static void parse_clause(struct sql_lexer *lexer, enum alter_clause clause, struct ddl *ddl)
+{
+    static const enum column_action actions[] = {[CLAUSE_ADD] = COLUMN_ADD,
+                                                 [CLAUSE_DROP] = COLUMN_DROP,
+                                                 [CLAUSE_RENAME] = COLUMN_RENAME,
+                                                 [CLAUSE_MODIFY] = COLUMN_MODIFY};
+    const bool is_mysql = !sql_lexer_take(lexer, "COLUMN");
+
+    if (is_mysql)
+        sql_lexer_reject(lexer, "in a list of changes,",
+                         (const char *const[]){"INDEX", "KEY", "UNIQUE", "CONSTRAINT",
+                                               "PRIMARY KEY", "FOREIGN KEY", NULL});
+    if (is_mysql && clause == CLAUSE_RENAME)
+        sql_lexer_fail(lexer, "COLUMN");
+    if (clause >= CLAUSE_CHANGE) {
+        (clause == CLAUSE_CHANGE ? parse_change : parse_drop_default)(lexer, ddl);
+        return;
+    }
+    const bool if_exists = clause <= CLAUSE_DROP && ddl_take_if_exists(lexer, clause == CLAUSE_ADD);
+    const bool several = clause == CLAUSE_ADD && sql_lexer_take(lexer, "(");
     do
-        parse_column(lexer, action, if_exists, ddl);
+        parse_column(lexer,
+                     (struct column_change){.action = actions[clause], .if_exists = if_exists},
+                     is_mysql, ddl);
     while (several && sql_lexer_take(lexer, ","));
     if (several)
         sql_lexer_expect(lexer, ")");
@@ -54,29 +110,41 @@ static void parse_clause(struct sql_lexer *lexer, enum column_action action, str
     ddl_tuning_list_properties(lexer, ddl); /* they tune Doris's schema change job */
 }
 
-int ddl_alter_parse(struct sql_lexer *lexer, enum column_action action, struct ddl *ddl)
+int ddl_alter_parse(struct sql_lexer *lexer, enum alter_clause clause, struct ddl *ddl)
 {
-    static const char *const keywords[] = {[COLUMN_ADD] = "ADD",
-                                           [COLUMN_DROP] = "DROP",
-                                           [COLUMN_RENAME] = "RENAME",
-                                           [COLUMN_MODIFY] = "MODIFY"};
+    static const char *const keywords[] = {
+        [CLAUSE_ADD] = "ADD",       [CLAUSE_DROP] = "DROP",     [CLAUSE_RENAME] = "RENAME",
+        [CLAUSE_MODIFY] = "MODIFY", [CLAUSE_CHANGE] = "CHANGE", [CLAUSE_ALTER] = "ALTER"};
     static const char *const others[] = {"PARTITION",    "ROLLUP",  "TEMPORARY PARTITION",
                                          "DISTRIBUTION", "COMMENT", "ENGINE",
-                                         "CONSTRAINT",   NULL};
+                                         "CONSTRAINT",   "INDEX",   NULL};
 
-    sql_lexer_reject(lexer, keywords[action], others);
-    if (action == COLUMN_RENAME && !sql_lexer_is(lexer, "COLUMN")) {
-        ddl->kind = DDL_RENAME_TABLE;
-        sql_lexer_take(lexer, "TO");
-        return sql_lexer_name(lexer, "a table name", ddl->new_name, sizeof ddl->new_name);
-    }
+    sql_lexer_reject(lexer, keywords[clause], others);
+    if (clause == CLAUSE_RENAME && !sql_lexer_is(lexer, "COLUMN"))
+        return ddl_names_parse_alter_rename(lexer, ddl);
     ddl->kind = DDL_ALTER_COLUMNS;
-    parse_clause(lexer, action, ddl);
+    parse_clause(lexer, clause, ddl);
     while (sql_lexer_take(lexer, ",")) {
-        for (action = COLUMN_ADD; !sql_lexer_take(lexer, keywords[action]); action++)
-            if (action == COLUMN_MODIFY)
-                return sql_lexer_fail(lexer, "ADD, DROP, RENAME or MODIFY");
-        parse_clause(lexer, action, ddl);
+        for (clause = CLAUSE_ADD; !sql_lexer_take(lexer, keywords[clause]); clause++)
+            if (clause == CLAUSE_ALTER)
+                return sql_lexer_fail(lexer, "ADD, DROP, RENAME, MODIFY, CHANGE or ALTER");
+        parse_clause(lexer, clause, ddl);
     }
     return lexer->err;
+}
+
+void ddl_alter_choose_dialect(struct ddl *ddl, const struct schema *schema)
+{
+    const struct buf *types = &ddl->mysql_types;
+    const bool is_mysql = schema->columns[schema_has_hidden_key(schema)].mysql_type != NULL;
+
+    for (size_t at = 0; is_mysql && at < types->len;) {
+        struct schema_column *column = &ddl->change.list[load_u32le(types->data + at)].column;
+        const char *name = (const char *)types->data + at + sizeof(uint32_t);
+
+        column->mysql_type = tg_must_strdup(name);
+        ddl_mysql_widen(column, &(struct column_form){0});
+        at += sizeof(uint32_t) + strlen(name) + 1;
+    }
+    buf_close(&ddl->mysql_types);
 }

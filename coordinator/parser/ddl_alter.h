@@ -4,14 +4,31 @@
  *   ADD COLUMN [IF NOT EXISTS] { definition [FIRST | AFTER name] | (definition, ...) }
  *   DROP COLUMN [IF EXISTS] name
  *   RENAME COLUMN name [TO] name
- *   MODIFY COLUMN { definition [FIRST | AFTER name] | name COMMENT 'text' } */
+ *   MODIFY COLUMN { definition [FIRST | AFTER name] | name COMMENT 'text' }
+ *   CHANGE COLUMN name definition [FIRST | AFTER name]
+ *   ALTER COLUMN name DROP DEFAULT
+ *
+ * As in MySQL, COLUMN is optional except after RENAME. */
 #ifndef TG_COORDINATOR_PARSER_DDL_ALTER_H
 #define TG_COORDINATOR_PARSER_DDL_ALTER_H
 
 #include "common/expr/sql_lexer.h"
 #include "coordinator/parser/ddl.h"
 
-/* The caller has consumed the first keyword, which `action` stands for. Returns lexer->err. */
-int ddl_alter_parse(struct sql_lexer *lexer, enum column_action action, struct ddl *ddl);
+enum alter_clause {
+    CLAUSE_ADD,
+    CLAUSE_DROP,
+    CLAUSE_RENAME,
+    CLAUSE_MODIFY,
+    CLAUSE_CHANGE,
+    CLAUSE_ALTER
+};
+
+/* The caller has consumed the first keyword, which `clause` stands for. Returns lexer->err. */
+int ddl_alter_parse(struct sql_lexer *lexer, enum alter_clause clause, struct ddl *ddl);
+
+/* ADD COLUMN and MODIFY COLUMN are parsed in Doris's dialect. Gives them MySQL's meaning if `schema`, that of
+ * their table, was declared in MySQL's. */
+void ddl_alter_choose_dialect(struct ddl *ddl, const struct schema *schema);
 
 #endif

@@ -2,18 +2,20 @@
 /* Parses column types, defaults and attributes. */
 #include "coordinator/parser/ddl_column.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/utf8.h"
+#include "common/catalog/declared_type.h"
 #include "common/expr/sql_type.h"
+#include "common/types/type_binary.h"
+#include "coordinator/parser/ddl_tuning.h"
 
 /* Prefix of Doris's hidden columns, to which loads give a special meaning. */
 #define HIDDEN_PREFIX "__DORIS_"
-
-/* The rule of a column without an aggregation type, until ddl_column_resolve_rules. */
-enum { RULE_UNSPECIFIED = RULE_END };
 
 /* ---- defaults ---- */
 
@@ -33,6 +35,31 @@ static const char *constant_text(const struct sql_lexer *lexer, struct column_ty
     return sql_lexer_is(lexer, "E") ? "2.718281828459045" : NULL;
 }
 
+/* Appends the current token, whose constant_text is `text`, in the form in which a load has it. */
+static void append_constant(struct sql_lexer *lexer, const struct schema_column *column,
+                            const char *text, struct buf *out)
+{
+    struct sql_token *token = &lexer->token;
+    const struct slice bytes = text == token->text ? slice_of(text, token->len) : slice_str(text);
+    uint64_t number;
+
+    if (column->type.kind == TYPE_VARBINARY) {
+        binary_append_text(bytes, out);
+        token->has_nul = false;
+    } else if (token->literal == SQL_LITERAL_BITS && type_json_is_bare(column->type) &&
+               binary_to_number(bytes, &number)) {
+        buf_printf(out, "%" PRIu64, number);
+        token->has_nul = false;
+    } else if (!utf8_valid(bytes.data, bytes.len) && token->at[0] != '\'' && token->at[0] != '"') {
+        sql_lexer_fail_at(lexer, TG_INVALID, "column '%s': the default is not valid UTF-8",
+                          column->name);
+    } else if (strcmp(text, "\\N") == 0) {
+        sql_lexer_fail_at(lexer, TG_INVALID, "\\N is the NULL marker; use DEFAULT NULL");
+    } else {
+        buf_append_str(out, text);
+    }
+}
+
 static int parse_constant(struct sql_lexer *lexer, struct schema_column *column)
 {
     bool minus = sql_lexer_take(lexer, "-");
@@ -42,41 +69,70 @@ static int parse_constant(struct sql_lexer *lexer, struct schema_column *column)
     const char *text = constant_text(lexer, column->type);
     if (text == NULL)
         return sql_lexer_fail(lexer, "a default value of the column's type");
-    if (strcmp(text, "\\N") == 0)
-        return sql_lexer_fail_at(lexer, TG_INVALID, "\\N is the NULL marker; use DEFAULT NULL");
-    size_t size = strlen(text) + 2;
-    column->default_text = malloc(size);
-    if (column->default_text == NULL)
-        return sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
-    snprintf(column->default_text, size, "%s%s", minus ? "-" : "", text);
+    if (lexer->token.kind != SQL_STRING && declared_type_has_members(column))
+        return sql_lexer_fail(lexer, "a member in quotes");
+    struct buf stored = BUF_INIT;
+    buf_append_str(&stored, minus ? "-" : "");
+    append_constant(lexer, column, text, &stored);
+    if (buf_cstr(&stored) == NULL || (column->default_text = strdup(buf_cstr(&stored))) == NULL)
+        sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
+    buf_close(&stored);
     column->default_kind = DEFAULT_TEXT;
     sql_lexer_step(lexer);
     return lexer->err;
 }
 
+static bool take_now(struct sql_lexer *lexer)
+{
+    return sql_lexer_take(lexer, "CURRENT_TIMESTAMP") || sql_lexer_take(lexer, "NOW") ||
+           sql_lexer_take(lexer, "LOCALTIMESTAMP") || sql_lexer_take(lexer, "LOCALTIME");
+}
+
+/* Parses what follows the name of a function that returns the current time, and returns its precision. */
+static uint8_t parse_now(struct sql_lexer *lexer, const struct schema_column *column)
+{
+    struct tg_errmsg reason;
+    uint8_t scale = 0;
+
+    if (schema_check_default_now(column, &reason) != 0)
+        sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
+    if (!sql_lexer_take(lexer, "("))
+        return 0;
+    if (!sql_lexer_is(lexer, ")"))
+        scale =
+            (uint8_t)sql_type_parameter(lexer, "the precision of the default", column->type.scale);
+    sql_lexer_expect(lexer, ")");
+    return scale;
+}
+
 static int parse_default(struct sql_lexer *lexer, struct schema_column *column)
 {
+    const bool is_date = sql_lexer_is(lexer, "CURRENT_DATE") || sql_lexer_is(lexer, "CURDATE");
+
     if (sql_lexer_take(lexer, "NULL")) {
         column->default_kind = DEFAULT_NULL;
         return 0;
     }
-    if (sql_lexer_is(lexer, "CURRENT_DATE") && column->type.kind != TYPE_DATE)
+    if (is_date && column->type.kind != TYPE_DATE)
         return sql_lexer_fail_at(lexer, TG_INVALID,
                                  "column '%s': DEFAULT CURRENT_DATE requires the type DATE",
                                  column->name);
-    if (!sql_lexer_take(lexer, "CURRENT_DATE") && !sql_lexer_take(lexer, "CURRENT_TIMESTAMP") &&
-        !sql_lexer_take(lexer, "NOW"))
+    if (is_date)
+        sql_lexer_step(lexer);
+    else if (!take_now(lexer))
         return parse_constant(lexer, column);
     column->default_kind = DEFAULT_NOW;
-    struct tg_errmsg reason;
-    if (schema_check_default_now(column, &reason) != 0)
-        return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
-    if (!sql_lexer_take(lexer, "("))
-        return lexer->err;
-    if (!sql_lexer_is(lexer, ")"))
-        column->default_scale =
-            (uint8_t)sql_type_parameter(lexer, "the precision of the default", column->type.scale);
-    return sql_lexer_expect(lexer, ")");
+    column->default_scale = parse_now(lexer, column);
+    return lexer->err;
+}
+
+/* What follows ON. */
+static void parse_on_update(struct sql_lexer *lexer, struct schema_column *column)
+{
+    if (sql_lexer_expect(lexer, "UPDATE") == 0 && !take_now(lexer))
+        sql_lexer_fail(lexer, "CURRENT_TIMESTAMP");
+    parse_now(lexer, column);
+    column->updates_now = true;
 }
 
 static void parse_auto_increment(struct sql_lexer *lexer, struct schema_column *column)
@@ -95,9 +151,8 @@ static void reject_unsupported_attribute(struct sql_lexer *lexer)
 {
     static const char *const aggregations[] = {"GENERIC", "HLL_UNION", "BITMAP_UNION",
                                                "QUANTILE_UNION", NULL};
-    static const char *const attributes[] = {
-        "ON UPDATE", "GENERATED ALWAYS AS", "AS (generated column)",
-        "UNSIGNED",  "PRIMARY KEY",         NULL};
+    static const char *const attributes[] = {"GENERATED ALWAYS AS", "AS (generated column)",
+                                             "INVISIBLE", NULL};
 
     sql_lexer_reject(lexer, "the aggregation type", aggregations);
     sql_lexer_reject(lexer, "the column attribute", attributes);
@@ -114,9 +169,11 @@ static bool take_aggregation(struct sql_lexer *lexer, struct schema_column *colu
     return false;
 }
 
-static void parse_attributes(struct sql_lexer *lexer, struct schema_column *column)
+static void parse_attributes(struct sql_lexer *lexer, struct ddl *ddl, struct schema_column *column,
+                             struct column_form *form)
 {
     bool has_nullability = false;
+    bool is_auto_implied = column->default_kind == DEFAULT_AUTO_INCREMENT; /* by SERIAL */
 
     /* A repeated attribute matches no branch, so it cannot override the first. */
     while (lexer->err == 0) {
@@ -129,17 +186,54 @@ static void parse_attributes(struct sql_lexer *lexer, struct schema_column *colu
             column->nullable = !sql_lexer_take(lexer, "NOT");
             sql_lexer_expect(lexer, "NULL");
         } else if (column->default_kind == DEFAULT_NONE && sql_lexer_take(lexer, "DEFAULT")) {
-            parse_default(lexer, column);
-        } else if (column->default_kind == DEFAULT_NONE &&
+            const bool is_enclosed = sql_lexer_take(lexer, "(");
+
+            if (parse_default(lexer, column) == 0 && is_enclosed)
+                sql_lexer_expect(lexer, ")");
+        } else if (!column->updates_now && sql_lexer_take(lexer, "ON")) {
+            parse_on_update(lexer, column);
+        } else if ((column->default_kind == DEFAULT_NONE || is_auto_implied) &&
                    sql_lexer_take(lexer, "AUTO_INCREMENT")) {
+            is_auto_implied = false;
             parse_auto_increment(lexer, column);
             column->nullable &= has_nullability;
         } else if (column->comment == NULL && sql_lexer_take(lexer, "COMMENT")) {
             sql_lexer_string(lexer, "a comment in quotes", &column->comment);
-        } else if (column->rule != RULE_UNSPECIFIED || !take_aggregation(lexer, column)) {
+        } else if (!ddl_mysql_take_attribute(lexer, ddl, column, form) &&
+                   (column->rule != RULE_UNSPECIFIED || !take_aggregation(lexer, column))) {
             return;
         }
     }
+}
+
+/* Generated values are BIGINT. */
+static void widen_auto_column(struct ddl *ddl, struct schema_column *column, bool was_unsigned)
+{
+    const uint8_t kind = column->type.kind;
+
+    if (was_unsigned)
+        ddl_warn(ddl, "Column '%s' is a BIGINT, which refuses values of 2^63 and above.",
+                 column->name);
+    if (was_unsigned || (kind >= TYPE_TINYINT && kind < TYPE_BIGINT))
+        column->type = (struct column_type){.kind = TYPE_BIGINT};
+}
+
+/* Parses the type and the attributes. */
+static void parse_definition(struct sql_lexer *lexer, struct ddl *ddl, struct schema_column *column,
+                             struct column_form *form)
+{
+    const bool is_bigint = sql_lexer_is(lexer, "BIGINT") || sql_lexer_is(lexer, "INT8") ||
+                           sql_lexer_is(lexer, "SERIAL");
+    char timestamp_column[sizeof ddl->timestamp_column];
+
+    memcpy(timestamp_column, ddl->timestamp_column, sizeof timestamp_column);
+    ddl_mysql_parse_type(lexer, ddl, column, form);
+    parse_attributes(lexer, ddl, column, form);
+    if (form->is_marked) /* a copy of one of our tables, whose values need no conversion */
+        memcpy(ddl->timestamp_column, timestamp_column, sizeof timestamp_column);
+    if (column->default_kind == DEFAULT_AUTO_INCREMENT && column->bits == 0 &&
+        declared_type_of(column).kind != DECLARED_YEAR)
+        widen_auto_column(ddl, column, is_bigint && column->type.kind != TYPE_BIGINT);
 }
 
 static int check_not_hidden(const char *name, struct tg_errmsg *msg)
@@ -164,36 +258,47 @@ static int add_column(struct schema *schema, const struct schema_column *column,
         return tg_fail(msg, TG_INVALID,
                        "column '%s': default '%.64s' is more precise than its type", column->name,
                        text);
-    return err;
+    return err != 0 ? err : declared_type_check_default(column, msg);
 }
 
-int ddl_column_parse(struct sql_lexer *lexer, struct schema *schema)
+int ddl_column_parse(struct sql_lexer *lexer, struct ddl *ddl, struct column_form *form)
 {
     struct schema_column column = {.nullable = true, .rule = RULE_UNSPECIFIED};
     struct tg_errmsg reason = {{0}};
     struct sql_token start = lexer->token;
 
     sql_lexer_name(lexer, "a column name", column.name, sizeof column.name);
-    if (strcasecmp(column.name, "PRIMARY") == 0 && sql_lexer_is(lexer, "KEY"))
-        sql_lexer_fail_at(
-            lexer, TG_UNSUPPORTED,
-            "PRIMARY KEY is not supported; use UNIQUE KEY(...) after the column list");
-    sql_type_parse_tree(lexer, &column.type, &column.tree, &column.tree_size);
-    parse_attributes(lexer, &column);
+    parse_definition(lexer, ddl, &column, form);
     if (!sql_lexer_is(lexer, ",") && !sql_lexer_is(lexer, ")"))
         sql_lexer_fail(lexer, "',' or ')' after the column definition");
-    int err = lexer->err == 0 ? add_column(schema, &column, &reason) : 0;
+    int err = lexer->err == 0 ? add_column(&ddl->schema, &column, &reason) : 0;
     if (err != 0) {
         lexer->token = start;
         sql_lexer_fail_at(lexer, err, "%s", reason.text);
     }
     free(column.default_text);
     free(column.comment);
+    free(column.mysql_type);
     free(column.tree);
     return lexer->err;
 }
 
-int ddl_column_parse_change(struct sql_lexer *lexer, struct column_change *change)
+static void defer_dialect(struct sql_lexer *lexer, struct ddl *ddl, struct column_change *change)
+{
+    char *name = change->column.mysql_type;
+
+    if (name == NULL)
+        return;
+    buf_append_u32le(&ddl->mysql_types, (uint32_t)(change - ddl->change.list));
+    buf_append(&ddl->mysql_types, name, strlen(name) + 1);
+    if (ddl->mysql_types.err != 0)
+        sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
+    free(name);
+    change->column.mysql_type = NULL;
+}
+
+int ddl_column_parse_change(struct sql_lexer *lexer, struct ddl *ddl, bool is_mysql,
+                            struct column_change *change)
 {
     struct schema_column *column = &change->column;
     struct sql_token start = lexer->token;
@@ -211,9 +316,17 @@ int ddl_column_parse_change(struct sql_lexer *lexer, struct column_change *chang
         change->action = COLUMN_COMMENT;
         sql_lexer_string(lexer, "a comment in quotes", &column->comment);
     } else if (change->action != COLUMN_DROP) {
-        sql_type_parse_tree(lexer, &column->type, &column->tree, &column->tree_size);
-        parse_attributes(lexer, column);
+        struct column_form form = {0};
+
+        column->type.kind = 0;
+        parse_definition(lexer, ddl, column, &form);
+        column->is_key |= form.is_primary;
+        if (is_mysql || form.is_mysql)
+            ddl_mysql_widen(column, &form);
+        else
+            defer_dialect(lexer, ddl, change);
     }
+    column->is_binary = column->type.kind == TYPE_VARBINARY;
     change->has_rule = column->rule != RULE_UNSPECIFIED;
     if (!change->has_rule)
         column->rule = RULE_REPLACE;

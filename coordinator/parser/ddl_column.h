@@ -3,18 +3,23 @@
  *
  *   name type [KEY] [[NOT] NULL] [DEFAULT value | AUTO_INCREMENT[(start)]] [COMMENT 'text']
  *
- * As in MySQL, the attributes may come in any order. */
+ * As in MySQL, the attributes may come in any order. ddl_mysql.h has those that only MySQL knows. */
 #ifndef TG_COORDINATOR_PARSER_DDL_COLUMN_H
 #define TG_COORDINATOR_PARSER_DDL_COLUMN_H
 
 #include "common/catalog/schema_change.h"
-#include "common/expr/sql_lexer.h"
+#include "coordinator/parser/ddl_mysql.h"
 
-/* Appends the column to the schema, stopping at ',' or ')'. Returns lexer->err. */
-int ddl_column_parse(struct sql_lexer *lexer, struct schema *schema);
+/* The rule of a column without an aggregation type, until ddl_column_resolve_rules. */
+enum { RULE_UNSPECIFIED = RULE_END };
+
+/* Appends the column to ddl->schema, stopping at ',' or ')'. *form starts as zero. Returns lexer->err. */
+int ddl_column_parse(struct sql_lexer *lexer, struct ddl *ddl, struct column_form *form);
 /* Parses what follows COLUMN in ALTER TABLE, up to the position. change->action must be set, and may
- * become COLUMN_COMMENT. The caller closes the change even after an error. */
-int ddl_column_parse_change(struct sql_lexer *lexer, struct column_change *change);
+ * become COLUMN_COMMENT. The caller closes the change even after an error. With `is_mysql`,
+ * types have MySQL's meaning. */
+int ddl_column_parse_change(struct sql_lexer *lexer, struct ddl *ddl, bool is_mysql,
+                            struct column_change *change);
 /* For a table without a key clause: if a column has an aggregation type, makes those before it an
  * AGGREGATE key and returns true. */
 bool ddl_column_infer_aggregate(struct schema *schema);

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "common/base/ascii.h"
+#include "common/base/check.h"
 #include "common/base/utf8.h"
 #include "common/expr/schema_program.h"
 #include "common/expr/sql_parse.h"
@@ -21,21 +23,47 @@ int ddl_index_parse_name(struct sql_lexer *lexer, struct ddl *ddl)
     return sql_lexer_name(lexer, "an index name", ddl->index, sizeof ddl->index);
 }
 
+bool ddl_index_take_method(struct sql_lexer *lexer)
+{
+    if (!sql_lexer_take(lexer, "USING"))
+        return false;
+    if (!sql_lexer_take(lexer, "BTREE") && !sql_lexer_take(lexer, "HASH"))
+        sql_lexer_fail(lexer, "BTREE or HASH");
+    return true;
+}
+
+/* Whether the nth token after a name can be part of MySQL's (length), which indexes a prefix. */
+static bool continues_prefix(const struct sql_lexer *lexer, unsigned n)
+{
+    return n == 2 ? lexer->token.kind == SQL_NUMBER
+                  : n <= 3 && sql_lexer_is(lexer, n == 1 ? "(" : ")");
+}
+
 /* Copies the text up to the next comma or closing parenthesis. A single word is a column even if it
- * is a keyword of expressions. */
+ * is a keyword of expressions. The length of a prefix and the direction are left out: an index covers
+ * whole values, and has no order. */
 static void copy_term(struct sql_lexer *lexer, struct buf *terms)
 {
     const struct sql_token first = lexer->token;
+    bool is_prefix = first.kind == SQL_WORD || first.kind == SQL_QUOTED_NAME;
+    unsigned count = 0;
     int len = 0;
 
     for (int depth = 0; lexer->err == 0 && lexer->token.kind != SQL_END; sql_lexer_step(lexer)) {
         if (depth == 0 && (sql_lexer_is(lexer, ",") || sql_lexer_is(lexer, ")")))
             break;
+        if (depth == 0 && count > 0 &&
+            (sql_lexer_take(lexer, "ASC") || sql_lexer_take(lexer, "DESC")))
+            break;
+        is_prefix &= count == 0 || continues_prefix(lexer, count);
+        count++;
         depth += (int)sql_lexer_is(lexer, "(") - (int)sql_lexer_is(lexer, ")");
         len = (int)(lexer->token.at + lexer->token.raw_len - first.at);
     }
     if (len == 0)
         sql_lexer_fail(lexer, "a column name or an expression");
+    if (is_prefix && count == 4)
+        len = (int)first.raw_len;
     const char *quote = first.kind == SQL_WORD && len == (int)first.raw_len ? "`" : "";
     buf_printf(terms, "%s%s%.*s%s", terms->len > 0 ? ", " : "", quote, len, first.at, quote);
 }
@@ -66,23 +94,46 @@ static void add_index(struct sql_lexer *lexer, struct ddl *ddl, struct index_def
     buf_close(terms);
 }
 
+/* As in MySQL, after the column at the current token. */
+static void choose_name(const struct sql_lexer *lexer, struct ddl *ddl)
+{
+    const bool fits = lexer->token.kind != SQL_SYMBOL && lexer->token.len < NAME_BYTES - 8;
+    const char *column = fits ? lexer->token.text : "index";
+
+    snprintf(ddl->index, sizeof ddl->index, "%s", column);
+    for (unsigned n = 2;
+         ddl->indexes.count < INDEXES_MAX && index_list_find(&ddl->indexes, ddl->index) != NULL;
+         n++)
+        snprintf(ddl->index, sizeof ddl->index, "%s_%u", column, n);
+}
+
+static enum index_method parse_method(struct sql_lexer *lexer)
+{
+    enum index_method method = INDEX_INVERTED;
+    char name[NAME_BYTES];
+
+    if (sql_lexer_take(lexer, "USING") && !sql_lexer_take(lexer, "BTREE") &&
+        !sql_lexer_take(lexer, "HASH") &&
+        sql_lexer_name(lexer, "an index type", name, sizeof name) == 0)
+        while (method < INDEX_METHODS && strcasecmp(name, index_method_name(method)) != 0)
+            method++;
+    return method;
+}
+
 int ddl_index_parse_definition(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    struct index_def index = {.method = INDEX_INVERTED};
+    struct index_def index = {0};
     struct buf terms = BUF_INIT;
-    char method[NAME_BYTES];
 
+    ddl_index_take_method(lexer);
+    if (sql_lexer_expect(lexer, "(") == 0 && ddl->index[0] == '\0')
+        choose_name(lexer, ddl);
     memcpy(index.name, ddl->index, sizeof index.name);
-    sql_lexer_expect(lexer, "(");
     do
         copy_term(lexer, &terms);
     while (sql_lexer_take(lexer, ","));
     sql_lexer_expect(lexer, ")");
-    if (sql_lexer_take(lexer, "USING") &&
-        sql_lexer_name(lexer, "an index type", method, sizeof method) == 0)
-        while (index.method < INDEX_METHODS &&
-               strcasecmp(method, index_method_name(index.method)) != 0)
-            index.method++;
+    index.method = parse_method(lexer);
     if (sql_lexer_is(lexer, "PROPERTIES"))
         ddl_no_effect(ddl, "PROPERTIES of INDEX %s", index.name);
     ddl_tuning_list_properties(lexer, NULL);
@@ -91,6 +142,25 @@ int ddl_index_parse_definition(struct sql_lexer *lexer, struct ddl *ddl)
     add_index(lexer, ddl, index, &terms);
     free(index.comment);
     return lexer->err;
+}
+
+void ddl_index_add_column(struct sql_lexer *lexer, struct ddl *ddl, const char *column)
+{
+    struct buf text = BUF_INIT;
+    struct tg_errmsg msg;
+    struct sql_lexer terms;
+
+    buf_append_u8(&text, '(');
+    ascii_backquote(column, &text);
+    buf_append_u8(&text, ')');
+    TG_CHECK_MEMORY(text.err == 0);
+    sql_lexer_open(&terms, (const char *)text.data, text.len, &msg);
+    ddl->index[0] = '\0';
+    if (ddl_index_parse_definition(&terms, ddl) != 0)
+        sql_lexer_fail_at(lexer, terms.err, "could not index column '%s': %.300s", column,
+                          msg.text);
+    sql_lexer_close(&terms);
+    buf_close(&text);
 }
 
 static void add_bloom_filter(struct sql_lexer *lexer, struct ddl *ddl, const char *column,
@@ -139,6 +209,7 @@ struct renaming {
     const struct schema *schema;
     const int16_t *places; /* for id_to_name; see schema_locate_ids */
     char id[sizeof "4294967295"];
+    bool needs_level_2;
     int err;
     struct tg_errmsg *msg;
 };
@@ -164,6 +235,16 @@ static const char *id_to_name(void *ctx, const char *id)
     return at >= 0 ? r->schema->columns[at].name : id;
 }
 
+/* 0.1.0 does without an index whose function it lacks, but could not print the table with this syntax. */
+static bool has_binary(const struct sql_node *node)
+{
+    bool found = node->literal != SQL_LITERAL_TEXT || node->type.kind == TYPE_VARBINARY;
+
+    for (uint32_t i = 0; i < node->count && !found; i++)
+        found = has_binary(node->args[i]);
+    return found;
+}
+
 static int rename_terms(const char *terms, sql_renamer *renamer, struct renaming *r,
                         struct buf *out)
 {
@@ -172,6 +253,7 @@ static int rename_terms(const char *terms, sql_renamer *renamer, struct renaming
     for (size_t used; (r->err = sql_parse_expression(terms, &used, &tree, r->msg)) == 0;
          terms += used + 1) {
         sql_print(tree.root, renamer, r, out);
+        r->needs_level_2 |= has_binary(tree.root);
         sql_tree_close(&tree);
         if (r->err != 0 || terms[used] == '\0')
             break;
@@ -209,20 +291,21 @@ static int bind_terms(struct index_def *index, struct schema_program *p, struct 
     return 0;
 }
 
-static int resolve(struct index_def *index, const struct schema *schema, uint64_t *pattern_cost,
+static int resolve(struct index_def *index, struct ddl *ddl, uint64_t *pattern_cost,
                    struct tg_errmsg *msg)
 {
     struct schema_program program = {0};
     struct buf terms = BUF_INIT;
-    int err = rename_terms(index->terms, name_to_id,
-                           &(struct renaming){.schema = schema, .msg = msg}, &terms);
+    struct renaming renaming = {.schema = &ddl->schema, .msg = msg};
+    int err = rename_terms(index->terms, name_to_id, &renaming, &terms);
 
+    ddl->index_needs_level_2 |= renaming.needs_level_2;
     free(index->terms);
     index->terms = (char *)terms.data;
     if (err == 0 && terms.len > INDEX_TEXT_MAX)
         err = tg_fail(msg, TG_INVALID, "its definition is too long");
     if (err == 0) {
-        schema_program_open(&program, schema, &(struct expr_env){0});
+        schema_program_open(&program, &ddl->schema, &(struct expr_env){0});
         expr_program_share_pattern_cost(program.program, pattern_cost);
         err = bind_terms(index, &program, msg);
     }
@@ -237,7 +320,7 @@ int ddl_index_resolve(struct ddl *ddl, struct tg_errmsg *msg)
 
     for (uint32_t i = 0; i < indexes->count;) {
         struct index_def *index = &indexes->list[i];
-        int err = resolve(index, &ddl->schema, &pattern_cost, msg);
+        int err = resolve(index, ddl, &pattern_cost, msg);
 
         if (err == 0) {
             i++;

@@ -10,9 +10,14 @@
 
 /* [IF [NOT] EXISTS] name, into ddl->index. */
 int ddl_index_parse_name(struct sql_lexer *lexer, struct ddl *ddl);
+/* Consumes MySQL's USING BTREE or USING HASH. False if USING does not follow. */
+bool ddl_index_take_method(struct sql_lexer *lexer);
 /* (terms) [USING method] [PROPERTIES (...)] [COMMENT text], into ddl->indexes. CREATE TABLE lists an
- * index that cannot be built as having no effect; other statements fail. */
+ * index that cannot be built as having no effect; other statements fail. If ddl->index is "", it is set
+ * to a name made from the first term. */
 int ddl_index_parse_definition(struct sql_lexer *lexer, struct ddl *ddl);
+/* The same for one column, as if it were written. */
+void ddl_index_add_column(struct sql_lexer *lexer, struct ddl *ddl, const char *column);
 /* Adds an index for each column in the value of DDL_BLOOM_PROPERTY. */
 int ddl_index_parse_bloom_columns(struct sql_lexer *lexer, struct ddl *ddl, const char *columns);
 /* Checks ddl->indexes against ddl->schema and replaces their column names with ids. ddl_parse does this

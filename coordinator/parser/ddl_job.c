@@ -11,6 +11,7 @@
 #include "common/base/check.h"
 #include "common/expr/sql_parse.h"
 #include "common/proto/txn_2pc_response.h"
+#include "common/source/export_location.h"
 #include "coordinator/parser/job_settings.h"
 
 /* ---- Names and properties ---- */
@@ -115,19 +116,17 @@ static void parse_properties(struct sql_lexer *lexer, struct properties *list)
 
 static bool at_clause_end(const struct sql_lexer *lexer)
 {
-    static const char *const words[] = {",", ")", ";", "PROPERTIES", "FROM", "DELETE", "ORDER"};
+    static const char *const words[] = {",",    ")",      ";",     "PROPERTIES",
+                                        "FROM", "DELETE", "ORDER", NULL};
 
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
-        if (sql_lexer_is(lexer, words[i]))
-            return true;
-    return false;
+    return sql_lexer_is_any(lexer, words);
 }
 
 /* Appends the text of an expression, after checking its syntax. */
 static void parse_expression(struct sql_lexer *lexer, struct buf *out)
 {
     const char *begin = lexer->token.at, *end = begin;
-    const size_t at = out->len;
+    const size_t at = out->len, marks = lexer->versioned_marks;
     struct sql_tree tree;
     struct tg_errmsg msg;
 
@@ -136,6 +135,9 @@ static void parse_expression(struct sql_lexer *lexer, struct buf *out)
          sql_lexer_step(lexer)) {
         depth += sql_lexer_is(lexer, "(") - sql_lexer_is(lexer, ")");
         end = lexer->token.at + lexer->token.raw_len;
+        if (lexer->versioned_marks != marks) /* the stored text would skip it */
+            sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                              "the expression of a job cannot contain a versioned comment");
     }
     buf_append(out, begin, (size_t)(end - begin));
     TG_CHECK_MEMORY(buf_cstr(out) != NULL);
@@ -318,10 +320,9 @@ static void parse_equals_name(struct sql_lexer *lexer, struct ddl *ddl)
     ddl_parse_string(lexer, ddl->job.name, sizeof ddl->job.name);
 }
 
-int ddl_job_parse_show_routine(struct sql_lexer *lexer, struct ddl *ddl)
+/* [FROM db] [FOR name | LIKE "pattern" | WHERE JobName = "name"] */
+static int parse_selection(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    sql_lexer_expect(lexer, "LOAD");
-    ddl->kind = sql_lexer_take(lexer, "TASK") ? DDL_SHOW_TASKS : DDL_SHOW_JOBS;
     ddl->limit = UINT64_MAX;
     ddl_parse_from(lexer, ddl);
     if (sql_lexer_take(lexer, "FOR"))
@@ -331,6 +332,76 @@ int ddl_job_parse_show_routine(struct sql_lexer *lexer, struct ddl *ddl)
     else if (take_words(lexer, "WHERE JOBNAME"))
         parse_equals_name(lexer, ddl);
     return lexer->err;
+}
+
+int ddl_job_parse_show_routine(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    sql_lexer_expect(lexer, "LOAD");
+    ddl->kind = sql_lexer_take(lexer, "TASK") ? DDL_SHOW_TASKS : DDL_SHOW_JOBS;
+    return parse_selection(lexer, ddl);
+}
+
+/* ---- Export ---- */
+
+/* TO 'location' and what follows */
+static int parse_location(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    char text[JOB_URL_BYTES_MAX] = "", location[EXPORT_LOCATION_BYTES];
+    struct tg_errmsg msg;
+
+    sql_lexer_expect(lexer, "TO");
+    if (ddl_parse_string(lexer, text, sizeof text) != 0)
+        return lexer->err;
+    if (export_location_parse(text, location, &msg) != 0)
+        return sql_lexer_fail_at(lexer, TG_INVALID, "%s", msg.text);
+    ddl->job.lake.location = tg_must_strdup(location);
+    return parse_tail(lexer, ddl);
+}
+
+int ddl_job_parse_create_export(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    char db[NAME_BYTES] = "";
+
+    ddl->kind = DDL_CREATE_JOB;
+    ddl->job.kind = EXPORT_JOB;
+    parse_job_name(lexer, ddl);
+    sql_lexer_expect(lexer, "ON");
+    ddl_parse_table_name(lexer, db, add_target(&ddl->job)->name);
+    if (ddl->db[0] == '\0')
+        memcpy(ddl->db, db, sizeof db);
+    else if (db[0] != '\0' && strcmp(db, ddl->db) != 0)
+        sql_lexer_fail_at(lexer, TG_INVALID, "an export must be in the database of its table");
+    ddl_end_target(lexer, ddl);
+    lexer->has_secret = true;
+    return parse_location(lexer, ddl);
+}
+
+/* [FOR] name, as for a Routine Load */
+static int parse_export_name(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->job.kind = EXPORT_JOB;
+    sql_lexer_take(lexer, "FOR");
+    return parse_job_name(lexer, ddl);
+}
+
+int ddl_job_parse_alter_export(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->kind = DDL_ALTER_JOB;
+    add_target(&ddl->job);
+    parse_export_name(lexer, ddl);
+    ddl_end_target(lexer, ddl);
+    lexer->has_secret = true;
+    if (sql_lexer_is(lexer, "TO"))
+        return parse_location(lexer, ddl);
+    return sql_lexer_is(lexer, "PROPERTIES") ? parse_tail(lexer, ddl)
+                                             : sql_lexer_fail(lexer, "TO or PROPERTIES");
+}
+
+int ddl_job_parse_show_export(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->kind = DDL_SHOW_JOBS;
+    ddl->job.kind = EXPORT_JOB;
+    return parse_selection(lexer, ddl);
 }
 
 /* ---- Broker Load ---- */
@@ -362,7 +433,6 @@ int ddl_job_parse_load(struct sql_lexer *lexer, struct ddl *ddl)
 {
     ddl->kind = DDL_CREATE_JOB;
     ddl->job.kind = BROKER_LOAD;
-    sql_lexer_reject(lexer, "LOAD", (const char *const[]){"DATA", NULL});
     sql_lexer_expect(lexer, "LABEL");
     parse_job_name(lexer, ddl);
     ddl_end_target(lexer, ddl);
@@ -448,6 +518,8 @@ int ddl_job_parse_control(struct sql_lexer *lexer, enum load_job_state state, st
 {
     ddl->kind = DDL_CONTROL_JOBS;
     ddl->job.state = state;
+    if (state != LOAD_JOB_CANCELLED && sql_lexer_take(lexer, "EXPORT"))
+        return parse_export_name(lexer, ddl);
     /* Only the restore of a backup makes a Broker Load that is paused. */
     if (state == LOAD_JOB_CANCELLED || (state == LOAD_JOB_RUNNING && sql_lexer_is(lexer, "LOAD"))) {
         ddl->job.kind = BROKER_LOAD;

@@ -20,11 +20,19 @@ int ddl_parse_table_name(struct sql_lexer *lexer, char db[NAME_BYTES], char tabl
     return lexer->err;
 }
 
+int ddl_parse_database_name(struct sql_lexer *lexer, char db[NAME_BYTES])
+{
+    if (sql_lexer_name(lexer, "a database name", db, NAME_BYTES) == 0 &&
+        strcasecmp(db, "internal") == 0 && sql_lexer_take(lexer, "."))
+        sql_lexer_name(lexer, "a database name", db, NAME_BYTES);
+    return lexer->err;
+}
+
 int ddl_parse_from(struct sql_lexer *lexer, struct ddl *ddl)
 {
     if (!sql_lexer_take(lexer, "FROM") && !sql_lexer_take(lexer, "IN"))
         return lexer->err;
-    return sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
+    return ddl_parse_database_name(lexer, ddl->db);
 }
 
 int ddl_parse_string(struct sql_lexer *lexer, char *out, size_t size)

@@ -9,8 +9,10 @@
 #include <strings.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "coordinator/parser/ddl_column.h"
 #include "coordinator/parser/ddl_index.h"
+#include "coordinator/parser/ddl_key.h"
 #include "coordinator/parser/ddl_partition.h"
 #include "coordinator/parser/ddl_tuning.h"
 
@@ -28,50 +30,6 @@ static uint32_t parse_column_list(struct sql_lexer *lexer, const struct schema *
     return lexer->err == 0 ? count : 0;
 }
 
-static int parse_key_clause(struct sql_lexer *lexer, struct schema *schema)
-{
-    uint32_t keys[COLUMNS_MAX];
-    struct sql_token start;
-
-    sql_lexer_expect(lexer, "KEY");
-    start = lexer->token;
-    uint32_t count = parse_column_list(lexer, schema, keys, COLUMNS_MAX);
-    for (uint32_t i = 0; i < count; i++) {
-        if (keys[i] != i) {
-            lexer->token = start;
-            return sql_lexer_fail_at(
-                lexer, TG_INVALID,
-                "key columns must be the first columns of the table, in the same order");
-        }
-        schema->columns[i].is_key = true;
-    }
-    for (uint32_t i = count; i < schema->column_count; i++)
-        if (schema->columns[i].is_key)
-            return sql_lexer_fail_at(lexer, TG_INVALID,
-                                     "column '%s' is marked KEY but is not in the key clause",
-                                     schema->columns[i].name);
-    schema->key_count = count;
-    return lexer->err;
-}
-
-/* Without a key clause, Doris uses up to three leading columns as the DUPLICATE key. */
-static void default_keys(struct schema *schema)
-{
-    schema->key_model = KEY_DUPLICATE;
-    if (schema->key_count > 0) /* columns marked KEY */
-        return;
-    for (uint32_t i = 0; i < schema->column_count && i < 3; i++) {
-        uint8_t kind = schema->columns[i].type.kind;
-
-        if (!type_can_be_key(schema->columns[i].type))
-            break;
-        schema->columns[i].is_key = true;
-        schema->key_count = i + 1;
-        if (kind == TYPE_VARCHAR)
-            break;
-    }
-}
-
 static bool value_is_true(const char *value)
 {
     return strcasecmp(value, "true") == 0;
@@ -80,11 +38,9 @@ static bool value_is_true(const char *value)
 static uint64_t parse_count(struct sql_lexer *lexer, const char *name, const char *value,
                             unsigned min)
 {
-    char *end;
+    uint64_t count;
 
-    errno = 0;
-    uint64_t count = strtoull(value, &end, 10);
-    if (value[0] < '0' || value[0] > '9' || *end != '\0' || errno != 0 || count < min)
+    if (!ascii_parse_uint(value, min, UINT64_MAX, &count))
         sql_lexer_fail_at(lexer, TG_INVALID, "%s must be a 64-bit integer of at least %u", name,
                           min);
     return count;
@@ -261,7 +217,103 @@ int ddl_table_parse_distribution(struct sql_lexer *lexer, struct ddl *ddl)
     return lexer->err;
 }
 
-static int parse_clause(struct sql_lexer *lexer, struct ddl *ddl)
+/* ---- CREATE TABLE ---- */
+
+/* What is known only once the whole statement has been read. */
+struct draft {
+    bool has_doris_clause, has_mysql_clause;
+    struct ddl_key key;     /* from the key clause */
+    struct ddl_key primary; /* from PRIMARY KEY */
+    bool has_auto_start;
+    uint64_t auto_start;
+    struct column_form forms[COLUMNS_MAX];
+};
+
+static void check_one_primary(struct sql_lexer *lexer, const struct draft *draft)
+{
+    if (draft->primary.count > 0)
+        sql_lexer_fail_at(lexer, TG_INVALID, "a table can have only one PRIMARY KEY");
+}
+
+static void parse_primary(struct sql_lexer *lexer, struct ddl *ddl, struct draft *draft)
+{
+    struct ddl_key *key = &draft->primary;
+
+    check_one_primary(lexer, draft);
+    sql_lexer_expect(lexer, "(");
+    do {
+        ddl_column_parse_name(lexer, &ddl->schema, key->columns, &key->count, COLUMNS_MAX);
+        if (sql_lexer_is(lexer, "("))
+            sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                              "a PRIMARY KEY on a prefix is not supported; use a VARCHAR column, "
+                              "and remove the length");
+        if (!sql_lexer_take(lexer, "ASC"))
+            sql_lexer_take(lexer, "DESC");
+    } while (sql_lexer_take(lexer, ","));
+    sql_lexer_expect(lexer, ")");
+    ddl_index_take_method(lexer);
+}
+
+static void parse_column(struct sql_lexer *lexer, struct ddl *ddl, struct draft *draft)
+{
+    const uint32_t index = ddl->schema.column_count;
+    struct column_form form = {0};
+
+    if (ddl_column_parse(lexer, ddl, &form) != 0)
+        return;
+    draft->forms[index] = form;
+    draft->has_mysql_clause |= form.is_mysql;
+    if (form.is_primary) {
+        check_one_primary(lexer, draft);
+        draft->primary.count = 1;
+        draft->primary.columns[0] = index;
+    }
+}
+
+static void parse_element(struct sql_lexer *lexer, struct ddl *ddl, struct draft *draft)
+{
+    const bool is_doris_index = sql_lexer_is(lexer, "INDEX");
+    const enum constraint constraint = ddl_mysql_take_constraint(lexer, ddl);
+
+    draft->has_mysql_clause |= constraint != CONSTRAINT_NONE && !is_doris_index;
+    if (constraint == CONSTRAINT_NONE)
+        parse_column(lexer, ddl, draft);
+    else if (constraint == CONSTRAINT_PRIMARY)
+        parse_primary(lexer, ddl, draft);
+    else if (constraint != CONSTRAINT_IGNORED)
+        ddl_mysql_parse_index(lexer, ddl, constraint == CONSTRAINT_UNIQUE);
+}
+
+static void parse_engine(struct sql_lexer *lexer, struct draft *draft)
+{
+    char engine[NAME_BYTES];
+
+    sql_lexer_take(lexer, "=");
+    if (sql_lexer_name(lexer, "an engine name", engine, sizeof engine) != 0)
+        return;
+    if (strcasecmp(engine, "OLAP") == 0)
+        draft->has_doris_clause = true;
+    else if (ddl_mysql_is_engine(engine))
+        draft->has_mysql_clause = true;
+    else
+        sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "ENGINE=%s is not supported; use OLAP", engine);
+}
+
+static bool take_mysql_clause(struct sql_lexer *lexer, struct ddl *ddl, struct draft *draft)
+{
+    if (sql_lexer_take(lexer, "AUTO_INCREMENT")) {
+        sql_lexer_take(lexer, "=");
+        sql_lexer_uint(lexer, "the first value", INT64_MAX, &draft->auto_start);
+        draft->has_auto_start = true;
+    } else if (!ddl_mysql_take_option(lexer, ddl)) {
+        return false;
+    }
+    draft->has_mysql_clause = true;
+    sql_lexer_take(lexer, ",");
+    return true;
+}
+
+static int parse_clause(struct sql_lexer *lexer, struct ddl *ddl, struct draft *draft)
 {
     static const char *const unsupported[] = {"PRIMARY KEY", "AS SELECT", NULL};
     struct schema *schema = &ddl->schema;
@@ -273,16 +325,13 @@ static int parse_clause(struct sql_lexer *lexer, struct ddl *ddl)
         (sql_lexer_is(lexer, "DISTRIBUTED") && ddl->has_distribution))
         return sql_lexer_fail_at(lexer, TG_SYNTAX, "%s conflicts with an earlier clause",
                                  lexer->token.text);
-    if (ddl_tuning_take_clause(lexer, ddl))
+    draft->has_doris_clause |=
+        is_key_clause || sql_lexer_is(lexer, "DISTRIBUTED") || sql_lexer_is(lexer, "PROPERTIES");
+    if (ddl_tuning_take_clause(lexer, ddl) || take_mysql_clause(lexer, ddl, draft))
         return lexer->err;
     if (sql_lexer_take(lexer, "ENGINE")) {
-        char engine[NAME_BYTES];
-
-        sql_lexer_take(lexer, "=");
-        if (sql_lexer_name(lexer, "an engine name", engine, sizeof engine) == 0 &&
-            strcasecmp(engine, "OLAP") != 0)
-            sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "ENGINE=%s is not supported; use OLAP",
-                              engine);
+        parse_engine(lexer, draft);
+        sql_lexer_take(lexer, ",");
         return lexer->err;
     }
     if (is_key_clause) {
@@ -290,18 +339,107 @@ static int parse_clause(struct sql_lexer *lexer, struct ddl *ddl)
                             : sql_lexer_is(lexer, "AGGREGATE") ? KEY_AGGREGATE
                                                                : KEY_DUPLICATE;
         sql_lexer_step(lexer);
-        return parse_key_clause(lexer, schema);
+        sql_lexer_expect(lexer, "KEY");
+        sql_lexer_expect(lexer, "(");
+        for (bool more = !sql_lexer_is(lexer, ")"); more; more = sql_lexer_take(lexer, ","))
+            ddl_column_parse_name(lexer, schema, draft->key.columns, &draft->key.count,
+                                  COLUMNS_MAX);
+        return sql_lexer_expect(lexer, ")");
     }
     if (sql_lexer_is(lexer, "PARTITION") || sql_lexer_is(lexer, "AUTO"))
         return ddl_partition_parse_clause(lexer, ddl);
-    if (sql_lexer_take(lexer, "COMMENT"))
+    if (sql_lexer_take(lexer, "COMMENT")) {
+        sql_lexer_take(lexer, "=");
         return sql_lexer_string(lexer, "a comment in quotes", &ddl->comment);
+    }
     if (sql_lexer_take(lexer, "DISTRIBUTED"))
         return ddl_table_parse_distribution(lexer, ddl);
     if (sql_lexer_take(lexer, "PROPERTIES"))
         return ddl_table_parse_properties(lexer, ddl);
     return sql_lexer_fail(lexer,
                           "KEY, COMMENT, PARTITION BY, DISTRIBUTED BY, PROPERTIES or the end");
+}
+
+static bool has_column(const struct ddl_key *key, uint32_t index)
+{
+    for (uint32_t i = 0; i < key->count; i++)
+        if (key->columns[i] == index)
+            return true;
+    return false;
+}
+
+static void apply_mysql_clauses(struct schema *schema, struct draft *draft)
+{
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        struct schema_column *column = &schema->columns[i];
+
+        if (draft->has_auto_start && column->default_kind == DEFAULT_AUTO_INCREMENT)
+            column->auto_start = MAX(draft->auto_start, 1);
+        if (draft->has_mysql_clause && !draft->has_doris_clause) {
+            ddl_mysql_widen(column, &draft->forms[i]);
+        } else if (!draft->forms[i].is_marked) {
+            free(column->mysql_type);
+            column->mysql_type = NULL;
+        }
+    }
+}
+
+/* SHOW CREATE TABLE has both PRIMARY KEY and a key clause, and then only the latter counts. */
+static void apply_primary(struct sql_lexer *lexer, struct ddl *ddl, struct draft *draft)
+{
+    const struct ddl_key *primary = &draft->primary;
+    struct schema *schema = &ddl->schema;
+
+    if (schema->key_model == 0) {
+        schema->key_model = KEY_UNIQUE;
+        schema->merge_on_write |= !draft->has_doris_clause; /* for ON DUPLICATE KEY UPDATE */
+        draft->key = *primary;
+        for (uint32_t i = 0; i < primary->count; i++)
+            schema->columns[primary->columns[i]].nullable = false;
+        ddl_warn(
+            ddl,
+            "PRIMARY KEY makes a UNIQUE table: a repeated key replaces the row, without an error.");
+    } else if (schema->key_model == KEY_DUPLICATE || draft->key.count != primary->count ||
+               memcmp(draft->key.columns, primary->columns, primary->count * sizeof(uint32_t)) !=
+                   0) {
+        sql_lexer_fail_at(lexer, TG_INVALID,
+                          "PRIMARY KEY conflicts with the key clause; remove one");
+    }
+}
+
+static int resolve_key(struct sql_lexer *lexer, struct ddl *ddl, struct draft *draft)
+{
+    struct schema *schema = &ddl->schema;
+    struct tg_errmsg reason = {{0}};
+    int err = 0;
+
+    if (draft->primary.count > 0)
+        apply_primary(lexer, ddl, draft);
+    if (schema->key_model == 0 && ddl_column_infer_aggregate(schema))
+        return lexer->err;
+    if (schema->key_model == 0) {
+        schema->key_model = KEY_DUPLICATE;
+        if (schema->key_count > 0) /* columns marked KEY */
+            return lexer->err;
+        err = ddl_key_choose(ddl, &draft->key, &reason);
+    } else if (draft->key.count == 0) {
+        err = ddl_key_hide(ddl, &draft->key, &reason);
+    }
+    if (err != 0)
+        return sql_lexer_fail_at(lexer, err, "%s", reason.text);
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        if (schema->columns[i].is_key && !has_column(&draft->key, i))
+            return sql_lexer_fail_at(lexer, TG_INVALID,
+                                     "column '%s' is marked KEY but is not in the key clause",
+                                     schema->columns[i].name);
+    ddl_key_apply(ddl, &draft->key);
+    return lexer->err;
+}
+
+static int parse_like(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->kind = DDL_CREATE_TABLE_LIKE;
+    return ddl_parse_table_name(lexer, ddl->source_db, ddl->source_table);
 }
 
 /* Without HASH, rows are distributed randomly, unless equal keys must meet in one tablet. */
@@ -331,23 +469,25 @@ int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
 {
     struct schema *schema = &ddl->schema;
     struct tg_errmsg reason = {{0}};
+    struct draft draft = {0};
 
-    sql_lexer_reject(lexer, "CREATE TABLE", (const char *const[]){"LIKE", "AS SELECT", NULL});
+    if (sql_lexer_take(lexer, "LIKE"))
+        return parse_like(lexer, ddl);
+    sql_lexer_reject(lexer, "CREATE TABLE", (const char *const[]){"AS SELECT", NULL});
     sql_lexer_expect(lexer, "(");
-    do {
-        if (!sql_lexer_take(lexer, "INDEX"))
-            ddl_column_parse(lexer, schema);
-        else if (ddl_index_parse_name(lexer, ddl) == 0)
-            ddl_index_parse_definition(lexer, ddl);
-    } while (sql_lexer_take(lexer, ",") && !sql_lexer_is(lexer, ")"));
+    do
+        parse_element(lexer, ddl, &draft);
+    while (sql_lexer_take(lexer, ",") && !sql_lexer_is(lexer, ")"));
     sql_lexer_expect(lexer, ")");
     while (lexer->err == 0 && lexer->token.kind != SQL_END && !sql_lexer_is(lexer, ";"))
-        parse_clause(lexer, ddl);
+        parse_clause(lexer, ddl, &draft);
+    if (schema->column_count == 0)
+        sql_lexer_fail_at(lexer, TG_INVALID, "the table has no columns");
     if (lexer->err != 0)
         return lexer->err;
-    if (schema->key_model == 0 && !ddl_column_infer_aggregate(schema))
-        default_keys(schema);
-    if (ddl_column_resolve_rules(lexer, schema, ddl->sequence_column) != 0)
+    apply_mysql_clauses(schema, &draft);
+    if (resolve_key(lexer, ddl, &draft) != 0 ||
+        ddl_column_resolve_rules(lexer, schema, ddl->sequence_column) != 0)
         return lexer->err;
     if (schema_validate(schema, &reason) != 0 ||
         row_ttl_apply(&ddl->change.ttl, schema, &reason) != 0 ||

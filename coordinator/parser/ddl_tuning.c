@@ -15,18 +15,11 @@ static int compare_entries(const void *a, const void *b)
     return strcmp(a, b);
 }
 
-void ddl_no_effect(struct ddl *ddl, const char *format, ...)
+static void add_entry(struct ddl *ddl, const char *entry)
 {
     struct buf *list = &ddl->no_effect;
-    char entry[ENTRY_BYTES];
-    va_list args;
 
-    if (list->len >= LIST_BYTES_MAX)
-        return;
-    va_start(args, format);
-    vsnprintf(entry, sizeof entry, format, args);
-    va_end(args);
-    if (tfind(entry, &ddl->no_effect_set, compare_entries) != NULL)
+    if (list->len >= LIST_BYTES_MAX || tfind(entry, &ddl->no_effect_set, compare_entries) != NULL)
         return;
     char *copy = strdup(entry);
     if (copy == NULL || tsearch(copy, &ddl->no_effect_set, compare_entries) == NULL) {
@@ -34,6 +27,28 @@ void ddl_no_effect(struct ddl *ddl, const char *format, ...)
         list->err = TG_NOMEM;
     }
     buf_append(list, entry, strlen(entry) + 1);
+}
+
+void ddl_no_effect(struct ddl *ddl, const char *format, ...)
+{
+    char entry[ENTRY_BYTES];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(entry, sizeof entry, format, args);
+    va_end(args);
+    add_entry(ddl, entry);
+}
+
+void ddl_warn(struct ddl *ddl, const char *format, ...)
+{
+    char entry[ENTRY_BYTES + NAME_BYTES];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(entry, sizeof entry, format, args);
+    va_end(args);
+    add_entry(ddl, entry);
 }
 
 bool ddl_tuning_is_property(const char *name)

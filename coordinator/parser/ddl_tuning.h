@@ -10,6 +10,9 @@
 /* Adds an entry to ddl->no_effect, unless it is already there or the list is full. */
 void ddl_no_effect(struct ddl *ddl, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
+/* The same for a warning that is a whole sentence. Its period tells clients to show it as it is. */
+void ddl_warn(struct ddl *ddl, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
 bool ddl_tuning_is_property(const char *name);
 /* Consumes PROPERTIES (...) if it starts here, and lists its names unless `ddl` is NULL. */
 void ddl_tuning_list_properties(struct sql_lexer *lexer, struct ddl *ddl);

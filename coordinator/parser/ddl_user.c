@@ -25,18 +25,50 @@ int ddl_parse_user_name(struct sql_lexer *lexer, char name[NAME_BYTES])
     return lexer->err;
 }
 
-static int parse_password(struct sql_lexer *lexer, bool is_hash, struct password_hash *hash)
+/* A salted hash is too slow to compute here; see query_change_user. */
+static int parse_password(struct sql_lexer *lexer, bool is_hash, struct ddl *ddl)
 {
     const struct sql_token *token = &lexer->token;
 
     if (token->kind != SQL_STRING || token->len > PASSWORD_LENGTH_MAX)
         return sql_lexer_fail(lexer, "a quoted password of at most 255 bytes");
-    if (!is_hash)
-        *hash = password_hash_of(token->text);
-    else if (!password_hash_parse(token->text, hash))
+    if (!is_hash) {
+        memcpy(ddl->password, token->text, token->len + 1);
+        ddl->user.password = password_hash_of(token->text);
+    } else if (ddl->plugin != DDL_PLUGIN_NATIVE && password_salted_is_valid(token->text)) {
+        memcpy(ddl->user.salted, token->text, token->len + 1);
+        ddl->plugin = DDL_PLUGIN_SALTED;
+    } else if (ddl->plugin == DDL_PLUGIN_SALTED) {
+        return sql_lexer_fail(lexer, "a password hash that starts with $pbkdf2-sha256$");
+    } else if (!password_hash_parse(token->text, &ddl->user.password)) {
         return sql_lexer_fail(lexer, "a password hash: '*' and 40 hexadecimal digits");
+    }
     sql_lexer_step(lexer);
     return lexer->err;
+}
+
+/* PASSWORD('password') | 'hash' */
+static int parse_password_or_hash(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    if (!sql_lexer_take(lexer, "PASSWORD"))
+        return parse_password(lexer, true, ddl);
+    sql_lexer_expect(lexer, "(");
+    parse_password(lexer, false, ddl);
+    return sql_lexer_expect(lexer, ")");
+}
+
+static void parse_plugin(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    if (lexer->token.kind != SQL_END && strcasecmp(lexer->token.text, PASSWORD_PLUGIN_NATIVE) == 0)
+        ddl->plugin = DDL_PLUGIN_NATIVE;
+    else if (lexer->token.kind != SQL_END &&
+             strcasecmp(lexer->token.text, PASSWORD_PLUGIN_SALTED) == 0)
+        ddl->plugin = DDL_PLUGIN_SALTED;
+    else
+        sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                          "the plugin is not supported; use " PASSWORD_PLUGIN_SALTED
+                          " or " PASSWORD_PLUGIN_NATIVE);
+    sql_lexer_step(lexer);
 }
 
 static uint32_t parse_privilege(struct sql_lexer *lexer, enum user_action action)
@@ -98,9 +130,15 @@ int ddl_user_parse(struct sql_lexer *lexer, enum user_action action, struct ddl 
     change->if_exists = ddl_take_if_exists(lexer, action == USER_CREATE);
     if (ddl_parse_user_name(lexer, change->name) != 0 || action == USER_DROP)
         return lexer->err;
-    if (!sql_lexer_take(lexer, "IDENTIFIED") || !sql_lexer_take(lexer, "BY"))
+    const bool is_identified = sql_lexer_take(lexer, "IDENTIFIED");
+    if (is_identified && (sql_lexer_take(lexer, "WITH") || sql_lexer_take(lexer, "VIA"))) {
+        parse_plugin(lexer, ddl);
+        if (sql_lexer_take(lexer, "AS") || sql_lexer_take(lexer, "USING"))
+            return parse_password_or_hash(lexer, ddl);
+    }
+    if (!is_identified || !sql_lexer_take(lexer, "BY"))
         return sql_lexer_fail(lexer, "IDENTIFIED BY 'password'");
-    return parse_password(lexer, sql_lexer_take(lexer, "PASSWORD"), &change->password);
+    return parse_password(lexer, sql_lexer_take(lexer, "PASSWORD"), ddl);
 }
 
 /* [FOR user] = PASSWORD('password') | 'hash' */
@@ -112,11 +150,18 @@ int ddl_user_parse_set_password(struct sql_lexer *lexer, struct ddl *ddl)
     if (sql_lexer_take(lexer, "FOR"))
         ddl_parse_user_name(lexer, ddl->user.name);
     sql_lexer_expect(lexer, "=");
-    if (!sql_lexer_take(lexer, "PASSWORD"))
-        return parse_password(lexer, true, &ddl->user.password);
-    sql_lexer_expect(lexer, "(");
-    parse_password(lexer, false, &ddl->user.password);
-    return sql_lexer_expect(lexer, ")");
+    return parse_password_or_hash(lexer, ddl);
+}
+
+int ddl_user_parse_show_create(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->kind = DDL_SHOW_GRANTS;
+    ddl->shows_create_user = true;
+    if (sql_lexer_take(lexer, "CURRENT_USER"))
+        return sql_lexer_take(lexer, "(") ? sql_lexer_expect(lexer, ")") : lexer->err;
+    return lexer->token.kind == SQL_END || sql_lexer_is(lexer, ";")
+               ? lexer->err
+               : ddl_parse_user_name(lexer, ddl->user.name);
 }
 
 /* ALL GRANTS | GRANTS [FOR user] */

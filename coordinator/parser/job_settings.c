@@ -8,11 +8,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/expr/civil_time.h"
 #include "common/proto/txn_2pc_response.h"
 #include "common/source/broker_settings.h"
 #include "common/source/kafka_settings.h"
 #include "common/types/time_zone.h"
+
+enum { FILE_ROWS_MAX = 100000000 };
 
 enum { ITEM_BYTES = 32, DAY_SECONDS = 24 * 3600 };
 
@@ -23,19 +26,16 @@ enum { ITEM_BYTES = 32, DAY_SECONDS = 24 * 3600 };
     "format timezone jsonpaths json_root enclose escape unique_key_update_mode "            \
     "partial_update_new_key_behavior exec_mem_limit send_batch_parallelism workload_group " \
     "priority"
+#define STORE_PROPERTIES \
+    "s3.endpoint s3.region s3.access_key s3.secret_key s3.session_token use_path_style ssl.ca.pem"
 #define FILE_HEADERS "skip_lines compress_type line_delimiter column_separator"
 #define FILE_FORMATS \
-    "csv csv_with_names csv_with_names_and_types json arrow mysql_text postgres_text"
+    "csv csv_with_names csv_with_names_and_types json arrow parquet mysql_text postgres_text"
 
 /* The list is separated by spaces. */
 static bool is_in(const char *word, const char *list)
 {
-    for (size_t len; *list != '\0'; list += len + (list[len] == ' ')) {
-        len = strcspn(list, " ");
-        if (strlen(word) == len && strncasecmp(word, list, len) == 0)
-            return true;
-    }
-    return false;
+    return ascii_list_has(list, ' ', slice_str(word));
 }
 
 bool job_property_is_header(enum load_job_kind kind, const char *name)
@@ -46,11 +46,7 @@ bool job_property_is_header(enum load_job_kind kind, const char *name)
 static int parse_number(const char *name, const char *text, uint64_t min, uint64_t max,
                         uint64_t *value, struct tg_errmsg *msg)
 {
-    char *end;
-
-    errno = 0;
-    *value = strtoull(text, &end, 10);
-    if (*text < '0' || *text > '9' || *end != '\0' || errno != 0 || *value < min || *value > max)
+    if (!ascii_parse_uint(text, min, max, value))
         return tg_fail(msg, TG_INVALID,
                        "'%s' must be a number from %" PRIu64 " to %" PRIu64 ", not '%.64s'", name,
                        min, max, text);
@@ -84,6 +80,29 @@ static int set_ratio(const struct ddl *ddl, const char *text, struct job_limits 
     return 0;
 }
 
+/* All others describe the object store. */
+static int set_export_property(const struct named_text *property, struct load_job *job,
+                               struct tg_errmsg *msg)
+{
+    if (strcmp(property->name, "keep_dropped_partitions") == 0) {
+        job->lake.keep_dropped_partitions = is_in(property->value, "true");
+        return is_in(property->value, "true false")
+                   ? 0
+                   : tg_fail(msg, TG_INVALID, "'%s' must be true or false", property->name);
+    }
+    if (strcmp(property->name, "skip_to_version") == 0) { /* only a round reads it */
+        uint64_t version;
+        const int err = parse_number(property->name, property->value, 0, INT64_MAX, &version, msg);
+
+        return err != 0 ? err : set(&job->targets[0].headers, property, msg);
+    }
+    if (export_is_to_folder(job) || !is_in(property->name, STORE_PROPERTIES))
+        return tg_fail(msg, TG_INVALID,
+                       "unknown property '%s' for an export to %s; see docs/guide/export.md",
+                       property->name, export_is_to_folder(job) ? "a folder" : "S3");
+    return set(&job->source, property, msg);
+}
+
 static int set_property(const struct ddl *ddl, const struct named_text *property,
                         struct load_job *job, struct tg_errmsg *msg)
 {
@@ -97,6 +116,9 @@ static int set_property(const struct ddl *ddl, const struct named_text *property
         {ROUTINE_LOAD, "max_batch_rows", 1, UINT32_MAX, &job->limits.batch_rows},
         {ROUTINE_LOAD, "max_batch_size", 1, UINT64_C(10) << 30, &job->limits.batch_bytes},
         {ROUTINE_LOAD, "max_error_number", 0, INT64_MAX, &job->limits.error_rows},
+        {EXPORT_JOB, "interval", 1, DAY_SECONDS, &job->limits.batch_seconds},
+        {EXPORT_JOB, "keep_seconds", 0, UINT32_MAX, &job->lake.keep_seconds},
+        {EXPORT_JOB, "file_rows", 1, FILE_ROWS_MAX, &job->lake.file_rows},
         {BROKER_LOAD, "load_parallelism", 1, INT32_MAX, &job->limits.tasks},
         {BROKER_LOAD, "timeout", 1, 3 * DAY_SECONDS, &job->limits.timeout_seconds}};
     const char *name = property->name;
@@ -106,6 +128,8 @@ static int set_property(const struct ddl *ddl, const struct named_text *property
         if (numbers[i].kind == job->kind && strcmp(numbers[i].name, name) == 0)
             return parse_number(name, property->value, numbers[i].min, numbers[i].max,
                                 numbers[i].value, msg);
+    if (job->kind == EXPORT_JOB)
+        return set_export_property(property, job, msg);
     if (strcmp(name, "max_filter_ratio") == 0)
         return set_ratio(ddl, property->value, &job->limits, msg);
     if (strcmp(name, "timezone") == 0 && property->value[0] == '\0')
@@ -284,7 +308,8 @@ int job_settings_apply(const struct ddl *ddl, struct load_job *job, struct tg_er
                           .batch_rows = 20000000,
                           .batch_bytes = 1 << 30,
                           .error_ratio = JOB_RATIO_ONE},
-        [BROKER_LOAD] = {.error_rows = UINT64_MAX, .timeout_seconds = 4 * 3600}};
+        [BROKER_LOAD] = {.error_rows = UINT64_MAX, .timeout_seconds = 4 * 3600},
+        [EXPORT_JOB] = {.batch_seconds = 60}};
     const struct properties *clauses = &ddl->job.targets[0].headers;
     const struct properties *source = &ddl->source_properties;
     int err = 0;
@@ -292,6 +317,10 @@ int job_settings_apply(const struct ddl *ddl, struct load_job *job, struct tg_er
     if (ddl->kind == DDL_CREATE_JOB) {
         job->limits = defaults[job->kind];
         job->start.offset = JOB_OFFSET_END;
+    }
+    if (ddl->kind == DDL_CREATE_JOB && job->kind == EXPORT_JOB) {
+        job->lake.keep_seconds = DAY_SECONDS;
+        job->lake.file_rows = 1000000;
     }
     for (uint32_t i = 0; err == 0 && ddl->kind == DDL_ALTER_JOB && i < clauses->count; i++)
         err = set(&job->targets[0].headers, &clauses->list[i], msg);
@@ -320,6 +349,11 @@ static bool is_well_formed(const struct load_job *job)
     const struct job_limits *limits = &job->limits;
     bool is_valid = txn_label_is_valid(job->name) && limits->error_ratio <= JOB_RATIO_ONE;
 
+    if (job->kind == EXPORT_JOB)
+        return is_valid && job->target_count == 1 && job->cursor_count == 0 &&
+               limits->batch_seconds > 0 && limits->batch_seconds <= DAY_SECONDS &&
+               job->lake.keep_seconds <= UINT32_MAX && job->lake.file_rows > 0 &&
+               job->lake.file_rows <= FILE_ROWS_MAX;
     if (job->kind == BROKER_LOAD) {
         for (uint32_t i = 0; i < job->target_count; i++)
             is_valid = is_valid && job->targets[i].path_count > 0;

@@ -68,7 +68,9 @@ static void parse_value(struct sql_lexer *lexer, const struct op_parameter *p, s
 static void parse_optional(struct sql_lexer *lexer, const struct op_parameter *p,
                            struct op_args *args)
 {
-    if (p->keyword != NULL ? sql_lexer_take(lexer, p->keyword) : lexer->token.kind == SQL_NUMBER)
+    if (are_keywords(p->keyword, "IF NOT EXISTS") ? ddl_take_if_exists(lexer, true)
+        : p->keyword != NULL                      ? sql_lexer_take(lexer, p->keyword)
+                                                  : lexer->token.kind == SQL_NUMBER)
         parse_value(lexer, p, args);
 }
 
@@ -83,7 +85,7 @@ static void parse_pattern(struct sql_lexer *lexer, const char *pattern, char db[
         if (strcmp(word, "{table}") == 0)
             ddl_parse_table_name(lexer, db, table);
         else if (strcmp(word, "{db}") == 0)
-            sql_lexer_name(lexer, "a database name", db, NAME_BYTES);
+            ddl_parse_database_name(lexer, db);
         else if (word[0] == '{')
             parse_value(lexer, op_parameter(args->op, slice_of(pattern + 1, len - 2)), args);
         else if (strcmp(word, "[WHERE]") == 0)

@@ -1,15 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of leading keywords, and the parsers of SET, USE, KILL, transaction control, and SHOW
- * PROCESSLIST, VARIABLES and WARNINGS. */
+/* The table of leading keywords, and the parsers of SET, DO, USE, SWITCH, FLUSH, KILL, and SHOW
+ * PROCESSLIST, VARIABLES, STATUS and WARNINGS. */
 #include "coordinator/parser/session_statement.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
+#include <sys/param.h>
 
-#include "common/expr/sql_lexer.h"
+#include "common/expr/sql_parse.h"
 #include "coordinator/parser/ddl_user.h"
 #include "coordinator/parser/op_statement.h"
 #include "coordinator/parser/variables.h"
+
+enum { LEADING_BYTES = 64 * 1024 /* in which a long statement must show its kind */ };
 
 /* ---- SET ---- */
 
@@ -18,19 +23,14 @@ static bool at_end(const struct sql_lexer *lexer)
     return lexer->token.kind == SQL_END || sql_lexer_is(lexer, ";");
 }
 
-/* The value is an expression, or a word if `quote` is set. */
-struct value {
-    struct slice text;
-    bool quote;
-};
-
-static struct value word(const char *text)
+/* A value that needs no escaping between quotes. */
+static struct slice word(const char *text)
 {
-    return (struct value){slice_str(text), true};
+    return slice_str(text);
 }
 
-static void assign(struct sql_lexer *lexer, struct session_statement *out, const char *name,
-                   struct value value)
+/* Starts the next column of the SELECT. */
+static void add_name(struct sql_lexer *lexer, struct session_statement *out, const char *name)
 {
     if (out->name_count == SESSION_ASSIGNMENTS_MAX)
         sql_lexer_fail_at(lexer, TG_INVALID, "SET has more than %d assignments; split it",
@@ -38,69 +38,113 @@ static void assign(struct sql_lexer *lexer, struct session_statement *out, const
     if (lexer->err != 0)
         return;
     buf_append_str(&out->select, out->name_count == 0 ? "SELECT " : ", ");
-    buf_append_str(&out->select, value.quote ? "'" : "(");
-    buf_append(&out->select, value.text.data, value.text.len);
-    buf_append_str(&out->select, value.quote ? "'" : ")");
     snprintf(out->names[out->name_count++], NAME_BYTES, "%s", name);
 }
 
-/* As in MySQL, a single word such as ON or utf8 stands for itself. */
-static struct value parse_value(struct sql_lexer *lexer, const char *name)
+static void assign(struct sql_lexer *lexer, struct session_statement *out, const char *name,
+                   struct slice value)
 {
-    struct sql_token first = lexer->token;
-    bool is_word = first.kind == SQL_WORD && !sql_lexer_is(lexer, "NULL");
-    size_t len = 0;
+    add_name(lexer, out, name);
+    buf_printf(&out->select, "'%.*s'", (int)value.len, (const char *)value.data);
+}
+
+/* Consumes a token and appends it without the comments around it, which may be halves of versioned ones. */
+static void copy_token(struct sql_lexer *lexer, struct buf *out)
+{
+    const char *end = lexer->token.at + lexer->token.raw_len;
+
+    buf_append(out, lexer->token.at, lexer->token.raw_len);
+    lexer->token.has_nul = false;
+    sql_lexer_step(lexer);
+    if (lexer->token.at != end)
+        buf_append_u8(out, ' ');
+}
+
+/* Up to the comma or parenthesis that ends it. */
+static void copy_expression(struct sql_lexer *lexer, struct buf *out)
+{
     int depth = 0;
 
-    if (sql_lexer_take(lexer, "DEFAULT"))
-        return word(variables_default(name));
-    while (lexer->err == 0 && !at_end(lexer)) {
-        if (depth == 0 && (sql_lexer_is(lexer, ",") || sql_lexer_is(lexer, ")") ||
-                           sql_lexer_is(lexer, "COLLATE")))
-            break;
+    while (lexer->err == 0 && !at_end(lexer) &&
+           (depth > 0 || !(sql_lexer_is(lexer, ",") || sql_lexer_is(lexer, ")")))) {
         depth += sql_lexer_is(lexer, "(") - sql_lexer_is(lexer, ")");
-        len = (size_t)(lexer->token.at - first.at) + lexer->token.raw_len;
-        sql_lexer_step(lexer);
+        copy_token(lexer, out);
     }
-    if (len == 0)
+    if (out->len == 0)
         sql_lexer_fail(lexer, "a value");
-    return (struct value){slice_of(first.at, len), is_word && len == first.raw_len};
 }
 
-static void parse_names(struct sql_lexer *lexer, struct session_statement *out)
+/* As in MySQL, a single word such as ON or utf8 stands for itself, except for a user variable. */
+static void parse_value(struct sql_lexer *lexer, struct session_statement *out, const char *name)
 {
-    struct value charset = parse_value(lexer, "character_set_client");
+    const bool is_system = variables_default(name) != NULL;
+    const struct sql_token first = lexer->token;
+    const bool is_word = is_system && first.kind == SQL_WORD && !sql_lexer_is(lexer, "NULL");
+    struct buf value = BUF_INIT;
 
-    assign(lexer, out, "character_set_client", charset);
-    assign(lexer, out, "character_set_connection", charset);
-    assign(lexer, out, "character_set_results", charset);
-    if (sql_lexer_take(lexer, "COLLATE"))
-        assign(lexer, out, "collation_connection", parse_value(lexer, "collation_connection"));
-}
-
-/* ISOLATION LEVEL level | READ ONLY | READ WRITE */
-static void parse_characteristic(struct sql_lexer *lexer, struct session_statement *out,
-                                 bool for_session)
-{
-    if (sql_lexer_take(lexer, "ISOLATION")) {
-        sql_lexer_expect(lexer, "LEVEL");
-        sql_lexer_reject(lexer, "the isolation level",
-                         (const char *const[]){"REPEATABLE READ", "SERIALIZABLE", NULL});
-        sql_lexer_expect(lexer, "READ");
-        if (!sql_lexer_take(lexer, "UNCOMMITTED"))
-            sql_lexer_expect(lexer, "COMMITTED");
-        assign(lexer, out, "transaction_isolation", word("READ-COMMITTED"));
+    if (is_system && sql_lexer_take(lexer, "DEFAULT")) {
+        assign(lexer, out, name, word(variables_default(name)));
         return;
     }
-    sql_lexer_expect(lexer, "READ");
-    if (!for_session)
-        sql_lexer_fail_at(
-            lexer, TG_UNSUPPORTED,
-            "the access mode of one transaction cannot be set; use SET SESSION TRANSACTION");
-    bool read_only = sql_lexer_take(lexer, "ONLY");
-    if (!read_only)
-        sql_lexer_expect(lexer, "WRITE");
-    assign(lexer, out, "transaction_read_only", word(read_only ? "ON" : "OFF"));
+    copy_expression(lexer, &value);
+    if (value.err != 0)
+        sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
+    if (is_word && value.len <= first.raw_len + 1) {
+        assign(lexer, out, name, slice_of(first.at, first.raw_len));
+    } else {
+        add_name(lexer, out, name);
+        buf_append_u8(&out->select, '(');
+        buf_append(&out->select, value.data, value.len);
+        buf_append_u8(&out->select, ')');
+    }
+    buf_close(&value);
+}
+
+/* The name of a character set or collation, in lower case. */
+static void parse_charset(struct sql_lexer *lexer, const char *variable, char name[NAME_BYTES])
+{
+    if (sql_lexer_take(lexer, "DEFAULT"))
+        snprintf(name, NAME_BYTES, "%s", variables_default(variable));
+    else if (lexer->token.kind == SQL_STRING)
+        ddl_parse_string(lexer, name, NAME_BYTES);
+    else
+        sql_lexer_name(lexer, "a character set or collation", name, NAME_BYTES);
+    for (char *c = name; *c != '\0'; c++) /* it goes between quotes */
+        *c = isalnum((unsigned char)*c) || *c == '_' ? (char)tolower((unsigned char)*c) : '?';
+}
+
+/* NAMES charset [COLLATE collation] | CHARACTER SET charset */
+static void parse_names(struct sql_lexer *lexer, struct session_statement *out)
+{
+    char charset[NAME_BYTES] = "", collation[NAME_BYTES] = "utf8mb4_bin";
+
+    parse_charset(lexer, "character_set_client", charset);
+    if (sql_lexer_take(lexer, "COLLATE"))
+        parse_charset(lexer, "collation_connection", collation);
+    assign(lexer, out, "character_set_client", word(charset));
+    assign(lexer, out, "character_set_results", word(charset));
+    assign(lexer, out, "character_set_connection",
+           word(strcmp(charset, "binary") != 0 ? charset : "utf8mb4"));
+    assign(lexer, out, "collation_connection", word(collation));
+}
+
+static void parse_characteristics(struct sql_lexer *lexer, struct session_statement *out,
+                                  bool for_session)
+{
+    struct transaction_mode *mode = &out->transaction.mode;
+
+    if (out->name_count > 0)
+        sql_lexer_fail_at(lexer, TG_SYNTAX, "SET TRANSACTION must be a statement of its own");
+    transaction_mode_parse(lexer, mode);
+    if (!for_session) {
+        out->kind = STATEMENT_TRANSACTION;
+        out->transaction.verb = TRANSACTION_SET_NEXT;
+        return;
+    }
+    if (mode->isolation != NULL)
+        assign(lexer, out, "transaction_isolation", word(mode->isolation));
+    if (mode->read_only != NULL)
+        assign(lexer, out, "transaction_read_only", word(mode->read_only));
 }
 
 static bool take_session(struct sql_lexer *lexer)
@@ -108,13 +152,26 @@ static bool take_session(struct sql_lexer *lexer)
     return sql_lexer_take(lexer, "SESSION") || sql_lexer_take(lexer, "LOCAL");
 }
 
-/* [@@[SESSION.]]name [:]= value */
+/* [:]= value */
+static void parse_assignment(struct sql_lexer *lexer, struct session_statement *out,
+                             const char *name)
+{
+    sql_lexer_take(lexer, ":");
+    sql_lexer_expect(lexer, "=");
+    parse_value(lexer, out, name);
+}
+
+/* {@name | [@@[SESSION.]]name} [:]= value */
 static void parse_variable(struct sql_lexer *lexer, struct session_statement *out)
 {
     char name[NAME_BYTES];
 
-    if (sql_lexer_take(lexer, "@") && !sql_lexer_take(lexer, "@"))
-        sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "user variables are not supported");
+    if (sql_lexer_take(lexer, "@") && !sql_lexer_take(lexer, "@")) {
+        sql_user_variable_name(lexer, name, sizeof name);
+        sql_lexer_step(lexer);
+        parse_assignment(lexer, out, name);
+        return;
+    }
     if (sql_lexer_is(lexer, "GLOBAL")) {
         if (out->name_count > 0)
             sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "SET GLOBAL must be a statement of its own");
@@ -122,7 +179,7 @@ static void parse_variable(struct sql_lexer *lexer, struct session_statement *ou
             out->kind = STATEMENT_DDL; /* for the leader */
         return;
     }
-    sql_lexer_reject(lexer, "SET", (const char *const[]){"PERSIST", NULL});
+    sql_lexer_reject(lexer, "SET", (const char *const[]){"PERSIST", "STATEMENT", "ROLE", NULL});
     if (take_session(lexer))
         sql_lexer_expect(lexer, ".");
     if (sql_lexer_name(lexer, "a variable", name, sizeof name) != 0)
@@ -131,9 +188,15 @@ static void parse_variable(struct sql_lexer *lexer, struct session_statement *ou
         sql_lexer_fail_at(lexer, TG_INVALID, "unknown variable '%s'; see SHOW VARIABLES", name);
         return;
     }
-    sql_lexer_take(lexer, ":");
-    sql_lexer_expect(lexer, "=");
-    assign(lexer, out, name, parse_value(lexer, name));
+    parse_assignment(lexer, out, name);
+}
+
+/* These statements are parsed on the event loop. */
+static void check_length(struct sql_lexer *lexer)
+{
+    if (lexer->len > SESSION_SET_BYTES_MAX)
+        sql_lexer_fail_at(lexer, TG_INVALID, "the statement is longer than %d bytes",
+                          SESSION_SET_BYTES_MAX);
 }
 
 static void parse_set(struct sql_lexer *lexer, struct session_statement *out)
@@ -142,15 +205,12 @@ static void parse_set(struct sql_lexer *lexer, struct session_statement *out)
         out->kind = STATEMENT_DDL;
         return;
     }
-    if (lexer->len > SESSION_SET_BYTES_MAX)
-        sql_lexer_fail_at(lexer, TG_INVALID, "SET is longer than %d bytes", SESSION_SET_BYTES_MAX);
+    check_length(lexer);
     do {
         bool for_session = take_session(lexer);
 
         if (sql_lexer_take(lexer, "TRANSACTION")) {
-            do
-                parse_characteristic(lexer, out, for_session);
-            while (sql_lexer_take(lexer, ","));
+            parse_characteristics(lexer, out, for_session);
         } else if (sql_lexer_take(lexer, "NAMES") || sql_lexer_take(lexer, "CHARSET") ||
                    (sql_lexer_take(lexer, "CHARACTER") && sql_lexer_expect(lexer, "SET") == 0)) {
             parse_names(lexer, out);
@@ -158,31 +218,57 @@ static void parse_set(struct sql_lexer *lexer, struct session_statement *out)
             parse_variable(lexer, out);
         }
     } while (sql_lexer_take(lexer, ","));
-    if (out->select.err != 0)
-        sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
+}
+
+static void parse_do(struct sql_lexer *lexer, struct session_statement *out)
+{
+    check_length(lexer);
+    do
+        parse_value(lexer, out, "");
+    while (sql_lexer_take(lexer, ","));
+    out->name_count = 0;
 }
 
 /* ---- Other statements ---- */
 
 static void parse_use(struct sql_lexer *lexer, struct session_statement *out)
 {
-    sql_lexer_name(lexer, "a database name", out->db, sizeof out->db);
+    ddl_parse_database_name(lexer, out->db);
 }
 
-static void parse_work(struct sql_lexer *lexer, struct session_statement *out)
+/* Doris's own catalog is the only one. */
+static void parse_switch(struct sql_lexer *lexer, struct session_statement *out)
 {
-    (void)out;
-    sql_lexer_take(lexer, "WORK");
+    if (sql_lexer_name(lexer, "a catalog", out->db, sizeof out->db) == 0 &&
+        strcasecmp(out->db, "internal") != 0)
+        sql_lexer_fail_at(lexer, TG_NOT_FOUND, "unknown catalog '%s'; there is only internal",
+                          out->db);
 }
 
-static void parse_start(struct sql_lexer *lexer, struct session_statement *out)
+/* Every read sees all completed writes, on any coordinator. */
+static void parse_sync(struct sql_lexer *lexer, struct session_statement *out)
 {
+    (void)lexer;
     (void)out;
-    sql_lexer_expect(lexer, "TRANSACTION");
-    sql_lexer_reject(lexer, "START TRANSACTION",
-                     (const char *const[]){"WITH CONSISTENT SNAPSHOT", NULL});
-    if (sql_lexer_take(lexer, "READ"))
-        sql_lexer_expect(lexer, "ONLY");
+}
+
+/* Nothing that these name is cached or buffered. */
+static void parse_flush(struct sql_lexer *lexer, struct session_statement *out)
+{
+    char table[NAME_BYTES];
+
+    check_length(lexer);
+    if (!sql_lexer_take(lexer, "LOCAL"))
+        sql_lexer_take(lexer, "NO_WRITE_TO_BINLOG");
+    if (sql_lexer_take(lexer, "TABLES") || sql_lexer_take(lexer, "TABLE")) {
+        for (bool more = !at_end(lexer) && !sql_lexer_is(lexer, "WITH"); more;
+             more = sql_lexer_take(lexer, ","))
+            ddl_parse_table_name(lexer, out->db, table);
+        sql_lexer_reject(lexer, "FLUSH TABLES",
+                         (const char *const[]){"WITH READ LOCK", "FOR EXPORT", NULL});
+    } else if (!sql_lexer_take(lexer, "PRIVILEGES") && !sql_lexer_take(lexer, "LOGS")) {
+        sql_lexer_fail(lexer, "PRIVILEGES, TABLES or LOGS");
+    }
 }
 
 static void parse_kill(struct sql_lexer *lexer, struct session_statement *out)
@@ -197,6 +283,45 @@ static void parse_kill(struct sql_lexer *lexer, struct session_statement *out)
         sql_lexer_uint(lexer, "an id from SHOW PROCESSLIST", UINT64_MAX, &out->id);
 }
 
+/* MySQL ignores case in these conditions. */
+static void parse_variables_filter(struct sql_lexer *lexer, struct session_statement *out)
+{
+    struct buf *select = &out->select;
+
+    strcpy(out->pattern, "%");
+    if (sql_lexer_take(lexer, "LIKE")) {
+        ddl_parse_string(lexer, out->pattern, sizeof out->pattern);
+    } else if (sql_lexer_take(lexer, "WHERE")) {
+        check_length(lexer);
+        buf_append_str(select, "SELECT * FROM " INFORMATION_SCHEMA ".variables WHERE ");
+        while (lexer->err == 0 && !at_end(lexer)) {
+            const bool is_text = lexer->token.kind == SQL_STRING ||
+                                 strcasecmp(lexer->token.text, "Variable_name") == 0 ||
+                                 strcasecmp(lexer->token.text, "Value") == 0;
+
+            buf_append_str(select, is_text ? " lower(" : "");
+            copy_token(lexer, select);
+            buf_append_str(select, is_text ? ")" : "");
+        }
+    }
+}
+
+static void parse_warnings(struct sql_lexer *lexer, struct warnings_filter *filter)
+{
+    filter->only_count = sql_lexer_take(lexer, "COUNT");
+    for (const char *const *symbol = (const char *const[]){"(", "*", ")", NULL};
+         filter->only_count && *symbol != NULL; symbol++)
+        sql_lexer_expect(lexer, *symbol);
+    filter->only_errors = sql_lexer_take(lexer, "ERRORS");
+    if (!filter->only_errors)
+        sql_lexer_expect(lexer, "WARNINGS");
+    filter->limit = UINT64_MAX;
+    for (int i = 0; i < 2 && sql_lexer_take(lexer, i == 0 ? "LIMIT" : ","); i++) {
+        filter->offset = i == 0 ? 0 : filter->limit;
+        sql_lexer_uint(lexer, "a number of rows", UINT64_MAX, &filter->limit);
+    }
+}
+
 static void parse_show(struct sql_lexer *lexer, struct session_statement *out)
 {
     out->is_global = sql_lexer_take(lexer, "GLOBAL");
@@ -204,14 +329,80 @@ static void parse_show(struct sql_lexer *lexer, struct session_statement *out)
         take_session(lexer);
     if (sql_lexer_take(lexer, "PROCESSLIST")) {
         out->kind = STATEMENT_SHOW_PROCESSLIST;
-    } else if (sql_lexer_take(lexer, "WARNINGS")) {
+    } else if (sql_lexer_is(lexer, "WARNINGS") || sql_lexer_is(lexer, "ERRORS") ||
+               sql_lexer_is(lexer, "COUNT")) {
         out->kind = STATEMENT_SHOW_WARNINGS;
+        parse_warnings(lexer, &out->warnings);
     } else if (sql_lexer_take(lexer, "VARIABLES")) {
         out->kind = STATEMENT_SHOW_VARIABLES;
-        strcpy(out->pattern, "%");
-        if (sql_lexer_take(lexer, "LIKE"))
-            ddl_parse_string(lexer, out->pattern, sizeof out->pattern);
+        parse_variables_filter(lexer, out);
+    } else if (sql_lexer_take(lexer, "STATUS")) {
+        out->kind = STATEMENT_SHOW_STATUS;
+        parse_variables_filter(lexer, out);
     }
+}
+
+/* Hints are comments, but Doris's SET_VAR(name = value, ...) could change the result. */
+static void check_hint(struct sql_lexer *lexer)
+{
+    const char *start = lexer->token.at + lexer->token.raw_len;
+    const size_t left = (size_t)(lexer->text + lexer->len - start);
+    const size_t len = left < SESSION_SET_BYTES_MAX ? left : SESSION_SET_BYTES_MAX;
+    size_t at = 0;
+    struct sql_lexer hint;
+
+    while (at < len && isspace((unsigned char)start[at]))
+        at++;
+    const char *end = len - at > 3 && memcmp(start + at, "/*+", 3) == 0
+                          ? memmem(start + at, len - at, "*/", 2)
+                          : NULL;
+    if (end == NULL)
+        return;
+    sql_lexer_open(&hint, start + at + 3, (size_t)(end - (start + at + 3)), NULL);
+    for (bool in_list = false; hint.token.kind != SQL_END; sql_lexer_step(&hint)) {
+        const bool is_name = sql_lexer_take(&hint, "SET_VAR")
+                                 ? sql_lexer_take(&hint, "(")
+                                 : in_list && sql_lexer_take(&hint, ",");
+
+        in_list = is_name || (in_list && !sql_lexer_is(&hint, ")"));
+        if (is_name && !variables_is_unused(hint.token.text))
+            sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                              "SET_VAR cannot set '%.64s'; use SET before the statement",
+                              hint.token.text);
+    }
+    sql_lexer_close(&hint);
+}
+
+/* Whether a SELECT follows the definition, within the part that the loop has time to read. */
+static bool creates_from_query(struct sql_lexer *lexer)
+{
+    if (!sql_lexer_take(lexer, "TABLE"))
+        return false;
+    for (bool is_name = true; lexer->token.kind != SQL_END; sql_lexer_step(lexer)) {
+        if (!is_name && sql_lexer_is(lexer, "SELECT"))
+            return true;
+        is_name = sql_lexer_is(lexer, ".");
+    }
+    return false;
+}
+
+/* Finds the writes that share their first word with statements for the leader. */
+static void find_write(const struct sql_lexer *first, struct session_statement *out)
+{
+    struct sql_lexer lexer;
+
+    if (sql_lexer_is(first, "REPLACE") || sql_lexer_is(first, "UPDATE"))
+        out->new_feature = sql_lexer_is(first, "UPDATE") ? "UPDATE" : "REPLACE";
+    if (!sql_lexer_is(first, "LOAD") && !sql_lexer_is(first, "CREATE"))
+        return;
+    sql_lexer_open(&lexer, first->text, MIN(first->len, LEADING_BYTES), NULL);
+    if (sql_lexer_take(&lexer, "LOAD") && sql_lexer_is(&lexer, "DATA"))
+        out->new_feature = "LOAD DATA";
+    else if (sql_lexer_take(&lexer, "CREATE") && creates_from_query(&lexer))
+        out->new_feature = "CREATE TABLE with a SELECT";
+    if (out->new_feature != NULL)
+        out->kind = STATEMENT_DML_WRITE;
+    sql_lexer_close(&lexer);
 }
 
 /* A parser may change the kind. What remains STATEMENT_DDL is an operation if its row's keywords match. */
@@ -224,14 +415,16 @@ static const struct form {
     {"SELECT", STATEMENT_SELECT, STATEMENT_READS, NULL},
     {"(", STATEMENT_SELECT, STATEMENT_READS, NULL},
     {"WITH", STATEMENT_SELECT, STATEMENT_READS, NULL},
-    {"INSERT", STATEMENT_INSERT_OR_DELETE, STATEMENT_WRITES_ROWS, NULL},
-    {"DELETE", STATEMENT_INSERT_OR_DELETE, STATEMENT_WRITES_ROWS, NULL},
+    {"INSERT", STATEMENT_DML_WRITE, STATEMENT_WRITES_ROWS, NULL},
+    {"REPLACE", STATEMENT_DML_WRITE, STATEMENT_WRITES_ROWS, NULL},
+    {"UPDATE", STATEMENT_DML_WRITE, STATEMENT_WRITES_ROWS, NULL},
+    {"DELETE", STATEMENT_DML_WRITE, STATEMENT_WRITES_ROWS, NULL},
     {"SET", STATEMENT_SET, STATEMENT_READS, parse_set},
+    {"DO", STATEMENT_SET, STATEMENT_READS, parse_do},
+    {"SYNC", STATEMENT_NO_EFFECT, STATEMENT_READS, parse_sync},
+    {"SWITCH", STATEMENT_NO_EFFECT, STATEMENT_READS, parse_switch},
+    {"FLUSH", STATEMENT_NO_EFFECT, STATEMENT_READS, parse_flush},
     {"USE", STATEMENT_USE, STATEMENT_READS, parse_use},
-    {"BEGIN", STATEMENT_BEGIN, STATEMENT_READS, parse_work},
-    {"START", STATEMENT_BEGIN, STATEMENT_READS, parse_start},
-    {"COMMIT", STATEMENT_COMMIT, STATEMENT_READS, parse_work},
-    {"ROLLBACK", STATEMENT_ROLLBACK, STATEMENT_READS, parse_work},
     {"KILL", STATEMENT_KILL_CONNECTION, STATEMENT_READS, parse_kill},
     {"SHOW", STATEMENT_DDL, STATEMENT_READS, parse_show},
     {"DESC", STATEMENT_DDL, STATEMENT_READS, NULL},
@@ -240,41 +433,86 @@ static const struct form {
     {NULL, STATEMENT_DDL, STATEMENT_CHANGES, NULL},
 };
 
+/* A statement with any other first word is refused later, and a typing error must not commit. */
+static bool is_ddl_word(const struct sql_lexer *lexer)
+{
+    static const char *const words[] = {"ALTER", "BUILD",    "CANCEL", "CREATE", "DROP",
+                                        "GRANT", "PAUSE",    "RENAME", "RESUME", "REVOKE",
+                                        "STOP",  "TRUNCATE", NULL};
+
+    return sql_lexer_is_any(lexer, words);
+}
+
 static int parse_statement(struct sql_lexer *lexer, struct session_statement *out)
 {
     const struct form *form = forms;
 
+    if (transaction_statement_parse(lexer, &out->transaction)) {
+        out->kind = STATEMENT_TRANSACTION;
+        return ddl_parse_end(lexer);
+    }
+    out->commits_first = is_ddl_word(lexer);
     while (form->first != NULL && !sql_lexer_is(lexer, form->first))
         form++;
     out->kind = form->kind;
     out->effect = form->effect;
+    check_hint(lexer);
+    find_write(lexer, out);
     if (form->parse != NULL) {
         sql_lexer_step(lexer);
         form->parse(lexer, out);
+        if (out->select.err != 0)
+            sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
         if (out->kind != STATEMENT_DDL)
             return ddl_parse_end(lexer);
     }
+    if (out->kind != STATEMENT_DDL)
+        return lexer->err;
     if (form->kind == STATEMENT_SET) /* GLOBAL or PASSWORD */
         out->effect = STATEMENT_CHANGES;
-    if (out->kind == STATEMENT_DDL &&
-        op_statement_find(slice_of(lexer->text, lexer->len), &out->op) != 0)
+    if (op_statement_find(slice_of(lexer->text, lexer->len), &out->op) != 0)
         sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
     if (out->op != NULL) {
         out->kind = STATEMENT_OPERATION;
         out->effect = out->op->writes_rows ? STATEMENT_WRITES_ROWS : out->effect;
     }
+    out->commits_first |= out->effect == STATEMENT_WRITES_ROWS || /* on the leader */
+                          (out->op != NULL && out->effect != STATEMENT_READS);
     return lexer->err;
+}
+
+/* Before the first token. */
+static bool has_comment(const struct sql_lexer *lexer)
+{
+    const char *at = lexer->text;
+
+    while (at < lexer->token.at && isspace((unsigned char)*at))
+        at++;
+    return at < lexer->token.at;
 }
 
 int session_statement_parse(struct slice text, struct session_statement *statement,
                             struct tg_errmsg *msg)
 {
     struct sql_lexer lexer;
-    int err = sql_lexer_open(&lexer, text.len > 0 ? (const char *)text.data : "", text.len, msg);
+    const bool is_long = text.len > QUERY_TEXT_MAX;
+    int err = sql_lexer_open(&lexer, text.len > 0 ? (const char *)text.data : "",
+                             is_long ? LEADING_BYTES : text.len, msg);
 
     memset(statement, 0, sizeof *statement);
+    if (is_long && (text.len > SQL_LONG_TEXT_MAX ||
+                    !(sql_lexer_is(&lexer, "INSERT") || sql_lexer_is(&lexer, "REPLACE") ||
+                      sql_lexer_is(&lexer, "UPDATE"))))
+        err = tg_fail(msg, TG_TOO_LARGE,
+                      "the statement is longer than %d bytes; only INSERT, REPLACE and UPDATE "
+                      "may be, up to 'max_allowed_packet' (%d bytes)",
+                      QUERY_TEXT_MAX, SQL_LONG_TEXT_MAX);
     if (err == 0 && !at_end(&lexer))
         err = parse_statement(&lexer, statement);
+    else if (err == 0 && has_comment(&lexer))
+        statement->kind = STATEMENT_NO_EFFECT;
+    if (is_long)
+        statement->new_feature = "a statement longer than 1 MiB";
     sql_lexer_close(&lexer);
     return err;
 }

@@ -135,6 +135,12 @@ static void handle_2pc(struct dispatch_request *request)
     dispatch_release(request);
 }
 
+static void handle_reserve(struct dispatch_request *request)
+{
+    txn_manager_reserve(request->dispatch->txns, request->message, request->done, request->data);
+    dispatch_release(request);
+}
+
 static struct query_context context_of(const struct dispatch *dispatch)
 {
     return (struct query_context){.consensus = dispatch->consensus,
@@ -144,6 +150,7 @@ static struct query_context context_of(const struct dispatch *dispatch)
                                   .network = dispatch->network,
                                   .waits = dispatch->waits,
                                   .workers = dispatch->workers,
+                                  .has_tls = dispatch->has_tls,
                                   .growth = dispatch->growth,
                                   .jobs = &dispatch->jobs,
                                   .status = dispatch->status,
@@ -199,6 +206,7 @@ static const struct handler {
     [MSG_STATUS] = {.run = handle_status, .on_followers = true},
     [MSG_READ_DATABASE] = {.run = handle_read_database, .on_followers = true},
     [MSG_READ_POINT] = {.run = handle_read_point, .on_followers = true},
+    [MSG_CLOSE_TIME] = {.run = handle_close_time},
     [MSG_REGISTER] = {.run = handle_register},
     [MSG_HEARTBEAT] = {.run = handle_heartbeat},
     [MSG_COORDINATOR] = {.run = handle_coordinator},
@@ -211,6 +219,7 @@ static const struct handler {
     [MSG_LOAD] = {.run = handle_load},
     [MSG_LOAD_FAILED] = {.run = handle_load_failed},
     [MSG_TXN_2PC] = {.run = handle_2pc},
+    [MSG_RESERVE] = {.run = handle_reserve},
     [MSG_QUERY] = {.run = handle_query},
 };
 

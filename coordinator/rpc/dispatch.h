@@ -47,6 +47,7 @@ struct dispatch {
     struct archive_store *archive;
     struct network *network;
     struct query_waits *waits;
+    bool has_tls;
     struct query_workers *workers; /* this and the next may be NULL; see struct query_context */
     struct query_growth *growth;
     struct daemon *publisher;

@@ -14,6 +14,7 @@
 
 #include "common/base/check.h"
 #include "common/proto/msg_read.h"
+#include "common/proto/msg_sql.h"
 #include "coordinator/rpc/dispatch_request.h"
 #include "coordinator/state/database_point.h"
 
@@ -319,4 +320,18 @@ void handle_read_point(struct dispatch_request *request)
 void handle_read_database(struct dispatch_request *request)
 {
     handle(request, resolve_database);
+}
+
+static void reply_closed_time(struct dispatch_request *request)
+{
+    struct msg_close_time_reply *reply = request->reply;
+
+    reply->closed_us = request->state->timestamp_us;
+    dispatch_reply(request);
+}
+
+/* It takes an entry, because in an idle cluster the closed timestamp is too old for a row TTL. */
+void handle_close_time(struct dispatch_request *request)
+{
+    dispatch_barrier(request, 0, reply_closed_time);
 }

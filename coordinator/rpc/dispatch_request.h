@@ -48,6 +48,7 @@ void dispatch_release(struct dispatch_request *request);
 
 dispatch_step handle_register, handle_heartbeat;       /* dispatch_register.c */
 dispatch_step handle_read_point, handle_read_database; /* dispatch_read.c */
+dispatch_step handle_close_time;                       /* likewise */
 
 /* Fails the request and returns false unless the log is known to be current (rule 28). */
 bool dispatch_check_log(struct dispatch_request *request);

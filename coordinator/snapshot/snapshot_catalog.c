@@ -10,6 +10,7 @@
 #include "common/codec/msgpack.h"
 #include "coordinator/state/invariants.h"
 #include "coordinator/state/table_schemas.h"
+#include "coordinator/state/views.h"
 
 /* ---- Replicas and tablets ---- */
 
@@ -245,11 +246,12 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(ADDED(BOOL), replication_grows)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
-#define DATABASE_FIELDS(F)        \
-    F(UINT(db_id), id)            \
-    F(CHARS(NAME_BYTES), name)    \
-    F(UINT(uint64_t), created_us) \
-    F(ADDED(RECORD(recycled)), recycled)
+#define DATABASE_FIELDS(F)               \
+    F(UINT(db_id), id)                   \
+    F(CHARS(NAME_BYTES), name)           \
+    F(UINT(uint64_t), created_us)        \
+    F(ADDED(RECORD(recycled)), recycled) \
+    F(ADDED(LIST(RECORD(view_def), view_count, VIEWS_MAX)), views)
 static RECORD_DEFINE(database, DATABASE_FIELDS, );
 
 /* ---- The catalog ---- */
@@ -271,14 +273,16 @@ static void decode_database(struct cursor *cursor, struct catalog *catalog)
     struct database *database = tg_must_calloc(1, sizeof *database);
     record_read(database_record, cursor, database);
     if (cursor->err == 0 &&
-        (catalog_stored_database(catalog, database->id) != NULL ||
+        (catalog_stored_database(catalog, database->id) != NULL || !views_are_sorted(database) ||
          (is_recycled(&database->recycled) ? database->id == SYSTEM_DB_ID
                                            : catalog_database(catalog, database->name) != NULL)))
         cursor_fail(cursor, TG_CORRUPT);
-    if (cursor->err != 0)
-        free(database);
-    else
+    if (cursor->err == 0) {
         catalog_add_database(catalog, database);
+    } else {
+        views_close(database);
+        free(database);
+    }
 }
 
 /* The table's ids and name must be unused, and its database must exist. */
@@ -292,7 +296,7 @@ static bool fits_catalog(const struct catalog *catalog, const struct table *tabl
         return false;
     const struct database *database = catalog_stored_database(catalog, table->db);
     return table->purged || (database != NULL && (is_recycled(&table->recycled) ||
-                                                  catalog_table(database, table->name) == NULL));
+                                                  !catalog_has_name(database, table->name)));
 }
 
 /* Apply relies on the next completion time being later than all recorded ones. */

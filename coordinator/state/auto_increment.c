@@ -6,6 +6,11 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/catalog/declared_type.h"
+
+/* For a column that was declared smaller than BIGINT. */
+enum { NARROW_SHARES = 1024 };
+#define NARROW_FIRST_MIN (UINT64_C(1) << 23)
 
 /* A load that outlives PREPARE without returning its range was aborted: nobody sees its values. */
 static bool is_lent(const struct state *state, const struct auto_range *range)
@@ -34,21 +39,51 @@ int auto_increment_check(const struct state *state, const struct table *table,
     return 0;
 }
 
-/* Extends the range if it is the highest, and otherwise moves it above all others. */
-static void refill(const struct table *table, struct auto_range *range, uint64_t start)
+/* The values of a column end here. */
+static uint64_t end_of(const struct schema_column *column)
 {
-    start = MAX(start, table->auto_tracking.supplied_end);
+    const struct declared_type type = declared_type_of(column);
+
+    return type.kind == DECLARED_RANGE && type.max < AUTO_VALUES_END ? type.max + 1
+                                                                     : AUTO_VALUES_END;
+}
+
+static uint64_t values_per_load(uint64_t end)
+{
+    return MIN(MAX(end / NARROW_SHARES, 1u), AUTO_VALUES_PER_LOAD);
+}
+
+/* A narrow column must leave values for other ranges. Loads that run alone get the first, so it is large. */
+static uint64_t range_size(bool is_first, uint64_t start, uint64_t end)
+{
+    const uint64_t usual = 2 * values_per_load(end), left = end - start;
+
+    if (end == AUTO_VALUES_END)
+        return MIN(usual, left);
+    return MIN(is_first ? MAX(end / 16, NARROW_FIRST_MIN) : usual, left - left / 2);
+}
+
+/* No value from here on was supplied or is in a range. */
+static uint64_t first_unused(const struct table *table)
+{
+    uint64_t first = table->auto_tracking.supplied_end;
+
     for (uint32_t i = 0; i < table->auto_range_count; i++)
-        if (table->auto_ranges[i].end > start)
-            start = table->auto_ranges[i].end;
+        first = MAX(first, table->auto_ranges[i].end);
+    return first;
+}
+
+/* Extends the range if it is the highest, and otherwise moves it above all others. */
+static void refill(const struct table *table, struct auto_range *range, uint64_t start,
+                   uint64_t end)
+{
+    start = MIN(MAX(start, first_unused(table)), end);
     /* After a supplied value near the maximum, what is left of the range may be more. */
-    if (table->auto_tracking.first_load != 0 && range->end - range->next > AUTO_VALUES_END - start)
+    if (table->auto_tracking.first_load != 0 && range->end - range->next > end - start)
         return;
     if (range->end != start)
         range->next = start;
-    range->end = start + 2 * AUTO_VALUES_PER_LOAD;
-    if (range->end > AUTO_VALUES_END)
-        range->end = AUTO_VALUES_END;
+    range->end = start + range_size(range == table->auto_ranges, start, end);
 }
 
 void auto_increment_lend(const struct state *state, struct table *table, txn_id txn, rowset_id load)
@@ -69,8 +104,12 @@ void auto_increment_lend(const struct state *state, struct table *table, txn_id 
             (struct auto_tracking){.first_load = load, .unknown_at = table->committed};
     range->next = MAX(range->next, range->supplied.end);
     range->supplied = (struct auto_span){0};
-    if (range->next + AUTO_VALUES_PER_LOAD > range->end)
-        refill(table, range, column->auto_start);
+    const uint64_t end = end_of(column);
+    if (range->next + values_per_load(end) > range->end)
+        refill(table, range, column->auto_start, end);
+    /* A load that fails for lack of values uses none, so each retry would get the same remainder. */
+    if (i == 0 && end != AUTO_VALUES_END && range->end < end && range->end == first_unused(table))
+        range->end = MAX(range->end, range->next + range_size(true, range->next, end));
     range->txn = txn;
     range->load = load;
 }

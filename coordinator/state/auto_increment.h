@@ -16,7 +16,8 @@
 
 #include "coordinator/state/state.h"
 
-/* A load can generate at least this many values, unless they would exceed BIGINT. */
+/* A load can generate at least this many values, unless they would exceed BIGINT. For a column that was
+ * declared smaller, ranges are in proportion to its type, and end with it. */
 #define AUTO_VALUES_PER_LOAD (UINT64_C(1) << 32)
 
 /* Returns TG_LIMIT if the table has no range for another load. */

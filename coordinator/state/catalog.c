@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/search.h"
+#include "coordinator/state/views.h"
 
 RECORD_DEFINE(salvage, SALVAGE_FIELDS, );
 RECORD_DEFINE(auto_claim, AUTO_CLAIM_FIELDS, );
@@ -100,10 +101,17 @@ int catalog_find_db(const struct catalog *catalog, const char *name, struct data
     return err != 0 ? err : catalog_find_any_db(catalog, name, found, msg);
 }
 
+bool catalog_has_name(const struct database *database, const char *name)
+{
+    return catalog_table(database, name) != NULL || views_find(database, name) != NULL;
+}
+
 int catalog_find_table(const struct database *database, const char *name, struct table **found,
                        struct tg_errmsg *msg)
 {
     *found = catalog_table(database, name);
+    if (*found == NULL && views_find(database, name) != NULL)
+        return views_fail_no_table(name, msg);
     if (*found == NULL)
         return tg_fail(msg, TG_NOT_FOUND, "table not found, tableName=%s", name);
     return 0;
@@ -130,7 +138,7 @@ void catalog_add_table(struct catalog *catalog, struct table *table)
     table->in_recycle_bin = is_recycled(&table->recycled) || is_recycled(&database->recycled);
     if (is_recycled(&table->recycled))
         return;
-    TG_CHECK(catalog_table(database, table->name) == NULL);
+    TG_CHECK(!catalog_has_name(database, table->name));
     HASH_ADD_KEYPTR(hh_name, database->tables, table->name, strlen(table->name), table);
 }
 
@@ -142,7 +150,7 @@ static int compare_table_ids(const struct table *a, const struct table *b)
 static void add_name(struct catalog *catalog, struct table *table, const char name[NAME_BYTES])
 {
     struct database *database = catalog_database_by_id(catalog, table->db);
-    TG_CHECK(catalog_table(database, name) == NULL);
+    TG_CHECK(!catalog_has_name(database, name));
     memcpy(table->name, name, NAME_BYTES);
     /* Iteration must have the same order as after restoring a snapshot. */
     HASH_ADD_KEYPTR_INORDER(hh_name, database->tables, table->name, strlen(table->name), table,
@@ -218,6 +226,7 @@ void catalog_remove_database(struct catalog *catalog, struct database *database)
     HASH_DELETE(hh_id, catalog->databases_by_id, database);
     if (!is_recycled(&database->recycled))
         HASH_DELETE(hh, catalog->databases, database);
+    views_close(database);
     free(database);
 }
 
@@ -374,6 +383,7 @@ void catalog_close(struct catalog *catalog)
     HASH_ITER(hh_id, catalog->databases_by_id, database, next_database)
     {
         HASH_DELETE(hh_id, catalog->databases_by_id, database);
+        views_close(database);
         free(database);
     }
     *catalog = (struct catalog){0};
@@ -425,6 +435,8 @@ void table_measure_definition(struct table *table)
 uint64_t catalog_bytes(const struct catalog *catalog)
 {
     uint64_t bytes = HASH_CNT(hh_id, catalog->databases_by_id) * sizeof(struct database);
+    for (const struct database *db = catalog->databases_by_id; db != NULL; db = db->hh_id.next)
+        bytes += views_bytes(db);
     for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
         bytes += sizeof *table + table->definition_bytes +
                  table->truncation_count * sizeof(version_t) + time_index_bytes(&table->times) +

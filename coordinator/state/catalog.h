@@ -216,8 +216,10 @@ struct database {
     uint32_t running_txns;
     struct recycled recycled;
     struct table *tables; /* by name (hh_name); excludes those that DROP TABLE has dropped */
-    UT_hash_handle hh;    /* catalog.databases by name */
-    UT_hash_handle hh_id; /* catalog.databases_by_id */
+    uint32_t view_count;
+    struct view_def *views; /* owned; see views.h */
+    UT_hash_handle hh;      /* catalog.databases by name */
+    UT_hash_handle hh_id;   /* catalog.databases_by_id */
 };
 
 struct catalog {
@@ -236,6 +238,8 @@ struct database *catalog_database_by_id(const struct catalog *catalog, db_id id)
 /* Unlike the two above, this also finds one in the recycle bin. */
 struct database *catalog_stored_database(const struct catalog *catalog, db_id id);
 struct table *catalog_table(const struct database *database, const char *name);
+/* Whether a table or a view has it. */
+bool catalog_has_name(const struct database *database, const char *name);
 struct table *catalog_table_by_id(const struct catalog *catalog, table_id id);
 /* Like catalog_table_by_id, but the first skips a purged table, and the second also a dropped one. */
 struct table *catalog_stored_table(const struct catalog *catalog, table_id id);

@@ -194,6 +194,7 @@ const char *instant_action_name(enum instant_action action)
                                                           [INSTANT_ARCHIVE] = "archive",
                                                           [INSTANT_AUDIT] = "audit",
                                                           [INSTANT_COMMIT] = "commit",
+                                                          [INSTANT_EXPORT] = "export",
                                                           [INSTANT_REVERT] = "revert"};
 
     return names[action];

@@ -25,6 +25,7 @@ enum instant_action {
     INSTANT_CLUSTERING,
     INSTANT_REVERT, /* since feature level 2; Hudi has none */
     INSTANT_AUDIT,  /* an event of the audit trail; it has a note and no table */
+    INSTANT_EXPORT, /* since feature level 2; a version was committed to an Iceberg table */
     INSTANT_ACTION_END
 };
 enum instant_state { INSTANT_REQUESTED = 1, INSTANT_INFLIGHT, INSTANT_COMPLETED };

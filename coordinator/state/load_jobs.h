@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The replicated Routine Loads and Broker Loads. Pointers are valid until the next command. */
+/* The replicated Routine Loads, Broker Loads and exports. Pointers are valid until the next command. */
 #ifndef TG_COORDINATOR_STATE_LOAD_JOBS_H
 #define TG_COORDINATOR_STATE_LOAD_JOBS_H
 

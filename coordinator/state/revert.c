@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/search.h"
 #include "coordinator/state/horizon.h"
 #include "coordinator/state/read_point.h"
 
@@ -56,13 +57,6 @@ version_t revert_base(const struct table *table, version_t target, version_t at)
             first = MIN(first, revert->target);
     }
     return first - 1;
-}
-
-static int compare_versions(const void *a, const void *b)
-{
-    const version_t x = *(const version_t *)a, y = *(const version_t *)b;
-
-    return (x > y) - (x < y);
 }
 
 /* Notes that a revert which is in effect undoes `target`. */
@@ -119,7 +113,7 @@ void revert_describe(const struct table *table, struct msg_revert *message)
             note_undone(retention, revert->target, undone, message);
     }
     free(undone);
-    qsort(message->passed, message->passed_count, sizeof *message->passed, compare_versions);
+    qsort(message->passed, message->passed_count, sizeof *message->passed, compare_u64);
 }
 
 static int fail_replaced(version_t target, version_t by, const char *how, const char *partition,

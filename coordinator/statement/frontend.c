@@ -48,7 +48,7 @@ void frontend_next_key(struct frontend *frontend, uint64_t *hi, uint64_t *lo)
     *lo = ++frontend->key_lo;
 }
 
-int frontend_take_result(const struct rpc_reply *response, struct buf *result,
+int frontend_take_result(const struct rpc_reply *response, bool checks, struct buf *result,
                          struct tg_errmsg *msg)
 {
     struct msg_query_reply reply;
@@ -61,7 +61,7 @@ int frontend_take_result(const struct rpc_reply *response, struct buf *result,
     err = msg_query_reply_decode(response->header, &reply);
     if (err == 0 && reply.is_result) {
         *result = reply.data;
-        err = result_check(buf_slice(result));
+        err = checks ? result_check(buf_slice(result)) : 0;
     } else if (err == 0) {
         err = result_parse(buf_slice(&reply.data), result); /* the leader runs 0.1.0 */
         msg_query_reply_close(&reply);

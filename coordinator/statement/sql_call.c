@@ -4,14 +4,21 @@
 #include "coordinator/statement/sql_call.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/clock.h"
+#include "common/base/endian.h"
 #include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 #include "common/select/result_encoder.h"
+#include "coordinator/parser/show_statement.h"
+#include "coordinator/parser/variables.h"
 #include "coordinator/statement/process_call.h"
+#include "coordinator/statement/session_call.h"
+#include "coordinator/statement/sql_lenient.h"
 #include "coordinator/statement/sql_local.h"
+#include "coordinator/statement/transaction_call.h"
 
 enum { FETCH_TIMEOUT_MS = SQL_FETCH_WAIT_MS + 18000, PARTICIPANTS_TRIED_MAX = 4 };
 
@@ -33,14 +40,20 @@ struct sql_call {
     struct backend backend;
     unsigned tried;
     bool was_restarted; /* after a participant was lost while it may have been running it */
-    bool is_open, has_replied, has_columns, is_paused;
+    bool is_open, has_replied, has_columns, is_paused, awaits_file;
+    struct slice long_text; /* borrowed; open.text is its first piece */
+    size_t text_sent;
+    struct buf input;
 
     /* Here. */
     struct thread_pool_item work;
     struct dml_statement statement; /* empty if it runs on a participant */
+    size_t filter_at;               /* of a SHOW statement whose result is filtered here, or 0 */
     uint32_t result_set_count;
     struct buf result_sets[DML_TABLES_MAX];
+    struct sql_local_filter *filters;
     struct result_encoder encoder;
+    size_t delivered; /* bytes of its rows */
 };
 
 static bool is_canceled(const struct sql_call *call)
@@ -58,11 +71,15 @@ static void finish(struct sql_call *call, struct sql_outcome outcome)
 {
     outcome.err = call->ctx.err;
     outcome.message = call->ctx.msg.text;
+    outcome.transaction = &call->open.session.transaction;
+    outcome.reads_tables = call->is_select && call->has_columns && call->tried > 0;
     process_remove(&call->process);
     if (!is_canceled(call))
         call->receiver.done(call->receiver.data, &outcome);
     for (uint32_t i = 0; i < call->result_set_count; i++)
         buf_close(&call->result_sets[i]);
+    free(call->filters);
+    buf_close(&call->input);
     result_encoder_close(&call->encoder);
     dml_statement_close(&call->statement);
     dml_context_close(&call->ctx);
@@ -130,11 +147,11 @@ static void ask_leader(struct sql_call *call, struct msg_query *request, rpc_don
                        done, call);
 }
 
-static struct buf take_result(struct sql_call *call, const struct rpc_reply *response)
+static struct buf take_result(struct sql_call *call, const struct rpc_reply *response, bool checks)
 {
     struct tg_errmsg msg;
     struct buf result;
-    const int err = frontend_take_result(response, &result, &msg);
+    const int err = frontend_take_result(response, checks, &result, &msg);
 
     if (err != 0)
         dml_fail(&call->ctx, err, "%s", msg.text);
@@ -143,21 +160,100 @@ static struct buf take_result(struct sql_call *call, const struct rpc_reply *res
 
 static void on_leader_reply(void *data, const struct rpc_reply *response)
 {
-    struct buf result = take_result(data, response);
+    struct buf result = take_result(data, response, true);
 
     finish(data, (struct sql_outcome){.result = buf_slice(&result)});
     buf_close(&result);
 }
 
-static void run_on_leader(struct sql_call *call)
+static enum query_dialect dialect_of(const struct sql_session *session)
 {
-    struct msg_query request = {.kind = QUERY_STATEMENT, .text = call->open.text};
+    if (session->encoding == SQL_ROWS_JSON)
+        return DIALECT_DORIS;
+    return variables_number(session, "sql_quote_show_create") != 0 ? DIALECT_DUMP : DIALECT_MYSQL;
+}
 
+static void run_on_leader(struct sql_call *call, rpc_done *done)
+{
+    struct msg_query request = {.kind = QUERY_STATEMENT,
+                                .text = call->open.text,
+                                .dialect = dialect_of(&call->open.session)};
+
+    memcpy(request.time_zone, call->open.session.time_zone, sizeof request.time_zone);
+    if (call->filter_at > 0)
+        request.text.len = call->filter_at;
     /* Connectors send "information_schema" over HTTP to mean no default database. */
     if (call->open.session.encoding != SQL_ROWS_JSON ||
         strcmp(call->open.session.db, "information_schema") != 0)
         memcpy(request.db, call->open.session.db, sizeof request.db);
-    ask_leader(call, &request, on_leader_reply);
+    ask_leader(call, &request, done);
+}
+
+/* ---- Transactions ---- */
+
+static void on_transaction_ended(void *data, int err, const char *message, bool is_visible)
+{
+    struct sql_call *call = data;
+
+    if (err != 0)
+        dml_fail(&call->ctx, err, "%s", message);
+    finish(call, (struct sql_outcome){.write = &(struct msg_sql_reply){.visible = is_visible}});
+}
+
+static void on_snapshot(void *data, const struct rpc_reply *response)
+{
+    struct sql_call *call = data;
+    struct msg_close_time_reply reply = {0};
+    const int err =
+        response->err != 0 ? response->err : msg_close_time_reply_decode(response->header, &reply);
+
+    if (err != 0)
+        dml_fail(&call->ctx, err, "could not take a snapshot: %s", message_of(response, err));
+    call->open.session.transaction.snapshot_us = reply.closed_us;
+    if (!call->is_select)
+        finish(call, (struct sql_outcome){0});
+    else if (!finish_if_stopped(call))
+        backend_list_choose(&call->frontend->backends, &call->wait);
+}
+
+/* A participant of 0.1.0 would read the latest version instead. */
+static void take_snapshot(struct sql_call *call)
+{
+    struct buf header = BUF_INIT;
+
+    call->ctx.err = state_require_level(frontend_state(call->frontend), 2,
+                                        "reading from a snapshot", &call->ctx.msg);
+    if (!finish_if_stopped(call))
+        leader_client_call(call->frontend->link->client, MSG_CLOSE_TIME, &header,
+                           call->frontend->options.call_timeout_ms, 0, on_snapshot, call);
+}
+
+/* After the participant's part of the step WRITE or COMMIT. */
+static void continue_transaction(struct sql_call *call, const struct msg_sql_reply *reply)
+{
+    struct sql_session *session = &call->open.session;
+    const struct sql_transaction before = session->transaction;
+
+    session->transaction = reply->transaction;
+    session->transaction.node = call->backend.node;
+    memcpy(session->transaction.rpc, call->backend.rpc, sizeof session->transaction.rpc);
+    session->transaction.snapshot_us = before.snapshot_us;
+    call->is_open = false;
+    if (strcmp(reply->transaction.id, before.id) != 0 ||
+        reply->transaction.statements != before.statements + 1) {
+        dml_fail(&call->ctx, TG_UNKNOWN_OUTCOME, "participant %u has ignored the transaction",
+                 call->backend.node);
+        finish(call, (struct sql_outcome){0});
+    } else if (session->step == SQL_TXN_COMMIT) {
+        transaction_call_commit(call->frontend, session, on_transaction_ended, call);
+    } else {
+        finish(call, (struct sql_outcome){.write = reply});
+    }
+}
+
+static bool is_bound_to_participant(const struct sql_call *call)
+{
+    return call->open.session.step != SQL_TXN_NONE && call->open.session.transaction.node != 0;
 }
 
 /* ---- On a participant ---- */
@@ -168,18 +264,20 @@ static void send_request(struct sql_call *call, uint16_t type, rpc_done *done)
         rpc_pool_client(&call->frontend->participants, call->backend.node, call->backend.rpc, NULL);
     struct msg_sql_cursor cursor;
     struct buf header = BUF_INIT;
-    struct buf payload = BUF_INIT;
+    struct buf payload = call->input;
 
+    buf_init(&call->input);
     memcpy(cursor.id, call->open.id, sizeof cursor.id);
     if (type == MSG_SQL_OPEN)
         msg_sql_open_encode(&call->open, &header);
     else
         msg_sql_cursor_encode(&cursor, &header);
-    if (client != NULL && header.err == 0)
+    if (client != NULL && header.err == 0 && payload.err == 0)
         rpc_client_call_take(client, type, &header, &payload, FETCH_TIMEOUT_MS, done, call);
     else
         done(call, &(struct rpc_reply){.err = TG_UNREACHABLE, .message = ""});
     buf_close(&header);
+    buf_close(&payload);
 }
 
 static void ignore_reply(void *data, const struct rpc_reply *response)
@@ -207,13 +305,17 @@ static void on_participant_error(struct sql_call *call, int err, const char *mes
         !may_have_run || (call->is_select && !call->has_columns && !call->was_restarted);
 
     close_cursor(call);
-    if (is_lost && may_repeat && call->tried < PARTICIPANTS_TRIED_MAX) {
+    if (is_lost && may_repeat && !is_bound_to_participant(call) &&
+        call->tried < PARTICIPANTS_TRIED_MAX) {
         call->was_restarted |= may_have_run;
         call->has_replied = false;
         backend_list_choose(&call->frontend->backends, &call->wait);
         return;
     }
-    if (!call->is_select && !may_repeat)
+    if (call->open.session.step != SQL_TXN_NONE && (err != TG_BUSY || may_have_run))
+        dml_fail(&call->ctx, TG_TXN_ABORTED, "participant %u has failed: %s", call->backend.node,
+                 message);
+    else if (!call->is_select && !may_repeat)
         dml_fail(&call->ctx, TG_UNKNOWN_OUTCOME,
                  "the statement may have committed on participant %u (%s); before repeating it, "
                  "check the state of its label, by default %s",
@@ -232,6 +334,27 @@ static bool is_in_sequence(const struct sql_call *call, const struct msg_sql_rep
     return (reply->column_count > 0) == (!call->has_columns && (rows.len > 0 || reply->done));
 }
 
+static void on_participant_reply(void *data, const struct rpc_reply *response);
+
+static void supply_input(struct sql_call *call, const char *file_name)
+{
+    const size_t len = MIN(call->long_text.len - call->text_sent, SQL_INPUT_BYTES_MAX);
+
+    if (len > 0) {
+        buf_append(&call->input, call->long_text.data + call->text_sent, len);
+        call->text_sent += len;
+        send_request(call, MSG_SQL_INPUT, on_participant_reply);
+    } else if (call->receiver.read_file != NULL && file_name[0] != '\0') {
+        call->awaits_file = true;
+        call->receiver.read_file(call->receiver.data, file_name);
+    } else {
+        close_cursor(call);
+        dml_fail(&call->ctx, TG_UNSUPPORTED,
+                 "LOAD DATA LOCAL needs a MySQL client with local_infile turned on");
+        finish(call, (struct sql_outcome){0});
+    }
+}
+
 static void on_participant_reply(void *data, const struct rpc_reply *response)
 {
     struct sql_call *call = data;
@@ -245,14 +368,24 @@ static void on_participant_reply(void *data, const struct rpc_reply *response)
     if (err != 0) {
         on_participant_error(call, err, message_of(response, err));
     } else if (reply.err != 0) {
-        dml_fail(&call->ctx, reply.err, "%s", reply.message);
+        /* Nothing of a transaction is committed yet, whatever has happened to its loads. */
+        const bool is_lost =
+            call->open.session.step != SQL_TXN_NONE && tg_err_may_have_applied(reply.err);
+
+        dml_fail(&call->ctx, is_lost ? TG_TXN_ABORTED : reply.err, "%s", reply.message);
         finish(call, (struct sql_outcome){0});
+    } else if (reply.done && call->open.session.step != SQL_TXN_NONE) {
+        continue_transaction(call, &reply);
+    } else if (reply.wants_input) {
+        call->has_replied = true;
+        supply_input(call, reply.file_name);
     } else {
         call->has_replied = true;
         const bool wants_more = deliver(call, reply.columns, reply.column_count, response->payload);
 
         if (reply.done || is_canceled(call))
-            finish(call, (struct sql_outcome){.write = call->is_select ? NULL : &reply});
+            finish(call, (struct sql_outcome){.write = call->is_select ? NULL : &reply,
+                                              .unseen_table = reply.unseen_table});
         else if (wants_more)
             send_request(call, MSG_SQL_FETCH, on_participant_reply);
         else
@@ -277,10 +410,31 @@ static void on_backend(struct backend_wait *wait, const struct backend *backend)
     send_request(call, MSG_SQL_OPEN, on_participant_reply);
 }
 
+static void run_on_participant(struct sql_call *call)
+{
+    const struct sql_transaction *transaction = &call->open.session.transaction;
+    struct backend bound = {.node = transaction->node};
+
+    memcpy(bound.rpc, transaction->rpc, sizeof bound.rpc);
+    if (is_bound_to_participant(call))
+        on_backend(&call->wait, &bound);
+    else if (call->is_select && !call->open.session.describes && transaction->wants_snapshot &&
+             transaction->snapshot_us == 0)
+        take_snapshot(call);
+    else
+        backend_list_choose(&call->frontend->backends, &call->wait);
+}
+
 static void on_resumed(struct loop_call *step)
 {
     if (!finish_if_stopped(step->data))
         send_request(step->data, MSG_SQL_FETCH, on_participant_reply);
+}
+
+static void on_input(struct loop_call *step)
+{
+    if (!finish_if_stopped(step->data))
+        send_request(step->data, MSG_SQL_INPUT, on_participant_reply);
 }
 
 /* ---- Here ---- */
@@ -296,14 +450,33 @@ static void submit(struct sql_call *call, void (*work)(void *data))
     }
 }
 
+/* The MySQL port handles rows one by one, and a join can make millions. JSON is only copied. */
+static struct slice next_rows(struct sql_call *call)
+{
+    enum { PIECE_BYTES = 64 * 1024 };
+    const struct buf *rows = &call->encoder.rows;
+    const size_t start = call->delivered;
+
+    if (call->open.session.encoding == SQL_ROWS_JSON)
+        call->delivered = rows->len;
+    while (call->delivered < MIN(rows->len, start + PIECE_BYTES))
+        call->delivered += sizeof(uint32_t) + load_u32le(rows->data + call->delivered);
+    return slice_of(start > 0 ? rows->data + start : rows->data, call->delivered - start);
+}
+
+/* It does not pause for a slow client, whose result is better kept in the memory of connections. */
 static void on_executed(struct loop_call *step)
 {
     struct sql_call *call = step->data;
 
-    if (dml_check(&call->ctx, 0))
-        deliver(call, call->encoder.columns, call->encoder.column_count,
-                buf_slice(&call->encoder.rows));
-    finish(call, (struct sql_outcome){0});
+    if (finish_if_stopped(call))
+        return;
+    deliver(call, call->encoder.columns, call->has_columns ? 0 : call->encoder.column_count,
+            next_rows(call));
+    if (call->delivered < call->encoder.rows.len)
+        post(call, on_executed);
+    else
+        finish(call, (struct sql_outcome){0});
 }
 
 /* Worker thread. */
@@ -317,6 +490,18 @@ static void execute(void *data)
 }
 
 static void on_result_set(void *data, const struct rpc_reply *response);
+static void continue_select(struct loop_call *step);
+
+/* Worker thread. */
+static void find_filters(void *data)
+{
+    struct sql_call *call = data;
+
+    call->filters = sql_local_find_filters(&call->ctx, &call->statement, call->result_sets);
+    while (call->result_set_count > 0)
+        buf_close(&call->result_sets[--call->result_set_count]);
+    post(call, continue_select);
+}
 
 static void continue_select(struct loop_call *step)
 {
@@ -327,11 +512,15 @@ static void continue_select(struct loop_call *step)
         return;
     if (call->statement.kind == DML_NONE) {
         process_remove(&call->process);
-        backend_list_choose(&call->frontend->backends, &call->wait);
+        run_on_participant(call);
+    } else if (call->filter_at > 0 && call->result_set_count == 0) {
+        run_on_leader(call, on_result_set);
     } else if (call->result_set_count < call->statement.table_count) {
-        sql_local_request(&call->statement, call->result_set_count, &request);
+        sql_local_request(&call->statement, call->filters, call->result_set_count, &request);
         ask_leader(call, &request, on_result_set);
         msg_query_close(&request);
+    } else if (call->filters == NULL && sql_local_needs_filters(&call->statement)) {
+        submit(call, find_filters);
     } else {
         submit(call, execute);
     }
@@ -342,9 +531,28 @@ static void on_result_set(void *data, const struct rpc_reply *response)
     struct sql_call *call = data;
 
     if (hold(call, response->header.len))
-        call->result_sets[call->result_set_count++] = take_result(call, response);
+        call->result_sets[call->result_set_count++] =
+            take_result(call, response, false); /* a worker does */
     if (!finish_if_stopped(call))
         post(call, continue_select);
+}
+
+/* The filter of a SHOW statement becomes a SELECT, whose table is the leader's result. */
+static bool parse_select(struct sql_call *call)
+{
+    struct buf text = BUF_INIT;
+
+    if (call->filter_at == 0)
+        return dml_parse(&call->ctx, buf_slice(&call->open.text), &call->statement);
+    buf_append_str(&text, "SELECT * FROM " INFORMATION_SCHEMA ".`SHOW` ");
+    buf_append(&text, call->open.text.data + call->filter_at,
+               call->open.text.len - call->filter_at);
+    if (dml_check(&call->ctx, text.err) &&
+        dml_parse(&call->ctx, buf_slice(&text), &call->statement) &&
+        call->statement.table_count > 1)
+        dml_fail(&call->ctx, TG_UNSUPPORTED, "the filter of a SHOW statement cannot read a table");
+    buf_close(&text);
+    return call->ctx.err == 0;
 }
 
 /* Worker thread: a megabyte of SQL would delay Raft. */
@@ -356,9 +564,10 @@ static void parse(void *data)
     /* The tree can be a hundred times as large as the text. */
     if (call->held > 0)
         dml_enter(ctx);
-    const bool is_local = dml_check(ctx, 0) && dml_context_open(ctx) &&
-                          dml_parse(ctx, buf_slice(&call->open.text), &call->statement) &&
-                          sql_is_local(ctx, &call->statement);
+    const bool is_local =
+        dml_check(ctx, 0) && dml_context_open(ctx) && parse_select(call) &&
+        sql_is_local(ctx, &call->statement) &&
+        (call->statement.table_count == 0 || sql_make_lenient(ctx, &call->statement));
     memory_account_enter(NULL);
     if (!is_local) {
         dml_statement_close(&call->statement);
@@ -425,6 +634,39 @@ static void list_process(struct sql_call *call)
 
 /* ---- The receiver's side ---- */
 
+/* A WHERE clause makes it a SELECT whose table is the result. */
+static void run_on_session(struct sql_call *call, const struct session_statement *statement)
+{
+    struct buf result = session_call_run(&call->open.session, statement);
+
+    if (!dml_check(&call->ctx, result.err) || statement->select.len == 0) {
+        finish(call, (struct sql_outcome){.result = buf_slice(&result)});
+        buf_close(&result);
+        return;
+    }
+    call->is_select = true;
+    call->open.session.select_limit = 0;
+    call->result_sets[call->result_set_count++] = result;
+    buf_clear(&call->open.text);
+    buf_append(&call->open.text, statement->select.data, statement->select.len);
+    submit(call, parse);
+}
+
+/* A participant of 0.1.0 would run the first piece of a long statement, and ignore these variables. */
+static int check_level(const struct sql_call *call, const struct session_statement *statement,
+                       struct tg_errmsg *msg)
+{
+    const struct sql_session *session = &call->open.session;
+    const char *feature = statement->new_feature;
+
+    if (variables_number(session, "enable_unique_key_partial_update") != 0)
+        feature = "enable_unique_key_partial_update";
+    if (variables_number(session, "enable_insert_strict") == 0)
+        feature = "enable_insert_strict = false";
+    return feature != NULL ? state_require_level(frontend_state(call->frontend), 2, feature, msg)
+                           : 0;
+}
+
 static void on_started(struct loop_call *step)
 {
     struct sql_call *call = step->data;
@@ -433,28 +675,63 @@ static void on_started(struct loop_call *step)
 
     if (finish_if_stopped(call))
         return;
-    const int err = session_statement_parse(buf_slice(&call->open.text), &statement, &msg);
+    const int err = session_statement_parse(
+        call->long_text.len > 0 ? call->long_text : buf_slice(&call->open.text), &statement, &msg);
+    const int refusal = session_call_check(&call->open.session, &statement, &call->open.text,
+                                           frontend_state(call->frontend), err, &msg);
+    if (refusal != 0 || session_call_runs(&statement)) {
+        if (refusal != 0)
+            respond(call, refusal, msg.text, slice_of(NULL, 0));
+        else
+            run_on_session(call, &statement);
+        buf_close(&statement.select);
+        return;
+    }
     const bool is_on_processes = statement.kind == STATEMENT_SHOW_PROCESSLIST ||
                                  statement.kind == STATEMENT_KILL_QUERY ||
                                  statement.kind == STATEMENT_KILL_CONNECTION;
     buf_close(&statement.select);
-    call->is_select = statement.kind == STATEMENT_SELECT;
-    if (!is_on_processes && statement.kind != STATEMENT_INSERT_OR_DELETE)
+    if (statement.kind == STATEMENT_DDL || statement.kind == STATEMENT_OPERATION)
+        call->filter_at = show_statement_find_filter(buf_slice(&call->open.text));
+    call->is_select = statement.kind == STATEMENT_SELECT || call->filter_at > 0;
+    if (!is_on_processes && statement.kind != STATEMENT_DML_WRITE)
         list_process(call);
-    if (err == TG_NOMEM || (err != 0 && is_on_processes))
+    if (err == TG_NOMEM || (err != 0 && (is_on_processes || call->long_text.len > 0)))
         respond(call, err, msg.text, slice_of(NULL, 0));
     else if (is_on_processes)
         process_call_start(call->frontend, call->open.session.user, &statement, respond, call);
     else if (call->is_select)
         submit(call, parse);
-    else if (statement.kind == STATEMENT_INSERT_OR_DELETE)
-        backend_list_choose(&call->frontend->backends, &call->wait);
+    else if (statement.kind == STATEMENT_DML_WRITE && check_level(call, &statement, &msg) != 0)
+        respond(call, TG_UNSUPPORTED, msg.text, slice_of(NULL, 0));
+    else if (statement.kind == STATEMENT_DML_WRITE)
+        run_on_participant(call);
+    else if (statement.kind == STATEMENT_TRANSACTION)
+        respond(
+            call, TG_UNSUPPORTED,
+            "transactions and locks need a session, and a statement over HTTP has none; connect "
+            "to the MySQL port, or use a transaction of several loads",
+            slice_of(NULL, 0));
     else if (statement.op != NULL &&
              state_require_level(frontend_state(call->frontend), statement.op->level,
                                  statement.op->sql.keywords, &msg) != 0)
         respond(call, TG_UNSUPPORTED, msg.text, slice_of(NULL, 0));
     else
-        run_on_leader(call);
+        run_on_leader(call, on_leader_reply);
+}
+
+static void on_step_started(struct loop_call *step)
+{
+    struct sql_call *call = step->data;
+
+    if (finish_if_stopped(call))
+        return;
+    if (call->open.session.step == SQL_TXN_COMMIT)
+        run_on_participant(call);
+    else if (call->open.session.step == SQL_TXN_ROLLBACK)
+        transaction_call_abort(call->frontend, &call->open.session, on_transaction_ended, call);
+    else
+        take_snapshot(call);
 }
 
 const char *sql_cluster_zone(const struct frontend *frontend)
@@ -476,6 +753,7 @@ struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_sess
     snprintf(call->client, sizeof call->client, "%s", client);
     call->ctx = (struct dml_context){.session = &call->open.session,
                                      .env.now_us = clock_wall_us(clock_system()),
+                                     .env.random = random_system(),
                                      .memory = frontend->options.sql_memory,
                                      .stop = &call->canceled};
     call->encoder.ctx = &call->ctx;
@@ -484,15 +762,27 @@ struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_sess
         dml_check(&call->ctx,
                   record_decode(sql_session_record, buf_slice(&copy), &call->open.session));
     buf_close(&copy);
-    if (text.len > QUERY_TEXT_MAX)
-        dml_fail(&call->ctx, TG_TOO_LARGE,
-                 "the statement is longer than %d bytes; split it, or use Stream Load",
-                 QUERY_TEXT_MAX);
-    else if (hold(call, 3 * text.len)) /* it is copied into a message, and that for each attempt */
+    if (call->ctx.err == 0)
+        call->ctx.err = variables_add_named(&call->open.session, text, &call->ctx.msg);
+    memcpy(call->open.client, call->client, sizeof call->open.client);
+    if (text.len > QUERY_TEXT_MAX) {
+        call->long_text = text;
+        call->text_sent = text.len = QUERY_TEXT_MAX;
+        call->open.more_text = (uint32_t)(call->long_text.len - text.len);
+    }
+    if (hold(call, 3 * text.len)) /* it is copied into a message, and that for each attempt */
         buf_append(&call->open.text, text.data, text.len);
     dml_check(&call->ctx, call->open.text.err);
-    post(call, on_started);
+    post(call, session->step > SQL_TXN_WRITE ? on_step_started : on_started);
     return call;
+}
+
+void sql_call_input(struct sql_call *call, struct slice piece)
+{
+    TG_CHECK(call->awaits_file && piece.len <= SQL_INPUT_BYTES_MAX);
+    call->awaits_file = false;
+    buf_append(&call->input, piece.data, piece.len);
+    post(call, on_input);
 }
 
 void sql_call_resume(struct sql_call *call)
@@ -507,6 +797,6 @@ void sql_call_cancel(struct sql_call *call)
     atomic_store(&call->canceled, true);
     process_remove(&call->process);
     close_cursor(call);
-    if (call->is_paused)
+    if (call->is_paused || call->awaits_file)
         finish(call, (struct sql_outcome){0});
 }

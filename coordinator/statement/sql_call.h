@@ -15,6 +15,10 @@ struct sql_outcome {
     /* As in common/operation/result.h. Empty for SELECT, INSERT and DELETE. */
     struct slice result;
     const struct msg_sql_reply *write; /* of an INSERT or DELETE; else NULL */
+    /* The session's, with what the statement has changed. NULL if it was canceled. */
+    const struct sql_transaction *transaction;
+    bool reads_tables;        /* it is a SELECT that went to a participant */
+    const char *unseen_table; /* as in msg_sql_reply, or NULL */
 };
 
 /* Arguments are valid during the callback. No callback runs from within a function below. */
@@ -27,11 +31,15 @@ struct sql_receiver {
     /* The last callback. The call must not be used from here on. */
     void (*done)(void *data, const struct sql_outcome *outcome);
     void *data;
+    /* Optional. LOAD DATA LOCAL wants the next piece of a file. After this, only done() can be called until
+     * sql_call_input(). */
+    void (*read_file)(void *data, const char *name);
 };
 
 struct sql_call;
 
-/* Copies its arguments; `client` is an IP address. Never returns NULL. Errors include TG_SYNTAX, TG_UNSUPPORTED, TG_NOT_FOUND
+/* Copies its arguments, but borrows a text longer than QUERY_TEXT_MAX until the call is done or canceled.
+ * `client` is an IP address. Never returns NULL. Errors include TG_SYNTAX, TG_UNSUPPORTED, TG_NOT_FOUND
  * (database or table), TG_INVALID ("unknown column ...", "unknown variable ...", "no database
  * selected ..."), TG_TOO_LARGE (memory), TG_LABEL_EXISTS and TG_UNKNOWN_OUTCOME. */
 struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_session *session,
@@ -39,6 +47,8 @@ struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_sess
                                 const struct sql_receiver *receiver);
 /* The cluster's time zone, as this coordinator has applied it. Valid until the loop runs again. */
 const char *sql_cluster_zone(const struct frontend *frontend);
+/* Copies up to SQL_INPUT_BYTES_MAX bytes of the file; none at its end. */
+void sql_call_input(struct sql_call *call, struct slice piece);
 /* Does nothing unless the call is paused. */
 void sql_call_resume(struct sql_call *call);
 /* Stops the statement; no callback follows. May be called from columns() and rows(). Every call must

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "common/base/check.h"
 #include "common/operation/result.h"
 #include "common/select/row_buffer.h"
 #include "coordinator/parser/ddl.h"
@@ -19,11 +20,12 @@ bool sql_is_local(struct dml_context *ctx, const struct dml_statement *statement
         local += ddl_is_information_schema(statement->tables[i].db);
         has_clause |= statement->tables[i].bound.at != READ_LATEST;
     }
-    for (uint32_t i = 0; i < statement->select_count; i++)
-        has_clause |= statement->selects[i].partitions != NULL;
+    for (const struct dml_select *s = statement->newest_select; s != NULL; s = s->older)
+        has_clause |= s->partitions != NULL || s->tablets != NULL;
     if (local > 0 && (local < statement->table_count || has_clause))
         dml_fail(ctx, TG_UNSUPPORTED,
-                 "information_schema cannot be combined with other tables, AS OF or PARTITION");
+                 "information_schema cannot be combined with other tables, AS OF, PARTITION or "
+                 "TABLET; query it in a statement of its own");
     return local == statement->table_count;
 }
 
@@ -44,20 +46,57 @@ static const char *required_value(const struct sql_node *where, const char *colu
                : "";
 }
 
-void sql_local_request(const struct dml_statement *statement, uint32_t table,
+static const struct sql_local_filter NO_ROWS = {.db = "/"};
+
+static struct sql_local_filter filter_of(const struct sql_node *where)
+{
+    struct sql_local_filter filter = {.db = ""};
+
+    snprintf(filter.db, sizeof filter.db, "%s", required_value(where, "TABLE_SCHEMA"));
+    snprintf(filter.table, sizeof filter.table, "%s", required_value(where, "TABLE_NAME"));
+    return filter;
+}
+
+bool sql_local_needs_filters(const struct dml_statement *statement)
+{
+    return statement->select_total > 1 && statement->table_count > 0;
+}
+
+void sql_local_request(const struct dml_statement *statement,
+                       const struct sql_local_filter *filters, uint32_t table,
                        struct msg_query *request)
 {
-    const struct sql_node *where = statement->select_count == 1 ? statement->selects->where : NULL;
+    struct sql_local_filter filter = NO_ROWS;
 
+    if (filters != NULL)
+        filter = filters[table];
+    else if (!sql_local_needs_filters(statement))
+        filter = filter_of(statement->selects->where);
     *request = (struct msg_query){.kind = QUERY_INFORMATION_SCHEMA};
-    snprintf(request->db, sizeof request->db, "%s", required_value(where, "TABLE_SCHEMA"));
-    snprintf(request->table, sizeof request->table, "%s", required_value(where, "TABLE_NAME"));
+    memcpy(request->db, filter.db, sizeof request->db);
+    memcpy(request->table, filter.table, sizeof request->table);
     buf_append_str(&request->text, statement->tables[table].table);
+}
+
+/* Takes the place of a table's scan, and widens its filter to the rows of this one. */
+static void note_scan(void *data, const struct dml_scan *scan)
+{
+    struct sql_local_filter *all = data;
+    const struct sql_local_filter filter = filter_of(scan->select->where);
+
+    if (scan->limit == 0 || strcmp(filter.db, NO_ROWS.db) == 0)
+        return;
+    if (strcmp(all->db, NO_ROWS.db) == 0)
+        *all = filter;
+    if (strcmp(all->db, filter.db) != 0)
+        all->db[0] = '\0';
+    if (strcmp(all->table, filter.table) != 0)
+        all->table[0] = '\0';
 }
 
 struct local_table {
     struct dml_column *columns;
-    char (*names)[NAME_BYTES];
+    char (*names)[SQL_COLUMN_NAME_BYTES];
     struct row_buffer rows;
 };
 
@@ -80,11 +119,13 @@ static void read_table(struct dml_context *ctx, struct slice result, struct loca
 {
     struct result_reader in;
 
+    if (!dml_check(ctx, result_check(result)))
+        return;
     result_open(&in, result);
     t->columns = dml_calloc(ctx, in.column_count, sizeof *t->columns);
     t->names = dml_calloc(ctx, in.column_count, sizeof *t->names);
     for (uint32_t i = 0; i < in.column_count && ctx->err == 0; i++) {
-        if (in.names[i].len > 0 && in.names[i].len < NAME_BYTES)
+        if (in.names[i].len > 0 && in.names[i].len < sizeof *t->names)
             memcpy(t->names[i], in.names[i].data, in.names[i].len);
         t->columns[i].name = t->names[i];
         t->columns[i].type.kind = in.types[i] == RESULT_NUMBER ? TYPE_BIGINT : TYPE_STRING;
@@ -95,8 +136,9 @@ static void read_table(struct dml_context *ctx, struct slice result, struct loca
             dml_check(ctx, append_cell(&in, &t->rows.columns[i]));
 }
 
-bool sql_local_run(struct dml_context *ctx, const struct dml_statement *statement,
-                   const struct buf *result_sets, const struct dml_output *output)
+static bool run(struct dml_context *ctx, const struct dml_statement *statement,
+                const struct buf *result_sets, struct sql_local_filter *filters,
+                const struct dml_output *output)
 {
     struct local_table tables[DML_TABLES_MAX] = {{0}};
     struct dml_table descriptions[DML_TABLES_MAX] = {{0}};
@@ -110,6 +152,11 @@ bool sql_local_run(struct dml_context *ctx, const struct dml_statement *statemen
                                              .columns = tables[i].columns,
                                              .vectors = rows->columns,
                                              .rows = rows->rows};
+        if (filters != NULL) {
+            filters[i] = NO_ROWS;
+            descriptions[i].scan = note_scan;
+            descriptions[i].data = &filters[i];
+        }
     }
     if (ctx->err == 0)
         dml_run_query(ctx, statement, descriptions, output);
@@ -120,4 +167,31 @@ bool sql_local_run(struct dml_context *ctx, const struct dml_statement *statemen
     }
     memory_account_enter(outer);
     return ctx->err == 0;
+}
+
+bool sql_local_run(struct dml_context *ctx, const struct dml_statement *statement,
+                   const struct buf *result_sets, const struct dml_output *output)
+{
+    return run(ctx, statement, result_sets, NULL, output);
+}
+
+static bool no_rows(void *data, const struct vector *columns, uint32_t rows)
+{
+    (void)data;
+    (void)columns;
+    TG_CHECK(rows == 0);
+    return true;
+}
+
+struct sql_local_filter *sql_local_find_filters(struct dml_context *ctx,
+                                                const struct dml_statement *statement,
+                                                const struct buf *result_sets)
+{
+    struct sql_local_filter *filters = tg_must_calloc(statement->table_count, sizeof *filters);
+
+    ctx->is_dry_run = true;
+    run(ctx, statement, result_sets, filters, &(struct dml_output){.rows = no_rows});
+    ctx->is_dry_run = false;
+    ctx->pattern_cost = 0;
+    return filters;
 }

@@ -170,9 +170,17 @@ PROBLEM(routine_load_lagging, WARNING, 0, "TidegateRoutineLoadLagging",
     "These Routine Loads are over a million messages behind.",
     "Raise their desired_concurrent_number, or add participants.",
     "monitoring.md#tidegateroutineloadlagging")
+PROBLEM(export_failing, WARNING, 0, "TidegateExportFailing",
+    "An error has paused these exports, or their rounds fail and are retried.",
+    "SHOW EXPORT FOR {db}.{name} has the error. Correct it; if the job is paused: RESUME EXPORT {db}.{name}",
+    "monitoring.md#tidegateexportfailing")
+PROBLEM(export_lagging, WARNING, 0, "TidegateExportLagging",
+    "These exports are over an hour late. Their tables keep all versions since.",
+    "See SHOW EXPORT FOR {db}.{name}. Resume the job if it is paused, or stop it if it is not needed.",
+    "monitoring.md#tidegateexportlagging")
 PROBLEM(load_job_failed, WARNING, 0, "TidegateLoadJobFailed",
-    "An error cancelled these load jobs in the last hour.",
-    "SHOW LOAD FROM {db} or SHOW ALL ROUTINE LOAD has the reason.",
+    "An error cancelled these jobs in the last hour.",
+    "SHOW LOAD FROM {db}, SHOW ALL ROUTINE LOAD or SHOW ALL EXPORT has the reason.",
     "monitoring.md#tidegateloadjobfailed")
 PROBLEM(frequent_elections, WARNING, ALARM_FREQUENT_ELECTIONS, "TidegateFrequentElections",
     "The leader changed more than five times in 15 minutes. Each election delays commits.",

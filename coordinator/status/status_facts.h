@@ -32,10 +32,17 @@ struct object_facts {
     uint64_t open_s, unpublished_s;
     bool is_paused, is_retrying, has_failed;
     uint64_t lag; /* in messages */
+    bool export_fails;
+    uint64_t export_late_s; /* beyond its interval */
 };
 
 /* Less than this is no defect. */
-enum { STATUS_OPEN_S = 1800, STATUS_UNPUBLISHED_S = 60, STATUS_LAG = 1000000 };
+enum {
+    STATUS_OPEN_S = 1800,
+    STATUS_UNPUBLISHED_S = 60,
+    STATUS_LAG = 1000000,
+    STATUS_EXPORT_LATE_S = 3600
+};
 
 struct status_facts {
     uint64_t self, leader; /* 0 if there is none */

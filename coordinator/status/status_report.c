@@ -169,6 +169,9 @@ static void judge_object(struct report *report, const struct object_facts *objec
     add_object_if(report, object->is_paused, PROBLEM_routine_load_paused, object, 0);
     add_object_if(report, object->is_retrying, PROBLEM_routine_load_retrying, object, 0);
     add_object_if(report, object->lag > STATUS_LAG, PROBLEM_routine_load_lagging, object, 0);
+    add_object_if(report, object->export_fails, PROBLEM_export_failing, object, 0);
+    add_object_if(report, object->export_late_s > STATUS_EXPORT_LATE_S, PROBLEM_export_lagging,
+                  object, 0);
     add_object_if(report, object->has_failed, PROBLEM_load_job_failed, object, 0);
 }
 

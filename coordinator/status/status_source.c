@@ -259,6 +259,18 @@ static void add_job(struct status_source *source, const struct catalog *catalog,
                job->name, object);
 }
 
+static void collect_export(struct status_source *source, const struct state *state,
+                           const struct load_job *job, bool fails)
+{
+    const uint64_t lag_s = export_lag_seconds(state, job, clock_wall_us(source->context->clock));
+    const uint64_t late_s =
+        lag_s > job->limits.batch_seconds ? lag_s - job->limits.batch_seconds : 0;
+
+    if (fails || late_s > STATUS_EXPORT_LATE_S)
+        add_job(source, &state->catalog, job,
+                (struct object_facts){.export_fails = fails, .export_late_s = late_s});
+}
+
 static void collect_jobs(struct status_source *source, const struct state *state,
                          uint64_t elapsed_ms)
 {
@@ -271,6 +283,8 @@ static void collect_jobs(struct status_source *source, const struct state *state
                                             .is_retrying = planner->error[0] != '\0',
                                             .lag = job_total_lag(job, planner)};
 
+        if (job->kind == EXPORT_JOB)
+            collect_export(source, state, job, object.is_paused || object.is_retrying);
         if (job->kind == ROUTINE_LOAD &&
             (object.is_paused || object.is_retrying || object.lag > STATUS_LAG))
             add_job(source, &state->catalog, job, object);

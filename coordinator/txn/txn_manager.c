@@ -22,11 +22,13 @@
 #include "coordinator/archive/txn_search.h"
 #include "coordinator/txn/backpressure.h"
 #include "coordinator/txn/publish_daemon.h"
+#include "coordinator/txn/reservations.h"
 #include "coordinator/txn/txn_2pc.h"
 #include "coordinator/txn/txn_plan.h"
 
 enum {
     REPLAN_MS = 100,        /* how often a delayed load looks at the backlog again */
+    HELD_REPORT_MS = 500,   /* then its participant repeats it, instead of timing out */
     LABEL_HISTORY_MAX = 256 /* transactions of a label in which a retry looks for its original */
 };
 
@@ -49,6 +51,18 @@ struct txn_call {
     bool delayed;        /* a begin that back-pressure has held back */
     uint64_t arrived_ms; /* of a begin */
     bool all_partitions; /* likewise */
+    /* Of a commit that waits for a reservation. */
+    struct {
+        bool is_set;
+        uint64_t since_ms, checked_ms, until_ms;
+        uint64_t ended; /* reservations.ended when it last checked */
+    } held;
+    /* Of MSG_RESERVE. */
+    struct {
+        enum { RESERVE_NONE, RESERVE_TURN, RESERVE_VISIBLE } awaits;
+        uint64_t id;
+        version_t version;
+    } reserve;
 };
 
 struct txn_manager {
@@ -58,6 +72,7 @@ struct txn_manager {
     struct clock *clock;
     struct txn_call *calls;
     uint32_t call_count;
+    struct reservations reservations;
     struct txn_manager_stats stats;
 };
 
@@ -73,6 +88,11 @@ struct txn_manager *txn_manager_open(struct consensus *consensus, const struct h
     return m;
 }
 
+void txn_manager_set_precommit_timeout(struct txn_manager *m, uint64_t timeout_ms)
+{
+    m->reservations.precommit_timeout_ms = timeout_ms;
+}
+
 /* Invokes the callback and frees the call. */
 static void complete(struct txn_call *call, int err, const char *error_message, struct slice header)
 {
@@ -86,6 +106,7 @@ static void complete(struct txn_call *call, int err, const char *error_message, 
         call->next->prev = call->prev;
     TG_CHECK(m->call_count > 0);
     m->call_count--;
+    m->stats.held -= call->held.is_set;
     call->done(call->data, err, error_message, header);
     command_close(&call->command);
     free(call);
@@ -141,6 +162,7 @@ void txn_manager_close(struct txn_manager *manager)
                    slice_of(NULL, 0));
         call->manager = NULL;
     }
+    reservations_clear(&manager->reservations);
     free(manager);
 }
 
@@ -258,12 +280,50 @@ static struct command_load_done *committing_report(struct command *command)
     return report != NULL && report->message.finish == LOAD_FINISH_COMMIT ? report : NULL;
 }
 
+/* Returns true if the commit waits for a reservation (rule 31). */
+static bool hold_back(struct txn_call *call)
+{
+    struct txn_manager *m = call->manager;
+
+    if (m->reservations.list == NULL)
+        return false;
+    const uint64_t now_ms = clock_monotonic_ms(m->clock);
+    const uint64_t until_ms =
+        reservations_admit(&m->reservations, state_of(call), &call->command,
+                           m->consensus->ops->elapsed_ms(m->consensus), now_ms);
+
+    if (until_ms == 0)
+        return false;
+    if (call->held.until_ms == 0) {
+        call->held.since_ms = now_ms;
+        m->stats.held_total++;
+    }
+    /* The reservations of several tables must not add up. */
+    const uint64_t last_ms =
+        call->held.since_ms +
+        (call->command.type == COMMAND_TXN_COMMIT ? RESERVATION_MS_MAX : HELD_REPORT_MS);
+    if (now_ms >= last_ms && call->command.type == COMMAND_TXN_COMMIT)
+        return false;
+    if (now_ms >= last_ms) {
+        fail_call(call, TG_BUSY, "the commit waits for an UPDATE or DELETE");
+        return true;
+    }
+    call->held.until_ms = MIN(until_ms, last_ms);
+    call->held.checked_ms = now_ms;
+    call->held.ended = m->reservations.ended;
+    call->held.is_set = call->waiting = true;
+    m->stats.held++;
+    return true;
+}
+
 static void propose(struct txn_call *call)
 {
     const struct txn_manager *m = call->manager;
     struct command *command = &call->command;
     struct command_load_done *report = committing_report(command);
 
+    if ((report != NULL || command->type == COMMAND_TXN_COMMIT) && hold_back(call))
+        return;
     if (command->type == COMMAND_TXN_COMMIT)
         command->finish.reachability =
             publish_reachability(state_of(call), m->health, clock_monotonic_ms(m->clock));
@@ -361,7 +421,10 @@ static void admit(struct txn_call *call, uint64_t now_ms)
 
 struct txn_manager_stats txn_manager_stats(const struct txn_manager *m)
 {
-    return m->stats;
+    struct txn_manager_stats stats = m->stats;
+
+    stats.reservations = m->reservations.granted;
+    return stats;
 }
 
 static void on_partitions_added(struct consensus_request *request, int err,
@@ -480,6 +543,88 @@ static void respond_or_wait(struct txn_call *call, const struct txn *txn, uint64
         respond_with_state(call, txn, 0, "");
 }
 
+/* ---- Reservations (rule 31) ---- */
+
+static void respond_to_reserve(struct txn_call *call, bool granted)
+{
+    struct buf header = BUF_INIT;
+
+    msg_reserve_reply_encode(&(struct msg_reserve_reply){granted}, &header);
+    complete(call, header.err, "", buf_slice(&header));
+    buf_close(&header);
+}
+
+/* The statement must read the commits that were proposed before its turn, or it would conflict with them. */
+static void await_earlier_commits(struct consensus_request *request, int err,
+                                  const struct apply_result *result)
+{
+    struct txn_call *call = request->data;
+
+    (void)result;
+    if (free_if_orphaned(call))
+        return;
+    if (err != 0) {
+        fail_call(call, err, "");
+        return;
+    }
+    const struct table *table = catalog_table_by_id(&state_of(call)->catalog, call->table);
+    call->reserve.awaits = RESERVE_VISIBLE;
+    call->reserve.version = table != NULL ? table->committed : 0;
+    call->until_ms = wait_until(call->manager, RESERVE_WAIT_MS);
+    call->waiting = true;
+}
+
+static void continue_reserve(struct txn_call *call, uint64_t now_ms)
+{
+    const struct table *table = catalog_table_by_id(&state_of(call)->catalog, call->table);
+
+    if (call->reserve.awaits == RESERVE_VISIBLE) {
+        if (table == NULL || table->visible >= call->reserve.version || now_ms >= call->until_ms)
+            respond_to_reserve(call, true);
+    } else if (!reservations_is_queued(&call->manager->reservations, call->reserve.id)) {
+        call->waiting = false;
+        call->request.done = await_earlier_commits;
+        consensus_barrier(call->manager->consensus, 0, &call->request);
+    } else if (now_ms >= call->until_ms) {
+        respond_to_reserve(call, false);
+    }
+}
+
+void txn_manager_reserve(struct txn_manager *m, const struct msg_reserve *message,
+                         txn_manager_done *done, void *data)
+{
+    struct txn_call *call = new_call(m, done, data);
+    const uint64_t now_ms = clock_monotonic_ms(m->clock);
+
+    if (message->release) {
+        reservations_release(&m->reservations, message->id, now_ms);
+        respond_to_reserve(call, false);
+    } else if (reservations_request(&m->reservations, message, now_ms) != 0) {
+        fail_call(call, TG_LIMIT, "too many UPDATE and DELETE statements wait for their turn");
+    } else {
+        call->table = message->table;
+        call->reserve.awaits = RESERVE_TURN;
+        call->reserve.id = message->id;
+        call->until_ms = now_ms + RESERVE_WAIT_MS;
+        call->waiting = true;
+        continue_reserve(call, now_ms);
+    }
+}
+
+static void continue_held(struct txn_call *call, uint64_t now_ms)
+{
+    struct txn_manager *m = call->manager;
+
+    if (now_ms < call->held.until_ms && call->held.ended == m->reservations.ended)
+        return;
+    call->held.is_set = call->waiting = false;
+    m->stats.held--;
+    call->until_ms += now_ms - call->held.checked_ms; /* of the wait for VISIBLE */
+    propose(call);
+}
+
+/* ---- Waiting calls ---- */
+
 void txn_manager_run(struct txn_manager *m)
 {
     uint64_t now = clock_monotonic_ms(m->clock);
@@ -489,11 +634,18 @@ void txn_manager_run(struct txn_manager *m)
         next = call->next;
         if (!call->waiting)
             continue;
-        if (call->delayed && now >= call->until_ms)
+        if (call->held.is_set)
+            continue_held(call, now);
+        else if (call->reserve.awaits != RESERVE_NONE)
+            continue_reserve(call, now);
+        else if (call->delayed && now >= call->until_ms)
             admit(call, now);
         else if (!call->delayed)
             respond_or_wait(call, txn_table_find(&state_of(call)->txns, call->txn), now);
     }
+    /* Last, so that held commits pass between two reservations, however short the first was. */
+    reservations_expire(&m->reservations, consensus_state(m->consensus), m->health, m->stats.held,
+                        now);
 }
 
 void txn_manager_leadership_lost(struct txn_manager *m)
@@ -505,6 +657,7 @@ void txn_manager_leadership_lost(struct txn_manager *m)
         if (call->waiting)
             fail_call(call, TG_NOT_LEADER, "");
     }
+    reservations_clear(&m->reservations);
 }
 
 /* ---- Loads ---- */
@@ -698,6 +851,10 @@ static void propose_2pc(struct txn_call *call)
     if (call->target.operation == TXN_2PC_BEGIN) {
         struct command_begin *begin = &call->command.begin;
 
+        /* The high bit keeps it above the ids of loads, which heartbeats list while they run. */
+        if (message->node != 0)
+            key = (struct request_key){message->node, message->epoch,
+                                       key.request | UINT64_C(1) << 63};
         begin->key = key;
         memcpy(begin->db, message->db, sizeof begin->db);
         memcpy(begin->label, message->label, sizeof begin->label);

@@ -7,6 +7,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/clock.h"
+#include "common/proto/msg_reserve.h"
 #include "common/proto/msg_txn.h"
 #include "coordinator/archive/archive_store.h"
 #include "coordinator/consensus/consensus.h"
@@ -25,6 +26,9 @@ typedef void txn_manager_done(void *data, int err, const char *error_message, st
 /* The arguments must outlive the manager. */
 struct txn_manager *txn_manager_open(struct consensus *consensus, const struct health *health,
                                      struct archive_store *archive, struct clock *clock);
+/* The time after which the leader aborts a precommitted transaction. Until it is set, the commit of one is
+ * never held back. */
+void txn_manager_set_precommit_timeout(struct txn_manager *manager, uint64_t timeout_ms);
 /* Fails waiting calls with TG_NOT_LEADER and proposals in flight with TG_UNKNOWN_OUTCOME. */
 void txn_manager_close(struct txn_manager *manager);
 
@@ -43,17 +47,21 @@ void txn_manager_load_failed(struct txn_manager *manager, const struct msg_load_
                              txn_manager_done *done, void *data);
 void txn_manager_2pc(struct txn_manager *manager, const struct msg_txn_2pc *message,
                      txn_manager_done *done, void *data);
+void txn_manager_reserve(struct txn_manager *manager, const struct msg_reserve *message,
+                         txn_manager_done *done, void *data);
 
 /* Call after every applied batch and on a timer. Completes the waits for VISIBLE that are due,
- * and admits or refuses delayed loads. */
+ * admits or refuses delayed loads, and proposes the commits that a reservation held back. */
 void txn_manager_run(struct txn_manager *manager);
 /* Call when leadership is lost. Waiting calls fail with TG_NOT_LEADER and retry at the new
  * leader. */
 void txn_manager_leadership_lost(struct txn_manager *manager);
 
-/* Loads affected by back-pressure (backpressure.h) since the manager was opened. */
+/* Totals since the manager was opened, except for `held`. */
 struct txn_manager_stats {
-    uint64_t delayed, refused;
+    uint64_t delayed, refused;         /* loads, by back-pressure (backpressure.h) */
+    uint64_t reservations, held_total; /* granted; requests to commit that waited for one */
+    uint32_t held;                     /* commits that wait now */
 };
 struct txn_manager_stats txn_manager_stats(const struct txn_manager *manager);
 

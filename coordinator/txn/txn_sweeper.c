@@ -25,6 +25,10 @@ static const char *reason_to_abort(const struct state *state, const struct healt
                                                                               : NULL;
     if (elapsed_ms - txn->begin_elapsed_ms >= txn->timeout_ms)
         return REASON_TIMEOUT;
+    /* An SQL transaction. Its coordinator may have failed too, or not know its id yet. */
+    if (txn->explicit_begin && txn->begin_key.node != 0 &&
+        health_load_is_lost(health, &state->participants, &txn->begin_key, now_ms))
+        return REASON_LOAD_LOST;
     for (uint32_t i = 0; i < txn->load_count; i++)
         if (txn->loads[i].state == LOAD_RUNNING &&
             health_load_is_lost(health, &state->participants, &txn->loads[i].key, now_ms))

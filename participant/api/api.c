@@ -235,7 +235,9 @@ static bool admit(void *ctx, struct http_exchange *exchange, const struct http_r
                   : tg_fail(&msg, TG_BUSY, "node has not joined the cluster yet");
     const bool is_denied = err == TG_DENIED || err == TG_REFUSED;
 
-    if (is_denied && is_load)
+    if (err == TG_INCOMPLETE)
+        http_login_defer(&api->login, exchange, api_on_request, ctx);
+    else if (is_denied && is_load)
         api_load_deny(api->load, exchange, msg.text);
     else if (is_denied && is_2pc)
         api_load_deny_2pc(exchange, msg.text);

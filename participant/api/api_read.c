@@ -91,7 +91,10 @@ static void set_headers(void *data, const struct msg_read_point_reply *point, co
     if (token != NULL)
         snprintf(headers + len, sizeof headers - (size_t)len, "X-Tidegate-Token: %s\r\n%s", token,
                  point->more ? "X-Tidegate-More: true\r\n" : "");
-    read_stream_headers(read->stream, CONTENT_TYPES[read->request.format], headers);
+    read_stream_headers(read->stream,
+                        read->request.as_parquet ? "application/vnd.apache.parquet"
+                                                 : CONTENT_TYPES[read->request.format],
+                        headers);
 }
 
 /* A feed waits for changes, so it could return some that were committed after a REVOKE. */

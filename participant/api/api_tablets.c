@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/json.h"
 
@@ -18,9 +19,8 @@ static int print_tablet(struct tablet_set *tablets, tablet_id tablet, uint64_t *
 
     tablet_set_snapshot(tablets, tablet, &map);
     int err = version_map_chain(&map, UINT64_MAX, &chain);
-    for (size_t i = 0; err == 0 && i < sizeof chain.bytes; i++)
-        snprintf(text + 2 * i, 3, "%02x", chain.bytes[i]);
     if (err == 0) {
+        ascii_print_hex(chain.bytes, sizeof chain.bytes, text);
         json_writer_object(json);
         json_member_uint(json, "tablet", tablet);
         json_member_uint(json, "version", version_map_last(&map));

@@ -309,13 +309,17 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
         handle_archive_range(handlers, request);
         break;
     case MSG_SQL_OPEN:
+    case MSG_SQL_TXN:
     case MSG_SQL_FETCH:
+    case MSG_SQL_INPUT:
     case MSG_SQL_CLOSE:
     case MSG_REVERT:
         if (atomic_load(&handlers->stopping))
             rpc_request_fail(request, TG_UNREACHABLE, "node is shutting down");
         else if (rpc_request_type(request) == MSG_REVERT)
             sql_service_revert(handlers->sql, request);
+        else if (rpc_request_type(request) == MSG_SQL_TXN)
+            sql_service_notify(handlers->sql, request);
         else
             sql_service_handle(handlers->sql, request);
         break;

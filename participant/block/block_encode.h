@@ -70,7 +70,5 @@ int block_encode_bytes(struct block_encoder *encoder, const struct vector *vecto
 /* Appends integers or dictionary codes as FOR, GROUPS, RLE or DELTA. */
 int block_encode_numbers(struct block_encoder *encoder, const struct block_numbers *numbers,
                          const struct block_choice *choice, struct buf *out);
-/* Appends `count` lengths from encoder->small: minimum, width, packed offsets. */
-int block_encode_lengths(const struct block_encoder *encoder, uint32_t count, struct buf *out);
 
 #endif

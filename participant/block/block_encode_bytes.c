@@ -179,7 +179,9 @@ static bool build_dictionary(struct block_encoder *encoder, const struct vector 
     return true;
 }
 
-int block_encode_lengths(const struct block_encoder *encoder, uint32_t count, struct buf *out)
+/* Appends `count` lengths from encoder->small: minimum, width, packed offsets. */
+static int block_encode_lengths(const struct block_encoder *encoder, uint32_t count,
+                                struct buf *out)
 {
     uint32_t *lengths = encoder->small;
     uint32_t min = lengths[0];

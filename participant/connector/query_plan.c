@@ -60,17 +60,19 @@ static void hold(const struct sql_work *work, uint64_t ttl_s, const struct dml_t
 
 static bool refuse(struct dml_context *ctx)
 {
-    return dml_fail(ctx, TG_UNSUPPORTED,
-                    "a plan is a SELECT of one table without aggregates, DISTINCT, ORDER BY, LIMIT "
-                    "or UNION; apply those in the engine");
+    return dml_fail(
+        ctx, TG_UNSUPPORTED,
+        "a plan is a SELECT of one table without aggregates, DISTINCT, ORDER BY, LIMIT, "
+        "subqueries or UNION; apply those in the engine");
 }
 
 static bool parse(struct sql_work *work, struct slice sql, struct dml_statement *s)
 {
     if (!sql_work_parse(work, sql, s))
         return false;
-    if (s->kind != DML_SELECT || s->table_count != 1 || s->outer.items.count > 0 ||
-        s->selects->order.limit != DML_NO_LIMIT || s->selects->order.offset > 0)
+    if (s->kind != DML_SELECT || s->table_count != 1 || s->selects->source != DML_FROM_TABLE ||
+        s->selects->tablets != NULL || s->selects->order.limit != DML_NO_LIMIT ||
+        s->selects->order.offset > 0)
         return refuse(&work->ctx);
     return true;
 }

@@ -41,7 +41,7 @@ static void find_element_types(const struct planned_query *query, struct result_
 
         if (node == NULL) {
             for (uint32_t c = 0; c < schema_visible_count(schema); c++)
-                out++->tree = schema->columns[c].tree;
+                out++->tree = schema->columns[schema_declared(schema, c)].tree;
             continue;
         }
         const int at = node->kind == SQL_NODE_COLUMN
@@ -66,7 +66,8 @@ static void on_columns(void *data, const struct dml_column *columns, uint32_t co
             type.kind = TYPE_JSON;
         fields[i].name = columns[i].name;
         fields[i].type = type;
-        s->columns[i] = (struct sql_column){"", type.kind, type.precision, type.scale, type.length};
+        s->columns[i] = (struct sql_column){"",         type.kind,   type.precision,
+                                            type.scale, type.length, MYSQL_INT_NONE};
         snprintf(s->columns[i].name, sizeof s->columns[i].name, "%s", columns[i].name);
     }
     if (dml_check(&s->cursor.work.ctx,

@@ -219,7 +219,8 @@ static uint32_t primitive_type(const struct sql_column *column)
         [TYPE_BIGINT] = 6,    [TYPE_FLOAT] = 7,    [TYPE_DOUBLE] = 8,   [TYPE_CHAR] = 13,
         [TYPE_LARGEINT] = 14, [TYPE_VARCHAR] = 15, [TYPE_ARRAY] = 20,   [TYPE_MAP] = 21,
         [TYPE_STRUCT] = 22,   [TYPE_STRING] = 23,  [TYPE_DATE] = 26,    [TYPE_DATETIME] = 27,
-        [TYPE_JSON] = 32,     [TYPE_VARIANT] = 34, [TYPE_IPV4] = 23,    [TYPE_IPV6] = 23};
+        [TYPE_JSON] = 32,     [TYPE_VARIANT] = 34, [TYPE_IPV4] = 23,    [TYPE_IPV6] = 23,
+        [TYPE_VARBINARY] = 11};
     _Static_assert(sizeof CODES == TYPE_KIND_LAST + 1, "every type needs a code");
 
     if (column->kind != TYPE_DECIMAL)

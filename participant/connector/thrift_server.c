@@ -12,6 +12,7 @@
 #include "common/base/fair_share.h"
 #include "common/base/log.h"
 #include "common/base/metrics.h"
+#include "common/login/hash_queue.h"
 #include "common/net/auth.h"
 #include "common/net/listener.h"
 #include "common/net/stream.h"
@@ -44,6 +45,7 @@ struct connection {
     struct buf in;
     struct thrift_call call;
     struct scanner *awaited; /* whose next output is the response */
+    struct hash_wait *hash;  /* after which the first request of `in` is handled again */
     struct buf sending;      /* empty unless a write is in flight */
     uint64_t used_ms;        /* of the last authenticated response, or when it was accepted */
     struct listener_entry entry;
@@ -82,6 +84,7 @@ static void on_socket_closed(void *data)
 {
     struct connection *c = data;
 
+    hash_queue_cancel(c->hash);
     buf_close(&c->in);
     buf_close(&c->sending);
     listener_remove(&c->server->listener, &c->entry);
@@ -209,6 +212,14 @@ static bool copy_text(struct slice text, char *out, size_t cap)
     return strlen(out) == text.len;
 }
 
+static void on_hashed(void *data)
+{
+    struct connection *c = data;
+
+    c->hash = NULL;
+    c->client.waiter.run(c);
+}
+
 static int log_in(struct connection *c, const struct thrift_request *request, char user[NAME_BYTES],
                   struct tg_errmsg *msg)
 {
@@ -218,7 +229,11 @@ static int log_in(struct connection *c, const struct thrift_request *request, ch
         !copy_text(request->password, password, sizeof password))
         return tg_fail(msg, TG_DENIED, "Access denied; the user or password is missing or invalid");
     tcp_peer(&c->stream.tcp, peer, sizeof peer);
-    return guard_login(c->server->node->sql.guard, user, password, peer, msg);
+    const int err = guard_login(c->server->node->sql.guard, user, password, peer, msg);
+    if (err == TG_INCOMPLETE)
+        c->hash = hash_queue_add(c->server->node->sql.guard, c->server->node->sql.loop, user,
+                                 password, peer, on_hashed, c);
+    return err;
 }
 
 static void open_scanner(struct connection *c, const struct thrift_request *request)
@@ -228,7 +243,8 @@ static void open_scanner(struct connection *c, const struct thrift_request *requ
     struct tg_errmsg msg;
 
     if (log_in(c, request, user, &msg) != 0) {
-        fail(c, msg.text);
+        if (c->hash == NULL)
+            fail(c, msg.text);
         return;
     }
     if (!admit(c, fair_share_user(user)))
@@ -333,13 +349,13 @@ static void handle_input(struct connection *c)
     struct thrift_request request;
     size_t used;
 
-    if (c->awaited != NULL || c->sending.len > 0 || c->in.len == 0 ||
+    if (c->awaited != NULL || c->hash != NULL || c->sending.len > 0 || c->in.len == 0 ||
         !inbound_take_turn(&c->client))
         return;
     const int err = thrift_read_request(buf_slice(&c->in), &request, &used);
     if (err == 0) {
         handle(c, &request);
-        buf_consume(&c->in, used);
+        buf_consume(&c->in, c->hash == NULL ? used : 0);
         if (c->in.len == 0)
             buf_close(&c->in);
     } else if (err != TG_INCOMPLETE) {

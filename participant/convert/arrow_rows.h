@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Splits Arrow IPC streams into batches of field text, so that Arrow values are converted by the
- * same rules as those of other formats. It is called like csv_splitter.h, and holds one record batch
- * at a time. docs/reference/arrow.md describes how columns are matched. */
+ * same rules as those of other formats. Values that need no conversion skip the text. It is called like
+ * csv_splitter.h, and holds one record batch at a time.
+ * docs/reference/arrow.md describes how columns are matched. */
 #ifndef TG_PARTICIPANT_CONVERT_ARROW_ROWS_H
 #define TG_PARTICIPANT_CONVERT_ARROW_ROWS_H
 

@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_convert.h"
+#include "common/types/type_widen.h"
 #include "participant/convert/row_rules.h"
 
 enum { EXCERPT_BYTES = 32 };
@@ -26,6 +27,7 @@ enum drop {
     DROP_KEY,        /* a unique key that the column cannot hold exactly */
     DROP_KEY_LENGTH, /* the key columns together are too long */
     DROP_SEQUENCE, /* an invalid or rounded sequence value, which would change the order of rows */
+    DROP_DECLARED, /* a value that the declared type lacks */
     DROP_OMITTED,  /* a condition would act on the default of a column that the row omits */
     DROP_NULL,     /* NULL in a NOT NULL column */
     DROP_SIGN      /* a delete in a DUPLICATE table */
@@ -186,7 +188,8 @@ static uint64_t push_literal(struct row_converter *c, uint32_t row, struct vecto
 {
     int err;
 
-    if (!type_is_bytes(out->type) || type_check_bytes(out->type, "\\N", 2) != TYPE_PARSED) {
+    if (!type_is_bytes(out->type) || out->type.kind == TYPE_VARBINARY ||
+        type_check_bytes(out->type, "\\N", 2) != TYPE_PARSED) {
         c->bad[row] = CONVERT_BAD_VALUE;
         err = vector_append_null(out);
         return err == 0 ? CONVERT_BAD | CONVERT_NULL : CONVERT_NOMEM;
@@ -278,6 +281,12 @@ static bool has_field(const struct row_converter *c, const struct field_rows *ro
 {
     return field >= 0 &&
            ((uint32_t)field < rows->columns || path_bounds(c, (uint32_t)field) != NULL);
+}
+
+/* NULL if the field has text instead. */
+static const struct vector *copied_values(const struct field_rows *rows, int field)
+{
+    return rows->values != NULL && (uint32_t)field < rows->columns ? rows->values[field] : NULL;
 }
 
 /* ---- the conversion report ---- */
@@ -416,6 +425,15 @@ static bool is_null_marker(const struct vector *text, uint32_t row)
     return value.len == 2 && memcmp(value.data, "\\N", 2) == 0;
 }
 
+static uint64_t push_binary(struct row_converter *c, uint32_t row, struct slice bytes,
+                            struct vector *out)
+{
+    if (bytes.len <= out->type.length)
+        return vector_append_bytes(out, bytes.data, bytes.len) == 0 ? 0 : CONVERT_NOMEM;
+    c->bad[row] = CONVERT_BAD_TOO_LONG;
+    return vector_append_null(out) == 0 ? CONVERT_BAD | CONVERT_NULL : CONVERT_NOMEM;
+}
+
 /* Checks computed text against the column's type, as if it were a field that has no NULL marker. */
 static int store_text(struct row_converter *c, const struct vector *text, uint32_t index)
 {
@@ -431,6 +449,8 @@ static int store_text(struct row_converter *c, const struct vector *text, uint32
         end = row + 1;
         if (vector_is_null(text, row)) {
             flags |= vector_append_null(out) != 0 ? CONVERT_NOMEM : 0;
+        } else if (text->type.kind == TYPE_VARBINARY) {
+            flags |= push_binary(c, row, vector_bytes(text, row), out);
         } else if (is_null_marker(text, row)) {
             flags |= push_literal(c, row, out);
         } else {
@@ -485,6 +505,65 @@ static int compute_target(struct row_converter *c, const struct field_rows *fiel
     return result;
 }
 
+/* Doris drops the fraction of an integer and refuses an exponent. MySQL reads both, and rounds. */
+static void round_integers(struct row_converter *c, const struct field_rows *rows, uint32_t index)
+{
+    static const struct column_type WHOLE = {.kind = TYPE_DECIMAL,
+                                             .precision = DECIMAL_PRECISION_MAX};
+    const struct row_target *target = &c->mapping->targets[index];
+    const struct type_rules rules = {.exact = is_exact(target), .notes_rounding = true};
+    struct vector *column = &c->columns[index];
+
+    for (uint32_t r = 0; r < rows->rows; r++) {
+        const struct slice text = field_text(c, rows, r, target->field);
+        char digits[TYPE_TEXT_MAX];
+        union type_value value;
+
+        if (c->bad[r] == 0)
+            continue;
+        const enum type_parse_result result =
+            type_parse(WHOLE, (const char *)text.data, text.len, &rules, &value);
+        if (result != TYPE_PARSED && result != TYPE_ROUNDED)
+            continue;
+        const size_t len = type_print(WHOLE, &value, digits);
+        if (type_parse(column->type, digits, len, NULL, &value) != TYPE_PARSED) {
+            if (c->options->strict_mode) /* otherwise it keeps the nearest value, or NULL */
+                c->bad[r] = CONVERT_BAD_VALUE;
+            continue;
+        }
+        memcpy(column->fixed + (size_t)r * column->width, &value, column->width);
+        if (column->has_nulls)
+            column->nulls[r] = 0;
+        c->bad[r] = result == TYPE_ROUNDED ? CONVERT_BAD_ROUNDED : 0;
+    }
+}
+
+/* Drops the rows whose value the declared type lacks, in any mode. Returns whether there were any. */
+static bool check_declared(struct row_converter *c, uint32_t rows, uint32_t index)
+{
+    const struct row_target *target = &c->mapping->targets[index];
+    const struct vector *column = &c->columns[index];
+    const uint8_t *deletes = c->mapping->unique && !is_exact(target)
+                                 ? c->columns[c->mapping->target_count - 1].fixed
+                                 : NULL;
+    bool any = false;
+
+    if (target->declared.kind == DECLARED_ANY ||
+        (target->declared.kind == DECLARED_LENGTH &&
+         (!c->options->is_sql || !c->options->strict_mode)))
+        return false;
+    for (uint32_t r = 0; r < rows; r++) {
+        if (vector_is_null(column, r) || (deletes != NULL && deletes[r] != 0) ||
+            declared_type_holds(&target->declared,
+                                column->width > 0 ? slice_of(vector_fixed(column, r), column->width)
+                                                  : vector_bytes(column, r)))
+            continue;
+        drop(c, r, DROP_DECLARED, index);
+        any = true;
+    }
+    return any;
+}
+
 /* 1 if rows were dropped, 0, or a negative error. */
 static int convert_target(struct row_converter *c, const struct field_rows *rows, uint32_t index)
 {
@@ -498,6 +577,12 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
         int err = vector_gather(column, &c->constants[index], c->zeros, rows->rows);
         return err != 0 ? err : target->absent == NULL && filter_column(c, rows->rows, index);
     }
+    const struct vector *copied = copied_values(rows, target->field);
+    if (copied != NULL) {
+        TG_CHECK(type_equal(copied->type, column->type));
+        int err = vector_append_range(column, copied, 0, rows->rows);
+        return err != 0 ? err : column->has_nulls && filter_column(c, rows->rows, index);
+    }
     uint64_t flags =
         convert_field(c, rows, (uint32_t)target->field, is_exact(target), target->tree, column);
     if (flags & CONVERT_NOMEM)
@@ -507,6 +592,9 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
     if (c->options->empty_field_as_null && c->options->format == LOAD_CSV &&
         null_empty(c, rows, (uint32_t)target->field, column, &flags) != 0)
         return TG_NOMEM;
+    if (flags != 0 && c->options->is_sql && target->type.kind >= TYPE_TINYINT &&
+        target->type.kind <= TYPE_LARGEINT)
+        round_integers(c, rows, index);
     if ((flags & CONVERT_BAD) && allows_empty(c->options, target))
         allow_empty(c, rows, target->field);
     return flags != 0 && filter_column(c, rows->rows, index);
@@ -552,12 +640,20 @@ static int generate_values(struct row_converter *c, uint32_t rows, uint32_t inde
     int any = 0;
 
     /* The supplied values come first, so that those of later rows are avoided too. */
-    for (uint32_t r = 0; r < rows; r++) {
+    const bool are_known = values->is_unique_key && c->tally->has_stored_keys;
+    for (uint32_t r = 0; r < rows && !are_known; r++) {
         if (vector_is_null(column, r) || c->dropped[r] != DROP_NONE)
             continue;
         memcpy(&value, vector_fixed(column, r), sizeof value);
+        if (value == 0 && c->options->zero_is_auto) {
+            if (vector_use_nulls(column) != 0)
+                return TG_NOMEM;
+            column->nulls[r] = 1;
+            continue;
+        }
         if (auto_values_supply(values, value) != 0)
             return values->err;
+        c->tally->last_supplied = (uint64_t)value;
     }
     for (uint32_t r = 0; r < rows; r++) {
         if (!vector_is_null(column, r) || c->dropped[r] != DROP_NONE)
@@ -569,6 +665,8 @@ static int generate_values(struct row_converter *c, uint32_t rows, uint32_t inde
         }
         if (auto_values_generate(values, &value) != 0)
             return values->err;
+        if (c->tally->first_generated == 0)
+            c->tally->first_generated = (uint64_t)value;
         memcpy(column->fixed + (size_t)r * column->width, &value, sizeof value);
     }
     column->has_nulls = false;
@@ -710,11 +808,18 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
                        struct buf *out)
 {
     const struct row_target *target = &c->mapping->targets[c->dropped_column[row]];
+    const struct vector *copied = copied_values(rows, target->field);
+    char scratch[TYPE_TEXT_MAX];
     const char *text = "";
     int len = 0;
 
-    if (has_field(c, rows, target->field)) {
-        const struct slice field = field_text(c, rows, row, target->field);
+    if (copied != NULL && copied->width > 0 && !vector_is_null(copied, row)) {
+        len = (int)type_print(copied->type, vector_fixed(copied, row), scratch);
+        text = scratch;
+    } else if (has_field(c, rows, target->field)) {
+        const struct slice field = copied != NULL && copied->width == 0
+                                       ? vector_bytes(copied, row)
+                                       : field_text(c, rows, row, target->field);
         text = (const char *)field.data;
         len = (int)field.len;
     }
@@ -763,6 +868,11 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
                    "is %.*s",
                    target->name, len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX, text);
         break;
+    case DROP_DECLARED:
+        declared_type_explain(&target->declared, out);
+        buf_printf(out, ", src value is %.*s", len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX,
+                   text);
+        break;
     case DROP_OMITTED:
         buf_printf(out, "column(%s) is not in the row, and a condition cannot read stored values",
                    target->name);
@@ -777,6 +887,8 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
     }
     const bool is_unreadable = c->dropped[row] == DROP_VALUE || c->dropped[row] == DROP_KEY ||
                                c->dropped[row] == DROP_SEQUENCE;
+    if (is_unreadable && len > 0 && target->type.kind == TYPE_VARBINARY)
+        buf_append_str(out, "; write a binary value in hexadecimal, as in 0x00FF");
     if (is_unreadable && len == 0 && target->nullable && has_field(c, rows, target->field) &&
         c->options->format == LOAD_CSV && !c->options->empty_field_as_null)
         buf_append_str(out, "empty; to load an empty field as NULL, set empty_field_as_null");
@@ -833,7 +945,7 @@ static void log_row(struct row_converter *c, struct buf *reason, struct slice li
 
 static void log_bad_rows(struct row_converter *c, const struct field_rows *rows, bool any_dropped)
 {
-    struct buf reason = BUF_INIT;
+    struct buf reason = BUF_INIT, line = BUF_INIT;
 
     for (uint32_t i = 0; i < rows->bad_count && error_log_has_space(c->tally->log); i++) {
         print_bad(c, rows->columns, &rows->bad[i], &reason);
@@ -843,8 +955,9 @@ static void log_bad_rows(struct row_converter *c, const struct field_rows *rows,
         if (c->dropped[r] == DROP_NONE || c->dropped[r] == DROP_UNSELECTED)
             continue;
         print_drop(c, rows, r, &reason);
-        log_row(c, &reason, rows->lines[r]);
+        log_row(c, &reason, field_rows_line(rows, r, &line));
     }
+    buf_close(&line);
     buf_close(&reason);
 }
 
@@ -881,6 +994,8 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
     for (uint32_t i = 0; err >= 0 && i < count; i++) {
         err = convert_target(c, rows, (first + i) % count);
         c->any_dropped |= err > 0;
+        if (err >= 0)
+            c->any_dropped |= check_declared(c, rows->rows, (first + i) % count);
     }
     if (err >= 0 && c->mapping->unique && row_target_is_loaded(&c->mapping->targets[first]))
         normalize_signs(&c->columns[first]);

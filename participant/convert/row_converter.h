@@ -33,6 +33,8 @@ struct row_tally {
     uint64_t unselected;              /* rows left out by `where` */
     struct load_losses losses;
     struct auto_values auto_values;
+    uint64_t first_generated, last_supplied; /* of those values, or 0 */
+    bool has_stored_keys;                    /* as in a load_request */
 };
 
 struct row_converter {

@@ -32,12 +32,12 @@ bool row_exprs_is_constant(const struct load_names *columns, const char *name)
     return false;
 }
 
-/* The fields that an assignment reads, or NULL if no row can omit one. */
+/* The fields that an assignment reads, or NULL for a condition. */
 static bool *reads_of(const struct scope *s, uint32_t assignment)
 {
     const struct row_mapping *m = s->mapping;
 
-    return m->reads != NULL && assignment < s->options->columns.assignment_count
+    return assignment < s->options->columns.assignment_count
                ? m->reads + (size_t)assignment * m->field_count
                : NULL;
 }
@@ -68,7 +68,7 @@ static struct expr *find_field(struct scope *s, const char *name)
             continue;
         if (field->input == NULL)
             field->input =
-                expr_input(s->mapping->program, (struct column_type){.kind = TYPE_STRING});
+                expr_input(s->mapping->program, (struct column_type){.kind = TYPE_STRING}, NULL);
         if (reads_of(s, s->count) != NULL && i < s->mapping->field_count)
             reads_of(s, s->count)[i] = true;
         return field->input;
@@ -105,7 +105,7 @@ static struct expr *find_column(struct scope *s, const char *name)
         return find_field(s, name);
     struct row_target *target = &s->mapping->targets[index];
     if (target->input == NULL)
-        target->input = expr_input(s->mapping->program, target->type);
+        target->input = expr_input(s->mapping->program, target->type, target->tree);
     return target->input;
 }
 
@@ -150,7 +150,11 @@ static void discount_words(struct scope *s, const struct sql_node *node,
     if (column == NULL || node->kind != SQL_NODE_CALL || words + 1 != node->count ||
         (words == 0 && strcasecmp(node->text, "isnull") != 0))
         return;
-    uint32_t *mentions = mentions_of(s->mapping, find(s, column->text));
+    const struct expr *value = find(s, column->text);
+    const int field = field_of(s->mapping, value);
+    uint32_t *mentions = mentions_of(s->mapping, value);
+    if (field >= 0 && words > 0)
+        s->mapping->fields[field].meets_words = true;
     if (mentions != NULL)
         --*mentions;
 }
@@ -273,9 +277,8 @@ int row_exprs_bind(const struct schema *schema, const struct load_options *optio
     struct scope scope = {schema, options, mapping, calloc(count + 1, sizeof(struct expr *)), 0};
     mapping->program =
         expr_program_open(&(struct expr_env){&options->zone, now_us, random_system()});
-    if (mapping->by_row)
-        mapping->reads = calloc((size_t)count * mapping->field_count + 1, sizeof *mapping->reads);
-    int err = scope.values != NULL && (mapping->reads != NULL || !mapping->by_row)
+    mapping->reads = calloc((size_t)count * mapping->field_count + 1, sizeof *mapping->reads);
+    int err = scope.values != NULL && mapping->reads != NULL
                   ? bind_all(&scope, msg)
                   : tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
     free(scope.values);

@@ -63,6 +63,7 @@ static int fill_targets(const struct schema *schema, const struct load_options *
             const struct schema_column *column = &schema->columns[i];
             target->name = column->name;
             target->tree = column->tree;
+            target->declared = declared_type_of(column);
             target->is_auto = column->default_kind == DEFAULT_AUTO_INCREMENT;
             target->nullable = column->nullable || target->is_auto;
             target->is_unique_key = schema->key_model != KEY_DUPLICATE && i < schema->key_count;
@@ -158,7 +159,8 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
     const bool is_flexible = mapping->by_row && options->jsonpaths.count == 0 &&
                              listed->count == 0 && listed->assignment_count == 0;
     const bool with_hidden = (options->format == LOAD_ARROW || is_flexible) &&
-                             options->sequence_field[0] == '\0' && listed->assignment_count == 0;
+                             !schema_has_hidden_key(schema) && options->sequence_field[0] == '\0' &&
+                             listed->assignment_count == 0;
     uint32_t count = listed->count > 0 ? listed->count
                      : with_hidden     ? schema->column_count
                                        : schema_visible_count(schema);
@@ -166,11 +168,13 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
     bool has_column = false;
 
     for (uint32_t i = 0; i < count; i++) {
-        if (listed->count == 0 && (row_exprs_is_constant(listed, schema->columns[i].name) ||
-                                   is_listed(&options->path_columns, schema->columns[i].name)))
+        const char *name =
+            listed->count > 0 ? listed->names[i] : schema->columns[schema_declared(schema, i)].name;
+
+        if (listed->count == 0 &&
+            (row_exprs_is_constant(listed, name) || is_listed(&options->path_columns, name)))
             continue;
-        int err = add_field(schema, options, mapping,
-                            listed->count > 0 ? listed->names[i] : schema->columns[i].name, msg);
+        int err = add_field(schema, options, mapping, name, msg);
         if (err != 0)
             return err;
         const struct row_field *field = &mapping->fields[mapping->field_count - 1];
@@ -279,7 +283,10 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
                            DORIS_ANALYSIS
                            "Partial update should include all key columns, missing: %s",
                            target->name);
-        if (options->partial)
+        /* As in Doris, such a column gets its default also in an existing row. */
+        const bool gets_now =
+            schema->columns[i].updates_now && schema->columns[i].default_kind == DEFAULT_NOW;
+        if (options->partial && !gets_now)
             target->rule = target->rule == RULE_SEQUENCE ? RULE_KEEP_SEQUENCE : RULE_KEEP;
         if (target->rule == RULE_SEQUENCE && schema->columns[i].default_kind != DEFAULT_NOW)
             return tg_fail(msg, TG_INVALID,

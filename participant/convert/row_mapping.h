@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/catalog/schema.h"
+#include "common/catalog/declared_type.h"
 #include "common/expr/expr.h"
 #include "common/format/load_options.h"
 #include "common/types/vector.h"
@@ -18,11 +18,13 @@ struct row_field {
     bool is_sign;
     struct expr *input; /* set if an expression reads the text */
     uint32_t mentions;  /* how often expressions copy it, or may take it as a number */
+    bool meets_words;   /* it is in a call such as `b = 'true'`, which `mentions` leaves out */
 };
 
 struct row_target {
     struct column_type type;
-    const struct type_node *tree; /* of a nested type; points into the schema */
+    const struct type_node *tree;  /* of a nested type; points into the schema */
+    struct declared_type declared; /* likewise */
     uint32_t column_id;
     const char *name; /* points into the schema */
     bool nullable;
@@ -39,7 +41,7 @@ struct row_target {
     uint32_t mentions;  /* how often conditions may take it as a number */
     bool is_copy;       /* `expr` is only the name of the field `copied` */
     uint32_t copied;
-    const bool *reads; /* if the mapping is by_row: per field, whether `expr` reads it */
+    const bool *reads; /* for an assignment: per field, whether `expr` reads it */
 };
 
 struct row_mapping {

@@ -79,7 +79,8 @@ static int open_reader(const struct chunk_parser_options *o, const struct row_ma
     if (chunk == 0)
         chunk = MIN(format == LOAD_CSV ? CSV_CHUNK_BYTES : JSON_CHUNK_BYTES,
                     MAX(LANE_BYTES_MAX / expansion(mapping), CHUNK_BYTES_MIN));
-    if (hint > 0 && hint + CHUNK_SLACK < chunk && o->file->compression == LOAD_PLAIN)
+    if (hint > 0 && hint + CHUNK_SLACK < chunk && o->file->compression == LOAD_PLAIN &&
+        !o->load->is_parquet)
         chunk = (size_t)hint + CHUNK_SLACK;
     if (format == LOAD_JSON)
         return json_parser_open(mapping, o->load, chunk, &lane->json);

@@ -227,6 +227,11 @@ static bool awaits_publish(const struct load *load, enum txn_state state)
 
 static void succeed(struct load *load, enum txn_state state)
 {
+    if (load->pipeline.is_withdrawing) {
+        *load->request.withdrawn = true;
+        finish(load, LOAD_FAIL, load->pipeline.msg.text);
+        return;
+    }
     load->result.loaded_rows = load->pipeline.report.rows;
     if (!load->request.options->two_phase_commit)
         load->result.commit_ms = now_ms(load) - load->written_ms;
@@ -591,7 +596,7 @@ static void end_writing(struct load *load, int err)
     load->result.input_err = err;
     if (load->result.err == 0)
         load->result.err = err;
-    if (err != 0) {
+    if (err != 0 && !load->pipeline.is_withdrawing) {
         start_abort(load);
         return;
     }
@@ -782,7 +787,7 @@ static const struct {
     [PREFETCHING] = {prefetch, 1 << BEGINNING | 1 << WRITING_ON_LOOP | 1 << WRITING},
     [WRITING_ON_LOOP] = {write_on_loop,
                          1 << BEGINNING | 1 << WRITING_ON_LOOP | 1 << WRITING | 1 << SEALING},
-    [WRITING] = {start_worker, 1 << EXTENDING | 1 << SEALING | 1 << ABORTING},
+    [WRITING] = {start_worker, 1 << EXTENDING | 1 << SEALING | 1 << REPORTING | 1 << ABORTING},
     [EXTENDING] = {send_begin, 1 << EXTENDING},
     [SEALING] = {poll_seals, 1 << BEGINNING | 1 << SEALING | 1 << REPORTING | 1 << ABORTING},
     [REPORTING] = {send_report, 1 << REPORTING | 1 << PUBLISHING | 1 << ABORTING | 1 << DONE},

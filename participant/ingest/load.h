@@ -7,7 +7,8 @@
  *             -> SEALING -> REPORTING -> [PUBLISHING] -> DONE
  *
  * BEGINNING, WRITING, SEALING and REPORTING can fail, which leads through ABORTING to DONE. WRITING
- * pauses for EXTENDING when a row needs a partition that the plan does not list.
+ * pauses for EXTENDING when a row needs a partition that the plan does not list. A load that is withdrawn
+ * goes from WRITING to REPORTING.
  *
  * VALIDATING and WRITING_ON_LOOP try to spare a small load (small_load.h) its worker. They never fail
  * it: if anything is in the way, they discard their work and WRITING starts from the first byte.
@@ -35,6 +36,7 @@
 #include "common/format/load_options.h"
 #include "common/format/load_source.h"
 #include "common/login/process_list.h"
+#include "common/parquet/parquet_source.h"
 #include "common/types/vector.h"
 #include "participant/convert/conversion_report.h"
 #include "participant/convert/error_log.h"
@@ -76,6 +78,7 @@ struct load_context {
     size_t chunk_bytes;           /* parser buffer size; 0 for the format's default */
     load_scan_keys *scan_keys;    /* may be NULL if no table has an AUTO_INCREMENT key */
     void *scan_data;
+    struct spool_space spools; /* of Parquet files */
 
     /* Set by load_context_open(). */
     struct thread_pool *workers;
@@ -114,8 +117,10 @@ struct load_result {
     uint64_t loaded_rows;
     uint64_t filtered_rows;
     uint64_t unselected_rows;
+    uint64_t first_generated, last_supplied; /* AUTO_INCREMENT values, or 0 */
     struct conversion_report conversions;
-    uint64_t bytes; /* received, before decompression */
+    struct auto_span auto_reserved; /* as the request has asked */
+    uint64_t bytes;                 /* received, before decompression */
     uint64_t load_ms;
     uint64_t begin_ms;
     uint64_t read_ms;   /* waiting for input */
@@ -140,6 +145,16 @@ struct load_request {
     /* If not 0, the input was made for this table and schema, and any other is a conflict. */
     table_id expected_table;
     uint32_t expected_schema;
+    /* For the loads of an SQL transaction. One reserves AUTO_INCREMENT values, and a later one gives them to
+     * its rows instead of generating others. */
+    uint64_t auto_reserve;
+    const int64_t *auto_given;
+    size_t auto_given_count;
+    /* Optional, with options->join. If the input fails, the load reports no rows, so that the transaction can
+     * still commit. It then sets this, and ends as LOAD_FAIL. An overwrite cannot be withdrawn. */
+    bool *withdrawn;
+    /* All keys were read from the table, so its AUTO_INCREMENT already avoids them. */
+    bool has_stored_keys;
 
     /* Optional; called on the worker instead of reading `source`. Supplies stored rows.
      * They are written as they are, without defaults, AUTO_INCREMENT or aggregation. */

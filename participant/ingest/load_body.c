@@ -65,8 +65,8 @@ static int internal_error(struct load_pipeline *pipeline, int err)
         return tg_fail(&pipeline->msg, err,
                        DORIS_INTERNAL
                        "the load has used all %" PRIu64
-                       " AUTO_INCREMENT values available to it; split the load, or use a table "
-                       "with a lower first value",
+                       " AUTO_INCREMENT values available to it; split the load, or use a BIGINT "
+                       "column with a lower first value",
                        pipeline->plan.auto_end - pipeline->plan.auto_first);
     return tg_fail(
         &pipeline->msg, err, DORIS_INTERNAL "%s",
@@ -196,7 +196,7 @@ static int route(struct load_pipeline *pipeline, const struct field_rows *rows,
                  struct row_batch *batch)
 {
     uint32_t converted = batch->count;
-    int err = partitioner_run(&pipeline->partitioner, batch, rows->lines, &pipeline->msg);
+    int err = partitioner_run(&pipeline->partitioner, batch, rows, &pipeline->msg);
 
     pipeline->tally.filtered += converted - batch->count;
     if (err == 0)
@@ -313,6 +313,7 @@ static int read_file(struct load_pipeline *pipeline, const struct load_file *fil
         .ctx = pipeline,
         .msg = &pipeline->msg};
     struct decompressor *decompressor = NULL;
+    struct parquet_source *parquet = NULL;
 
     pipeline->msg.text[0] = 0; /* to detect whether a callee set a message */
     int err = chunk_parser_open(&options, &pipeline->parser);
@@ -321,12 +322,18 @@ static int read_file(struct load_pipeline *pipeline, const struct load_file *fil
                                 &decompressor);
     struct load_source *text =
         decompressor != NULL ? decompressor_source(decompressor) : file->body;
+    if (err == 0 && pipeline->options->is_parquet)
+        err = parquet_source_open(text, &pipeline->context->spools, &pipeline->canceled,
+                                  &pipeline->live.stopped, &parquet, &pipeline->msg);
+    if (parquet != NULL)
+        text = parquet_source_stream(parquet);
     if (err == 0 && text->accept != NULL)
         text->accept(text);
     if (err == 0)
         err = read_chunks(pipeline, file->body, text);
     chunk_parser_close(pipeline->parser);
     pipeline->parser = NULL;
+    parquet_source_close(parquet);
     decompressor_close(decompressor);
     return err == 0 || pipeline->msg.text[0] != 0 ? err : internal_error(pipeline, err);
 }
@@ -464,6 +471,7 @@ static int scan_keys(struct load_pipeline *pipeline)
     struct tg_errmsg reason = {{0}};
     int err = pipeline->context->scan_keys(pipeline->context->scan_data, &scan, &reason);
 
+    auto_values_skip_gaps(&pipeline->tally.auto_values);
     return err == 0
                ? 0
                : tg_fail(&pipeline->msg, TG_BUSY,
@@ -474,6 +482,7 @@ static int scan_keys(struct load_pipeline *pipeline)
 
 static int write_rows(struct load_pipeline *pipeline)
 {
+    const struct load_request *request = pipeline->request;
     const struct load_file whole = {.body = pipeline->source,
                                     .compression = pipeline->options->compression,
                                     .size_hint = pipeline->request->size_hint};
@@ -481,11 +490,22 @@ static int write_rows(struct load_pipeline *pipeline)
 
     if (err == 0 && pipeline->plan.must_scan_keys)
         err = scan_keys(pipeline);
-    if (err == 0)
-        err = pipeline->source->next_file != NULL ? read_files(pipeline)
-                                                  : read_file(pipeline, &whole);
+    if (err == 0 && request->auto_reserve > 0 &&
+        auto_values_reserve(&pipeline->tally.auto_values, request->auto_reserve,
+                            &pipeline->result->auto_reserved) != 0)
+        err = internal_error(pipeline, TG_LIMIT);
+    if (err != 0)
+        return err;
+    err = pipeline->source->next_file != NULL ? read_files(pipeline) : read_file(pipeline, &whole);
     if (err == 0)
         err = check_quality(pipeline, true);
+    if (err != 0 && request->withdrawn != NULL && !pipeline->options->intent.overwrite) {
+        TG_CHECK(pipeline->options->join != 0 && !pipeline->on_loop);
+        pipeline->is_withdrawing = true;
+        /* The leader takes any report for proof that the table's keys were read. */
+        auto_values_report(&pipeline->tally.auto_values, &pipeline->report.auto_report);
+        return err;
+    }
     if ((err == 0 || err == TG_DATA_QUALITY) && pipeline->tally.total > 0)
         pipeline->report.schema_id = pipeline->plan.schema.id;
     return err == 0 ? seal(pipeline) : err;
@@ -569,10 +589,14 @@ static int run_stages(struct load_pipeline *pipeline)
 {
     error_log_init(&pipeline->log, pipeline->context->errors);
     pipeline->log.is_probe = pipeline->on_loop; /* a bad row ends the attempt */
-    pipeline->tally =
-        (struct row_tally){.log = &pipeline->log, .report = &pipeline->result->conversions};
+    pipeline->tally = (struct row_tally){.log = &pipeline->log,
+                                         .report = &pipeline->result->conversions,
+                                         .has_stored_keys = pipeline->request->has_stored_keys};
     auto_values_init(&pipeline->tally.auto_values, &pipeline->plan.schema,
                      pipeline->plan.auto_first, pipeline->plan.auto_end);
+    pipeline->tally.auto_values.own = pipeline->request->options->own_keys;
+    pipeline->tally.auto_values.given = pipeline->request->auto_given;
+    pipeline->tally.auto_values.given_count = pipeline->request->auto_given_count;
     pipeline->account = open_account(pipeline);
     struct memory_account *outer = memory_account_enter(pipeline->account);
     int err = pipeline->request->copy != NULL ? copy_rows(pipeline) : write_rows(pipeline);
@@ -593,6 +617,8 @@ static void set_result(struct load_pipeline *pipeline)
     result->total_rows = pipeline->tally.total;
     result->unselected_rows = pipeline->tally.unselected;
     result->filtered_rows = pipeline->tally.filtered;
+    result->first_generated = pipeline->tally.first_generated;
+    result->last_supplied = pipeline->tally.last_supplied;
     result->bytes = pipeline->source->received;
 }
 

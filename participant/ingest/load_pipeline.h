@@ -39,6 +39,7 @@ struct load_pipeline {
     struct replicator *replicator;
     struct memory_account *account; /* also holds the messages in flight */
     struct memory_charge queue_memory;
+    bool is_withdrawing;  /* its input has failed, and the report lists no rows */
     bool on_loop;         /* the pipeline must fail instead of block */
     struct tg_errmsg msg; /* error message for the client */
 };

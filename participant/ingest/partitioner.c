@@ -292,9 +292,9 @@ static int find_missing(struct partitioner *p, const struct row_batch *batch, st
 
 /* ---- Batches ---- */
 
-static void filter(struct partitioner *p, struct row_batch *batch, const struct slice *lines)
+static void filter(struct partitioner *p, struct row_batch *batch, const struct field_rows *source)
 {
-    struct buf reason = BUF_INIT;
+    struct buf reason = BUF_INIT, line = BUF_INIT;
     uint32_t kept = 0;
 
     for (uint32_t i = 0; i < batch->count; i++) {
@@ -308,15 +308,17 @@ static void filter(struct partitioner *p, struct row_batch *batch, const struct 
             partition_key_print(&p->plan->partitions, &p->plan->schema, key_of(p, batch, row),
                                 &reason);
             if (buf_cstr(&reason) != NULL)
-                error_log_add(p->log, (const char *)reason.data, lines[row]);
+                error_log_add(p->log, (const char *)reason.data,
+                              field_rows_line(source, row, &line));
         }
     }
     batch->selected = p->selected;
     batch->count = kept;
+    buf_close(&line);
     buf_close(&reason);
 }
 
-int partitioner_run(struct partitioner *p, struct row_batch *batch, const struct slice *lines,
+int partitioner_run(struct partitioner *p, struct row_batch *batch, const struct field_rows *source,
                     struct tg_errmsg *msg)
 {
     if (p->plan->partitions.kind == PARTITION_NONE)
@@ -334,7 +336,7 @@ int partitioner_run(struct partitioner *p, struct row_batch *batch, const struct
         int err = p->named == NULL ? find_missing(p, batch, msg) : 0;
         if (err != 0)
             return err;
-        filter(p, batch, lines);
+        filter(p, batch, source);
     }
     return p->key.err;
 }

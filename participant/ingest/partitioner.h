@@ -32,9 +32,9 @@ struct partitioner {
 int partitioner_open(struct partitioner *p, const char *names, struct tg_errmsg *msg);
 /* It can then be opened again. */
 void partitioner_close(struct partitioner *p);
-/* Sets p->partitions. Rows without a partition are logged, with their `lines`, and removed from the
+/* Sets p->partitions. Rows without a partition are logged, with their `source`, and removed from the
  * batch's selection. Returns 0, TG_NOMEM, the error of a fetch, or TG_REFUSED with msg. */
-int partitioner_run(struct partitioner *p, struct row_batch *batch, const struct slice *lines,
+int partitioner_run(struct partitioner *p, struct row_batch *batch, const struct field_rows *source,
                     struct tg_errmsg *msg);
 
 #endif

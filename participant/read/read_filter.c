@@ -33,7 +33,7 @@ static struct expr *resolve(void *ctx, const char *name)
     if (at == terms->column_count)
         terms->ids[terms->column_count++] = column->id;
     if (f->inputs[at] == NULL)
-        f->inputs[at] = expr_input(f->program, column->type);
+        f->inputs[at] = expr_input(f->program, column->type, column->tree);
     f->reads_values |= (uint32_t)index >= f->schema->key_count;
     return f->inputs[at];
 }

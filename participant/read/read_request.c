@@ -336,15 +336,16 @@ static int get_format(struct parser *p, struct read_request *request)
 
     if (err != 0)
         return err == TG_NOT_FOUND ? 0 : err;
+    request->as_parquet = strcmp(p->text, "parquet") == 0;
     for (int format = RESULT_JSON; format <= last; format++)
-        if (strcmp(p->text, names[format]) == 0) {
+        if (strcmp(request->as_parquet ? "arrow" : p->text, names[format]) == 0) {
             request->format = (enum result_format)format;
             return 0;
         }
     return tg_fail(p->msg, TG_INVALID, "parameter format must be %s",
                    request->of_database
                        ? "json or csv for a database, whose tables differ in columns"
-                       : "json, csv, csv_with_names or arrow");
+                       : "json, csv, csv_with_names, arrow or parquet");
 }
 
 static int get_all(struct parser *p, struct read_request *request)

@@ -55,6 +55,7 @@ struct read_request {
      * column and its tombstones. */
     bool for_backup;
     enum result_format format;
+    bool as_parquet;     /* with RESULT_ARROW: the read service converts the stream */
     uint64_t wait_ms;    /* _changes: long poll */
     uint32_t from_count; /* key= (get), from= */
     uint32_t to_count;

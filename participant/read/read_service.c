@@ -35,10 +35,12 @@
 
 #include "common/base/check.h"
 #include "common/base/clock.h"
+#include "common/base/completion.h"
 #include "common/base/metrics.h"
 #include "common/base/thread_pool.h"
 #include "participant/read/feed.h"
 #include "participant/read/get_speed.h"
+#include "participant/read/parquet_sink.h"
 #include "participant/read/point_resolver.h"
 #include "participant/read/where_prune.h"
 
@@ -158,19 +160,32 @@ static void enqueue(struct read_work *work, void (*run)(void *data))
         finish(work, err, err == TG_BUSY ? "too many reads are waiting; retry later" : "");
 }
 
-static int run_read(struct read_work *work, bool *overflow, struct tg_errmsg *msg)
+static int write_result(struct read_work *work, const struct read_sink *sink, bool *overflow,
+                        struct tg_errmsg *msg)
 {
     const struct table_reader_context *context = &work->service->context;
     const struct read_request *request = work->request;
 
     if (request->kind != READ_CHANGES)
-        return read_output_run(context, request, &work->point, &work->sink, &work->rest, overflow,
-                               msg);
+        return read_output_run(context, request, &work->point, sink, &work->rest, overflow, msg);
     if (!request->of_database)
-        return feed_run_table(context, request, &work->point, &work->sink, &work->rest, overflow,
-                              msg);
-    return feed_run_database(context, request, &work->database, &work->sink, &work->rest, overflow,
-                             msg);
+        return feed_run_table(context, request, &work->point, sink, &work->rest, overflow, msg);
+    return feed_run_database(context, request, &work->database, sink, &work->rest, overflow, msg);
+}
+
+static int run_read(struct read_work *work, bool *overflow, struct tg_errmsg *msg)
+{
+    struct parquet_sink parquet;
+
+    if (!work->request->as_parquet)
+        return write_result(work, &work->sink, overflow, msg);
+    if (overflow != NULL) { /* an express read must not wait for a converter */
+        *overflow = true;
+        return TG_LIMIT;
+    }
+    parquet_sink_init(&parquet, &work->sink);
+    int err = write_result(work, &parquet.sink, NULL, msg);
+    return parquet_sink_finish(&parquet, err, &work->rest, msg);
 }
 
 static bool has_outline(const struct read_work *work)
@@ -439,7 +454,8 @@ static void on_turn_end(struct loop_turn_hook *hook)
     struct read_service *service = hook->data;
 
     for (struct read_work *work; (work = pop(&service->resolved)) != NULL;) {
-        if (work->request->kind != READ_GET || binds_expressions(work)) {
+        if (work->request->kind != READ_GET || work->request->as_parquet ||
+            binds_expressions(work)) {
             schedule(work);
             continue;
         }
@@ -654,11 +670,42 @@ struct read_work *read_start(struct read_service *service, const struct read_req
     return start(service, request, sink, NULL, done);
 }
 
-void read_pin_snapshot(struct read_service *service, const struct read_request *request,
-                       const struct read_sink *sink, struct read_snapshot *snapshot,
-                       read_done *done)
+struct pinning {
+    struct read_service *service;
+    const struct read_request *request;
+    struct read_sink sink;
+    struct read_snapshot *snapshot;
+    struct tg_errmsg *msg;
+    struct completion done;
+};
+
+static void end_pinning(void *data, int err, const char *message, struct buf *rest)
 {
-    start(service, request, sink, snapshot, done);
+    struct pinning *p = data;
+
+    (void)rest;
+    if (err != 0)
+        tg_fail(p->msg, err, "%s", message);
+    completion_signal(&p->done, err);
+}
+
+static void start_pinning(struct loop_call *call)
+{
+    struct pinning *p = call->data;
+
+    start(p->service, p->request, &p->sink, p->snapshot, end_pinning);
+}
+
+int read_pin_snapshot(struct read_service *service, const struct read_request *request,
+                      const struct read_sink *sink, struct read_snapshot *snapshot,
+                      struct tg_errmsg *msg)
+{
+    struct pinning p = {service, request, *sink, snapshot, msg, COMPLETION_INIT};
+    struct loop_call call = {.run = start_pinning, .data = &p};
+
+    p.sink.data = &p;
+    loop_post(service->loop, &call);
+    return completion_wait(&p.done);
 }
 
 void read_snapshot_close(struct read_snapshot *snapshot)

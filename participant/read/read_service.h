@@ -42,11 +42,12 @@ struct read_snapshot {
     struct msg_read_point_reply point;
     struct read_pins_entry pin;
 };
-/* Like read_start(), but only fills in the snapshot. Uses only the sink's stop and data. If the
- * request has a condition, the snapshot serves only reads with that condition or a narrower one. */
-void read_pin_snapshot(struct read_service *service, const struct read_request *request,
-                       const struct read_sink *sink, struct read_snapshot *snapshot,
-                       read_done *done);
+/* Fills in the snapshot, and blocks until then, so it must not be called on the loop. Uses only the sink's
+ * user and stop. If the request has a condition, the snapshot serves only reads with that condition or a
+ * narrower one. Errors are those of read_start(). */
+int read_pin_snapshot(struct read_service *service, const struct read_request *request,
+                      const struct read_sink *sink, struct read_snapshot *snapshot,
+                      struct tg_errmsg *msg);
 /* Any thread. */
 void read_snapshot_close(struct read_snapshot *snapshot);
 

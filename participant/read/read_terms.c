@@ -50,12 +50,16 @@ static int select_columns(const struct read_request *request, const struct schem
         return 0;
     /* A consumer of changes needs the sequence value to tell which rows take effect. */
     uint32_t count = request->kind == READ_CHANGES || request->for_backup
-                         ? schema->column_count
+                         ? schema->column_count - schema_has_hidden_key(schema)
                          : schema_visible_count(schema);
     if (request->mode == FEED_KEYS)
         count = schema->key_count;
-    for (uint32_t i = 0; *at == 0 && i < count; i++)
-        select_column(schema, schema->columns[i].name, strlen(schema->columns[i].name), terms, msg);
+    for (uint32_t i = 0; *at == 0 && i < count; i++) {
+        const char *name =
+            schema->columns[request->mode == FEED_KEYS ? i : schema_declared(schema, i)].name;
+
+        select_column(schema, name, strlen(name), terms, msg);
+    }
     while (*at != 0) {
         at += strspn(at, " ");
         /* A quoted name may contain commas. */

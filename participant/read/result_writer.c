@@ -10,6 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/base/json.h"
+#include "common/types/type_binary.h"
 #include "common/types/type_print.h"
 
 enum {
@@ -18,7 +19,7 @@ enum {
     WIDE_TILE_ROWS = 16, /* ...or this many with short strings; fewer would not share the work */
     COPY_BYTES = 16,     /* copies may overrun source and destination by this much */
     JSON_GROWTH_MAX = 6, /* a byte as \u00XX */
-    CSV_GROWTH_MAX = 2   /* a quote doubled */
+    CSV_GROWTH_MAX = 2   /* a quote doubled, or a byte in hexadecimal */
 };
 
 struct result_slot {
@@ -158,9 +159,12 @@ static inline uint8_t *json_bytes(uint8_t *to, const struct result_slot *slot, s
     if (slot->is_json && bytes.len > 0)
         return put_document(to, bytes);
     *to = '"';
-    if (!copy_plain(to + 1, bytes, mark_json))
+    if (slot->type.kind == TYPE_VARBINARY)
+        to = binary_print(bytes, to + 1);
+    else if (copy_plain(to + 1, bytes, mark_json))
+        to += 1 + bytes.len;
+    else
         return put_escaped(to, bytes, out);
-    to += 1 + bytes.len;
     *to = '"';
     return to + 1;
 }
@@ -216,7 +220,10 @@ static void csv_column(const struct result_slot *slot, const struct vector *shar
     if (vector.width > 0)
         type_print_column(slot->type, vector_fixed(&vector, tile->begin), tile->count, ',',
                           tile->to);
-    for (uint32_t i = 0; vector.width == 0 && i < tile->count; i++)
+    const bool is_binary = vector.width == 0 && slot->type.kind == TYPE_VARBINARY;
+    for (uint32_t i = 0; is_binary && i < tile->count; i++)
+        tile->to[i] = put_comma(binary_print(vector_bytes(&vector, tile->begin + i), tile->to[i]));
+    for (uint32_t i = 0; vector.width == 0 && !is_binary && i < tile->count; i++)
         tile->to[i] = put_comma(csv_bytes(tile->to[i], vector_bytes(&vector, tile->begin + i)));
     for (uint32_t i = 0; vector.has_nulls && i < tile->count; i++)
         if (vector_is_null(&vector, tile->begin + i))

@@ -23,6 +23,7 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/base/search.h"
 #include "common/catalog/rowset.h"
 #include "participant/block/rowset_block.h"
 #include "participant/read/result_writer.h"
@@ -318,13 +319,6 @@ static int read_keys(struct walk *w, struct slice from, enum read_tablet_mode mo
 
 /* ---- The history of a key ---- */
 
-static int compare_versions(const void *a, const void *b)
-{
-    const version_t x = *(const version_t *)a, y = *(const version_t *)b;
-
-    return (x > y) - (x < y);
-}
-
 /* Whether the version is a revert or a reverted load. */
 static bool is_passed(const struct walk *w, version_t version)
 {
@@ -332,7 +326,7 @@ static bool is_passed(const struct walk *w, version_t version)
 
     return version == w->made ||
            (request->passed_count > 0 && bsearch(&version, request->passed, request->passed_count,
-                                                 sizeof version, compare_versions) != NULL);
+                                                 sizeof version, compare_u64) != NULL);
 }
 
 /* With a sequence column, an earlier version's image may hide a row of the version in question. That row

@@ -5,32 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-struct pin {
-    const struct sql_resources *node;
-    struct read_request request;
-    struct read_sink sink;
-    struct read_snapshot snapshot;
-    struct tg_errmsg *msg;
-    struct completion done;
-};
-
-static void on_pinned(void *data, int err, const char *message, struct buf *rest)
-{
-    struct pin *pin = data;
-
-    (void)rest;
-    if (err != 0)
-        tg_fail(pin->msg, err, "%s", message);
-    completion_signal(&pin->done, err);
-}
-
-static void start_pin(struct loop_call *call)
-{
-    struct pin *pin = call->data;
-
-    read_pin_snapshot(pin->node->reads, &pin->request, &pin->sink, &pin->snapshot, on_pinned);
-}
-
 static int on_rows(void *values, const struct vector *columns, uint32_t rows)
 {
     int err = 0;
@@ -44,12 +18,11 @@ static int on_rows(void *values, const struct vector *columns, uint32_t rows)
     return err;
 }
 
-static int read_keys(struct pin *pin, const struct key_scan *scan)
+static int read_keys(const struct sql_resources *node, const struct msg_read_point_reply *point,
+                     const struct key_scan *scan, struct tg_errmsg *msg)
 {
-    const struct msg_read_point_reply *point = &pin->snapshot.point;
-
     if (point->table != scan->id)
-        return tg_fail(pin->msg, TG_CONFLICT, "the table was replaced");
+        return tg_fail(msg, TG_CONFLICT, "the table was replaced");
     const uint32_t position =
         (uint32_t)(schema_auto_column(&point->schema) - point->schema.columns);
     /* Expired rows and tombstones have keys too. */
@@ -60,7 +33,7 @@ static int read_keys(struct pin *pin, const struct key_scan *scan)
                                          .format = RESULT_CSV};
     const struct read_sink sink = {.rows = on_rows, .stop = scan->stop, .data = scan->values};
     struct buf no_text = BUF_INIT;
-    int err = read_output_run(&pin->node->reader, &request, point, &sink, &no_text, NULL, pin->msg);
+    int err = read_output_run(&node->reader, &request, point, &sink, &no_text, NULL, msg);
 
     buf_close(&no_text);
     return err;
@@ -68,19 +41,16 @@ static int read_keys(struct pin *pin, const struct key_scan *scan)
 
 int key_scan_run(void *resources, const struct key_scan *scan, struct tg_errmsg *msg)
 {
-    struct pin pin = {.node = resources,
-                      .request.kind = READ_SCAN,
-                      .sink = {.stop = scan->stop, .data = &pin},
-                      .msg = msg,
-                      .done = COMPLETION_INIT};
-    struct loop_call call = {.run = start_pin, .data = &pin};
+    const struct sql_resources *node = resources;
+    const struct read_sink sink = {.stop = scan->stop};
+    struct read_request request = {.kind = READ_SCAN};
+    struct read_snapshot snapshot = {0};
 
-    snprintf(pin.request.db, sizeof pin.request.db, "%s", scan->db);
-    snprintf(pin.request.table, sizeof pin.request.table, "%s", scan->table);
-    loop_post(pin.node->loop, &call);
-    int err = completion_wait(&pin.done);
+    snprintf(request.db, sizeof request.db, "%s", scan->db);
+    snprintf(request.table, sizeof request.table, "%s", scan->table);
+    int err = read_pin_snapshot(node->reads, &request, &sink, &snapshot, msg);
     if (err == 0)
-        err = read_keys(&pin, scan);
-    read_snapshot_close(&pin.snapshot);
+        err = read_keys(node, &snapshot.point, scan, msg);
+    read_snapshot_close(&snapshot);
     return err;
 }

@@ -62,8 +62,7 @@ static void commit(struct revert_call *c)
 
     memcpy(options.label, c->message.label, sizeof options.label);
     /* After any other status, the leader looks up the outcome. */
-    if (sql_work_load(&c->base.work, request, slice_of(NULL, 0), &result) &&
-        result.status == LOAD_FAIL)
+    if (sql_work_load(&c->base.work, request, &result) && result.status == LOAD_FAIL)
         dml_fail(&c->base.work.ctx, result.err != 0 ? result.err : TG_TXN_ABORTED, "%s",
                  doris_reason(result.message));
 }

@@ -61,7 +61,7 @@ static void stop_work(struct sql_cursor *c)
 {
     sql_work_cancel(&c->work);
     if (c->worker == WORKER_RUNNING && !atomic_load(&c->has_started) &&
-        thread_pool_withdraw(c->pool, &c->item)) {
+        thread_pool_withdraw(c->work.pool, &c->item)) {
         atomic_store(&c->has_started, true);
         dml_check(&c->work.ctx, 0);
         post_finished(c);
@@ -87,10 +87,12 @@ static void kill_work(struct process *process, bool query_only, const char *reas
 static void describe(const struct process *process, struct process_row *row)
 {
     const struct sql_cursor *c = process->data;
+    const char *state = atomic_load(&c->work.state);
 
     PROCESS_ROW_SET(row->db, c->work.ctx.session->db);
     PROCESS_ROW_SET(row->state, !atomic_load(&c->has_started) ? "queued"
                                 : c->worker == WORKER_WAITING ? "sending"
+                                : state != NULL               ? state
                                                               : "running");
     c->ops->describe(c, row);
 }
@@ -101,7 +103,7 @@ static void on_stall(void *data)
 {
     struct sql_cursor *c = data;
 
-    if (memory_budget_is_contended(c->work.node->memory) || thread_pool_is_exhausted(c->pool))
+    if (memory_budget_is_contended(c->work.node->memory) || thread_pool_is_exhausted(c->work.pool))
         kill_work(
             &c->process, true,
             "the client read nothing for 2 seconds while other requests waited for memory or a "
@@ -126,9 +128,9 @@ void sql_cursor_yield(struct sql_cursor *c)
     c->taken = (struct completion)COMPLETION_INIT;
     c->post = (struct loop_call){.run = on_chunk, .data = c};
     loop_post(c->work.node->loop, &c->post);
-    thread_pool_set_blocked(c->pool, true);
+    thread_pool_set_blocked(c->work.pool, true);
     completion_wait(&c->taken);
-    thread_pool_set_blocked(c->pool, false);
+    thread_pool_set_blocked(c->work.pool, false);
     dml_check(&c->work.ctx, 0);
 }
 
@@ -152,12 +154,12 @@ int sql_cursor_start(struct sql_cursor *c, const struct sql_cursor_ops *ops,
 {
     *c =
         (struct sql_cursor){.work = {.node = node,
+                                     .pool = pool,
                                      .ctx = {.session = session,
                                              .memory = node->memory,
                                              .stop = &c->work.stop,
                                              .memory_wait_ms = MEMORY_WAIT_MS}},
                             .ops = ops,
-                            .pool = pool,
                             .item = {.run = run, .data = c, .user = fair_share_user(session->user)},
                             .process = {.ops = &PROCESS_OPS, .data = c, .user = session->user}};
     const int err = thread_pool_submit(pool, &c->item);

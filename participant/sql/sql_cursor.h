@@ -27,7 +27,6 @@ struct sql_cursor {
     struct sql_work work;
     /* Private. */
     const struct sql_cursor_ops *ops;
-    struct thread_pool *pool;
     struct thread_pool_item item;
     struct loop_call post;
     struct completion taken;

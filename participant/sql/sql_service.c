@@ -2,6 +2,7 @@
 /* Connects a statement's cursor to the fetches of a coordinator. */
 #include "participant/sql/sql_service.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <utlist.h>
 
@@ -13,6 +14,7 @@
 #include "participant/ingest/load_history.h"
 #include "participant/sql/revert_call.h"
 #include "participant/sql/sql_cursor.h"
+#include "participant/sql/sql_txn.h"
 #include "participant/sql/sql_write.h"
 
 enum { WAITING_THREADS_MAX = 128 };
@@ -22,6 +24,7 @@ struct sql_service {
     struct thread_pool *pool;
     struct rpc_cursor *cursors; /* the open ones */
     struct revert_call *reverts;
+    struct sql_txns *txns;
 };
 
 struct rpc_cursor {
@@ -30,12 +33,15 @@ struct rpc_cursor {
     struct msg_sql_open open;
     size_t open_bytes; /* charged for it while it is queued */
     uint64_t opened_us;
+    struct sql_txn *txn; /* if it writes or commits within one */
     /* The worker's, except while it waits and after it has finished. */
     struct result_encoder encoder;
     struct msg_sql_reply last;
     bool is_query;
+    const char *wanted_file; /* NULL unless the worker waits for input */
+    struct buf input;
     /* The loop's. */
-    bool has_sent_columns;
+    bool has_sent_columns, awaits_input, has_input;
     struct rpc_request *fetch;
     struct loop_timer *timer; /* ends the fetch's wait; without a fetch, the cursor */
     struct rpc_cursor *prev, *next;
@@ -77,11 +83,39 @@ static void close_cursor(struct rpc_cursor *c)
     sql_cursor_cancel(&c->base);
 }
 
+static bool take_input(struct rpc_cursor *c)
+{
+    struct msg_sql_reply reply = {.wants_input = true};
+    const bool has_input = c->has_input;
+
+    c->has_input = false;
+    if (!has_input && c->fetch != NULL) {
+        snprintf(reply.file_name, sizeof reply.file_name, "%s", c->wanted_file);
+        c->awaits_input = true;
+        respond(c, &reply, NULL);
+    }
+    return has_input;
+}
+
+/* A coordinator of 0.1.0, which sends no cluster zone, would take the type for corrupt data. */
+static void check_columns(const struct rpc_cursor *c, struct msg_sql_reply *reply)
+{
+    for (uint32_t i = 0; i < reply->column_count && reply->err == 0; i++) {
+        if (reply->columns[i].kind == TYPE_VARBINARY &&
+            c->base.work.ctx.session->cluster_zone[0] == '\0') {
+            *reply = (struct msg_sql_reply){.err = TG_UNSUPPORTED, .done = reply->done};
+            strcpy(reply->message, "the coordinator cannot return a binary value; upgrade it");
+        }
+    }
+}
+
 static bool send_output(struct sql_cursor *base, bool is_last)
 {
     struct rpc_cursor *c = (struct rpc_cursor *)base;
     struct msg_sql_reply reply = c->last;
 
+    if (!is_last && c->wanted_file != NULL)
+        return take_input(c);
     if (is_last && c->base.work.ctx.err != 0)
         buf_close(&c->encoder.rows); /* the client may never ask for the error */
     if (c->fetch == NULL)
@@ -95,6 +129,7 @@ static bool send_output(struct sql_cursor *base, bool is_last)
     reply.err = c->base.work.ctx.err;
     if (reply.err != 0)
         memcpy(reply.message, c->base.work.ctx.msg.text, sizeof reply.message);
+    check_columns(c, &reply);
     respond(c, &reply, reply.err == 0 ? &c->encoder.rows : NULL);
     if (is_last)
         unlist(c);
@@ -111,13 +146,15 @@ static void destroy(struct sql_cursor *base)
                                                                       : "fail"};
 
     metric_add(metric_counter("tidegate_sql_statements_total",
-                              "finished SELECT, INSERT and DELETE statements", &label, 1),
+                              "finished SELECT, INSERT, UPDATE and DELETE statements", &label, 1),
                1);
     if (c->is_query && err != TG_CANCELED && loads->history != NULL)
         load_history_add_read(loads->history, clock_wall_us(loads->clock),
                               clock_monotonic_us(loads->clock) - c->opened_us, err != 0);
     (void)charge_text(c, base->work.node->memory, 0);
+    sql_txn_detach(c->txn);
     result_encoder_close(&c->encoder);
+    buf_close(&c->input);
     msg_sql_open_close(&c->open);
     free(c);
 }
@@ -147,7 +184,43 @@ static void hand_over_chunk(void *data)
     sql_cursor_yield(data);
 }
 
-static void run_query(struct rpc_cursor *c, const struct dml_statement *statement)
+static bool read_input(struct sql_work *work, const char *file_name, struct slice *piece)
+{
+    struct rpc_cursor *c = (struct rpc_cursor *)work;
+
+    c->wanted_file = file_name;
+    buf_clear(&c->input);
+    /* Here, so that the statement is charged for it. */
+    if (dml_check(&work->ctx, buf_reserve(&c->input, SQL_INPUT_BYTES_MAX)))
+        sql_cursor_yield(&c->base);
+    c->wanted_file = NULL;
+    *piece = buf_slice(&c->input);
+    return work->ctx.err == 0;
+}
+
+/* *whole is set only for a long statement; free it with memory_free(). */
+static bool read_text(struct rpc_cursor *c, uint8_t **whole, struct slice *text)
+{
+    struct dml_context *ctx = &c->base.work.ctx;
+    const size_t total = c->open.text.len + c->open.more_text;
+    struct slice piece = buf_slice(&c->open.text);
+
+    *text = piece;
+    if (c->open.more_text == 0)
+        return true;
+    if ((*whole = memory_alloc(total)) == NULL)
+        return dml_check(ctx, TG_NOMEM);
+    *text = slice_of(*whole, 0);
+    do {
+        if (piece.len == 0 || piece.len > total - text->len)
+            return dml_fail(ctx, TG_CORRUPT, "the statement does not have the announced length");
+        memcpy(*whole + text->len, piece.data, piece.len);
+        text->len += piece.len;
+    } while (text->len < total && read_input(&c->base.work, "", &piece));
+    return ctx->err == 0;
+}
+
+static void run_query(struct rpc_cursor *c, struct dml_statement *statement)
 {
     const struct dml_output output = result_encoder_output(&c->encoder);
     struct sql_table tables[DML_TABLES_MAX];
@@ -159,19 +232,22 @@ static void run_query(struct rpc_cursor *c, const struct dml_statement *statemen
         sql_table_close(&tables[i]);
 }
 
-static void run_statement(struct sql_cursor *base)
+static void run_text(struct rpc_cursor *c)
 {
-    struct rpc_cursor *c = (struct rpc_cursor *)base;
     struct dml_context *ctx = &c->base.work.ctx;
     struct dml_statement statement = {0};
     struct memory_charge text = {0};
     const size_t text_bytes = c->open_bytes;
+    uint8_t *long_text = NULL;
+    struct slice sql;
 
+    c->base.work.read_input = read_input;
+    memcpy(c->base.work.client, c->open.client, sizeof c->open.client);
     /* Only within their accounts does it show that statements wait for each other's memory. */
-    (void)charge_text(c, base->work.node->memory, 0);
-    if (dml_charge(ctx, &text, text_bytes) &&
-        sql_work_parse(&c->base.work, buf_slice(&c->open.text), &statement)) {
-        if (statement.kind == DML_INSERT)
+    (void)charge_text(c, c->base.work.node->memory, 0);
+    if (dml_charge(ctx, &text, text_bytes) && read_text(c, &long_text, &sql) &&
+        sql_work_parse(&c->base.work, sql, &statement)) {
+        if (statement.kind == DML_INSERT || statement.kind == DML_SELECT)
             ctx->env.random = random_system();
         c->is_query = statement.kind == DML_SELECT;
         if (c->is_query)
@@ -180,7 +256,24 @@ static void run_statement(struct sql_cursor *base)
             sql_write(&c->base.work, &statement, c->open.id, &c->last);
     }
     dml_statement_close(&statement);
+    memory_free(long_text);
     (void)memory_charge_set(&text, 0);
+}
+
+static void run_statement(struct sql_cursor *base)
+{
+    struct rpc_cursor *c = (struct rpc_cursor *)base;
+    struct sql_work *work = &base->work;
+
+    if (c->txn != NULL)
+        sql_txn_enter(work, c->txn);
+    if (c->txn != NULL && c->open.session.step == SQL_TXN_COMMIT)
+        sql_txn_flush(work);
+    else
+        run_text(c);
+    if (c->txn != NULL)
+        sql_txn_leave(work, &c->last);
+    memcpy(c->last.unseen_table, work->unseen_table, sizeof c->last.unseen_table);
 }
 
 /* ---- Requests ---- */
@@ -198,10 +291,14 @@ static int open_cursor(struct sql_service *service, struct slice header, struct 
     int err = msg_sql_open_decode(header, &c->open);
     if (err == 0 && !charge_text(c, service->node.memory, header.len))
         err = TG_BUSY;
+    if (err == 0 && c->open.session.step != SQL_TXN_NONE &&
+        (c->txn = sql_txn_attach(service->txns, &c->open.session)) == NULL)
+        err = TG_TXN_ABORTED;
     if (err == 0)
         err = sql_cursor_start(&c->base, &OPS, service->pool, &service->node, &c->open.session);
     if (err != 0) {
         (void)charge_text(c, service->node.memory, 0);
+        sql_txn_detach(c->txn);
         loop_timer_close(c->timer);
         msg_sql_open_close(&c->open);
         free(c);
@@ -226,6 +323,18 @@ static int find_cursor(const struct sql_service *service, struct slice header,
     return TG_CLOSED;
 }
 
+/* The worker waits, unless it was stopped. The space is reserved. */
+static bool accept_input(struct rpc_cursor *c, struct slice piece)
+{
+    if (!c->awaits_input || piece.len > SQL_INPUT_BYTES_MAX)
+        return false;
+    c->awaits_input = false;
+    c->has_input = !atomic_load(&c->base.work.stop);
+    if (c->has_input)
+        buf_append(&c->input, piece.data, piece.len);
+    return true;
+}
+
 void sql_service_handle(struct sql_service *service, struct rpc_request *request)
 {
     const uint16_t type = rpc_request_type(request);
@@ -239,6 +348,9 @@ void sql_service_handle(struct sql_service *service, struct rpc_request *request
     } else if (err == TG_CLOSED) {
         rpc_request_fail(request, err,
                          "the participant has restarted, or the client read nothing for a minute");
+    } else if (err == TG_TXN_ABORTED) {
+        rpc_request_fail(request, err,
+                         "it has lost the transaction's writes, by a restart or a timeout");
     } else if (err != 0) {
         rpc_request_fail(request, err, tg_strerror(err));
     } else if (type == MSG_SQL_CLOSE) {
@@ -246,11 +358,23 @@ void sql_service_handle(struct sql_service *service, struct rpc_request *request
         close_cursor(c);
     } else if (c->fetch != NULL) {
         rpc_request_fail(request, TG_INVALID, "the statement already has a fetch in flight");
+    } else if (type == MSG_SQL_INPUT && !accept_input(c, rpc_request_payload(request))) {
+        rpc_request_fail(request, TG_INVALID, "the statement did not ask for this input");
     } else {
         c->fetch = request;
         loop_timer_start(c->timer, SQL_FETCH_WAIT_MS, 0);
         sql_cursor_poll(&c->base);
     }
+}
+
+void sql_service_notify(struct sql_service *service, struct rpc_request *request)
+{
+    struct msg_sql_txn message;
+    const int err = msg_sql_txn_decode(rpc_request_header(request), &message);
+
+    if (err == 0)
+        sql_txns_notify(service->txns, &message);
+    rpc_request_reply_status(request, err, "", slice_of(NULL, 0));
 }
 
 void sql_service_revert(struct sql_service *service, struct rpc_request *request)
@@ -267,6 +391,7 @@ struct sql_service *sql_service_open(const struct sql_resources *node, unsigned 
 
     s->pool = sql_cursor_pool_open(threads, WAITING_THREADS_MAX);
     s->node = *node;
+    s->txns = sql_txns_open(&s->node);
     if (helpers.threads_max > 0)
         s->node.reader.helpers = thread_pool_open(&helpers);
     return s;
@@ -279,6 +404,7 @@ void sql_service_stop(struct sql_service *service)
         close_cursor(c);
     }
     revert_calls_cancel(&service->reverts);
+    sql_txns_stop(service->txns);
 }
 
 void sql_service_join(struct sql_service *service)
@@ -289,6 +415,8 @@ void sql_service_join(struct sql_service *service)
 
 void sql_service_close(struct sql_service *service)
 {
+    if (service != NULL)
+        sql_txns_close(service->txns);
     free(service);
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Serves MSG_SQL_OPEN, MSG_SQL_FETCH and MSG_SQL_CLOSE (msg_sql.h). Each statement has a thread of the
+/* Serves the messages of msg_sql.h. Each statement has a thread of the
  * service's own pool, which runs one chunk ahead of the fetches. */
 #ifndef TG_PARTICIPANT_SQL_SQL_SERVICE_H
 #define TG_PARTICIPANT_SQL_SQL_SERVICE_H
@@ -14,6 +14,8 @@ struct sql_service *sql_service_open(const struct sql_resources *node, unsigned 
 void sql_service_handle(struct sql_service *service, struct rpc_request *request);
 /* Serves MSG_REVERT. Loop only. */
 void sql_service_revert(struct sql_service *service, struct rpc_request *request);
+/* MSG_SQL_TXN. */
+void sql_service_notify(struct sql_service *service, struct rpc_request *request);
 /* Cancels all statements; no request may follow. Loop only. */
 void sql_service_stop(struct sql_service *service);
 /* Waits for the workers. Call after sql_service_stop() and the shutdown of the leader client, from

@@ -1,25 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Blocking forms of reads and loads. The loop outlives the workers, so every wait ends. */
 #include "participant/sql/sql_work.h"
-#include "common/base/check.h"
-#include "common/base/fair_share.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
+
+#include "common/base/check.h"
+#include "common/base/fair_share.h"
+#include "common/catalog/declared_type.h"
+#include "common/select/view.h"
+#include "participant/sql/written_table.h"
 
 enum { LEADER_TIMEOUT_MS = 10000 };
 
 bool sql_work_parse(struct sql_work *work, struct slice text, struct dml_statement *statement)
 {
-    /* The row count of a DELETE tells what its condition matched. */
+    /* The row count of an UPDATE or DELETE tells what its condition matched. */
     static const uint32_t needs[] = {[DML_SELECT] = PRIV_SELECT,
-                                     [DML_INSERT] = PRIV_LOAD,
+                                     [DML_INSERT] = PRIV_SELECT,
+                                     [DML_UPDATE] = PRIV_SELECT | PRIV_LOAD,
                                      [DML_DELETE] = PRIV_SELECT | PRIV_LOAD};
     struct dml_context *ctx = &work->ctx;
 
     if (!dml_parse(ctx, text, statement))
         return false;
     TG_CHECK(statement->kind < sizeof needs / sizeof needs[0]);
+    if (statement->kind == DML_INSERT)
+        ctx->err =
+            guard_check(work->node->guard, ctx->session->user, PRIV_LOAD,
+                        statement->insert.target.db, statement->insert.target.table, &ctx->msg);
     for (uint32_t i = 0; i < statement->table_count && ctx->err == 0; i++)
         ctx->err = guard_check(work->node->guard, ctx->session->user, needs[statement->kind],
                                statement->tables[i].db, statement->tables[i].table, &ctx->msg);
@@ -73,18 +82,22 @@ static uint32_t cheapest_column(const struct schema *schema, const struct sql_no
     return found >= 0 ? (uint32_t)found : 0;
 }
 
-static void scan_table(void *data, const struct dml_scan *scan)
+static void read_table(const struct sql_table *table, const struct dml_scan *scan,
+                       const bool *only_tablets)
 {
-    const struct sql_table *table = data;
     const struct msg_read_point_reply *point = &table->snapshot.point;
     struct dml_context *ctx = &table->work->ctx;
-    const uint32_t any = cheapest_column(&point->schema, scan->select->where);
+    uint32_t positions[COLUMNS_MAX];
+
+    positions[0] = cheapest_column(&point->schema, scan->select->where);
+    for (uint32_t i = 0; i < scan->column_count; i++)
+        positions[i] = schema_declared(&point->schema, scan->columns[i]);
     /* It borrows everything, and is not closed. */
     const struct read_request request = {.kind = READ_SCAN,
                                          .position_count = MAX(scan->column_count, 1),
-                                         .positions = scan->column_count > 0 ? scan->columns : &any,
+                                         .positions = positions,
                                          .partitions = (char *)scan->select->partitions,
-                                         .only_tablets = table->only_tablets,
+                                         .only_tablets = only_tablets,
                                          .include_expired = table->include_expired,
                                          .limit = scan->limit <= UINT32_MAX ? scan->limit : 0,
                                          .where.root = scan->select->where,
@@ -113,45 +126,87 @@ static void scan_table(void *data, const struct dml_scan *scan)
     free(s.view);
 }
 
+int sql_table_candidates(const struct sql_table *table, const struct dml_select *select,
+                         bool *candidates, struct tg_errmsg *msg)
+{
+    const struct msg_read_point_reply *point = &table->snapshot.point;
+    const struct partition *partitions = point->partitions.list;
+    const struct read_request request = {.kind = READ_SCAN,
+                                         .partitions = (char *)select->partitions,
+                                         .include_expired = true,
+                                         .where.root = select->where,
+                                         .now_us = table->work->ctx.env.now_us,
+                                         .format = RESULT_CSV,
+                                         .zone = table->work->ctx.zone};
+    struct read_terms terms;
+    const int err = read_terms_resolve(&request, point, &terms, msg);
+
+    for (uint32_t i = 0, at = 0; err == 0 && i < terms.tablet_count; i++) {
+        while (terms.tablets[i] >= partitions[at].first_tablet + partitions[at].bucket_count)
+            at++;
+        candidates[at] = true;
+    }
+    read_terms_close(&terms);
+    return err;
+}
+
+/* Returns a flag for each tablet of the version: whether TABLET (...) names it. */
+static bool *find_tablets(const struct sql_table *table, const struct sql_node *ids)
+{
+    const struct msg_read_point_reply *point = &table->snapshot.point;
+    struct dml_context *ctx = &table->work->ctx;
+    bool *named = dml_calloc(ctx, point->tablet_count, sizeof *named);
+
+    for (uint32_t i = 0; i < ids->count && dml_check(ctx, 0); i++) {
+        const tablet_id id = strtoull(ids->args[i]->text, NULL, 10);
+        uint32_t at = 0;
+
+        while (at < point->tablet_count && point->tablets[at].tablet != id)
+            at++;
+        if (at < point->tablet_count)
+            named[at] = true;
+        else
+            dml_fail(ctx, TG_NOT_FOUND, "table %s.%s has no tablet %s; request a new plan",
+                     table->db, table->name, ids->args[i]->text);
+    }
+    return named;
+}
+
+static void scan_table(void *data, const struct dml_scan *scan)
+{
+    const struct sql_table *table = data;
+    const struct sql_node *ids = scan->select->tablets;
+    bool *named = ids != NULL ? find_tablets(table, ids) : NULL;
+
+    if (scan->limit > 0 && table->work->ctx.err == 0)
+        read_table(table, scan, named != NULL ? named : table->only_tablets);
+    free(named);
+}
+
 /* ---- Pinning ---- */
-
-struct pin {
-    struct sql_work *work;
-    const struct read_request *request;
-    struct read_snapshot *snapshot;
-    struct completion done;
-};
-
-static void on_pinned(void *data, int err, const char *message, struct buf *rest)
-{
-    struct pin *pin = data;
-
-    (void)rest;
-    if (err != 0)
-        dml_fail(&pin->work->ctx, err, "%s", message);
-    completion_signal(&pin->done, err);
-}
-
-static void start_pin(struct loop_call *call)
-{
-    struct pin *pin = call->data;
-    struct sql_work *work = pin->work;
-
-    read_pin_snapshot(work->node->reads, pin->request,
-                      &(struct read_sink){.user = fair_share_user(work->ctx.session->user),
-                                          .stop = &work->stop,
-                                          .data = pin},
-                      pin->snapshot, on_pinned);
-}
 
 bool sql_work_pin(struct sql_work *work, const struct read_request *request,
                   struct read_snapshot *snapshot)
 {
-    struct pin pin = {work, request, snapshot, COMPLETION_INIT};
+    const struct read_sink sink = {.user = fair_share_user(work->ctx.session->user),
+                                   .stop = &work->stop};
+    struct tg_errmsg msg;
 
-    if (dml_check(&work->ctx, 0))
-        run_on_loop(work, start_pin, &pin, &pin.done);
+    if (!dml_check(&work->ctx, 0))
+        return false;
+    const int err = read_pin_snapshot(work->node->reads, request, &sink, snapshot, &msg);
+    if (err != 0)
+        dml_fail(&work->ctx, err, "%s", msg.text);
     return work->ctx.err == 0;
+}
+
+static size_t text_bytes(const struct sql_node *node)
+{
+    size_t bytes = node->len;
+
+    for (uint32_t i = 0; i < node->count; i++)
+        bytes += text_bytes(node->args[i]);
+    return bytes;
 }
 
 /* With `where`, the table may lack the partitions in which no row matches. */
@@ -162,17 +217,30 @@ static bool open_table(struct sql_work *work, const struct dml_table_name *name,
     struct read_request request = {.kind = READ_SCAN, .bound = name->bound};
     const struct schema *schema = &table->snapshot.point.schema;
     const struct sql_session *session = work->ctx.session;
+    const struct sql_transaction *transaction = &session->transaction;
 
     *table = (struct sql_table){.work = work};
     memcpy(table->db, name->db, sizeof table->db);
     memcpy(table->name, name->table, sizeof table->name);
     memcpy(request.db, name->db, sizeof request.db);
     memcpy(request.table, name->table, sizeof request.table);
-    request.where.root = where;
+    if (where != NULL && text_bytes(where) <= QUERY_TEXT_MAX) /* the loop may examine it */
+        request.where.root = where;
     request.now_us = work->ctx.env.now_us;
     if (session->time_zone[0] != '\0')
         request.zone = work->ctx.zone; /* borrowed */
+    /* As in MySQL, a write reads the latest rows at any isolation level. */
+    if (work->txn == NULL && name->bound.at == READ_LATEST && transaction->snapshot_us != 0)
+        request.bound = (struct read_bound){.at = READ_TIME, .value = transaction->snapshot_us};
     sql_work_pin(work, &request, &table->snapshot);
+    /* A coordinator that has just started may not have applied the entry that raised the level. */
+    if (transaction->assumes_level_1 && table->snapshot.point.feature_level >= 2)
+        dml_fail(&work->ctx, TG_STALE,
+                 "nothing was written: the coordinator does not know yet that the cluster supports "
+                 "transactions; retry");
+    for (uint32_t i = 0; i < transaction->table_count && name->bound.at == READ_LATEST; i++)
+        if (transaction->tables[i] == table->snapshot.point.table)
+            memcpy(work->unseen_table, name->table, sizeof work->unseen_table);
     /* The time was converted before the table was known, in the zone that the coordinator had. */
     if (work->ctx.err == 0 && name->bound.at == READ_TIME && session->time_zone[0] == '\0' &&
         strcmp(session->cluster_zone, table->snapshot.point.zones.cluster) != 0)
@@ -180,8 +248,19 @@ static bool open_table(struct sql_work *work, const struct dml_table_name *name,
     table->columns = dml_calloc(&work->ctx, schema->column_count, sizeof *table->columns);
     if (table->columns == NULL)
         return false;
-    for (uint32_t i = 0; i < schema->column_count; i++)
-        table->columns[i] = (struct dml_column){schema->columns[i].name, schema->columns[i].type};
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        const struct schema_column *column = &schema->columns[schema_declared(schema, i)];
+        const bool is_mysql_int =
+            column->type.kind == TYPE_BIGINT && column->mysql_type != NULL &&
+            strncmp(column->mysql_type, "bi", 2) != 0; /* neither bigint nor bit */
+
+        table->columns[i] = (struct dml_column){column->name, column->type, column->tree,
+                                                MYSQL_INT_NONE, declared_type_has_members(column)};
+        if (is_mysql_int)
+            table->columns[i].mysql_int = strstr(column->mysql_type, "unsigned") != NULL
+                                              ? MYSQL_INT_UNSIGNED
+                                              : MYSQL_INT_SIGNED;
+    }
     *description =
         (struct dml_table){.column_count = schema->column_count,
                            .hidden_count = schema->column_count - schema_visible_count(schema),
@@ -199,16 +278,18 @@ bool sql_table_open(struct sql_work *work, const struct dml_table_name *name,
 
 bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables, uint32_t count)
 {
-    if (count == 0)
-        return work->ctx.err == 0;
-    const struct table_zones *first = &tables[0].snapshot.point.zones;
-    const char *zone = table_zones_for_requests(first);
+    const char *zone = NULL;
 
-    for (uint32_t i = 1; i < count; i++)
-        if (strcmp(table_zones_for_requests(&tables[i].snapshot.point.zones),
-                   table_zones_for_requests(first)) != 0)
-            zone = first->cluster;
-    return dml_context_default_zone(&work->ctx, zone);
+    for (uint32_t i = 0; i < count && work->ctx.err == 0; i++) {
+        const struct table_zones *zones = &tables[i].snapshot.point.zones;
+
+        if (tables[i].columns == NULL) /* a view */
+            continue;
+        if (zone != NULL && strcmp(table_zones_for_requests(zones), zone) != 0)
+            return dml_context_default_zone(&work->ctx, zones->cluster);
+        zone = table_zones_for_requests(zones);
+    }
+    return zone != NULL ? dml_context_default_zone(&work->ctx, zone) : work->ctx.err == 0;
 }
 
 /* A condition that all rows match that the statement reads from a table, or NULL. */
@@ -217,41 +298,116 @@ static const struct sql_node *condition_of(struct sql_builder *b,
 {
     struct sql_node *any = NULL;
 
-    for (uint32_t i = 0; i < statement->select_count; i++) {
-        const struct dml_select *select = &statement->selects[i];
+    for (const struct dml_select *select = statement->newest_select; select != NULL;
+         select = select->older) {
         struct sql_node *where = (struct sql_node *)select->where; /* not modified */
 
         if (select->table != table)
             continue;
-        if (where == NULL || select->partitions != NULL)
+        if (where == NULL || select->partitions != NULL || select->tablets != NULL)
             return NULL;
         any = any != NULL ? sql_node_call(b, "or", any, where) : where;
     }
     return b->lexer.err == 0 ? any : NULL;
 }
 
-bool sql_tables_open(struct sql_work *work, const struct dml_statement *statement,
+static int fetch_view(const struct sql_work *work, const struct dml_table_name *name,
+                      struct view_def *view, struct tg_errmsg *msg)
+{
+    struct msg_query request = {.kind = QUERY_VIEW};
+    struct buf header = BUF_INIT;
+
+    memcpy(request.db, name->db, sizeof request.db);
+    memcpy(request.table, name->table, sizeof request.table);
+    msg_query_encode(&request, &header);
+    return sql_work_ask_leader(work, MSG_QUERY, &header, view_def_record, view, msg);
+}
+
+bool sql_name_is_taken(const struct sql_work *work, const struct dml_table_name *name)
+{
+    struct sql_work probe = {.node = work->node, .ctx.session = work->ctx.session};
+    struct view_def view = {.name = ""};
+    struct sql_table table;
+    struct dml_table unused;
+    const bool is_taken =
+        sql_table_open(&probe, name, &table, &unused) || fetch_view(work, name, &view, NULL) == 0;
+
+    sql_table_close(&table);
+    record_close(view_def_record, &view);
+    return is_taken;
+}
+
+/* Called when there is no such table, so that tables do not cost this request. Returns false, and keeps that
+ * error, if there is no such view either. The user needs the privilege on all that the view reads. */
+static bool open_view(struct sql_work *work, struct dml_statement *statement, uint32_t table)
+{
+    struct dml_context *ctx = &work->ctx;
+    const uint32_t known = statement->table_count;
+    struct view_def view = {.name = ""};
+    struct tg_errmsg msg = {{0}};
+    const int err = fetch_view(work, &statement->tables[table], &view, &msg);
+    /* A leader of 0.1.0 refuses the request as such. */
+    const bool may_exist = err == 0 || tg_err_retry_at_leader(err);
+
+    if (may_exist) {
+        ctx->err = err;
+        ctx->msg = msg;
+    }
+    if (ctx->err == 0)
+        dml_expand_view(ctx, statement, table, &view);
+    for (uint32_t i = known; i < statement->table_count && ctx->err == 0; i++)
+        ctx->err = guard_check(work->node->guard, ctx->session->user, PRIV_SELECT,
+                               statement->tables[i].db, statement->tables[i].table, &ctx->msg);
+    record_close(view_def_record, &view);
+    return may_exist;
+}
+
+bool sql_tables_open(struct sql_work *work, struct dml_statement *statement,
                      struct sql_table *tables, struct dml_table *descriptions)
 {
+    struct dml_context *ctx = &work->ctx;
+    uint32_t last_view = 0;
+
     for (uint32_t i = 0; i < statement->table_count; i++) {
+        const struct dml_table_name *name = &statement->tables[i];
+        const bool was_ok = ctx->err == 0;
         struct sql_tree tree = {0};
         struct sql_builder builder = {.tree = &tree};
 
-        open_table(work, &statement->tables[i], condition_of(&builder, statement, i), &tables[i],
-                   &descriptions[i]);
+        if (name->view != NULL) { /* the statement is being repeated */
+            tables[i] = (struct sql_table){0};
+            continue;
+        }
+        open_table(work, name, condition_of(&builder, statement, i), &tables[i], &descriptions[i]);
         sql_tree_close(&tree);
+        if (!was_ok || ctx->err != TG_NOT_FOUND)
+            continue;
+        if (name->may_be_view && open_view(work, statement, i))
+            last_view = i;
+        else if (name->read_by != NULL)
+            dml_blame_view(ctx, name->read_by);
     }
     sql_work_choose_zone(work, tables, statement->table_count);
-    /* Each table was pruned in its own zone, but the statement has only one. */
+    /* Each table was pruned in its own zone, but the statement has only one. And a view that was
+     * expanded later may read other partitions. */
     for (uint32_t i = 0; i < statement->table_count && work->ctx.err == 0; i++) {
         const struct msg_read_point_reply *point = &tables[i].snapshot.point;
+        const bool has_zone = ctx->session->time_zone[0] != '\0' || statement->table_count == 1 ||
+                              strcmp(table_zones_for_requests(&point->zones), ctx->zone.name) == 0;
 
-        if (!point->ranges.is_set || work->ctx.session->time_zone[0] != '\0' ||
-            statement->table_count == 1 ||
-            strcmp(table_zones_for_requests(&point->zones), work->ctx.zone.name) == 0)
+        if (!point->ranges.is_set || (has_zone && i >= last_view))
             continue;
         sql_table_close(&tables[i]);
         sql_table_open(work, &statement->tables[i], &tables[i], &descriptions[i]);
+    }
+    for (uint32_t i = 0; i < statement->table_count && work->written != NULL; i++) {
+        struct sql_tree tree = {0};
+        struct sql_builder builder = {.tree = &tree};
+
+        if (statement->tables[i].bound.at == READ_LATEST)
+            written_tables_check_read(&work->ctx, work->written, &tables[i].snapshot.point,
+                                      condition_of(&builder, statement, i));
+        sql_tree_close(&tree);
     }
     return work->ctx.err == 0;
 }
@@ -312,34 +468,26 @@ struct blocking_load {
     struct load_request caller; /* its callbacks and their data */
     struct load_result *result;
     struct completion done;
+    atomic_bool has_copied;
 };
 
 static int copy_rows(void *data, const struct schema *schema, load_add_rows *add, void *to,
                      struct tg_errmsg *msg)
 {
-    const struct blocking_load *load = data;
+    struct blocking_load *load = data;
+    const int err = load->caller.copy(load->caller.data, schema, add, to, msg);
 
-    return load->caller.copy(load->caller.data, schema, add, to, msg);
+    atomic_store(&load->has_copied, true);
+    return err;
 }
 
+/* The abort after a conflict may interrupt the load too, but the statement goes on. */
 static void interrupt_copy(void *data)
 {
-    const struct blocking_load *load = data;
+    struct blocking_load *load = data;
 
-    atomic_store(&load->work->stop, true);
-}
-
-static int read_body(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
-                     size_t *n, struct tg_errmsg *msg)
-{
-    const struct slice *body = source->ctx;
-
-    (void)deadline_ms;
-    (void)msg;
-    *n = MIN(cap, body->len - source->received);
-    memcpy(out, body->data + source->received, *n);
-    source->received += *n;
-    return 0;
+    if (!atomic_load(&load->has_copied))
+        atomic_store(&load->work->stop, true);
 }
 
 static void on_loaded(void *data, const struct load_result *result)
@@ -361,12 +509,29 @@ static void start_load(struct loop_call *call)
         completion_signal(&load->done, 0);
 }
 
-bool sql_work_load(struct sql_work *work, struct load_request request, struct slice body,
-                   struct load_result *result)
+static int read_body(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
+                     size_t *n, struct tg_errmsg *msg)
 {
-    struct blocking_load load = {work, &request, request, result, COMPLETION_INIT};
+    const struct slice *body = source->ctx;
+
+    (void)deadline_ms;
+    (void)msg;
+    *n = MIN(cap, body->len - source->received);
+    if (*n > 0)
+        memcpy(out, body->data + source->received, *n);
+    source->received += *n;
+    return 0;
+}
+
+bool sql_work_load_body(struct sql_work *work, struct load_request request, struct slice body,
+                        struct load_result *result)
+{
+    struct blocking_load load = {work, &request, request, result, COMPLETION_INIT, false};
     struct load_source source = {.read = read_body, .ctx = &body};
 
+    if (work->txn != NULL && request.options->join == 0) /* it would commit by itself */
+        return dml_fail(&work->ctx, TG_UNSUPPORTED,
+                        "the statement cannot be part of a transaction; turn autocommit on");
     request.source = &source;
     request.size_hint = body.len;
     if (request.copy != NULL) {
@@ -377,4 +542,9 @@ bool sql_work_load(struct sql_work *work, struct load_request request, struct sl
     request.data = &load;
     run_on_loop(work, start_load, &load, &load.done);
     return work->ctx.err == 0;
+}
+
+bool sql_work_load(struct sql_work *work, struct load_request request, struct load_result *result)
+{
+    return sql_work_load_body(work, request, slice_of(NULL, 0), result);
 }

@@ -6,7 +6,7 @@
 
 #include "common/base/completion.h"
 #include "common/login/guard.h"
-#include "common/select/select.h"
+#include "common/select/query.h"
 #include "participant/ingest/load.h"
 #include "participant/read/read_service.h"
 
@@ -25,7 +25,17 @@ struct sql_work {
     const struct sql_resources *node;
     struct dml_context ctx;
     atomic_bool stop;
-    struct load *load; /* in flight; loop only */
+    struct load *load;           /* in flight; loop only */
+    struct thread_pool *pool;    /* of its worker */
+    _Atomic(const char *) state; /* a literal for SHOW PROCESSLIST, or NULL while it simply runs */
+    struct sql_txn *txn;         /* sql_txn.h; NULL unless it writes within a transaction */
+    const struct written_table *written; /* the tables of that */
+    char unseen_table[NAME_BYTES];       /* as in msg_sql_reply */
+    /* The rest is set only for a client's statement. */
+    char client[CLIENT_ADDRESS_BYTES];
+    /* Waits for the next piece of the client's file, which is empty at its end and valid until the next
+     * call. With the name "", it is a piece of the statement's text. */
+    bool (*read_input)(struct sql_work *work, const char *file_name, struct slice *piece);
 };
 
 /* Loop only, and does not block. A load whose rows are written still commits. */
@@ -54,19 +64,28 @@ bool sql_table_open(struct sql_work *work, const struct dml_table_name *name,
 /* Gives a statement without a zone that of its open tables, or the cluster's if theirs differ. */
 bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables, uint32_t count);
 /* Opens the statement's tables, with only the partitions that its conditions need, and chooses its zone.
- * Close them all even on failure. */
-bool sql_tables_open(struct sql_work *work, const struct dml_statement *statement,
+ * Expands views, which adds tables to the statement; the arrays need DML_TABLES_MAX elements. Close all of the
+ * statement's tables even on failure. */
+bool sql_tables_open(struct sql_work *work, struct dml_statement *statement,
                      struct sql_table *tables, struct dml_table *descriptions);
+/* Sets candidates[i] for each partition of the point that may have a row which the SELECT reads. Unlike the
+ * others, this returns its error. */
+int sql_table_candidates(const struct sql_table *table, const struct dml_select *select,
+                         bool *candidates, struct tg_errmsg *msg);
 void sql_table_close(struct sql_table *table);
+/* Whether a table or a view is known to have the name. Ignores and keeps the error of the work. */
+bool sql_name_is_taken(const struct sql_work *work, const struct dml_table_name *name);
 
 /* Sends the leader a request, taking ownership of `header`, and decodes the response into `reply`.
  * Unlike the others, this returns its error. */
 int sql_work_ask_leader(const struct sql_work *work, uint16_t type, struct buf *header,
                         record_type *reply_type, void *reply, struct tg_errmsg *msg);
 
-/* Runs a load of `body`, or of what request.copy supplies, which must heed work->stop. The request needs no
+/* Runs a load of what request.copy supplies, which must heed work->stop. The request needs no
  * source or other callbacks. Returns false if it never began. */
-bool sql_work_load(struct sql_work *work, struct load_request request, struct slice body,
-                   struct load_result *result);
+bool sql_work_load(struct sql_work *work, struct load_request request, struct load_result *result);
+/* Likewise, a load of `body`. */
+bool sql_work_load_body(struct sql_work *work, struct load_request request, struct slice body,
+                        struct load_result *result);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* INSERT and DELETE, each as one strict load. */
+/* INSERT, UPDATE and DELETE, each as one load. */
 #ifndef TG_PARTICIPANT_SQL_SQL_WRITE_H
 #define TG_PARTICIPANT_SQL_SQL_WRITE_H
 
@@ -7,7 +7,7 @@
 
 /* Blocks. On success, fills in the reply's members for writes. Nothing was written after a failure,
  * unless the error is TG_UNKNOWN_OUTCOME. */
-bool sql_write(struct sql_work *work, const struct dml_statement *statement,
-               const char *default_label, struct msg_sql_reply *reply);
+bool sql_write(struct sql_work *work, struct dml_statement *statement, const char *default_label,
+               struct msg_sql_reply *reply);
 
 #endif

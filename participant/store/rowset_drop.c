@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
+#include "common/base/search.h"
 #include "participant/store/rowset_cache.h"
 #include "participant/store/rowset_list.h"
 #include "participant/store/rowset_open.h"
@@ -592,12 +593,6 @@ int rowset_drop_leaked(struct store *store, tablet_id tablet)
 }
 
 /* ---- candidates for garbage collection ---- */
-static int compare_txns(const void *a, const void *b)
-{
-    const txn_id *left = a;
-    const txn_id *right = b;
-    return (*left > *right) - (*left < *right);
-}
 
 /* Lists up to `max` distinct transactions that have staged records. */
 static int list_staged(struct store *store, txn_id after, txn_id *txns, uint32_t max,
@@ -651,7 +646,7 @@ int rowset_drop_list(struct store *store, txn_id after, txn_id *txns, uint32_t m
     memcpy(all, open, open_count * sizeof *all);
     memcpy(all + open_count, txns, *count * sizeof *all);
     size_t total = (size_t)open_count + *count;
-    qsort(all, total, sizeof *all, compare_txns);
+    qsort(all, total, sizeof *all, compare_u64);
     *count = 0;
     for (size_t i = 0; i < total && *count < max; i++) {
         if (*count == 0 || txns[*count - 1] != all[i])

@@ -609,7 +609,7 @@ struct packing {
     struct shared_pack pack;
     struct digest digests[SHARED_PACK_BLOCKS_MAX];
     size_t bytes;
-    uint32_t later; /* blocks that were passed over for their version */
+    uint32_t later; /* blocks that were skipped because of their version */
     struct buf frame;
 };
 

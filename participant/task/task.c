@@ -144,7 +144,7 @@ static int prepare(struct task *task, struct tg_errmsg *msg)
         options->join = order->txn;
         options->two_phase_commit = true;
         options->timeout_ms = order->limits.timeout_seconds * 1000;
-    } else if (order->action == TASK_LOAD) {
+    } else if (order->kind == ROUTINE_LOAD && order->action == TASK_LOAD) {
         /* The labels of clients cannot contain a dot. */
         snprintf(options->label, sizeof options->label, "%.64s.%" PRIu64 ".%016" PRIx64,
                  order->name, order->job, order->id);

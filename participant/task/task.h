@@ -22,7 +22,7 @@ struct task {
 
 /* Each task has a thread, on which it calls either probe or load. Both may block.
  *
- * These errors pause a Routine Load and cancel a Broker Load: TG_INVALID, TG_SYNTAX, TG_UNSUPPORTED,
+ * These errors cancel a Broker Load and pause other jobs: TG_INVALID, TG_SYNTAX, TG_UNSUPPORTED,
  * TG_NOT_FOUND, TG_DENIED, TG_REFUSED, TG_EXPIRED, TG_CONFLICT, TG_CORRUPT, TG_INCOMPLETE, TG_TOO_LARGE and
  * TG_DATA_QUALITY. All others are retried. Messages are shown and logged, so must hold no secret. */
 struct task_source {
@@ -30,13 +30,17 @@ struct task_source {
      * the resolved offset of its cursor in the order, or else of order.start. `to` is its end.
      * With order.fixed_partitions, both are unspecified for a partition without a cursor.
      *
-     * Broker Load: allocates reply.objects, with those that match order.target.paths. */
+     * Broker Load: allocates reply.objects, with those that match order.target.paths.
+     *
+     * Export: sets reply.metadata and reply.metadata_url, for the catalog. */
     int (*probe)(void *ctx, struct task *task, struct tg_errmsg *msg);
     /* Routine Load: reply.batch.ranges[i] starts empty at order.cursors[i], and the source raises `to`
      * as it delivers or skips messages, up to the end of the input. It calls task_load() once, at the
      * first message, or returns 0 if none arrives within limits.batch_seconds.
      *
-     * Broker Load: loads all of order.objects, with one or a few calls of task_load(). */
+     * Broker Load: loads all of order.objects, with one or a few calls of task_load().
+     *
+     * Export: runs one round, and sets reply.exported and reply.due_in_ms. */
     int (*load)(void *ctx, struct task *task, struct tg_errmsg *msg);
     /* Optional; called on the loop twice a second, to expire cached connections. Must not block. */
     void (*tick)(void *ctx);

@@ -27,7 +27,7 @@ struct entry {
 
 struct task_service {
     struct load_context *loads;
-    struct task_source sources[2];
+    struct task_source sources[JOB_KINDS];
     struct thread_pool *threads;
     struct loop_timer *timer; /* from the first request on */
     struct entry *entries;
@@ -170,7 +170,8 @@ void task_service_handle(struct task_service *service, struct rpc_request *reque
 }
 
 struct task_service *task_service_open(struct load_context *loads,
-                                       const struct task_source sources[2], unsigned running_max)
+                                       const struct task_source sources[JOB_KINDS],
+                                       unsigned running_max)
 {
     struct task_service *s = tg_must_calloc(1, sizeof *s);
 

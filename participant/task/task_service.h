@@ -11,7 +11,8 @@ struct task_service;
 /* Copies the sources, which are indexed by enum load_job_kind. Tasks beyond `running_max` wait in order
  * of arrival. */
 struct task_service *task_service_open(struct load_context *loads,
-                                       const struct task_source sources[2], unsigned running_max);
+                                       const struct task_source sources[JOB_KINDS],
+                                       unsigned running_max);
 /* Sets the "host:port" of error URLs. */
 void task_service_set_address(struct task_service *service, const char *address, bool https);
 void task_service_handle(struct task_service *service, struct rpc_request *request);

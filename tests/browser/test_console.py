@@ -564,3 +564,23 @@ def test_jobs(c, console):
     expect(page.get_by_label("Broker Loads")).to_contain_text("backfill")
     c.sql("STOP ROUTINE LOAD FOR d.feed")
     refresh_until(page, "stopped by user 'root'")
+
+
+def test_exports(c, console):
+    page = console(c, "#/jobs")
+    sees(page, "No Exports")
+    c.load_ok("t", "1\ta\n")
+    location = f"file://{c.folder}/exports/t"
+    c.sql(f"CREATE EXPORT d.lake ON t TO '{location}'")
+    refresh_until(page, "1 of 1")
+    cells = page.get_by_label("Exports").get_by_role("cell")
+    size = re.compile(r"^[1-9].*B$")
+    expect(cells).to_have_text(["lake", "d.t", location, "RUNNING", "1 of 1", "", size, ""])
+    c.sql("PAUSE EXPORT FOR d.lake")
+    c.load_ok("t", "2\tb\n")
+    refresh_until(page, "1 of 2")
+    expect(cells.nth(3)).to_have_text("PAUSED")
+    refresh_until(page, "the lag is shown", cells.nth(5).inner_text)
+    fits_a_phone(page)
+    c.sql("STOP EXPORT FOR d.lake")
+    refresh_until(page, "stopped by user 'root'")

@@ -28,7 +28,7 @@ import net
 import retention
 import throughput
 import tide
-from features import Features, partitioned
+from features import partitioned
 from final import Final
 from history import History
 from ledger import purge, statement
@@ -82,10 +82,12 @@ class Round:
         self.savepoints = {name: [] for name in self.cleaned}  # (name, version), oldest first
         self.partitioned, self.features = [], None
         if options.features:
+            from lake_features import LakeFeatures  # slow to import
+
             self.partitioned = self.tables[1:3] if number % 2 else self.tables[::3]
             keys = {name: PARTITIONS[kind][0] for name, kind in self.kind.items()}
             keeps_data = "participants" not in kinds
-            self.features = Features(cluster, DB, keys, self.partitioned, self.seed, keeps_data)
+            self.features = LakeFeatures(cluster, DB, keys, self.partitioned, self.seed, keeps_data)
 
     @property
     def coordinators(self):
@@ -105,7 +107,7 @@ class Round:
                 ddl = partitioned(ddl, *PARTITIONS[kind])
             statement(self.cluster.coordinators, ddl, DB)
         if self.features:
-            statement(self.cluster.coordinators, self.features.model.ddl, DB)
+            self.features.prepare()
         for name, table in self.cleaned.items():
             table.start_holds(*self.holds[name])
             alter = f"ALTER TABLE {name} SET ({retention.NONE_RETAINED})"

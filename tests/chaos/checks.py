@@ -11,7 +11,9 @@ import throughput
 import txn_checks as txns
 from features import ROW_PRESERVING
 
-STOP_S = 5  # limit for a graceful stop, in rounds with timing checks
+# The limit for a graceful stop, in rounds with timing checks. The drain of these nodes may take 2 s,
+# and closing the HTTP connections another 3 s.
+STOP_S = 7
 
 
 def recorded_violations(recording):

@@ -52,6 +52,9 @@ class Sync(Nemesis):
             file = node.faults.failed_file()
             if not exited and file.endswith(NOT_DURABLE):
                 self.history.count("failed syncs of non-durable files")
+            elif not exited and "/exports/" in f"{file}/":
+                # Only the round fails, as after an error of S3. The next one writes new files.
+                self.history.count("failed syncs of exports")
             elif not exited:
                 self.history.log(
                     p="nemesis",

@@ -47,6 +47,8 @@ class Node(tide.Node):
         super().__init__(cluster, role, {"id": number, **addresses})
         cluster.by_name[self.name] = self
         self.options = {**DEFAULTS[role], **cluster.options[role]}  # written at every start
+        if role == "participant":
+            self.options["export_folders"] = os.path.join(cluster.folder, "exports")
         if cluster.tls:
             cluster.cert("create-node", "--name", self.name, "--overwrite", self.host)
             self.options["tls_ca_file"] = cluster.certs / "ca.crt"
@@ -155,6 +157,7 @@ class Cluster(tide.Cluster):
         if tls:
             os.makedirs(self.certs)
             self.cert("create-ca")
+        os.makedirs(os.path.join(self.folder, "exports"))
         self.net = net
         self.source_ip = ADMIN_ADDRESS if net else None
         self.secret = secrets.token_hex(16)

@@ -10,6 +10,49 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { ROWS_MAX = 1000 };
 
+/* A copied value must be what its text converts to. */
+static void check_copy(const struct arrow_field *field, uint32_t rows, struct column_type type)
+{
+    struct vector copied;
+    struct buf text = BUF_INIT;
+    size_t bytes_left = 100000;
+
+    vector_init(&copied, type);
+    if (!arrow_field_copy(field, 0, rows, NULL, &bytes_left, &copied))
+        rows = 0;
+    for (uint32_t row = 0; row < rows; row++) {
+        const struct type_rules rules = {.strict = true, .exact = true};
+        union type_value value;
+
+        buf_clear(&text);
+        TG_CHECK(arrow_field_print(field, row, false, &text) == vector_is_null(&copied, row));
+        if (vector_is_null(&copied, row))
+            continue;
+        if (copied.width == 0)
+            TG_CHECK(slice_compare(buf_slice(&text), vector_bytes(&copied, row)) == 0);
+        else
+            TG_CHECK(type_parse(type, buf_cstr(&text), text.len, &rules, &value) == TYPE_PARSED &&
+                     memcmp(&value, vector_fixed(&copied, row), copied.width) == 0);
+    }
+    buf_close(&text);
+    vector_close(&copied);
+}
+
+static void check_copies(const struct arrow_field *field, uint32_t rows)
+{
+    static const struct column_type types[] = {{.kind = TYPE_BOOLEAN},
+                                               {.kind = TYPE_SMALLINT},
+                                               {.kind = TYPE_LARGEINT},
+                                               {.kind = TYPE_DOUBLE},
+                                               {.kind = TYPE_DECIMAL, .precision = 9, .scale = 2},
+                                               {.kind = TYPE_DATE},
+                                               {.kind = TYPE_DATETIME, .scale = 3},
+                                               {.kind = TYPE_STRING}};
+
+    for (size_t i = 0; i < sizeof types / sizeof *types; i++)
+        check_copy(field, rows, types[i]);
+}
+
 static void decode(struct slice input)
 {
     struct arrow_reader reader = {0};
@@ -26,6 +69,9 @@ static void decode(struct slice input)
         for (uint32_t i = 0; i < reader.field_count; i += reader.fields[i].size)
             for (uint64_t row = 0; row < reader.rows && row < ROWS_MAX; row++)
                 arrow_field_print(&reader.fields[i], row, row % 2, &text);
+        for (uint32_t i = 0; reader.rows > 0 && i < reader.field_count; i += reader.fields[i].size)
+            check_copies(&reader.fields[i],
+                         reader.rows < ROWS_MAX ? (uint32_t)reader.rows : ROWS_MAX);
         free(copy);
         input = slice_of(input.data + used, input.len - used);
     }

@@ -10,6 +10,7 @@
 #include "common/expr/like.h"
 #include "coordinator/parser/ddl.h"
 #include "coordinator/parser/job_settings.h"
+#include "coordinator/parser/show_statement.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -94,7 +95,8 @@ static void check(const struct ddl *ddl)
     check_partitions(ddl);
     check_change(ddl);
     check_user(ddl);
-    if (ddl->kind == DDL_CREATE_JOB || ddl->kind == DDL_ALTER_JOB)
+    /* ALTER EXPORT applies to the stored job, which has a location. */
+    if (ddl->kind == DDL_CREATE_JOB || (ddl->kind == DDL_ALTER_JOB && ddl->job.kind != EXPORT_JOB))
         check_job(ddl);
     if (ddl->filter == DDL_FILTER_LIKE)
         (void)like_matches(ddl->pattern, "a_b%c\\d", false);
@@ -109,5 +111,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     else
         TG_CHECK(msg.text[0] != '\0');
     ddl_close(&ddl);
+    TG_CHECK(show_statement_find_filter(slice_of(data, size)) <= size);
     return 0;
 }

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzzes the parser and executor of SELECT, INSERT and DELETE. A result must be valid JSON, an error
+/* Fuzzes the parser and executor of SELECT, INSERT, UPDATE and DELETE. A result must be valid JSON, an error
  * must have a message, and all memory must be returned. */
 #include "common/base/check.h"
 #include "common/base/json.h"
+#include "common/select/assigner.h"
 #include "common/select/result_encoder.h"
+#include "common/select/view.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { COLUMNS = 5, ROWS = 6 };
-static const struct dml_column TYPES[COLUMNS] = {{"i", {.kind = TYPE_INT}},
-                                                 {"n", {TYPE_DECIMAL, 38, 2, 0}},
-                                                 {"f", {.kind = TYPE_DOUBLE}},
-                                                 {"s", {.kind = TYPE_STRING}},
-                                                 {"d", {.kind = TYPE_DATE}}};
+static const struct dml_column TYPES[COLUMNS] = {{.name = "i", .type = {.kind = TYPE_INT}},
+                                                 {.name = "n", .type = {TYPE_DECIMAL, 38, 2, 0}},
+                                                 {.name = "f", .type = {.kind = TYPE_DOUBLE}},
+                                                 {.name = "s", .type = {.kind = TYPE_STRING}},
+                                                 {.name = "d", .type = {.kind = TYPE_DATE}}};
 
 static void fill(struct vector *column)
 {
@@ -56,6 +58,104 @@ static void run_query(struct dml_context *ctx, const struct dml_statement *state
         vector_close(&vectors[i]);
 }
 
+/* Defines a view with the query, and reads it. */
+static void run_as_view(struct dml_context *ctx, struct slice query)
+{
+    struct dml_table tables[DML_TABLES_MAX];
+    struct view_def view = {.name = "view"};
+    struct dml_statement statement;
+
+    for (int i = 0; i < DML_TABLES_MAX; i++)
+        tables[i] = (struct dml_table){.column_count = COLUMNS, .columns = TYPES};
+    buf_append(&view.query, query.data, query.len);
+    const bool is_defined = dml_parse_view(ctx, buf_slice(&view.query), &statement) &&
+                            dml_define_view(ctx, &statement, tables, "e", &view);
+    dml_statement_close(&statement);
+    if (is_defined) {
+        if (dml_parse(ctx, slice_str("select * from e.view where 1"), &statement) &&
+            dml_expand_view(ctx, &statement, 0, &view))
+            run_query(ctx, &statement);
+        dml_statement_close(&statement);
+    }
+    record_close(view_def_record, &view);
+}
+
+/* The first column is the key, and the last the sequence column. */
+static void run_update(struct dml_context *ctx, const struct dml_statement *statement)
+{
+    struct schema_column columns[COLUMNS] = {{.is_key = true}, [COLUMNS - 1].rule = RULE_SEQUENCE};
+    const struct schema schema = {.column_count = COLUMNS, .key_count = 1, .columns = columns};
+    const struct time_zone utc = {0};
+    struct vector vectors[COLUMNS];
+    struct assigner assigner;
+
+    for (int i = 0; i < COLUMNS; i++) {
+        strcpy(columns[i].name, TYPES[i].name);
+        columns[i].type = TYPES[i].type;
+        columns[i].nullable = i % 2 == 0;
+        vector_init(&vectors[i], TYPES[i].type);
+        fill(&vectors[i]);
+    }
+    if (assigner_open(ctx, &assigner, &schema, &statement->assignments, &utc) &&
+        vectors[COLUMNS - 1].rows == ROWS && assigner_run(&assigner, vectors, 1, ROWS - 1))
+        for (int i = 0; i < COLUMNS; i++)
+            TG_CHECK(assigner.changed.columns[i].rows == assigner.changed.rows);
+    assigner_close(&assigner);
+    for (int i = 0; i < COLUMNS; i++)
+        vector_close(&vectors[i]);
+}
+
+static bool evaluate(void *ctx, const struct dml_terms *values)
+{
+    struct vector text;
+
+    vector_init(&text, (struct column_type){.kind = TYPE_STRING});
+    for (uint32_t i = 0; i < values->count; i++)
+        if (values->list[i].node != NULL)
+            dml_constant(ctx, values->list[i].node, &text);
+    vector_close(&text);
+    return true;
+}
+
+static bool hash_rows(void *data, const struct vector *fields, uint32_t rows)
+{
+    uint64_t *hash = data;
+
+    for (uint32_t i = 0; i < 2 * rows; i++) {
+        const struct slice value = vector_bytes(&fields[i % 2], i / 2);
+
+        hash[0] = hash[0] * 31 + vector_is_null(&fields[i % 2], i / 2);
+        for (size_t at = 0; at < value.len; at++)
+            hash[0] = hash[0] * 31 + value.data[at];
+    }
+    return true;
+}
+
+static bool count_rejected(void *data, const char *reason)
+{
+    ((uint64_t *)data)[1] += strlen(reason);
+    return true;
+}
+
+/* The statement is also its file. Returns a hash of the result. */
+static uint64_t split_file(struct dml_context *ctx, const struct dml_statement *statement,
+                           struct slice text, size_t step)
+{
+    uint64_t hash[2] = {0};
+    struct infile file = {.ctx = ctx,
+                          .format = &statement->insert.format,
+                          .field_count = 2,
+                          .rows = hash_rows,
+                          .reject = count_rejected,
+                          .data = hash};
+
+    for (size_t at = 0; at < text.len; at += step)
+        infile_add(&file, slice_of(text.data + at, step));
+    infile_add(&file, slice_str(""));
+    infile_close(&file);
+    return hash[0] + hash[1];
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct sql_session session = {
@@ -63,20 +163,26 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct memory_budget memory = {.limit = 1 << 20, .holders = "", .advice = ""};
     struct dml_context ctx = {.session = &session, .memory = &memory};
     struct dml_statement statement;
-    struct vector text;
 
-    vector_init(&text, (struct column_type){.kind = TYPE_STRING});
     dml_enter(&ctx);
-    if (dml_parse(&ctx, slice_of(data, size), &statement) && statement.kind == DML_SELECT)
-        run_query(&ctx, &statement);
-    for (uint32_t i = 0; ctx.err == 0 && i < statement.values.count; i++)
-        if (statement.values.list[i].node != NULL)
-            dml_constant(&ctx, statement.values.list[i].node, &text);
+    if (dml_parse(&ctx, slice_of(data, size), &statement)) {
+        if (statement.kind == DML_SELECT || statement.insert.source == DML_INSERT_QUERY)
+            run_query(&ctx, &statement);
+        else if (statement.insert.source == DML_INSERT_FILE)
+            TG_CHECK(split_file(&ctx, &statement, slice_of(data, size), size) ==
+                         split_file(&ctx, &statement, slice_of(data, size), 1) ||
+                     ctx.err != 0);
+        else if (statement.kind == DML_UPDATE)
+            run_update(&ctx, &statement);
+        else if (statement.kind == DML_INSERT)
+            dml_insert_values(&ctx, &statement, evaluate, &ctx);
+    }
+    if (ctx.err == 0 && statement.kind == DML_SELECT)
+        run_as_view(&ctx, slice_of(data, size));
     TG_CHECK(ctx.err != 0 ? ctx.msg.text[0] != 0 : statement.kind != DML_NONE);
     memory_account_enter(NULL);
     dml_context_close(&ctx);
     TG_CHECK(atomic_load(&memory.used) == 0);
-    vector_close(&text);
     dml_statement_close(&statement);
     return 0;
 }

@@ -76,7 +76,7 @@ static void run(const struct sql_node *root, const char *value)
     struct expr_program *p = expr_program_open(&(struct expr_env){0});
 
     expr_program_track_losses(p, false);
-    struct expr *input = expr_input(p, string);
+    struct expr *input = expr_input(p, string, NULL);
     struct expr *e = expr_assign(p, expr_bind(p, root, resolve, input), string, false);
     struct vector column;
 

@@ -4,8 +4,10 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "coordinator/mysql/mysql_parameter.h"
 #include "coordinator/mysql/mysql_session.h"
 #include "coordinator/parser/op_statement.h"
+#include "coordinator/parser/variables.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -14,8 +16,12 @@ static void start(void *data, const struct sql_session *session, struct slice te
     struct msg_query *statement = data;
     const struct operation *op = NULL;
     struct op_args args;
+    struct sql_session copy;
 
     TG_CHECK(slice_equal_str(slice_str(session->user), "root"));
+    variables_copy(session, &copy);
+    (void)variables_add_named(&copy, text, NULL);
+    variables_close(&copy);
     buf_clear(&statement->text);
     buf_append(&statement->text, text.data, text.len);
     if (text.len > 0 && op_statement_find(text, &op) == 0 && op != NULL)
@@ -28,6 +34,11 @@ static void finish(struct mysql_session *session, struct slice text)
     struct buf row = BUF_INIT, rows = BUF_INIT;
     size_t from = 0;
 
+    if (session->statement.new_feature != NULL) { /* as a LOAD DATA that fails after its request */
+        mysql_session_read_file(session, "f");
+        mysql_session_done(session, &(struct sql_outcome){.err = TG_INVALID, .message = "bad"});
+        return;
+    }
     for (size_t i = 0; i < text.len; i++) {
         if (text.data[i] != '\'')
             continue;
@@ -37,17 +48,73 @@ static void finish(struct mysql_session *session, struct slice text)
     }
     buf_append_u32le(&rows, (uint32_t)row.len);
     buf_append(&rows, row.data, row.len);
+    const struct sql_column columns[] = {{.name = "nUlL", .kind = TYPE_STRING},
+                                         {.name = "t", .kind = TYPE_DATETIME, .scale = 6}};
+    if (session->sql.describes || session->out.has_binary_rows)
+        mysql_session_columns(session, columns, 2);
     mysql_session_rows(session, buf_slice(&rows));
-    mysql_session_done(session, &(struct sql_outcome){0});
+    /* The length of the statement chooses whether a write fails, and how. */
+    static const int errors[] = {0, 0, 0, TG_INVALID, TG_TXN_ABORTED};
+    struct msg_sql_reply write = {.transaction = session->sql.transaction};
+    const enum sql_txn_step step = session->sql.step;
+    write.transaction.statements += step == SQL_TXN_WRITE;
+    mysql_session_done(
+        session, &(struct sql_outcome){.err = step == SQL_TXN_WRITE ? errors[text.len % 5] : 0,
+                                       .message = "",
+                                       .write = step != SQL_TXN_NONE ? &write : NULL,
+                                       .transaction = &write.transaction});
     buf_close(&row);
     buf_close(&rows);
+}
+
+/* Whatever its bytes, a parameter is one operand: a string, a number or a CAST of one. */
+static void check_parameter(struct slice input)
+{
+    struct buf text = BUF_INIT;
+    struct sql_lexer lexer;
+    struct cursor in;
+
+    cursor_init(&in, input.data, input.len);
+    const bool keeps_type = cursor_u8(&in) & 1;
+    mysql_parameter_print(&in, cursor_u16le(&in), keeps_type, &text);
+    TG_CHECK(in.err != 0 || text.len <= 2 * input.len + MYSQL_LITERAL_EXTRA_BYTES);
+    if (in.err == 0 && text.len < SQL_TOKEN_BYTES) {
+        sql_lexer_open(&lexer, buf_cstr(&text), text.len, NULL);
+        const bool is_cast = sql_lexer_take(&lexer, "CAST") && sql_lexer_take(&lexer, "(");
+        sql_lexer_take(&lexer, "-");
+        TG_CHECK(lexer.token.kind == SQL_STRING || lexer.token.kind == SQL_NUMBER ||
+                 sql_lexer_is(&lexer, "NULL"));
+        mysql_request_step(&lexer);
+        TG_CHECK(lexer.err == 0 &&
+                 (is_cast ? sql_lexer_is(&lexer, "AS") : lexer.token.kind == SQL_END));
+        sql_lexer_close(&lexer);
+    }
+    buf_close(&text);
+}
+
+static int open_transaction(void *data, char id[UUID_TEXT_SIZE], struct tg_errmsg *msg)
+{
+    (void)data;
+    (void)msg;
+    strcpy(id, "id");
+    return 0;
+}
+
+static void discard_transaction(void *data, const struct sql_session *session)
+{
+    (void)data;
+    TG_CHECK(session->transaction.id[0] != '\0');
 }
 
 static struct buf converse(struct slice input, size_t step)
 {
     struct msg_query statement = {.kind = QUERY_STATEMENT};
     struct mysql_host host = {
-        .start = start, .data = &statement, .guard = guard_open("", clock_system()), .peer = "::1"};
+        .start = start,
+        .transactions = {.open = open_transaction, .discard = discard_transaction},
+        .data = &statement,
+        .guard = guard_open("", clock_system()),
+        .peer = "::1"};
     struct mysql_session session;
     struct random_seeded random;
     struct buf output = BUF_INIT;
@@ -61,9 +128,9 @@ static struct buf converse(struct slice input, size_t step)
             buf_clear(&session.out.bytes);
             while (mysql_session_advance(&session))
                 continue;
-            if (session.running)
+            if (session.running && session.upload.kind == MYSQL_UPLOAD_NONE)
                 finish(&session, buf_slice(&statement.text));
-        } while (session.out.bytes.len > 0);
+        } while (session.out.bytes.len > 0 || mysql_session_has_step(&session));
     }
     mysql_session_close(&session);
     guard_close(host.guard);
@@ -78,6 +145,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct buf split = converse(input, 3);
     struct slice rest = buf_slice(&whole), payload;
 
+    check_parameter(input);
     TG_CHECK(slice_equal(rest, buf_slice(&split)));
     while (rest.len > 0)
         TG_CHECK(mysql_packet_take(&rest, rest.data[3], MYSQL_PAYLOAD_MAX - 1, &payload) == 0);

@@ -119,7 +119,9 @@ static const char *const grammar[][2] = {
 
     {"user", "CREATE USER `{64 w}` IDENTIFIED BY '$text;'|DROP USER w|GRANT ALL ON d.`{64 t}` TO w|"
              "GRANT ADMIN_PRIV ON *.* TO w|REVOKE LOAD_PRIV ON d.t FROM w"},
-    {"other", "SHOW CREATE TABLE $table;|SET GLOBAL time_zone = '$zone;'|DROP TABLE u|DROP TABLE "
+    {"other", "SHOW CREATE TABLE $table;|SHOW FULL COLUMNS FROM $table; LIKE '$text;'|"
+              "SHOW TABLE STATUS|SHOW COLLATION LIKE '$text;'|"
+              "SET GLOBAL time_zone = '$zone;'|DROP TABLE u|DROP TABLE "
               "$table; FORCE|"
               "ALTER TABLE t RENAME `{64 u}`|CREATE DATABASE `{64 e}`|SHOW TIMELINE FROM $table;"},
 };

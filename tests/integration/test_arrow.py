@@ -32,6 +32,7 @@ TYPES = [
     ("CHAR(3)", pa.utf8(), "", ""),
     ("VARCHAR(9)", pa.utf8(), "日本", "日本"),
     ("STRING", pa.utf8(), 'a,"b', 'a,"b'),
+    ("VARBINARY(3)", pa.binary(), "0xFF005C", b"\xff\0\\"),
     ("JSON", pa.utf8(), '{"a":1}', '{"a":1}'),
     ("VARIANT", pa.utf8(), "[true]", "[true]"),
     ("IPV4", pa.utf8(), "10.0.0.1", "10.0.0.1"),
@@ -270,6 +271,96 @@ def test_conversion_filters_and_expressions(c):
     assert c.scan("t") == [["2", "A", "1970-01-01 01:00:00", "7"], ["9", "\\N", "\\N", "7"]]
 
 
+def test_copied_values_equal_converted_ones(c):
+    """A load with a condition converts every value from text. Others copy those that fit."""
+    edges = [sign * 2**bits + n for bits in (7, 15, 31, 63) for sign in (1, -1) for n in (-1, 0)]
+    twice = [1793511000, 1793514600]  # both are 01:30 in New York
+    seconds = [-1, *twice, -30610224000, 253370678400, 253402300799, 2**40]
+    cents = [Decimal(n) / 100 for n in (-1, 999, 1000, -1000, 2**63, 2**64 + 1, -(2**64) - 1)]
+    offsets = pa.array([0, 1, 2], pa.int32()).buffers()[1]
+    cases = [
+        ("BOOLEAN", pa.array([True, False])),
+        *((t, pa.array(map(Decimal, edges))) for t in ("TINYINT", "SMALLINT", "INT", "LARGEINT")),
+        ("BIGINT", pa.array([1, 2**63, 2**64 - 1], pa.uint64())),
+        ("SMALLINT", pa.array([255], pa.uint8())),
+        ("DECIMAL(2,0)", pa.array([-99, 100], pa.int8())),
+        *((f"DECIMAL({t})", pa.array(cents)) for t in ("3,2", "30,2", "9,1")),
+        ("INT", pa.array([7, 8]).dictionary_encode()),
+        ("DOUBLE", pa.array([0.1 + 0.2, -0.0, 2.0**60, 1e300, 5e-324, float("nan"), 1 / 3])),
+        ("DATE", pa.array([-1, -354285, -719529, 2932896, 2**31 - 1], pa.date32())),
+        ("DATETIME", pa.array(seconds, pa.timestamp("s", "UTC"))),
+        ("DATETIME(3)", pa.array([-(10**6), 1, -1500000, 10**18], pa.timestamp("ns"))),
+        ("DATETIME(6)", pa.array([-1, 2**62], pa.timestamp("ms", "UTC"))),
+        ("VARCHAR(3)", pa.array(["", "\\N", "日", "日本", " a "]).dictionary_encode()),
+        ("CHAR(1)", pa.array([b"a", b"\\N", b"\xff"], pa.binary_view())),
+        (
+            "STRING",
+            pa.Array.from_buffers(pa.binary(), 2, [None, offsets, pa.py_buffer("é".encode())]),
+        ),
+        ("INT NOT NULL", pa.array([1])),
+        ("INT UNSIGNED", pa.array([-1, 1, 2**32])),
+        ("ENUM('a','b')", pa.array(["a", "c"])),
+    ]
+    c.sql("CREATE TABLE d.p (k INT, v INT) DUPLICATE KEY(k) PARTITION BY RANGE(k) "
+          "(PARTITION a VALUES LESS THAN ('1'))")  # fmt: skip
+
+    def outcome(table, body, **headers):
+        headers |= {**ARROW, "max_filter_ratio": "1", "timezone": "America/New_York"}
+        headers["report_conversions"] = "true"
+        response = c.load_ok(table, body, headers)
+        log = ""
+        if "ErrorURL" in response:
+            _, _, address, path = response["ErrorURL"].split("/", 3)
+            log = tide.request(address, "GET", "/" + path).text()
+        return response["NumberLoadedRows"], response.get("Conversions"), log
+
+    for i, (type_, values) in enumerate(cases):
+        c.create_table(f"t{i}", f"k INT, v {type_}")
+        values = pa.concat_arrays([values, pa.nulls(1, values.type)])
+        outcomes = []
+        for headers in {}, {"where": "k >= 0"}:
+            rows = pa.table({"k": range(len(values)), "v": values})
+            # Each value alone, so that no other keeps it from being copied, and then in pairs.
+            body = stream(*(rows.slice(at, size) for size in (1, 2) for at in range(len(rows))))
+            outcomes.append((outcome(f"t{i}", body, **headers), sorted(c.scan(f"t{i}"))))
+            c.sql(f"TRUNCATE TABLE d.t{i}")
+        assert outcomes[0] == outcomes[1], type_
+    assert "1\t\\N" in outcome("p", stream({"k": [0, 1], "v": [5, None]}))[2]
+    c.create_table("u", "k DATETIME, v INT", key="UNIQUE")
+    loaded, _, log = outcome("u", stream({"k": pa.array(twice, pa.timestamp("s", "UTC"))}))
+    assert loaded == 1 and "cannot hold the value exactly" in log
+
+
+def test_bytes_are_never_read_as_their_hex_text(c):
+    c.create_table("t", "k INT, b VARBINARY(9), s STRING")
+    body = stream({"k": [1, 2]} | {name: [b"ab", b"c"] for name in "bsx"})
+    for headers in (
+        {"columns": "k,b,s=md5(b)"},
+        {"columns": "k,s,b=s"},
+        {"columns": "k,x,b=x,s=x"},
+        {"columns": "k,x,b=x", "where": "x != 'c'"},
+        {"columns": "k,x,b=x", "where": "x != 'true'"},
+        {"columns": "k,b,s=ifnull(b,'false')"},
+    ):
+        response = c.load("t", body, {**ARROW, **headers})
+        tide.assert_load_failed(response, "is loaded into a VARBINARY column")
+    c.load_ok("t", body, {**ARROW, "columns": "k,s,x,b=x", "where": "b != 'c' AND x IS NOT NULL"})
+    assert read(c, "t/_scan?order=key").to_pylist() == [{"k": 1, "b": b"ab", "s": "ab"}]
+
+
+def test_computed_bytes_are_never_parsed_as_hex(c):
+    c.create_table("t", "k INT, b VARBINARY(9)")
+    body = stream({"k": [1, 2, 3], "x": [b"0x41", b"ab", None], "h": ["FF"] * 3})
+    for columns in ("k,x,b=ifnull(x,'')", "k,x,y=trim(x),b=y"):
+        response = c.load("t", body, {**ARROW, "columns": columns})
+        tide.assert_load_failed(response, "CAST(... AS BINARY)")
+    cast = {**ARROW, "columns": "k,x,b=CAST(ifnull(x,'') AS BINARY)"}
+    c.load_ok("t", body, cast)
+    assert c.load("t", stream({"k": [4], "x": [b"\xff"]}), cast)["Status"] == "Fail"
+    c.load_ok("t", body, {**ARROW, "columns": "k,h,b=unhex(h)", "where": "k = 1"})
+    assert sorted(read(c, "t/_scan?order=key")["b"].to_pylist()) == [b"", b"0x41", b"ab", b"\xff"]
+
+
 def test_refusals_name_the_cause(c):
     c.create_table("t", "k INT, v STRING", key="UNIQUE")
     row = {"k": [1], "v": ["a"]}
@@ -281,7 +372,7 @@ def test_refusals_name_the_cause(c):
         (gzip.compress(stream(row)), {}, "compress_type: gz"),
         (b"ARROW1\0\0" + stream(row), {}, "Feather"),
         (b"PAR1\x15\x04\x15\x10", {}, "Parquet"),
-        (stream(row), {"format": "parquet"}, "format: arrow"),
+        (stream(row), {"format": "orc"}, "format: arrow"),
         (stream(row), {"format": "csv"}, "format: arrow"),
         (stream(row | {"v": pa.array([1], pa.duration("s"))}), {}, "column 'v': type duration"),
         (stream(row | {"v": bad_index}), {}, "out of range"),

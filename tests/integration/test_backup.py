@@ -32,6 +32,7 @@ VALUES = {
     "DATETIME(6)": ["0000-01-01 00:00:00.000001", "9999-12-31 23:59:59.999999"],
     "CHAR(4)": ["", " a  ", "\0"],
     "STRING": ["", "\\N", "null", '\ufeff"\t\r\n\0\\', "😀" * 262144],
+    "VARBINARY(300)": [b"", b"\\N", bytes(range(256))],
     "JSON": ["null", '"x"', '{"a": 1e999, "a":0.10}'],
     "VARIANT": ["null", '"12"', "[1.0]"],
     "IPV4": ["255.255.255.255"],
@@ -378,8 +379,8 @@ def test_dropped_tables_reverts_and_replication(cluster):
 
 
 def add_users(c):
-    for name in "ann", "boss":
-        c.sql(f"CREATE USER {name} IDENTIFIED BY 'old'")
+    c.sql("CREATE USER ann IDENTIFIED BY 'old'")
+    c.sql("CREATE USER boss IDENTIFIED WITH caching_sha2_password BY 'old'")
     c.sql("GRANT ADMIN_PRIV ON *.* TO boss")
     c.sql("GRANT SELECT_PRIV, LOAD_PRIV ON d.t TO ann")
     c.sql("GRANT ALTER_PRIV ON `a b`.* TO ann")

@@ -16,6 +16,7 @@ import pyarrow as pa
 import pytest
 
 import tide
+from arrow_streams import parquet
 from object_server import SECRET, ObjectServer, show_load, wait_load, with_s3
 
 LABELS = (f"job{n}" for n in itertools.count())
@@ -217,6 +218,15 @@ def test_changed_object(c, s3, header):
     assert '"s3://b/f": the object changed' in failure(c, s3, data("*"))
 
 
+@pytest.mark.parquet
+def test_parquet_files_are_loaded_together(c, s3):
+    s3.objects = {f"{k}.parquet": parquet({"v": ["a"], "k": [k]}) for k in (1, 2)}
+    s3.objects["cut.parquet"] = s3.objects["1.parquet"][:-1]
+    assert 'cut.parquet": could not read the Parquet file' in failure(c, s3, data("*.parquet"))
+    load(c, s3, data("?.parquet"))
+    assert keys(c) == [1, 2]
+
+
 def test_failures_are_explained(c, s3):
     s3.objects = {"a": rows([1]), "p": b"PAR1\x15\x04", "o.orc": b"ORC", "j.json": b"{}"}
     s3.objects["cut"] = gzip.compress(rows(range(99)))[:-9]
@@ -250,7 +260,7 @@ def test_refused_statements(c):
     for target, properties, message in (
         (data("file:///etc/passwd"), "", "local files"),
         (data("hdfs://a/b"), "", "hdfs://"),
-        (data("*.parquet"), "", "Parquet"),
+        (data("*.avro"), "", "Avro"),
         (data("a", clauses='FORMAT AS "orc"'), "", "orc"),
         (data("a/"), "", "end it with /*"),
         (data("{a"), "", "invalid pattern"),

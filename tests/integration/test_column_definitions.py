@@ -26,7 +26,7 @@ COLUMNS = [
     ("DATETIMEV2(6) DEFAULT NOW(2)", "DATETIME(6)", "CURRENT_TIMESTAMP(2)", SECOND + r".\d\d0000"),
     ("CHARACTER(*) DEFAULT 'x'", "CHAR(1)", "x", "x"),
     (r"VARCHAR(*) DEFAULT 'a\\_\tb'", "VARCHAR(65533)", "a\\_\tb", r"a\\_\tb"),
-    ("TEXT /* comment */ DEFAULT NULL", "STRING", None, r"\\N"),
+    ("TEXT /* comment */ DEFAULT NULL", "TEXT", None, r"\\N"),
     ("FLOAT(24) DEFAULT 0.5", "FLOAT", "0.5", "0.5"),
     ("FLOAT(25) DEFAULT 16777217", "DOUBLE", "16777217", "16777217"),
     ("FLOAT(53) DEFAULT 0.123456789012", "DOUBLE", "0.123456789012", "0.123456789012"),
@@ -49,7 +49,7 @@ def test_definitions_round_trip(cluster):
         c.sql(f"ALTER TABLE t ADD COLUMN bad {bad}", "d", fails=True)
 
     described = c.sql("DESC t", "d")["data"][1:]
-    assert [(row[1], row[4]) for row in described] == [column[1:3] for column in COLUMNS]
+    assert [(row[1].upper(), row[4]) for row in described] == [column[1:3] for column in COLUMNS]
     schema = request(c.address(), "GET", "/api/d/t/_schema").json()["data"]["properties"]
     assert [schema[i]["type"] for i in (1, 8, 10)] == ["LARGEINT", "DECIMAL128", "DATEV2"]
 

@@ -346,13 +346,15 @@ def test_limited_user(cluster):
     c = start(cluster, 1, 1)
     c.create_table("secret", "k INT")
     rows = load(c, 1)
-    c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+    c.sql("CREATE USER ann IDENTIFIED WITH caching_sha2_password BY 'pw'")
     c.sql("GRANT SELECT_PRIV ON d.t TO ann")
     auth, ann = tide.basic_auth("ann", "pw"), dict(user="ann", password="pw")
     schema = tide.request(c.address(), "GET", "/api/d/t@version=1/_schema", auth=auth)
     assert schema.json()["code"] == 0
     plan = make_plan(c, table="t@version=1", auth=auth)
     assert read(plan, **ann) == rows
+    with pytest.raises(ScanError, match="Access denied"):
+        read(plan, user="ann", password="wrong")
     with pytest.raises(ScanError, match="SELECT_PRIV ON d.secret"):
         read(make_plan(c, table="secret"), **ann)
     c.sql("REVOKE SELECT_PRIV ON d.t FROM ann")

@@ -42,7 +42,10 @@ class InjectedError:
         tasks = f"/proc/{self.node.pid}/task"
 
         def traced():
-            if self.strace.poll() is not None:
+            status = self.strace.poll()
+            if status == 0:  # the node has exited: a background write met the error at once
+                return True
+            if status is not None:
                 pytest.skip(f"strace cannot attach: {self.strace.stderr.read().decode()}")
             for task in os.listdir(tasks):
                 with open(f"{tasks}/{task}/status", encoding="ascii") as status:

@@ -7,6 +7,7 @@ Other blocks (```text for output, ```console for commands that cannot run here) 
 import contextlib
 import re
 import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -66,6 +67,7 @@ PAGES = {
     "README.md": ["docs/reference/http-api.md"],
     "docs/guide/clustering.md": [],
     "docs/guide/commits.md": [],
+    "docs/guide/export.md": [],
     "docs/guide/loading.md": [],
     "docs/guide/partitions.md": [],
     "docs/guide/restore.md": [],
@@ -100,4 +102,6 @@ def test_generated_files_are_current():
 def test_demo(cluster):
     c = cluster(start=False)
     env = {"TIDEGATE_BIN": tide.BIN, "TMPDIR": c.top, "PORT_OFFSET": str(c.ports.offset)}
-    tide.run(tide.SOURCE / "scripts/demo", env=env)
+    tour = tide.run(tide.SOURCE / "scripts/demo", env=env)
+    has_parquet = Path(tide.BIN, "tidegate-parquet").exists()
+    assert ("current snapshot in the Iceberg catalog: 4" in tour) == has_parquet

@@ -37,7 +37,7 @@ def copy_table(c, name):
 
 
 def test_documents(c):
-    types = ["ARRAY<DECIMAL(30,20)>", "MAP<INT,STRUCT<`x``y`:DATETIME,`i`:IPV4>>", "VARIANT"]
+    types = ["array<decimal(30,20)>", "map<int,struct<`x``y`:datetime,`i`:ipv4>>", "variant"]
     c.create_table("t", "k INT, a {} DEFAULT '[ ]', m {}, v {}".format(*types), "UNIQUE")
     assert [row[1] for row in c.sql("DESC t", "d")["data"][1:]] == types
     schema = c.status("/api/d/t/_schema")["properties"]
@@ -96,7 +96,7 @@ def test_common_definitions(c):
         c.load_ok("t", b"1\t2")
         assert rows(c, "t/_scan") == [{"k": 1, "v": 2}]
         c.sql("DROP TABLE d.t")
-    for name in "HLL", "BITMAP", "QUANTILE_STATE", "AGG_STATE", "TIME", "TIMESTAMPTZ", "VARBINARY":
+    for name in "HLL", "BITMAP", "QUANTILE_STATE", "AGG_STATE", "TIMESTAMPTZ":
         assert f"{name} is not supported" in c.sql(
             f"CREATE TABLE d.t (k INT, v {name})", fails=True
         )

@@ -189,7 +189,7 @@ def test_every_load_counts_changes(c):
     assert c.load_ok(table, "1\tx\t\n2\t1.5\t2025-03-31", headers)["NumberChangedValues"] == 2
     insert = f"INSERT INTO {table} VALUES "
     assert c.sql(insert + "(1, 1.5, '2025-03-31T20:00:00-08:00')", "d")["changed_values"] == 2
-    assert c.scan(table) == [["1", "1", "2025-03-31"]]
+    assert c.scan(table) == [["1", "2", "2025-03-31"]]  # INSERT rounds, as in MySQL
     assert c.sql(insert + "(1, cast(1.5 AS INT), NULL)", "d")["changed_values"] == 1
     for value in ("ifnull(cast('x' AS INT), 0)", "1 / 0"):
         c.sql(insert + f"(2, {value}, NULL)", "d", fails=True)

@@ -1,12 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Compares random expressions and SELECTs with MariaDB, where its dialect and Doris's agree."""
 
-import getpass
 import json
 import random
 import re
-import shutil
-import subprocess
 from datetime import datetime, timedelta
 from decimal import Decimal
 from itertools import zip_longest
@@ -25,7 +22,12 @@ FORMS = {
         year(@t); quarter(@t); month(@t); day(@t); hour(@t); minute(@t); second(@t); week(@t);
         dayofyear(@t); dayofweek(@t); weekday(@t); weekofyear(@t); datediff(@t, @t);
         unix_timestamp(@t); nullif(@i, @i); least(@i, @i); round(@i, -1);
-        CASE @i WHEN 1 THEN @i WHEN 2 THEN @k END""",
+        CASE @i WHEN 1 THEN @i WHEN 2 THEN @k END; week(@t, length(concat_ws(1, s))); week(@t, 7); yearweek(@t);
+        yearweek(@t, @k); to_days(@t); time_to_sec(@t); extract(QUARTER FROM @t);
+        extract(WEEK FROM @t); timestampdiff(MONTH, @t, @t); timestampdiff(YEAR, '2005-01-03', @t);
+        timestampdiff(WEEK, @t, @t); timestampdiff(QUARTER, @t, t + INTERVAL i MONTH);
+        field(@i, 1, @i, 3); strcmp(@s, @s); find_in_set(@s, concat_ws(',', s, 'a', ''));
+        unix_timestamp(@t) DIV 300 * 300; convert(@i, SIGNED)""",
     "n": """@n + @n; @n - @i; @n * n; @n % @n; round(@n, @k); truncate(@n, 1); floor(@n); ceil(@n);
         abs(@n); greatest(@n, @i); coalesce(@n, @i); cast(@n AS DECIMAL(30,1)); round(n / @i, 7);
         cast(sqrt(i) + ln(n) + log2(n) + log10(n) + exp(i) + pow(n, 2) AS DECIMAL(20,3))""",
@@ -34,15 +36,22 @@ FORMS = {
         lpad(@s, @k, 'x€'); rpad(@s, 9, 'xy'); repeat(@s, @k); replace(@s, 'a', 'bb'); reverse(@s);
         substring_index(@s, 'a', i); md5(@s); sha1(@s); sha2(@s, 256); concat(crc32(@s));
         to_base64(s); if(@b, @s, @s); ifnull(@s, @s); concat(dayname(@t), monthname(@t));
+        substring(@s FROM i FOR @k); trim(BOTH 'a' FROM @s); trim(TRAILING FROM @s); mid(@s, 2, @k);
+        concat(makedate(year(@t), i * 50), from_days(to_days(@t)));
+        concat(makedate(year(@t), 1) + INTERVAL quarter(t) QUARTER - INTERVAL 1 QUARTER);
+        concat(date(date_sub(t, INTERVAL dayofweek(date_sub(t, INTERVAL 1 DAY)) - 1 DAY)));
         concat(last_day(@t), date(@t)); regexp_replace(@s, '[ab]+', '_');
         date_format(@t, '%a %b %c %D %e %f %j %k %l %r %T %U %u %V %v %w %X %x %y %%')""",
     "t": """@t + INTERVAL i DAY; date_sub(@t, INTERVAL i MONTH); @t - INTERVAL i HOUR;
         date_add(@t, INTERVAL @k YEAR); from_unixtime(unix_timestamp(@t)); greatest(@t, @t);
+        timestampadd(WEEK, i, @t); date_add(date(t), INTERVAL (hour(t) * 60 + minute(t)) MINUTE);
         convert_tz(@t, '+01:00', '-05:30');
         str_to_date(date_format(@t, '%d %M %Y %r'), '%d %M %Y %r')""",
     "b": """@i < @n; @n >= @n; @s <= @s; @t > @t; @i <=> @i; @i != @i; @b AND @b OR @b; @b XOR @b;
         NOT @b; @s IS NULL; @b IS NOT FALSE; @i IN (1, 2, @i); @i NOT IN (3, @i);
-        @n BETWEEN @i AND @n; @s LIKE '%a_%'; @s NOT LIKE s; @s REGEXP '^a|b.$'""",
+        @n BETWEEN @i AND @n; @s LIKE '%a_%'; @s NOT LIKE s; @s REGEXP '^a|b.$';
+        @s LIKE '%B%%' ESCAPE 'B'; (@i, @s) < (i, @s); (@i, n) != (i, @n); (i, @i) >= (@i, 1);
+        (@i, @b) IN ((1, 1), (i, 0), (2, NULL))""",
 }
 
 
@@ -69,29 +78,6 @@ def random_row(rng):
     return [None if rng.random() < 0.1 else str(value) for value in values]
 
 
-@pytest.fixture
-def mariadb(tmp_path):
-    server = shutil.which("mariadbd", path="/usr/sbin")
-    if server is None or shutil.which("mariadb") is None:
-        pytest.skip("needs MariaDB; run scripts/setup ci")
-    common = ["--no-defaults", "--socket=socket"]  # relative, because its length is limited
-    flags = "--skip-networking --skip-grant-tables --skip-innodb --default-storage-engine=MEMORY"
-
-    def query(text):
-        command = ["mariadb", *common, "-NBr", "--default-character-set=utf8mb4"]
-        return subprocess.run(
-            command, input=text, capture_output=True, encoding="utf-8", cwd=tmp_path, check=False
-        )
-
-    own = [f"--datadir={tmp_path}", f"--user={getpass.getuser()}"]
-    with subprocess.Popen([server, *common, *own, *flags.split()]) as process:
-        try:
-            tide.wait_until("MariaDB is ready", lambda: query("SELECT 1").returncode == 0)
-            yield query
-        finally:
-            process.kill()
-
-
 def test_same_results(cluster, mariadb):
     rng = random.Random(9)
     rows = [[str(k), *random_row(rng)] for k in range(100)]
@@ -102,7 +88,7 @@ def test_same_results(cluster, mariadb):
         for depth in (0, 1, 2, 2)
     ]
     values = ",".join(str(tuple(row)).replace("None", "NULL") for row in rows)
-    reference = mariadb(f"""
+    reference = mariadb.run(f"""
         SET NAMES utf8mb4 COLLATE utf8mb4_nopad_bin, time_zone = '+00:00';
         CREATE DATABASE d COLLATE utf8mb4_nopad_bin;
         CREATE TABLE d.r (k INT, {",".join(map(" ".join, COLUMNS.items()))});
@@ -157,7 +143,27 @@ def random_select(rng):
         constants = {"i": "2", "n": "-1.5", "s": "'a'", "t": "'2005-01-01'", "k": "4500"}
         column, constant = rng.choice(list(constants.items()))
         simple = f"{column} {rng.choice(['<', '<=', '=', '!=', '>=', '>'])} {constant}"
-        return rng.choice([simple, expression("b")])
+        few = f"FROM d.r WHERE k < {rng.choice([0, 3, 40])}"
+        forms = [f"IN (SELECT {column} {few})", f">= (SELECT max({column}) {few})"]
+        return rng.choice([simple, expression("b"), f"{column} {rng.choice(forms)}"])
+
+    def source(depth):
+        """A table with the columns of d.r."""
+        if depth == 0 or rng.random() < 0.4:
+            return rng.choice(["d.r", "w"])
+        inner = f"{source(depth - 1)} x"
+        where = f"WHERE {condition()}"
+        first = rng.choice(list(COLUMNS))
+        swapped = ", ".join(c if c != "i" else "k % 7 AS i" for c in ["k", *COLUMNS])
+        return rng.choice(
+            [
+                f"(SELECT * FROM {inner} {where})",
+                f"(SELECT {swapped} FROM {inner})",
+                f"(SELECT DISTINCT x.* FROM {inner} {where})",
+                f"(SELECT * FROM {inner} ORDER BY {first} DESC, k LIMIT 50, 2000)",
+                f"(SELECT * FROM {inner} {where} UNION SELECT * FROM d.r WHERE k < 900)",
+            ]
+        )
 
     def select():
         keys = rng.randint(0, len(kinds))
@@ -166,7 +172,8 @@ def random_select(rng):
             # MariaDB 10.11 then loses the NULL group of a computed DECIMAL key.
             items[:keys] = ["n" if kinds[i] == "n" else items[i] for i in range(keys)]
         text = "SELECT DISTINCT " if rng.random() < 0.3 else "SELECT "
-        text += ", ".join(f"{item} AS c{i}" for i, item in enumerate(items)) + " FROM d.r"
+        text += ", ".join(f"{item} AS c{i}" for i, item in enumerate(items))
+        text += f" FROM {source(2)} t"
         if rng.random() < 0.7:
             text += f" WHERE {rng.choice(['', 'NOT'])} ({condition()} {rng.choice(['AND', 'OR'])} {condition()})"
         if 0 < keys < len(kinds):
@@ -177,6 +184,9 @@ def random_select(rng):
 
     kinds = rng.choices("inst", k=rng.randint(1, 3))
     text = select() + rng.choice(["", "", f" UNION ALL {select()}", f" UNION {select()}"])
+    if rng.random() < 0.3:
+        text = f"SELECT * FROM ({text}) t WHERE c0 IS {rng.choice(['', 'NOT', 'NOT'])} NULL"
+    text = f"WITH w AS (SELECT * FROM d.r WHERE k > 100) {text}"
     order = (
         f"c{i} {rng.choice(['ASC', 'DESC'])}" for i in rng.sample(range(len(kinds)), len(kinds))
     )
@@ -192,7 +202,7 @@ def test_same_select_results(cluster, mariadb):
     cases = [random_select(rng) for _ in range(tide.scale(40, 120, 1000))]
     columns = "k INT," + ",".join(map(" ".join, COLUMNS.items()))
     insert = "INSERT INTO d.r VALUES " + ",".join(map(str, rows)).replace("None", "NULL")
-    reference = mariadb(f"""
+    reference = mariadb.run(f"""
         SET NAMES utf8mb4 COLLATE utf8mb4_nopad_bin, time_zone = '+00:00';
         CREATE DATABASE d COLLATE utf8mb4_nopad_bin;
         CREATE TABLE d.r ({columns}); {insert};
@@ -220,3 +230,49 @@ def test_same_select_results(cluster, mariadb):
             f"{text}: {a}, MariaDB {b}" for a, b in zip_longest(ours, theirs) if a != b
         ][:1]
     assert not differences, "\n".join(differences)
+
+
+def random_join(rng):
+    """Joins small tables of constants, as no table of information_schema is alike on both servers."""
+
+    def table(alias):
+        def row():
+            return f"{rng.choice(['1', '2', '3', 'NULL'])} k, {rng.choice(['1', '2', 'NULL'])} {alias}v"
+
+        return f"({' UNION ALL '.join(f'SELECT {row()}' for _ in range(4))}) {alias}"
+
+    def condition(aliases):
+        x, y = rng.sample(aliases, 2)
+        forms = [f"{x}.k = {y}.k", f"{x}.k = {y}v + 1", f"{x}v < {y}v", f"{x}.k = 2"]
+        forms += [f"{x}v IS NULL", f"{x}.k <=> {y}v", f"({x}v = 1 OR {y}v = 2)"]
+        return " AND ".join(rng.sample(forms, rng.randint(1, 2)))
+
+    def kind():
+        return rng.choice(["JOIN", "LEFT JOIN", "RIGHT JOIN"])
+
+    on = rng.choice(["USING (k)", f"ON {condition('ab')}"])
+    pair = f"{table('a')} {kind()} {table('b')} {on}"
+    on = f"ON {condition('abc')}"
+    joined = rng.choice(
+        [
+            f"{pair} {kind()} {table('c')} {on}",
+            f"{table('c')} {kind()} ({pair}) {on}",
+            f"{table('c')}, {pair}",
+        ]
+    )
+    return f"SELECT * FROM {joined} " + rng.choice(["", f"WHERE {condition('abc')}"])
+
+
+def test_same_join_results(cluster, mariadb):
+    rng = random.Random(11)
+    cases = [random_join(rng) for _ in range(tide.scale(150, 300, 3000))]
+    script = "".join(f"SELECT '--next--'; {text};" for text in cases)
+    reference = mariadb.run(f"CREATE DATABASE IF NOT EXISTS j; USE j; {script}")
+    assert reference.returncode == 0, reference.stderr[-500:]
+    c = cluster(1, 1)
+    for text, lines in zip(cases, reference.stdout.split("--next--\n")[1:], strict=True):
+        body = json.dumps({"stmt": text})
+        result = json.loads(tide.request(c.address(), "POST", "/api/query/internal", body).body)
+        assert result["code"] == 0, (text, result)
+        ours = ["\t".join(map(str, row)).replace("None", "NULL") for row in result["data"]["data"]]
+        assert sorted(ours) == sorted(lines.splitlines()), text

@@ -9,6 +9,7 @@ import struct
 
 import pymysql
 import pytest
+from pymysql.constants import CLIENT, COMMAND
 
 import tide
 from tide import connect, read_response, request_header, wait_until
@@ -25,10 +26,10 @@ def stack():
         yield sockets
 
 
-def log_in(node, user="root"):
+def log_in(node, user="root", **options):
     host, port = tide.split_address(node.mysql)
     return pymysql.connect(
-        host=host, port=port, user=user, read_timeout=tide.DEADLINE_S, ssl_disabled=True
+        host=host, port=port, user=user, read_timeout=tide.DEADLINE_S, ssl_disabled=True, **options
     )
 
 
@@ -72,7 +73,13 @@ def test_connections_take_turns(cluster):
     node = c.coordinators[0]
     with contextlib.ExitStack() as stack:
         sockets = [stack.enter_context(log_in(node))._sock for _ in range(100)]
-        requests = mysql_query("SHOW VARIABLES LIKE 'none'") * 1000 + mysql_query("SELECT 1")
+        requests = mysql_query("SHOW WARNINGS") * 1000 + mysql_query("SELECT 1")
+        assert count_before_a_probe(node, sockets, requests, "tidegate_mysql_statements_total") < 50
+
+    with contextlib.ExitStack() as stack:
+        flag = CLIENT.MULTI_STATEMENTS
+        sockets = [stack.enter_context(log_in(node, client_flag=flag))._sock for _ in range(100)]
+        requests = mysql_query("SHOW WARNINGS;" * 1000 + "SELECT 1")
         assert count_before_a_probe(node, sockets, requests, "tidegate_mysql_statements_total") < 50
 
 
@@ -149,6 +156,48 @@ def test_one_user_cannot_hold_the_memory_of_all_connections(cluster, stack):
 
     wait_until("the bodies hold all memory", fill, every=0)
     assert len(c.sql("SELECT repeat('x', 1000000)")["data"][0][0]) == 1_000_000
+
+
+def test_one_user_cannot_hold_what_the_writes_of_others_need(cluster, stack, tmp_path):
+    c = cluster(1, 1, coordinator=["memory_bytes=128m"], participant=["sql_statements_max=2"])
+    node = c.coordinators[0]
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, s STRING")
+    c.sql("CREATE USER ann IDENTIFIED BY ''")
+    c.sql("GRANT LOAD_PRIV ON d.t TO ann")
+    (tmp_path / "rows").write_text("1\tx\n")
+    load = f"LOAD DATA LOCAL INFILE '{tmp_path}/rows' INTO TABLE t"
+    value = "x" * 900_000
+
+    def session(user="ann"):
+        db = log_in(node, user, database="d", local_infile=True)
+        stack.callback(db._force_close)
+        return db
+
+    for _ in range(8):  # transactions that never end
+        session().query(f"INSERT INTO t VALUES (0, '{value}')")
+    for _ in range(8):  # files that never end
+        db = session()
+        db._execute_command(COMMAND.COM_QUERY, load)
+        assert db._read_packet().is_load_local_packet()
+        db.write_packet(b"0\tx\n")
+    for _ in range(8):  # long data that is never used
+        db = session()
+        db._execute_command(COMMAND.COM_STMT_PREPARE, "INSERT INTO t VALUES (0, ?)")
+        head = db._read_packet().read(5)[1:] + b"\0\0"
+        db._read_packet(), db._read_packet()
+        for _ in range(10):
+            db._execute_command(COMMAND.COM_STMT_SEND_LONG_DATA, head + value.encode())
+        db.ping(reconnect=False)
+    assert node.metric("tidegate_memory_bytes") < 48 << 20
+
+    root = session("root")
+    for statement in load, f"INSERT INTO t VALUES (2, '{value}')", "COMMIT":
+        root.query(statement)
+    assert c.sql("SELECT k FROM d.t ORDER BY k")["data"] == [[1], [2]]
+    stack.close()
+    wait_until("the memory is released", lambda: node.metric("tidegate_memory_bytes") == 0)
+    wait_until("all have ended", lambda: c.participants[0].metric("tidegate_sql_statements") == 0)
 
 
 def test_unfinished_heads_share_a_small_allowance(cluster, stack):

@@ -2,8 +2,10 @@
 """Merge-on-write, sequence columns, partial updates and AGGREGATE tables (docs/guide/key-models.md)."""
 
 import json
+from pathlib import Path
 
 import tide
+from mysql_client import connect, error_of, query
 from tide import assert_load_failed
 
 SIGN = "__DORIS_DELETE_SIGN__"
@@ -224,7 +226,32 @@ def load_aggregates(table, images, random):
     return [(k, *images[k]) for k in sorted(images)]
 
 
+def run_statement(table, images, random):
+    """The label gives it a version even if it changes nothing."""
+    rest, label = random.randrange(3), f"s{random.getrandbits(64)}"
+    matched = [row for k, row in images.items() if k % 3 == rest and not row[SIGN]]
+    if random.random() < 0.3:
+        statement, effect = "DELETE FROM {} ", lambda row: {SIGN: 1}
+    else:
+        step = random.randrange(2)
+        statement = f"UPDATE {{}} SET s = s + {step}, b = b + 1, a = b - s "
+        effect = lambda row: {  # noqa: E731
+            "s": row["s"] + step,
+            "b": row["b"] + 1,
+            "a": row["b"] + 1 - row["s"] - step,
+        }
+    statement = statement.format(f"{table.name} WITH LABEL {label}") + f"WHERE k % 3 = {rest}"
+    assert table.c.sql(statement, "d")["affected_rows"] == len(matched)
+    for row in matched:
+        row |= effect(row)
+
+
 def load_updates(table, images, random):
+    (run_statement if random.random() < 0.25 else load_partial_rows)(table, images, random)
+    return [(k, r["a"], r["b"], r["s"]) for k, r in sorted(images.items()) if not r[SIGN]]
+
+
+def load_partial_rows(table, images, random):
     names = random.sample("abs", random.randint(1, 3))
     headers = PARTIAL if len(names) < 3 else sometimes_overwrite(images, random)
     defaults = {"a": None, "b": 7}
@@ -239,7 +266,78 @@ def load_updates(table, images, random):
         if k not in images or row.get("s", old["s"]) >= old["s"]:
             images[k] = old | (defaults if old[SIGN] else {}) | row
     table.load(",".join(["k", *names, SIGN]), rows, PARTIAL | JSON if by_row else headers)
-    return [(k, r["a"], r["b"], r["s"]) for k, r in sorted(images.items()) if not r[SIGN]]
+
+
+def run_transactions(table, images, random):
+    """Rolls some back, and then commits one, which makes one version."""
+    with connect(random.choice(table.c.coordinators), database="d") as db:
+        for commits in [False] * random.randrange(2) + [True]:
+            rows, written = dict(images), set()
+            for step in range(20):
+                k, value = random.randrange(12), random.randrange(99)
+                action = random.choice(["a", "b", "bad", "UPDATE", "DELETE"]) if step else "a"
+                change = f"UPDATE x SET a = a + {value}" if action == "UPDATE" else "DELETE FROM x"
+                if action == "bad":
+                    assert error_of(query, db, f"INSERT INTO x VALUES ({k}, 0, 0), (0, 'x', 0)")
+                elif action in "ab":
+                    query(db, f"INSERT INTO x (k, {action}) VALUES ({k}, {value})")
+                    rows[k] = (value, 7) if action == "a" else (1, value)
+                    written.add(k)
+                elif k in written:
+                    assert error_of(query, db, f"{change} WHERE k = {k}") == 1235
+                else:
+                    query(db, f"{change} WHERE k = {k}")
+                    if k in rows and (value or action == "DELETE"):
+                        a, b = rows.pop(k)
+                        rows |= {k: (a + value, b)} if action == "UPDATE" else {}
+                        written.add(k)
+            query(db, "COMMIT" if commits else "ROLLBACK")
+    images.clear()
+    images.update(rows)
+    return [(k, *images[k]) for k in sorted(images)]
+
+
+def run_insert(table, images, random):
+    """One of the forms of INSERT. The rows of a SELECT come through a view or a copy of the table."""
+    rows = [(k, random.randrange(99), random.randrange(99)) for k in random.sample(range(12), 4)]
+    values, rest = ", ".join(map(str, rows)), random.randrange(3)
+    file = Path(table.c.top, "rows.tsv")
+    file.write_text("".join(f"{k}\t{a}\t{b}\n" for k, a, b in rows))
+    partial = [(k, a, images.get(k, (0, 7))[1]) for k, a, _ in rows]
+    shifted = [((k + 1) % 12, b, a) for k, (a, b) in images.items() if k % 3 != rest]
+    select = f"SELECT (k + 1) % 12 n, b, a FROM i_view WHERE k % 3 <> {rest}"
+    into = f"i WITH LABEL s{random.getrandbits(64)}"  # gives it a version even without rows
+    statements, written = random.choice(
+        [
+            ([f"REPLACE INTO {into} VALUES {values}"], rows),
+            ([f"LOAD DATA LOCAL INFILE '{file}' INTO TABLE {into}"], rows),
+            (
+                [
+                    f"INSERT INTO {into} (k, a) VALUES {', '.join(str(row[:2]) for row in rows)} "
+                    "ON DUPLICATE KEY UPDATE a = VALUES(a)"
+                ],
+                partial,
+            ),
+            ([f"INSERT INTO {into} {select}"], shifted),
+            ([f"INSERT OVERWRITE TABLE {into} {select}"], shifted),
+            (
+                [
+                    f"CREATE TABLE i_copy DISTRIBUTED BY RANDOM BUCKETS 1 AS {select}",
+                    f"INSERT INTO {into} SELECT * FROM i_copy",
+                    "DROP TABLE i_copy",
+                    "PURGE TABLE i_copy",
+                ],
+                shifted,
+            ),
+        ]
+    )
+    with connect(table.c.coordinators[0], database="d", autocommit=True, local_infile=True) as db:
+        for statement in statements:
+            query(db, statement)
+    if "OVERWRITE" in statements[0]:
+        images.clear()
+    images.update({k: (a, b) for k, a, b in written})
+    return [(k, *images[k]) for k in sorted(images)]
 
 
 def test_retained_versions_match_model(cluster):
@@ -256,7 +354,10 @@ def test_retained_versions_match_model(cluster):
             {},
             [[]],
         ),
+        (Table(c, "x", "a INT DEFAULT 1, b INT DEFAULT 7", "UNIQUE"), run_transactions, {}, [[]]),
+        (Table(c, "i", "a INT, b INT DEFAULT 7", "UNIQUE", MERGE_ON_WRITE), run_insert, {}, [[]]),
     ]
+    c.sql("CREATE VIEW i_view AS SELECT * FROM i", "d")
 
     def load_and_check(kept):
         c.wait_healthy()

@@ -11,12 +11,14 @@ import select
 import signal
 import subprocess
 from datetime import UTC, datetime, timedelta
+from decimal import Decimal
 from pathlib import Path
 
 import pyarrow as pa
 import pytest
 
 import tide
+from arrow_streams import parquet
 
 
 class Tool:
@@ -93,9 +95,59 @@ def test_awkward_files(tool):
         ("new", "# exported today\nk,v\n1,2\n", "title or comment"),
         ("new", "sep=;\nk;v\n1;2\n", "title or comment"),
         ("new", "[[1,2],[3,4]]", "not objects"),
-        ("new", b"PAR1\x15\x04\x15\x10\x00", "Parquet format"),
+        ("new", b"PAR1\x15\x04\x15\x10\x00", "Parquet"),
     ]:
         assert message in tool.load(table, content, "--create", status=1)
+
+
+@pytest.mark.parquet
+def test_parquet(tool):
+    nested = pa.map_(pa.utf8(), pa.struct({"a`b": pa.list_(pa.int8())}))
+    columns = {
+        "f": pa.array([0.5], pa.float32()),
+        "k": pa.array(["a"]).dictionary_encode(),
+        "u": pa.array([2**64 - 1], pa.uint64()),
+        "d": pa.array([Decimal("1.50")], pa.decimal128(5, 2)),
+        "b": [b"\xff"],
+        "t": pa.array([1], pa.timestamp("ms")),
+        "m": pa.array([[("x", {"a`b": [1]})]], nested),
+    }
+    files = [parquet(columns), gzip.compress(parquet({"k": ["b"], "t": [None]}))]
+    output = tool.load("t", files, "--create", "--strict", "--key", "k")
+    types = "VARCHAR(65533) FLOAT LARGEINT DECIMAL(5,2) VARBINARY(1048576) DATETIME(3)"
+    types += " MAP<STRING,STRUCT<`a``b`:ARRAY<TINYINT>>>"
+    assert re.findall(r"^ +`\w` (.*?),?$", output, re.M) == types.split()
+    assert tool.rows("t") == [
+        ["a", 0.5, 2**64 - 1, 1.5, "0xFF", "1970-01-01 00:00:00.001", {"x": {"a`b": [1]}}],
+        ["b", *[None] * 6],
+    ]
+    assert 'no column "z"' in tool.load("t", parquet({"k": ["c"], "z": [1]}), status=1)
+    for other, message in ((parquet({"k": [1]}), "in an earlier file"), ("k,f\nx,1\n", "declare")):
+        assert message in tool.load("new", [files[0], other], "--create", status=1)
+
+    scan = [Path(tide.BIN, "tidegate"), "scan", "--db", "d", "--table", "t", "--format", "parquet"]
+    rows = tool.rows("t")
+    tool.load("t", subprocess.check_output(scan), "--overwrite", "--strict")
+    assert tool.rows("t") == rows
+
+
+def test_paths(tool):
+    def load(table, name, content, *flags, status=0):
+        path = tool.directory / name
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(content)
+        return tide.run("tidegate", "load", f"d.{table}", path, *flags, status=status)
+
+    lost = 'directory name "day=7" is not loaded'
+    assert lost in load("t", "day=7/a", "id,v\n1,1\n", "--create", "--strict", status=1)
+    assert lost in load("t", "day=7/a", "id,v\n1,1\n", "--create", "--key", "id")
+    assert lost not in load("t", "day=7/b", "id,v\n1,1\n", "--ignore-unknown")
+    tide.run("tidegate", "sql", "ALTER TABLE d.t ADD COLUMN day INT")
+    assert lost in load("t", "day=7/c", "id,v\n1,1\n", "--ignore-unknown")
+    load("t", "day=7/x=1", "id,v,DAY\n2,2,7\n", "--strict")
+    load("t", "day=7/d", "3,3\n", "--strict", "--columns", "id, v, day = 7")
+    assert tool.rows("t") == [[1, 1, None], [2, 2, 7], [3, 3, 7]]
+    assert "not a complete Parquet file" in load("t", "cut.parquet", "", status=1)
 
 
 def test_unknown_arrow_columns(tool):

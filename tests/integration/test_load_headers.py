@@ -90,10 +90,7 @@ REPORTED = [
 # A header, an invalid value, and Doris's words for it.
 INVALID = [
     ("label", "a b", "TStatus: errCode = 2, detailMessage = Label format error. regex: "),
-    *(
-        ("format", name, f"unknown data format, format={name}")
-        for name in ("parquet", "orc", "hive_text")
-    ),
+    *(("format", name, f"unknown data format, format={name}") for name in ("orc", "hive_text")),
     *(
         ("compress_type", name, "unknown data format")
         for name in ("xz", "lz4_block", "snappy_block")

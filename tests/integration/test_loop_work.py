@@ -14,8 +14,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import quote
 
+import pymysql
 import pytest
+from pymysql.constants import CLIENT, COMMAND
 
+import mysql_client
 import tide
 
 # Far below the election timeout, with room for a build without optimization.
@@ -85,6 +88,66 @@ def test_statements_leave_the_loop_free(cluster):
 
     # Nothing after the name is looked at without the privilege.
     assert "Access denied" in run(c, "CREATE TABLE e (((", tide.basic_auth("nobody", "pw"))[0]
+
+
+@pytest.mark.unsanitized
+def test_mysql_requests_leave_the_loop_free(cluster, tmp_path):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, s STRING")
+    c.create_table("wide", "k INT, " + ", ".join(f"c{i} INT" for i in range(500)))
+    node = c.coordinators[0]
+    options = dict(database="d", local_infile=True, client_flag=CLIENT.MULTI_STATEMENTS)
+    db = mysql_client.connect(node, **options)
+    (tmp_path / "rows").write_text(f"1\t{'x' * 1000}\n" * 8000)
+
+    def text(statement):
+        with db.cursor() as cursor:
+            cursor.execute(statement)
+            while cursor.nextset():
+                pass
+
+    def prepared(statement, pieces, piece):
+        """The first parameter is sent as long data, and the others are 1."""
+        db._execute_command(COMMAND.COM_STMT_PREPARE, statement)
+        _, number, _, count = db._read_packet().read_struct("<BIHH")
+        for _ in range(count + 1):
+            db._read_packet()
+        for _ in range(pieces):
+            db._execute_command(
+                COMMAND.COM_STMT_SEND_LONG_DATA, struct.pack("<IH", number, 0) + piece
+            )
+        head = struct.pack("<IBI", number, 0, 1) + bytes((count + 7) // 8) + b"\1\xfe\0"
+        db._execute_command(
+            COMMAND.COM_STMT_EXECUTE, head + b"\1\0" * (count - 1) + b"\1" * (count - 1)
+        )
+        db._read_packet()
+
+    insert = "INSERT INTO t (s, k) VALUES (?, ?)"
+    view = " UNION ALL ".join(["SELECT k FROM t"] * 2000)
+    join = "SELECT count(*) FROM " + ", ".join(f"information_schema.columns {a}" for a in "abc")
+    cases = [
+        (None, prepared, insert + ", (?, ?)" * 32_000, 1, b"x"),
+        ("longer than", prepared, insert, 8, b"'" * (1 << 20)),
+        (None, text, "SET @a = 1;" * 500 + f"SELECT 1 /*{'x' * 1_000_000}*/"),
+        (None, text, "DO 1" + ";" * 500_000 + " "),
+        (None, text, f"LOAD DATA LOCAL INFILE '{tmp_path}/rows' INTO TABLE t; COMMIT"),
+        (None, text, f"CREATE VIEW v AS {view}; SHOW CREATE VIEW v; DESCRIBE v"),
+        (None, text, "SELECT * FROM information_schema.views, information_schema.tables"),
+        ("pairs", text, join),
+    ]
+    problems = []
+    for expected, send, statement, *arguments in cases:
+        error, before = "", cpu_seconds(node)
+        try:
+            send(statement, *arguments)
+        except pymysql.Error as e:
+            error = str(e)
+        seconds = cpu_seconds(node) - before
+        if seconds > LOOP_SECONDS_MAX or (expected not in error if expected else error):
+            problems.append((statement[:40], error, seconds))
+    db.close()
+    assert not problems
 
 
 @pytest.mark.unsanitized

@@ -195,7 +195,8 @@ def test_syntax_trees_are_charged(cluster):
     c.create_table("t", "k INT")
     terms = ",".join(["coalesce(" + "1+1," * 200 + "1)"] * 1000)
     assert REFUSED in c.sql(f"SELECT {terms}", fails=True)
-    assert REFUSED in c.sql("INSERT INTO d.t VALUES " + "(1)," * 250_000 + "(1)", fails=True)
+    assert REFUSED in c.sql(f"INSERT INTO d.t VALUES ({terms})", fails=True)
+    c.sql("INSERT INTO d.t VALUES " + "(1)," * 250_000 + "(1)")  # has a tree for one row at a time
     for node in c.nodes():
         wait_released(node)
 

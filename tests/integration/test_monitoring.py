@@ -169,6 +169,7 @@ def test_dashboard_and_alerts_have_data(cluster, runs_kafka_client):
     c.create_table("t", "k INT")
     source = "'kafka_broker_list' = '127.0.0.1:1', 'kafka_topic' = 'x'"
     c.sql(f"CREATE ROUTINE LOAD d.j ON t FROM KAFKA ({source})")
+    c.sql(f"CREATE EXPORT d.e ON t TO '{c.folder}/exports/t'")
 
     def has_data(query):
         query = query.replace("$cluster", "main").replace("$__rate_interval", "5m")

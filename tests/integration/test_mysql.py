@@ -11,6 +11,7 @@ import pytest
 from pymysql.cursors import DictCursor, SSCursor
 
 import tide
+from mysql_client import connect, error_of, query
 
 RUNNING = "tidegate_mysql_statements_running"
 CONNECTIONS = "tidegate_mysql_connections"
@@ -24,31 +25,14 @@ def c(cluster):
     return c
 
 
-def connect(node, user="root", **options):
-    host, port = tide.split_address(node.mysql)
-    return pymysql.connect(host=host, port=port, user=user, read_timeout=tide.DEADLINE_S, **options)
-
-
 @pytest.fixture
 def db(c):
-    with connect(c.coordinators[0], database="d") as connection:
+    with connect(c.coordinators[0], database="d", autocommit=True) as connection:
         yield connection
-
-
-def query(db, statement, arguments=None, cursor=None):
-    with db.cursor(cursor) as rows:
-        rows.execute(statement, arguments)
-        return list(rows.fetchall())
 
 
 def show(db, statement, *columns):
     return [tuple(row[name] for name in columns) for row in query(db, statement, None, DictCursor)]
-
-
-def error_of(function, *args, **kwargs):
-    with pytest.raises(pymysql.Error) as caught:
-        function(*args, **kwargs)
-    return caught.value.args[0]
 
 
 def mariadb(node, *args):
@@ -89,7 +73,8 @@ def test_error_numbers(c, db):
         "SELECT nope FROM t": 1054,
         "SELECT nope(1)": 1305,
         "SELECT @@nope": 1193,
-        "SELECT * FROM t JOIN u": 1235,
+        "SELECT * FROM t JOIN missing": 1146,
+        "SELECT * FROM t JOIN t u": 1235,
         "CREATE DATABASE d": 1007,
         "CREATE DATABASE information_schema": 1105,
         "DROP DATABASE nope": 1008,
@@ -98,15 +83,12 @@ def test_error_numbers(c, db):
         "KILL 0": 1094,
         "SET nope = 1": 1193,
         "SET NAMES latin1": 1231,
-        "SET NAMES utf8mb4 COLLATE utf8mb4_general_ci": 1231,
         "SET sql_mode = 'NO_BACKSLASH_ESCAPES'": 1231,
         "SET time_zone = 'Mars/Olympus'": 1231,
         "SET autocommit = NULL": 1231,
-        "SET sql_safe_updates = 1": 1231,
+        "SET sql_auto_is_null = 1": 1231,
         "SET GLOBAL autocommit = 1": 1235,
-        "SET @a = 1": 1235,
         "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE": 1235,
-        "START TRANSACTION WITH CONSISTENT SNAPSHOT": 1235,
     }
     assert {text: error_of(query, db, text) for text in expected} == expected
     with connect(c.coordinators[0]) as other:
@@ -142,17 +124,20 @@ def test_types_and_catalog(c, db):
     expected = {
         "SELECT DATA_TYPE, COLUMN_SIZE, DECIMAL_DIGITS FROM `information_schema`.`COLUMNS` "
         "WHERE `TABLE_SCHEMA` = 'd' AND `TABLE_NAME` = 'a';": [row[2:] for row in types],
-        "SELECT SCHEMA_NAME FROM INFORMATION_SCHEMA.SCHEMATA": [("d",)],
-        "select table_name from information_schema.tables order by 1": [("a",), ("t",)],
+        "SELECT SCHEMA_NAME FROM INFORMATION_SCHEMA.SCHEMATA": [("d",), ("information_schema",)],
+        "select table_name from information_schema.tables where version > -1 order by 1": [
+            ("a",),
+            ("t",),
+        ],
         "SHOW FULL TABLES FROM d LIKE 't'": [("t", "BASE TABLE")],
-        "SHOW TABLES FROM information_schema": [("columns",), ("schemata",), ("tables",)],
-        "SHOW COLUMNS FROM t FROM d LIKE 'K'": [("k", "int", "NO", "YES", None, "")],
+        "SHOW TABLES FROM information_schema LIKE '%NS' LIMIT 1": [("COLLATIONS",)],
+        "SHOW COLUMNS FROM t FROM d LIKE 'K'": [("k", "int", "NO", "PRI", None, "")],
         "SHOW FULL COLUMNS FROM d.t LIKE 'v'": [
-            ("v", "text", "utf8mb4_bin", "YES", "NO", "x", "", "", "note")
+            ("v", "text", "utf8mb4_bin", "YES", "", "x", "", "", "note")
         ],
         "SHOW VARIABLES LIKE 'TIME_ZONE'": [("time_zone", "UTC")],
         "SHOW WARNINGS": [],
-        "SELECT version(), @@max_allowed_packet": [("5.7.99", 1 << 20)],
+        "SELECT version(), @@max_allowed_packet": [("5.7.99", 64 << 20)],
     }
     for statement, rows in expected.items():
         assert query(db, statement) == rows
@@ -197,18 +182,6 @@ def test_settings_take_effect(db):
     assert len(query(db, "SELECT * FROM t")) == 2
     query(db, "SET SESSION TRANSACTION READ WRITE")
     query(db, "TRUNCATE TABLE t")
-
-
-def test_rollback_never_claims_to_undo(db):
-    query(db, "INSERT INTO t VALUES (1, 'a')")
-    assert any("already committed" in warning[2] for warning in db.show_warnings())
-    assert error_of(db.rollback) == 1196
-    query(db, "INSERT INTO t VALUES (2, 'b')")
-    db.commit()
-    db.begin()
-    assert error_of(query, db, "INSERT INTO t VALUES (3, 'c')") == 1235
-    db.rollback()
-    assert query(db, "SELECT k FROM t ORDER BY k") == [(1,), (2,)]
 
 
 def test_like_matches_characters(c, db):
@@ -332,7 +305,7 @@ def test_bad_clients_lose_only_their_connection(cluster):
             with tide.connect(node.mysql) as sock:
                 sock.sendall(packet)
                 assert message in read_all(sock)
-        assert error_of(query, big, "SELECT 1" + " " * (2 << 20)) == 1153
+        assert error_of(query, big, " " * (2 << 20) + "SELECT 1") == 1153
         wait_for_free_slot()
         with tide.connect(node.mysql) as silent:
             assert b"mysql_native_password" in read_all(silent)  # ends at the login timeout

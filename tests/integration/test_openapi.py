@@ -14,7 +14,7 @@ import routes
 import tide
 
 SPEC = yaml.load((tide.SOURCE / "docs/reference/openapi.yaml").read_text(), yaml.CSafeLoader)
-PARAMETER = r'\{"(\w+)", (?:"\w+", |NULL, |\.type = )*OP_([^{}]*)'
+PARAMETER = r'\{"(\w+)", (?:"[\w ]+", |NULL, |\.type = )*OP_([^{}]*)'
 
 
 def expand(node):

@@ -25,7 +25,9 @@ def test_delete_reaches_expired_rows(cluster):
     c.sql("CREATE USER u IDENTIFIED BY 'p'")
     c.sql("GRANT SELECT_PRIV, LOAD_PRIV ON d.t TO u")
     host, port = tide.split_address(c.coordinators[0].mysql)
-    with pymysql.connect(host=host, port=port, user="u", password="p") as connection:
+    with pymysql.connect(
+        host=host, port=port, user="u", password="p", autocommit=True
+    ) as connection:
         connection.query(f"INSERT INTO d.t VALUES (2, '{old}', 5)")
         assert "row TTL" in connection.show_warnings()[0][2]
         # The count does not tell which expired rows there were.

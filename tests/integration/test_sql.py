@@ -185,7 +185,7 @@ def test_insert_and_delete_keep_values_exact(cluster):
         "INSERT INTO a (p, q) VALUES (1, 2)": "unknown column 'q'",
         "INSERT INTO a (p, P) VALUES (1, 2)": "named twice",
         "INSERT INTO a VALUES (1)": "expected 8 values",
-        "DELETE FROM a WHERE p > 0": "UNIQUE",
+        "UPDATE a SET n = 1": "UNIQUE",
     }.items():
         assert message in error(c, statement)
     assert rows(c, "SELECT count(*) FROM a") == [[2]]
@@ -264,3 +264,36 @@ def test_delete_spares_rows_that_changed_after_it_read_them(cluster):
         c.commit(update)
         delete.result()
     assert rows(c, "SELECT k, v FROM t WHERE k % 10 = 3") == [[3, 4]]
+
+
+def test_rand(cluster):
+    c = start(cluster, 100, 1, 1)
+    keys = [k for (k,) in rows(c, "SELECT k FROM t ORDER BY RAND()")]
+    assert keys != sorted(keys) == list(range(100))
+    c.sql("CREATE VIEW v AS SELECT rand() r FROM t", "d")
+    values = [r for (r,) in rows(c, "SELECT r FROM v WHERE r < 0.5")]
+    assert len(set(values)) > 1 and all(0 <= r < 0.5 for r in values)
+    coin = "CASE floor(rand() * 2) WHEN 0 THEN 0 WHEN 1 THEN 1 END"
+    assert rows(c, f"SELECT count({coin}) FROM t") == [[100]]
+    for refused in "SELECT rand() r FROM t HAVING r < 0.5", "SELECT k FROM t WHERE rand() < 0.5":
+        assert "in a subquery" in error(c, refused)
+
+
+def test_nested_literals_and_subscripts(cluster):
+    c = start(cluster, 1, 1, 2)
+    types = "k INT, a ARRAY<DECIMAL(5,1)>, m MAP<DATE,STRING>, s STRUCT<n:INT,tags:ARRAY<STRING>>"
+    c.create_table("nested", types, buckets=3, replicas=1)
+    c.sql("""INSERT INTO d.nested VALUES (1, [10, 2], {'2024-1-2': 'x'}, {7, ['p', 'q']}),
+        (2, [9.5], {}, named_struct('tags', [], 'n', 8)), (3, NULL, NULL, NULL)""")
+    select = "SELECT k, m['2024-01-02'], s['n'] + 1, s['tags'][-1] FROM d.nested"
+    assert c.sql(f"{select} ORDER BY a[1]")["data"] == [
+        [3, None, None, None],
+        [2, None, 9, None],
+        [1, "x", 8, "q"],
+    ]
+    # Replicas evaluate conditions.
+    for condition in ["a[1] > 9.7", "a = [10, 2]", "array_contains(s['tags'], 'p')"]:
+        assert c.sql(f"SELECT k FROM d.nested WHERE {condition}")["data"] == [[1]]
+    assert "nothing was written" in str(
+        c.sql("INSERT INTO d.nested (k, s) VALUES (4, {1, [], 3})", fails=True)
+    )

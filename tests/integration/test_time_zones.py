@@ -11,9 +11,9 @@ import pytest
 
 import test_connector_reads as connector
 import tide
+from mysql_client import connect, error_of, query
 from object_server import ObjectServer, wait_load, with_s3
 from test_backup import backup
-from test_mysql import connect, error_of, query
 
 TTL = "'row_ttl.column' = 'seen', 'row_ttl.seconds' = '3600'"
 DYNAMIC = "'dynamic_partition.time_unit' = 'HOUR', 'dynamic_partition.end' = '1'"

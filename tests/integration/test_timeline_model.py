@@ -306,6 +306,59 @@ class History(Model):
         assert self.control("abort", self.pending[-1].label)["status"] == "Success"
         self.outcomes[self.pending.pop().label] = "ABORTED"
 
+    # ---- statements ----
+
+    def change(self, statement, matched, changes):
+        if self.kind == "aggregate":
+            self.c.sql(statement, fails=True)
+            return
+        assert self.c.sql(statement)["affected_rows"] == len(matched)
+        if matched:
+            self.publish(changes, logged=self.kind != "duplicate")
+
+    def delete(self):
+        bound = self.random.randint(1, 9)
+        rows = live(self.versions[-1].images)
+        matched = [row for row in rows if row["n"] is not None and row["n"] % 10 < bound]
+        changes = [row | {"_op": "delete", "_omitted": []} for row in matched]
+        if self.kind == "duplicate":
+            changes = [{"_op": "truncate"}] + [row for row in rows if row not in matched]
+        self.change(f"DELETE FROM d.t WHERE n % 10 BETWEEN 0 AND {bound - 1}", matched, changes)
+
+    def update(self):
+        if self.kind == "duplicate":
+            return
+        k = self.random.randrange(4)
+        rows = live(self.versions[-1].images)
+        matched = [row for row in rows if row["k"] <= k and row["n"] is not None]
+        changes = [row | {"n": row["n"] + 1, "_omitted": []} for row in matched]
+        self.change(f"UPDATE d.t SET n = n + 1 WHERE k <= {k}", matched, changes)
+
+    def swap(self):
+        """Puts a partial copy in the table's place and back. History and open transactions follow
+        the rows, which the checks and commits after this one show."""
+        other, version = next(self.names), self.versions[-1]
+
+        def expect(table, rows, **bound):
+            found = self.read("_scan", table=table, **bound)
+            assert all(tuple(row) == version.columns for row in found)
+            assert bag(found, version.columns) == bag(rows, version.columns), table
+
+        self.c.sql(f"CREATE TABLE d.{other} LIKE d.t")
+        expect(other, [])
+        copied = [row for row in live(version.images) if row["k"] < 2]
+        for _ in range(2):  # what the second does depends on the key model
+            self.c.sql(f"INSERT INTO d.{other} SELECT * FROM d.t WHERE k < 2")
+        if self.kind == "duplicate":
+            copied *= 2
+        elif self.kind == "aggregate":
+            copied = [row | {"n": 2 * row["n"]} for row in copied]
+        self.c.sql(f"ALTER TABLE d.t REPLACE WITH TABLE {other}")
+        expect("t", copied)
+        expect(other, live(version.images), version=self.latest)
+        self.c.sql(f"ALTER TABLE d.t REPLACE WITH TABLE {other} PROPERTIES ('swap' = 'false')")
+        self.call("_scan", table=other, expect=[404])
+
     # ---- other versions ----
 
     def remove(self):
@@ -402,6 +455,7 @@ class History(Model):
         with self.killed([self.c.leader(), self.random.choice(self.c.participants)]):
             self.load()
             self.random.choice([self.overwrite, self.restore, self.alter, self.remove])()
+            self.random.choice([self.update, self.delete])()
             self.check()
 
     def kill_all(self):
@@ -425,6 +479,7 @@ class History(Model):
         actions = [self.load] * 6 + [self.precommit, self.commit, self.alter, self.remove] * 2
         actions += [self.overwrite, self.abort, self.restore, self.restore_and_undo, self.save]
         actions += [self.clean, self.compact, self.cluster, self.index, self.rebucket]
+        actions += [self.update, self.delete, self.swap]
         failures = [self.kill_minority, self.random.choice([self.kill_all, self.wipe])]
         actions += failures[: tide.scale(1, 2, 2)]
         for action in [self.load, *self.random.sample(actions, len(actions))]:

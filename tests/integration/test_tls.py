@@ -7,14 +7,17 @@ import signal
 import socket
 import ssl
 import struct
+import subprocess
 import time
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import mysql.connector
 import pymysql
 import pytest
 
 import tide
+from mysql_client import connect, error_of
 from tide import request, wait_until
 
 LOAD = "/api/d/t/_stream_load"
@@ -117,6 +120,42 @@ def test_a_limited_user(cluster):
             path, lambda p=path, s=status: request(c.address(), "GET", p, None, ann).status == s
         )
         assert request(c.address(), "GET", path, auth=None).status == 401
+
+
+def test_salted_passwords(cluster):
+    c = cluster(1, 1, tls=True, coordinator=["allow_plain_mysql=true"])
+    node, ca = c.coordinators[0], str(c.certs / "ca.crt")
+    host, port = tide.split_address(node.mysql)
+    tls, plain = dict(ssl={"ca": ca}), dict(ssl_disabled=True)
+
+    def plugin(user):
+        return query(c, f"SHOW CREATE USER {user}", **tls)[0][0].split("'")[5]
+
+    def command_line(password):
+        command = ["mariadb", "--no-defaults", f"--ssl-ca={ca}", f"-h{host}", f"-P{port}", "-uann"]
+        return subprocess.run([*command, f"-p{password}", "-eSELECT 1"], check=False).returncode
+
+    c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+    assert error_of(connect, node, "ann", password="pw", **plain) == 1045
+    for user in "ann", "nobody":
+        assert error_of(connect, node, user, password="wrong", **tls) == 1045
+    connect(node, "ann", password="pw", **tls).close()
+    connect(node, "ann", password="pw", **plain).close()  # the node now knows the password
+    assert error_of(connect, node, "ann", password="wrong", **plain) == 1045
+
+    c.sql("CREATE USER bob IDENTIFIED WITH mysql_native_password BY 'pw'")
+    for user in "ann", "bob":
+        c.sql(f"SET PASSWORD FOR {user} = PASSWORD('new')")
+    assert [plugin("ann"), plugin("bob")] == ["caching_sha2_password", "mysql_native_password"]
+    assert [command_line(password) for password in ("pw", "new", "new")] == [1, 0, 0]
+
+    c.sql("ALTER USER ann IDENTIFIED BY 'newer'")
+    with mysql.connector.connect(host=host, port=port, user="root", ssl_ca=ca) as db:
+        for user, password in ("ann", "newer"), ("bob", "new"), ("ann", "newer"):
+            db.cmd_change_user(user, password, "information_schema")
+            assert db.info_query("SELECT user(), database()") == (f"{user}@%", "information_schema")
+        with pytest.raises(mysql.connector.Error, match="1045"):
+            db.cmd_change_user("root", "wrong")
 
 
 def test_a_truncated_load_is_aborted(cluster):

@@ -90,13 +90,14 @@ def c(cluster):
 ROUTES = {
     "public": "/ /ui/ metrics bootstrap health live ready _load_error_log",
     "login": "backends frontends status query ui _whoami _tables _transactions _load_errors "
-    "GET:_recycle_bin",
+    "GET:_recycle_bin config /iceberg/v1/namespaces",
     "any": "_schema _timeline get_load_state enable_light_schema_change GET:_savepoint GET:_hold "
-    "GET:_replication",
-    "SELECT": "_scan _get _range _changes _history _count _hold _query_plan",
+    "GET:_replication namespaces /iceberg/v1/namespaces/{db}/tables",
+    "SELECT": "_scan _get _range _changes _history _count _hold _query_plan tables",
     "SELECT *": "/api/{db}/_changes _backup GET:_labels",
     "LOAD": "_stream_load _load _stream_load_2pc _cancel",
     "ALTER": "_compact _clean _cluster _savepoint _recover_partition _purge_partition _replication",
+    "CREATE *": "_view",
     "DROP": "_recover _purge",
     "DROP *": "/api/{db}/_recover /api/{db}/_purge",
     "LOAD ALTER": "_restore _revert",
@@ -125,6 +126,7 @@ STATEMENTS = {
     "QUERY_HOLD_LIST": ("any", "SHOW HOLDS FROM t"),
     "DML_SELECT": ("SELECT", "SELECT 1 UNION ALL SELECT k FROM t"),
     "DML_INSERT": ("LOAD", "INSERT INTO t VALUES (1)"),
+    "DML_UPDATE": ("SELECT LOAD", "UPDATE t SET k = 1 WHERE k = 1"),
     "DML_DELETE": ("SELECT LOAD", "DELETE FROM t WHERE k = 1"),
     "QUERY_HOLD_SET": ("SELECT", "CREATE HOLD h ON t"),
     "QUERY_HOLD_DROP": ("SELECT", "DROP HOLD h ON t"),
@@ -138,6 +140,8 @@ STATEMENTS = {
     "DDL_ALTER_TABLE": ("ALTER", "ALTER TABLE t SET ('retention_versions' = '5')"),
     "DDL_ALTER_COLUMNS": ("ALTER", "ALTER TABLE t ADD COLUMN v INT"),
     "DDL_RENAME_TABLE": ("ALTER CREATE", "ALTER TABLE t RENAME t"),
+    "DDL_CHANGE_TABLES": ("ALTER CREATE", "ALTER TABLE t REPLACE WITH TABLE t"),
+    "DDL_CREATE_TABLE_LIKE": ("CREATE", "CREATE TABLE t LIKE t"),
     "DDL_ADD_PARTITIONS": ("ALTER", "ALTER TABLE t ADD PARTITION p VALUES IN (1)"),
     "DDL_DROP_PARTITIONS": ("ALTER", "ALTER TABLE t DROP PARTITION p"),
     "DDL_CREATE_INDEX": ("ALTER", "CREATE INDEX i ON t (k) USING INVERTED"),
@@ -151,6 +155,10 @@ STATEMENTS = {
     "DDL_CONTROL_JOBS": ("LOAD", "PAUSE ALL ROUTINE LOAD"),
     "DDL_SHOW_JOBS": ("any", "SHOW LOAD"),
     "DDL_SHOW_TASKS": ("any", "SHOW ROUTINE LOAD TASK"),
+    "DDL_CREATE_VIEW": ("CREATE", "CREATE VIEW t AS SELECT 1"),
+    "DDL_REPLACE_VIEW": ("CREATE DROP", "CREATE OR REPLACE VIEW t AS SELECT 1"),
+    "DDL_DROP_VIEW": ("DROP", "DROP VIEW t"),
+    "QUERY_SHOW_CREATE_VIEW": ("any", "SHOW CREATE VIEW t"),
     "DDL_DROP_TABLE": ("DROP", "DROP TABLE t"),
     "QUERY_RECYCLE_BIN": ("login", "SHOW CATALOG RECYCLE BIN"),
     "QUERY_RECOVER_TABLE": ("DROP", "RECOVER TABLE t"),
@@ -241,11 +249,12 @@ def test_listings_and_names(c):
     c.sql("CREATE DATABASE hidden")
     c.load_ok("secret", b"7\n")
     ann = User(c, "ann", "SELECT_PRIV, LOAD_PRIV ON internal.d.t")
-    assert ann.column("SHOW DATABASES") == ["d"]
-    assert ann.column("SELECT SCHEMA_NAME FROM information_schema.schemata") == ["d"]
+    assert ann.column("SHOW DATABASES") == ["d", "information_schema"]
+    assert ann.column("SELECT SCHEMA_NAME FROM information_schema.schemata")[:-1] == ["d"]
     assert ann.column("SHOW TABLES") == ["t"]
     for view in "tables", "columns":
-        assert ann.column(f"SELECT TABLE_NAME FROM information_schema.{view}") == ["t"]
+        others = "WHERE TABLE_SCHEMA != 'information_schema'"
+        assert ann.column(f"SELECT TABLE_NAME FROM information_schema.{view} {others}") == ["t"]
     assert ann.column("SHOW GRANTS", 3) == ["internal.d.t: Select_priv,Load_priv"]
     assert denied(ann.sql("SHOW GRANTS FOR root"))
     assert denied(ann.sql("SELECT k FROM t UNION ALL SELECT k FROM secret"))

@@ -1,15 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Arrow streams for tests."""
+"""Arrow streams and Parquet files for tests."""
 
 import contextlib
 import http.client
 import io
 
 import pyarrow as pa
+import pyarrow.parquet as pq
 
 import tide
 
 ARROW = {"format": "arrow"}
+PARQUET = {"format": "parquet"}
 
 
 def stream(*tables, **options):
@@ -19,6 +21,13 @@ def stream(*tables, **options):
     with pa.ipc.new_stream(sink, tables[0].schema, options=pa.ipc.IpcWriteOptions(**options)) as w:
         for table in tables:
             w.write(table)
+    return sink.getvalue()
+
+
+def parquet(table, **options):
+    """A Parquet file of a table, or of a dict of columns."""
+    sink = io.BytesIO()
+    pq.write_table(pa.table(table), sink, **options)
     return sink.getvalue()
 
 

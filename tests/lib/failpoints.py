@@ -28,6 +28,10 @@ POINTS = {
     "snapshot.mid_write": ("coordinator", 1, "later"),
     "snapshot.installed_before_segment_delete": ("installed", 1, "kill"),
 }
+# After each step of an export's commit; tests/integration/test_iceberg.py kills the participant there.
+EXPORT_POINTS = [
+    f"export.{step}" for step in ("loaded", "written", "committed", "confirmed", "hinted")
+]
 # Actions that may only delay or fail a request: (name, action, node).
 NONFATAL = [
     ("part.rowset_written_before_fsync", "error", "participant"),

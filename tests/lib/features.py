@@ -3,7 +3,7 @@
 
 One thread maintains the rig's tables in ways that keep their rows, so the rig's own checks cover it.
 Another compares the other read paths with scans. A third writes a table of its own; see Model.
-A fourth drops, recovers and purges short-lived databases.
+A fourth drops, recovers and purges short-lived databases. lake_features.py adds more.
 
 Under faults any request may fail, so errors are only counted. Wrong rows are violations."""
 
@@ -79,9 +79,13 @@ class Features:
         self.violations = []
         self.threads = []
         self.scratch = []  # the databases of recycle()
+        self.steps = [self.maintain, self.read, self.model.change, self.recycle]  # one thread each
+
+    def prepare(self):
+        tide.wait_until("the model's table is created", lambda: self.sql(self.model.ddl))
 
     def start(self, stop):
-        for step in (self.maintain, self.read, self.model.change, self.recycle):
+        for step in self.steps:
             self.threads.append(
                 threading.Thread(target=self.repeat, args=(step, stop), daemon=True)
             )
@@ -110,10 +114,13 @@ class Features:
             if self.replication:
                 tide.wait_until("the model's table has three replicas", self.replicated, seconds)
             if not self.violations:
-                self.model.finish(seconds)
+                self.check_end(seconds)
         except (AssertionError, tide.Timeout) as error:
             self.violations.append(f"{error} {error.__cause__ or ''}")
         return self.violations
+
+    def check_end(self, seconds):
+        self.model.finish(seconds)
 
     # ---- requests ----
 
@@ -372,9 +379,12 @@ class Model:
         keys = range(BULK_ROWS) if what == "bulk load" else self.random.choices(range(30), k=12)
         rows = [(i, s, self.random.randrange(1000), self.random.randint(1, 9)) for s in keys]
         self.loads[label] = (what, rows)
-        if what == "insert":
-            text = f"INSERT INTO {self.table} WITH LABEL `{label}` (i, s, c, w) VALUES "
-            self.send(label, self.features.sql, text + ", ".join(map(str, rows)))
+        if what == "insert" or (what == "overwrite" and self.random.randrange(2)):
+            verb = "INSERT INTO" if what == "insert" else "INSERT OVERWRITE TABLE"
+            values = "VALUES " + ", ".join(map(str, rows))
+            query = " UNION ALL ".join("SELECT " + str(row)[1:-1] for row in rows)
+            text = f"{verb} {self.table} WITH LABEL `{label}` (i, s, c, w) "
+            self.send(label, self.features.sql, text + self.random.choice((values, query)))
             return
         headers = {"label": label, "timeout": 20, "columns": "i,s,x1,w,c=x1-1"}
         headers.update(column_separator=",", compress_type="gz")
@@ -480,13 +490,16 @@ class Model:
             self.inexact.append(self.inexact_after(instant))
             self.versions.append(expected)
             self.images.append(images)
+        self.compare(f"{self.kind} table {self.table} version {version}", rows, version)
+        self.features.counts["model scans"] += 1
+        return not self.acked - self.applied
+
+    def compare(self, what, rows, version):
         rows, expected = (
             [row for row in side if row[:2] not in self.inexact[version]]
             for side in (rows, self.versions[version])
         )
-        expect(f"{self.kind} table {self.table} version {version}", rows, expected)
-        self.features.counts["model scans"] += 1
-        return not self.acked - self.applied
+        expect(what, rows, expected)
 
     def finish(self, seconds):
         for node in self.features.cluster.participants:

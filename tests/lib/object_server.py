@@ -67,6 +67,7 @@ class Request(http.server.BaseHTTPRequestHandler):
         self.respond(200, f"<{name}Result>{xml}</{name}Result>".encode())
 
     def list(self, objects):
+        objects = objects.copy()
         prefix, after = self.query["prefix"], self.query.get("continuation-token", "")
         keys = sorted(key for key in objects if key.startswith(prefix) and key > unquote(after))
         if "delimiter" in self.query:
@@ -114,8 +115,11 @@ class Request(http.server.BaseHTTPRequestHandler):
         else:
             self.fail(404, "NoSuchUpload")
 
-    def delete(self, _):
-        self.server.uploads.pop(self.query["uploadId"], None)
+    def delete(self, objects):
+        if "uploadId" in self.query:
+            self.server.uploads.pop(self.query["uploadId"], None)
+        else:
+            objects.pop(self.key, None)
         self.respond(204)
 
 

@@ -44,7 +44,7 @@ METRICS = """# Metrics
 
 Every node serves these at `/metrics`. [Monitoring](../operate/monitoring.md) says which ones to watch.
 Those of TLS exist only if it is on, and a few others appear on first use. Only the leader has values
-for load jobs; those of a Routine Load have the labels `id` and `name`.
+for jobs; those of a Routine Load or an export have the labels `id` and `name`.
 """
 
 

@@ -20,7 +20,6 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import tide
 from faults import LoopDisk
-from features import Features
 from ledger import (
     DB,
     FAILURES,
@@ -59,6 +58,8 @@ class PowerCuts:
         self.responded, self.committing = threading.Event(), threading.Event()
         for node in cluster.nodes():
             node.stop()
+            if node.role == "participant":
+                node.set_option("export_folders", os.path.join(cluster.folder, "exports"))
             self.disks[node] = LoopDisk(node, options.disk_mb << 20, options.fs)
             self.disks[node].unmount()
             self.shims[node] = Shim(node.folder)
@@ -128,7 +129,9 @@ class PowerCuts:
 
     def run_cut(self, number, ledger):
         choice, nodes = self.scope()
-        self.leased += sum(n.metrics().get("tidegate_loads_leased_total", 0) for n in nodes)
+        # A follower may still be replaying its log, and then serves no metrics.
+        participants = [node for node in nodes if node.role == "participant"]
+        self.leased += sum(node.metric("tidegate_loads_leased_total") for node in participants)
         moment = self.moment(nodes)
         before = {node.name: node.log_size() for node in nodes}
         self.cut(nodes)
@@ -169,11 +172,13 @@ class PowerCuts:
         bounds = (20, 60) if self.options.features else ()
         make_table(self.cluster, ledger.table, unique=unique, bounds=bounds)
         if self.options.features:
+            from lake_features import LakeFeatures  # slow to import
+
             number = self.options.seed + first
-            ledger.features = Features(
+            ledger.features = LakeFeatures(
                 self.cluster, DB, {ledger.table: "i"}, [ledger.table], number
             )
-            statement(self.cluster.coordinators, ledger.features.model.ddl)
+            ledger.features.prepare()
         if cleaned:
             start_cleaning(self.cluster, ledger)
         clients = ClientPool(

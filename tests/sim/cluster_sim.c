@@ -15,6 +15,7 @@
 #include "tests/sim/sim_client.h"
 #include "tests/sim/sim_coordinator.h"
 #include "tests/sim/sim_disk_calls.h"
+#include "tests/sim/sim_exports.h"
 #include "tests/sim/sim_jobs.h"
 #include "tests/sim/sim_labels.h"
 #include "tests/sim/sim_link.h"
@@ -24,6 +25,7 @@
 #include "tests/sim/sim_nodes.h"
 #include "tests/sim/sim_participant.h"
 #include "tests/sim/sim_reader.h"
+#include "tests/sim/sim_reservations.h"
 #include "tests/sim/sim_retention.h"
 #include "tests/sim/sim_rot.h"
 #include "tests/sim/sim_rpc.h"
@@ -67,7 +69,13 @@ static void on_raft_event(void *data, unsigned i)
 static void on_applied(void *data, unsigned i)
 {
     struct cluster *cluster = data;
+    const struct state *state = sim_coordinator_state(cluster->coordinators[i]);
+    const bool is_new = sim_coordinator_applied(cluster->coordinators[i]) > cluster->net.applied;
     sim_check_applied(cluster->check, i);
+    if (is_new && cluster->net.exports != NULL)
+        sim_exports_check(cluster->net.exports, state);
+    if (is_new && cluster->net.reservations != NULL)
+        sim_reservations_check(cluster->net.reservations, state);
 }
 
 /* ---- workload ---- */
@@ -177,6 +185,10 @@ static void cluster_work(struct cluster *cluster)
     sim_retention_start(&cluster->retention, &cluster->net, cluster->coordinators, cluster->check);
     if (options->load_jobs)
         sim_jobs_start(&cluster->net, cluster->coordinators);
+    if (options->exports)
+        sim_exports_start(&cluster->net, cluster->coordinators);
+    if (options->reservations)
+        sim_reservations_start(&cluster->net, cluster->coordinators);
     if (options->pause_leaders)
         sim_world_after(world, PAUSE_INTERVAL_US / 4, on_pause_timer, cluster, NULL);
     sim_nodes_start_moves(&cluster->nodes);
@@ -211,7 +223,8 @@ static void cluster_settle(struct cluster *cluster)
         sim_nemesis_settle(&cluster->nemesis);
         sim_nodes_settle(&cluster->nodes);
         sim_loss_settle(&cluster->loss);
-        if ((cluster->net.jobs == NULL || sim_jobs_settle(cluster->net.jobs)) &&
+        if ((cluster->net.exports == NULL || sim_exports_settle(cluster->net.exports)) &&
+            (cluster->net.jobs == NULL || sim_jobs_settle(cluster->net.jobs)) &&
             sim_clients_in_flight(cluster->clients) == 0 &&
             sim_readers_in_flight(cluster->readers) == 0 &&
             sim_labels_in_flight(cluster->labels) == 0 && cluster_has_joined(cluster) &&
@@ -272,6 +285,8 @@ static void cluster_finish(struct cluster *cluster)
     struct sim_world *world = &cluster->net.world;
     if (cluster->net.result->failure[0] == '\0')
         sim_check_end(cluster->check, cluster->clients);
+    if (cluster->net.exports != NULL && !sim_exports_settle(cluster->net.exports))
+        sim_net_fail(&cluster->net, "the exports did not reach the latest versions");
     if (cluster->net.jobs != NULL)
         sim_jobs_check(cluster->net.jobs);
     if (cluster->net.result->failure[0] != '\0')
@@ -329,6 +344,8 @@ static void cluster_close(struct cluster *cluster)
     sim_archive_close(cluster->net.archive);
     sim_clients_close(cluster->clients);
     free(cluster->net.jobs);
+    free(cluster->net.exports);
+    free(cluster->net.reservations);
     sim_readers_close(cluster->readers);
     sim_labels_close(cluster->labels);
     sim_check_close(cluster->check);

@@ -30,10 +30,13 @@ struct cluster_sim_options {
     bool inject_faults;
     bool pause_leaders; /* regularly; inject_faults also does, but seldom with a successor */
     bool load_jobs;
+    bool exports;
+    bool reservations;
     bool read_leases;
-    bool load_leases;   /* adds streams of small loads, which take a lease after the first */
-    bool short_archive; /* labels and archived records are kept for SIM_ARCHIVE_KEEP_MS */
-    unsigned mutant;    /* 0, or a deliberate bug that the checks must detect */
+    bool load_leases;     /* adds streams of small loads, which take a lease after the first */
+    bool short_archive;   /* labels and archived records are kept for SIM_ARCHIVE_KEEP_MS */
+    bool failing_archive; /* participant 1 cannot load into the archive table */
+    unsigned mutant;      /* 0, or a deliberate bug that the checks must detect */
 };
 
 /* Whether replication_num changes. A table may then have one replica, so no data is wiped or corrupted. */
@@ -118,8 +121,10 @@ struct cluster_sim_result {
     uint64_t raising, lowering;       /* tablets seen while their replication was changing */
     uint64_t archived, archive_reads; /* transactions evicted; reads of the archive store */
     uint64_t archive_table_reads;     /* that found rows in the product's table */
+    uint64_t archive_failed_loads;    /* into that table */
     uint64_t archive_deletions, archive_table_deletions; /* rows; requests that succeeded */
-    uint64_t job_messages, jobs_retried; /* checked; Broker Loads that needed several attempts */
+    uint64_t job_messages, jobs_retried;    /* checked; Broker Loads that needed several attempts */
+    uint64_t export_advances, reservations; /* recorded; granted */
     /* Faults aimed at a visible version that no replica has bound. */
     uint64_t unbound_crashes, unbound_elections, unbound_lagging, unbound_survivors;
     uint64_t leased_loads;    /* that succeeded without a begin */

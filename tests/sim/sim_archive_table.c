@@ -50,6 +50,7 @@ static void on_response(void *data, int err, struct slice header, struct slice p
     const struct sim_archive_table *table = call->table;
 
     if (table != NULL) {
+        table->net->result->archive_failed_loads += err == TG_UNKNOWN_OUTCOME;
         complete(call, &(struct rpc_reply){err, header, payload, ""});
         table->turn(table->data);
     }
@@ -65,6 +66,8 @@ static bool send_request(struct archive_link *link, const struct archive_request
     (void)msg;
     buf_append(&header, request->header.data, request->header.len);
     buf_append(&payload, request->payload.data, request->payload.len);
+    if (table->net->options->failing_archive && request->to.id == 1 && payload.len > 0)
+        payload.len--;
     sim_rpc_call(table->net, table->node, &table->participants[request->to.id - 1], request->type,
                  &header, &payload, MIN(request->timeout_ms, TIMEOUT_MS) * 1000, on_response,
                  begin_call(table, done, data));

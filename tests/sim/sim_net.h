@@ -39,9 +39,11 @@ struct sim_net {
     struct mem_raft *mem;
     struct sim_check *check;
     struct sim_archive *archive;
-    struct sim_jobs *jobs; /* NULL unless the run has load jobs */
-    bool settling;         /* faults and the workload have stopped */
-    uint64_t applied;      /* the highest index that any coordinator has applied */
+    struct sim_jobs *jobs;       /* NULL unless the run has load jobs */
+    struct sim_exports *exports; /* this and the next: NULL without that option */
+    struct sim_reservations *reservations;
+    bool settling;    /* faults and the workload have stopped */
+    uint64_t applied; /* the highest index that any coordinator has applied */
     uint64_t rebucket_at_us;
     uint64_t delay_us_max;
     unsigned loss_permille;

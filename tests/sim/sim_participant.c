@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "tests/sim/sim_coordinator.h"
+#include "tests/sim/sim_exports.h"
 #include "tests/sim/sim_jobs.h"
 #include "tests/sim/sim_loop.h"
 #include "tests/sim/sim_scratch.h"
@@ -158,7 +159,7 @@ struct table_reader_context sim_participant_reader(struct sim_participant *parti
 static void open_services(struct sim_participant *participant)
 {
     struct participant_core *core = &participant->core;
-    struct task_source sources[2];
+    struct task_source sources[JOB_KINDS] = {{0}};
 
     core->loads.errors = NULL; /* they would be written past the simulated disk */
     participant->resolver = point_resolver_open(core->env.loop, core->coordinators);
@@ -177,6 +178,7 @@ static void open_services(struct sim_participant *participant)
                                                  .leader = core->coordinators},
                          2);
     sim_jobs_sources(participant->net, sources);
+    sources[EXPORT_JOB] = sim_exports_source(participant->net);
     core->handlers.tasks =
         task_service_open(&core->loads, sources, (unsigned)participant->options.job_tasks_max);
 }

@@ -106,21 +106,25 @@ static void test_with_faults(void **state)
     assert_true(sum.leaders > seeds.last - seeds.first + 1);
 }
 
-/* The first seeds may have no failed load into the archive table. */
+/* Random faults seldom fail such a load. These seeds have an archive table. */
 static void test_failed_archive_loads(void **state)
 {
     (void)state;
-    uint64_t reads = 0;
-    for (uint64_t seed = 26; seed <= 28; seed++) {
-        struct cluster_sim_options options = {
-            .seed = seed, .span_us = SPAN_US, .operations = OPERATIONS, .inject_faults = true};
+    uint64_t reads = 0, failed = 0;
+    for (uint64_t seed = 47; seed <= 50; seed += 3) {
+        struct cluster_sim_options options = {.seed = seed,
+                                              .span_us = SPAN_US,
+                                              .operations = OPERATIONS,
+                                              .inject_faults = true,
+                                              .failing_archive = true};
         struct cluster_sim_result result;
         cluster_sim_run(&options, &result);
         if (result.failure[0] != '\0')
             fail_msg("seed %lu: %s", seed, result.failure);
         reads += result.archive_table_reads;
+        failed += result.archive_failed_loads;
     }
-    assert_true(reads > 0);
+    assert_true(reads > 0 && failed > 0);
 }
 
 static void test_replication_changes(void **state)
@@ -207,6 +211,29 @@ static void test_load_jobs_and_read_leases(void **state)
     }
     print_message("%lu messages, %lu Broker Loads finished after a retry\n", messages, retried);
     assert_true(messages > 0 && retried > 0 && leased_reads > 0 && shared_points > 0);
+}
+
+static void test_exports_and_reservations(void **state)
+{
+    (void)state;
+    struct sim_seeds seeds = sim_seeds_of(3);
+    uint64_t advances = 0, reservations = 0;
+    for (uint64_t seed = seeds.first; seed <= seeds.last; seed++) {
+        struct cluster_sim_options options = {.seed = seed,
+                                              .span_us = SPAN_US,
+                                              .operations = OPERATIONS,
+                                              .inject_faults = seed != 1,
+                                              .exports = true,
+                                              .reservations = true};
+        struct cluster_sim_result result;
+        cluster_sim_run(&options, &result);
+        if (result.failure[0] != '\0')
+            fail_msg("SEEDS=%lu-%lu %s", seed, seed, result.failure);
+        advances += result.export_advances;
+        reservations += result.reservations;
+    }
+    print_message("%lu commits of exports, %lu reservations\n", advances, reservations);
+    assert_true(advances > 0 && reservations > 0);
 }
 
 static void test_load_leases(void **state)
@@ -300,6 +327,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_replication_changes),
         cmocka_unit_test(test_archive_expires),
         cmocka_unit_test(test_load_jobs_and_read_leases),
+        cmocka_unit_test(test_exports_and_reservations),
         cmocka_unit_test(test_load_leases),
         cmocka_unit_test(test_deterministic),
         cmocka_unit_test(test_mutants_detected),

@@ -54,6 +54,8 @@ _Noreturn static void run_batch(uint64_t first, uint64_t last, int out)
                                               .operations = operations(),
                                               .inject_faults = true,
                                               .load_jobs = seed % 17 >= 12,
+                                              .exports = seed % 31 >= 23,
+                                              .reservations = seed % 37 >= 28,
                                               .read_leases = seed % 19 >= 10,
                                               .load_leases = seed % 23 >= 17,
                                               .short_archive = seed % 29 >= 20};
@@ -168,6 +170,8 @@ static void print_sum(const struct sum *sum, double seconds)
            all->unbound_lagging);
     printf("load jobs: %lu messages, %lu Broker Loads finished after a retry\n", all->job_messages,
            all->jobs_retried);
+    printf("exports: %lu commits recorded; %lu reservations granted\n", all->export_advances,
+           all->reservations);
     printf("archive: %lu transactions, %lu reads (%lu found rows in an archive table), %lu rows "
            "deleted\n",
            all->archived, all->archive_reads, all->archive_table_reads, all->archive_deletions);

@@ -334,25 +334,32 @@ def test_delete_signs_other_than_1(release, cluster, tmp_path):
 STATEMENTS = """
     CREATE TABLE u (k INT) DISTRIBUTED BY HASH(k) PROPERTIES ('storage_format' = 'V2')
     SHOW FULL TABLES
-    SHOW CREATE TABLE u
     DROP TABLE u
-    DESC t
-    DESCRIBE d.t
     SHOW CREATE SCHEMA d
-    SHOW FULL COLUMNS FROM t
     SHOW PARTITIONS FROM t
     SHOW GRANTS
     SHOW TRANSACTION WHERE label = 'first'
-    SHOW GLOBAL VARIABLES LIKE 'auto%'
-    SHOW VARIABLES LIKE 'auto%'
+    SHOW GLOBAL VARIABLES LIKE 'autoc%'
+    SHOW VARIABLES LIKE 'autoc%'
     SHOW WARNINGS
-    SELECT * FROM information_schema.columns
+    SELECT COLUMN_NAME, DATA_TYPE FROM information_schema.columns WHERE TABLE_NAME = 't'
     SHOW TIMELINE FROM t ACTION deltacommit LIMIT 1
     SHOW SAVEPOINTS FROM t
     CREATE HOLD h ON t VERSION 2 TTL 900
     DROP HOLD h ON t
     SHOW HOLDS FROM t
 """.strip().splitlines()
+# A new leader responds to these in the form of its version; see in_common_form.
+DESCRIPTIONS = [
+    "SHOW CREATE TABLE t",
+    "SHOW CREATE TABLE keyed",
+    "DESC t",
+    "DESCRIBE d.keyed",
+    "SHOW FULL COLUMNS FROM t",
+    "SHOW FULL COLUMNS FROM keyed",
+    "SHOW INDEX FROM t",
+    "SELECT * FROM information_schema.columns WHERE TABLE_SCHEMA = 'd'",
+]
 ROUTES = [
     ("GET", "d/t/_timeline?action=deltacommit&limit=1"),
     ("GET", "d/t/_savepoint"),
@@ -376,35 +383,83 @@ ROUTES = [
 ]
 
 
+def connect(node):
+    host, port = tide.split_address(node.mysql)
+    return pymysql.connect(host=host, port=port, user="root", database="d")
+
+
 def responses(node):
     """What a coordinator responds over HTTP and MySQL, without times and newer fields."""
     seen = []
-    host, port = tide.split_address(node.mysql)
     for statement in STATEMENTS:
         body = json.dumps({"stmt": statement})
         seen.append(tide.request(node.http, "POST", "/api/query/internal/d", body).text())
-    with pymysql.connect(host=host, port=port, user="root", database="d") as db:
+    with connect(node) as db:
         for statement in STATEMENTS:
             with db.cursor() as rows:
                 rows.execute(statement)
                 seen.append(repr((rows.description, rows.fetchall(), rows.warning_count)))
     for method, route in ROUTES:
         seen.append(tide.request(node.http, method, f"/api/{route}").text())
-    seen.append(str(node.get("/rest/v2/manager/node/frontends").json()["data"]["columnNames"]))
+    seen.append(str(node.get("/rest/v2/manager/node/frontends").json()["data"]["columnNames"][:10]))
     times = r'"(time|closed|closed_us)":[^,}]+|(?<=900, )\d+|(?<=900,)[^],]+'
     added = r'"db":"d",(?="table":"t","bucket")'
     return [re.sub(f"{times}|{added}", "", r) for r in seen]
+
+
+def descriptions(node):
+    """The rows of each description as dictionaries, over HTTP and MySQL."""
+    seen = {}
+    with connect(node) as db:
+        for statement in DESCRIPTIONS:
+            body = json.dumps({"stmt": statement})
+            data = tide.request(node.http, "POST", "/api/query/internal/d", body).json()["data"]
+            names = [column["name"] for column in data["meta"]]
+            seen[statement, "http"] = [dict(zip(names, row, strict=True)) for row in data["data"]]
+            with db.cursor(pymysql.cursors.DictCursor) as rows:
+                rows.execute(statement)
+                seen[statement, "mysql"] = list(rows.fetchall())
+    return seen
+
+
+def in_common_form(seen, reference):
+    """Leaves out the columns that the reference lacks, and what 0.2 writes as MySQL does."""
+
+    def cell(statement, name, value):
+        if name == "Create Table":
+            value = re.sub(r",\n  PRIMARY KEY \(`k`\)|/\* NOT PARTITIONED \*/|;$", "", value)
+            value = re.sub(r"(?<=` )(INT|STRING|DECIMAL)\b", lambda m: m[0].lower(), value)
+            value = value.replace('\\"', '"').replace("'", '"').replace("INDEX `", "KEY `")
+            return re.sub(r"\s+", "", value).replace("`text", "`string")
+        if name == "Type":
+            return value.lower().replace("text", "string")
+        if name in ("Key", "COLUMN_KEY"):  # the sort key of a DUPLICATE table is no key in MySQL
+            return value in ("true", "YES", "UNI", "PRI") and not statement.endswith(" t")
+        if name == "Extra":
+            return re.sub("REPLACE|NONE", "", value)
+        return value.upper() if name == "Null" else value
+
+    def names(key):
+        if key == ("SHOW INDEX FROM t", "mysql"):  # the others were Doris's
+            return "Table", "Key_name", "Column_name"
+        return reference[key][0]
+
+    return {
+        key: [{name: cell(key[0], name, row[name]) for name in names(key)} for row in rows]
+        for key, rows in seen.items()
+    }
 
 
 def test_statements_and_operations_between_versions(release, cluster):
     c = cluster(3, 1, programs=release)
     new, _, old = c.coordinators
     c.sql("CREATE DATABASE d")
-    c.create_table("t", "k INT, v STRING DEFAULT 'é\"' COMMENT 'note'")
+    c.create_table("t", "k INT, v STRING DEFAULT 'é\"' COMMENT 'note', INDEX i (v)")
     for label in "first", "second":
         c.load_ok("t", b"1\ta\n", {"label": label})
     c.sql("CREATE SAVEPOINT kept ON d.t VERSION 1")
-    expected = responses(old)
+    c.create_table("keyed", "k INT NOT NULL, v DECIMAL(5,2) DEFAULT '1.5'", key="UNIQUE")
+    expected, described = responses(old), descriptions(old)
     assert sum('"code":0' in r for r in expected) == len(STATEMENTS) + len(ROUTES) - 10
 
     new.stop()
@@ -414,6 +469,9 @@ def test_statements_and_operations_between_versions(release, cluster):
         c.make_leader(leader)
         for node in old, new:
             assert responses(node) == expected, f"{node} with leader {leader}"
+            seen = descriptions(node)
+            assert leader is new or seen == described
+            assert in_common_form(seen, described) == in_common_form(described, described)
 
     def members_seen_by(node):
         listing = tide.request(node.http, "GET", "/api/coordinators").json()
@@ -427,6 +485,57 @@ def test_statements_and_operations_between_versions(release, cluster):
         assert tide.wait_until("it is listed", lambda node=node: members_seen_by(node))[-1] == added
         tide.run(f"{node.programs}/tidegate", "coordinator", "drop", added, "--url", node.http)
         assert sorted(c.members()) == [1, 2, 3]
+
+
+def test_sql_means_the_same_on_both_versions(release, cluster):
+    """A statement gives the same rows wherever it runs, or fails if it reaches an old node."""
+    c = cluster(3, 2, programs=release)
+    new, _, old = c.coordinators
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, s STRING", buckets=4, replicas=1)
+    c.create_table("numbered", "k BIGINT NOT NULL AUTO_INCREMENT, v INT", key="UNIQUE")
+    c.load_ok("t", "".join(f"{k}\ta%{k}\n" for k in range(8)))
+    refused = "ALTER TABLE d.t ADD COLUMN c STRUCT<p:INT> DEFAULT '{\"col1\":1}'"
+    c.sql(refused, fails=True)  # by the state machine, so the new version replays it
+    for node in new, c.participants[0]:
+        node.stop()
+        node.programs = tide.BIN
+        node.start()
+        c.wait_healthy()
+
+    def outcomes(node, statement):
+        seen = set()
+        with connect(node) as db, db.cursor() as rows:
+            for _ in 2 * c.participants:
+                try:
+                    rows.execute(statement)
+                    seen.add(tuple(rows.fetchall()))
+                except pymysql.Error as error:
+                    assert "corrupt" not in str(error)
+                    seen.add("error")
+        return seen
+
+    for leader in old, new:
+        c.make_leader(leader)
+        for statement, rows in (
+            ("SELECT /*!40001 SQL_NO_CACHE */ count(*) FROM t", ((8,),)),
+            (f"SELECT k FROM t WHERE s != '{'x' * 70000}' /*!50000 AND k = 1*/", ((1,),)),
+            ("SHOW /*!50002 FULL*/ TABLES LIKE 't'", (("t", "BASE TABLE"),)),
+            ("INSERT INTO numbered VALUES (0, 1)", ()),
+            ("SELECT * FROM numbered", ((0, 1),)),
+        ):
+            assert outcomes(new, statement) == {rows}, statement[:80]
+        for node in old, new:
+            for condition in "s LIKE 'a!%1' ESCAPE '!'", "k = 0x01", "[k][1] = 1", "hex(k) = '1'":
+                assert outcomes(node, f"SELECT k FROM t WHERE {condition}") <= {((1,),), "error"}
+        assert outcomes(old, "SELECT X'61' FROM t LIMIT 1") == {"error"}
+    c.wait_equal_states()
+
+    # Jobs store the same text as this header.
+    columns = "0x1, both, k = 0x1 + 10, s = trim(both)"
+    for node in c.participants:
+        c.load_ok("t", b"5\t x \n", {"columns": columns}, node=node.http)
+    assert c.scan("t").count(["15", "x"]) == 2
 
 
 def test_cluster_stopped_by_an_unreadable_command_starts(release, cluster):

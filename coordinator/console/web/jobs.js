@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routine Loads and Broker Loads.
+// Routine Loads, Broker Loads and exports.
 import { badge, card, empty, heading, link } from "./dom.js";
-import { bytes, count, message } from "./format.js";
+import { bytes, count, duration, message } from "./format.js";
 import { filterField, pagedGrid } from "./list.js";
 import { pageHref } from "./url.js";
 
 const TONES = { RUNNING: "good", FINISHED: "good", PAUSED: "warn", CANCELLED: "bad" };
 
 const state = (job) =>
-  job.OtherMsg ? badge("warn", "RETRYING") : badge(TONES[job.State] ?? "plain", job.State);
+  job.OtherMsg || job.LastError
+    ? badge("warn", "RETRYING")
+    : badge(TONES[job.State] ?? "plain", job.State);
 
 function lag(job) {
   const partitions = Object.values(JSON.parse(job.Lag));
@@ -57,9 +59,20 @@ const BROKER_COLUMNS = [
   ],
 ];
 
+const EXPORT_COLUMNS = [
+  ["Name", (job) => job.Name, "wrap"],
+  ["Table", (job) => `${job.DbName}.${job.TableName}`, "wrap"],
+  ["Location", (job) => job.Location, "wrap"],
+  ["State", state],
+  ["Version", (job) => `${job.Version} of ${job.LatestVersion}`, "number"],
+  ["Lag", (job) => (job.LagSeconds > 0 ? duration(job.LagSeconds * 1e6) : ""), "number"],
+  ["Size", (job) => bytes(Number(job.Bytes)), "number"],
+  ["Message", (job) => explanation(job.LastError || job.Reason), "wrap"],
+];
+
 function section(view, title, statement, columns, hint) {
   const text = (job) => [job.Name, job.Label, job.DbName, job.TableName, job.State].join(" ");
-  const ended = (job) => Boolean(job.EndTime ?? job.LoadFinishTime);
+  const ended = (job) => ["STOPPED", "CANCELLED", "FINISHED"].includes(job.State);
   async function list() {
     const jobs = (await view.api.sql(statement)).reverse().sort((a, b) => ended(a) - ended(b));
     return jobs.length > 0 ? pagedGrid(view, jobs, { columns, text }) : empty(`No ${title}`, hint);
@@ -73,5 +86,6 @@ export function jobsPage(view) {
     heading("Jobs", filterField(view, "Filter by name, database or state")),
     section(view, "Routine Loads", "SHOW ALL ROUTINE LOAD", ROUTINE_COLUMNS, routineHint),
     section(view, "Broker Loads", "SHOW LOAD", BROKER_COLUMNS, "LOAD LABEL loads files from S3."),
+    section(view, "Exports", "SHOW ALL EXPORT", EXPORT_COLUMNS, "CREATE EXPORT writes to Iceberg."),
   ];
 }

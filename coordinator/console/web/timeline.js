@@ -20,6 +20,7 @@ const TONES = {
   indexing: "plain",
   clean: "plain",
   archive: "plain",
+  export: "plain",
 };
 
 /**

@@ -200,10 +200,17 @@ static void test_times(void **state)
         {"date_add('2024-01-31', INTERVAL 1 MONTH)", "2024-02-29"},
         {"date_trunc('2024-03-03 10:00:00', 'week')", "2024-02-26 00:00:00"},
         {"date_trunc('2024-06-03', 'quarter')", "2024-04-01"},
+        {"'2024-01-02' + INTERVAL 1.5 SECOND", "2024-01-02 00:00:01.5"},
+        {"seconds_sub('2024-01-02', '0.25')", "2024-01-01 23:59:59.75"},
+        {"concat(seconds_add('2024-01-02', 2e0))", "2024-01-02 00:00:02"},
         {"hour('2024-1-2 3')", "3"},
         {"concat_ws(' ', hour('14:05:09'), minute('14:05'), second('2:05:09 PM'))", "14 5 9"},
         {"microsecond('14:05:09') + microsecond('14:05:09.25')", "250000"},
         {"hour('14')", "NULL"},
+        {"concat_ws(' ', hour('24:00'), hour('-838:59:59'), minute('100:05:09'))", "24 838 5"},
+        {"second('-1:02:03') + microsecond('-25:00:00.5')", "500003"},
+        {"concat_ws(' ', time_to_sec('-0:0:1'), time_to_sec('100:05:09'))", "-1 360309"},
+        {"coalesce(hour('839:00'), hour('25:60'), hour('-:1'), hour('25:00 PM'))", "NULL"},
         {"from_unixtime('1700000000.250')", "2023-11-14 22:13:20.250"},
         {"from_unixtime(1700000000250 / 1000, '%s.%f')", "20.250000"},
         {"from_unixtime(1700000000000 / 1000) + INTERVAL 1 HOUR", "2023-11-14 23:13:20"},
@@ -248,6 +255,59 @@ static void test_json(void **state)
 
     (void)state;
     check(EXAMPLES);
+}
+
+static void test_nested_values(void **state)
+{
+    (void)state;
+    check((struct example[]){
+        {"[1, 2.5, NULL]", "[1.0,2.5,null]"},
+        {"['a\"', 'null', '[1]', '']", "[\"a\\\"\",\"null\",\"[1]\",\"\"]"},
+        {"[[], [DATE '2024-1-2'], NULL]", "[[],[\"2024-01-02\"],null]"},
+        {"{'a': 1, 'b': 2, 'a': 3}", "{\"b\":2,\"a\":3}"},
+        {"{1, 'x', [true]}", "{\"col1\":1,\"col2\":\"x\",\"col3\":[1]}"},
+        {"concat([], {})", "[]{}"},
+        {"{NULL: 1}", "NULL"},
+        {"[9, 10][1] < [9, 10][2]", "1"},
+        {"-[1, 2, 3][-1]", "-3"},
+        {"coalesce([1][0], [1][2], [1][-2], [NULL][1], [][1], 7)", "7"},
+        {"[1, 2][1.5]", "FAULT"},
+        {"[[1], [2.5]][1][1]", "1.0"},
+        {"{1.5: 'a', 2: 'b'}[2]", "b"},
+        {"{'k': {'n': [4, 5]}}['k']['n'][2] + 1", "6"},
+        {"named_struct('a', 1, 'b', [2])['B'][1] + {5, 6}[2]", "8"},
+        {"[1.5] = [1.50] AND [1] IN ([2], [1.0])", "1"},
+        {"coalesce(NULL, [1], [2.5])[1]", "1.0"},
+        {"size([1, NULL]) + map_size({1: 1, 1: 2})", "3"},
+        {"concat(array_contains([1.5, NULL], 1.50), array_contains(['a', NULL], ''))", "10"},
+        {"map_contains_key({'a': NULL}, 'a')", "1"},
+        {"[9223372036854775807 + 1]", "FAULT"},
+        {"[1, [2]]", "the elements of this array have no common type that an element can have; "
+                     "CAST them"},
+        {"{1, 2}['x']", "the STRUCT has no field 'x'"},
+        {"named_struct('a', 1, 'A', 2)", "field 'A' is named twice"},
+        {"[struct([1])[1]] = [[1.0]]", "1"},
+        {"map(1)", "function 'map' takes pairs of arguments"},
+        {"[[[[[[[[[[1]]]]]]]]]]", "a nested value has at most 9 levels and 4096 element types"},
+        {"'{\"a\": \"x\"}'->'$.a'", "\"x\""},
+        {"'{\"a\": \"x\"}'->>'$.a' = 'x'", "1"},
+        {0}});
+}
+
+/* test_expressions_mariadb.py compares the values of these forms with MariaDB's. */
+static void test_special_syntax(void **state)
+{
+    (void)state;
+    check((struct example[]){
+        {"extract(YEAR FROM '2024-03-01')", "2024"},
+        {"timestampdiff(MONTH, '2024-01-31', '2024-02-29')", "0"},
+        {"trim(LEADING 'x' FROM convert(concat('x', 1), CHAR))", "1"},
+        {"'10%' LIKE '10/%' ESCAPE '/' AND '100' NOT LIKE '10/%' ESCAPE '/'", "1"},
+        {"(1, 2) IN ((2, 1), (1, 2)) AND (1, 3) > (1, 2)", "1"},
+        {"utc_timestamp()", "2023-11-14 22:13:20"},
+        {"(1, 2) + 1", "a row such as (a, b) can only be compared with rows"},
+        {"`from` + separator + using + escape", "unknown column 'from'"},
+        {0}});
 }
 
 static void test_errors(void **state)
@@ -380,6 +440,8 @@ int main(void)
         cmocka_unit_test(test_strings),
         cmocka_unit_test(test_times),
         cmocka_unit_test(test_json),
+        cmocka_unit_test(test_nested_values),
+        cmocka_unit_test(test_special_syntax),
         cmocka_unit_test(test_errors),
         cmocka_unit_test(test_printing_keeps_the_tree),
         cmocka_unit_test(test_limits),

@@ -143,7 +143,7 @@ static void test_error_messages(void **state)
         const char *name, *value, *message;
     } CASES[] = {
         {"label", "a b", "Label format error. regex: ^[-_A-Za-z0-9:]{1,128}$, label: a b"},
-        {"format", "parquet", "unknown data format, format=parquet"},
+        {"format", "orc", "unknown data format, format=orc"},
         {"column_separator", "\\x", "Hex str is empty"},
         {"column_separator", "\\x0g", "Hex str format error"},
         {"column_separator", "\\x012", "Hex str length error"},

@@ -133,12 +133,11 @@ static void test_response_backpressure(void **state)
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "GET /stream " H "\r\n");
     usleep(50000); /* the client is not reading, so the producer must pause */
-    struct buf in = BUF_INIT;
-    http_fixture_get_until(fd, &in, "\r\n0\r\n\r\n");
-    assert_true(atomic_load(&fixture->drains) > 0);
-    /* Before the comparison, which can outlast the idle timeout. */
+    /* Sent now, because reading what the kernel has buffered can outlast the idle timeout. */
     http_fixture_put_text(fd, "PUT /echo " H "Content-Length: 1\r\n\r\nx");
-    http_fixture_expect_response(fd, "HTTP/1.1 200", "x");
+    struct buf in = BUF_INIT;
+    http_fixture_get_until(fd, &in, "\r\n\r\nx");
+    assert_true(atomic_load(&fixture->drains) > 0);
     /* de-chunk by hand */
     char *at = strstr((const char *)in.data, "\r\n\r\n") + 4;
     size_t seen = 0;
@@ -153,6 +152,8 @@ static void test_response_backpressure(void **state)
             break;
     }
     assert_int_equal(seen, STREAM_BYTES);
+    assert_ptr_equal(strstr(at, "HTTP/1.1 200"), at);
+    assert_non_null(strstr(at, "\r\n\r\nx"));
     buf_close(&in);
     close(fd);
 }

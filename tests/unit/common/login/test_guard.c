@@ -66,6 +66,80 @@ static void test_lease(void **state)
     assert_int_equal(log_in(state, "ann", "old"), 0);
 }
 
+static void test_salted_hash(void **state)
+{
+    /* From Python's hashlib, for "pw". The response is to a nonce of zeros. */
+    struct user_change change = {
+        .name = "ann",
+        .salted = "$pbkdf2-sha256$100000$0123456789abcdef0123456789abcdef$"
+                  "80ca14adfa10c5a51728d56c222f12b89956fd62633261b184d44b572502ba2e"};
+    const struct slice response =
+        slice_of("\x78\x72\xe2\x0f\x24\xf3\x6a\x34\x09\x83\xea\xef\xe6\xca\xc9\xc8"
+                 "\xab\x47\x0b\x79\x17\x61\xbe\x62\xe6\x56\xf3\x66\xbf\x12\xc7\x87",
+                 PASSWORD_DIGEST_BYTES);
+    const uint8_t nonce[PASSWORD_NONCE_BYTES] = {0};
+    struct users users = {0};
+    uint64_t id;
+
+    assert_int_equal(user_change_apply(&users, &change, 1, NULL), 0);
+    guard_confirm(*state, &users, clock_monotonic_ms(&fake.clock));
+    assert_false(guard_login_cached(*state, "ann", nonce, response, "::1", &id));
+    assert_int_equal(log_in(state, "ann", "pw"), TG_INCOMPLETE);
+    guard_hash(*state, "ann", "pw");
+    assert_int_equal(log_in(state, "ann", "pw"), 0);
+    assert_int_equal(guard_login_mysql(*state, "ann", nonce, slice_str(""), "::1", &id, NULL),
+                     TG_DENIED);
+
+    /* A wrong password and an unknown user take the same steps. */
+    for (const char *const *name = (const char *const[]){"ann", "bob", NULL}; *name; name++) {
+        assert_true(guard_is_salted(*state, *name));
+        assert_int_equal(log_in(state, *name, "guess"), TG_INCOMPLETE);
+        guard_hash(*state, *name, "guess");
+        assert_int_equal(log_in(state, *name, "guess"), TG_DENIED);
+    }
+
+    /* Guesses turn off the fast path, and nothing else. */
+    for (int i = 0; i < THROTTLE_BURST; i++) {
+        assert_true(guard_login_cached(*state, "ann", nonce, response, "::1", &id));
+        assert_false(guard_login_cached(*state, "ann", nonce, slice_str("guess"), "::1", &id));
+    }
+    assert_false(guard_login_cached(*state, "ann", nonce, response, "::1", &id));
+    assert_int_equal(log_in(state, "ann", "pw"), 0);
+
+    /* The old password is forgotten with its hash. */
+    password_salted_of("new", random_system(), change.salted);
+    assert_int_equal(user_change_apply(&users, &change, 2, NULL), 0);
+    guard_confirm(*state, &users, clock_monotonic_ms(&fake.clock));
+    assert_int_equal(log_in(state, "ann", "pw"), TG_INCOMPLETE);
+    assert_false(guard_login_cached(*state, "ann", nonce, response, "::2", &id));
+}
+
+/* One bit for each of 64 unknown names, in a cluster with both kinds of hashes. */
+static uint64_t plugins_of_unknown_users(const char *root_password, char salt_digit)
+{
+    struct user_change native = {.name = "bob"}, salted = {.name = "ann"};
+    struct guard *guard = guard_open(root_password, &fake.clock);
+    struct users users = {0};
+    uint64_t bits = 0;
+
+    snprintf(salted.salted, sizeof salted.salted, "$pbkdf2-sha256$100000$%c%031d$%064d", salt_digit,
+             0, 0);
+    assert_int_equal(user_change_apply(&users, &salted, 1, NULL), 0);
+    assert_int_equal(user_change_apply(&users, &native, 2, NULL), 0);
+    guard_confirm(guard, &users, clock_monotonic_ms(&fake.clock));
+    for (char i = 0; i < 64; i++)
+        bits = bits << 1 | guard_is_salted(guard, (char[]){(char)('0' + i), '\0'});
+    guard_close(guard);
+    return bits;
+}
+
+static void test_unknown_users_tell_nothing_about_root(void **state)
+{
+    (void)state;
+    assert_int_equal(plugins_of_unknown_users("a", '1'), plugins_of_unknown_users("b", '1'));
+    assert_int_not_equal(plugins_of_unknown_users("a", '1'), plugins_of_unknown_users("a", '2'));
+}
+
 static void test_session_ends_with_its_user(void **state)
 {
     const uint8_t nonce[PASSWORD_NONCE_BYTES] = {0};
@@ -141,6 +215,9 @@ static void test_invented_names_do_not_displace_a_user(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_salted_hash, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_unknown_users_tell_nothing_about_root, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_lease, setup, teardown),
         cmocka_unit_test_setup_teardown(test_session_ends_with_its_user, setup, teardown),
         cmocka_unit_test_setup_teardown(test_undeclared_need_denies, setup, teardown),

@@ -47,7 +47,9 @@ static void test_malformed_credentials(void **state)
     struct auth_basic basic;
     assert_int_equal(auth_parse_basic(NULL, &basic, NULL), TG_DENIED);
     assert_int_equal(auth_parse_basic("", &basic, NULL), TG_DENIED);
-    assert_int_equal(auth_parse_basic("Bearer cm9vdDo=", &basic, NULL), TG_DENIED);
+    assert_int_equal(auth_parse_basic("Digest cm9vdDo=", &basic, NULL), TG_DENIED);
+    assert_int_equal(auth_parse_basic("Bearer cm9vdDo=", &basic, NULL), 0);
+    assert_string_equal(basic.user, "root");
     assert_int_equal(auth_parse_basic("Basic !!!!", &basic, NULL), TG_DENIED);
     assert_int_equal(auth_parse_basic("Basic cm9vdDo=x", &basic, NULL), TG_DENIED);
     assert_int_equal(auth_parse_basic("Basic AHI6eA==", &basic, NULL), TG_DENIED); /* \0r:x */

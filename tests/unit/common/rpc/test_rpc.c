@@ -221,9 +221,10 @@ static int call(struct fixture *fixture, uint16_t type, const char *head_text, s
 static void test_round_trip_sizes(void **state)
 {
     struct fixture *fixture = *state;
+    enum { HANG_MS = 120000 }; /* the largest takes seconds under TSan */
     static const size_t sizes[] = {0, 1, 16384, 16385, 65536, 3000000, RPC_PAYLOAD_BYTES_MAX};
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++)
-        assert_int_equal(call(fixture, ECHO, "head", sizes[i], CALL_MS, NULL), 0);
+        assert_int_equal(call(fixture, ECHO, "head", sizes[i], HANG_MS, NULL), 0);
     assert_int_equal(call(fixture, ECHO, "", 0, CALL_MS, NULL), 0);
 }
 

@@ -8,14 +8,18 @@
 
 #include <cmocka.h>
 
+#include "common/expr/sql_print.h"
 #include "common/select/result_encoder.h"
 
 #define NINES "99999999999999999999999999999999999999"
 
 enum { COLUMNS = 6, ROWS = 5, BIG_ROWS = 100000 };
-static const struct dml_column TYPES[COLUMNS] = {
-    {"k", {.kind = TYPE_INT}},    {"s", {.kind = TYPE_STRING}},  {"p", {TYPE_DECIMAL, 5, 2, 0}},
-    {"f", {.kind = TYPE_DOUBLE}}, {"date", {.kind = TYPE_DATE}}, {"w", {TYPE_DECIMAL, 38, 0, 0}}};
+static const struct dml_column TYPES[COLUMNS] = {{.name = "k", .type = {.kind = TYPE_INT}},
+                                                 {.name = "s", .type = {.kind = TYPE_STRING}},
+                                                 {.name = "p", .type = {TYPE_DECIMAL, 5, 2, 0}},
+                                                 {.name = "f", .type = {.kind = TYPE_DOUBLE}},
+                                                 {.name = "date", .type = {.kind = TYPE_DATE}},
+                                                 {.name = "w", .type = {TYPE_DECIMAL, 38, 0, 0}}};
 static const char *const CELLS[ROWS][COLUMNS] = {
     {"1", "a", "0.10", "0", "2020-01-01", NINES},
     {"2", "b", "0.20", "-0", "2020-01-02", NINES},
@@ -29,6 +33,23 @@ static struct memory_budget memory = {
     .limit = 64 << 20, .holders = "statements", .advice = "advice"};
 static struct buf result, heading;
 static uint32_t table_count;
+static bool is_dry_run;
+static uint64_t deadline_ms;
+static struct buf parsed_condition, condition; /* the outermost WHERE before and after the run */
+static struct buf scans;                       /* what the table `stored` was asked for */
+
+static void scan_stored(void *data, const struct dml_scan *scan)
+{
+    (void)data;
+    buf_append_str(&scans, "<");
+    for (uint32_t i = 0; i < scan->column_count; i++)
+        buf_printf(&scans, "%s ", TYPES[scan->columns[i]].name);
+    if (scan->limit != DML_NO_LIMIT)
+        buf_printf(&scans, "limit %d ", (int)scan->limit);
+    if (scan->select->where != NULL)
+        sql_print(scan->select->where, NULL, NULL, &scans);
+    buf_append_str(&scans, ">");
+}
 
 static int set_up(void **state)
 {
@@ -54,10 +75,20 @@ static int set_up(void **state)
     return 0;
 }
 
+static void print_condition(const struct dml_statement *statement, struct buf *out)
+{
+    buf_clear(out);
+    if (statement->selects != NULL && statement->selects->where != NULL)
+        sql_print(statement->selects->where, NULL, NULL, out);
+}
+
 /* Returns the rows, with ' for ", or the error message. */
 static const char *run(const char *text)
 {
-    struct dml_context ctx = {.session = &session, .memory = &memory};
+    struct dml_context ctx = {.session = &session,
+                              .memory = &memory,
+                              .deadline_ms = deadline_ms,
+                              .is_dry_run = is_dry_run};
     struct result_encoder encoder = {.ctx = &ctx};
     const struct dml_output output = result_encoder_output(&encoder);
     struct dml_table tables[DML_TABLES_MAX] = {{0}};
@@ -71,13 +102,20 @@ static const char *run(const char *text)
                                        .columns = TYPES,
                                        .vectors = vectors,
                                        .rows = vectors->rows};
+        if (strcmp(statement.tables[i].table, "stored") == 0)
+            tables[i].scan = scan_stored;
     }
+    buf_clear(&scans);
     buf_clear(&result);
     buf_clear(&heading);
+    if (ctx.err == 0)
+        print_condition(&statement, &parsed_condition);
     dml_enter(&ctx);
     if (ctx.err == 0)
         dml_run_query(&ctx, &statement, tables, &output);
     memory_account_enter(NULL);
+    if (ctx.err == 0)
+        print_condition(&statement, &condition);
     if (ctx.err != 0)
         buf_append_str(&result, ctx.msg.text);
     for (size_t i = session.encoding == SQL_ROWS_JSON; ctx.err == 0 && i < encoder.rows.len; i++)
@@ -100,6 +138,42 @@ static void fails(const char *text, const char *message)
 {
     if (strstr(run(text), message) == NULL)
         fail_msg("%s: expected \"%s\", got \"%.200s\"", text, message, buf_cstr(&result));
+}
+
+static void test_statistics_and_concatenation(void **state)
+{
+    (void)state;
+    fails("select group_concat(s separator X'ff') from t", "valid UTF-8");
+    GIVES("select variance(k), var_samp(k), stddev(k * 0), median(p), percentile(k, 0.875) from t",
+          "[2,2.5,0,0.15000000000000002,4.5]");
+    GIVES("select var_pop(k + 1e15), stddev_samp(DISTINCT k > 9), any_value(k) from t",
+          "[2,null,1]");
+    GIVES("select k % 2, median(k), median(DISTINCT k DIV 50000) from big group by 1 order by 1",
+          "[0,49999,0.5],[1,50000,0.5]");
+    GIVES("select median(k), std(k), group_concat(s) from t where k > 9", "[null,null,null]");
+    GIVES("select group_concat(s), group_concat(DISTINCT s ORDER BY s DESC SEPARATOR '; '), "
+          "group_concat(k, s ORDER BY p DESC, k DESC SEPARATOR '') from t",
+          "['a,b,a,','b; a; ','2b1a53a']");
+    fails("select group_concat(k, 'xxxxxxxxxx' SEPARATOR ',') from big", "longer than 1 MiB");
+    fails("select group_concat(s, '-') from t", "use SEPARATOR or concat");
+    fails("select group_concat(DISTINCT s ORDER BY k) from t", "ordered only by its one argument");
+    fails("select group_concat(*) from t", "takes the values to concatenate");
+    fails("select percentile(k, 2) from t", "from 0 to 1");
+    fails("select stddev(s) from t", "takes a number");
+}
+
+static void test_nested_values_have_no_order(void **state)
+{
+    (void)state;
+    fails("select [9] < [10]", "cannot order");
+    fails("select k from stored where [k] between [1] and [10]", "cannot order");
+    fails("select greatest([9], [10])", "cannot order");
+    fails("select k from t order by [k]", "cannot order");
+    fails("select min([k]) from t", "cannot order");
+    fails("select max([k]) from t", "cannot order");
+    fails("select group_concat(k order by [k]) from t", "cannot order");
+    GIVES("select [9] != [10], any_value([k]) is null, max(cast([k] as string)) from t",
+          "[1,0,'[5]']");
 }
 
 static void test_names(void **state)
@@ -128,21 +202,14 @@ static void test_names(void **state)
 
 static void test_refused_syntax(void **state)
 {
-    static const char *const ELSEWHERE[] = {"select 1 from t, t",
-                                            "select 1 from t a left join t b on 1",
-                                            "select 1 from t join t",
-                                            "select 1 from (select 1) x",
-                                            "select (select 1)",
-                                            "select 1 from t where k in (select 1)",
-                                            "select 1 from t where exists (select 1)",
-                                            "with x as (select 1) select 2",
-                                            "select sum(k) over () from t",
-                                            "select 1 except select 1",
-                                            "insert into t select 1"};
+    static const char *const ELSEWHERE[] = {
+        "select 1 from t a full join t b on 1", "with recursive x as (select 1) select 2",
+        "select sum(k) over () from t", "select 1 except select 1"};
 
     (void)state;
     for (size_t i = 0; i < sizeof ELSEWHERE / sizeof ELSEWHERE[0]; i++)
         fails(ELSEWHERE[i], "DuckDB or Spark");
+    fails("delete from t where k in (select 1)", "list its values");
     fails("select k,\nfrom t", "line 2, column 1: expected an expression, found 'from'");
     fails("select 1; select 2", "expected the end of the statement");
     fails("select 'a' 'b'", "expected");
@@ -151,9 +218,7 @@ static void test_refused_syntax(void **state)
     fails("select abs(distinct k) from t", "unknown function");
     fails("select 1 from t for time as of 'noon'", "needs a time");
     fails("select 1 from t for time as of null", "needs a time");
-    fails("delete from t", "TRUNCATE");
-    fails("delete from t where k = 1 limit 1", "found 'limit'");
-    fails("insert into t values (1, 2), (3)", "expected 2 values");
+    fails("insert into t values (1, 2), (3", "expected ')'");
 }
 
 static void test_aggregates(void **state)
@@ -266,6 +331,132 @@ static void test_union(void **state)
     assert_int_equal(table_count, 2);
 }
 
+static void test_subqueries(void **state)
+{
+    (void)state;
+    GIVES("select x.k, n from (select k, k * 2 n from t where k > 1) x where n < 8", "[2,4],[3,6]");
+    GIVES("select * from (select k from t order by k desc limit 2) x where k < 5", "[4]");
+    GIVES("select k from (select k, -k n from t order by n) x limit 1", "[5]");
+    GIVES("select k from (select k, p from t order by 2 limit 2) x", "[3],[5]");
+    GIVES("select k from (select k, -k n from t having n < -4) x", "[5]");
+    GIVES("select count(*) from (select distinct s, date from t) x", "[5]");
+    GIVES("select max(n) from (select s, count(*) n from t group by s) x where s = 'a'", "[2]");
+    GIVES("select * from (select count(*) from t) x where 1 = 0", "");
+    GIVES("select * from ((select 1 a) union (select 'x') order by 1 desc) x", "['x'],['1']");
+    GIVES("select 1 union select 1 union all select 1", "[1],[1]");
+    GIVES("with a(x) as (select k from t), t as (select x + 1 y from a) "
+          "select * from t where y = 2 union all select k from d.t where k = 5",
+          "[2],[5]");
+    GIVES("select * from (with t as (select 9 k) select k from t) x union all select min(k) from t",
+          "[9],[1]");
+    GIVES("select sql_no_cache distinct s collate utf8mb4_bin from t use index (i) where binary s "
+          ">= 'a'",
+          "['a'],['b']");
+    fails("select t.k from (select k from t) x", "unknown column 't.k'");
+    fails("select t.* from (select k from t) x", "unknown column 't.*'");
+    fails("select * from (select k, k from t) x", "duplicate column name 'k'");
+    fails("with a(x, y) as (select 1) select * from a", "has 2 names");
+    fails("with a as (select 1), a as (select 2) select 3", "twice");
+    fails("select k from t for update", "cannot lock");
+    fails("select k from t where k = 1 lock in share mode", "cannot lock");
+    fails("select s collate utf8mb4_general_ci from t", "bytewise");
+}
+
+static void test_subqueries_in_expressions(void **state)
+{
+    (void)state;
+    GIVES("select k, (select min(date) from t) from t where p = (select min(p) from t)",
+          "[5,'2020-01-01']");
+    GIVES("select k from t where s in (select s from t where k in (select 1 union select 5))",
+          "[1],[3],[5]");
+    GIVES("select k from t where s not in (select s from t where k > 3)", "");
+    GIVES("select null in (select k from t where 0), count(*) not in (select 1 limit 0) from t",
+          "[0,1]");
+    GIVES("select exists (select * from t), not exists (select 1 from t where k > 9), (select k "
+          "from t limit 0)",
+          "[1,1,null]");
+    GIVES("with w as (select k from t where k in (select k + 3 from t)) select * from w union all "
+          "select * from w",
+          "[4],[5],[4],[5]");
+    run("select 1 from t where k in (select k from t) and p = (select 7)");
+    assert_string_equal(buf_cstr(&condition), buf_cstr(&parsed_condition));
+    fails("select (select k from t)", "more than 1 row");
+    fails("select (select 1, 2)", "1 column");
+    fails("select 1 in (select k from big)", "more than 2000 values");
+    fails("select (select 1 from big where k = a.k) from t a", "columns of an outer query");
+    fails("select k from t T where exists (select 1 from t where t.k = T.k + 1)",
+          "columns of an outer query");
+}
+
+#define SCANS(text, expected) assert_string_equal((run(text), buf_cstr(&scans)), expected)
+
+static void test_pushdown(void **state)
+{
+    (void)state;
+    SCANS(
+        "select s from (select * from (select k a, s, p from stored where f > 0) x) y where a = 1",
+        "<k s (`f` > 0) and (`k` = 1)>");
+    SCANS("select k from (select * from stored) x limit 3, 7", "<k limit 10 >");
+    SCANS("select k from (select * from stored) x limit 0", "");
+    SCANS("select k from (select * from stored limit 5) x where 1 = 0", "");
+    SCANS("select count(*) from stored where k > 0 and 1 = 0", "<limit 0 (`k` > 0) and (1 = 0)>");
+    SCANS("select k from (select k from stored limit 5) x where k = 1", "<k limit 5 >");
+    SCANS("select k from (select k from stored) x where k * 9 = 1 limit 1", "<k >");
+    SCANS("select 1 from (select k from stored union all select s from stored) x where k = '01'",
+          "<k ><s `s` = '01'>");
+    GIVES("with w (x, y) as (select 0, 0 union all select 1, 2) select * from w where y = 2",
+          "[1,2]");
+    fails("select 1 from t, (select k from stored) x", "DuckDB or Spark");
+    is_dry_run = true;
+    SCANS("select 1 from stored a left join stored b on a.s = b.s where a.s = 'x' and b.k is null",
+          "<k s `s` = 'x'><s `s` = 'x'>");
+    is_dry_run = false;
+}
+
+static void test_joins(void **state)
+{
+    (void)state;
+    GIVES("select a.k, b.k from t a join t b on a.s = b.s and a.k < b.k", "[1,3]");
+    GIVES("select a.k, b.k from t a left join t b on a.p = b.p and b.k > 2 and a.k > 2 order by 1",
+          "[1,null],[2,null],[3,null],[4,4],[5,5]");
+    GIVES("select b.k from t a right join t b on a.s = b.s where a.k is null", "[4]");
+    GIVES("select max(a.k), max(b.k), count(*) from t a, t b where a.k < b.k", "[4,5,10]");
+    GIVES("select * from (select 1 a, 2 k) x right join (select 3 b, 4 k) y using (k)",
+          "[4,3,null]");
+    GIVES("select y.*, k from (select 1 a, 2 k) x natural join (select 3 b, 2 k) y", "[3,2,2]");
+    GIVES("select a.k from t a join (t b join t c using (k)) on a.k = c.k + 3 order by k desc",
+          "[5],[4]");
+    GIVES("select count(*) from big a, big b, big c where a.k = b.k and c.k = b.k + 1", "[99999]");
+    fails("select count(*) from big a, big b", "pairs of rows");
+    fails("select k from t a, t b", "'k' is ambiguous");
+    fails("select 1 from t, t", "not unique");
+    fails("select 1 from t join big using (s)", "unknown column 's'");
+    fails("select 1 from t a, t b join t c on a.k = c.k", "unknown column 'a.k'");
+}
+
+static void test_expansion_is_bounded(void **state)
+{
+    struct buf text = BUF_INIT;
+
+    (void)state;
+    buf_append_str(&text, "with w0 as (select 1 k)");
+    for (int i = 0; i < 30; i++)
+        buf_printf(&text, ", w%d as (select k from w%d union all select k from w%d)", i + 1, i, i);
+    buf_append_str(&text, " select * from w30");
+    fails(buf_cstr(&text), "name them less often");
+    deadline_ms = 1;
+    fails(buf_cstr(&text), "takes too long");
+    deadline_ms = 0;
+    for (int form = 0; form < 3; form++) {
+        buf_clear(&text);
+        buf_append_str(&text, "select 1 from t ");
+        for (int i = 0; i < 1000; i++)
+            buf_append_str(&text, form == 0 ? ", (t" : form == 1 ? ", (select 1 from t" : ", t");
+        fails(buf_cstr(&text), "nested");
+    }
+    buf_close(&text);
+}
+
 /* A constant on the right takes the fast path, and one on the left does not. */
 static void test_comparisons_with_constants(void **state)
 {
@@ -330,12 +521,19 @@ static void test_repeated_local_time_is_the_first(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_names),
+                                       cmocka_unit_test(test_nested_values_have_no_order),
+                                       cmocka_unit_test(test_statistics_and_concatenation),
                                        cmocka_unit_test(test_refused_syntax),
                                        cmocka_unit_test(test_aggregates),
                                        cmocka_unit_test(test_overflow_is_an_error),
                                        cmocka_unit_test(test_order_and_limit),
                                        cmocka_unit_test(test_memory_is_bounded),
                                        cmocka_unit_test(test_union),
+                                       cmocka_unit_test(test_subqueries),
+                                       cmocka_unit_test(test_subqueries_in_expressions),
+                                       cmocka_unit_test(test_pushdown),
+                                       cmocka_unit_test(test_joins),
+                                       cmocka_unit_test(test_expansion_is_bounded),
                                        cmocka_unit_test(test_comparisons_with_constants),
                                        cmocka_unit_test(test_mysql_rows),
                                        cmocka_unit_test(test_repeated_local_time_is_the_first)};

@@ -215,7 +215,7 @@ static void test_statement_body(void **state)
 
     assert_non_null(strstr(send_request(f, "POST", "/api/query/default_cluster/information_schema",
                                         "", "{\"stmt\":\"SHOW DATABASES\"}"),
-                           "\"data\":[[\"d\"]]"));
+                           "\"data\":[[\"d\"],[\"information_schema\"]]"));
     assert_non_null(strstr(
         send_request(f, "POST", "/api/query/default_cluster/d", "", "{\"stmt\": \"DESC t\"}"),
         "\"k\""));

@@ -85,6 +85,8 @@ static void test_refused_changes(void **state)
         {"ADD COLUMN c BIGINT AUTO_INCREMENT", "AUTO_INCREMENT"},
         {"ADD COLUMN c INT NOT NULL", "doesn't have a default value"},
         {"ADD COLUMN c INT DEFAULT 'x'", "not valid"},
+        /* A load takes this value. 0.1.0 refuses the entry, so accepting it would diverge. */
+        {"ADD COLUMN c STRUCT<p:INT> DEFAULT '{\"col1\":1}'", "not valid"},
         {"ADD COLUMN c INT SUM", "AGGREGATE"},
         {"ADD COLUMN c INT TO r", "rollup"},
         {"DROP COLUMN k", "Can not drop key column"},
@@ -170,6 +172,82 @@ static void test_column_sets_merge_in_any_order(void **state)
         buf_close(&sets[i]);
 }
 
+/* ---- Changes of several tables ---- */
+
+enum { NAMES = 3, STEP_FORMS = (TABLE_REPLACE + 1) * NAMES * NAMES };
+
+/* What a step does to the ids that the names a, b and c have. Returns false if it must be refused. */
+static bool model_step(const struct table_change *step, table_id ids[NAMES])
+{
+    table_id *table = &ids[step->table[0] - 'a'], *other = &ids[step->other[0] - 'a'];
+    const table_id old = *table;
+
+    if (step->action == TABLE_DROP) {
+        *table = 0;
+        return old != 0;
+    }
+    if (old == 0 || table == other || (*other == 0) != (step->action == TABLE_RENAME))
+        return false;
+    *table = *other;
+    *other = step->action == TABLE_REPLACE ? 0 : old;
+    return true;
+}
+
+static void find_ids(table_id ids[NAMES])
+{
+    for (char name[2] = "a"; name[0] < 'a' + NAMES; name[0]++) {
+        const struct table *found = catalog_table(catalog_database(&b.state.catalog, "d"), name);
+
+        ids[name[0] - 'a'] = found != NULL ? found->id : 0;
+    }
+}
+
+/* Tries every pair of steps, each on what the previous pair has left. */
+static void test_steps_take_effect_in_order_or_not_at_all(void **state)
+{
+    (void)state;
+    for (unsigned pair = 0; pair < STEP_FORMS * STEP_FORMS; pair++) {
+        table_id before[NAMES], expected[NAMES], after[NAMES];
+        struct table_change steps[2];
+        bool is_valid = true;
+
+        find_ids(before);
+        for (char name[2] = "a"; name[0] < 'c'; name[0]++)
+            if (before[name[0] - 'a'] == 0)
+                state_builder_table(&b,
+                                    &(struct state_builder_table){
+                                        .db = "d", .table = name, .buckets = 1, .replication = 1});
+        find_ids(before);
+        find_ids(expected);
+        for (unsigned i = 0, n = pair; i < 2; i++, n /= STEP_FORMS) {
+            steps[i] = (struct table_change){.action = n % STEP_FORMS / (NAMES * NAMES),
+                                             .db = "d",
+                                             .table = {(char)('a' + n % NAMES)},
+                                             .other = {(char)('a' + n / NAMES % NAMES)}};
+            is_valid = is_valid && model_step(&steps[i], expected);
+        }
+        const int err = state_builder_apply(
+            &b, &(struct command){.type = COMMAND_CHANGE_TABLES,
+                                  .change_tables.changes = {.count = 2, .list = steps}});
+        assert_int_equal(err == 0, is_valid);
+        find_ids(after);
+        assert_memory_equal(after, is_valid ? expected : before, sizeof after);
+    }
+}
+
+static void test_binary_column_needs_level_2(void **state)
+{
+    const char *text = "ALTER TABLE t ADD COLUMN x BLOB";
+    struct ddl ddl;
+
+    (void)state;
+    assert_int_equal(ddl_parse(text, strlen(text), &ddl, NULL), 0);
+    assert_int_equal(command_level(&(struct command){.type = COMMAND_ALTER_COLUMNS,
+                                                     .alter_schema.change = ddl.change}),
+                     2);
+    ddl_close(&ddl);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -177,6 +255,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_columns_expire_with_their_versions, setup, teardown),
         cmocka_unit_test_setup_teardown(test_history_is_bounded, setup, teardown),
         cmocka_unit_test_setup_teardown(test_column_sets_merge_in_any_order, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_steps_take_effect_in_order_or_not_at_all, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_binary_column_needs_level_2, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -89,6 +89,70 @@ static void test_rollback_fails_if_rows_may_be_stored(void **state)
     guard_close(s.host.guard);
 }
 
+static int open_transaction(void *data, char id[UUID_TEXT_SIZE], struct tg_errmsg *msg)
+{
+    (void)data;
+    (void)msg;
+    strcpy(id, "id");
+    return 0;
+}
+
+static void count_discard(void *data, const struct sql_session *session)
+{
+    (void)session;
+    ++*(int *)data;
+}
+
+/* Runs a statement, whose first step on other nodes ends with `err`. Returns its error number. */
+static int run(struct mysql_session *s, const char *packet, int err)
+{
+    receive(s, 0, slice_str(packet));
+    for (; s->running; err = 0) {
+        struct msg_sql_reply write = {.transaction = s->sql.transaction, .visible = true};
+
+        write.transaction.statements++;
+        mysql_session_done(s, &(struct sql_outcome){.err = err,
+                                                    .message = "failed",
+                                                    .write = &write,
+                                                    .transaction = &write.transaction});
+    }
+    return response(s);
+}
+
+static void test_nothing_commits_after_writes_are_lost(void **state)
+{
+    static const char INSERT[] = "\3INSERT INTO t VALUES (1)", DDL[] = "\3DROP TABLE t";
+    static const struct {
+        const char *packet;
+        int err, response;
+    } losses[] = {{INSERT, TG_TXN_ABORTED, ER_ROLLBACK_ONLY},
+                  {INSERT, TG_CANCELED, ER_QUERY_INTERRUPTED},
+                  {INSERT, TG_CONFLICT, ER_LOCK_DEADLOCK},
+                  {DDL, TG_CONFLICT, ER_LOCK_DEADLOCK},
+                  {"\3BEGIN", TG_UNKNOWN_OUTCOME, ER_ERROR_DURING_COMMIT}};
+    struct mysql_session s;
+    int discards = 0;
+
+    (void)state;
+    assert_int_equal(log_in(&s, ""), 0);
+    s.transaction.host =
+        (struct mysql_transaction_host){open_transaction, count_discard, &discards};
+    for (size_t i = 0; i < sizeof losses / sizeof losses[0]; i++) {
+        assert_int_equal(run(&s, "\3BEGIN", 0), 0);
+        assert_int_equal(run(&s, INSERT, 0), 0);
+        assert_int_equal(run(&s, INSERT, TG_SYNTAX), ER_PARSE_ERROR);
+        assert_int_equal(discards, i);
+        assert_int_equal(run(&s, losses[i].packet, losses[i].err), losses[i].response);
+        assert_int_equal(discards, i + 1);
+        assert_int_equal(run(&s, INSERT, 0), ER_ROLLBACK_ONLY);
+        assert_int_equal(run(&s, DDL, 0), ER_ROLLBACK_ONLY);
+        assert_int_equal(run(&s, "\3COMMIT", 0), ER_ROLLBACK_ONLY);
+        assert_int_equal(run(&s, INSERT, 0), 0);
+    }
+    mysql_session_close(&s);
+    guard_close(s.host.guard);
+}
+
 static void test_an_error_after_rows_is_not_an_end(void **state)
 {
     struct mysql_session s;
@@ -105,19 +169,26 @@ static void test_an_error_after_rows_is_not_an_end(void **state)
     guard_close(s.host.guard);
 }
 
-static void test_a_client_that_does_not_read_is_bounded(void **state)
+static void send_without_reading(const char *command)
 {
     struct mysql_session s;
 
-    (void)state;
     assert_int_equal(log_in(&s, ""), 0);
     while (s.phase == MYSQL_READY) {
-        receive(&s, 0, slice_str("\3SHOW VARIABLES"));
+        receive(&s, 0, slice_str(command));
         assert_true(s.out.bytes.len < 2 * MYSQL_OUTPUT_PAUSE);
         assert_true(s.in.len <= MYSQL_INPUT_MAX);
     }
     mysql_session_close(&s);
     guard_close(s.host.guard);
+}
+
+/* A statement runs in steps, but COM_PING gets its response at once. */
+static void test_a_client_that_does_not_read_is_bounded(void **state)
+{
+    (void)state;
+    send_without_reading("\3SHOW VARIABLES");
+    send_without_reading("\x0e");
 }
 
 static void start_tls(void *data, struct slice received)
@@ -175,6 +246,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_nothing_runs_after_a_failed_login),
         cmocka_unit_test(test_rollback_fails_if_rows_may_be_stored),
+        cmocka_unit_test(test_nothing_commits_after_writes_are_lost),
         cmocka_unit_test(test_an_error_after_rows_is_not_an_end),
         cmocka_unit_test(test_a_client_that_does_not_read_is_bounded),
         cmocka_unit_test(test_input_after_a_tls_request_is_not_plain_text),

@@ -167,7 +167,8 @@ static void test_create_and_drop(void **state)
     statement(f, "CREATE DATABASE IF NOT EXISTS a");
     expect_error(f, QUERY_STATEMENT, "", "", "CREATE DATABASE a", TG_EXISTS,
                  "Can't create database 'a'; database exists");
-    expect_part(f, QUERY_STATEMENT, "", "SHOW DATABASES", "\"data\":[[\"a\"],[\"d\"]]");
+    expect_part(f, QUERY_STATEMENT, "", "SHOW DATABASES",
+                "\"data\":[[\"a\"],[\"d\"],[\"information_schema\"]]");
     expect_part(f, QUERY_STATEMENT, "", "SHOW DATABASES LIKE 'd%'", "\"data\":[[\"d\"]]");
     statement(f, "CREATE TABLE a.x (k INT, v STRING) DISTRIBUTED BY HASH(k) BUCKETS 2");
     expect_part(f, QUERY_STATEMENT, "", "SHOW TABLES FROM a",
@@ -181,7 +182,7 @@ static void test_create_and_drop(void **state)
 static void test_syntax_error_position(void **state)
 {
     expect_error(*state, QUERY_STATEMENT, "", "", "CREATE TABEL x", TG_SYNTAX,
-                 "line 1, column 8: expected DATABASE, TABLE, INDEX, USER or ROUTINE LOAD, "
+                 "line 1, column 8: expected DATABASE, TABLE, VIEW, INDEX, USER or ROUTINE LOAD, "
                  "found 'TABEL'");
 }
 
@@ -216,8 +217,8 @@ static void test_show_create_table_round_trip(void **state)
 {
     struct fixture *f = *state;
     const char *sql =
-        "CREATE TABLE `x` (\\n  `k` INT NOT NULL COMMENT \\\"the \\\\\\\"key\\\\\\\"\\\""
-        ",\\n  `v` VARCHAR(20) NULL DEFAULT \\\"a\\\",\\n  `at` DATETIME NULL DEFAULT "
+        "CREATE TABLE `x` (\\n  `k` int NOT NULL COMMENT \\\"the \\\\\\\"key\\\\\\\"\\\""
+        ",\\n  `v` varchar(20) NULL DEFAULT \\\"a\\\",\\n  `at` datetime NULL DEFAULT "
         "CURRENT_TIMESTAMP\\n) ENGINE=OLAP\\nUNIQUE KEY(`k`)\\nCOMMENT \\\"t\\\"\\n"
         "DISTRIBUTED BY HASH(`k`) BUCKETS 3\\nPROPERTIES (\\n"
         "\\\"replication_num\\\" = \\\"2\\\",\\n\\\"write_quorum\\\" = \\\"all\\\",\\n"
@@ -242,13 +243,13 @@ static void test_show_create_table_round_trip(void **state)
 static void test_describe(void **state)
 {
     expect_part(*state, QUERY_STATEMENT, "", "DESC t",
-                "\"data\":[[\"k\",\"INT\",\"Yes\",\"true\",null,\"\"],[\"v\",\"VARCHAR(20)\","
+                "\"data\":[[\"k\",\"int\",\"Yes\",\"true\",null,\"\"],[\"v\",\"varchar(20)\","
                 "\"Yes\",\"false\",null,\"NONE\"]]");
 }
 
 static void test_operands(void **state)
 {
-    expect_part(*state, QUERY_STATEMENT, "", "describe internal.d.t;", "[[\"k\",\"INT\"");
+    expect_part(*state, QUERY_STATEMENT, "", "describe internal.d.t;", "[[\"k\",\"int\"");
     expect_part(*state, QUERY_STATEMENT, "", "SHOW CREATE SCHEMA `d`", "CREATE DATABASE `d`");
     expect_error(*state, QUERY_STATEMENT, "", "", "SHOW CREATE DATABASE e", TG_NOT_FOUND,
                  "Unknown database 'e'");
@@ -588,10 +589,11 @@ static void test_timeline_filters(void **state)
                  "version, cursor");
     expect_error(f, QUERY_TIMELINE, "t", "", "state=done", TG_INVALID,
                  "invalid state 'done'; expected one of REQUESTED, INFLIGHT, COMPLETED");
-    expect_error(f, QUERY_TIMELINE, "", "", "action=delta", TG_INVALID,
-                 "invalid action 'delta'; expected one of commit, deltacommit, rollback, clean, "
-                 "savepoint, restore, "
-                 "compaction, logcompaction, clustering, replacecommit, indexing, archive, revert");
+    expect_error(
+        f, QUERY_TIMELINE, "", "", "action=delta", TG_INVALID,
+        "invalid action 'delta'; expected one of commit, deltacommit, rollback, clean, "
+        "savepoint, restore, "
+        "compaction, logcompaction, clustering, replacecommit, indexing, archive, revert, export");
     expect_error(
         f, QUERY_TIMELINE, "t", "", "from=yesterday", TG_INVALID,
         "parameter from: time 'yesterday' is neither RFC 3339 (2026-01-31T12:00:00.123456Z) "
@@ -661,6 +663,20 @@ static void test_rename_gains_no_access(void **state)
     assert_int_equal(run_as(*state, "ann", "ALTER TABLE t RENAME other"), 0);
 }
 
+static void test_replace_gains_no_access(void **state)
+{
+    assert_int_equal(run_as(*state, "root", "CREATE USER ann IDENTIFIED BY ''"), 0);
+    assert_int_equal(run_as(*state, "root", "GRANT ALTER_PRIV, CREATE_PRIV ON d.* TO ann"), 0);
+    assert_int_equal(run_as(*state, "ann", "CREATE TABLE mine LIKE t"), 0);
+    assert_int_equal(run_as(*state, "ann", "ALTER TABLE mine REPLACE WITH TABLE t"),
+                     TG_UNSUPPORTED);
+    fake_consensus_state(((struct fixture *)*state)->scene.fake)->feature_level = 2;
+    assert_int_equal(run_as(*state, "ann", "ALTER TABLE mine REPLACE WITH TABLE t"), 0);
+    assert_int_equal(run_as(*state, "root", "GRANT SELECT_PRIV ON d.mine TO ann"), 0);
+    assert_int_equal(run_as(*state, "ann", "ALTER TABLE mine REPLACE WITH TABLE t"), TG_REFUSED);
+    assert_int_equal(run_as(*state, "ann", "ALTER TABLE t REPLACE WITH TABLE mine"), TG_REFUSED);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -675,6 +691,7 @@ int main(void)
         TEST(test_operation_needs_its_level),
         TEST(test_user_change_waits_for_every_lease),
         TEST(test_rename_gains_no_access),
+        TEST(test_replace_gains_no_access),
         TEST(test_truncate_waits_for_visibility),
         TEST(test_unknown_outcome),
         TEST(test_show_transaction),

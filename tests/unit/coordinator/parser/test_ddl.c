@@ -205,6 +205,67 @@ static void test_key_attribute(void **state)
     ddl_close(&ddl);
 }
 
+/* Each case is the rest of a statement, and the type of its first column. */
+static void test_meaning_of_types_follows_the_form(void **state)
+{
+    static const char *const cases[][2] = {
+        {"VARCHAR(5))", "VARCHAR(5)"},
+        {"VARCHAR(5)) ENGINE=InnoDB", "VARCHAR(20)"},
+        {"VARCHAR(5) PRIMARY KEY)", "VARCHAR(20)"},
+        {"VARCHAR(5) PRIMARY KEY) ENGINE=OLAP", "VARCHAR(5)"},
+        {"VARCHAR(5) CHARSET utf8mb4 COLLATE utf8mb4_bin) ENGINE=OLAP", "VARCHAR(20)"},
+        {"NATIONAL CHAR VARYING(5), KEY (c))", "VARCHAR(20)"},
+        {"VARCHAR(5) CHARACTER SET binary)", "VARBINARY(5)"},
+        {"VARCHAR(5), key INT, check DATE)", "VARCHAR(5)"},
+        {"VARCHAR(5), date DATE, KEY date (date))", "VARCHAR(20)"},
+        {"VARCHAR(20000)) CHARSET latin1", "STRING"},
+        {"CHAR(64) UNIQUE)", "VARCHAR(256)"},
+        {"BOOL)", "BOOLEAN"},
+        {"BOOL, id SERIAL)", "TINYINT"},
+        {"SET('a', 'bc'))", "VARCHAR(4)"},
+        {"TINYINT UNSIGNED AUTO_INCREMENT)", "BIGINT"},
+        {"SERIAL AUTO_INCREMENT NOT NULL)", "BIGINT"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct buf type = BUF_INIT;
+        char text[256];
+        struct ddl ddl;
+        struct tg_errmsg msg;
+
+        snprintf(text, sizeof text, "CREATE TABLE t (c %s", cases[i][0]);
+        if (parse(text, &ddl, &msg) != 0)
+            fail_msg("%s: %s", text, msg.text);
+        schema_print_type(&ddl.schema.columns[schema_declared(&ddl.schema, 0)], &type);
+        assert_string_equal(buf_cstr(&type), cases[i][1]);
+        buf_close(&type);
+        ddl_close(&ddl);
+    }
+}
+
+static void test_columns_of_clauses_follow_a_moved_key(void **state)
+{
+    struct ddl ddl;
+    struct tg_errmsg msg;
+
+    (void)state;
+    assert_int_equal(parse("CREATE TABLE t (a INT, b DATE, c INT, d INT) UNIQUE KEY(d, b) "
+                           "PARTITION BY RANGE(b) () DISTRIBUTED BY HASH(d)",
+                           &ddl, &msg),
+                     0);
+    assert_string_equal(ddl.schema.columns[ddl.distribution[0]].name, "d");
+    assert_string_equal(ddl.schema.columns[ddl.partitions.columns[0]].name, "b");
+    for (uint32_t n = 0; n < 4; n++) {
+        const uint32_t index = schema_declared(&ddl.schema, n);
+
+        assert_int_equal(ddl.schema.columns[index].name[0], 'a' + n);
+        assert_int_equal(schema_position(&ddl.schema, index), n);
+    }
+    assert_int_equal(record_level(schema_record, &ddl.schema), 2);
+    ddl_close(&ddl);
+}
+
 static void test_rejected_definitions(void **state)
 {
     static const char *const cases[][2] = {
@@ -218,7 +279,7 @@ static void test_rejected_definitions(void **state)
         {"v INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_col'='k')", "outside the key"},
         {"v INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_type'='float')", "integer"},
         {"v INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_type'='int x')", "unknown"},
-        {"v INT AUTO_INCREMENT)", "requires BIGINT NOT NULL"},
+        {"v LARGEINT AUTO_INCREMENT)", "requires BIGINT NOT NULL"},
         {"v BIGINT AUTO_INCREMENT NULL)", "requires BIGINT NOT NULL"},
         {"v BIGINT AUTO_INCREMENT, w BIGINT AUTO_INCREMENT)", "one column"},
         {"v ARRAY<BITMAP>)", "BITMAP is not supported"},
@@ -230,10 +291,20 @@ static void test_rejected_definitions(void **state)
         {"v MAP<INT>)", "number of element types"},
         {"v MAP<ARRAY<INT>,INT>)", "key of a MAP"},
         {"v STRUCT<a:INT,A:INT>)", "more than once"},
-        {"v DATETIME ON UPDATE CURRENT_TIMESTAMP)", "ON UPDATE is not supported"},
+        {"v INT ON UPDATE CURRENT_TIMESTAMP)", "DATE and DATETIME"},
+        {"v INT PRIMARY KEY, PRIMARY KEY (k))", "only one PRIMARY KEY"},
+        {"v INT PRIMARY KEY) UNIQUE KEY(k)", "conflicts with the key clause"},
+        {"v INT, PRIMARY KEY (k)) DUPLICATE KEY(k)", "conflicts with the key clause"},
+        {"v TEXT, PRIMARY KEY (k, v(9)))", "on a prefix"},
+        {"v INT) DEFAULT CHARSET=binary", "cannot be binary"},
+        {"v BIT(65))", "larger than 64"},
+        {"v VARBINARY(1) DEFAULT X'0000')", "too long"},
+        {"v TEXT DEFAULT X'FF')", "not valid UTF-8"},
+        {"v BLOB DEFAULT X'F')", "pairs of hexadecimal digits"},
+        {"v ARRAY<BLOB>)", "cannot be an element type"},
         {"v INT GENERATED ALWAYS AS (k))", "GENERATED ALWAYS AS is not supported"},
         {"v INT AS (k))", "generated column"},
-        {"v INT UNSIGNED)", "UNSIGNED is not supported"},
+        {"v LARGEINT UNSIGNED)", "cannot be UNSIGNED"},
         {"v AGG_STATE<sum(int)>)", "AGG_STATE is not supported"},
         {"v INT) ENGINE=mysql", "ENGINE=mysql is not supported"},
         {"v INT) UNIQUE KEY(k) CLUSTER BY (w)", "unknown column 'w'"},
@@ -287,6 +358,8 @@ int main(void)
         cmocka_unit_test(test_truncated_statements),
         cmocka_unit_test(test_like),
         cmocka_unit_test(test_key_attribute),
+        cmocka_unit_test(test_meaning_of_types_follows_the_form),
+        cmocka_unit_test(test_columns_of_clauses_follow_a_moved_key),
         cmocka_unit_test(test_rejected_definitions),
         cmocka_unit_test(test_current_time_is_no_default_of_an_added_decimal),
     };

@@ -135,8 +135,8 @@ static void test_malformed_and_unknown_requests(void **state)
     struct buf header = BUF_INIT;
 
     for (uint16_t type = 2; type < 100; type++) {
-        if (type == MSG_BACKENDS)
-            continue; /* has no request record */
+        if (type == MSG_BACKENDS || type == MSG_CLOSE_TIME)
+            continue; /* they have no request record */
         buf_append_str(&header, "\x95garbage");
         call(f, type, &header);
         assert_int_equal(f->responses, 1);

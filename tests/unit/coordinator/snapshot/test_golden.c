@@ -574,9 +574,27 @@ static void run_cluster_restore(struct state_builder *b)
     strcpy(import.load_job.job.name, "imported");
     apply(b, &import);
     assert_int_equal(b->state.load_jobs.list[b->state.load_jobs.count - 1].state, LOAD_JOB_PAUSED);
+    struct command view = {
+        .type = COMMAND_SET_VIEW,
+        .view = {.db = "staging",
+                 .view = {.name = "dropped",
+                          .column_count = 1,
+                          .columns = &(struct sql_column){.name = "1", .kind = TYPE_TINYINT},
+                          .comment = "one",
+                          .definer = "root"}}};
+    buf_append_str(&view.view.view.query, "SELECT 1");
+    apply(b, &view);
+    strcpy(view.view.view.name, "kept");
+    apply(b, &view);
+    buf_close(&view.view.view.query);
     struct new_db_name name = {catalog_database(&b->state.catalog, "staging")->id, "restored"};
     apply(b,
           &(struct command){.type = COMMAND_RENAME_DBS, .rename_dbs = {.count = 1, .list = &name}});
+    struct table_change step = {.action = TABLE_DROP_VIEW, .db = "restored", .table = "dropped"};
+    apply(b, &(struct command){
+                 .type = COMMAND_CHANGE_TABLES,
+                 .change_tables = {.changes = {.count = 1, .list = &step, .if_exists = true},
+                                   .recycle_s = 60}});
 }
 
 /* Leaves two versions that are visible, but not published. */
@@ -666,6 +684,80 @@ static void run_forced_loss(struct state_builder *b)
                                .lost = {.tablet = tablet->id, .down = 1}});
 }
 
+/* Leaves a salted user, and a table whose key is declared last and whose other column is binary. */
+static void run_mysql_objects(struct state_builder *b)
+{
+    struct command user = {.type = COMMAND_USER_CHANGE,
+                           .user_change.change = {.action = USER_CREATE, .name = "salted"}};
+    snprintf(user.user_change.change.salted, PASSWORD_SALTED_BYTES,
+             "$pbkdf2-sha256$100000$%032x$%064x", 1, 2);
+    apply(b, &user);
+
+    const struct schema_column columns[] = {
+        {.name = "k", .type.kind = TYPE_BIGINT, .is_key = true, .place = 3, .bits = 40},
+        {.name = "b", .type = {.kind = TYPE_VARBINARY, .length = 9}, .nullable = true},
+        {.name = "changed",
+         .type.kind = TYPE_DATETIME,
+         .nullable = true,
+         .default_kind = DEFAULT_NOW,
+         .updates_now = true}};
+    struct command create = {.type = COMMAND_CREATE_TABLE,
+                             .create_table = {.db = "d",
+                                              .table = "declared",
+                                              .distribution_count = 1,
+                                              .bucket_count = 1,
+                                              .replication = 1,
+                                              .candidate_count = 1,
+                                              .candidates = {1}}};
+    schema_init(&create.create_table.schema);
+    create.create_table.schema.key_model = KEY_UNIQUE;
+    for (size_t i = 0; i < sizeof columns / sizeof columns[0]; i++)
+        assert_int_equal(schema_add_column(&create.create_table.schema, &columns[i], NULL), 0);
+    apply(b, &create);
+    command_close(&create);
+
+    struct column_change change = {.action = COLUMN_MODIFY,
+                                   .column = {.id = 1, .name = "changed", .type.kind = TYPE_INT},
+                                   .drops_default = true};
+    apply(b, &(struct command){.type = COMMAND_ALTER_COLUMNS,
+                               .alter_schema = {.db = "d",
+                                                .table = "declared",
+                                                .change = {.count = 1, .list = &change}}});
+    assert_int_equal(state_builder_find(b, "d", "declared")->schema.columns[2].default_kind,
+                     DEFAULT_NONE);
+}
+
+/* Leaves an export that has finished a round. */
+static void run_export(struct state_builder *b)
+{
+    const struct state_builder_table table = {
+        .db = "d", .table = "e", .buckets = 1, .replication = 1};
+    char location[] = "s3://b/e";
+
+    assert_int_equal(state_builder_table(b, &table), 0);
+    struct job_target target = {.table = b->last.table, .name = "e"};
+    apply(b, &(struct command){.type = COMMAND_LOAD_JOB_CREATE,
+                               .load_job.job = {.kind = EXPORT_JOB,
+                                                .db = catalog_database(&b->state.catalog, "d")->id,
+                                                .name = "e",
+                                                .owner = "root",
+                                                .target_count = 1,
+                                                .targets = &target,
+                                                .lake = {.location = location,
+                                                         .keep_seconds = 2,
+                                                         .file_rows = 3,
+                                                         .keep_dropped_partitions = true}}});
+    apply(b, &(struct command){.type = COMMAND_EXPORT_ADVANCE,
+                               .job_step = {.batch = {.job = b->state.seq, .generation = 1},
+                                            .exported = {.number = 1,
+                                                         .rows = 2,
+                                                         .bytes = 3,
+                                                         .files = 4,
+                                                         .rows_written = 5,
+                                                         .bytes_written = 7,
+                                                         .bytes_rewritten = 6}}});
+}
+
 /* Every command, command field and snapshot field of feature level 2. */
 static void test_golden_level_2(void **unused)
 {
@@ -694,6 +786,8 @@ static void test_golden_level_2(void **unused)
     run_revert(&b);
     assert_string_equal(state_builder_find(&b, "d", "n")->schema.ttl.zone, "America/New_York");
     run_replication(&b);
+    run_mysql_objects(&b);
+    run_export(&b);
     for (int i = 0; i < 2; i++) { /* time without a leader */
         b.now_us += 1000000;
         state_builder_elapse(&b, 1);

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -67,10 +68,43 @@ static void test_ranges_are_disjoint(void **state)
     state_builder_close(&b);
 }
 
+static void test_concurrent_loads_fit_a_declared_int(void **state)
+{
+    static struct state_builder b;
+    struct state_builder_table spec = {.db = "d", .table = "t", .buckets = 1, .replication = 1};
+    uint64_t end = 1;
+
+    (void)state;
+    state_builder_init(&b);
+    state_builder_participants(&b, 1, 1);
+    assert_int_equal(state_builder_db(&b, "d"), 0);
+    assert_int_equal(state_builder_table(&b, &spec), 0);
+    struct table *table = catalog_table(catalog_database(&b.state.catalog, "d"), "t");
+    struct schema_column *column = &table->schema.columns[0];
+    column->type.kind = TYPE_BIGINT;
+    column->default_kind = DEFAULT_AUTO_INCREMENT;
+    column->auto_start = 1;
+    column->mysql_type = strdup("int(11)");
+
+    for (int i = 0; i < 520; i++) {
+        char label[16];
+
+        snprintf(label, sizeof label, "l%d", i);
+        assert_int_equal(state_builder_begin(&b, 1, "d", "t", label, false), 0);
+        const struct auto_range *range = auto_increment_find(table, b.last.rowset);
+        assert_int_equal(range->next, end);
+        end = range->end;
+        assert_true(end <= (uint64_t)INT32_MAX + 1);
+        assert_true(i >= 479 || end - range->next >= (i == 0 ? 1 << 27 : 1 << 22));
+    }
+    state_builder_close(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_ranges_are_disjoint),
+        cmocka_unit_test(test_concurrent_loads_fit_a_declared_int),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

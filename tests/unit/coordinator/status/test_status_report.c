@@ -137,6 +137,8 @@ static void test_every_problem_is_reported(void **state)
     CASE(o->is_paused = true, FINE " routine_load_paused");
     CASE(o->is_retrying = true, FINE " routine_load_retrying");
     CASE(o->lag = 1000001, FINE " routine_load_lagging");
+    CASE(o->export_fails = true, FINE " export_failing");
+    CASE(o->export_late_s = 3601, FINE " export_lagging");
     CASE(o->has_failed = true, FINE " load_job_failed");
     for (size_t i = 0; i < KINDS; i++) {
         snprintf(expected, sizeof expected, FINE " %s", kinds[i].name);

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "coordinator/txn/backpressure.h"
+#include "coordinator/txn/reservations.h"
 #include "tests/lib/coordinator_scene.h"
 
 struct fixture {
@@ -573,6 +574,188 @@ static void test_backlog_holds_back_leased_loads(void **state)
     buf_close(&refused.head);
 }
 
+/* ---- reservations ---- */
+
+enum { RESERVED_MS = 5000 };
+
+static void ignore_header(void *data, int err, const char *error_text, struct slice head)
+{
+    struct response *response = data;
+
+    on_done(data, err, error_text, head);
+    buf_close(&response->head);
+}
+
+static void on_reserved(void *data, int err, const char *error_text, struct slice head)
+{
+    struct msg_reserve_reply reply;
+
+    (void)error_text;
+    if (err == 0 && msg_reserve_reply_decode(head, &reply) == 0)
+        *(bool *)data = reply.granted;
+}
+
+/* `partition` is 0 for the whole table. The label of the statement is "own". */
+static void reserve(struct fixture *f, uint64_t id, partition_id partition, bool *granted)
+{
+    const struct msg_reserve message = {.id = id,
+                                        .node = 1,
+                                        .label = "own",
+                                        .table = coordinator_scene_table(&f->scene, "t")->id,
+                                        .partition_count = partition != 0,
+                                        .partitions = &partition,
+                                        .duration_ms = RESERVED_MS};
+
+    txn_manager_reserve(f->txns, &message, on_reserved, granted);
+    elapse(f, 0);
+}
+
+static void release(struct fixture *f, uint64_t id)
+{
+    bool granted;
+
+    txn_manager_reserve(f->txns, &(struct msg_reserve){.id = id, .release = true}, on_reserved,
+                        &granted);
+    elapse(f, 0);
+}
+
+/* Begins a load and reports it. */
+static void commit_load(struct fixture *f, uint64_t request, const char *label, uint64_t timeout_ms,
+                        struct response *response)
+{
+    const struct state *s = coordinator_scene_state(&f->scene);
+    struct msg_txn_begin message;
+    struct msg_load_done done;
+    struct response begun = {0};
+
+    coordinator_scene_begin(&f->scene, 1, request, label, false, &message);
+    message.timeout_ms = timeout_ms;
+    txn_manager_begin(f->txns, &message, ignore_header, &begun);
+    fake_consensus_run(f->scene.fake);
+    coordinator_scene_done(&f->scene, 1, request, s->next_txn - 1, s->next_rowset - 1,
+                           LOAD_FINISH_COMMIT, 7, &done);
+    txn_manager_load_done(f->txns, &done, ignore_header, response);
+    msg_load_done_close(&done);
+    fake_consensus_run(f->scene.fake);
+}
+
+static void commit_precommitted(struct fixture *f, uint64_t request, const char *label,
+                                struct response *response)
+{
+    const txn_id txn = coordinator_scene_load(&f->scene, request, label, LOAD_FINISH_PRECOMMIT);
+    const struct msg_txn_2pc message = two_phase("commit", txn, request);
+
+    txn_manager_set_precommit_timeout(f->txns, 3600000);
+    txn_manager_2pc(f->txns, &message, ignore_header, response);
+    fake_consensus_run(f->scene.fake);
+}
+
+static version_t committed(const struct fixture *f)
+{
+    return coordinator_scene_table(&f->scene, "t")->committed;
+}
+
+static void test_reservation_holds_back_other_commits(void **state)
+{
+    struct fixture *f = *state;
+    const struct state *s = coordinator_scene_state(&f->scene);
+    const struct msg_load_lease message = {1, participants_find(&s->participants, 1)->epoch, "d",
+                                           "t", 1};
+    struct response leased = {0}, load = {0}, commit = {0}, own = {0};
+    struct msg_load_lease_reply lease;
+    bool granted = false;
+
+    coordinator_scene_commit_visibly(&f->scene);
+    txn_manager_load_lease(f->txns, &message, on_done, &leased);
+    reserve(f, 1, coordinator_scene_table(&f->scene, "t")->partitions.list[0].id, &granted);
+    assert_true(granted);
+    assert_int_equal(msg_load_lease_reply_decode(header_of(&leased), &lease), 0);
+    send_leased(f, &lease, 0, &leased);
+    commit_load(f, 2, "load", 0, &load);
+    commit_precommitted(f, 3, "two_phase", &commit);
+    assert_int_equal(committed(f), 0);
+    assert_int_equal(txn_manager_stats(f->txns).held, 3);
+
+    commit_load(f, 4, "own", 0, &own);
+    elapse(f, 0);
+    assert_int_equal(
+        txn_table_find_label(&s->txns, coordinator_scene_table(&f->scene, "t")->db, "own")
+            ->tables[0]
+            .version,
+        1);
+    assert_int_equal(committed(f), 4);
+    assert_int_equal(leased.err | load.err | commit.err | own.err, 0);
+    assert_int_equal(txn_manager_stats(f->txns).held, 0);
+    msg_load_lease_reply_close(&lease);
+    buf_close(&leased.head);
+}
+
+static void test_reservation_spares_commits(void **state)
+{
+    struct fixture *f = *state;
+    struct response response = {0};
+    bool granted;
+
+    coordinator_scene_commit_visibly(&f->scene);
+    reserve(f, 1, UINT32_MAX, &granted);
+    commit_load(f, 1, "other_partition", 0, &response);
+    assert_int_equal(committed(f), 1);
+    release(f, 1);
+    reserve(f, 2, 0, &granted);
+    commit_load(f, 2, "about_to_expire", RESERVATION_MARGIN_MS, &response);
+    assert_int_equal(committed(f), 2);
+
+    /* Its participant repeats the report. */
+    commit_load(f, 3, "held", 0, &response);
+    elapse(f, 1000);
+    assert_int_equal(response.err, TG_BUSY);
+    commit_load(f, 4, "fails_over", 0, &response);
+    txn_manager_leadership_lost(f->txns);
+    assert_int_equal(response.err, TG_NOT_LEADER);
+    commit_load(f, 5, "next_leader", 0, &response);
+    assert_int_equal(committed(f), 3);
+}
+
+static void test_reservations_leave_half_of_the_time(void **state)
+{
+    struct fixture *f = *state;
+    struct response response = {0};
+    bool first = false, second = false, third = false;
+
+    coordinator_scene_commit_visibly(&f->scene);
+    reserve(f, 1, 0, &first);
+    commit_precommitted(f, 1, "held", &response);
+    for (unsigned ms = 0; ms < 2 * RESERVED_MS; ms += RESERVE_WAIT_MS) {
+        assert_int_equal(committed(f), ms >= RESERVED_MS); /* the statement never returns */
+        assert_false(second);
+        reserve(f, 2, 0, &second);
+        reserve(f, 3, 0, &third);
+        elapse(f, RESERVE_WAIT_MS);
+    }
+    reserve(f, 2, 0, &second);
+    assert_true(first && second && !third);
+
+    /* One that held nothing back needs no pause. */
+    reserve(f, 3, 0, &third);
+    release(f, 2);
+    assert_true(third);
+}
+
+static void test_short_reservations_do_not_add_up(void **state)
+{
+    struct fixture *f = *state;
+    struct response response = {0};
+    bool first, second;
+
+    coordinator_scene_commit_visibly(&f->scene);
+    reserve(f, 1, 0, &first);
+    reserve(f, 2, 0, &second);
+    commit_precommitted(f, 1, "held", &response);
+    release(f, 1);
+    assert_int_equal(committed(f), 1);
+    txn_manager_leadership_lost(f->txns); /* responds to the second */
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -594,6 +777,10 @@ int main(void)
         TEST(test_backlog_delays_then_refuses),
         TEST(test_delayed_load_fails_over),
         TEST(test_backlog_holds_back_leased_loads),
+        TEST(test_reservation_holds_back_other_commits),
+        TEST(test_reservation_spares_commits),
+        TEST(test_reservations_leave_half_of_the_time),
+        TEST(test_short_reservations_do_not_add_up),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -41,7 +41,7 @@ static void check(const char *type, const char *value, const char *where, bool e
     buf_printf(&text, "CAST(%s AS %s)", value, type);
     expr_begin(p, 1);
     const struct vector *column = expr_eval(p, bind_text(p, buf_cstr(&text), NULL));
-    struct expr *input = expr_input(p, column->type);
+    struct expr *input = expr_input(p, column->type, NULL);
     struct expr *condition = bind_text(p, where, input);
     expr_feed(input, column);
     bool matches = expr_eval(p, condition)->fixed[0] != 0;

@@ -84,7 +84,7 @@ static void test_choices_and_numbers(void **state)
     refused(READ_SCAN, "limit=", TG_INVALID, "limit");
     refused(READ_SCAN, "order=descending", TG_INVALID, "order must be none or key");
     refused(READ_SCAN, "format=xml", TG_INVALID,
-            "format must be json, csv, csv_with_names or arrow");
+            "format must be json, csv, csv_with_names, arrow or parquet");
     refused(READ_SCAN, "include_deleted=maybe", TG_INVALID, "true or false");
     refused(READ_GET, "key=1&timezone=Nowhere", TG_INVALID, "timezone");
     refused(READ_SCAN, "columns=%zz", TG_INVALID, "malformed percent escape");

@@ -1,0 +1,177 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tidegate export: writes the statements on export jobs. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/cli/cli.h"
+#include "client/cli/cli_connect.h"
+#include "client/cli/table_print.h"
+#include "common/base/ascii.h"
+#include "common/base/check.h"
+
+struct export_call {
+    struct cli_connect connect;
+    const char *name;
+    struct string_list properties;
+    bool is_s3, as_json;
+    struct buf statement;
+};
+
+static void append_string(struct buf *out, const char *text, size_t len)
+{
+    buf_append_u8(out, '\'');
+    for (size_t i = 0; i < len; i++) {
+        if (text[i] == '\'' || text[i] == '\\')
+            buf_append_u8(out, '\\');
+        buf_append_u8(out, (uint8_t)text[i]);
+    }
+    buf_append_u8(out, '\'');
+}
+
+static void append_property(struct buf *out, unsigned *count, struct slice name, const char *value)
+{
+    buf_append_str(out, (*count)++ > 0 ? ", " : "");
+    append_string(out, (const char *)name.data, name.len);
+    buf_append_u8(out, '=');
+    append_string(out, value, strlen(value));
+}
+
+static bool is_given(const struct export_call *call, const char *name)
+{
+    for (size_t i = 0; i < call->properties.count; i++)
+        if (strncmp(call->properties.items[i], name, strlen(name)) == 0)
+            return true;
+    return false;
+}
+
+/* Keys come from the environment, because other users can see a command line. */
+static void append_properties(struct export_call *call)
+{
+    static const char *const variables[][2] = {{"AWS_ACCESS_KEY_ID", "s3.access_key"},
+                                               {"AWS_SECRET_ACCESS_KEY", "s3.secret_key"},
+                                               {"AWS_SESSION_TOKEN", "s3.session_token"},
+                                               {"AWS_REGION", "s3.region"},
+                                               {"AWS_ENDPOINT_URL", "s3.endpoint"}};
+    const bool reads_environment = call->is_s3 && !is_given(call, "s3.access_key");
+    struct buf *out = &call->statement;
+    unsigned count = 0;
+
+    buf_append_str(out, " PROPERTIES (");
+    for (size_t i = 0; i < call->properties.count; i++) {
+        const char *pair = call->properties.items[i], *equals = strchr(pair, '=');
+
+        append_property(out, &count, slice_of(pair, (size_t)(equals - pair)), equals + 1);
+    }
+    for (size_t i = 0; reads_environment && i < sizeof variables / sizeof variables[0]; i++) {
+        const char *value = getenv(variables[i][0]);
+
+        if (value != NULL && value[0] != '\0' && !is_given(call, variables[i][1]))
+            append_property(out, &count, slice_str(variables[i][1]), value);
+    }
+    buf_append_u8(out, ')');
+}
+
+static void print_jobs(const struct json_value *result)
+{
+    if (json_value_count(json_value_get(result, "data")) == 0)
+        puts("no exports");
+    else
+        table_print_vertical(result, stdout);
+}
+
+static int run(struct export_call *call, bool lists)
+{
+    struct tg_errmsg msg = {{0}};
+    struct json_doc *doc = NULL;
+    const struct json_value *data = NULL;
+    const char *statement = buf_cstr(&call->statement);
+    struct client *client;
+    int rc = cli_connect(&call->connect, &client);
+
+    TG_CHECK_MEMORY(statement != NULL);
+    if (rc != CLI_OK)
+        return rc;
+    if (client_sql(client, call->connect.db, statement, &doc, &data, &msg) != 0) {
+        rc = cli_failed(&msg);
+    } else if (call->as_json) {
+        struct buf text = BUF_INIT;
+
+        json_value_print(data, &text);
+        printf("%.*s\n", (int)text.len, text.len > 0 ? (const char *)text.data : "");
+        buf_close(&text);
+    } else if (lists) {
+        print_jobs(data);
+    } else {
+        puts("ok");
+    }
+    json_doc_close(doc);
+    client_close(client);
+    return rc;
+}
+
+/* Returns what is wrong with the arguments, or NULL. */
+static const char *write_statement(struct export_call *call, struct cli_args *args)
+{
+    const char *verb = args->count > 0 ? args->items[0] : "", *object = NULL;
+    const bool creates = strcmp(verb, "create") == 0, lists = strcmp(verb, "list") == 0;
+    struct buf *out = &call->statement;
+
+    if (!creates && !lists && strcmp(verb, "pause") != 0 && strcmp(verb, "resume") != 0 &&
+        strcmp(verb, "stop") != 0)
+        return "expected create, list, pause, resume or stop";
+    if (!creates && (call->name != NULL || call->properties.count > 0))
+        return "--name and --property are for create";
+    for (size_t i = 0; i < call->properties.count; i++)
+        if (strchr(call->properties.items[i], '=') == NULL)
+            return "--property needs NAME=VALUE";
+    if (lists && args->count == 1) {
+        buf_append_str(out, "SHOW EXPORT");
+        return NULL;
+    }
+    if (!cli_take_table(args, 1, &call->connect, &object) || args->count != (creates ? 2 : 1))
+        return creates ? "expected DB.TABLE and a location" : "expected DB.NAME";
+    buf_printf(out, lists ? "SHOW EXPORT FOR " : "%s EXPORT ", verb);
+    ascii_backquote(call->name != NULL ? call->name : object, out);
+    if (creates) {
+        buf_append_str(out, " ON ");
+        ascii_backquote(object, out);
+        buf_append_str(out, " TO ");
+        append_string(out, args->items[1], strlen(args->items[1]));
+        call->is_s3 = strncmp(args->items[1], "s3://", 5) == 0;
+        append_properties(call);
+    }
+    return NULL;
+}
+
+int cli_export(int argc, char **argv)
+{
+    struct export_call call = {.connect = CLI_CONNECT_INIT};
+    const struct cli_flag flags[] = {
+        CLI_CONNECT_TABLE(call.connect),
+        {"name", 0, CLI_TEXT, &call.name, 0, "NAME",
+         "create: name of the job (default: the table's)"},
+        {"property", 0, CLI_LIST, &call.properties, 0, "K=V",
+         "create: a property, such as interval=10; may be repeated"},
+        {"json", 0, CLI_BOOL, &call.as_json, 0, NULL, "print the result as JSON"}};
+    const struct cli_usage usage = {
+        "tidegate export create|list|pause|resume|stop [FLAGS] [DB.NAME] [LOCATION]",
+        "Manages the jobs that keep an Apache Iceberg table up to date.\n\n"
+        "  create DB.TABLE LOCATION  export to s3://bucket/prefix or an absolute path\n"
+        "  list [DB.NAME]            show the jobs, their lag and their errors\n"
+        "  pause, resume DB.NAME     halt a job, or let it continue\n"
+        "  stop DB.NAME              end a job; its files stay\n\n"
+        "For S3, create stores AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN,\n"
+        "AWS_REGION and AWS_ENDPOINT_URL in the job, unless s3.access_key is given.",
+        flags, sizeof flags / sizeof flags[0]};
+    struct cli_args args;
+    int rc = cli_flags_parse(&usage, argc, argv, &args);
+
+    if (rc != CLI_OK)
+        return rc;
+    const char *problem = write_statement(&call, &args);
+    rc = problem != NULL ? cli_usage_error(&usage, "%s", problem)
+                         : run(&call, strcmp(args.items[0], "list") == 0);
+    buf_close(&call.statement);
+    return rc;
+}

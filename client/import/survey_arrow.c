@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The server matches the columns by name, but would silently skip those that the table lacks. A new table
+ * takes its types from the schema. */
+#include "client/import/survey_arrow.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "client/import/input_file.h"
+#include "common/arrow/arrow_reader.h"
+#include "common/base/ascii.h"
+#include "common/base/check.h"
+#include "common/parquet/parquet_source.h"
+
+static struct column_type number_type(const struct arrow_type *from)
+{
+    const uint32_t width = from->is_unsigned ? 2 * from->width : from->width;
+
+    if (from->precision == 0)
+        return (struct column_type){.kind = (uint8_t)(TYPE_TINYINT + __builtin_ctz(width))};
+    if (from->precision > DECIMAL_PRECISION_MAX || from->scale < 0 || from->scale > from->precision)
+        return (struct column_type){.kind = TYPE_STRING};
+    return (struct column_type){
+        .kind = TYPE_DECIMAL, .precision = from->precision, .scale = (uint8_t)from->scale};
+}
+
+static struct column_type column_type_of(const struct arrow_type *from)
+{
+    switch (from->kind) {
+    case ARROW_BOOL:
+        return (struct column_type){.kind = TYPE_BOOLEAN};
+    case ARROW_NUMBER:
+        return number_type(from);
+    case ARROW_FLOAT:
+        return (struct column_type){.kind = from->width == 4 ? TYPE_FLOAT : TYPE_DOUBLE};
+    case ARROW_DATE:
+        return (struct column_type){.kind = TYPE_DATE};
+    case ARROW_TIMESTAMP:
+        return (struct column_type){.kind = TYPE_DATETIME,
+                                    .scale = (uint8_t)MIN(from->scale, DATETIME_SCALE_MAX)};
+    case ARROW_LIST:
+    case ARROW_FIXED_LIST:
+        return (struct column_type){.kind = TYPE_ARRAY};
+    case ARROW_MAP:
+        return (struct column_type){.kind = TYPE_MAP};
+    case ARROW_STRUCT:
+        return (struct column_type){.kind = TYPE_STRUCT};
+    default:
+        if (from->is_binary)
+            return (struct column_type){.kind = TYPE_VARBINARY, .length = STRING_BYTES_MAX};
+        return (struct column_type){.kind = TYPE_STRING};
+    }
+}
+
+static void print_type(const struct arrow_field *field, bool is_element, struct buf *out)
+{
+    struct column_type type = column_type_of(&field->value_type);
+    const struct arrow_field *first = field + (type.kind == TYPE_MAP ? 2 : 1);
+
+    if (is_element && type.kind == TYPE_VARBINARY) /* a nested value is JSON */
+        type = (struct column_type){.kind = TYPE_STRING};
+    if (!type_is_nested(type)) {
+        type_print_name(type, out);
+        return;
+    }
+    buf_append_str(out, type.kind == TYPE_ARRAY ? "ARRAY<"
+                        : type.kind == TYPE_MAP ? "MAP<"
+                                                : "STRUCT<");
+    for (const struct arrow_field *child = first; child < field + field->size;
+         child += child->size) {
+        char name[NAME_BYTES + 1]; /* the server refuses one that had to be cut */
+
+        buf_append_str(out, child > first ? "," : "");
+        if (type.kind == TYPE_STRUCT) {
+            snprintf(name, sizeof name, "%.*s", (int)child->name.len,
+                     child->name.len > 0 ? (const char *)child->name.data : "");
+            ascii_backquote(name, out);
+            buf_append_u8(out, ':');
+        }
+        print_type(child, true, out);
+    }
+    buf_append_u8(out, '>');
+}
+
+static int declare_type(struct survey *s, int column, const struct arrow_field *field)
+{
+    char **declared = &s->table->declared[column];
+    struct buf text = BUF_INIT;
+    int err = 0;
+
+    if (field->value_type.kind == ARROW_NULL) /* fits any type */
+        return 0;
+    print_type(field, false, &text);
+    TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
+    if (*declared == NULL)
+        *declared = tg_must_strdup(buf_cstr(&text));
+    else if (strcmp(*declared, buf_cstr(&text)) != 0)
+        err = tg_fail(
+            s->msg, TG_INVALID,
+            "column \"%s\" is %.100s, but %.100s in an earlier file; create the table first",
+            s->table->names[column], buf_cstr(&text), *declared);
+    s->table->types[column].declared = column_type_of(&field->value_type);
+    buf_close(&text);
+    return err;
+}
+
+static int add_field(struct survey *s, const struct arrow_field *field, bool *has_unknown)
+{
+    const int index = survey_add_field(s, field->name);
+    int err = index < 0 ? index : survey_link_fields(s);
+
+    if (err != 0)
+        return err;
+    const int column = s->fields.targets[index];
+
+    *has_unknown |= column < 0;
+    if (column >= 0 && !ascii_equal_nocase(field->name, s->table->names[column]))
+        return tg_fail(s->msg, TG_INVALID,
+                       "the name of column %d is repeated or not allowed in a table; rename it to "
+                       "\"%s\" in the file",
+                       index + 1, s->fields.names[index]);
+    return s->table->inferred ? declare_type(s, column, field) : 0;
+}
+
+static int read_schema(struct survey *s)
+{
+    struct arrow_reader reader = {0};
+    bool has_unknown = false;
+    size_t used;
+    int err;
+
+    do
+        err = arrow_reader_next(&reader, buf_slice(&s->text), &used, s->msg);
+    while (err == TG_INCOMPLETE && !s->ended && (err = survey_read(s)) == 0);
+    TG_CHECK_MEMORY(err != TG_NOMEM);
+    if (err == TG_INCOMPLETE)
+        tg_fail(s->msg, err, "the Arrow stream is truncated");
+    for (uint32_t i = 0; err == 0 && i < reader.field_count; i += reader.fields[i].size) {
+        const struct slice name = reader.fields[i].name;
+
+        if (!slice_equal_str(name, "__index_level_0__") || /* pandas adds this */
+            column_list_find(s->table, name) >= 0)
+            err = add_field(s, &reader.fields[i], &has_unknown);
+    }
+    if (!has_unknown) /* a list would hide further columns of a later stream in the file */
+        s->fields.linked = 0;
+    arrow_reader_close(&reader);
+    return err;
+}
+
+int survey_arrow(struct survey *s)
+{
+    buf_append_str(s->headers, "format: arrow\r\n");
+    buf_append_str(s->description, "Arrow stream");
+    if (s->options->format != NULL)
+        return tg_fail(s->msg, TG_INVALID, "it is an Arrow stream; omit --format");
+    return s->options->own_columns ? 0 : read_schema(s);
+}
+
+/* The whole input: the window that was read, and then the rest. */
+struct replay {
+    struct load_source source;
+    struct buf window;
+    struct load_source *rest;
+};
+
+static int read_again(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
+                      size_t *n, struct tg_errmsg *msg)
+{
+    struct replay *replay = source->ctx;
+
+    if (replay->window.len == 0)
+        return replay->rest->read(replay->rest, out, cap, deadline_ms, n, msg);
+    *n = MIN(cap, replay->window.len);
+    memcpy(out, replay->window.data, *n);
+    buf_consume(&replay->window, *n);
+    return 0;
+}
+
+int survey_parquet(struct survey *s)
+{
+    struct spool_space space = {.dir = input_file_spool_dir(), .file_bytes_max = UINT64_MAX};
+    struct replay replay = {{.read = read_again, .ctx = &replay}, s->text, s->source};
+    struct parquet_source *parquet;
+
+    buf_append_str(s->headers, "format: parquet\r\n");
+    buf_append_str(s->description, "Parquet");
+    if (s->options->format != NULL && strcmp(s->options->format, "parquet") != 0)
+        return tg_fail(s->msg, TG_INVALID, "it is a Parquet file; omit --format");
+    if (s->options->own_columns)
+        return 0;
+    int err = parquet_source_open(&replay.source, &space, NULL, NULL, &parquet, s->msg);
+    if (err != 0)
+        return err;
+    s->source = parquet_source_stream(parquet);
+    s->ended = false;
+    buf_init(&s->text);
+    if ((err = survey_read(s)) == 0)
+        err = read_schema(s);
+    s->source = replay.rest;
+    parquet_source_close(parquet);
+    buf_close(&replay.window);
+    return err;
+}

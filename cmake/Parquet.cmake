@@ -1,0 +1,59 @@
+# SPDX-License-Identifier: Apache-2.0
+# tidegate-parquet, which is optional. It is compiled by a command of its own, not as a CMake target, so
+# that it gets neither sanitizers, which its sandbox would break, nor any other flags of this build. All
+# build directories therefore share one result in ccache.
+option(PARQUET "build tidegate-parquet if a C++ compiler and libparquet are found" ON)
+set(wheel "${TIDEGATE_DEPS}/parquet")
+if(NOT CMAKE_CXX_COMPILER AND NOT CMAKE_CROSSCOMPILING)
+  find_program(CMAKE_CXX_COMPILER NAMES $ENV{CXX} c++ g++ clang++)
+endif()
+execute_process(COMMAND "${CMAKE_CXX_COMPILER}" -std=c++20 -x c++ -E -include span /dev/null
+                RESULT_VARIABLE lacks_cxx OUTPUT_QUIET ERROR_QUIET)
+if(EXISTS "${TIDEGATE_DEPS}/pyarrow.stamp")
+  file(GLOB parquet_private "${wheel}/lib/*.so.*")
+  set(parquet_CFLAGS -isystem "${wheel}/include")
+  set(parquet_LDFLAGS ${parquet_private} "-Wl,-rpath,$ORIGIN/../lib/tidegate")
+else()
+  file(STRINGS "${CMAKE_SOURCE_DIR}/scripts/pins.txt" least REGEX "^pyarrow +system ")
+  string(REGEX MATCH "[0-9.]+" least "${least}")
+  pkg_check_modules(parquet QUIET "parquet>=${least}")
+  list(TRANSFORM parquet_CFLAGS REPLACE "^-I" "-isystem")
+  list(TRANSFORM parquet_LIBRARY_DIRS PREPEND "-Wl,-rpath," OUTPUT_VARIABLE parquet_paths)
+  list(APPEND parquet_LDFLAGS ${parquet_paths})
+endif()
+
+set(converter "${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/tidegate-parquet")
+if(NOT PARQUET OR lacks_cxx OR NOT (parquet_private OR parquet_FOUND)
+   OR NOT CMAKE_SYSTEM_PROCESSOR MATCHES "^(x86_64|aarch64)$")
+  message(STATUS "Building without Parquet; see \"Parquet\" in docs/operate/building.md")
+  file(REMOVE "${converter}")
+  return()
+endif()
+
+# The build directory is laid out like an installation, so one search path serves both.
+file(REMOVE_RECURSE "${CMAKE_BINARY_DIR}/lib/tidegate")
+file(MAKE_DIRECTORY "${CMAKE_BINARY_DIR}/lib/tidegate" "${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
+foreach(library IN LISTS parquet_private)
+  get_filename_component(name "${library}" NAME)
+  file(CREATE_LINK "${library}" "${CMAKE_BINARY_DIR}/lib/tidegate/${name}" SYMBOLIC)
+endforeach()
+
+separate_arguments(converter_flags UNIX_COMMAND "-std=c++20 -O1 -fPIE -Wall -Wextra ${hardening}")
+list(FILTER converter_flags EXCLUDE REGEX FORTIFY)
+set(object "${CMAKE_BINARY_DIR}/tidegate-parquet.o")
+add_custom_command(
+  OUTPUT "${converter}" BYPRODUCTS "${object}"
+  COMMAND ${CMAKE_C_COMPILER_LAUNCHER} "${CMAKE_CXX_COMPILER}" ${converter_flags} -U_FORTIFY_SOURCE
+          -D_FORTIFY_SOURCE=2 -I. ${parquet_CFLAGS} -c common/parquet/main.cc -o "${object}"
+  COMMAND "${CMAKE_CXX_COMPILER}" -pie -s -Wl,-z,relro,-z,now,-z,noexecstack "${object}"
+          ${parquet_LDFLAGS} -o "${converter}"
+  DEPENDS common/parquet/main.cc common/parquet/protocol.h ${parquet_private}
+  WORKING_DIRECTORY "${CMAKE_SOURCE_DIR}" COMMENT "Building tidegate-parquet" VERBATIM)
+add_custom_target(converter ALL DEPENDS "${converter}")
+add_dependencies(programs converter)
+
+install(PROGRAMS "${converter}" TYPE BIN)
+if(parquet_private)
+  install(FILES ${parquet_private} DESTINATION lib/tidegate)
+  install(DIRECTORY "${wheel}/licenses/" DESTINATION share/doc/tidegate/licenses/arrow)
+endif()

@@ -1,0 +1,303 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads schema_column.mysql_type. A backup is restored by loads, so a table must never hold a value that a
+ * load would refuse: defaults and schema changes are checked too. */
+#include "common/catalog/declared_type.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { YEAR_MIN = 1901, YEAR_MAX = 2155, TIME_HOURS_MAX = 838, UUID_DIGITS = 32 };
+
+static bool is_named(const char *text, const char *name)
+{
+    const size_t len = strcspn(text, "( ");
+
+    return len == strlen(name) && memcmp(text, name, len) == 0;
+}
+
+static void set_range(struct declared_type *type, unsigned bits, bool is_unsigned)
+{
+    type->kind = DECLARED_RANGE;
+    type->max = UINT64_MAX >> (64 - bits) >> (is_unsigned ? 0 : 1);
+    type->min = is_unsigned ? 0 : -(int64_t)type->max - 1;
+}
+
+static bool is_integer(struct column_type type)
+{
+    return type.kind >= TYPE_TINYINT && type.kind <= TYPE_BIGINT;
+}
+
+struct declared_type declared_type_of(const struct schema_column *column)
+{
+    static const struct {
+        const char *name;
+        enum declared_kind kind;
+        unsigned bits;
+    } TYPES[] = {{"tinyint", DECLARED_RANGE, 8},    {"smallint", DECLARED_RANGE, 16},
+                 {"mediumint", DECLARED_RANGE, 24}, {"int", DECLARED_RANGE, 32},
+                 {"bigint", DECLARED_RANGE, 64},    {"year", DECLARED_YEAR, 0},
+                 {"decimal", DECLARED_UNSIGNED, 0}, {"float", DECLARED_UNSIGNED, 0},
+                 {"double", DECLARED_UNSIGNED, 0},  {"char", DECLARED_LENGTH, 0},
+                 {"varchar", DECLARED_LENGTH, 0},   {"enum", DECLARED_ENUM, 0},
+                 {"set", DECLARED_SET, 0},          {"time", DECLARED_TIME, 0},
+                 {"uuid", DECLARED_UUID, 0}};
+    const char *text = column->mysql_type != NULL ? column->mysql_type : "";
+    const bool is_unsigned = strstr(text, " unsigned") != NULL;
+    struct declared_type type = {.column = column};
+    unsigned bits = 0;
+
+    if (column->rule == RULE_SUM) /* no load sees the total */
+        return type;
+    for (size_t i = 0; i < sizeof TYPES / sizeof TYPES[0]; i++) {
+        if (is_named(text, TYPES[i].name)) {
+            type.kind = TYPES[i].kind;
+            bits = TYPES[i].bits;
+        }
+    }
+    if (column->bits != 0 && column->bits <= 64)
+        set_range(&type, column->bits, true);
+    else if (bits != 0 && (is_unsigned || bits < 8 * type_width(column->type)))
+        set_range(&type, bits, is_unsigned);
+    else if (bits != 0 || (type.kind == DECLARED_UNSIGNED && !is_unsigned))
+        type.kind = DECLARED_ANY;
+    else if (type.kind == DECLARED_YEAR)
+        type.max = YEAR_MAX;
+    else if (type.kind == DECLARED_LENGTH && strchr(text, '(') != NULL)
+        type.max = strtoul(strchr(text, '(') + 1, NULL, 10);
+    return type;
+}
+
+bool declared_type_has_members(const struct schema_column *column)
+{
+    const char *text = column->mysql_type;
+
+    return text != NULL && (is_named(text, "enum") || is_named(text, "set"));
+}
+
+/* ---- Values ---- */
+
+static __int128 integer_of(struct slice bytes)
+{
+    union type_value value = {.i128 = 0};
+
+    memcpy(&value, bytes.data, bytes.len < sizeof value ? bytes.len : sizeof value);
+    return bytes.len == 1   ? value.i8
+           : bytes.len == 2 ? value.i16
+           : bytes.len == 4 ? value.i32
+           : bytes.len == 8 ? value.i64
+                            : value.i128;
+}
+
+static bool is_negative(struct column_type type, struct slice bytes)
+{
+    union type_value value = {.i128 = 0};
+
+    if (type.kind != TYPE_FLOAT && type.kind != TYPE_DOUBLE)
+        return integer_of(bytes) < 0;
+    memcpy(&value, bytes.data, bytes.len);
+    return type.kind == TYPE_FLOAT ? value.f32 < 0 : value.f64 < 0;
+}
+
+/* As in MySQL, trailing spaces do not count. */
+static size_t count_characters(struct slice text)
+{
+    size_t count = 0;
+
+    while (text.len > 0 && text.data[text.len - 1] == ' ')
+        text.len--;
+    for (size_t i = 0; i < text.len; i++)
+        count += (text.data[i] & 0xC0) != 0x80;
+    return count;
+}
+
+/* Reads a byte of a quoted member. At its end, returns -1 and moves past the quote. */
+static int next_byte(const char **at)
+{
+    const char *p = *at;
+
+    if (p[0] == '\0')
+        return -1;
+    if ((p[0] == '\\' && p[1] != '\0') || (p[0] == '\'' && p[1] == '\'')) {
+        *at += 2;
+        return p[1] == 'n' ? '\n' : p[1] == 'r' ? '\r' : (uint8_t)p[1];
+    }
+    (*at)++;
+    return p[0] == '\'' ? -1 : (uint8_t)p[0];
+}
+
+/* Moves past the opening quote of the next member, if there is one. */
+static bool next_member(const char **at)
+{
+    const char *quote = strchr(*at, '\'');
+
+    if (quote != NULL)
+        *at = quote + 1;
+    return quote != NULL;
+}
+
+static bool is_member(const char *members, struct slice value)
+{
+    for (const char *at = members; next_member(&at);) {
+        bool is_equal = true;
+        size_t len = 0;
+
+        for (int byte; (byte = next_byte(&at)) >= 0; len++)
+            is_equal = is_equal && len < value.len && value.data[len] == byte;
+        if (is_equal && len == value.len)
+            return true;
+    }
+    return false;
+}
+
+/* Each element costs a pass over the members, and a default is checked on a coordinator's loop. */
+static bool are_members(const char *members, struct slice list)
+{
+    for (size_t begin = 0, end = 0, count = 0; end <= list.len; end++) {
+        if (end < list.len && list.data[end] != ',')
+            continue;
+        if (++count > DECLARED_SET_MAX ||
+            !is_member(members, slice_of(list.data + begin, end - begin)))
+            return false;
+        begin = end + 1;
+    }
+    return true;
+}
+
+/* Consumes the prefix, unless it is 0, and a number of at most so many digits. */
+static bool take_number(struct slice *text, uint8_t prefix, size_t digits, unsigned max)
+{
+    const size_t first = prefix != 0;
+    unsigned number = 0;
+    size_t at = first;
+
+    if (text->len == 0 || (prefix != 0 && text->data[0] != prefix))
+        return false;
+    for (; at < text->len && at < first + digits && isdigit(text->data[at]); at++)
+        number = number * 10 + (unsigned)(text->data[at] - '0');
+    *text = slice_of(text->data + at, text->len - at);
+    return at > first && number <= max;
+}
+
+static bool is_time(struct slice text)
+{
+    return take_number(&text, text.len > 0 && text.data[0] == '-' ? '-' : 0, 3, TIME_HOURS_MAX) &&
+           take_number(&text, ':', 2, 59) && (text.len == 0 || take_number(&text, ':', 2, 59)) &&
+           (text.len == 0 || take_number(&text, '.', 9, UINT32_MAX)) && text.len == 0;
+}
+
+static bool is_uuid(struct slice text)
+{
+    size_t digits = 0;
+
+    for (size_t i = 0; i < text.len; i++) {
+        if (!isxdigit(text.data[i]) && text.data[i] != '-')
+            return false;
+        digits += text.data[i] != '-';
+    }
+    return digits == UUID_DIGITS;
+}
+
+bool declared_type_holds(const struct declared_type *type, struct slice value)
+{
+    switch (type->kind) {
+    case DECLARED_ANY:
+        break;
+    case DECLARED_RANGE:
+        return integer_of(value) >= type->min && integer_of(value) <= type->max;
+    case DECLARED_YEAR:
+        return integer_of(value) == 0 ||
+               (integer_of(value) >= YEAR_MIN && integer_of(value) <= YEAR_MAX);
+    case DECLARED_UNSIGNED:
+        return !is_negative(type->column->type, value);
+    case DECLARED_LENGTH:
+        return value.len <= type->max || count_characters(value) <= type->max;
+    case DECLARED_ENUM: /* MySQL's can hold '', so dumps have it */
+        return value.len == 0 || is_member(type->column->mysql_type, value);
+    case DECLARED_SET:
+        return value.len == 0 || are_members(type->column->mysql_type, value);
+    case DECLARED_TIME:
+        return is_time(value);
+    case DECLARED_UUID:
+        return is_uuid(value);
+    }
+    return true;
+}
+
+/* ---- Types ---- */
+
+/* Members may be added anywhere. One pass keeps the work linear, so their order must stay. */
+static bool has_members(const char *all, const char *some)
+{
+    for (bool more = next_member(&some); more;) {
+        const char *at = some;
+        bool is_equal = true;
+        int byte;
+
+        if (!next_member(&all))
+            return false;
+        do {
+            byte = next_byte(&all);
+            is_equal = is_equal && next_byte(&at) == byte;
+        } while (byte >= 0);
+        if (is_equal) {
+            some = at;
+            more = next_member(&some);
+        }
+    }
+    return true;
+}
+
+bool declared_type_includes(const struct schema_column *to, const struct schema_column *from)
+{
+    const struct declared_type wide = declared_type_of(to);
+    struct declared_type narrow = declared_type_of(from);
+
+    if (narrow.kind == DECLARED_ANY && is_integer(from->type))
+        set_range(&narrow, 8 * type_width(from->type), false);
+    const bool has_range = narrow.kind == DECLARED_RANGE || narrow.kind == DECLARED_YEAR;
+
+    if (wide.kind == DECLARED_ANY || wide.kind == DECLARED_LENGTH)
+        return true;
+    if (wide.kind == DECLARED_RANGE)
+        return has_range && wide.min <= narrow.min && wide.max >= narrow.max;
+    if (wide.kind == DECLARED_UNSIGNED && has_range)
+        return narrow.min == 0;
+    return wide.kind == narrow.kind && has_members(to->mysql_type, from->mysql_type);
+}
+
+int declared_type_check_default(const struct schema_column *column, struct tg_errmsg *msg)
+{
+    const struct declared_type type = declared_type_of(column);
+    const char *text = column->default_text;
+    const unsigned width = type_width(column->type);
+    union type_value value;
+
+    /* Text that is no value at all is for the caller to report. */
+    if (type.kind == DECLARED_ANY || text == NULL ||
+        (width > 0 && type_parse(column->type, text, strlen(text), NULL, &value) != TYPE_PARSED) ||
+        declared_type_holds(&type, width > 0 ? slice_of(&value, width) : slice_str(text)))
+        return 0;
+    return tg_fail(msg, TG_INVALID, "column '%s': its type cannot hold the default '%.64s'",
+                   column->name, text);
+}
+
+void declared_type_explain(const struct declared_type *type, struct buf *out)
+{
+    static const char *const VALUES[DECLARED_UUID + 1] = {
+        [DECLARED_YEAR] = "0 and 1901 to 2155",
+        [DECLARED_UNSIGNED] = "numbers that are not negative",
+        [DECLARED_ENUM] = "the members of its ENUM, spelled as declared",
+        [DECLARED_SET] = "up to 64 members of its SET, spelled as declared",
+        [DECLARED_TIME] = "times such as 12:30:00",
+        [DECLARED_UUID] = "UUIDs"};
+
+    buf_printf(out, "column '%s' takes only ", type->column->name);
+    if (type->kind == DECLARED_RANGE)
+        buf_printf(out, "%" PRId64 " to %" PRIu64, type->min, type->max);
+    else if (type->kind == DECLARED_LENGTH)
+        buf_printf(out, "%" PRIu64 " characters", type->max);
+    else if (type->kind != DECLARED_ANY)
+        buf_append_str(out, VALUES[type->kind]);
+}

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The values of a column that was declared with a MySQL type and is stored in a wider one. The catalog shows
+ * the declared type, so clients would misread any other value. Pure. */
+#ifndef TG_COMMON_CATALOG_DECLARED_TYPE_H
+#define TG_COMMON_CATALOG_DECLARED_TYPE_H
+
+#include "common/catalog/schema.h"
+
+enum { DECLARED_SET_MAX = 64 /* members, as in MySQL */ };
+
+enum declared_kind {
+    DECLARED_ANY, /* all values of the stored type */
+    DECLARED_RANGE,
+    DECLARED_YEAR,
+    DECLARED_UNSIGNED, /* of a type with a fraction */
+    DECLARED_LENGTH,   /* clients read longer text whole, so only SQL writes check it */
+    DECLARED_ENUM,
+    DECLARED_SET,
+    DECLARED_TIME,
+    DECLARED_UUID
+};
+
+/* Borrows from its column. */
+struct declared_type {
+    enum declared_kind kind;
+    const struct schema_column *column;
+    int64_t min;  /* of an integer */
+    uint64_t max; /* likewise; for DECLARED_LENGTH, in characters */
+};
+
+struct declared_type declared_type_of(const struct schema_column *column);
+/* Whether it is an ENUM or a SET. */
+bool declared_type_has_members(const struct schema_column *column);
+/* `value` is text, or a fixed-width value of the stored type. */
+bool declared_type_holds(const struct declared_type *type, struct slice value);
+/* Whether `to` holds all values of `from`, given that its stored type does. Ignores DECLARED_LENGTH. */
+bool declared_type_includes(const struct schema_column *to, const struct schema_column *from);
+/* Returns 0, or TG_INVALID if the type lacks the default. */
+int declared_type_check_default(const struct schema_column *column, struct tg_errmsg *msg);
+/* Appends "column 'c' takes only ...". */
+void declared_type_explain(const struct declared_type *type, struct buf *out);
+
+#endif

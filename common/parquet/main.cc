@@ -1,0 +1,343 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tidegate-parquet: translates between Parquet and Arrow streams with Arrow's libparquet. See converter.h.
+ *
+ * Its input may be hostile, so the process is assumed to be taken over. Before it reads a byte, it gives up
+ * everything but reading its standard input, writing its outputs and allocating limited memory. Its output is
+ * checked like a client's, and counts only if it exits with status 0. */
+#include <arrow/buffer.h>
+#include <arrow/io/file.h>
+#include <arrow/io/memory.h>
+#include <arrow/io/stdio.h>
+#include <arrow/ipc/reader.h>
+#include <arrow/ipc/writer.h>
+#include <arrow/record_batch.h>
+#include <arrow/util/byte_size.h>
+#include <parquet/arrow/reader.h>
+#include <parquet/arrow/writer.h>
+
+#include <algorithm>
+#include <csignal>
+#include <linux/audit.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <poll.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "common/parquet/protocol.h"
+
+using arrow::Status;
+
+constexpr int64_t BATCH_ROWS = 1024, BATCH_BYTES = 2 << 20;
+constexpr int64_t GROUP_ROWS = 1 << 20, GROUP_BYTES = 64 << 20; /* a row group is held in memory */
+
+/* ---- Memory ---- */
+
+static bool has_parent, lacked_memory;
+
+/* Repeats a failed allocation for as long as the parent raises the limit. */
+template <typename Allocate> static void *with_more(size_t bytes, Allocate allocate)
+{
+    for (char more = CONVERTER_MORE;;) {
+        void *block = allocate();
+
+        if (block != nullptr || !has_parent || bytes == 0 || bytes >= CONVERTER_MEMORY_MAX ||
+            write(STDERR_FILENO, &more, 1) != 1 || read(STDERR_FILENO, &more, 1) != 1) {
+            lacked_memory |= block == nullptr && bytes > 0;
+            return block;
+        }
+    }
+}
+
+/* These replace glibc's for the whole process, because the codecs bypass Arrow's memory pool. */
+extern "C" {
+void *__libc_malloc(size_t), *__libc_calloc(size_t, size_t), *__libc_realloc(void *, size_t),
+    *__libc_memalign(size_t, size_t);
+
+void *malloc(size_t bytes) noexcept
+{
+    return with_more(bytes, [=] { return __libc_malloc(bytes); });
+}
+
+void *calloc(size_t count, size_t size) noexcept
+{
+    return with_more(count * size, [=] { return __libc_calloc(count, size); });
+}
+
+void *realloc(void *old, size_t bytes) noexcept
+{
+    return with_more(bytes, [=] { return __libc_realloc(old, bytes); });
+}
+
+int posix_memalign(void **block, size_t alignment, size_t bytes) noexcept
+{
+    *block = with_more(bytes, [=] { return __libc_memalign(alignment, bytes); });
+    return *block != nullptr ? 0 : ENOMEM;
+}
+}
+
+/* ---- The sandbox ---- */
+
+#if defined(__x86_64__)
+constexpr unsigned ARCHITECTURE = AUDIT_ARCH_X86_64;
+#elif defined(__aarch64__)
+constexpr unsigned ARCHITECTURE = AUDIT_ARCH_AARCH64;
+#endif
+
+static bool filter_calls()
+{
+    constexpr sock_filter allow = BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW);
+    constexpr sock_filter load_call =
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr));
+    std::vector<sock_filter> filter = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, arch)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ, ARCHITECTURE, 1, 0),
+        BPF_STMT(BPF_RET, SECCOMP_RET_KILL_PROCESS)};
+    /* Compares the low half of an argument, which is all that the kernel uses of these. */
+    const auto allow_if = [&](unsigned call, unsigned argument, unsigned value) {
+        const unsigned offset = unsigned{offsetof(seccomp_data, args)} + 8 * argument;
+
+        filter.insert(filter.end(), {load_call, BPF_JUMP(BPF_JMP | BPF_JEQ, call, 0, 3),
+                                     BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offset),
+                                     BPF_JUMP(BPF_JMP | BPF_JEQ, value, 0, 1), allow});
+    };
+
+    for (unsigned call : {SYS_read, SYS_pread64, SYS_lseek, SYS_close, SYS_brk, SYS_munmap,
+                          SYS_mremap, SYS_futex, SYS_fadvise64, SYS_exit_group})
+        filter.insert(filter.end(), {load_call, BPF_JUMP(BPF_JMP | BPF_JEQ, call, 0, 1), allow});
+    allow_if(SYS_write, 0, STDOUT_FILENO); /* not the input, which could fill the disk */
+    allow_if(SYS_write, 0, STDERR_FILENO);
+    allow_if(SYS_mmap, 3, MAP_PRIVATE | MAP_ANONYMOUS); /* RLIMIT_DATA ignores shared memory */
+    filter.push_back(BPF_STMT(BPF_RET, SECCOMP_RET_ERRNO | EPERM));
+    const sock_fprog program = {static_cast<unsigned short>(filter.size()), filter.data()};
+
+    return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
+           prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0;
+}
+
+static bool lower_limit(int resource, rlim_t soft, rlim_t hard)
+{
+    rlimit limit;
+
+    if (getrlimit(resource, &limit) != 0)
+        return false;
+    limit = {std::min(soft, limit.rlim_max), std::min(hard, limit.rlim_max)};
+    return setrlimit(resource, &limit) == 0;
+}
+
+/* LMDB's data files stay open across exec. close_range needs Linux 5.9. */
+static void close_inherited()
+{
+#ifdef SYS_close_range
+    if (syscall(SYS_close_range, 3, ~0U, 0) == 0)
+        return;
+#endif
+    for (int fd = 3, end = getdtablesize(); fd < end; fd++)
+        close(fd);
+}
+
+static bool confine(rlim_t memory)
+{
+    constexpr rlim_t address_space = rlim_t{2} * CONVERTER_MEMORY_MAX, stack = 8 << 20;
+
+    close_inherited();
+    if (has_parent) {
+        pollfd parent = {STDERR_FILENO, 0, 0}; /* it may have ended already */
+
+        /* A signal to the whole service starts a drain, in which loads finish. */
+        for (int number : {SIGHUP, SIGINT, SIGTERM})
+            signal(number, SIG_IGN);
+        if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || poll(&parent, 1, 0) != 0)
+            return false;
+    }
+    return lower_limit(RLIMIT_CORE, 0, 0) && lower_limit(RLIMIT_STACK, stack, stack) &&
+           lower_limit(RLIMIT_AS, address_space, address_space) &&
+           lower_limit(RLIMIT_DATA, memory, CONVERTER_MEMORY_MAX) && filter_calls();
+}
+
+/* ---- Parquet ---- */
+
+/* libparquet would return the encoding of a VARIANT as an ordinary struct. */
+static bool has_variant(const parquet::schema::Node *node)
+{
+    for (; node != nullptr; node = node->parent())
+        if (node->logical_type() && node->logical_type()->ToString().starts_with("Variant"))
+            return true;
+    return false;
+}
+
+/* Passes the schema of a file to sink.open, and then its rows to sink.add. */
+template <typename Sink>
+static Status read_file(std::shared_ptr<arrow::io::RandomAccessFile> input, Sink &sink)
+{
+    parquet::ReaderProperties pages;
+    parquet::ArrowReaderProperties rows;
+    parquet::arrow::FileReaderBuilder builder;
+    int64_t missing = 0, row_bytes = 1;
+
+    pages.enable_buffered_stream(); /* or whole column chunks are read at once */
+    pages.set_page_checksum_verification(true);
+    ARROW_RETURN_NOT_OK(builder.Open(input, pages));
+    const auto footer = builder.raw_reader()->metadata();
+    for (int i = 0; i < footer->num_columns(); i++)
+        if (has_variant(footer->schema()->Column(i)->schema_node().get()))
+            return Status::Invalid("column '", footer->schema()->GetColumnRoot(i)->name(),
+                                   "' holds VARIANT, which is not supported; write it as JSON");
+    for (int i = 0; i < footer->num_row_groups(); i++) {
+        const auto group = footer->RowGroup(i);
+
+        if (group->num_rows() < 0 || __builtin_add_overflow(missing, group->num_rows(), &missing))
+            return Status::Invalid("a row group has an invalid number of rows");
+        row_bytes =
+            std::max(row_bytes, group->total_byte_size() / std::max<int64_t>(group->num_rows(), 1));
+    }
+    rows.set_batch_size(std::clamp<int64_t>(BATCH_BYTES / row_bytes, 1, BATCH_ROWS));
+    rows.set_pre_buffer(false);
+    rows.set_coerce_int96_timestamp_unit(arrow::TimeUnit::MICRO); /* nanoseconds end in 2262 */
+    ARROW_ASSIGN_OR_RAISE(auto reader, builder.properties(rows)->Build());
+    ARROW_ASSIGN_OR_RAISE(auto batches, reader->GetRecordBatchReader());
+    ARROW_RETURN_NOT_OK(sink.open(batches->schema()));
+    for (auto next : *batches) {
+        ARROW_ASSIGN_OR_RAISE(auto batch, next);
+        ARROW_RETURN_NOT_OK(batch->Validate());
+        ARROW_RETURN_NOT_OK(sink.add(*batch));
+        missing -= batch->num_rows();
+    }
+    return missing == 0 ? Status::OK()
+                        : Status::Invalid("its pages and its footer differ in the number of rows");
+}
+
+struct arrow_sink {
+    std::shared_ptr<arrow::ipc::RecordBatchWriter> writer;
+
+    Status open(std::shared_ptr<arrow::Schema> schema)
+    {
+        auto options = arrow::ipc::IpcWriteOptions::Defaults();
+
+        options.use_threads = false;
+        return arrow::ipc::MakeStreamWriter(std::make_shared<arrow::io::StdoutStream>(),
+                                            schema->RemoveMetadata(), options)
+            .Value(&writer);
+    }
+
+    Status add(const arrow::RecordBatch &batch)
+    {
+        return writer->WriteRecordBatch(batch);
+    }
+};
+
+struct parquet_sink {
+    /* Never destroyed, because that would write a footer after a failure. */
+    parquet::arrow::FileWriter *writer = nullptr;
+    int64_t group_bytes = 0;
+
+    Status open(std::shared_ptr<arrow::Schema> schema)
+    {
+        if (writer != nullptr)
+            return writer->schema()->Equals(*schema, true)
+                       ? Status::OK()
+                       : Status::Invalid("the files differ in their schemas");
+        const auto properties = parquet::WriterProperties::Builder()
+                                    .compression(arrow::Compression::ZSTD)
+                                    ->enable_page_checksum()
+                                    ->enable_store_decimal_as_integer() /* as Iceberg requires */
+                                    ->max_row_group_length(GROUP_ROWS)
+                                    ->build();
+        ARROW_ASSIGN_OR_RAISE(auto opened,
+                              parquet::arrow::FileWriter::Open(
+                                  *schema, arrow::default_memory_pool(),
+                                  std::make_shared<arrow::io::StdoutStream>(), properties));
+        writer = opened.release();
+        return Status::OK();
+    }
+
+    Status add(const arrow::RecordBatch &batch)
+    {
+        if (group_bytes >= GROUP_BYTES && batch.num_rows() > 0) {
+            group_bytes = 0;
+            ARROW_RETURN_NOT_OK(writer->NewBufferedRowGroup());
+        }
+        group_bytes += arrow::util::TotalBufferSize(batch);
+        return writer->WriteRecordBatch(batch);
+    }
+};
+
+static Status run_read(arrow::Result<std::shared_ptr<arrow::io::ReadableFile>> file)
+{
+    arrow_sink sink;
+
+    ARROW_ASSIGN_OR_RAISE(auto input, file);
+    ARROW_RETURN_NOT_OK(read_file(input, sink));
+    return sink.writer->Close();
+}
+
+static Status run_write()
+{
+    auto options = arrow::ipc::IpcReadOptions::Defaults();
+    parquet_sink sink;
+
+    options.use_threads = false;
+    ARROW_ASSIGN_OR_RAISE(auto batches, arrow::ipc::RecordBatchStreamReader::Open(
+                                            std::make_shared<arrow::io::StdinStream>(), options));
+    ARROW_RETURN_NOT_OK(sink.open(batches->schema()));
+    for (auto next : *batches) {
+        ARROW_ASSIGN_OR_RAISE(auto batch, next);
+        ARROW_RETURN_NOT_OK(sink.add(*batch));
+    }
+    if (getchar() != EOF)
+        return Status::Invalid("the input continues after the end of the Arrow stream");
+    return sink.writer->Close();
+}
+
+static Status run_merge()
+{
+    arrow::io::StdinStream input;
+    parquet_sink sink;
+    int64_t size; /* both architectures are little-endian */
+
+    for (size_t n; (n = fread(&size, 1, sizeof size, stdin)) > 0;) {
+        ARROW_ASSIGN_OR_RAISE(auto file, input.Read(n == sizeof size ? size : 0));
+        if (n != sizeof size || file->size() != size)
+            return Status::Invalid("a file is truncated");
+        ARROW_RETURN_NOT_OK(read_file(std::make_shared<arrow::io::BufferReader>(file), sink));
+    }
+    return sink.writer != nullptr ? sink.writer->Close() : Status::Invalid("there are no files");
+}
+
+int main(int argc, char **argv)
+{
+    static char output[128 * 1024];
+    const std::string mode = argc == 2 || argc == 3 ? argv[1] : "";
+    arrow::Result<std::shared_ptr<arrow::io::ReadableFile>> file;
+    Status status;
+
+    if (mode != "read" && mode != "write" && mode != "merge") {
+        fputs("Usage: tidegate-parquet read|write|merge <INPUT >OUTPUT\n"
+              "Translates between Parquet and Arrow streams for Tidegate's other programs.\n",
+              stderr);
+        return 2;
+    }
+    has_parent = argc == 3;
+    setenv("ARROW_DEFAULT_MEMORY_POOL", "system", 1); /* the others reserve more than they use */
+    setvbuf(stdout, output, _IOFBF, sizeof output);
+    if (mode == "read") /* this needs fstat */
+        file = arrow::io::ReadableFile::Open(STDIN_FILENO);
+    if (!confine(has_parent ? strtoull(argv[2], nullptr, 10) : rlim_t{CONVERTER_MEMORY_MAX})) {
+        perror("could not enter the sandbox, which needs seccomp");
+        return CONVERTER_EXIT_NO_SANDBOX;
+    }
+    try {
+        status = mode == "read" ? run_read(file) : mode == "write" ? run_write() : run_merge();
+    } catch (const std::exception &error) {
+        status = Status::Invalid(error.what());
+    }
+    if (status.ok() && (fflush(stdout) != 0 || ferror(stdout) || ferror(stdin)))
+        status = Status::IOError("could not read the input or write the output");
+    if (!status.ok())
+        fprintf(stderr, "%s%s\n", lacked_memory ? "it needs too much memory: " : "",
+                status.message().c_str());
+    _exit(status.ok() ? 0 : CONVERTER_EXIT_REFUSED);
+}

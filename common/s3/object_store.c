@@ -1,0 +1,326 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* In a folder, a hard link stands for the conditional PUT. Every path is opened one component at a time,
+ * so that nobody who can write below an allowed folder can lead us out of it. */
+#include "common/s3/object_store.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/check.h"
+#include "common/base/whole_file.h"
+#include "common/s3/object_client.h"
+#include "common/source/export_location.h"
+
+#define FILE_SCHEME "file://"
+
+enum { NAME_BYTES_MAX = 100 };
+/* Other users' engines read the files. The allowed folder's own mode decides who gets that far. */
+enum { FILE_MODE = 0644, FOLDER_MODE = 0755 };
+
+struct object_store {
+    char url[EXPORT_LOCATION_BYTES];
+    char object[EXPORT_LOCATION_BYTES + NAME_BYTES_MAX + 1];
+    struct object_client *client; /* NULL for a folder */
+    size_t root_len;              /* of the part of `url` that ends with the allowed folder */
+    const atomic_bool *stop;
+};
+
+/* Valid until the next call. */
+static const char *url_of(struct object_store *s, const char *name)
+{
+    TG_CHECK(strlen(name) <= NAME_BYTES_MAX);
+    snprintf(s->object, sizeof s->object, "%s/%s", s->url, name);
+    return s->object;
+}
+
+static const char *file_of(const char *name)
+{
+    return strchr(name, '/') + 1;
+}
+
+static int explain(struct object_store *s, int err, const char *verb, const char *name,
+                   struct tg_errmsg *msg)
+{
+    return err == 0 ? 0 : tg_wrap(msg, err, "could not %s \"%s\"", verb, url_of(s, name));
+}
+
+/* ---- Folders. The static functions return 0 or an errno value. ---- */
+
+static int from_errno(int error, struct tg_errmsg *msg)
+{
+    const int err = error == ENOENT                      ? TG_NOT_FOUND
+                    : error == EEXIST                    ? TG_CONFLICT
+                    : error == EFBIG                     ? TG_TOO_LARGE
+                    : error == ENOMEM                    ? TG_NOMEM
+                    : error == ECANCELED                 ? TG_CANCELED
+                    : error == EACCES || error == EROFS  ? TG_DENIED
+                    : error == ELOOP || error == ENOTDIR ? TG_REFUSED
+                                                         : TG_IO;
+
+    if (err == TG_REFUSED)
+        return tg_fail(msg, err, "its path has a symbolic link, or a file of the wrong kind");
+    return error == 0 ? 0 : tg_fail(msg, err, "%s", strerror(error));
+}
+
+/* Replaces *fd with its child, or with -1. */
+static int descend(int *fd, const char *name, bool create)
+{
+    const bool is_new = create && mkdirat(*fd, name, FOLDER_MODE) == 0;
+    int error = create && !is_new && errno != EEXIST ? errno : 0;
+    const int child = openat(*fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+
+    if (child >= 0)
+        error = is_new && (fchmod(child, FOLDER_MODE) != 0 || fsync(*fd) != 0) ? errno : 0;
+    else if (error == 0)
+        error = errno;
+    close(*fd);
+    if (error != 0 && child >= 0)
+        close(child);
+    *fd = error == 0 ? child : -1;
+    return error;
+}
+
+/* Opens the folder that has the object. */
+static int open_folder(struct object_store *s, const char *name, bool create, int *fd)
+{
+    char path[sizeof s->object], *rest;
+
+    *fd = -1;
+    if (s->stop != NULL && atomic_load(s->stop))
+        return ECANCELED;
+    snprintf(path, sizeof path, "%s", url_of(s, name));
+    *strrchr(path, '/') = '\0';
+    path[s->root_len] = '\0';
+    *fd = open(s->root_len > strlen(FILE_SCHEME) ? path + strlen(FILE_SCHEME) : "/",
+               O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int error = *fd < 0 ? errno : 0;
+    for (char *part = strtok_r(path + s->root_len + 1, "/", &rest); part != NULL && error == 0;
+         part = strtok_r(NULL, "/", &rest))
+        error = descend(fd, part, create);
+    return error;
+}
+
+static int read_file(struct object_store *s, const char *name, size_t max, struct buf *out)
+{
+    struct stat status;
+    int folder, error = open_folder(s, name, false, &folder);
+
+    buf_clear(out);
+    if (error != 0)
+        return error;
+    const int fd = openat(folder, file_of(name), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd >= 0 && (fstat(fd, &status) != 0 || !S_ISREG(status.st_mode))) {
+        close(fd);
+        error = ELOOP;
+    } else {
+        error = whole_file_read(fd, max, out);
+    }
+    close(folder);
+    return error;
+}
+
+/* Writes `first`, and then gives it the name `name` unless that is NULL. */
+static int write_file(struct object_store *s, const char *first, const char *name, bool replace,
+                      struct slice bytes)
+{
+    int folder, error = open_folder(s, first, true, &folder);
+
+    if (error != 0)
+        return error;
+    const int fd =
+        openat(folder, file_of(first), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
+    if (fd >= 0)
+        (void)fchmod(fd, FILE_MODE);
+    error = whole_file_write(fd, bytes);
+    if (error == 0 && name != NULL &&
+        (replace ? renameat(folder, file_of(first), folder, file_of(name))
+                 : linkat(folder, file_of(first), folder, file_of(name), 0)) != 0)
+        error = errno == ENOENT ? EAGAIN : errno; /* somebody took it for a leftover */
+    if (fd >= 0 && (error != 0 || name != NULL))
+        (void)unlinkat(folder, file_of(first), 0);
+    const int sync_error = whole_file_write(folder, slice_of(NULL, 0));
+    return error != 0 ? error : sync_error;
+}
+
+static int delete_file(struct object_store *s, const char *name)
+{
+    int folder, error = open_folder(s, name, false, &folder);
+
+    if (error == 0) {
+        error = unlinkat(folder, file_of(name), 0) != 0 ? errno : 0;
+        close(folder);
+    }
+    return error == ENOENT ? 0 : error;
+}
+
+/* Also syncs the folder: the caller may rely on a name whose writer has not synced it yet. */
+static int list_files(struct object_store *s, const char *prefix, object_store_visit *visit,
+                      void *data, struct tg_errmsg *msg)
+{
+    const char *start = file_of(prefix);
+    char name[NAME_BYTES_MAX + NAME_MAX + 1];
+    int folder, err = 0, error = open_folder(s, prefix, false, &folder);
+
+    if (error != 0)
+        return error == ENOENT ? 0 : from_errno(error, msg);
+    DIR *dir = fdopendir(folder);
+    TG_CHECK_MEMORY(dir != NULL);
+    for (const struct dirent *e; err == 0 && (errno = 0, e = readdir(dir)) != NULL;) {
+        snprintf(name, sizeof name, "%.*s%s", (int)(start - prefix), prefix, e->d_name);
+        if (e->d_name[0] != '.' && strncmp(e->d_name, start, strlen(start)) == 0)
+            err = visit(data, name);
+    }
+    if (err == 0 && (errno != 0 || fsync(folder) != 0))
+        err = from_errno(errno, msg);
+    closedir(dir);
+    return err;
+}
+
+static int find_root(struct object_store *s, const char *folders, struct tg_errmsg *msg)
+{
+    const char *path = s->url + strlen(FILE_SCHEME);
+
+    for (const char *at = folders != NULL ? folders : ""; *at != '\0'; at += strspn(at, ", ")) {
+        const char *root = at;
+        size_t len = strcspn(at, ",");
+
+        for (at += len; len > 0 && (root[len - 1] == '/' || root[len - 1] == ' ');)
+            len--;
+        if (root[0] == '/' && strncmp(path, root, len) == 0 &&
+            (path[len] == '/' || path[len] == '\0')) {
+            s->root_len = strlen(FILE_SCHEME) + len;
+            return 0;
+        }
+    }
+    return tg_fail(msg, TG_REFUSED,
+                   "\"%s\" is not in a folder that the participants' option export_folders allows; "
+                   "add its folder there, or stop the export and create it elsewhere",
+                   path);
+}
+
+/* ---- Both kinds ---- */
+
+int object_store_open(const struct object_store_options *options, struct object_store **store,
+                      struct tg_errmsg *msg)
+{
+    struct object_store *s = *store = tg_must_calloc(1, sizeof *s);
+    const int err = export_location_parse(options->location, s->url, msg);
+
+    s->stop = options->s3.stop;
+    if (err != 0)
+        return err;
+    return strncmp(s->url, FILE_SCHEME, strlen(FILE_SCHEME)) == 0
+               ? find_root(s, options->folders, msg)
+               : object_client_open(&options->s3, &s->client, msg);
+}
+
+void object_store_close(struct object_store *s)
+{
+    if (s != NULL)
+        object_client_close(s->client);
+    free(s);
+}
+
+const char *object_store_url(const struct object_store *s)
+{
+    return s->url;
+}
+
+int object_store_get(struct object_store *s, const char *name, size_t max, struct buf *out,
+                     struct tg_errmsg *msg)
+{
+    const int err = s->client != NULL ? object_get_whole(s->client, url_of(s, name), max, out, msg)
+                                      : from_errno(read_file(s, name, max, out), msg);
+
+    return explain(s, err, "read", name, msg);
+}
+
+int object_store_add(struct object_store *s, const char *name, struct slice bytes,
+                     struct tg_errmsg *msg)
+{
+    const int err = s->client != NULL ? object_put(s->client, url_of(s, name), bytes, msg)
+                                      : from_errno(write_file(s, name, NULL, false, bytes), msg);
+
+    return explain(s, err, "write", name, msg);
+}
+
+int object_store_replace(struct object_store *s, const char *name, const char *scratch,
+                         struct slice bytes, struct tg_errmsg *msg)
+{
+    const int err = s->client != NULL ? object_put(s->client, url_of(s, name), bytes, msg)
+                                      : from_errno(write_file(s, scratch, name, true, bytes), msg);
+
+    return explain(s, err, "write", name, msg);
+}
+
+int object_store_create(struct object_store *s, const char *name, const char *scratch,
+                        struct slice bytes, struct tg_errmsg *msg)
+{
+    const int err = s->client != NULL ? object_create(s->client, url_of(s, name), bytes, msg)
+                                      : from_errno(write_file(s, scratch, name, false, bytes), msg);
+
+    return explain(s, err, "create", name, msg);
+}
+
+int object_store_check_create(struct object_store *s, const char *scratch, struct tg_errmsg *msg)
+{
+    if (s->client == NULL)
+        return 0;
+    int err = object_store_add(s, scratch, slice_str("1"), msg);
+    if (err != 0)
+        return err;
+    err = object_store_create(s, scratch, scratch, slice_str("2"), msg);
+    (void)object_store_delete(s, scratch, NULL);
+    if (err == 0)
+        return tg_fail(msg, TG_UNSUPPORTED,
+                       "the server of \"%s\" ignores If-None-Match, so it could lose a commit; use "
+                       "one that supports conditional writes",
+                       s->url);
+    return err == TG_CONFLICT ? 0 : err;
+}
+
+int object_store_delete(struct object_store *s, const char *name, struct tg_errmsg *msg)
+{
+    const int err = s->client != NULL ? object_delete(s->client, url_of(s, name), msg)
+                                      : from_errno(delete_file(s, name), msg);
+
+    return explain(s, err, "delete", name, msg);
+}
+
+struct listing {
+    struct slice prefix; /* of the keys that were asked for */
+    size_t name_at;
+    object_store_visit *visit;
+    void *data;
+};
+
+static int visit_key(void *ctx, const char *key, const struct object_info *info,
+                     struct tg_errmsg *msg)
+{
+    const struct listing *l = ctx;
+
+    (void)info, (void)msg;
+    if (strncmp(key, (const char *)l->prefix.data, l->prefix.len) != 0 ||
+        strchr(key + l->prefix.len, '/') != NULL)
+        return 0;
+    return l->visit(l->data, key + l->name_at);
+}
+
+int object_store_list(struct object_store *s, const char *prefix, object_store_visit *visit,
+                      void *data, struct tg_errmsg *msg)
+{
+    struct object_url url;
+    int err = s->client != NULL ? object_url_parse(url_of(s, prefix), &url, msg)
+                                : list_files(s, prefix, visit, data, msg);
+
+    if (s->client != NULL && err == 0)
+        err = object_list(s->client, s->object, false, visit_key,
+                          &(struct listing){url.path, url.path.len - strlen(prefix), visit, data},
+                          msg);
+    return explain(s, err, "list", prefix, msg);
+}

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Named objects under a prefix of an S3 bucket, or in a folder. Blocking; one thread at a time.
+ *
+ * A name is "FOLDER/FILE", and is trusted. Writes are durable when they return. Errors are those of
+ * object_client.h, and TG_IO; their messages name the object. */
+#ifndef TG_COMMON_S3_OBJECT_STORE_H
+#define TG_COMMON_S3_OBJECT_STORE_H
+
+#include "common/s3/object_options.h"
+
+/* Everything is borrowed. */
+struct object_store_options {
+    const char *location; /* s3://bucket/prefix, file:///path or /path */
+    /* Comma-separated absolute paths, in or below which a folder must be; may be NULL. No symbolic link
+     * below them is followed. */
+    const char *folders;
+    struct object_options s3;
+};
+
+struct object_store;
+
+/* Creates nothing. TG_REFUSED for a folder that is not allowed. Close the store even on failure. */
+int object_store_open(const struct object_store_options *options, struct object_store **store,
+                      struct tg_errmsg *msg);
+void object_store_close(struct object_store *store);
+/* The location as a URL, without a final slash. */
+const char *object_store_url(const struct object_store *store);
+
+/* Replaces the contents of `out`. Errors include TG_NOT_FOUND, and TG_TOO_LARGE beyond `max` bytes. */
+int object_store_get(struct object_store *store, const char *name, size_t max, struct buf *out,
+                     struct tg_errmsg *msg);
+/* Writes an object whose name was never used. A crash may leave a part of it. */
+int object_store_add(struct object_store *store, const char *name, struct slice bytes,
+                     struct tg_errmsg *msg);
+/* Both are atomic. `scratch` is an unused name in the same folder, which a crash may leave behind. Creating
+ * fails with TG_CONFLICT if the object exists, possibly from an attempt whose response was lost. */
+int object_store_replace(struct object_store *store, const char *name, const char *scratch,
+                         struct slice bytes, struct tg_errmsg *msg);
+int object_store_create(struct object_store *store, const char *name, const char *scratch,
+                        struct slice bytes, struct tg_errmsg *msg);
+/* TG_UNSUPPORTED if the server lets object_store_create replace an object. */
+int object_store_check_create(struct object_store *store, const char *scratch,
+                              struct tg_errmsg *msg);
+/* Succeeds if the object does not exist. */
+int object_store_delete(struct object_store *store, const char *name, struct tg_errmsg *msg);
+
+/* Must not use the store. A result other than 0 ends the listing, and is returned. */
+typedef int object_store_visit(void *data, const char *name);
+/* Visits the names that start with "FOLDER/" or "FOLDER/PREFIX", in any order. */
+int object_store_list(struct object_store *store, const char *prefix, object_store_visit *visit,
+                      void *data, struct tg_errmsg *msg);
+
+#endif

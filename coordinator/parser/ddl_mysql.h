@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The parts of MySQL's CREATE and ALTER statements that Doris's lack: types, character sets, constraints
+ * and table options. A type becomes one that holds all its values. What is accepted but not enforced
+ * is reported with ddl_warn or ddl_no_effect. See "MySQL's CREATE TABLE" in docs/reference/sql.md.
+ *
+ * The functions that return bool consume nothing and return false if their part does not start at the
+ * current token. */
+#ifndef TG_COORDINATOR_PARSER_DDL_MYSQL_H
+#define TG_COORDINATOR_PARSER_DDL_MYSQL_H
+
+#include "common/expr/sql_lexer.h"
+#include "coordinator/parser/ddl.h"
+
+/* What a column's definition says beyond its schema_column. */
+struct column_form {
+    bool is_mysql;   /* it has a type or an attribute that Doris lacks */
+    bool is_widened; /* its type already holds what MySQL's does */
+    bool is_primary;
+    bool is_marked; /* it has the attribute MYSQL, as SHOW CREATE TABLE prints it */
+};
+
+/* Parses the type of a column, in either dialect. Sets column->mysql_type, which the caller removes if the
+ * dialect turns out to be Doris's. */
+void ddl_mysql_parse_type(struct sql_lexer *lexer, struct ddl *ddl, struct schema_column *column,
+                          struct column_form *form);
+bool ddl_mysql_take_attribute(struct sql_lexer *lexer, struct ddl *ddl,
+                              struct schema_column *column, struct column_form *form);
+/* Gives a type that both dialects have its meaning in MySQL, unless the form has that already: the
+ * length of text counts characters, and BOOLEAN is TINYINT. */
+void ddl_mysql_widen(struct schema_column *column, struct column_form *form);
+
+/* Consumes [CONSTRAINT [name]] and the keywords that follow. Sets ddl->index to the name, or to "". */
+enum constraint {
+    CONSTRAINT_NONE,    /* a column starts here; nothing was consumed */
+    CONSTRAINT_PRIMARY, /* the columns follow */
+    CONSTRAINT_INDEX,   /* ddl_mysql_parse_index must follow */
+    CONSTRAINT_UNIQUE,  /* likewise */
+    CONSTRAINT_IGNORED  /* all of it was consumed */
+};
+enum constraint ddl_mysql_take_constraint(struct sql_lexer *lexer, struct ddl *ddl);
+/* [name] (terms) [options], into ddl->indexes. */
+void ddl_mysql_parse_index(struct sql_lexer *lexer, struct ddl *ddl, bool is_unique);
+void ddl_mysql_warn_unique(struct ddl *ddl, const char *name);
+
+/* CHARACTER SET or COLLATE, of a database or a table. */
+bool ddl_mysql_take_charset(struct sql_lexer *lexer, struct ddl *ddl);
+/* The same, or an option that only tunes MySQL's storage. */
+bool ddl_mysql_take_option(struct sql_lexer *lexer, struct ddl *ddl);
+/* Whether it names a storage engine of MySQL that keeps a table's rows. */
+bool ddl_mysql_is_engine(const char *name);
+
+#endif

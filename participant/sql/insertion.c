@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A load never reads the stored row. So MySQL's clauses about duplicate keys are accepted only where an
+ * upsert or a partial update gives the same rows. */
+#include "participant/sql/insertion.h"
+
+#include <stdlib.h>
+
+#include "common/select/session_values.h"
+
+static const char *setting(const struct dml_context *ctx, const char *name, const char *initial)
+{
+    const struct sql_variable *variable = session_variable(ctx->session, name);
+
+    return variable != NULL && variable->value != NULL ? variable->value : initial;
+}
+
+void insertion_init(struct insertion *in, struct sql_work *work,
+                    const struct dml_statement *statement, const char *label)
+{
+    struct dml_context *ctx = &work->ctx;
+    const bool lenient = strcmp(setting(ctx, "enable_insert_strict", "1"), "0") == 0;
+
+    *in = (struct insertion){.work = work,
+                             .ctx = ctx,
+                             .statement = statement,
+                             .insert = &statement->insert,
+                             .schema = &in->table.snapshot.point.schema};
+    in->options = (struct row_sink_options){
+        .table = &in->table,
+        .label = label,
+        .columns = in->indexes,
+        .partitions = statement->insert.partitions,
+        .overwrite = statement->insert.overwrite,
+        .partial = strcmp(setting(ctx, "enable_unique_key_partial_update", "0"), "1") == 0,
+        .even_if_empty = statement->label[0] != 0,
+        .lenient = lenient,
+        .max_filter_ratio =
+            lenient ? strtod(setting(ctx, "insert_max_filter_ratio", "1"), NULL) : 0,
+        .generates_for_zero = !session_has_mode(ctx->session, "NO_AUTO_VALUE_ON_ZERO")};
+    ctx->rounded_constants = 0;
+}
+
+bool insertion_open_table(struct insertion *in)
+{
+    struct dml_table unused;
+
+    return sql_table_open(in->work, &in->insert->target, &in->table, &unused) &&
+           (in->statement->table_count > 0 || in->insert->creates ||
+            sql_work_choose_zone(in->work, &in->table, 1));
+}
+
+int insertion_find(struct insertion *in, const char *name)
+{
+    const int index = schema_find(in->schema, name, strlen(name));
+
+    if (index < 0)
+        dml_fail(in->ctx, TG_INVALID, "unknown column '%s'", name);
+    return index;
+}
+
+static bool writes(const struct insertion *in, uint32_t index)
+{
+    for (uint32_t i = 0; i < in->count; i++)
+        if (in->indexes[i] == index)
+            return true;
+    return false;
+}
+
+bool insertion_add_column(struct insertion *in, const char *name)
+{
+    const int index = insertion_find(in, name);
+
+    if (index >= 0 && writes(in, (uint32_t)index))
+        dml_fail(in->ctx, TG_INVALID, "column '%s' is named twice", name);
+    if (in->ctx->err == 0)
+        in->indexes[in->count++] = (uint32_t)index;
+    return in->ctx->err == 0;
+}
+
+bool insertion_add_columns(struct insertion *in)
+{
+    const struct dml_terms *named = &in->insert->columns;
+
+    for (uint32_t i = 0; named->count == 0 && i < schema_visible_count(in->schema); i++)
+        in->indexes[in->count++] = schema_declared(in->schema, i);
+    for (uint32_t i = 0; i < named->count && in->ctx->err == 0; i++)
+        insertion_add_column(in, named->list[i].name);
+    return in->ctx->err == 0;
+}
+
+static bool omits_columns(const struct insertion *in)
+{
+    for (uint32_t i = in->schema->key_count; i < in->schema->column_count; i++)
+        if (!writes(in, i))
+            return true;
+    return false;
+}
+
+/* Whether every row gets a new key. */
+static bool generates_keys(const struct insertion *in)
+{
+    return auto_column_is_unique_key(in->schema) &&
+           !writes(in, (uint32_t)(schema_auto_column(in->schema) - in->schema->columns));
+}
+
+static void check_update(struct insertion *in)
+{
+    bool is_updated[COLUMNS_MAX] = {false};
+
+    for (uint32_t i = 0; i < in->insert->updated.count; i++) {
+        const int index = insertion_find(in, in->insert->updated.list[i].name);
+
+        if (index >= 0)
+            is_updated[index] = true;
+    }
+    if (generates_keys(in))
+        return;
+    for (uint32_t i = in->schema->key_count; i < in->schema->column_count; i++) {
+        const struct schema_column *column = &in->schema->columns[i];
+
+        if (column->updates_now && column->default_kind != DEFAULT_NOW && !writes(in, i))
+            dml_fail(in->ctx, TG_UNSUPPORTED,
+                     "column '%s' has ON UPDATE but another default; insert and assign it",
+                     column->name);
+        if (is_updated[i] != writes(in, i))
+            dml_fail(
+                in->ctx, TG_UNSUPPORTED,
+                "ON DUPLICATE KEY UPDATE must assign exactly the inserted columns outside the key, "
+                "but '%s' is only %s; list it in both places, or use UPDATE",
+                column->name, is_updated[i] ? "assigned" : "inserted");
+    }
+}
+
+bool insertion_start(struct insertion *in)
+{
+    const enum dml_duplicates duplicates = in->insert->duplicates;
+    const uint8_t model = in->schema->key_model;
+    struct row_sink_options *o = &in->options;
+
+    if (duplicates != DML_DUPLICATES_AS_TABLE && (model == KEY_DUPLICATE || generates_keys(in)) &&
+        in->table.snapshot.point.indexes.count >
+            0) /* that is what remains of a UNIQUE constraint */
+        dml_fail(in->ctx, TG_UNSUPPORTED,
+                 "the statement handles duplicates, but no key of table '%s' can repeat in it, and "
+                 "its indexes are not unique; make the unique columns the PRIMARY KEY, or use a "
+                 "plain INSERT",
+                 in->table.name);
+    else if (duplicates == DML_DUPLICATES_IGNORE && model != KEY_DUPLICATE && !generates_keys(in))
+        dml_fail(in->ctx, TG_UNSUPPORTED,
+                 "IGNORE is not supported for table '%s', in which a repeated key always changes "
+                 "the row; omit it",
+                 in->table.name);
+    else if (duplicates != DML_DUPLICATES_AS_TABLE && duplicates != DML_DUPLICATES_IGNORE &&
+             model != KEY_UNIQUE)
+        dml_fail(in->ctx, TG_UNSUPPORTED,
+                 "%s needs a UNIQUE KEY table, but '%s' is not one; use a plain INSERT",
+                 duplicates == DML_DUPLICATES_REPLACE ? "REPLACE" : "ON DUPLICATE KEY UPDATE",
+                 in->table.name);
+    else if (duplicates == DML_DUPLICATES_UPDATE)
+        check_update(in);
+    o->partial = (duplicates == DML_DUPLICATES_UPDATE ||
+                  (o->partial && duplicates != DML_DUPLICATES_REPLACE)) &&
+                 model == KEY_UNIQUE && !o->overwrite && !in->insert->creates &&
+                 omits_columns(in) && !generates_keys(in);
+    if (o->partial && !in->schema->merge_on_write)
+        dml_fail(
+            in->ctx, TG_UNSUPPORTED,
+            "the columns that the statement omits cannot keep their values, because table '%s' was "
+            "created without enable_unique_key_merge_on_write; supply all columns, or use UPDATE",
+            in->table.name);
+    if (in->count == 0)
+        dml_fail(in->ctx, TG_INVALID, "the statement writes no column of table '%s'",
+                 in->table.name);
+    /* A participant of 0.1.0 stores the 0, and the row must not depend on which one is chosen. */
+    o->generates_for_zero &= in->table.snapshot.point.feature_level >= 2;
+    o->column_count = in->count;
+    if (in->ctx->err == 0)
+        in->sink = row_sink_open(in->work, o);
+    return in->ctx->err == 0;
+}
+
+bool insertion_finish(struct insertion *in, struct msg_sql_reply *reply)
+{
+    if (in->sink != NULL)
+        row_sink_finish(in->sink, reply);
+    row_sink_close(in->sink);
+    in->sink = NULL;
+    memcpy(reply->notes, in->notes, sizeof reply->notes);
+    return in->ctx->err == 0;
+}

@@ -1,0 +1,454 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The rows are formatted as the CSV of a read, so that values are converted exactly as in any load.
+ *
+ * A load has a thread of its own from its admission on, and never waits for a statement's thread other
+ * than its producer. So the two cannot deadlock. It commits only after the end of its input, which only
+ * row_sink_finish() sends; anything else, including a crash, aborts it. */
+#include "participant/sql/row_sink.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/base/ascii.h"
+#include "common/base/check.h"
+#include "common/base/doris_status.h"
+#include "common/base/thread_pool.h"
+#include "common/select/row_buffer.h"
+#include "participant/ingest/body_queue.h"
+#include "participant/sql/sql_txn.h"
+
+enum {
+    FIRST_BYTES = 1024 * 1024 /* a smaller write takes a slot for loads only once it is complete */
+};
+
+struct row_sink {
+    struct sql_work *work;
+    struct dml_context *ctx;
+    struct row_sink_options options;
+    struct row_buffer times; /* of the columns that follow the statement's; see add_times() */
+    struct vector *all;      /* borrows the vectors of both */
+    bool needs_own_load;
+    struct buf names; /* the header `columns` */
+    struct result_writer writer;
+    struct buf csv; /* not yet in the queue */
+    bool has_rows, has_started;
+    uint64_t rejected; /* final before the input ends */
+    char first_rejection[sizeof((struct load_result *)0)->first_error];
+
+    /* The load's, once it has started. */
+    struct load_options load_options;
+    struct load_source source;
+    struct body_queue queue;
+    struct load_request request;
+    struct loop_call post;
+    struct load_result result;
+
+    pthread_mutex_t lock;
+    pthread_cond_t changed;
+    bool has_space, has_ended; /* under the lock */
+};
+
+/* ---- The load's side ---- */
+
+static void set_flag(struct row_sink *s, bool *flag)
+{
+    pthread_mutex_lock(&s->lock);
+    *flag = true;
+    pthread_cond_signal(&s->changed);
+    pthread_mutex_unlock(&s->lock);
+}
+
+static void on_space(void *data)
+{
+    struct row_sink *s = data;
+
+    set_flag(s, &s->has_space);
+}
+
+static int read_queue(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
+                      size_t *n, struct tg_errmsg *msg)
+{
+    const int err = body_queue_read(source->ctx, out, cap, deadline_ms, n, msg);
+
+    source->received += *n;
+    return err;
+}
+
+static bool is_ahead(struct load_source *source)
+{
+    return body_queue_has_chunk(source->ctx);
+}
+
+static void interrupt(void *data)
+{
+    struct row_sink *s = data;
+
+    body_queue_stop(&s->queue);
+}
+
+/* The load has checked the ratio without the rejected rows. */
+static int check_rejected(void *data, const struct load_result *result, struct job_batch *batch,
+                          struct tg_errmsg *msg)
+{
+    const struct row_sink *s = data;
+    const double filtered = (double)(s->rejected + result->filtered_rows);
+
+    (void)batch;
+    if (s->rejected == 0 ||
+        filtered / (double)(s->rejected + result->total_rows) <= s->options.max_filter_ratio)
+        return 0;
+    return tg_fail(msg, TG_DATA_QUALITY, "too many filtered rows");
+}
+
+static void on_loaded(void *data, const struct load_result *result)
+{
+    struct row_sink *s = data;
+
+    s->work->load = NULL;
+    s->result = *result;
+    set_flag(s, &s->has_ended);
+}
+
+static void start_on_loop(struct loop_call *call)
+{
+    struct row_sink *s = call->data;
+
+    TG_CHECK(s->work->txn == NULL || s->load_options.join != 0);
+    s->work->load = load_start(s->work->node->loads, &s->request);
+    if (atomic_load(&s->work->stop))
+        load_cancel(s->work->load);
+}
+
+/* ---- The statement's side ---- */
+
+static const char *flag(bool is_set)
+{
+    return is_set ? "true" : NULL;
+}
+
+static const char *header(void *data, const char *name)
+{
+    const struct row_sink *s = data;
+    const struct row_sink_options *o = &s->options;
+    const char *const headers[][2] = {{"label", o->label},
+                                      {"columns", (const char *)s->names.data},
+                                      {"column_separator", ","},
+                                      {"enclose", "\""},
+                                      {"trim_double_quotes", "true"},
+                                      {"strict_mode", flag(!o->lenient)},
+                                      {"timezone", s->ctx->zone.name},
+                                      {"partitions", o->partitions},
+                                      {"overwrite", flag(o->overwrite)},
+                                      {"partial_columns", flag(o->partial)},
+                                      {"merge_type", o->deletes ? "DELETE" : NULL}};
+
+    for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++)
+        if (strcmp(headers[i][0], name) == 0)
+            return headers[i][1];
+    return NULL;
+}
+
+static bool set_options(struct row_sink *s)
+{
+    const struct row_sink_options *o = &s->options;
+    struct load_options *load = &s->load_options;
+    struct tg_errmsg msg = {{0}};
+    const int err = load_options_parse(header, s, o->label, load, &msg);
+
+    if (err != 0)
+        return dml_fail(s->ctx, err, "%s", doris_reason(msg.text));
+    load->intent.condition = o->condition;
+    load->zero_is_auto = o->generates_for_zero;
+    load->is_sql = !o->has_stored_keys; /* stored text may exceed its declared length */
+    load->max_filter_ratio = o->max_filter_ratio;
+    load->timeout_ms = o->timeout_ms != 0 ? o->timeout_ms : ROW_SINK_TIMEOUT_MS;
+    return true;
+}
+
+/* Offers all rows to the statement's transaction. Returns whether it has set s->result. */
+static bool collect(struct row_sink *s)
+{
+    const struct row_sink_options *o = &s->options;
+    struct buf form = BUF_INIT;
+
+    buf_printf(&form, "%d %d %d %d %d %a %s %s\n%s", o->has_stored_keys, o->partial, o->deletes,
+               o->lenient, o->generates_for_zero, o->max_filter_ratio, s->ctx->zone.name,
+               o->partitions != NULL ? o->partitions : "", (const char *)s->names.data);
+    const bool has_result = dml_check(s->ctx, form.err) &&
+                            sql_txn_collect(s->work, o->table, buf_slice(&form), &s->load_options,
+                                            buf_slice(&s->csv), &s->result);
+    buf_close(&form);
+    return has_result;
+}
+
+static bool start(struct row_sink *s, uint64_t size_hint)
+{
+    const struct sql_table *table = s->options.table;
+
+    s->request =
+        (struct load_request){.db = table->db,
+                              .table = table->name,
+                              .user = s->ctx->session->user,
+                              .options = &s->load_options,
+                              .source = &s->source,
+                              .size_hint = size_hint,
+                              .expected_table = table->snapshot.point.table,
+                              .expected_schema = table->snapshot.point.schema.id,
+                              .has_stored_keys = s->options.has_stored_keys,
+                              .interrupt = interrupt,
+                              .attach = s->options.max_filter_ratio > 0 ? check_rejected : NULL,
+                              .done = on_loaded,
+                              .data = s};
+    load_options_close(&s->load_options);
+    if (s->ctx->err != 0 || !set_options(s) ||
+        (s->work->txn != NULL && !sql_txn_join(s->work, table, &s->request)))
+        return false;
+    body_queue_init(&s->queue, s->work->node->loads->clock, size_hint, on_space, s);
+    s->source = (struct load_source){.read = read_queue, .is_ahead = is_ahead, .ctx = &s->queue};
+    s->has_started = true;
+    s->post = (struct loop_call){.run = start_on_loop, .data = s};
+    loop_post(s->work->node->loop, &s->post);
+    return true;
+}
+
+/* Waits for the end of the load, or also for space in the queue. Returns whether it has ended. */
+static bool wait_for_load(struct row_sink *s, bool or_space)
+{
+    pthread_mutex_lock(&s->lock);
+    while (!s->has_ended && !(or_space && s->has_space))
+        pthread_cond_wait(&s->changed, &s->lock);
+    const bool has_ended = s->has_ended;
+    s->has_space = false;
+    pthread_mutex_unlock(&s->lock);
+    return has_ended;
+}
+
+bool row_sink_check_load(struct dml_context *ctx, const struct row_sink_options *options,
+                         const struct load_result *result)
+{
+    const char *reason = doris_reason(result->message);
+
+    if (result->status == LOAD_SUCCESS || result->status == LOAD_PUBLISH_TIMEOUT)
+        return true;
+    if (result->status == LOAD_LABEL_EXISTS)
+        return dml_fail(ctx, TG_LABEL_EXISTS, "%s", reason);
+    if (result->status == LOAD_UNKNOWN)
+        return dml_fail(
+            ctx, TG_UNKNOWN_OUTCOME,
+            "the statement may have committed; check the state of label %s before repeating it",
+            options->label);
+    if (result->err == TG_CONFLICT)
+        return dml_fail(ctx, TG_CONFLICT, "nothing was written: %s", reason);
+    if (result->first_error[0] != 0 &&
+        (options->max_filter_ratio == 0 || result->err == TG_DATA_QUALITY))
+        return dml_fail(ctx, TG_DATA_QUALITY, "nothing was written: %s", result->first_error);
+    return dml_fail(ctx, TG_TXN_ABORTED, "nothing was written: %s", reason);
+}
+
+static bool send_rows(struct row_sink *s, bool is_last)
+{
+    if (!s->has_started && !start(s, is_last ? s->csv.len : 0))
+        return false;
+    for (size_t at = 0; at < s->csv.len; at += BODY_CHUNK_BYTES) {
+        const size_t len = MIN(s->csv.len - at, BODY_CHUNK_BYTES);
+
+        if (body_queue_push(&s->queue, s->csv.data + at, len) && wait_for_load(s, true)) {
+            const bool has_committed_early =
+                dml_check(s->ctx, 0) && row_sink_check_load(s->ctx, &s->options, &s->result);
+
+            TG_CHECK(!has_committed_early);
+            return false;
+        }
+    }
+    buf_clear(&s->csv);
+    return dml_check(s->ctx, 0);
+}
+
+static void open_writer(struct row_sink *s, const struct vector *columns)
+{
+    const struct schema *schema = &s->options.table->snapshot.point.schema;
+    struct result_column types[COLUMNS_MAX] = {{0}};
+
+    /* Text and binary values keep their bytes, so the target decides in which form they are written. */
+    for (uint32_t i = 0; i < s->options.column_count; i++) {
+        const struct column_type target = schema->columns[s->options.columns[i]].type;
+
+        types[i].type = columns[i].type;
+        if (columns[i].width == 0)
+            types[i].type.kind = target.kind == TYPE_VARBINARY ? TYPE_VARBINARY : TYPE_STRING;
+    }
+    for (uint32_t i = 0; i < s->times.column_count; i++)
+        types[s->options.column_count + i].type = s->times.columns[i].type;
+    dml_check(s->ctx, result_writer_open(&s->writer, RESULT_CSV, types,
+                                         s->options.column_count + s->times.column_count));
+    /* A byte order mark, so that the first value is not taken for a file signature. */
+    buf_append_str(&s->csv, "\xef\xbb\xbf");
+    s->has_rows = true;
+}
+
+/* Returns the statement's vectors followed by the times, which are repeated for at least `rows`. */
+static const struct vector *with_times(struct row_sink *s, const struct vector *columns,
+                                       uint32_t rows)
+{
+    for (uint32_t i = 0; i < s->times.column_count; i++) {
+        struct vector *column = &s->times.columns[i];
+        const struct slice first = vector_bytes(column, 0);
+        char text[TYPE_TEXT_MAX];
+
+        memcpy(text, first.data, first.len);
+        while (column->rows < rows && s->ctx->err == 0)
+            dml_check(s->ctx, vector_append_bytes(column, text, first.len));
+        s->all[s->options.column_count + i] = *column;
+    }
+    memcpy(s->all, columns, s->options.column_count * sizeof *columns);
+    return s->all;
+}
+
+bool row_sink_push(struct row_sink *s, const struct vector *columns, uint32_t rows)
+{
+    if (s->times.column_count > 0 && s->ctx->err == 0)
+        columns = with_times(s, columns, rows);
+    if (rows > 0 && !s->has_rows)
+        open_writer(s, columns);
+    for (uint32_t row = 0; row < rows && s->ctx->err == 0;) {
+        row += result_writer_rows(&s->writer, columns, row, rows, NULL, &s->csv);
+        if (dml_check(s->ctx, s->csv.err) &&
+            s->csv.len >= (s->has_started ? BODY_CHUNK_BYTES : FIRST_BYTES))
+            send_rows(s, false);
+    }
+    return s->ctx->err == 0;
+}
+
+bool row_sink_reject(struct row_sink *s, const char *reason)
+{
+    if (s->options.max_filter_ratio == 0)
+        return dml_fail(s->ctx, TG_DATA_QUALITY, "nothing was written: %s", reason);
+    if (s->rejected++ == 0)
+        snprintf(s->first_rejection, sizeof s->first_rejection, "%s", reason);
+    return true;
+}
+
+bool row_sink_finish(struct row_sink *s, struct msg_sql_reply *reply)
+{
+    const struct load_result *result = &s->result;
+
+    reply->visible = true;
+    if (!s->has_rows && s->rejected == 0 && !s->options.even_if_empty && !s->options.overwrite)
+        return s->ctx->err == 0;
+    if (!dml_check(s->ctx, 0))
+        return false;
+    if (s->has_started || s->work->txn == NULL || s->needs_own_load || s->rejected > 0 ||
+        !set_options(s) || !collect(s)) {
+        if (!send_rows(s, true))
+            return false;
+        body_queue_end(&s->queue);
+        /* A reservation may hold the commit for seconds, which must not stop other statements. */
+        thread_pool_set_blocked(s->work->pool, true);
+        wait_for_load(s, false);
+        thread_pool_set_blocked(s->work->pool, false);
+    }
+    if (s->rejected > 0)
+        memcpy(s->result.first_error, s->first_rejection, sizeof s->first_rejection);
+    if (!row_sink_check_load(s->ctx, &s->options, &s->result))
+        return false;
+    reply->changed_values = result->conversions.total + s->ctx->rounded_constants;
+    reply->expired_rows = result->conversions.expired_rows;
+    reply->affected_rows = result->loaded_rows;
+    reply->filtered_rows = result->filtered_rows + s->rejected;
+    snprintf(reply->first_error, sizeof reply->first_error, "%s", result->first_error);
+    reply->is_lenient = s->options.lenient;
+    reply->generated_id = result->first_generated;
+    reply->insert_id =
+        result->first_generated != 0 ? result->first_generated : result->last_supplied;
+    reply->txn = result->txn;
+    reply->visible = result->status == LOAD_SUCCESS;
+    memcpy(reply->label, result->label, sizeof reply->label);
+    return true;
+}
+
+static void add_time(struct row_sink *s, const struct schema_column *column)
+{
+    const struct table_zones *zones = &s->options.table->snapshot.point.zones;
+    const struct column_type type = {.kind = column->type.kind, .scale = column->default_scale};
+    struct dml_context *ctx = s->ctx;
+    struct time_zone zone = {0};
+    char text[TYPE_TEXT_MAX];
+    union type_value now;
+
+    ctx->err = time_zone_open_recorded(table_zones_for_timestamps(zones), &zone, &ctx->msg);
+    if (ctx->err == 0 && type_from_instant(type, (int64_t)ctx->env.now_us, &zone, &now) &&
+        row_buffer_add_column(ctx, &s->times, (struct column_type){.kind = TYPE_STRING})) {
+        dml_check(ctx, vector_append_bytes(&s->times.columns[s->times.column_count - 1], text,
+                                           type_print(column->type, &now, text)));
+        buf_append_u8(&s->names, ',');
+        ascii_backquote(column->name, &s->names);
+    }
+    time_zone_close(&zone);
+}
+
+/* A transaction loads the rows later, with those of other statements. The time of that load would make their
+ * keys equal, or reverse their sequence values. So the rows get the statement's time now. */
+static void add_times(struct row_sink *s)
+{
+    const struct row_sink_options *o = &s->options;
+    const struct schema *schema = &o->table->snapshot.point.schema;
+    bool is_written[COLUMNS_MAX] = {false};
+
+    for (uint32_t i = 0; i < o->column_count; i++)
+        is_written[o->columns[i]] = true;
+    for (uint32_t i = 0; i < schema->column_count && s->ctx->err == 0; i++) {
+        const struct schema_column *column = &schema->columns[i];
+
+        if (is_written[i] || column->default_kind != DEFAULT_NOW)
+            continue;
+        if (!o->partial || column->updates_now)
+            add_time(s, column);
+        else /* only a new row gets the default */
+            s->needs_own_load |= column->rule == RULE_SEQUENCE;
+    }
+    if (s->times.column_count > 0)
+        s->all = dml_calloc(s->ctx, o->column_count + s->times.column_count, sizeof *s->all);
+}
+
+struct row_sink *row_sink_open(struct sql_work *work, const struct row_sink_options *options)
+{
+    const struct schema *schema = &options->table->snapshot.point.schema;
+    struct row_sink *s = tg_must_calloc(1, sizeof *s);
+
+    TG_CHECK(options->column_count > 0 && options->column_count <= COLUMNS_MAX);
+    s->work = work;
+    s->ctx = &work->ctx;
+    s->options = *options;
+    pthread_mutex_init(&s->lock, NULL);
+    pthread_cond_init(&s->changed, NULL);
+    for (uint32_t i = 0; i < options->column_count; i++) {
+        buf_append_str(&s->names, i > 0 ? "," : "");
+        ascii_backquote(schema->columns[options->columns[i]].name, &s->names);
+    }
+    if (work->txn != NULL && !options->deletes)
+        add_times(s);
+    buf_cstr(&s->names);
+    dml_check(s->ctx, s->names.err);
+    return s;
+}
+
+void row_sink_close(struct row_sink *s)
+{
+    if (s == NULL)
+        return;
+    if (s->has_started) {
+        body_queue_stop(&s->queue);
+        wait_for_load(s, false);
+        body_queue_free(&s->queue);
+    }
+    load_options_close(&s->load_options);
+    result_writer_close(&s->writer);
+    row_buffer_close(&s->times);
+    free(s->all);
+    buf_close(&s->names);
+    buf_close(&s->csv);
+    pthread_cond_destroy(&s->changed);
+    pthread_mutex_destroy(&s->lock);
+    free(s);
+}

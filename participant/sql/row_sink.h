@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Writes the rows of a statement to a table, as one load that runs while they are produced. Within a
+ * transaction (work->txn), they become a part of that instead of committing.
+ *
+ * The functions block, so they belong on the statement's worker, or on one thread at a time that works
+ * for it. They report errors in work->ctx. */
+#ifndef TG_PARTICIPANT_SQL_ROW_SINK_H
+#define TG_PARTICIPANT_SQL_ROW_SINK_H
+
+#include "participant/sql/sql_work.h"
+
+enum { ROW_SINK_TIMEOUT_MS = 4 * 3600 * 1000 /* Doris's insert_timeout */ };
+
+/* The pointers are borrowed until the sink is closed. */
+struct row_sink_options {
+    const struct sql_table *table; /* open; another schema at the start of the load is a conflict */
+    const char *label;
+    const uint32_t *columns; /* indexes in the table's schema, without duplicates */
+    uint32_t column_count;   /* at least 1 */
+    const char *partitions;  /* comma-separated; NULL for all */
+    struct commit_condition condition;
+    bool overwrite;          /* the commit removes the other rows of `partitions` */
+    bool partial;            /* other columns keep their values */
+    bool deletes;            /* each row deletes its key */
+    bool has_stored_keys;    /* as in a load_request */
+    bool even_if_empty;      /* commit also without rows, which records the label */
+    bool lenient;            /* as a load without strict_mode */
+    bool generates_for_zero; /* a 0 in an AUTO_INCREMENT column stands for NULL */
+    double max_filter_ratio;
+    uint64_t timeout_ms; /* 0 for the default */
+};
+
+struct row_sink;
+
+struct row_sink *row_sink_open(struct sql_work *work, const struct row_sink_options *options);
+/* Takes the first column_count vectors, whose types must be the same in each call. A value is converted
+ * as its text would be in a load. Waits while the load is behind. */
+bool row_sink_push(struct row_sink *sink, const struct vector *columns, uint32_t rows);
+/* Counts a row that the statement could not form as filtered. */
+bool row_sink_reject(struct row_sink *sink, const char *reason);
+/* Commits, unless the statement has an error, and fills in the reply's members for writes. Nothing was
+ * written after a failure, unless the error is TG_UNKNOWN_OUTCOME. TG_CONFLICT means that a new attempt
+ * may succeed. */
+bool row_sink_finish(struct row_sink *sink, struct msg_sql_reply *reply);
+/* Aborts the load unless it has finished. Accepts NULL. */
+void row_sink_close(struct row_sink *sink);
+
+/* Returns whether a statement's load has succeeded, and otherwise sets the error as row_sink_finish() does. */
+bool row_sink_check_load(struct dml_context *ctx, const struct row_sink_options *options,
+                         const struct load_result *result);
+
+#endif

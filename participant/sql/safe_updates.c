@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* MySQL asks whether its plan uses an index. Here the form of the condition decides. */
+#include "participant/sql/safe_updates.h"
+
+#include <string.h>
+
+#include "common/select/session_values.h"
+
+static bool is_key(const struct sql_node *node, const struct schema *schema)
+{
+    const int index =
+        node->kind == SQL_NODE_COLUMN ? schema_find(schema, node->text, node->len) : -1;
+
+    return index >= 0 && schema->columns[index].is_key;
+}
+
+static bool restricts_key(const struct sql_node *node, const struct schema *schema)
+{
+    static const char *const COMPARISONS[] = {"=",  "==", "<=>", "<",  "<=",   ">",
+                                              ">=", "<>", "!=",  "in", "like", "isnull"};
+
+    if (node == NULL || node->kind != SQL_NODE_CALL || node->count == 0)
+        return false;
+    const struct sql_node *first = node->args[0], *last = node->args[node->count - 1];
+
+    if (strcmp(node->text, "and") == 0)
+        return restricts_key(first, schema) || restricts_key(last, schema);
+    if (strcmp(node->text, "or") == 0)
+        return restricts_key(first, schema) && restricts_key(last, schema);
+    for (size_t i = 0; i < sizeof COMPARISONS / sizeof COMPARISONS[0]; i++)
+        if (strcmp(node->text, COMPARISONS[i]) == 0)
+            return (is_key(first, schema) && (first == last || last->kind != SQL_NODE_COLUMN)) ||
+                   (is_key(last, schema) && first->kind != SQL_NODE_COLUMN);
+    return false;
+}
+
+bool safe_updates_check(struct dml_context *ctx, const struct dml_statement *statement,
+                        const struct schema *schema)
+{
+    const struct sql_variable *setting = session_variable(ctx->session, "sql_safe_updates");
+
+    if (setting == NULL || setting->value == NULL || setting->value[0] != '1' ||
+        statement->selects->order.limit != DML_NO_LIMIT ||
+        restricts_key(statement->selects->where, schema))
+        return true;
+    return dml_fail(ctx, TG_INVALID,
+                    "safe update mode is on, and the statement has no condition on a key column of "
+                    "'%s'; add one, or SET sql_safe_updates = 0",
+                    statement->tables[0].table);
+}

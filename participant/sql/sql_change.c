@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* In a UNIQUE table, an UPDATE loads whole images and a DELETE loads keys. Both repeat the row's sequence
+ * value, with which the later write wins. */
+#include "participant/sql/sql_change.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "common/select/assigner.h"
+#include "participant/read/where_prune.h"
+#include "participant/sql/partition_rewrite.h"
+#include "participant/sql/row_sink.h"
+#include "participant/sql/safe_updates.h"
+
+struct change {
+    struct dml_context *ctx;
+    struct dml_statement *statement;
+    const char *label;
+    struct sql_table table;
+    struct dml_table description;
+    struct sql_tree tree;
+    struct sql_builder builder;
+    uint32_t count;
+    uint32_t indexes[COLUMNS_MAX];          /* of the columns that are loaded */
+    struct dml_term items[COLUMNS_MAX + 1]; /* the same, and one for a DELETE with a row TTL */
+    struct row_sink *sink;
+    struct assigner assigner;
+    uint64_t matched; /* without the expired rows that a DELETE removes */
+};
+
+static void add_column(struct change *c, uint32_t index)
+{
+    const char *name = c->table.snapshot.point.schema.columns[index].name;
+
+    c->items[c->count] =
+        (struct dml_term){.node = sql_node_new(&c->builder, SQL_NODE_COLUMN, name), .name = name};
+    c->indexes[c->count++] = index;
+}
+
+static bool add_keys(void *data, const struct vector *columns, uint32_t rows)
+{
+    struct change *c = data;
+
+    for (uint32_t row = 0; row < rows; row++)
+        c->matched += !c->table.include_expired || columns[c->count].fixed[row] != 0;
+    return row_sink_push(c->sink, columns, rows);
+}
+
+static bool add_images(void *data, const struct vector *columns, uint32_t rows)
+{
+    struct change *c = data;
+    const struct row_buffer *changed = &c->assigner.changed;
+
+    c->matched += rows;
+    for (uint32_t begin = 0, n; begin < rows && c->ctx->err == 0; begin += n) {
+        n = expr_batch_rows(c->assigner.projection.program, MIN(rows - begin, DML_BATCH_ROWS));
+        if (assigner_run(&c->assigner, columns, begin, n))
+            row_sink_push(c->sink, changed->columns, changed->rows);
+    }
+    return c->ctx->err == 0;
+}
+
+/* Selects the items, and commits what the output makes of them. */
+static bool load_rows(struct change *c, const struct dml_output *output,
+                      struct msg_sql_reply *reply)
+{
+    struct dml_select select = c->statement->selects[0];
+    const struct row_sink_options options = {
+        .table = &c->table,
+        .label = c->label,
+        .columns = c->indexes,
+        .column_count = c->count,
+        .partitions = select.partitions,
+        .condition = {.since = c->table.snapshot.point.version, .has_since = true},
+        .deletes = c->statement->kind == DML_DELETE,
+        .has_stored_keys = true,
+        /* Otherwise a retry with the client's label could change newer rows. */
+        .even_if_empty = c->statement->label[0] != 0};
+
+    select.items = (struct dml_terms){c->count + c->table.include_expired, c->items};
+    if (select.order.limit == DML_NO_LIMIT)
+        select.order.by.count = 0;
+    if (!dml_check(c->ctx, c->builder.lexer.err))
+        return false;
+    c->sink = row_sink_open(c->table.work, &options);
+    return dml_run_select(c->ctx, &select, &c->description, output) &&
+           row_sink_finish(c->sink, reply);
+}
+
+/* Without LIMIT, it also removes expired rows, which a longer TTL would bring back. */
+static void delete_keys(struct change *c, struct msg_sql_reply *reply)
+{
+    const struct msg_read_point_reply *point = &c->table.snapshot.point;
+
+    for (uint32_t i = 0; i < point->schema.column_count; i++)
+        if (i < point->schema.key_count || point->schema.columns[i].rule == RULE_SEQUENCE)
+            add_column(c, i);
+    c->items[c->count] = (struct dml_term){.node = where_unexpired(&c->builder, point), .name = ""};
+    c->table.include_expired =
+        c->items[c->count].node != NULL && c->statement->selects[0].order.limit == DML_NO_LIMIT;
+    if (load_rows(c, &(struct dml_output){.rows = add_keys, .data = c}, reply))
+        reply->affected_rows = c->matched;
+}
+
+static void update_rows(struct change *c, struct msg_sql_reply *reply)
+{
+    const struct msg_read_point_reply *point = &c->table.snapshot.point;
+    struct time_zone zone = {0};
+
+    for (uint32_t i = 0; i < point->schema.column_count; i++)
+        add_column(c, i);
+    c->ctx->err =
+        time_zone_open_recorded(table_zones_for_timestamps(&point->zones), &zone, &c->ctx->msg);
+    c->ctx->env.random = random_system();
+    if (assigner_open(c->ctx, &c->assigner, &point->schema, &c->statement->assignments, &zone) &&
+        load_rows(c, &(struct dml_output){.rows = add_images, .data = c}, reply)) {
+        reply->is_update = true;
+        reply->matched_rows = c->matched;
+        reply->changed_values += c->assigner.rounded;
+    }
+    assigner_close(&c->assigner);
+    time_zone_close(&zone);
+}
+
+/* Reports the errors of WHERE and ORDER BY, whichever rows are read. */
+static bool check_clauses(struct change *c)
+{
+    struct dml_select select = c->statement->selects[0];
+    struct dml_term all = {0};
+
+    select.items = (struct dml_terms){1, &all};
+    select.order.limit = 0;
+    return dml_run_select(c->ctx, &select, &c->description, &(struct dml_output){0});
+}
+
+static void change_table(struct change *c, struct msg_sql_reply *reply)
+{
+    const struct msg_read_point_reply *point = &c->table.snapshot.point;
+    const enum key_model model = point->schema.key_model;
+    const bool updates = c->statement->kind == DML_UPDATE;
+
+    if (model == KEY_AGGREGATE || (updates && model != KEY_UNIQUE))
+        dml_fail(c->ctx, TG_UNSUPPORTED,
+                 "%s KEY table, but '%s' is not one; use INSERT OVERWRITE instead",
+                 updates ? "UPDATE needs a UNIQUE" : "DELETE needs a UNIQUE or DUPLICATE",
+                 c->table.name);
+    else if (point->feature_level < 2 && (updates || model != KEY_UNIQUE))
+        dml_fail(c->ctx, TG_UNSUPPORTED, "%s needs feature level 2; upgrade all nodes",
+                 updates ? "UPDATE" : "DELETE from a DUPLICATE KEY table");
+    else if (updates)
+        update_rows(c, reply);
+    else if (model == KEY_UNIQUE)
+        delete_keys(c, reply);
+    else
+        partition_rewrite(&c->table, &c->description, c->statement, c->label, reply);
+}
+
+static void describe_need(const struct change *c, struct msg_reserve *needed)
+{
+    const struct msg_read_point_reply *point = &c->table.snapshot.point;
+    const struct dml_select *select = &c->statement->selects[0];
+    bool candidates[PARTITIONS_MAX] = {0};
+
+    if (point->feature_level < 2)
+        return;
+    needed->table = point->table;
+    if (point->partitions.kind == PARTITION_NONE ||
+        (select->where == NULL && select->partitions == NULL) ||
+        sql_table_candidates(&c->table, select, candidates, NULL) != 0)
+        return;
+    needed->partitions = tg_must_calloc(point->partitions.count + 1, sizeof *needed->partitions);
+    for (uint32_t i = 0; i < point->partitions.count; i++)
+        if (candidates[i])
+            needed->partitions[needed->partition_count++] = point->partitions.list[i].id;
+}
+
+void sql_change(struct sql_work *work, struct dml_statement *statement, const char *label,
+                struct msg_sql_reply *reply, struct msg_reserve *needed)
+{
+    struct change c = {
+        .ctx = &work->ctx, .statement = statement, .label = label, .builder.tree = &c.tree};
+
+    if (sql_tables_open(work, statement, &c.table, &c.description) && check_clauses(&c) &&
+        safe_updates_check(c.ctx, statement, &c.table.snapshot.point.schema))
+        change_table(&c, reply);
+    row_sink_close(c.sink);
+    if (work->ctx.err == TG_CONFLICT)
+        describe_need(&c, needed);
+    sql_tree_close(&c.tree);
+    sql_table_close(&c.table);
+}

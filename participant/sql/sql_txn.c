@@ -1,0 +1,568 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A load per statement would be slow, and a transaction has at most LOADS_PER_TXN_MAX. So small statements are
+ * only converted, which finds their bad values, and their rows are loaded later in batches. AUTO_INCREMENT
+ * values, which the client learns at once, are reserved by empty loads.
+ *
+ * Invariant: the loads and batches hold exactly the statements that have succeeded. Where a failure could
+ * break that, the transaction is aborted and forgotten. After a crash the batches are gone too. In both cases the
+ * next statement finds nothing with its count of predecessors, so the coordinator cannot commit. */
+#include "participant/sql/sql_txn.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <utlist.h>
+
+#include "common/base/check.h"
+#include "common/base/doris_status.h"
+#include "common/base/fair_share.h"
+#include "common/proto/msg_txn.h"
+#include "participant/ingest/load_preview.h"
+#include "participant/sql/written_table.h"
+
+enum {
+    COLLECTED_BYTES_MAX = 4 * 1024 * 1024,
+    GUARANTEED_BYTES = 64 * 1024,
+    EXACT_RESERVATIONS = 16,  /* so that a short transaction leaves no gap in the values */
+    CLAIMING_LOADS_MAX = 100, /* see must_load_supplied_keys() */
+    ABORT_TIMEOUT_MS = 10000
+};
+
+struct sql_txns {
+    const struct sql_resources *node;
+    struct memory_budget memory;
+    struct sql_txn *list;
+};
+
+struct sql_txn {
+    /* The loop's. */
+    struct sql_txns *txns;
+    struct sql_txn *prev, *next;
+    char id[UUID_TEXT_SIZE];
+    char user[NAME_BYTES];
+    struct loop_timer *idle;
+    bool is_attached, is_ended;
+
+    /* The worker's while it is attached. */
+    struct sql_transaction shared;
+    struct memory_account *account;
+    struct written_table *tables;
+    uint32_t table_count;
+    uint32_t claiming_loads;
+    bool is_lost;
+    /* Of the running statement. */
+    struct written_table *target; /* set once it has had an effect */
+    bool is_withdrawn;            /* its load reported no rows, so it had no effect after all */
+    bool has_noted_keys;
+};
+
+static void encode_request(const struct sql_txn *txn, const char *operation, struct buf *header)
+{
+    const struct node_identity *identity = txn->txns->node->loads->identity;
+    struct msg_txn_2pc message = {.request_hi = random_u64(random_system()) | 1,
+                                  .request_lo = random_u64(random_system()),
+                                  .timeout_ms = SQL_TXN_TIMEOUT_MS,
+                                  .node = atomic_load(&identity->node),
+                                  .epoch = atomic_load(&identity->epoch)};
+
+    memcpy(message.db, txn->shared.db, sizeof message.db);
+    memcpy(message.user, txn->user, sizeof message.user);
+    snprintf(message.operation, sizeof message.operation, "%s", operation);
+    if (txn->shared.txn != 0)
+        snprintf(message.txn_text, sizeof message.txn_text, "%" PRIu64, txn->shared.txn);
+    else
+        memcpy(message.label, txn->shared.label, sizeof message.label);
+    msg_txn_2pc_encode(&message, header);
+}
+
+/* ---- The loop ---- */
+
+static void ignore_reply(void *data, const struct rpc_reply *response)
+{
+    (void)data;
+    (void)response;
+}
+
+/* Aborts the transaction unless its id was cleared. */
+static void end(void *data)
+{
+    struct sql_txn *txn = data;
+    struct buf header = BUF_INIT;
+
+    txn->is_ended = true;
+    if (txn->is_attached)
+        return;
+    if (txn->shared.txn != 0) {
+        encode_request(txn, "abort", &header);
+        leader_client_call(txn->txns->node->leader, MSG_TXN_2PC, &header, ABORT_TIMEOUT_MS, 0,
+                           ignore_reply, NULL);
+    }
+    for (struct written_table *table = txn->tables, *next; table != NULL; table = next) {
+        next = table->next;
+        written_table_close(table);
+        free(table);
+    }
+    memory_account_close(txn->account);
+    loop_timer_close(txn->idle);
+    DL_DELETE(txn->txns->list, txn);
+    free(txn);
+}
+
+static struct sql_txn *find(const struct sql_txns *txns, const char *id)
+{
+    struct sql_txn *txn = txns->list;
+
+    while (txn != NULL && strcmp(txn->id, id) != 0)
+        txn = txn->next;
+    return txn;
+}
+
+static struct sql_txn *create(struct sql_txns *txns, const struct sql_session *session)
+{
+    struct sql_txn *txn = tg_must_calloc(1, sizeof *txn);
+
+    txn->txns = txns;
+    txn->shared = session->transaction;
+    memcpy(txn->id, session->transaction.id, sizeof txn->id);
+    memcpy(txn->user, session->user, sizeof txn->user);
+    txn->idle = loop_timer_open(txns->node->loop, end, txn);
+    txn->account = memory_account_open(&(struct memory_account_options){
+        .budget = txns->node->memory != NULL ? &txns->memory : NULL,
+        .user = fair_share_user(session->user),
+        .small_bytes = 4 * GUARANTEED_BYTES,
+        .guaranteed_bytes = GUARANTEED_BYTES});
+    DL_PREPEND(txns->list, txn);
+    return txn;
+}
+
+struct sql_txn *sql_txn_attach(struct sql_txns *txns, const struct sql_session *session)
+{
+    const struct sql_transaction *expected = &session->transaction;
+    struct sql_txn *txn = find(txns, expected->id);
+
+    if (txn == NULL && expected->statements == 0)
+        txn = create(txns, session);
+    if (txn == NULL || txn->is_attached || txn->shared.statements != expected->statements)
+        return NULL;
+    txn->is_attached = true;
+    loop_timer_stop(txn->idle);
+    return txn;
+}
+
+void sql_txn_detach(struct sql_txn *txn)
+{
+    if (txn == NULL)
+        return;
+    txn->is_attached = false;
+    if (txn->is_ended || txn->is_lost || txn->shared.statements == 0)
+        end(txn);
+    else
+        loop_timer_start(txn->idle, SQL_IDLE_MS, 0);
+}
+
+void sql_txns_notify(struct sql_txns *txns, const struct msg_sql_txn *message)
+{
+    struct sql_txn *txn = find(txns, message->id);
+
+    if (txn == NULL)
+        return;
+    if (message->notice == SQL_TXN_FORGET && !txn->is_attached)
+        txn->shared.txn = 0;
+    if (message->notice != SQL_TXN_KEEP)
+        end(txn);
+    else if (!txn->is_attached)
+        loop_timer_start(txn->idle, SQL_IDLE_MS, 0);
+}
+
+struct sql_txns *sql_txns_open(const struct sql_resources *node)
+{
+    struct sql_txns *txns = tg_must_calloc(1, sizeof *txns);
+
+    txns->node = node;
+    /* An idle transaction frees nothing for a statement that waits. */
+    if (node->memory != NULL)
+        memory_budget_init(&txns->memory, node->memory, node->memory->limit / 4, "transactions",
+                           NULL);
+    return txns;
+}
+
+void sql_txns_stop(struct sql_txns *txns)
+{
+    for (struct sql_txn *txn = txns->list, *next; txn != NULL; txn = next) {
+        next = txn->next;
+        end(txn);
+    }
+}
+
+void sql_txns_close(struct sql_txns *txns)
+{
+    free(txns);
+}
+
+/* ---- Loads ---- */
+
+static int ask_leader(struct sql_work *work, const char *operation, struct msg_txn_2pc_reply *reply,
+                      struct tg_errmsg *msg)
+{
+    struct buf header = BUF_INIT;
+
+    encode_request(work->txn, operation, &header);
+    return sql_work_ask_leader(work, MSG_TXN_2PC, &header, msg_txn_2pc_reply_record, reply, msg);
+}
+
+static bool begin(struct sql_work *work)
+{
+    struct sql_transaction *shared = &work->txn->shared;
+    struct msg_txn_2pc_reply reply;
+    struct tg_errmsg msg;
+
+    if (shared->txn != 0 || !dml_check(&work->ctx, 0))
+        return work->ctx.err == 0;
+    const int err = ask_leader(work, "begin", &reply, &msg);
+    if (err != 0)
+        return dml_fail(&work->ctx, err, "could not begin the transaction: %s", msg.text);
+    if (strcmp(reply.status, "Success") != 0)
+        return dml_fail(&work->ctx,
+                        strcmp(reply.status, "Label Already Exists") == 0 ? TG_LABEL_EXISTS
+                                                                          : TG_LIMIT,
+                        "%s", doris_reason(reply.msg));
+    shared->txn = reply.txn;
+    return true;
+}
+
+static bool join(struct sql_work *work, struct load_options *options)
+{
+    const bool has_begun = begin(work);
+
+    options->join = work->txn->shared.txn;
+    options->two_phase_commit = true;
+    return has_begun;
+}
+
+/* A load that belongs to no statement. If it fails, the transaction can only be aborted. */
+static bool load(struct sql_work *work, const struct written_table *table,
+                 struct load_request request, struct slice body, struct load_result *result)
+{
+    struct sql_txn *txn = work->txn;
+
+    request.db = txn->shared.db;
+    request.table = table->name;
+    request.user = txn->user;
+    request.expected_table = table->id;
+    request.expected_schema = table->schema_id;
+    if (join(work, request.options) && sql_work_load_body(work, request, body, result) &&
+        result->status != LOAD_SUCCESS)
+        dml_fail(&work->ctx, result->conflict ? TG_CONFLICT : TG_TXN_ABORTED,
+                 "could not write to table '%s': %s", table->name,
+                 result->first_error[0] != 0 && result->err == TG_DATA_QUALITY
+                     ? result->first_error
+                     : doris_reason(result->message));
+    txn->is_lost |= work->ctx.err != 0;
+    return work->ctx.err == 0;
+}
+
+static bool flush(struct sql_work *work, struct written_table *table)
+{
+    for (uint32_t i = 0; i < table->batch_count; i++) {
+        struct txn_batch *batch = table->batches[i];
+        const struct load_request request = {.options = &batch->options,
+                                             .auto_given = (const void *)batch->given.data,
+                                             .auto_given_count =
+                                                 batch->given.len / sizeof(int64_t)};
+        struct load_result result = {0};
+
+        if (!load(work, table, request, buf_slice(&batch->body), &result))
+            return false;
+        if (result.loaded_rows != batch->rows) {
+            work->txn->is_lost = true;
+            return dml_fail(
+                &work->ctx, TG_CONFLICT,
+                "the partitions of table '%s' have changed since rows were written to it",
+                table->name);
+        }
+    }
+    written_table_clear_batches(table);
+    return work->ctx.err == 0;
+}
+
+bool sql_txn_flush(struct sql_work *work)
+{
+    for (struct written_table *table = work->txn->tables; table != NULL && flush(work, table);)
+        table = table->next;
+    return work->ctx.err == 0;
+}
+
+/* The leader must know the values that rows have supplied, or it could lend them. */
+static bool reserve(struct sql_work *work, struct written_table *table,
+                    struct load_options *options, uint64_t count)
+{
+    struct load_result result = {0};
+
+    if (++table->reservations > EXACT_RESERVATIONS)
+        count = MAX(count, table->generated);
+    if ((table->has_unreported_values && !flush(work, table)) ||
+        !load(work, table, (struct load_request){.options = options, .auto_reserve = count},
+              slice_str(""), &result))
+        return false;
+    table->reserved = result.auto_reserved;
+    return true;
+}
+
+/* ---- Statements ---- */
+
+/* Returns NULL after an error. */
+static struct written_table *open_target(struct sql_work *work, const struct sql_table *opened)
+{
+    const struct msg_read_point_reply *point = &opened->snapshot.point;
+    struct sql_txn *txn = work->txn;
+    struct written_table *table = txn->tables;
+
+    TG_CHECK(txn->target == NULL);
+    while (table != NULL && table->id != point->table)
+        table = table->next;
+    if (txn->shared.db[0] == '\0')
+        memcpy(txn->shared.db, opened->db, sizeof txn->shared.db);
+    if (strcmp(txn->shared.db, opened->db) != 0)
+        dml_fail(&work->ctx, TG_UNSUPPORTED,
+                 "could not write to %s.%s: the transaction has written to database %s, and cannot "
+                 "span two; commit first",
+                 opened->db, opened->name, txn->shared.db);
+    else if (table == NULL && txn->table_count == TABLES_PER_TXN_MAX)
+        dml_fail(&work->ctx, TG_LIMIT,
+                 "could not write to table '%s': the transaction already writes %d tables; commit "
+                 "first",
+                 opened->name, TABLES_PER_TXN_MAX);
+    else if (table != NULL && table->schema_id != point->schema.id)
+        dml_fail(&work->ctx, TG_CONFLICT, "table '%s' was altered during the transaction",
+                 opened->name);
+    /* A client's label must be refused by the first statement, as it would be with autocommit. */
+    if (work->ctx.err != 0 || (strcmp(txn->shared.label, txn->id) != 0 && !begin(work)))
+        return NULL;
+    if (table == NULL) {
+        table = tg_must_calloc(1, sizeof *table);
+        table->account = txn->account;
+        table->id = point->table;
+        table->schema_id = point->schema.id;
+        table->is_keyed = point->schema.key_model != KEY_DUPLICATE;
+        LL_APPEND(txn->tables, table);
+        txn->table_count++;
+    }
+    memcpy(table->name, opened->name, sizeof table->name);
+    return table;
+}
+
+bool sql_txn_set_label(struct sql_work *work, const char *label)
+{
+    struct sql_transaction *shared = &work->txn->shared;
+
+    if (shared->statements == 0 && strcmp(shared->label, shared->id) == 0)
+        snprintf(shared->label, sizeof shared->label, "%s", label);
+    else if (strcmp(shared->label, label) != 0)
+        dml_fail(&work->ctx, TG_UNSUPPORTED,
+                 "could not use label %s: a transaction has one label, and this one has %s; commit "
+                 "first, or turn autocommit on",
+                 label, shared->label);
+    return work->ctx.err == 0;
+}
+
+struct statement_rows {
+    struct load_preview preview;
+    struct dml_context *ctx;
+    uint32_t key_count; /* 0 unless the table is keyed */
+    struct row_buffer keys;
+};
+
+static int add_keys(void *data, const struct row_batch *batch)
+{
+    struct statement_rows *s = data;
+
+    if (s->keys.column_count == 0)
+        row_buffer_add_columns(s->ctx, &s->keys, batch->columns, s->key_count);
+    for (uint32_t i = 0; i < batch->count && s->key_count > 0 && s->ctx->err == 0; i++)
+        row_buffer_gather(s->ctx, &s->keys, batch->columns,
+                          batch->selected != NULL ? &batch->selected[i] : &i, 1);
+    return s->ctx->err;
+}
+
+static bool preview(struct statement_rows *s, const struct written_table *table, struct slice body)
+{
+    const struct auto_span reserved = table->reserved;
+
+    /* Without a reservation, any values will do to count them. */
+    s->preview.auto_first = reserved.first < reserved.end ? reserved.first : AUTO_VALUES_END / 2;
+    row_buffer_clear(&s->keys);
+    return load_preview_run(&s->preview, body);
+}
+
+static size_t collected_bytes(const struct sql_txn *txn)
+{
+    size_t bytes = 0;
+
+    for (const struct written_table *table = txn->tables; table != NULL; table = table->next)
+        bytes += written_table_bytes(table);
+    return bytes;
+}
+
+static bool keep(struct sql_work *work, struct written_table *table, const struct txn_rows *rows)
+{
+    if (collected_bytes(work->txn) + rows->body.len <= COLLECTED_BYTES_MAX &&
+        written_table_add(table, rows))
+        return true;
+    return (table->batch_count == TXN_BATCHES_MAX ? flush(work, table) : sql_txn_flush(work)) &&
+           written_table_add(table, rows);
+}
+
+/* Until a load reports a supplied AUTO_INCREMENT key, another session can generate it, and the commit would
+ * replace that row. So the first such statements have loads of their own. Later ones are batched, on the
+ * condition that nobody else changes their partitions, which UPDATE and DELETE already have. */
+static bool must_load_supplied_keys(struct sql_txn *txn, const struct load_preview *preview,
+                                    struct commit_condition *condition)
+{
+    if (preview->auto_values.count == 0 || !preview->auto_values.is_unique_key ||
+        condition->has_since)
+        return false;
+    if (txn->claiming_loads < CLAIMING_LOADS_MAX) {
+        txn->claiming_loads++;
+        return true;
+    }
+    condition->since = preview->table->version;
+    condition->has_since = true;
+    return false;
+}
+
+static bool collect(struct sql_work *work, struct written_table *table, struct statement_rows *s,
+                    struct txn_rows *rows)
+{
+    const struct auto_values *values = &s->preview.auto_values;
+
+    if (!preview(s, table, rows->body))
+        return false;
+    if (s->preview.result.status != LOAD_SUCCESS)
+        return true;
+    const uint64_t generated = values->next - values->first;
+    if (generated > 0 && (values->count > 0 || s->preview.lacks_partition))
+        return false;
+    if (generated > table->reserved.end - table->reserved.first &&
+        !(reserve(work, table, rows->options, generated) && preview(s, table, rows->body)))
+        return false;
+    rows->count = s->preview.result.loaded_rows;
+    rows->generated = (struct auto_span){values->first, values->next};
+    if (s->preview.lacks_partition ||
+        must_load_supplied_keys(work->txn, &s->preview, &rows->options->intent.condition) ||
+        !keep(work, table, rows)) {
+        /* The statement's own load generates other values. */
+        if (generated == 0 && flush(work, table)) {
+            written_table_note(table, &s->keys);
+            work->txn->has_noted_keys = true;
+        }
+        return false;
+    }
+    work->txn->target = table;
+    table->generated += generated;
+    auto_own_add(&table->own, rows->generated);
+    table->reserved.first += generated;
+    TG_CHECK(table->reserved.first <= table->reserved.end);
+    table->has_unreported_values |= values->count > 0;
+    if (values->count > 0 && values->supplied[values->count - 1].end > table->reserved.first)
+        table->reserved = (struct auto_span){0};
+    return true;
+}
+
+bool sql_txn_collect(struct sql_work *work, const struct sql_table *opened, struct slice form,
+                     struct load_options *options, struct slice body, struct load_result *result)
+{
+    const struct msg_read_point_reply *point = &opened->snapshot.point;
+    struct written_table *table = open_target(work, opened);
+
+    if (table == NULL || options->intent.overwrite)
+        return false;
+    options->own_keys = &table->own;
+    struct statement_rows s = {.preview = {.table = point,
+                                           .options = options,
+                                           .now_us = work->ctx.env.now_us,
+                                           .rows = add_keys,
+                                           .data = &s},
+                               .ctx = &work->ctx,
+                               .key_count = table->is_keyed ? point->schema.key_count : 0};
+    struct txn_rows rows = {.form = form, .body = body, .options = options, .keys = &s.keys};
+    const bool is_done = collect(work, table, &s, &rows);
+
+    if (is_done)
+        *result = s.preview.result;
+    row_buffer_close(&s.keys);
+    return is_done;
+}
+
+bool sql_txn_join(struct sql_work *work, const struct sql_table *opened,
+                  struct load_request *request)
+{
+    struct sql_txn *txn = work->txn;
+    struct written_table *table = open_target(work, opened);
+
+    if (table == NULL)
+        return false;
+    /* An overwrite replaces only the rows of earlier transactions. */
+    if (request->options->intent.overwrite && table->is_written)
+        return dml_fail(
+            &work->ctx, TG_UNSUPPORTED,
+            "could not replace rows of table '%s', because this transaction has written "
+            "to it; commit first",
+            table->name);
+    if (!flush(work, table) || !join(work, request->options))
+        return false;
+    table->reserved = (struct auto_span){0}; /* the load may supply them */
+    request->options->own_keys = &table->own;
+    txn->target = table;
+    request->withdrawn = &txn->is_withdrawn;
+    return true;
+}
+
+void sql_txn_enter(struct sql_work *work, struct sql_txn *txn)
+{
+    work->txn = txn;
+    work->written = txn->tables;
+    txn->target = NULL;
+    txn->is_withdrawn = txn->has_noted_keys = false;
+    if (txn->shared.label[0] == '\0')
+        memcpy(txn->shared.label, txn->id, sizeof txn->id);
+}
+
+/* Aborts before the client hears of it, so that it finds the label free. */
+static void fail_statement(struct sql_work *work)
+{
+    struct sql_txn *txn = work->txn;
+    struct dml_context *ctx = &work->ctx;
+    struct msg_txn_2pc_reply reply;
+    struct tg_errmsg msg;
+
+    txn->is_lost |= (txn->target != NULL && !txn->is_withdrawn) ||
+                    sql_txn_is_lost_after(ctx->err) || txn->shared.statements == 0;
+    if (!txn->is_lost)
+        return;
+    if (txn->shared.statements > 0 && !sql_txn_is_lost_after(ctx->err))
+        ctx->err = TG_TXN_ABORTED;
+    if (txn->shared.txn != 0 && ask_leader(work, "abort", &reply, &msg) == 0)
+        txn->shared.txn = 0;
+}
+
+void sql_txn_leave(struct sql_work *work, struct msg_sql_reply *reply)
+{
+    struct sql_txn *txn = work->txn;
+    struct sql_transaction *shared = &txn->shared;
+    struct written_table *target = txn->target;
+
+    if (work->ctx.err != 0) {
+        fail_statement(work);
+        return;
+    }
+    TG_CHECK(!txn->is_lost && !txn->is_withdrawn);
+    if (target != NULL && target->batch_count == 0 && !txn->has_noted_keys)
+        written_table_note(target, NULL); /* it had a load of its own */
+    shared->statements++;
+    shared->table_count = 0;
+    for (const struct written_table *table = txn->tables; table != NULL; table = table->next)
+        if (table->is_written)
+            shared->tables[shared->table_count++] = table->id;
+    reply->transaction = *shared;
+}

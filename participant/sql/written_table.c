@@ -1,0 +1,307 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Statements that alternate between forms, such as DELETE and INSERT, would need a load each. So a statement
+ * may join an earlier batch than the last one. Later loads of a transaction win, and so do later rows of a
+ * load; the invariant is therefore that no batch after the one that a row joins has its key. */
+#include "participant/sql/written_table.h"
+
+#include <stdlib.h>
+#include <strings.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+
+static const char BYTE_ORDER_MARK[] = "\xef\xbb\xbf";
+
+/* ---- Keys ---- */
+
+static uint32_t *serials_of(const struct written_table *table)
+{
+    return (uint32_t *)(void *)table->serials.data;
+}
+
+static void forget_keys(struct written_table *table)
+{
+    struct dml_context ctx = {.account = table->account};
+
+    row_set_close(&ctx, &table->keys);
+    table->keys = (struct row_set){0};
+    buf_close(&table->serials);
+    table->has_unknown_keys = true;
+}
+
+/* Adds the keys, and returns their numbers for the caller to free. NULL if keys are not kept. */
+static uint32_t *add_keys(struct written_table *table, const struct row_buffer *keys)
+{
+    struct dml_context ctx = {.account = table->account};
+    struct row_buffer part = {0};
+
+    if (keys == NULL || !table->is_keyed || table->keys.keys.rows + keys->rows > TXN_KEYS_MAX)
+        forget_keys(table);
+    if (keys == NULL || table->has_unknown_keys || keys->rows == 0)
+        return NULL;
+    uint32_t *numbers = dml_calloc(&ctx, keys->rows, sizeof *numbers);
+    if (table->keys.keys.column_count == 0)
+        row_buffer_add_columns(&ctx, &table->keys.keys, keys->columns, keys->column_count);
+    row_buffer_add_columns(&ctx, &part, keys->columns, keys->column_count);
+    for (uint32_t at = 0; at < keys->rows && ctx.err == 0; at += DML_BATCH_ROWS)
+        if (row_buffer_set(&ctx, &part, keys->columns, at, MIN(keys->rows - at, DML_BATCH_ROWS)))
+            row_set_add(&ctx, &table->keys, part.columns, part.rows, numbers + at);
+    row_buffer_close(&part);
+    while (table->serials.len < table->keys.keys.rows * sizeof *numbers && table->serials.err == 0)
+        buf_append_u32le(&table->serials, 0);
+    if (ctx.err == 0 && table->serials.err == 0)
+        return numbers;
+    free(numbers);
+    forget_keys(table);
+    return NULL;
+}
+
+void written_table_note(struct written_table *table, const struct row_buffer *keys)
+{
+    struct memory_account *outer = memory_account_enter(table->account);
+
+    TG_CHECK(table->batch_count == 0);
+    free(add_keys(table, keys));
+    table->is_written = true;
+    memory_account_enter(outer);
+}
+
+/* ---- Batches ---- */
+
+/* Returns NULL if the rows need a new batch. */
+static struct txn_batch *find_batch(const struct written_table *table, const struct txn_rows *rows,
+                                    const uint32_t *numbers)
+{
+    uint32_t earliest = table->is_keyed && numbers == NULL ? table->last_serial : 0;
+
+    for (uint32_t i = 0; numbers != NULL && i < rows->keys->rows; i++)
+        earliest = MAX(earliest, serials_of(table)[numbers[i]]);
+    for (uint32_t i = 0; i < table->batch_count; i++) {
+        struct txn_batch *batch = table->batches[i];
+
+        if (batch->serial >= earliest && slice_compare(buf_slice(&batch->form), rows->form) == 0)
+            return batch;
+    }
+    return NULL;
+}
+
+static void close_batch(struct txn_batch *batch)
+{
+    buf_close(&batch->form);
+    buf_close(&batch->body);
+    buf_close(&batch->given);
+    load_options_close(&batch->options);
+    memory_free(batch);
+}
+
+/* A refusal must leave the buffer usable. */
+static bool reserve(struct buf *buf, size_t bytes)
+{
+    const bool fits = buf_reserve(buf, bytes) == 0;
+
+    buf->err = 0;
+    return fits;
+}
+
+static bool append(struct txn_batch *batch, const struct txn_rows *rows)
+{
+    const size_t mark = strlen(BYTE_ORDER_MARK);
+    const struct auto_span generated = rows->generated;
+    struct slice body = rows->body;
+
+    if (batch->body.len > 0 && body.len >= mark && memcmp(body.data, BYTE_ORDER_MARK, mark) == 0)
+        body = slice_of(body.data + mark, body.len - mark);
+    if (!reserve(&batch->body, body.len) ||
+        !reserve(&batch->given, (generated.end - generated.first) * sizeof(int64_t)))
+        return false;
+    buf_append(&batch->body, body.data, body.len);
+    for (uint64_t value = generated.first; value < generated.end; value++)
+        buf_append(&batch->given, &value, sizeof value);
+    batch->rows += rows->count;
+    return true;
+}
+
+/* What holds since an earlier version holds since a later one. */
+static void add_condition(struct commit_condition *all, const struct commit_condition *added)
+{
+    if (added->has_since)
+        all->since = all->has_since ? MIN(all->since, added->since) : added->since;
+    if (added->has_version)
+        all->version = all->has_version ? MIN(all->version, added->version) : added->version;
+    all->has_since |= added->has_since;
+    all->has_version |= added->has_version;
+}
+
+static struct txn_batch *add_batch(struct written_table *table, const struct txn_rows *rows)
+{
+    struct txn_batch *batch =
+        table->batch_count < TXN_BATCHES_MAX ? memory_calloc(sizeof *batch) : NULL;
+
+    if (batch == NULL)
+        return NULL;
+    buf_append(&batch->form, rows->form.data, rows->form.len);
+    if (batch->form.err != 0 || !append(batch, rows)) {
+        close_batch(batch);
+        return NULL;
+    }
+    batch->options = *rows->options;
+    *rows->options = (struct load_options){0};
+    batch->serial = ++table->last_serial;
+    table->batches[table->batch_count++] = batch;
+    return batch;
+}
+
+bool written_table_add(struct written_table *table, const struct txn_rows *rows)
+{
+    struct memory_account *outer = memory_account_enter(table->account);
+    uint32_t *numbers = add_keys(table, rows->keys);
+    struct txn_batch *batch = find_batch(table, rows, numbers);
+
+    if (batch == NULL)
+        batch = add_batch(table, rows);
+    else if (append(batch, rows))
+        add_condition(&batch->options.intent.condition, &rows->options->intent.condition);
+    else
+        batch = NULL;
+    for (uint32_t i = 0; batch != NULL && numbers != NULL && i < rows->keys->rows; i++)
+        serials_of(table)[numbers[i]] = batch->serial;
+    table->is_written |= batch != NULL;
+    free(numbers);
+    memory_account_enter(outer);
+    return batch != NULL;
+}
+
+size_t written_table_bytes(const struct written_table *table)
+{
+    size_t bytes = 0;
+
+    for (uint32_t i = 0; i < table->batch_count; i++)
+        bytes += table->batches[i]->body.len + table->batches[i]->given.len;
+    return bytes;
+}
+
+void written_table_clear_batches(struct written_table *table)
+{
+    while (table->batch_count > 0)
+        close_batch(table->batches[--table->batch_count]);
+    table->has_unreported_values = false;
+}
+
+void written_table_close(struct written_table *table)
+{
+    written_table_clear_batches(table);
+    forget_keys(table);
+}
+
+/* ---- Reads ---- */
+
+static bool is_call(const struct sql_node *node, const char *name)
+{
+    return node->kind == SQL_NODE_CALL && strcasecmp(node->text, name) == 0;
+}
+
+static bool depends_only_on_key(const struct schema *schema, const struct sql_node *node)
+{
+    if (is_call(node, "subquery")) /* it has no value yet */
+        return false;
+    if (node->kind == SQL_NODE_COLUMN) {
+        const int index = schema_find(schema, node->text, node->len);
+
+        return index >= 0 && (uint32_t)index < schema->key_count;
+    }
+    for (uint32_t i = 0; i < node->count; i++)
+        if (!depends_only_on_key(schema, node->args[i]))
+            return false;
+    return !is_call(node, "rand") && !is_call(node, "random") && !is_call(node, "uuid");
+}
+
+/* The condition may combine several SELECTs, each with its own alias for the table. */
+static struct sql_node *without_qualifiers(struct sql_builder *b, struct sql_node *node)
+{
+    if (node->count == 0 && node->qualifier == NULL)
+        return node;
+    struct sql_node *copy = sql_node_new(b, node->kind, node->text);
+
+    if (copy != NULL)
+        copy->type = node->type;
+    for (uint32_t i = 0; i < node->count; i++)
+        copy = sql_node_add(b, copy, without_qualifiers(b, node->args[i]));
+    return copy;
+}
+
+/* A condition on the key that every row fulfils which matches `where`, whatever its other values. NULL
+ * stands for true. */
+static struct sql_node *key_condition(struct sql_builder *b, const struct schema *schema,
+                                      struct sql_node *where)
+{
+    const bool is_and = is_call(where, "and");
+    struct sql_node *all = NULL;
+
+    if (depends_only_on_key(schema, where))
+        return without_qualifiers(b, where);
+    for (uint32_t i = 0; i < where->count && (is_and || is_call(where, "or")); i++) {
+        struct sql_node *part = key_condition(b, schema, where->args[i]);
+
+        if (part == NULL && !is_and)
+            return NULL;
+        if (part != NULL)
+            all = all != NULL ? sql_node_call(b, where->text, all, part) : part;
+    }
+    return b->lexer.err == 0 ? all : NULL;
+}
+
+static bool note_match(void *data, const struct vector *columns, uint32_t rows)
+{
+    (void)columns;
+    *(bool *)data |= rows > 0;
+    return rows == 0;
+}
+
+static bool may_match(struct dml_context *ctx, const struct written_table *table,
+                      const struct schema *schema, const struct sql_node *where)
+{
+    const struct row_buffer *keys = &table->keys.keys;
+    struct dml_column *columns = dml_calloc(ctx, keys->column_count, sizeof *columns);
+    struct sql_tree tree = {0};
+    struct tg_errmsg msg;
+    struct sql_builder builder = {.tree = &tree, .lexer.msg = &msg};
+    struct dml_term item = {.node = sql_node_new(&builder, SQL_NODE_NUMBER, "1"), .name = "1"};
+    const struct dml_select select = {
+        .items = {1, &item},
+        .where = key_condition(&builder, schema, (struct sql_node *)where), /* not modified */
+        .order.limit = 1};
+    const struct dml_table written = {.column_count = keys->column_count,
+                                      .columns = columns,
+                                      .vectors = keys->columns,
+                                      .rows = keys->rows};
+    bool matches = select.where == NULL;
+
+    /* The keys are in the stored order of the columns, which may not be the declared one. */
+    for (uint32_t i = 0; columns != NULL && i < keys->column_count; i++)
+        columns[i] =
+            (struct dml_column){.name = schema->columns[i].name, .type = schema->columns[i].type};
+    if (!matches && keys->rows > 0 && ctx->err == 0)
+        dml_run_select(ctx, &select, &written,
+                       &(struct dml_output){.rows = note_match, .data = &matches});
+    sql_tree_close(&tree);
+    free(columns);
+    return matches;
+}
+
+bool written_tables_check_read(struct dml_context *ctx, const struct written_table *tables,
+                               const struct msg_read_point_reply *point,
+                               const struct sql_node *where)
+{
+    const struct written_table *table = tables;
+
+    while (table != NULL && table->id != point->table)
+        table = table->next;
+    if (ctx->err == 0 && table != NULL && table->is_written &&
+        (where == NULL || table->has_unknown_keys || table->schema_id != point->schema.id ||
+         may_match(ctx, table, &point->schema, where)))
+        dml_fail(ctx, TG_UNSUPPORTED,
+                 "the statement may need rows that this transaction has written to table '%s', "
+                 "which cannot be read before COMMIT; commit first%s",
+                 table->name, table->has_unknown_keys ? "" : ", or select other rows by their key");
+    return ctx->err == 0;
+}

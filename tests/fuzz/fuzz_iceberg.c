@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Fuzzes what an export reads from its location: a state, a metadata file and a name. */
+#include "common/base/check.h"
+#include "participant/iceberg/iceberg_metadata.h"
+#include "participant/iceberg/iceberg_stats.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void use_state(struct iceberg_state *state, const char *name)
+{
+    const struct iceberg_contents *current = &state->current;
+    struct buf out = BUF_INIT;
+
+    for (uint32_t i = 0; i < current->partition_count; i++) {
+        const struct iceberg_partition *partition = &current->partitions[i];
+
+        iceberg_write_manifest(state, current, partition, &out);
+        iceberg_stats_merge(current, partition->files, partition->file_count, &out);
+    }
+    if (state->snapshot_count > 0)
+        iceberg_write_manifest_list(state, current, &state->snapshots[0], &out);
+    iceberg_expire(state, state->updated_us, 1);
+    iceberg_write_metadata(state, &out);
+    if (iceberg_index_objects(state, &out) == 0)
+        iceberg_is_garbage(state, buf_slice(&out), name);
+    TG_CHECK(iceberg_state_encode(state, &out) == 0);
+    buf_close(&out);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct iceberg_state state;
+    struct iceberg_object object;
+    struct buf name = BUF_INIT;
+
+    buf_append(&name, data, size);
+    TG_CHECK_MEMORY(buf_cstr(&name) != NULL);
+    iceberg_object_parse(buf_cstr(&name), &object);
+    iceberg_metadata_number(buf_cstr(&name));
+    iceberg_read_state_id(slice_of(data, size), &object.id);
+    if (record_decode(iceberg_state_record, slice_of(data, size), &state) == 0)
+        use_state(&state, "data/1-0000000000000001.parquet");
+    record_close(iceberg_state_record, &state);
+    buf_close(&name);
+    return 0;
+}

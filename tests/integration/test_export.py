@@ -1,0 +1,140 @@
+# SPDX-License-Identifier: Apache-2.0
+"""An export job from its command to the REST catalog. test_iceberg.py checks what it writes."""
+
+import base64
+import json
+from pathlib import Path
+
+import pytest
+
+import tide
+
+pytestmark = pytest.mark.parquet
+
+
+@pytest.mark.long
+def test_job_and_catalog(cluster):
+    c = cluster()
+    lake = Path(c.folder, "exports")
+    c.sql("CREATE DATABASE d")
+    for table in "t", "plain":
+        c.sql(f"CREATE TABLE d.{table} (k INT, v INT) UNIQUE KEY(k)")
+    c.sql("INSERT INTO d.t VALUES (1, 1), (2, 2)")
+    for user, table in ("reader", "t"), ("other", "plain"):
+        c.sql(f"CREATE USER {user} IDENTIFIED BY 'pw'")
+        c.sql(f"GRANT SELECT_PRIV ON d.{table} TO {user}")
+
+    def export(*args):
+        result = json.loads(tide.run("tidegate", "export", *args, "--json", "--url", c.address()))
+        return [dict(zip((m["name"] for m in result["meta"]), r)) for r in result.get("data", [])]
+
+    def get(path, login="reader:pw", status=200):
+        token = "Bearer " + base64.b64encode(login.encode()).decode()
+        response = tide.request(c.address(), "GET", "/iceberg/v1/" + path, auth=token)
+        assert response.status == status, response.text()
+        return response.json()
+
+    export("create", "d.t", f"{c.top}/elsewhere", "--name", "refused")
+    export("create", "d.t", f"{lake}/t", "--property", "interval=1")
+    tide.wait_until("the table is exported", lambda: int(export("list", "d.t")[0]["Rows"]) == 2)
+    tide.wait_until("the folder is refused", lambda: export("list", "d.refused")[0]["Reason"])
+    assert not Path(c.top, "elsewhere").exists()
+    tide.wait_until(
+        "the status has the failure",
+        lambda: "export_failing" in tide.request(c.address(), "GET", "/api/status").text(),
+    )
+    export("stop", "d.refused")
+
+    for node in c.nodes():
+        response = tide.request(node.http, "GET", "/api/d/t/_scan", auth="Bearer cm9vdDo=")
+        assert response.status == 401
+    assert get("namespaces") == {"namespaces": [["d"]]}
+    assert get("namespaces?parent=d") == {"namespaces": []}
+    assert get("namespaces/d/tables") == {"identifiers": [{"namespace": ["d"], "name": "t"}]}
+    table = get("namespaces/d/tables/t?snapshots=all")
+    assert table["metadata"]["current-snapshot-id"] == 1
+    stored = Path(table["metadata-location"].removeprefix("file://"))
+    assert json.loads(stored.read_text()) == table["metadata"]
+
+    assert get("namespaces", "other:pw") == {"namespaces": []}
+    assert get("namespaces/d/tables", "other:pw") == {"identifiers": []}
+    for path, login, status, error in [
+        ("namespaces/d/tables/t", "other:pw", 403, "ForbiddenException"),
+        ("namespaces/d/tables/plain", "other:pw", 404, "NoSuchTableException"),
+        ("namespaces/none/tables", "root:", 404, "NoSuchNamespaceException"),
+        ("config", "reader:wrong", 401, "NotAuthorizedException"),
+    ]:
+        assert get(path, login, status)["error"]["type"] == error
+
+    def lags():
+        [metric] = (v for k, v in c.leader().metrics().items() if "export_lag_seconds" in k)
+        return int(export("list")[0]["LagSeconds"]), metric
+
+    # The hold of a paused job keeps what its next round needs, and no user can remove it.
+    export("pause", "d.t")
+    c.sql("INSERT INTO d.t VALUES (3, 3)")
+    [[hold, *_]] = c.sql("SHOW HOLDS FROM d.t")["data"]
+    response = tide.request(c.address(), "DELETE", f"/api/d/t/_hold?name={hold}")
+    assert "must consist of" in response.text()
+    assert int(c.sql("CLEAN TABLE d.t KEEP 1")["data"][0][1]) == 1
+    tide.wait_until("the lag is reported", lambda: min(lags()) > 0)
+    c.sql("ALTER TABLE d.t RENAME u")
+    export("resume", "d.t")
+    tide.wait_until("the row is exported", lambda: int(export("list")[0]["Version"]) == 2)
+    assert get("namespaces/d/tables/u", "root:")["metadata"]["current-snapshot-id"] == 2
+    tide.wait_until("the lag is gone", lambda: lags() == (0, 0))
+
+    audit = json.dumps(c.sql("SHOW AUDIT"))
+    assert f"TO 'file://{lake}/t' PROPERTIES ('interval'='***')" in audit
+    export("stop", "d.t")
+    assert c.sql("SHOW HOLDS FROM d.u")["data"] == []
+    get("namespaces/d/tables/u", "root:", 404)
+
+
+@pytest.mark.long
+def test_restored_export_needs_a_new_location(cluster, tmp_path):
+    old, new = (cluster(participant=[f"export_folders={tmp_path}"]) for _ in range(2))
+    old.sql("CREATE DATABASE d")
+    old.sql("CREATE TABLE d.t (k INT) DUPLICATE KEY(k)")
+    old.sql("INSERT INTO d.t VALUES (1), (2)")
+    path = "/iceberg/v1/namespaces/d/tables/t"
+
+    def metadata(c):
+        tide.wait_until("it is exported", lambda: "metadata" in c.leader().get(path).json())
+        return c.leader().get(path).json()["metadata"]
+
+    for name in "ab":
+        old.sql(f"CREATE EXPORT d.{name} ON t TO '{tmp_path}/{name}' PROPERTIES ('interval' = '7')")
+    metadata(old)
+    tide.run("tidegate", "backup", "create", tmp_path / "backup", "--all", "--url", old.address())
+    tide.run("tidegate", "backup", "restore", tmp_path / "backup", "--all", "--url", new.address())
+    new.sql("ALTER EXPORT d.a PROPERTIES ('file_rows' = '1')")
+    for statement, error in [
+        ("RESUME EXPORT d.a", "needs a location of its own"),
+        (f"ALTER EXPORT d.a TO '{tmp_path}/a/'", "outside that of the original"),
+        (f"ALTER EXPORT d.a TO '{tmp_path}/b'", "overlaps"),
+        ("ALTER EXPORT d.a TO 's3://b/t'", "must be a folder"),
+        (f"CREATE EXPORT d.c ON t TO '{tmp_path}/a'", "overlaps"),
+    ]:
+        assert error in new.sql(statement, fails=True)
+    new.sql(f"ALTER EXPORT d.a TO '{tmp_path}/new'")
+    assert "already has" in new.sql(f"ALTER EXPORT d.a TO '{tmp_path}/a'", fails=True)
+    new.sql("RESUME EXPORT d.a")
+    table = metadata(new)
+    assert table["location"] == f"file://{tmp_path}/new"
+    assert table["snapshots"][-1]["summary"]["total-records"] == "2"
+    assert '"interval":7' in "".join(map(str, new.sql("SHOW EXPORT FOR d.a")["data"][0]))
+
+
+@pytest.mark.long
+def test_metadata_is_read_within_the_memory_budget(cluster):
+    c = cluster(participant=["memory_bytes=128m"])
+    metadata = Path(c.folder, "exports/t/metadata/v1.metadata.json")
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE TABLE d.t (k INT) DUPLICATE KEY(k)")
+    c.sql(f"CREATE EXPORT d.t ON t TO '{metadata.parents[1]}'")
+    path = "/iceberg/v1/namespaces/d/tables/t"
+    tide.wait_until("it is exported", lambda: tide.request(c.address(), "GET", path).status == 200)
+    metadata.write_text(metadata.read_text()[:-1] + ',"x":[' + "0," * 8_000_000 + "0]}")
+    response = tide.request(c.address(), "GET", path)
+    assert response.status == 503 and "memory" in response.json()["error"]["message"]

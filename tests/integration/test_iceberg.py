@@ -1,0 +1,415 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Iceberg table that an export writes has exactly the rows of each version."""
+
+import ctypes
+import functools
+import json
+import threading
+
+import pytest
+
+import tide
+from export_history import PARTITIONED, RANGES, Export, start_histories
+from failpoints import EXPORT_POINTS
+from iceberg_table import canonical
+from object_server import ObjectServer
+from test_lost_ranges import complete, corrupt, declare_lost, load
+from tide import wait_until
+
+pytestmark = pytest.mark.parquet
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    with start(tide.Cluster, tmp_path_factory.mktemp("lake")) as c:
+        yield c
+
+
+def start(cluster, folder, **kwargs):
+    c = cluster(participant=[f"export_folders={folder}"], **kwargs)
+    c.lake = folder
+    c.sql("CREATE DATABASE d")
+    return c
+
+
+def test_random_history(shared):
+    histories = start_histories(functools.partial(Export, shared), tide.seeded_random(fixed=1))
+    for left in reversed(range(tide.scale(3, 4, 60))):
+        for history in histories:
+            history.step()
+        for history in histories:
+            print(history.export.name, history.log)
+            history.log.clear()
+            history.export.check(again=left == 0)
+
+
+@pytest.mark.long
+def test_only_changed_ranges_are_rewritten(shared):
+    export = Export(shared, "ranges", "(k INT, v INT) UNIQUE KEY(k)")
+    export.insert(["NULL", *range(2, 320, 2)])
+    first = set(export.start().check().files(1))
+    export.sql("DELETE FROM @ WHERE k IS NULL OR k BETWEEN 64 AND 94")  # all of the third file
+    assert len(first - set(export.check().files(2))) == 2
+    export.insert([1, 70, 1000])
+    third = set(export.check().files(3))
+    assert len(first - third) == 3  # 1000 follows all rows of the last file, and starts a new one
+    export.insert(range(1001, 1010))  # which is small, and so is rewritten
+    fourth = set(export.check().files(4))
+    assert len(third - fourth) == 1 and len(fourth) == len(third)
+    export.sql("INSERT INTO @ VALUES (1009, -1), (2000, -1)")  # the first is the last exported key
+    assert len(fourth - set(export.check().files(5))) == 1
+
+
+def test_schema_changes(shared):
+    """Each case has a table of its own: (statements, whether the old file survives)."""
+    cases = [
+        ("RENAME COLUMN a b; MODIFY COLUMN v BIGINT; ADD COLUMN n DATE", True),
+        ("MODIFY COLUMN f DOUBLE; MODIFY COLUMN m DECIMAL(30,2); DROP COLUMN a", True),
+        ("ADD COLUMN n INT DEFAULT '7'", False),
+        ("MODIFY COLUMN m DECIMAL(12,3)", False),
+        ("DROP COLUMN a; ADD COLUMN a INT", False),
+    ]
+    columns = (
+        "v INT NOT NULL, a INT DEFAULT '1', f FLOAT DEFAULT '0.1', m DECIMAL(9,2) DEFAULT '-3'"
+    )
+    exports = [Export(shared, f"s{i}", f"(k INT, {columns}) DUPLICATE KEY(k)") for i in range(5)]
+    for export in exports:
+        export.insert([1, 2], -5)
+        export.start()
+    for export, (changes, _) in zip(exports, cases):
+        export.check()
+        for change in changes.split(";"):
+            export.sql(f"ALTER TABLE @ {change}")
+        export.insert([3])
+    for export, (_, survives) in zip(exports, cases):
+        table = export.check()
+        assert (set(table.files(1)) <= set(table.files(table.version))) == survives
+    exports[1].sql("RESTORE TABLE @ TO VERSION 1")
+    exports[1].check()
+
+
+@pytest.mark.long
+def test_tags_expiry_and_merging(shared):
+    export = Export(
+        shared, "small", "(k INT, v INT) DUPLICATE KEY(k)", keep_seconds=0, file_rows=99
+    )
+    export.sql("CREATE SAVEPOINT zero ON @")
+    for i in range(1, 36):  # each savepoint is a commit, and so a file
+        export.insert([i], -i if i % 2 else "NULL")
+        export.sql(f"CREATE SAVEPOINT s{i} ON @")
+    table = export.start().check()
+    assert len(table.snapshots) == 35 and len(table.files(35)) == 4
+    assert "metadata/v1.metadata.json" not in table.objects
+    for i in range(2, 36):
+        export.sql(f"DROP SAVEPOINT s{i} ON @")
+    assert set(export.check(again=True).snapshots) == {1, 35}
+    export.sql("CREATE SAVEPOINT late ON @ VERSION 7")
+    table = export.check(again=True)
+    assert set(table.snapshots) == {1, 7, 35}
+    assert [entry["snapshot-id"] for entry in table.metadata["snapshot-log"]] == [35]
+
+
+@pytest.mark.long
+def test_dropped_partitions_are_kept(shared):
+    definition = f"(k INT, v INT) UNIQUE KEY(k) {PARTITIONED}"
+    export = Export(shared, "kept", definition, keep_dropped_partitions="true")
+    export.insert([1, 101, 201])
+    export.start().check()
+    export.sql("PAUSE EXPORT @")
+    export.insert([2, 102])
+    export.sql("CLUSTER TABLE @ PARTITION p2 BUCKETS 3")
+    export.sql("ALTER TABLE @ DROP PARTITION p0")
+    export.sql("ALTER TABLE @ DROP PARTITION p1")
+    export.sql("RECOVER PARTITION p1 FROM @")
+    export.sql("DELETE FROM @ WHERE k = 101")
+    export.sql("RESUME EXPORT @")
+    table = export.wait()
+    expected = ["k", "v"], sorted(repr((k, 0)) for k in (1, 2, 102, 201))
+    assert table.read(table.version) == expected
+
+    export.sql(f"ALTER TABLE @ ADD {RANGES[0]}")
+    export.insert([1])
+    export.wait_paused("in the range of the dropped partition p0")
+    export.sql("TRUNCATE TABLE @ PARTITION (p0)")
+    export.sql("ALTER TABLE @ ADD COLUMN n INT DEFAULT '7'")
+    export.sql("RESUME EXPORT @")
+    export.wait_paused("column n needs all files rewritten")
+    export.sql("ALTER TABLE @ DROP COLUMN n")
+    export.sql("RESUME EXPORT @")
+    table = export.wait()
+    assert table.read(table.version) == expected
+
+
+@pytest.mark.long
+def test_drops_before_the_first_round_are_kept(shared):
+    definition = f"(k INT, v INT) UNIQUE KEY(k) {PARTITIONED}"
+    empty, filled = (
+        Export(shared, name, definition, keep_dropped_partitions="true")
+        for name in ("empty", "filled")
+    )
+    filled.insert([1, 101])
+    for export in empty, filled:
+        export.folder.touch()
+        export.start().wait_paused("a file of the wrong kind")
+        export.insert([1, 2, 101])
+        export.sql("ALTER TABLE @ DROP PARTITION p0")
+        export.folder.unlink()
+        export.sql("RESUME EXPORT @")
+    expected = ["k", "v"], sorted(repr((k, 0)) for k in (1, 2, 101))
+    for export in empty, filled:
+        table = export.wait()
+        assert table.read(table.version) == expected
+
+
+@pytest.mark.long
+def test_drops_are_kept_if_changes_cannot_be_read(shared):
+    """The lake has never had a row of the partition that is dropped."""
+    definition = f"(k INT, v INT) UNIQUE KEY(k) {PARTITIONED}"
+    retyped, expired = exports = [
+        Export(shared, name, definition, keep_dropped_partitions="true")
+        for name in ("retyped", "expired")
+    ]
+    for export in exports:
+        export.insert([1])
+        export.start()
+    retyped.wait()
+    retyped.sql("PAUSE EXPORT @")
+    retyped.sql("ALTER TABLE @ MODIFY COLUMN v DECIMAL(30,2)")
+    retyped.sql("RESTORE TABLE @ TO VERSION 1")
+    retyped.sql("ALTER TABLE @ MODIFY COLUMN v LARGEINT")
+
+    expired.wait()
+    expired.sql("STOP EXPORT @")
+    expired.insert([1])
+    expired.insert([1])
+    expired.sql("CLEAN TABLE @ KEEP 1")
+    moved = expired.folder.rename(expired.folder.with_suffix(".moved"))
+    expired.folder.touch()
+    expired.start().wait_paused("a file of the wrong kind")
+    expired.folder.unlink()
+    moved.rename(expired.folder)
+    for export in exports:
+        export.insert([101])
+        export.sql("ALTER TABLE @ DROP PARTITION p1")
+        export.sql("RESUME EXPORT @")
+    # No job has seen version 2, whose rows version 3 could have dropped.
+    expired.wait_paused('"skip_to_version" = "3"')
+    expired.sql("ALTER EXPORT @ PROPERTIES ('skip_to_version' = '3')")
+    expired.sql("RESUME EXPORT @")
+    tables = [export.wait() for export in exports]
+    assert [len(table.read(table.version)[1]) for table in tables] == [2, 2]
+
+
+@pytest.mark.long
+def test_lost_changes_are_skipped_only_by_choice(cluster, tmp_path):
+    c = cluster(
+        coordinator=["compare_interval_s=1"],
+        participant=[f"export_folders={tmp_path}", "heartbeat_ms=100"],
+    )
+    c.lake = tmp_path
+    c.sql("CREATE DATABASE d")
+    partitions = f"PARTITION BY RANGE(k) ({RANGES[0]}, PARTITION p1 VALUES LESS THAN ('99999'))"
+    definition = f"(k INT, v STRING) DUPLICATE KEY(k) {partitions}"
+    export = Export(c, "t", definition, keep_dropped_partitions="true", file_rows=99999)
+    load(c, [100])
+    export.start().wait()
+    export.sql("PAUSE EXPORT @")
+    load(c, range(10000, 22000))
+    load(c, [1])
+    complete(c, "_compact")
+    export.sql("ALTER TABLE @ DROP PARTITION p0")
+    c.participants[0].stop()
+    corrupt(c.participants[0], 12000)
+    c.participants[0].start()
+    assert "feed up to version 2 is lost" in declare_lost(c)
+
+    for version in 0, 1:
+        export.sql(f"ALTER EXPORT @ PROPERTIES ('skip_to_version' = '{version}')")
+        export.sql("RESUME EXPORT @")
+        wait_until(
+            "a round has ended", lambda: (j := export.job())["Reason"] or int(j["Version"]) > 1
+        )
+        assert '"skip_to_version" = "2"' in export.job()["Reason"]
+    export.sql("ALTER EXPORT @ PROPERTIES ('skip_to_version' = '99')")
+    export.sql("RESUME EXPORT @")
+    table = export.wait()
+    assert table.read(table.version) == canonical(export.scan(3))  # the drop was not skipped
+
+
+@pytest.mark.long
+def test_kept_partition_is_recovered_and_rebucketed(shared):
+    definition = f"(k INT, v INT) UNIQUE KEY(k) {PARTITIONED}"
+    export = Export(shared, "recovered", definition, keep_dropped_partitions="true")
+    export.insert([1, 2, 101])
+    export.start().sql("ALTER TABLE @ DROP PARTITION p0")
+    export.wait()
+    export.sql("PAUSE EXPORT @")
+    export.sql("RECOVER PARTITION p0 FROM @")
+    export.sql("CLUSTER TABLE @ PARTITION p0 BUCKETS 3")
+    export.sql("RESUME EXPORT @")
+    table = export.wait()
+    assert table.read(table.version) == canonical(export.scan(table.version))
+
+
+def test_foreign_locations_are_refused(shared):
+    owner, other = (Export(shared, n, "(k INT, v INT) UNIQUE KEY(k)") for n in ("owner", "other"))
+    owner.insert([1])
+    table = owner.start().check()
+    owner.sql("STOP EXPORT @")
+    other.start(owner.folder).wait_paused("the export of another table")
+    other.sql("STOP EXPORT @")
+    assert owner.start().check().number == table.number
+    copy = owner.folder / f"metadata/v{table.number + 1}.metadata.json"
+    copy.write_text(json.dumps(table.metadata))
+    owner.insert([2])
+    owner.wait_paused("another program has written")
+    assert set(owner.objects()) == {*table.objects, f"metadata/{copy.name}"}
+
+
+@pytest.mark.long
+def test_missing_data_file_pauses(shared):
+    export = Export(shared, "damaged", "(k INT, v INT) DUPLICATE KEY(k)")
+    export.insert([1])
+    export.start().check()
+    (file,) = export.folder.glob("data/*.parquet")
+    content = file.read_bytes()
+    file.unlink()
+    export.insert([2])
+    export.wait_paused("lacks 1 of its 2 data files")
+    export.sql("STOP EXPORT @")
+    export.start().wait_paused("lacks 1 of its 2 data files")
+    file.write_bytes(content)
+    export.sql("RESUME EXPORT @")
+    export.insert([3])
+    export.check(again=True)
+
+
+def is_commit(request):
+    return request.command == "PUT" and request.key.endswith(".metadata.json")
+
+
+def test_s3_lost_response_and_late_commit(shared):
+    arrived, release = threading.Event(), threading.Event()
+
+    def lose_response(request):
+        if is_commit(request) and request.key not in server.objects:
+            server.objects[request.key] = request.body
+            request.fail(500, "InternalError")
+
+    def delay(request):
+        if is_commit(request) and not arrived.is_set():
+            arrived.set()
+            release.wait(tide.DEADLINE_S)
+
+    with ObjectServer() as server:
+        export = Export(shared, "raced", "(k INT, v INT) UNIQUE KEY(k)", server)
+        export.insert(range(40))
+        server.hook = lose_response
+        assert export.start().check().number == 1
+
+        # The commit of a stopped job arrives after that of its successor.
+        server.hook = delay
+        export.insert([1], 1)
+        assert arrived.wait(tide.DEADLINE_S)
+        export.sql("STOP EXPORT @")
+        export.insert([2], 2)
+        export.start().wait()
+        release.set()
+        export.insert([3], 3)
+        assert set(export.check(again=True).snapshots) == {1, 3, 4}
+        export.sql("STOP EXPORT @")
+
+
+@pytest.mark.long
+def test_s3_repeated_number_deletes_nothing(shared):
+    """Between a task's listing and its read, others commit and a late task repeats the number."""
+
+    def swap(request):
+        if request.command == "GET" and request.key.endswith("/v1.metadata.json"):
+            server.hook = lambda request: None
+            server.objects.update(newest | late)
+
+    with ObjectServer() as server:
+        export = Export(shared, "repeated", "(k INT, v INT) UNIQUE KEY(k)", server)
+        export.insert([1])
+        export.start().wait()
+        export.sql("STOP EXPORT @")
+        late = server.objects.copy()
+        server.objects.clear()
+        export.start().wait()
+        first = server.objects.copy()
+        export.sql("CREATE SAVEPOINT s ON @")
+        export.wait()
+        export.sql("DROP SAVEPOINT s ON @")
+        export.wait()
+        export.sql("STOP EXPORT @")
+        newest = server.objects.copy()
+        server.objects.clear()
+        server.objects.update(first)
+        server.hook = swap
+        export.start()
+        wait_until("a round has ended", lambda: int(export.job()["MetadataNumber"]) > 0)
+        assert set(newest) <= set(server.objects)
+        export.check(again=True)
+        export.sql("STOP EXPORT @")
+
+
+def with_checksum(state):
+    xxh3 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits
+    xxh3.argtypes, xxh3.restype = [ctypes.c_char_p, ctypes.c_size_t], ctypes.c_uint64
+    return state + xxh3(state, len(state)).to_bytes(8, "little")
+
+
+def test_s3_forged_commit_is_no_crash(shared):
+    """The server makes a task read its own commit back, with a version after its last."""
+    pid = shared.participants[0].pid
+
+    def forge(request):
+        if request.command == "PUT" and request.key.endswith(".state"):
+            state = request.body[:-8]
+            for start in b"\x97%c\xcf\0", b"\x9a%c\0\xcf\0":  # of the contents and the snapshot
+                state = state.replace(start % 1, start % 2)
+            request.body = with_checksum(state)
+        elif is_commit(request):
+            server.objects[request.key] = request.body + b" "
+            server.hook = lambda request: None
+            export.insert([2])
+
+    with ObjectServer() as server:
+        server.hook = forge
+        export = Export(shared, "forged", "(k INT, v INT) UNIQUE KEY(k)", server)
+        export.insert([1])
+        export.start()
+        wait_until(
+            "the round has ended",
+            lambda: not tide.is_running(pid) or int(export.job()["Version"]) == 2,
+        )
+        assert tide.is_running(pid)
+        export.sql("STOP EXPORT @")
+
+
+def test_s3_without_conditional_writes_is_refused(shared):
+    with ObjectServer() as server:
+        server.hook = lambda request: request.headers.__delitem__("If-None-Match")
+        export = Export(shared, "careless", "(k INT, v INT) UNIQUE KEY(k)", server)
+        export.start().wait_paused("ignores If-None-Match")
+        assert server.objects == {}
+
+
+@pytest.mark.failpoints
+def test_kills(cluster, tmp_path):
+    points = tmp_path / "points"
+    points.touch()
+    c = start(cluster, tmp_path, env={"TIDEGATE_FAILPOINTS": str(points)})
+    export = Export(c, "killed", "(k INT, v INT) DUPLICATE KEY(k)").start()
+    for point in EXPORT_POINTS:
+        export.check()
+        export.sql("PAUSE EXPORT @")
+        export.insert(range(40))
+        tide.write_atomically(points, f"{point} kill 1\n")
+        export.sql("RESUME EXPORT @")
+        c.participants[0].wait_exit()
+        tide.write_atomically(points, "")
+        c.participants[0].start()
+        c.wait_ready()
+    export.check(again=True)

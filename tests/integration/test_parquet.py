@@ -1,0 +1,254 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Parquet in loads and reads, and the converter that they run. tests/lake has Apache's corpus."""
+
+import contextlib
+import gzip
+import http.client
+import io
+import os
+import random
+import re
+import shutil
+import signal
+import struct
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+
+import tide
+import wire
+from arrow_streams import PARQUET, parquet, stream
+from test_arrow import TYPES
+
+pytestmark = pytest.mark.parquet
+
+CONVERTER = Path(tide.BIN, "tidegate-parquet")
+# Several megabytes that do not compress, so that every stage sees more than one chunk.
+WIDE = pa.table(
+    {"k": range(4000), "v": [random.Random(k).randbytes(500).hex() for k in range(4000)]}
+)
+
+
+@pytest.fixture(scope="module")
+def programs(tmp_path_factory):
+    """A copy of the programs, in which a test can replace the converter."""
+    directory = tmp_path_factory.mktemp("bin")
+    for name in ("tidegate", "tidegate-coordinator", "tidegate-participant"):
+        shutil.copy(Path(tide.BIN, name), directory)
+    return directory
+
+
+@pytest.fixture(scope="module")
+def shared(programs):
+    options = ["loads_memory_bytes=128m", "streaming_load_max_mb=64"]
+    with tide.Cluster(participant=options, programs=programs) as c:
+        yield c
+
+
+def replace_converter(c, script):
+    path = c.programs / CONVERTER.name
+    path.unlink(missing_ok=True)
+    if script is None:
+        path.symlink_to(CONVERTER)
+    elif script:
+        path.write_text(f"#!/bin/sh\nreal() {{ '{CONVERTER}' $1; }}\n{script}\n")
+        path.chmod(0o755)
+
+
+@pytest.fixture
+def c(shared):
+    replace_converter(shared, None)
+    shared.sql("DROP DATABASE IF EXISTS d FORCE")
+    shared.sql("CREATE DATABASE d")
+    shared.create_table("t", "k INT, v STRING")
+    yield shared
+    node = shared.participants[0]
+    tide.wait_until("no converter or spool is left", lambda: not converters(node) + spools(node))
+
+
+def converters(node):
+    def parent(pid):
+        try:
+            return int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[1])
+        except OSError:  # it has ended
+            return None
+
+    return [int(pid) for pid in os.listdir("/proc") if pid.isdigit() and parent(pid) == node.pid]
+
+
+def spools(node):
+    paths = map(os.path.realpath, Path(f"/proc/{node.pid}/fd").iterdir())
+    return [path for path in paths if re.search(r"/(#|spool-)\w+ \(deleted\)", path)]
+
+
+def get(c, path):
+    return c.participants[0].get(f"/api/d/{path}&format=parquet")
+
+
+def read(c, path):
+    response = get(c, path)
+    assert response.status == 200, response.text()
+    assert response.headers["content-type"] == "application/vnd.apache.parquet"
+    return pq.ParquetFile(io.BytesIO(response.body), page_checksum_verification=True).read()
+
+
+def test_every_type_in_and_out(c):
+    c.create_table(
+        "a", "k INT, " + ", ".join(f"c{i} {t[0]}" for i, t in enumerate(TYPES)), "UNIQUE"
+    )
+    columns = {f"c{i}": pa.array([t[3], None], t[1]) for i, t in enumerate(TYPES)}
+    table = pa.table({"k": pa.array([1, 2], pa.int32()), **columns})
+    assert read(c, "a/_scan?").schema == table.schema
+    c.load_ok("a", parquet(table.select(table.column_names[::-1])), PARQUET)
+    assert read(c, "a/_scan?order=key") == table
+    assert read(c, "a/_get?key=2") == table.slice(1)
+    assert read(c, "a/_changes?after=0")["k"].to_pylist() == [1, 2]
+    assert get(c, "_changes?after=0").status == 400
+
+
+@pytest.mark.parametrize("codec", ["none", "snappy", "gzip", "brotli", "lz4", "zstd"])
+def test_codecs(c, codec):
+    table = WIDE.slice(0, 300)
+    c.load_ok("t", parquet(table, compression=codec, row_group_size=128), PARQUET)
+    assert read(c, "t/_scan?order=key").to_pydict() == table.to_pydict()
+
+
+def test_large_file(c):
+    body = gzip.compress(parquet(WIDE), 1)
+    assert c.load_ok("t", body, PARQUET | {"compress_type": "gz"})["LoadBytes"] == len(body)
+    assert read(c, "t/_scan?order=key").to_pydict() == WIDE.to_pydict()
+
+
+def test_damaged_files_load_nothing(c):
+    good = parquet(WIDE, row_group_size=1000, write_page_checksum=True, use_dictionary=False)
+    at = len(good) * 9 // 10
+    # From DuckDB: SELECT 1 k, {'a': 1}::VARIANT v
+    variant = (tide.SOURCE / "tests/golden/variant.parquet").read_bytes()
+    for body, message in (
+        (b"", "could not read the Parquet file"),
+        (good[:-1], "could not read the Parquet file"),
+        (good[:at] + bytes([good[at] ^ 1]) + good[at + 1 :], "checksum"),
+        (parquet({"k": [1], "w": [1]}), "Parquet file: it has no column 'v'"),
+        (variant, "column 'v' holds VARIANT, which is not supported"),
+        (b"PAR1" + bytes(64 << 20), "exceed"),
+    ):
+        headers = PARQUET | {"max_filter_ratio": "1", "compress_type": "gz"}
+        tide.assert_load_failed(c.load("t", gzip.compress(body, 1), headers), message)
+    tide.assert_load_failed(c.load("t", good[:99]), "format: parquet")
+    assert c.scan("t") == []
+
+
+def test_memory_is_charged_as_it_grows(c):
+    def file(megabytes):  # a few kilobytes, with one page of that size
+        values = pa.array(["x" * (1 << 19)] * 2 * megabytes)
+        table = {"k": range(len(values)), "v": values}
+        return parquet(table, compression="zstd", use_dictionary=False, data_page_size=1 << 30)
+
+    tide.assert_load_failed(c.load("t", file(140), PARQUET), "loads_memory_bytes")
+    assert c.load_ok("t", file(24), PARQUET | {"where": "k = 0"})["NumberLoadedRows"] == 1
+
+
+@pytest.mark.parametrize("ending", ["exit 1", "kill -SEGV $$"])
+def test_output_of_a_failed_converter_does_not_count(c, ending):
+    c.load_ok("t", parquet(WIDE), PARQUET)
+    replace_converter(c, f"ulimit -c 0; real $1; {ending}")
+    tide.assert_load_failed(c.load("t", parquet({"k": [-1], "v": [""]}), PARQUET), "Parquet")
+    assert len(c.scan("t", "&columns=k")) == len(WIDE)
+    assert get(c, "t/_scan?limit=1").status == 500
+    with pytest.raises((http.client.IncompleteRead, ConnectionError)) as failure:
+        get(c, "t/_scan?")
+    assert not getattr(failure.value, "partial", b"").endswith(b"PAR1")
+
+
+def test_without_the_converter_only_parquet_is_refused(c):
+    replace_converter(c, "")
+    tide.assert_load_failed(c.load("t", parquet({"k": [1]}), PARQUET), "Parquet is not available")
+    response = get(c, "t/_scan?")
+    assert response.status == 400 and "Parquet is not available" in response.text()
+    c.load_ok("t", "1\ta\n")
+
+
+def test_converters_are_bounded_and_end_with_their_requests(cluster, programs):
+    c = cluster(programs=programs)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    replace_converter(c, "exec /bin/sleep 600")
+    node, labels = c.participants[0], [f"l{i}" for i in range(17)]
+    with ThreadPoolExecutor(len(labels)) as pool:
+        loads = [pool.submit(c.load, "t", b"x", PARQUET | {"label": label}) for label in labels]
+        tide.wait_until("all have begun", lambda: len(spools(node)) == 17)
+        tide.wait_until("converters run", lambda: len(converters(node)) >= 16)
+        assert len(converters(node)) == 16
+        for label in labels:
+            tide.request(c.address(), "POST", f"/api/d/_cancel?label={label}")
+        assert {load.result()["Status"] for load in loads} == {"Fail"}
+    assert not converters(node)
+
+
+def test_stalled_readers_leave_a_converter_to_other_users(cluster, programs):
+    c = cluster(programs=programs)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    c.load_ok("t", "1\n")
+    c.sql("CREATE USER slow IDENTIFIED BY 'pw'")
+    c.sql("GRANT SELECT_PRIV ON d.t TO slow")
+    replace_converter(c, "exec /bin/cat /dev/zero")
+    node, login = c.participants[0], {"Authorization": tide.basic_auth("slow", "pw")}
+    with contextlib.ExitStack() as stack:
+        for _ in range(16):
+            client = stack.enter_context(wire.Connection(node.http, tide.DEADLINE_S))
+            client.send(wire.request_header("GET", "/api/d/t/_scan?format=parquet", login))
+            assert client.sock.recv(12) == b"HTTP/1.1 200"
+        stalled = set(converters(node))
+        replace_converter(c, None)
+        assert read(c, "t/_scan?").to_pydict() == {"k": [1]}
+        assert len(stalled) == 16 and stalled <= set(converters(node))
+
+
+def test_sandbox(cluster, programs):
+    c = cluster(programs=programs)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, v STRING")
+    node = c.participants[0]
+    # It waits for input on the socket of its output, where a load sends none.
+    replace_converter(c, f"exec '{CONVERTER}' write $2 <&1")
+    with c.open_load("t", PARQUET) as finish, ThreadPoolExecutor() as pool:
+        pool.submit(finish, b"x")
+        (pid,) = tide.wait_until("the converter starts", lambda: converters(node))
+        process = Path(f"/proc/{pid}")
+        filters = node.proc_status("Seccomp_filters")  # a container has some
+        confined = f"Seccomp_filters:\t{int(filters) + 1}\n"
+        tide.wait_until("it is confined", lambda: confined in (process / "status").read_text())
+        os.kill(pid, signal.SIGSTOP)  # so that the end of its input cannot end it
+        assert "Threads:\t1\n" in (process / "status").read_text()
+        assert sorted(os.listdir(process / "fd")) == ["0", "1", "2"]
+        assert b"PATH" not in (process / "environ").read_bytes()
+        node.kill()
+        tide.wait_until("it ends with the server", lambda: not tide.is_running(pid))
+
+
+def test_merge_keeps_field_ids_and_required_flags():
+    def field(name, kind, number, nullable=True):
+        return pa.field(name, kind, nullable, {"PARQUET:field_id": str(number)})
+
+    def convert(mode, data):
+        return subprocess.run([CONVERTER, mode], input=data, capture_output=True)
+
+    def merge(*files):
+        return convert("merge", b"".join(struct.pack("<Q", len(file)) + file for file in files))
+
+    values = field("value", pa.list_(field("element", pa.decimal128(9, 2), 5)), 4)
+    pairs = pa.map_(field("key", pa.utf8(), 3, False), values)
+    schema = pa.schema([field("k", pa.int32(), 1, False), field("m", pairs, 2)])
+    tables = [pa.table({"k": [k], "m": [[("a", [k])]]}, schema) for k in (1, 2)]
+    files = [convert("write", stream(table)).stdout for table in tables]
+    first, merged = (pq.ParquetFile(io.BytesIO(f)) for f in (files[0], merge(*files).stdout))
+    assert merged.read() == pa.concat_tables(tables)
+    assert merged.schema.equals(first.schema)
+    assert re.findall(r"field_id=(\d)", str(merged.schema)) == list("12345")
+    failed = merge(files[0], parquet({"k": [1]}))
+    assert b"differ" in failed.stderr and failed.returncode == 1

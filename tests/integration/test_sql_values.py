@@ -1,0 +1,245 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The values that SQL writes store: rounding, and the limits of MySQL's declared types."""
+
+from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
+
+import pymysql
+import pytest
+
+import tide
+from mysql_client import connect, error_of, query
+
+BAD_VALUE, REFUSED = 1366, 1235
+BAD = object()
+# A type, and pairs of a value in SQL and what is stored.
+CASES = {
+    "INT": [("1.7", 2), ("-1.7", -2), ("2.5", 3), ("0.4", 0), (".5", 1), ("5 / 2", 3)]
+    + [
+        ("3.5e0", 4),
+        ("5 / 3", 2),
+        ("1e3", 1000),
+        ("2147483647.4", 2**31 - 1),
+        ("2147483647.5", BAD),
+    ],
+    "DECIMAL(3,1)": [("1.25", Decimal("1.3")), ("-1.25", Decimal("-1.3")), ("99.95", BAD)],
+    "DECIMAL(3,1) UNSIGNED": [("0", 0), ("-0.1", BAD)],
+    "DOUBLE UNSIGNED": [("0.5", 0.5), ("-0.5", BAD)],
+    "TINYINT UNSIGNED": [("255", 255), ("256", BAD), ("-1", BAD), ("255.5", BAD)],
+    "MEDIUMINT": [("-8388608", -(2**23)), ("-8388609", BAD), ("8388608", BAD)],
+    "INT UNSIGNED": [("4294967295", 2**32 - 1), ("4294967296", BAD)],
+    "BIGINT UNSIGNED": [(str(2**64 - 1), 2**64 - 1), (str(2**64), BAD), ("-1", BAD), ("1.5", 2)],
+    "BIT(8)": [("255", 255), ("300", BAD), ("-1", BAD)],
+    "YEAR": [("1901", 1901), ("0", 0), ("1900", BAD), ("2156", BAD)],
+    "VARCHAR(2)": [("'東京'", "東京"), ("'abc'", BAD)],
+    "BINARY(2)": [("'ab'", b"ab"), ("'abc'", BAD)],
+    r"ENUM('a', 'b''s', 'n\\')": [
+        ("'b''s'", "b's"),
+        (r"'n\\'", "n\\"),
+        ("'b'", BAD),
+        ("'ax'", BAD),
+    ],
+    "SET('a', 'b')": [("'a,b'", "a,b"), ("''", ""), ("'a,c'", BAD)],
+    "TIME": [
+        ("'-838:59:59'", "-838:59:59"),
+        ("'839:00:00'", BAD),
+        ("'1:60:00'", BAD),
+        ("'x'", BAD),
+    ],
+    "UUID": [("'123e4567-e89b-12d3-a456-426655440000'", "123e4567-e89b-12d3-a456-426655440000")]
+    + [("'123'", BAD)],
+}
+
+
+@pytest.fixture(scope="module")
+def c():
+    with tide.Cluster(1, 1) as c:
+        yield c
+
+
+@pytest.fixture
+def db(c):
+    c.sql("DROP DATABASE IF EXISTS d FORCE")
+    c.sql("CREATE DATABASE d")
+    with connect(c.coordinators[0], database="d", autocommit=True, local_infile=True) as db:
+        yield db
+
+
+def check_cases(db, statement):
+    """Each column has one of the types, and each row gets one value."""
+    columns = ", ".join(f"c{i} {name}" for i, name in enumerate(CASES))
+    cases = [(f"c{i}", *case) for i, values in enumerate(CASES.values()) for case in values]
+    query(db, f"CREATE TABLE t (k INT PRIMARY KEY, {columns})")
+    if statement.startswith("UPDATE"):
+        query(db, "INSERT INTO t (k) VALUES " + ", ".join(f"({k})" for k in range(len(cases))))
+    for k, (column, value, expected) in enumerate(cases):
+        try:
+            query(db, statement.format(k=k, column=column, value=value))
+        except pymysql.DatabaseError as error:
+            assert expected is BAD, (column, value, error)
+            continue
+        ((stored,),) = query(db, f"SELECT {column} FROM t WHERE k = {k}")
+        if isinstance(stored, bytes) and not isinstance(expected, bytes):  # MariaDB's BIT
+            stored = int.from_bytes(stored, "big")
+        assert stored == expected, (column, value)
+
+
+STATEMENTS = [
+    "INSERT INTO t (k, {column}) VALUES ({k}, {value})",
+    "INSERT INTO t (k, {column}) SELECT {k}, {value}",
+    "UPDATE t SET {column} = {value} WHERE k = {k}",
+]
+
+
+@pytest.mark.parametrize("statement", STATEMENTS, ids=["values", "select", "update"])
+def test_stored_values(db, statement):
+    check_cases(db, statement)
+
+
+@pytest.mark.slow
+def test_the_expected_values_are_those_of_mariadb(mariadb):
+    with mariadb.connect(autocommit=True) as db:
+        db.decoders.pop(pymysql.FIELD_TYPE.TIME)
+        for statement in STATEMENTS:
+            for first in "DROP DATABASE IF EXISTS d", "CREATE DATABASE d", "USE d":
+                query(db, first)
+            check_cases(db, statement)
+        query(db, "DROP DATABASE d")
+
+
+def test_sql_rounds_text_and_a_stream_load_truncates(c, db, tmp_path):
+    query(db, "CREATE TABLE t (k INT PRIMARY KEY, a INT, b INT)")
+    (tmp_path / "f").write_text("1\t1.7\n2\t-2.5e0\n")
+    query(db, f"LOAD DATA LOCAL INFILE '{tmp_path}/f' INTO TABLE t (k, a) SET b = a")
+    for statement in "BEGIN", "INSERT INTO t VALUES (3, '1.5', 1.5)", "COMMIT":
+        query(db, statement)
+    c.load_ok("t", "4\t1.7\t-1.7\n")
+    for key in "4.5", "4.5e0":  # it would replace another row
+        assert error_of(query, db, f"INSERT INTO t VALUES ({key}, 0, 0)") == BAD_VALUE
+    assert query(db, "SELECT a, b FROM t ORDER BY k") == [(2, 2), (-3, -3), (2, 2), (1, -1)]
+
+
+def test_nothing_else_stores_what_the_declared_type_lacks(c, db):
+    query(db, "CREATE TABLE t (k INT PRIMARY KEY, u INT UNSIGNED, e ENUM('a', 'b'), v VARCHAR(2))")
+    body = "1\t1\ta\tlonger\n2\t-1\ta\tx\n3\t1\tc\tx\n"
+    c.load_ok("t", body, {"max_filter_ratio": "1"})
+    query(db, "UPDATE t SET u = 2")
+    assert query(db, "SELECT * FROM t") == [(1, 2, "a", "longer")]
+    query(db, "ALTER TABLE t MODIFY e ENUM('z', 'a', 'c', 'b'), ADD i INT, ADD s VARCHAR(1)")
+    for column in "e ENUM('a', 'c')", "i INT UNSIGNED", "i MEDIUMINT", "i YEAR", "s TIME":
+        assert error_of(query, db, f"ALTER TABLE t MODIFY {column}") == REFUSED
+    for statement in (
+        "CREATE TABLE x (k INT, u INT UNSIGNED DEFAULT -1)",
+        "ALTER TABLE t ADD x ENUM('a') DEFAULT 'b'",
+        "ALTER TABLE t MODIFY u INT UNSIGNED DEFAULT -1",
+    ):
+        with pytest.raises(pymysql.Error, match="cannot hold the default"):
+            query(db, statement)
+    query(db, "ALTER TABLE t MODIFY u BIGINT, MODIFY e VARCHAR(5)")
+
+
+def test_generated_keys_fit_the_declared_type(c, db):
+    def insert(_):
+        with connect(c.coordinators[0], database="d", autocommit=True) as own:
+            for _ in range(5):
+                query(own, "INSERT INTO t (v) VALUES (1)")
+
+    query(db, "CREATE TABLE t (k INT AUTO_INCREMENT PRIMARY KEY, v INT)")
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(insert, range(8)))
+    assert query(db, f"SELECT count(*), max(k) < {2**28} FROM t") == [(40, 1)]
+    assert error_of(query, db, f"INSERT INTO t VALUES ({2**31}, 1)") == BAD_VALUE
+    query(db, "CREATE TABLE u (k TINYINT AUTO_INCREMENT PRIMARY KEY) AUTO_INCREMENT = 126")
+    for _ in range(2):
+        query(db, "INSERT INTO u VALUES ()")
+    with pytest.raises(pymysql.Error, match="AUTO_INCREMENT values"):
+        query(db, "INSERT INTO u VALUES ()")
+    query(db, "ALTER TABLE u MODIFY k INT AUTO_INCREMENT")
+    query(db, "INSERT INTO u VALUES ()")
+    assert query(db, "SELECT k FROM u ORDER BY k") == [(126,), (127,), (128,)]
+
+
+def test_if_not_exists_hides_only_the_name(db):
+    query(db, "CREATE VIEW v AS SELECT 1 k")
+    query(db, "CREATE TABLE t AS SELECT 1 k")
+    for name in "t", "v":
+        query(db, f"CREATE TABLE IF NOT EXISTS {name} AS SELECT 2 k")
+        assert query(db, f"SELECT k FROM {name}") == [(1,)]
+    with pytest.raises(pymysql.Error, match="more than once|uplicate"):
+        query(db, "CREATE TABLE IF NOT EXISTS x AS SELECT 1 k, 2 k")
+
+
+def test_a_set_has_at_most_64_members(db):
+    """The time to check a value is the product of its elements and the members."""
+    members = tuple(f"m{i}" for i in range(64))
+    query(db, f"CREATE TABLE t (s SET{members} DEFAULT '{','.join(members)}')")
+    assert error_of(query, db, "INSERT INTO t VALUES (%s)", ["m0," * 64 + "m0"]) == BAD_VALUE
+    with pytest.raises(pymysql.Error, match="at most 64 members"):
+        query(db, f"CREATE TABLE u (s SET{(*members, 'x')})")
+
+
+def test_a_transaction_changes_rows_whose_loaded_text_is_too_long(c, db):
+    query(db, "CREATE TABLE t (k VARCHAR(2) PRIMARY KEY, v VARCHAR(2), n INT)")
+    c.load_ok("t", "long\tx\t1\nb\tlonger\t2\n")
+    for statement in (
+        "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO'",  # so that the next two writes differ in no option
+        "BEGIN",
+        "INSERT INTO t VALUES ('a', 'x', 0.5)",
+        "UPDATE t SET n = 2.5 WHERE k = 'b'",
+        "DELETE FROM t WHERE k = 'long'",
+        "COMMIT",
+    ):
+        query(db, statement)
+    assert query(db, "SELECT * FROM t ORDER BY k") == [("a", "x", 1), ("b", "longer", 3)]
+
+
+def test_a_select_does_not_store_bits_as_digits(db):
+    query(db, "CREATE TABLE t (i INT, b BIT(8))")
+    for values in "0x31, 0", "0, b'110001'", "0, '1'":
+        assert error_of(query, db, f"INSERT INTO t SELECT {values}") == REFUSED
+    query(db, "INSERT INTO t SELECT '1', CAST(0x31 AS INT)")
+    query(db, "INSERT INTO t SELECT NULL, NULL")
+    assert query(db, "SELECT * FROM t ORDER BY i") == [(None, None), (1, 49)]
+
+
+def test_a_year_is_not_generated(db):
+    with pytest.raises(pymysql.Error, match="AUTO_INCREMENT requires"):
+        query(db, "CREATE TABLE t (k YEAR AUTO_INCREMENT PRIMARY KEY)")
+
+
+def test_loads_that_run_alone_get_past_the_end_of_the_first_range(db):
+    query(db, "CREATE TABLE t (k TINYINT UNSIGNED AUTO_INCREMENT PRIMARY KEY)")
+    for _ in range(4):
+        query(db, "INSERT INTO t VALUES ()" + ", ()" * 49)
+    assert query(db, "SELECT count(*), max(k) FROM t") == [(200, 200)]
+
+
+def test_a_number_is_not_taken_for_a_member(db):
+    query(db, "CREATE TABLE t (k INT PRIMARY KEY, e ENUM('0', '1'), s SET('0', '1'))")
+    for statement in STATEMENTS:
+        for column in "es":
+            for value in "NULL", "concat(1)", "'1'":
+                query(db, statement.format(k=1, column=column, value=value))
+            for value in "1", "1 - 0", "1e0":
+                text = statement.format(k=1, column=column, value=value)
+                assert error_of(query, db, text) == REFUSED
+    for start in "SELECT k FROM t", "DELETE FROM t", "SELECT 1 FROM (SELECT e, s FROM t) x":
+        for condition in "e = 1", "1 < s", "e NOT IN (1, 2)":
+            with pytest.raises(pymysql.Error, match="a member or its position"):
+                query(db, f"{start} WHERE {condition}")
+        query(db, f"{start} WHERE e = '1'")
+    with pytest.raises(pymysql.Error, match="a member in quotes"):
+        query(db, "ALTER TABLE t ADD x ENUM('0', '1') DEFAULT 1")
+
+
+def test_modify_need_not_repeat_sum(db):
+    query(db, "CREATE TABLE t (k INT, u INT UNSIGNED MYSQL SUM) AGGREGATE KEY (k)")
+    query(db, "ALTER TABLE t MODIFY u INT UNSIGNED COMMENT 'c'")
+
+
+def test_an_index_cannot_repeat_a_large_type(db):
+    fields = ", ".join(f"f{i}: INT" for i in range(500))
+    query(db, f"CREATE TABLE t (k INT, x STRUCT<{fields}>)")
+    query(db, "CREATE INDEX i ON t (x['f1'] + x['f2'])")
+    with pytest.raises(pymysql.Error, match="too often"):
+        query(db, f"CREATE INDEX j ON t (size([x{', x' * 100}]))")

@@ -1,0 +1,221 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A table with an export, and random changes to it."""
+
+import contextlib
+import json
+from pathlib import Path
+
+import pyarrow as pa
+
+import tide
+from iceberg_table import Table, canonical
+from tide import wait_until
+
+# By the names that SHOW CREATE TABLE gives the types, in upper case.
+VALUES = {
+    "BOOLEAN": [0, 1],
+    "TINYINT": [-128, 5, 127],
+    "SMALLINT": [-300, 300],
+    "INT": [-(2**31), 0, 70000],
+    "BIGINT": [-(2**63), 2**40],
+    "LARGEINT": [9, 10, -(2**100)],
+    "FLOAT": [-0.0, 0.1, -2.5],
+    "DOUBLE": [0.0, 1e300, -1.5, "nan"],
+    "DECIMAL(9,2)": ["-1.28", "1.28", "-1.29", "9999999.99"],
+    "DECIMAL(30,2)": ["-1" + "0" * 25, "0.01"],
+    "DECIMAL(33,4)": ["2.0001"],
+    "DATE": ["0001-01-01", "1969-12-31", "9999-12-31"],
+    "DATETIME(6)": ["1969-12-31 23:59:59.999999", "2024-02-29 01:02:03"],
+    "VARCHAR(200)": ["", "a", "a" + "é" * 40, "z" * 64, "z" * 65],
+    "TEXT": ["b", "€" * 30],
+    "IPV4": ["9.0.0.1", "10.0.0.1"],
+    "JSON": [{"a": 1}],
+    "ARRAY<TINYINT>": [[], [1, None]],
+    "MAP<STRING,ARRAY<DATE>>": [{"k": ["2020-01-01"]}],
+    "STRUCT<A:MAP<INT,INT>,B:SMALLINT>": [{"A": {"1": 2}, "B": 3}, {"A": None, "B": None}],
+    "CHAR(4)": ["x", "xy z"],
+    "VARBINARY(200)": ["0x", "0x00", "0xFF", "0x" + "80" * 70],
+    "IPV6": ["::1", "2001:db8::1", "9::"],
+    "VARIANT": [{"a": [1]}, 7],
+}
+WIDER = {
+    "TINYINT": ["SMALLINT", "BIGINT"],
+    "INT": ["BIGINT", "LARGEINT", "DECIMAL(30,2)"],
+    "FLOAT": ["DOUBLE"],
+    "DECIMAL(9,2)": ["DECIMAL(30,2)", "DECIMAL(33,4)"],
+    "DATE": ["DATETIME(6)"],
+    "VARCHAR(200)": ["TEXT"],
+}
+RANGES = [f"PARTITION p{i} VALUES [('{i * 100}'), ('{i * 100 + 100}'))" for i in range(3)]
+PARTITIONED = f"PARTITION BY RANGE(k) ({', '.join(RANGES)})"
+
+
+class Export:
+    def __init__(self, c, name, definition, server=None, **properties):
+        self.c, self.name, self.server, self.checked = c, name, server, set()
+        self.folder = Path(c.lake, name)
+        self.properties = {"interval": 1, "file_rows": 16, **properties}
+        if server:
+            self.properties |= {
+                "s3.endpoint": server.url,
+                "s3.access_key": "a",
+                "s3.secret_key": "b",
+            }
+        self.sql(f"CREATE TABLE @ {definition} DISTRIBUTED BY HASH(k) BUCKETS 2")
+
+    def sql(self, statement, **kwargs):
+        return self.c.sql(statement.replace("@", self.name), "d", **kwargs)
+
+    def start(self, location=None):
+        location = location or (f"s3://b/{self.name}" if self.server else self.folder)
+        properties = ", ".join(f'"{name}" = "{value}"' for name, value in self.properties.items())
+        self.sql(f"CREATE EXPORT @ ON @ TO '{location}' PROPERTIES ({properties})")
+        return self
+
+    def rows(self, statement):
+        result = self.sql(statement)
+        return [dict(zip((c["name"] for c in result["meta"]), row)) for row in result["data"]]
+
+    def job(self):
+        return self.rows("SHOW EXPORT FOR @")[-1]
+
+    def insert(self, keys, value=0):
+        self.sql(f"INSERT INTO @ (k, v) VALUES {', '.join(f'({k}, {value})' for k in keys)}")
+
+    def objects(self):
+        if self.server:
+            prefix, found = f"{self.name}/", self.server.objects.copy().items()
+            return {key.removeprefix(prefix): data for key, data in found if key.startswith(prefix)}
+        while True:  # a commit between the listings of two folders would seem to lack files
+            found, commits = {}, set(self.folder.glob("metadata/*.json"))
+            for path in self.folder.glob("*/*"):
+                with contextlib.suppress(FileNotFoundError):
+                    found[str(path.relative_to(self.folder))] = path.read_bytes()
+            if commits == set(self.folder.glob("metadata/*.json")):
+                return found
+
+    def wait(self, condition=lambda table: True):
+        """Waits until the lake has the latest version and all tags, and no garbage."""
+
+        def exported():
+            job = self.job()
+            assert job["State"] == "RUNNING", job["Reason"]
+            if int(job["MetadataNumber"]) == 0 or job["Version"] != job["LatestVersion"]:
+                return None
+            table = Table(self.objects())
+            swept = table.objects.get("metadata/tidegate-swept.text")
+            settled = swept == b"%d" % table.number == table.objects["metadata/version-hint.text"]
+            with contextlib.suppress(KeyError):  # the next commit has deleted a file
+                return (
+                    settled
+                    and table.tags == tags
+                    and condition(table)
+                    and not table.garbage()
+                    and table
+                )
+
+        savepoints = self.sql("SHOW SAVEPOINTS FROM @")["data"]
+        tags = {row[0]: int(row[1]) for row in savepoints if int(row[1]) > 0}
+        return wait_until(f"{self.name} is exported", exported)
+
+    def wait_paused(self, reason):
+        wait_until("the export is paused", lambda: self.job()["State"] == "PAUSED")
+        assert reason in self.job()["Reason"]
+
+    def scan(self, version):
+        path = f"/api/d/{self.name}/_scan?format=arrow&version={version}"
+        response = tide.request(self.c.address(), "GET", path)
+        assert response.status == 200, response.text()
+        return pa.ipc.open_stream(response.body).read_all()
+
+    def check(self, again=False):
+        table = self.wait()
+        for version in set(table.snapshots) - (set() if again else self.checked):
+            assert table.read(version) == canonical(self.scan(version)), (self.name, version)
+            self.checked.add(version)
+        return table
+
+
+class History:
+    """Random changes of one table. Those that its state does not allow fail, and change nothing."""
+
+    def __init__(self, export, random, due):
+        """`due` lists the kinds of change that come before any repeats. Histories can share it."""
+        self.due = due
+        self.export, self.random, self.log, self.later = export, random, [], []
+
+    def attempt(self, statement):
+        body = json.dumps({"stmt": statement.replace("@", self.export.name)})
+        response = tide.request(
+            self.export.c.address(), "POST", "/api/query/default_cluster/d", body
+        )
+        self.log.append((statement, response.json()["code"] == 0))
+
+    def columns(self):
+        text = self.export.sql("SHOW CREATE TABLE @")["data"][0][1].upper()
+        lines = (line.split() for line in text.splitlines() if line.startswith("  `"))
+        return {words[0].strip("`").lower(): words[1].replace("`", "") for words in lines}
+
+    def load(self):
+        pick, low = self.random.choice, self.random.randrange(280)
+        keys = self.random.sample(*pick([(range(300), 60), (range(low, low + 20), 3)]))
+        values = {name: [*VALUES[kind], None] for name, kind in self.columns().items()}
+        rows = [{n: pick(v) for n, v in values.items()} | {"k": k, "v": low} for k in keys]
+        headers = {"format": "json", "strip_outer_array": "true", "max_filter_ratio": 1}
+        response = self.export.c.load(self.export.name, json.dumps(rows), headers)
+        self.log.append(("load", response["Status"] == "Success"))
+
+    def change(self):
+        pick, columns = self.random.choice, self.columns()
+        version = int(self.export.job()["LatestVersion"])
+        older = max(version - self.random.randrange(6), 0)
+        p, k, name = self.random.randrange(3), self.random.randrange(300), f"c{pick(range(17, 30))}"
+        column = pick([c for c in columns if c not in ("k", "v")] or ["none"])
+        rule = " REPLACE" if "aggregate" in self.export.name else ""
+        wider = [
+            (c, kind) for c in columns if c not in ("k", "v") for kind in WIDER.get(columns[c], [])
+        ]
+        statements = [
+            f"DELETE FROM @ WHERE k BETWEEN {k} AND {k + pick([0, 5, 80])}",
+            f"UPDATE @ SET v = v + 1 WHERE k BETWEEN {k} AND {k + 9}",
+            pick(["TRUNCATE TABLE @", *[f"TRUNCATE TABLE @ PARTITION (p{p})"] * 3]),
+            f"INSERT OVERWRITE TABLE @ SELECT * FROM @ WHERE k % 7 != {p}",
+            f"RESTORE TABLE @ TO VERSION {older}",
+            f"REVERT TABLE @ VERSION {older}",
+            f"REVERT TABLE @ VERSION {version}",
+            f"CLUSTER TABLE @ BUCKETS {p + 1}",
+            "COMPACT TABLE @",
+            f"ALTER TABLE @ DROP PARTITION p{p}",
+            f"ALTER TABLE @ DROP PARTITION p{2 - p}",
+            f"ALTER TABLE @ ADD COLUMN {name} INT{rule}" + pick(["", " DEFAULT '7'"]),
+            f"ALTER TABLE @ ADD COLUMN {name} INT{rule} NOT NULL DEFAULT '8'",
+            f"ALTER TABLE @ DROP COLUMN {column}",
+            f"ALTER TABLE @ RENAME COLUMN {column} {name}",
+            "ALTER TABLE @ MODIFY COLUMN {} {}".format(*pick(wider or [("v", "BIGINT")])),
+            f"CREATE SAVEPOINT s{k} ON @ VERSION {older}",
+        ]
+        if not self.due:
+            self.due += self.random.sample(range(len(statements)), len(statements))
+        self.attempt(statement := statements[self.due.pop()])
+        if "DROP PARTITION" in statement:
+            self.later += [f"RECOVER PARTITION p{p} FROM @", f"ALTER TABLE @ ADD {RANGES[p]}"]
+        if self.later and pick([True, False]):
+            self.attempt(self.later.pop(self.random.randrange(len(self.later))))
+
+    def step(self):
+        for _ in range(self.random.randint(1, 3)):
+            self.random.choice([self.load, self.change, self.change])()
+
+
+def start_histories(create, random):
+    """One for each key model, with and without partitions. create(name, definition) returns an Export."""
+    histories, due = [], []
+    for model in ("UNIQUE", "AGGREGATE", "DUPLICATE"):
+        for partitions in ("", PARTITIONED):
+            rule, total = (" REPLACE", " SUM") if model == "AGGREGATE" else ("", "")
+            columns = ", ".join(f"c{i} {kind}{rule}" for i, kind in enumerate(VALUES))
+            definition = f"(k INT, v INT{total}, {columns}) {model} KEY(k) {partitions}"
+            export = create(f"{model.lower()}{len(histories)}", definition)
+            histories.append(History(export.start(), random, due))
+            histories[-1].load()
+    return histories

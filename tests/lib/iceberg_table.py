@@ -1,0 +1,173 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A small Iceberg reader that checks what it reads: counts, sizes, field ids and every bound."""
+
+import io
+import json
+import math
+import re
+import struct
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+PRIMITIVES = {
+    "boolean": pa.bool_(),
+    "int": pa.int32(),
+    "long": pa.int64(),
+    "float": pa.float32(),
+    "double": pa.float64(),
+    "date": pa.date32(),
+    "timestamp": pa.timestamp("us"),
+    "string": pa.string(),
+    "binary": pa.binary(),
+}
+
+
+def avro_value(stream, schema):
+    if isinstance(schema, list):
+        return avro_value(stream, schema[avro_value(stream, "long")])
+    kind = schema["type"] if isinstance(schema, dict) else schema
+    if kind in ("int", "long"):
+        value = shift = 0
+        while (byte := stream.read(1)[0]) > 127:
+            value, shift = value | (byte & 127) << shift, shift + 7
+        value |= byte << shift
+        return value >> 1 ^ -(value & 1)
+    if kind in ("bytes", "string"):
+        data = stream.read(avro_value(stream, "long"))
+        return data.decode() if kind == "string" else data
+    if kind == "record":
+        return {field["name"]: avro_value(stream, field["type"]) for field in schema["fields"]}
+    if kind == "array":
+        items = []
+        while count := avro_value(stream, "long"):
+            items += [avro_value(stream, schema["items"]) for _ in range(count)]
+        return {i["key"]: i["value"] for i in items} if "logicalType" in schema else items
+    assert kind == "null"
+    return None
+
+
+def avro_records(data):
+    stream = io.BytesIO(data)
+    assert stream.read(4) == b"Obj\1"
+    pair = {"type": "record", "fields": [{"name": n, "type": "string"} for n in ("key", "value")]}
+    header = avro_value(stream, {"type": "array", "items": pair, "logicalType": "map"})
+    marker, records, schema = stream.read(16), [], json.loads(header["avro.schema"])
+    while stream.tell() < len(data):
+        count, _ = avro_value(stream, "long"), avro_value(stream, "long")
+        records += [avro_value(stream, schema) for _ in range(count)]
+        assert stream.read(16) == marker
+    return records
+
+
+def arrow_type(kind):
+    if decimal := re.fullmatch(r"decimal\((\d+), (\d+)\)", str(kind)):
+        return pa.decimal128(*map(int, decimal.groups()))
+    return PRIMITIVES[kind] if isinstance(kind, str) else None
+
+
+def nested_ids(kind):
+    if isinstance(kind, str):
+        return []
+    if kind["type"] == "struct":
+        return [i for f in kind["fields"] for i in (f["id"], *nested_ids(f["type"]))]
+    parts = ("element",) if kind["type"] == "list" else ("key", "value")
+    return [i for part in parts for i in (kind[f"{part}-id"], *nested_ids(kind[part]))]
+
+
+def file_ids(field):
+    kind = field.type
+    children = [kind.field(i) for i in range(kind.num_fields)]
+    if pa.types.is_map(kind):
+        children = [kind.key_field, kind.item_field]
+    return [int(field.metadata[b"PARQUET:field_id"]), *(i for c in children for i in file_ids(c))]
+
+
+def check_statistics(entry, field, column):
+    kind, key = field["type"], field["id"]
+    assert entry["null_value_counts"].get(key, column.null_count) == column.null_count
+    if kind in ("date", "timestamp"):
+        column = column.cast(pa.int32() if kind == "date" else pa.int64())
+    values = column.drop_null().to_pylist()
+    for side, extreme in (("lower_bounds", min), ("upper_bounds", max)):
+        if (bound := entry[side].get(key)) is None:
+            continue
+        if kind in ("float", "double"):
+            assert not any(map(math.isnan, values))
+            bound = struct.unpack("<f" if len(bound) == 4 else "<d", bound)[0]
+        elif kind.startswith("decimal"):
+            bound = f"{int.from_bytes(bound, 'big', signed=True)}e-{column.type.scale}"
+            bound = type(values[0])(bound)
+        elif kind == "string":
+            bound = bound.decode()
+        elif kind != "binary":
+            bound = int.from_bytes(bound, "little", signed=True)
+        assert extreme(bound, *values) == bound, (field, side)
+
+
+def canonical(table):
+    """The names, and the rows in a form that can be compared, also with NaN."""
+    columns = (column.to_pylist() for column in table.columns)
+    return table.column_names, sorted(map(repr, zip(*columns)))
+
+
+class Table:
+    """The newest commit in `objects`, which maps names below the location to their bytes."""
+
+    def __init__(self, objects):
+        self.objects = objects
+        matches = (re.fullmatch(r"metadata/v(\d+)\.metadata\.json", name) for name in objects)
+        self.number = max(int(match[1]) for match in matches if match)
+        self.metadata = json.loads(objects[f"metadata/v{self.number}.metadata.json"])
+        self.snapshots = {s["snapshot-id"]: s for s in self.metadata["snapshots"]}
+        self.version = self.metadata["current-snapshot-id"]
+        refs = self.metadata["refs"].items()
+        self.tags = {name: ref["snapshot-id"] for name, ref in refs if ref["type"] == "tag"}
+
+    def name(self, url):
+        return url.removeprefix(self.metadata["location"] + "/")
+
+    def manifests(self, version):
+        return avro_records(self.objects[self.name(self.snapshots[version]["manifest-list"])])
+
+    def files(self, version):
+        files = {}
+        for manifest in self.manifests(version):
+            data = self.objects[self.name(manifest["manifest_path"])]
+            entries = [entry["data_file"] for entry in avro_records(data)]
+            rows = manifest["added_rows_count"] + manifest["existing_rows_count"]
+            assert manifest["manifest_length"] == len(data)
+            assert rows == sum(entry["record_count"] for entry in entries)
+            files |= {self.name(entry["file_path"]): entry for entry in entries}
+        return files
+
+    def read_file(self, name, entry, fields):
+        rows = pq.ParquetFile(pa.BufferReader(self.objects[name])).read(use_threads=False)
+        assert entry["record_count"] == len(rows)
+        assert entry["file_size_in_bytes"] == len(self.objects[name])
+        found = {file_ids(field)[0]: field for field in rows.schema}
+        for field in fields:
+            column = pa.nulls(len(rows))
+            if stored := found.get(field["id"]):
+                assert file_ids(stored)[1:] == nested_ids(field["type"])
+                column = rows[stored.name].cast(arrow_type(field["type"]) or stored.type)
+            assert not (field["required"] and (stored is None or stored.nullable))
+            check_statistics(entry, field, column)
+            yield column.to_pylist()
+
+    def read(self, version):
+        """As canonical()."""
+        wanted = self.snapshots[version]["schema-id"]
+        (fields,) = (s["fields"] for s in self.metadata["schemas"] if s["schema-id"] == wanted)
+        files = self.files(version).items()
+        rows = [row for file in files for row in zip(*self.read_file(*file, fields))]
+        assert self.snapshots[version]["summary"]["total-records"] == str(len(rows))
+        return [field["name"] for field in fields], sorted(map(repr, rows))
+
+    def garbage(self):
+        needed = {f"metadata/{self.number}-{self.metadata['properties']['tidegate.state']}.state"}
+        for version, snapshot in self.snapshots.items():
+            needed |= {self.name(snapshot["manifest-list"]), *self.files(version)}
+            needed |= {self.name(manifest["manifest_path"]) for manifest in self.manifests(version)}
+        assert needed <= set(self.objects)
+        return {name for name in set(self.objects) - needed if not name.endswith(("json", "text"))}
