@@ -1,0 +1,313 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Real engines read exactly the rows of each exported version from MinIO, also after faults.
+
+The tests share one cluster and one instance of each reader. SEED repeats the statements and the
+filters, but not the timing of rounds and kills."""
+
+import collections
+import contextlib
+import functools
+import itertools
+import signal
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pyarrow as pa
+import pyarrow.compute as pc
+import pyarrow.fs
+import pytest
+
+import tide
+from export_history import PARTITIONED, Export, History, start_histories
+from minio_server import Minio
+from object_server import SECRET
+from readers import READERS, Filter, from_arrow, plain
+from tide import wait_until
+
+pytestmark = pytest.mark.timeout(3600)
+
+ROUNDS = tide.scale(2, 5, 60)
+KILLS = tide.scale(3, 30, 150)
+# What a round creates, in this order. The last is its commit.
+STEPS = (".parquet", "-manifest.avro", ".state", ".metadata.json")
+
+
+class Lake:
+    def __init__(self, c, s3, readers, pool):
+        self.c, self.s3, self.readers, self.pool = c, s3, readers, pool
+        self.counts = collections.Counter()
+        self.files = pyarrow.fs.S3FileSystem(
+            access_key="test", secret_key=SECRET, endpoint_override=s3.url, region="us-east-1"
+        )
+
+    def compare(self, table, version, expected, where=None, catalog=False):
+        """Every reader must return those rows of the Arrow table `expected` that `where` accepts."""
+        names, rows = from_arrow(expected)
+        if where is not None:
+            rows = [row for row in rows if where.accepts(row[names.index(where.column)])]
+
+        def differences(reader):
+            what = f"{reader} on {table} at {version}, {where}, catalog={catalog}"
+            try:
+                found_names, found = reader.read(table, version, where, catalog)
+            except Exception as error:
+                return f"{what}: {type(error).__name__}: {str(error)[:1500]}"
+            if found_names != names:
+                return f"{what}: has the columns {found_names}, not {names}"
+            wanted = [list(map(reader.expects, row, expected.schema.types)) for row in rows]
+            wanted, found = (
+                collections.Counter(repr([plain(value) for value in row]) for row in side)
+                for side in (wanted, found)
+            )
+            if wanted == found:
+                return None
+            missing, extra = sorted(wanted - found), sorted(found - wanted)
+            return f"{what}: lacks {len(missing)} {missing[:1]}, adds {len(extra)} {extra[:1]}"
+
+        readers = [
+            reader
+            for reader in self.readers
+            if (reader.reads_tags or not isinstance(version, str))
+            and (where is None or reader.can_filter(where))
+        ]
+        self.counts.update(map(repr, readers))
+        failures = [text for text in self.pool.map(differences, readers) if text]
+        assert not failures, "\n".join(failures)
+
+
+class LakeExport(Export):
+    def __init__(self, lake, name, definition, prefix="", **properties):
+        keys = {"s3.endpoint": lake.s3.url, "s3.access_key": "test", "s3.secret_key": SECRET}
+        super().__init__(lake.c, prefix + name, definition, file_rows=32, **keys, **properties)
+        self.lake, self.cache, self.compared = lake, {}, set()
+
+    def start(self):
+        return super().start(f"s3://data/{self.name}")
+
+    def objects(self):
+        top, found = f"data/{self.name}/", {}
+        for entry in self.lake.files.get_file_info(pyarrow.fs.FileSelector(top, recursive=True)):
+            name = entry.path.removeprefix(top)
+            with contextlib.suppress(FileNotFoundError):
+                if name in self.cache and not name.endswith(".text"):  # only those change
+                    found[name] = self.cache[name]
+                elif entry.is_file:
+                    found[name] = self.lake.files.open_input_file(entry.path).read()
+        self.cache = found
+        return found
+
+    def stored_names(self):
+        """From MinIO's folder, which is fast enough to follow a round, and needs no server."""
+        top = self.lake.s3.folder / "data/data" / self.name
+        return {path.name for path in top.glob("*/*")}
+
+    def compare(self, random, version, where=None):
+        self.lake.compare(self.name, version, self.scan(version), where, random.random() < 0.5)
+
+    def compare_new(self, random):
+        """Waits for the export, with no garbage left, and reads its new snapshots."""
+        table = self.check()
+        for version in sorted(set(table.snapshots) - self.compared):
+            self.compare(random, version)
+            self.compared.add(version)
+        return table
+
+    def compare_names(self, table):
+        """Reads the current table both ways, and each tag."""
+        for catalog in (False, True):
+            self.lake.compare(self.name, None, self.scan(table.version), catalog=catalog)
+        for tag, version in table.tags.items():
+            self.lake.compare(self.name, tag, self.scan(version), catalog=True)
+
+
+@pytest.fixture(scope="module")
+def lake(tmp_path_factory):
+    with contextlib.ExitStack() as stack:
+        patch = stack.enter_context(pytest.MonkeyPatch.context())
+        patch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+        patch.setenv("SPARK_LOCAL_IP", "127.0.0.1")
+        c = stack.enter_context(tide.Cluster(3, 3, tide.WAIT_VISIBLE, tide.WAIT_VISIBLE))
+        c.lake, s3, readers = c.top, Minio(c), []
+        c.sql("CREATE DATABASE d")
+        for reader in READERS:
+            folder = tmp_path_factory.mktemp(reader.__name__)
+            readers.append(reader(f"http://{c.address()}/iceberg", s3, folder))
+            stack.callback(readers[-1].close)
+        lake = Lake(c, s3, readers, stack.enter_context(ThreadPoolExecutor(len(readers))))
+        yield lake
+        print(f"\nqueries compared: {dict(lake.counts)}")
+
+
+def random_filter(random, rows, name):
+    """Compares with a value that is present, since a wrong bound hides the rows that have it."""
+    kind = rows.schema.field(name).type
+    present = [] if pa.types.is_nested(kind) else rows[name].drop_null().to_pylist()
+    values = sorted({value for value in present if value == value})  # without NaN
+    if not values or random.random() < 0.1:
+        return Filter(name, kind, random.choice(["IS NULL", "IS NOT NULL"]))
+    # The readers disagree on whether NaN is above all numbers.
+    operators = ["=", "<="] if pa.types.is_floating(kind) else ["=", "<=", ">="]
+    operator = random.choice(operators)
+    value = {"<=": values[0], ">=": values[-1]}.get(operator, random.choice(values))
+    return Filter(name, kind, operator, value)
+
+
+def compare_filters(random, tables):
+    """One filter for each column, and so for each type, each on a random snapshot that has it."""
+    snapshots = [
+        (export, version, export.scan(version))
+        for export, table in tables.items()
+        for version in (table.version, random.choice(sorted(table.snapshots)))
+    ]
+    for name in sorted({name for *_, rows in snapshots for name in rows.column_names}):
+        having = [s for s in snapshots if name in s[2].column_names]
+        export, version, rows = random.choice([s for s in having if len(s[2]) > 0] or having)
+        export.compare(random, version, random_filter(random, rows, name))
+
+
+def test_random_history(lake):
+    random = tide.seeded_random()
+    histories = start_histories(functools.partial(LakeExport, lake), random)
+    for _ in range(ROUNDS):
+        tables = {}
+        for history in histories:
+            print(history.export.name, history.log)
+            history.log.clear()
+            export = history.export
+            tables[export] = export.compare_new(random)
+        compare_filters(random, tables)
+        for history in histories:
+            history.step()
+    for history in histories:
+        history.export.compare_names(history.export.compare_new(random))
+        history.export.sql("STOP EXPORT @")
+
+
+def test_dropped_partitions_are_kept(lake):
+    definition = f"(k INT, v INT) UNIQUE KEY(k) {PARTITIONED}"
+    export = LakeExport(lake, "kept", definition, keep_dropped_partitions="true")
+    export.insert(range(0, 300, 2), 1)
+    export.start().wait()
+    export.sql("UPDATE @ SET v = 2 WHERE k < 20")
+    export.sql("ALTER TABLE @ DROP PARTITION p0")
+    export.sql("ALTER TABLE @ RENAME COLUMN v w")
+    export.sql("DELETE FROM @ WHERE k > 250")
+    table = export.wait()
+    before = export.scan(2)
+    lake.compare(export.name, 2, before)
+    kept = before.filter(pc.field("k") < 100).rename_columns(["k", "w"])
+    expected = pa.concat_tables([kept, export.scan(table.version)])
+    assert len(expected) == 126
+    for where in None, Filter("w", pa.int32(), "=", 2), Filter("k", pa.int32(), ">=", 98):
+        for catalog in (False, True):
+            lake.compare(export.name, None, expected, where, catalog)
+    export.sql("STOP EXPORT @")
+
+
+# ---- faults ----
+
+
+def has_converter(participant):
+    with contextlib.suppress(OSError):  # a thread has ended
+        threads = Path(f"/proc/{participant.pid}/task").iterdir()
+        return any((thread / "children").read_text() for thread in threads)
+
+
+def catch_round(history, step):
+    """Changes the table, and returns the participant that runs the round once that has created a
+    file of `step`. Other exports must be idle."""
+    export = history.export
+
+    def attempt():
+        export.sql("PAUSE EXPORT @")
+        history.step()
+        history.load()
+        before, writer, polls = export.stored_names(), None, itertools.count(1)
+        export.sql("RESUME EXPORT @")
+
+        def reached_or_done():
+            nonlocal writer
+            writer = next(filter(has_converter, export.c.participants), writer)
+            if writer and any(name.endswith(step) for name in export.stored_names() - before):
+                return [writer]
+            job = next(polls) % 50 == 0 and export.job()
+            return job and job["Version"] == job["LatestVersion"] and [None]
+
+        return wait_until(f"a round writes {step}", reached_or_done, every=0.005)[0]
+
+    return wait_until("a round is caught", attempt)
+
+
+def is_uncommitted(export):
+    """Whether files exist for a commit that does not."""
+    names = export.stored_names()
+    newest = max(int(name.split("-")[0]) for name in names if name[0].isdigit())
+    return f"v{newest}.metadata.json" not in names
+
+
+def compare_all(history, random):
+    """After another commit, which deletes what a stale task wrote late, reads every snapshot."""
+    export = history.export
+    export.sql("CREATE SAVEPOINT last ON @")
+    table = export.check(again=True)
+    for version in table.snapshots:
+        export.compare(random, version)
+    export.compare_names(table)
+    assert export.objects().keys() == table.objects.keys() and not table.garbage()
+    export.sql("STOP EXPORT @")
+
+
+def test_kills(lake):
+    c, random, uncommitted = lake.c, tide.seeded_random(), 0
+    histories = start_histories(functools.partial(LakeExport, lake, prefix="killed_"), random)
+    for history in histories:
+        history.export.wait()
+    plan = list(itertools.product(STEPS, ("participant", "leader", "s3")))
+    for step, role in itertools.islice(itertools.cycle(plan), KILLS):
+        history, leader = random.choice(histories), c.leader()
+        victim = {"participant": catch_round(history, step), "leader": leader, "s3": lake.s3}[role]
+        victim.kill()
+        uncommitted += is_uncommitted(history.export)
+        print(f"killed the {role} after {step} of {history.export.name}")
+        victim.start()
+        c.wait_healthy()
+        c.wait_probes()
+        history.export.compare_new(random)
+    print(f"{uncommitted} of {KILLS} kills came between a round's first file and its commit")
+    assert uncommitted > 0
+    for history in histories:
+        compare_all(history, random)
+
+
+def test_stale_task(lake):
+    """A task stops before its commit, and continues after others have made that and later ones."""
+    c, random = lake.c, tide.seeded_random()
+    export = LakeExport(lake, "stale", "(k INT, v INT, c STRING) UNIQUE KEY(k)")
+    history = History(export, random, [])
+    history.step = history.load
+    history.load()
+    export.start().wait()
+
+    def stop_writer():
+        writer = catch_round(history, ".parquet")
+        writer.signal(signal.SIGSTOP)
+        if is_uncommitted(export):
+            return writer
+        writer.signal(signal.SIGCONT)
+
+    writer = wait_until("a task is stopped before its commit", stop_writer)
+    try:
+        c.wait_online(2)
+        for _ in range(2):
+            history.load()
+            export.compare_new(random)
+    finally:
+        writer.signal(signal.SIGCONT)
+    c.wait_online(3)
+    c.wait_healthy()
+    history.load()
+    export.compare_new(random)
+    writer.stop()  # waits for the task
+    writer.start()
+    c.wait_healthy()
+    compare_all(history, random)
