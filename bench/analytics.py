@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Compares Arrow with CSV scans, and SELECT with DuckDB on a database file of the same rows.
+"""Compares Arrow with CSV scans, and SELECT with DuckDB on the same rows.
 
 Usage: analytics.py CLUSTER_DIRECTORY ROWS
 """
