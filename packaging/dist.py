@@ -4,8 +4,8 @@
 
 Usage: packaging/dist.py BUILD_DIR
 
-The archive is laid out like /usr/local. Its libraries and data are unchanged copies of this system's,
-whose dpkg database gives their versions and licenses. The same programs and packages give the same
+The archive is laid out like /usr/local. Its libraries, except Arrow's, and its data are unchanged copies of this
+system's, whose dpkg database gives their versions and licenses. The same programs and packages give the same
 bytes; all times are SOURCE_DATE_EPOCH, by default that of the last commit. CPack is not used because
 it fixes neither the order nor the owner of files.
 """
@@ -39,6 +39,7 @@ COMPILED_IN = {
     "llhttp": "/usr/*/llhttp.h",
     "chart.js": "/usr/share/javascript/chart.js/chart.min.js",
     "msgpack-c": "/usr/include/msgpack.h",
+    "libarchive": "/usr/include/archive.h",
     "uthash": "/usr/include/uthash.h",
 }
 
@@ -91,13 +92,28 @@ class Bundle:
         hashes = [{"alg": "SHA-256", "content": sha256(self.root / name)}]
         return {"type": "file", "name": name, "hashes": hashes}
 
+    def add_arrow(self, deps):
+        """Records the libraries that CMake has installed for tidegate-parquet."""
+        if files := sorted(self.root.glob("lib/tidegate/*")):
+            version = (deps / "pyarrow.stamp").read_text().split()[0]
+            self.components["pyarrow"] = {
+                "type": "library",
+                "name": "pyarrow",
+                "version": version,
+                "purl": f"pkg:pypi/pyarrow@{version}",
+                "licenses": [{"license": {"name": f"see {DOC}/licenses/arrow/LICENSE.txt"}}],
+                "components": [self.file_component(f"lib/tidegate/{file.name}") for file in files],
+            }
+
     def add_libraries(self, programs):
         """glibc stays outside: it must match the host's loader, name services and encodings."""
         listing = output("ldd", *programs, LD_LIBRARY_PATH="")
         if missing := re.findall(r"(\S+) => not found", listing):
             sys.exit(f"dist: could not find the libraries {' '.join(missing)}")
-        (self.root / "lib/tidegate").mkdir()
+        (self.root / "lib/tidegate").mkdir(exist_ok=True)
         for name, path in sorted(set(re.findall(r"(\S+) => (/.*) \(", listing))):
+            if Path(path).resolve().is_relative_to(self.root.resolve()):  # see add_arrow
+                continue
             package = package_of(Path(path).resolve())
             if package.split(":")[0] == "libc6":
                 continue
@@ -114,6 +130,7 @@ class Bundle:
         copyright = (self.root / DOC / "copyright").read_text()
         licenses = dict(re.findall(r"^Work: (.*)\n(?:.+\n)+?License: (.*)", copyright, re.M))
         pins = re.findall(r"^(\w\S*) +version", (SOURCE / "scripts/pins.txt").read_text(), re.M)
+        pins.remove("pyarrow")
         if set(licenses) != set(COMPILED_IN) | set(pins) or set(pins) - set(COMPILED_IN):
             sys.exit("dist: pins.txt, debian/copyright and COMPILED_IN list different libraries")
         for name, file in COMPILED_IN.items():
@@ -216,6 +233,7 @@ def main(build):
         shutil.copytree("/usr/share/common-licenses", root / DOC / "licenses/common")
 
         bundle = Bundle(root)
+        bundle.add_arrow(Path(cache["TIDEGATE_DEPS"]))
         bundle.add_libraries(sorted(root.glob("bin/*")))
         bundle.add_compiled_in(Path(cache["TIDEGATE_DEPS"]))
         bundle.add_data()

@@ -23,7 +23,7 @@ check_contents() {
     sed -n 's/.*"see \(.*\)"/\1/p' $bill | xargs ls >/dev/null
     # Even a minimal system has some of the libraries. Only those of glibc may be used.
     ldd bin/* | grep ' => ' | grep -vF " => $home/" |
-        { ! grep -vE '^\slib(c|m|pthread|resolv)\.so'; }
+        { ! grep -vE '^\slib(c|dl|m|pthread|resolv|rt)\.so'; }
 }
 
 # load_with_tls NAME: leaves a node running, as an unprivileged user, until `stop`.

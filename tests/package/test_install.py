@@ -44,6 +44,14 @@ def test_units(prefix):
         output("systemd-analyze", "security", "--offline=true", "--threshold=20", unit)
 
 
+@pytest.mark.parquet
+def test_converter_finds_its_libraries(prefix):
+    result = subprocess.run([prefix / "bin/tidegate-parquet"], capture_output=True, env={})
+    assert result.stderr.startswith(b"Usage")
+    has_libraries = (prefix / "lib/tidegate").exists()
+    assert (prefix / "share/doc/tidegate/licenses/arrow/LICENSE.txt").exists() == has_libraries
+
+
 def test_configuration_is_kept(prefix):
     config = prefix / "etc/tidegate/participant.conf"
     config.write_text(config.read_text() + "zone = mine\n")

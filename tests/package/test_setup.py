@@ -4,10 +4,12 @@
 import hashlib
 import io
 import os
+import platform
 import shutil
 import subprocess
 import tarfile
 import threading
+import zipfile
 from functools import partial
 from http.server import HTTPServer, SimpleHTTPRequestHandler
 
@@ -200,6 +202,28 @@ def test_source_package_and_offline_build(system, url):
     shutil.rmtree(system.home / "www/pool")
     assert f"from file:{folder}" in system.run("build-libraries", TIDEGATE_SOURCES=folder)
     assert system.library.exists()
+
+
+def test_parquet_is_optional_and_pinned(system):
+    wheel = system.home / "www/pyarrow.whl"
+    with zipfile.ZipFile(wheel, "w") as archive:
+        for name in ("/libarrow.so.1", "/libparquet.so.1", "/include/a.h", "-1/licenses/a"):
+            archive.writestr(f"pyarrow{name}", "")
+    checksum = hashlib.sha256(wheel.read_bytes()).hexdigest()
+    (system.home / "bin/python3").symlink_to("/usr/bin/python3")
+    (system.home / "scripts/packages.txt").write_text("parquet absent-c++ - -\n")
+    library = system.home / "build/deps/parquet/lib/libparquet.so.1"
+
+    def run(pinned, **env):
+        rows = ["version 27", "system 25", f"{platform.machine()} {pinned}"]
+        (system.home / "scripts/pins.txt").write_text("".join(f"pyarrow {row}\n" for row in rows))
+        return system.run("setup", TIDEGATE_SOURCES=wheel.parent, **env)
+
+    output = run("0" * 64)
+    assert "absent-c++" in output and "not the pinned wheel" in output
+    assert run(checksum, TIDEGATE_PARQUET="no") == "" and not library.exists()
+    run(checksum)
+    assert library.exists()
 
 
 def test_mistakes_in_the_folder_of_sources(system, url):
