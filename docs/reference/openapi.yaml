@@ -3,7 +3,7 @@
 openapi: 3.1.0
 info:
   title: Tidegate
-  version: 0.1.0
+  version: 0.2.0
   license: {name: Apache 2.0, identifier: Apache-2.0}
   description: |
     The HTTP API of coordinators and participants. As in Apache Doris, HTTP 200 does not always
@@ -28,6 +28,7 @@ tags:
   - {name: Timeline}
   - {name: Recycle bin}
   - {name: Backup}
+  - {name: Iceberg}
   - {name: Cluster}
   - {name: Node}
   - {name: Console}
@@ -71,6 +72,7 @@ paths:
               - csv_with_names_and_types
               - json
               - arrow
+              - parquet
               - postgres_text
               - mysql_text
         - name: compress_type
@@ -1408,6 +1410,35 @@ paths:
                           - $ref: '#/components/schemas/Message'
         default: {$ref: '#/components/responses/Error'}
 
+  /api/{db}/_view:
+    post:
+      operationId: importView
+      tags: [Backup]
+      summary: Add a view from a backup, without checking its query
+      x-requires: [CREATE_PRIV]
+      parameters: [{$ref: '#/components/parameters/db'}]
+      requestBody:
+        required: true
+        description: The `record` of a view in a backup
+        content:
+          text/plain:
+            schema: {type: string}
+            example: laNvbmXECFNFTEVDVCAxkZWhMQIAAADApHJvb3Q=
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/StatementResult'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
   /api/_finish_restore:
     post:
       operationId: finishRestore
@@ -1922,6 +1953,117 @@ paths:
                   - {properties: {data: {$ref: '#/components/schemas/Scrub'}}}
         default: {$ref: '#/components/responses/Error'}
 
+  /iceberg/v1/config:
+    get:
+      operationId: getIcebergConfig
+      tags: [Iceberg]
+      summary: Describe the Iceberg REST catalog
+      description: >-
+        The routes below /iceberg are the read-only part of Apache Iceberg's REST catalog. They ignore
+        unknown parameters.
+      x-requires: [LOGIN]
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  defaults: {type: object}
+                  overrides: {type: object}
+                  endpoints: {type: array, items: {type: string}}
+        default: {$ref: '#/components/responses/IcebergError'}
+
+  /iceberg/v1/namespaces:
+    get:
+      operationId: listIcebergNamespaces
+      tags: [Iceberg]
+      summary: List the databases with exported tables that the user may read
+      x-requires: [LOGIN]
+      parameters:
+        - name: parent
+          in: query
+          description: A database. The list is then empty.
+          schema: {type: string}
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  namespaces: {type: array, items: {type: array, items: {type: string}}}
+        default: {$ref: '#/components/responses/IcebergError'}
+
+  /iceberg/v1/namespaces/{db}:
+    get:
+      operationId: getIcebergNamespace
+      tags: [Iceberg]
+      summary: Check that a database exists
+      x-requires: [ANY]
+      parameters:
+        - $ref: '#/components/parameters/db'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  namespace: {type: array, items: {type: string}}
+                  properties: {type: object}
+        default: {$ref: '#/components/responses/IcebergError'}
+
+  /iceberg/v1/namespaces/{db}/tables:
+    get:
+      operationId: listIcebergTables
+      tags: [Iceberg]
+      summary: List the exported tables that the user may read
+      x-requires: [ANY]
+      parameters:
+        - $ref: '#/components/parameters/db'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  identifiers:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        namespace: {type: array, items: {type: string}}
+                        name: {type: string}
+        default: {$ref: '#/components/responses/IcebergError'}
+
+  /iceberg/v1/namespaces/{db}/tables/{table}:
+    get:
+      operationId: getIcebergTable
+      tags: [Iceberg]
+      summary: Get the Iceberg metadata of an exported table
+      x-requires: [SELECT_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - {name: table, in: path, required: true, schema: {type: string}}
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  metadata-location: {type: string}
+                  config: {type: object}
+                  metadata: {type: object}
+        default: {$ref: '#/components/responses/IcebergError'}
+
   /api/_whoami:
     get:
       operationId: getSession
@@ -2030,7 +2172,7 @@ components:
     format:
       name: format
       in: query
-      schema: {type: string, enum: [json, csv, csv_with_names, arrow]}
+      schema: {type: string, enum: [json, csv, csv_with_names, arrow, parquet]}
     consistency:
       name: consistency
       in: query
@@ -2143,6 +2285,7 @@ components:
           - indexing
           - clean
           - archive
+          - export
     instants_state:
       name: state
       in: query
@@ -2202,6 +2345,19 @@ components:
       content:
         application/json: {schema: {$ref: '#/components/schemas/Error'}}
         text/plain: {schema: {type: string}}
+    IcebergError:
+      description: 401 wrong credentials, 403 not allowed, 404 not found or not exported; retry after 429 and 503.
+      content:
+        application/json:
+          schema:
+            type: object
+            properties:
+              error:
+                type: object
+                properties:
+                  message: {type: string}
+                  type: {type: string}
+                  code: {type: integer}
     Text: {description: Plain text, content: {text/plain: {schema: {type: string}}}}
     Rows:
       description: >-
@@ -2214,7 +2370,11 @@ components:
         X-Tidegate-As-Of: {description: Its completion time, schema: {type: integer, format: int64}}
         X-Tidegate-Token: {description: Where a feed continues, schema: {type: string}}
         X-Tidegate-More: {description: The page ended before until, schema: {type: boolean}}
-      content: {application/x-ndjson: {}, text/csv: {}, application/vnd.apache.arrow.stream: {}}
+      content:
+        application/x-ndjson: {}
+        text/csv: {}
+        application/vnd.apache.arrow.stream: {}
+        application/vnd.apache.parquet: {}
     TransactionResult:
       description: The outcome; check `status`
       content: {application/json: {schema: {$ref: '#/components/schemas/TransactionResult'}}}
@@ -2370,6 +2530,7 @@ components:
             - indexing
             - clean
             - archive
+            - export
         state: {type: string, enum: [REQUESTED, INFLIGHT, COMPLETED]}
         requested_us: {type: integer, format: int64}
         requested: {type: string}
@@ -2921,6 +3082,14 @@ components:
         first_txn: {type: integer, format: int64}
         next_txn: {type: integer, format: int64}
         unfinished: {type: array, items: {type: string}, description: Labels}
+        views:
+          type: array
+          description: Absent if there are none
+          items:
+            type: object
+            properties:
+              name: {type: string}
+              record: {type: string, description: For `_view`}
         routine_loads:
           type: array
           description: The properties with which each job continues from this instant
