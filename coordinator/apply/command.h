@@ -475,7 +475,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
  *     STATEMENT(body)  a retry with the same body.key gets the original result
  *     NEW_WORK         not proposed while a coordinator is low on disk space (rule 19)
  *     FREES_SPACE      a step toward freeing space; proposed even on a full disk, which a
- *                      participant may share
+ *                      participant may share. An abort is one, because a purged table keeps its
+ *                      rows while a transaction refers to it
  *
  * Ids are stored in the log and must never be reused. */
 /* clang-format off */
@@ -599,7 +600,7 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     BODY(finish, COMMAND_FINISH_FIELDS, )                                                          \
         X(TXN_PRECOMMIT, 24, finish, apply_txn_precommit, 1)                                       \
         X(TXN_COMMIT, 25, finish, apply_txn_commit, 1)                                             \
-        X(TXN_ABORT, 26, finish, apply_txn_abort, 1)                                               \
+        X(TXN_ABORT, 26, finish, apply_txn_abort, 1, FREES_SPACE)                                  \
     BODY(visible, COMMAND_VISIBLE_FIELDS, .bare = true)                                            \
         X(TXN_VISIBLE, 27, visible, apply_txn_visible, 1, FREES_SPACE)                             \
         X(TXN_CONFIRM, 28, visible, apply_txn_confirm, 1)                                          \

@@ -252,6 +252,9 @@ def test_purge_ends_outage_of_only_host(cluster):
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT")
     c.create_table("big", "k INT, v STRING")
+    # A purged table keeps its rows until these two transactions are aborted.
+    precommitted = c.precommit("big", b"1\tx\n")
+    stalled = c.stall_load("big", "stalled", participant)
     for i in itertools.count():
         if (response := load_random(c, "big", f"big{i}"))["Status"] != "Success":
             break
@@ -270,7 +273,9 @@ def test_purge_ends_outage_of_only_host(cluster):
         )
 
     wait_until("the coordinator's disk is full", refused)
+    stalled.close()
     purge(c, "big")
+    assert c.end_txn(precommitted, "abort")["status"] == "Success"
     c.load_eventually("t", b"2\n", {"label": "again"})
     assert c.scan("t") == [["2"]]
 

@@ -394,16 +394,16 @@ static void test_low_disk_refuses_new_work(void **state)
 {
     (void)state;
     struct fixture *f = fixture_open(1);
-    struct outcome begin, abort, later, drop;
-    struct command command = {.type = COMMAND_TXN_ABORT};
+    struct outcome begin, commit, later, drop, abort;
+    struct command command = {.type = COMMAND_TXN_COMMIT};
     lead(f);
     proposer_set_disk(&f->proposer, PROPOSER_DISK_LOW);
     create_db(f, "a", &begin);
-    outcome_init(&abort);
-    proposer_add_command(&f->proposer, &command, &abort.request);
+    outcome_init(&commit);
+    proposer_add_command(&f->proposer, &command, &commit.request);
     proposer_deliver(&f->proposer);
     assert_int_equal(begin.err, TG_NOSPACE);
-    assert_false(abort.done);
+    assert_false(commit.done);
     proposer_set_disk(&f->proposer, PROPOSER_DISK_FULL);
     outcome_init(&later);
     proposer_add_command(&f->proposer, &command, &later.request);
@@ -414,6 +414,11 @@ static void test_low_disk_refuses_new_work(void **state)
     proposer_add_command(&f->proposer, &command, &drop.request);
     proposer_deliver(&f->proposer);
     assert_false(drop.done);
+    outcome_init(&abort);
+    command = (struct command){.type = COMMAND_TXN_ABORT};
+    proposer_add_command(&f->proposer, &command, &abort.request);
+    proposer_deliver(&f->proposer);
+    assert_false(abort.done);
     fixture_close(f);
 }
 
