@@ -26,7 +26,7 @@ struct config_option {
     const char *name; /* "http_port": also the flag --http-port (either spelling) */
     enum config_kind kind;
     size_t offset;             /* in the options struct */
-    size_t size;               /* CONFIG_STRING: capacity, including the NUL */
+    size_t size;               /* of text: capacity, including the NUL */
     uint64_t min, max;         /* CONFIG_UINT, CONFIG_BYTES */
     const char *default_value; /* default, as text */
     const char *help;          /* one sentence, with the unit */

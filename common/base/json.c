@@ -33,14 +33,15 @@ struct json_pool {
 
 struct json_pool *json_pool_open(void)
 {
-    return tg_must_calloc(1, sizeof(struct json_pool));
+    struct json_pool *pool = tg_must_calloc(1, sizeof *pool);
+    pool->doc.in_pool = true;
+    return pool;
 }
 
 void json_pool_close(struct json_pool *pool)
 {
     if (pool == NULL)
         return;
-    pool->doc.in_pool = true;
     json_doc_close(&pool->doc);
     memory_free(pool->buffer);
     free(pool);
@@ -87,7 +88,6 @@ static int heap_parse(struct json_doc *doc, char *text, size_t len, yyjson_read_
 
 static int pool_parse(struct json_pool *pool, char *text, size_t len, yyjson_read_err *failure)
 {
-    pool->doc.in_pool = true;
     json_doc_close(&pool->doc);
     if (len > POOLED_LENGTH_MAX)
         return heap_parse(&pool->doc, text, len, failure);

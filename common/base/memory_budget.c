@@ -33,11 +33,6 @@ static uint64_t free_bytes(const struct memory_budget *budget, uint64_t used)
     return used < budget->limit ? budget->limit - used : 0;
 }
 
-bool memory_budget_charge(struct memory_budget *budget, uint64_t bytes)
-{
-    return memory_budget_charge_leaving(budget, bytes, 0);
-}
-
 bool memory_budget_charge_leaving(struct memory_budget *budget, uint64_t bytes, unsigned spare)
 {
     if (budget == NULL)

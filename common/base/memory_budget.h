@@ -44,9 +44,8 @@ void memory_budget_init_root(struct memory_budget *root, uint64_t memory_bytes, 
 void memory_budget_init(struct memory_budget *budget, struct memory_budget *parent, uint64_t limit,
                         const char *holders, const char *advice);
 
-/* Returns false, and charges nothing, if the bytes do not fit. */
-bool memory_budget_charge(struct memory_budget *budget, uint64_t bytes);
-/* The same, but they must also leave `spare` sixteenths of each budget free. */
+/* Returns false, and charges nothing, unless the bytes leave `spare` sixteenths of each budget
+ * free. */
 bool memory_budget_charge_leaving(struct memory_budget *budget, uint64_t bytes, unsigned spare);
 static inline uint64_t memory_budget_limit_leaving(const struct memory_budget *budget,
                                                    unsigned spare)

@@ -147,12 +147,6 @@ void metric_add(struct metric *metric, uint64_t n)
     atomic_fetch_add_explicit(&metric->value, (int64_t)n, memory_order_relaxed);
 }
 
-/* Sets a counter to a total that is maintained elsewhere. */
-static void metric_set_count(struct metric *metric, uint64_t n)
-{
-    atomic_store_explicit(&metric->value, (int64_t)n, memory_order_relaxed);
-}
-
 void metric_set(struct metric *metric, int64_t value)
 {
     atomic_store_explicit(&metric->value, value, memory_order_relaxed);
@@ -182,7 +176,7 @@ void metrics_set_gauge(const char *name, const char *help, uint64_t value)
 
 void metrics_set_counter(const char *name, const char *help, uint64_t total)
 {
-    metric_set_count(metric_counter(name, help, NULL, 0), total);
+    metric_set(metric_counter(name, help, NULL, 0), (int64_t)total);
 }
 
 int64_t metric_value(const struct metric *metric)

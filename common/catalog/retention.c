@@ -96,7 +96,6 @@ int retention_copy(struct retention *to, const struct retention *from)
 {
     version_t *kept = NULL;
 
-    *to = (struct retention){0};
     if (from->kept_count > 0) {
         kept = tg_must_malloc(from->kept_count * sizeof *kept);
         memcpy(kept, from->kept, from->kept_count * sizeof *kept);

@@ -17,7 +17,6 @@ enum { RANGE_ROWS = 8, RANGE_DELETE_ROWS = 10, RANGE_BYTES = 12 }; /* offsets af
 void rowset_meta_init(struct rowset_meta *meta)
 {
     *meta = (struct rowset_meta){0};
-    buf_init(&meta->key_bytes);
 }
 
 void rowset_meta_close(struct rowset_meta *meta)

@@ -184,7 +184,7 @@ int schema_widen_column(struct schema_column *column, struct column_type type);
 const struct record_layout *schema_record(void); /* for RECORD(schema) in a field list */
 const struct record_layout *schema_column_record(void);
 void schema_encode(const struct schema *schema, struct buf *out); /* msgpack, versioned */
-/* Decodes into an initialized schema. On TG_CORRUPT or TG_NOMEM the cursor fails too. */
+/* Decodes into an initialized schema. On an error the cursor fails too. */
 int schema_decode(struct cursor *cursor, struct schema *schema);
 
 #endif

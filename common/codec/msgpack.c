@@ -13,7 +13,6 @@
 /* Type tags from the msgpack specification. */
 enum mp_tag {
     MP_FIXINT_MAX = 0x7F,
-    MP_FIXMAP = 0x80,
     MP_FIXARRAY = 0x90,
     MP_FIXSTR = 0xA0,
     MP_NIL = 0xC0,
@@ -37,7 +36,6 @@ enum mp_tag {
     MP_INT32 = 0xD2,
     MP_INT64 = 0xD3,
     MP_FIXEXT1 = 0xD4,
-    MP_FIXEXT16 = 0xD8,
     MP_STR8 = 0xD9,
     MP_STR16 = 0xDA,
     MP_STR32 = 0xDB,

@@ -177,7 +177,6 @@ ALWAYS_INLINE void scan_quoted(const uint8_t *text, size_t from, size_t len, uin
     uint32_t count = 0;
     uint32_t lines = 0;
     uint64_t high = 0;
-    uint64_t seen = 0;
     size_t at = from;
 
     for (; at < len && count + 64 <= capacity; at += 64) {
@@ -189,7 +188,6 @@ ALWAYS_INLINE void scan_quoted(const uint8_t *text, size_t from, size_t len, uin
             unquoted(&quoting, quotes, (lane_equal(&lane, column) | delimiters) & valid);
 
         high |= lane_high(&lane);
-        seen |= quotes;
         uint32_t here = (uint32_t)__builtin_popcountll(mask);
         write_positions(mask, (uint32_t)at, here, ends + count);
         count += here;
@@ -199,7 +197,6 @@ ALWAYS_INLINE void scan_quoted(const uint8_t *text, size_t from, size_t len, uin
     found->lines = lines;
     found->scanned = at < len ? at : len;
     found->high = high != 0;
-    found->quotes = seen != 0;
     found->irregular = quoting.misplaced != 0;
 }
 

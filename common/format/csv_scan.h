@@ -19,7 +19,6 @@ struct csv_found {
     uint32_t lines; /* how many of them are line delimiters */
     size_t scanned; /* len, or less if the capacity was reached */
     bool high;      /* a byte ≥ 0x80 was seen */
-    bool quotes;    /* a quote was seen */
     bool irregular; /* a quote opened in the middle of a field */
 };
 

@@ -29,7 +29,6 @@ enum {
 
 struct csv_splitter {
     struct csv_format format;
-    size_t chunk_bytes;
     uint8_t *data;
     size_t capacity; /* of the text area */
     size_t len;
@@ -80,7 +79,6 @@ int csv_splitter_open(const struct csv_format *format, size_t chunk_bytes,
     /* A '\r' in the column separator is not part of a line ending. */
     if (memchr(format->column.bytes, '\r', format->column.len) != NULL)
         s->format.strip_cr = false;
-    s->chunk_bytes = chunk_bytes;
     s->capacity = chunk_bytes;
     s->skip_lines = format->skip_lines;
     s->at_start = !format->framed;

@@ -656,7 +656,6 @@ void http_connection_accept(void *data, uv_stream_t *socket)
     connection->server = server;
     connection->on_plain_port = socket != (uv_stream_t *)&server->listener.sockets[0];
     connection->hook = (struct loop_turn_hook){.run = http_connection_turn, .data = connection};
-    loop_turn_hook_add(server->loop, &connection->hook);
     listener_add(&server->listener, &connection->entry, connection);
     server->connection_count++;
     connection->deadline_ms = loop_now_ms(server->loop) + server->options.head_timeout_ms;

@@ -408,7 +408,6 @@ void http_relay_start(struct loop *loop, struct http_exchange *exchange,
     relay->exchange = exchange;
     relay->options = *options;
     relay->hook = (struct loop_turn_hook){.run = on_turn, .data = relay};
-    loop_turn_hook_add(loop, &relay->hook);
     relay->check = loop_timer_open(loop, check_server, relay);
     loop_timer_start(relay->check, CHECK_INTERVAL_MS, CHECK_INTERVAL_MS);
     http_exchange_on_close(exchange, on_exchange_closed, relay);

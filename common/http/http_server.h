@@ -76,7 +76,8 @@ const char *http_request_conflicting_header(const struct http_request *request,
 /* Returns the first of names that was sent with '-' in place of '_', or NULL. */
 const char *http_request_misspelled_header(const struct http_request *request,
                                            const char *const *names, size_t count);
-/* Sets values[i] to the raw header names[i]. TG_INVALID if one is conflicting or misspelled. */
+/* Sets values[i] to the raw header names[i]. TG_INVALID if one is conflicting, misspelled or
+ * given only in the URL. */
 int http_request_read_headers(const struct http_request *request, const char *const *names,
                               size_t count, const char **values, struct tg_errmsg *msg);
 /* True if a browser sent the request for a page of another origin, other than by following a link.

@@ -180,8 +180,7 @@ static void complete(struct call *call, const struct rpc_reply *reply)
 {
     DL_DELETE(call->client->calls, call);
     call->client->call_count--;
-    if (call->timer != NULL)
-        loop_timer_close(call->timer);
+    loop_timer_close(call->timer);
     abandon_attempt(call);
     call->done(call->data, reply);
     buf_close(&call->header);
@@ -587,8 +586,7 @@ void leader_client_close(struct leader_client *client)
     if (client == NULL)
         return;
     leader_client_shutdown(client);
-    if (client->discovery_timer != NULL)
-        loop_timer_close(client->discovery_timer);
+    loop_timer_close(client->discovery_timer);
     for (int i = 0; i < client->peer_count; i++)
         rpc_client_close(client->peers[i]);
     free(client->secret);

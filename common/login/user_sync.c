@@ -50,7 +50,6 @@ void user_sync_start(struct user_sync *sync, struct loop *loop, struct leader_cl
 
 void user_sync_stop(struct user_sync *sync)
 {
-    if (sync->timer != NULL)
-        loop_timer_close(sync->timer);
+    loop_timer_close(sync->timer);
     sync->timer = NULL;
 }

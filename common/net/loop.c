@@ -279,13 +279,6 @@ static void loop_after_poll(uv_check_t *handle)
     loop_run_hooks(loop);
 }
 
-void loop_turn_hook_add(struct loop *loop, struct loop_turn_hook *hook)
-{
-    (void)loop;
-    hook->armed = false;
-    hook->next = NULL;
-}
-
 void loop_turn_hook_remove(struct loop *loop, struct loop_turn_hook *hook)
 {
     if (!hook->armed)

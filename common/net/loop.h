@@ -66,14 +66,13 @@ void loop_timer_stop(struct loop_timer *timer);
 void loop_timer_close(struct loop_timer *timer); /* accepts NULL; frees asynchronously */
 
 /* Calls `run` at the end of every turn in which loop_turn_hook_arm was called since its last run.
- */
+ * The owner sets `run` and `data`, and zeroes the rest. */
 struct loop_turn_hook {
     void (*run)(struct loop_turn_hook *hook);
     void *data;
     bool armed;
     struct loop_turn_hook *next;
 };
-void loop_turn_hook_add(struct loop *loop, struct loop_turn_hook *hook);
 void loop_turn_hook_remove(struct loop *loop, struct loop_turn_hook *hook);
 void loop_turn_hook_arm(struct loop *loop, struct loop_turn_hook *hook);
 

@@ -430,7 +430,6 @@ static void open_tls(struct stream *stream, enum tls_role role, const char *host
     stream->tls = tls;
     tls_session_init(&tls->session, loop_tls(stream->loop), role, host);
     tls->hook = (struct loop_turn_hook){.run = advance, .data = stream};
-    loop_turn_hook_add(stream->loop, &tls->hook);
     tls->handshake = loop_timer_open(stream->loop, wake, stream);
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The result of an operation, or of a statement other than SELECT, INSERT and DELETE. A handler appends
+/* The result of an operation, or of a statement other than SELECT and the writes. A handler appends
  * typed cells. The node that has the client's connection encodes them for it. No I/O.
  *
  * The bytes are msgpack: an array with a name and a type for each column, and then the cells, row by

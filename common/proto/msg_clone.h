@@ -56,7 +56,7 @@ RECORD_DECLARE(clone_peer, CLONE_PEER_FIELDS);
     F(UINT(version_t), last) /* the tablet's last version in the log */                       \
     F(UINT(version_t), next) /* first unpublished version, or 0 */                            \
     F(UINT(version_t), prev) /* predecessor of next; anything in between was declared lost */ \
-    /* The next four fields apply only to a replica that is catching up. */                   \
+    /* The next five fields apply only to a replica that is catching up. */                   \
     F(BOOL, catching_up)                                                                      \
     F(UINT(version_t), missed)    /* last version it must have before verifying */            \
     F(UINT(version_t), verify_to) /* report the digest chain up to this version */            \

@@ -103,10 +103,10 @@ MESSAGE_DECLARE(msg_sql_open, MSG_SQL_OPEN_FIELDS);
 #define MSG_SQL_CURSOR_FIELDS(F) F(CHARS(UUID_TEXT_SIZE), id)
 MESSAGE_DECLARE(msg_sql_cursor, MSG_SQL_CURSOR_FIELDS);
 
-/* A name and the fields of a struct column_type. */
 /* Whether a BIGINT column of a table was declared as a smaller integer, in MySQL's dialect. */
 enum mysql_int { MYSQL_INT_NONE, MYSQL_INT_SIGNED, MYSQL_INT_UNSIGNED };
 
+/* A name and the fields of a struct column_type. */
 #define SQL_COLUMN_FIELDS(F)                   \
     F(CHARS(SQL_COLUMN_NAME_BYTES), name)      \
     F(RANGE(uint8_t, 1, TYPE_KIND_LAST), kind) \

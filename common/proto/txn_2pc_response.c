@@ -9,6 +9,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/ascii.h"
 #include "common/base/doris_status.h"
 #include "common/base/json.h"
 
@@ -48,11 +49,7 @@ refuse(struct msg_txn_2pc_reply *reply, const char *status, const char *format, 
 /* Truncates to fit. NULL copies as "". */
 static void copy(char *out, size_t cap, const char *value)
 {
-    const char *text = value != NULL ? value : "";
-    size_t len = strnlen(text, cap - 1);
-
-    memcpy(out, text, len);
-    out[len] = '\0';
+    ascii_copy(out, cap, slice_str(value != NULL ? value : ""));
 }
 
 /* Doris treats its own headers as absent if they are empty. */

@@ -25,7 +25,7 @@ enum {
 extern const char *const txn_2pc_header_names[TXN_HEADER_COUNT];
 
 struct txn_2pc_headers {
-    const char *values[TXN_HEADER_COUNT]; /* NULL if absent or empty */
+    const char *values[TXN_HEADER_COUNT]; /* NULL if absent; may be empty */
     struct tg_errmsg error;               /* from reading them, or "" */
 };
 

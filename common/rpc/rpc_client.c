@@ -319,8 +319,7 @@ static const struct rpc_link_handlers rpc_client_handlers = {.on_up = rpc_client
 static void rpc_client_connect(struct rpc_client *client)
 {
     struct rpc_client_link *link = tg_must_calloc(1, sizeof *link);
-    rpc_link_init(&link->link, client->loop, "rpc", client->secret, false, &rpc_client_handlers,
-                  link);
+    rpc_link_init(&link->link, client->loop, client->secret, false, &rpc_client_handlers, link);
     link->client = client;
     link->owner = client;
     atomic_fetch_add(&client->refcount, 1);
@@ -443,7 +442,6 @@ int rpc_client_open(struct loop *loop, const char *address, const char *secret,
     client->backoff = loop_timer_open(loop, rpc_client_on_backoff_end, client);
     client->deadline = loop_timer_open(loop, rpc_client_on_deadline, client);
     client->hook = (struct loop_turn_hook){.run = rpc_client_complete_failed, .data = client};
-    loop_turn_hook_add(loop, &client->hook);
     rpc_call_table_init(&client->table);
     rpc_client_set_error(client, "timed out connecting");
     atomic_store(&client->refcount, 1);

@@ -4,7 +4,6 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "common/base/endian.h"
 #include "common/base/err.h"
@@ -135,16 +134,4 @@ const char *rpc_hello_timeout_reason(const struct rpc_hello *hello, bool over_tl
     if (!over_tls && !hello->accepting && !hello->proof_sent)
         return "handshake timed out; the peer is stalled, or uses TLS while this node does not";
     return "handshake timed out";
-}
-
-int rpc_hello_nonce(unsigned char nonce[AUTH_NONCE_BYTES])
-{
-    size_t have = 0;
-    while (have < AUTH_NONCE_BYTES) {
-        ssize_t n = getrandom(nonce + have, AUTH_NONCE_BYTES - have, 0);
-        if (n < 0)
-            return TG_IO;
-        have += (size_t)n;
-    }
-    return 0;
 }

@@ -37,7 +37,7 @@ struct rpc_hello {
     const char *reason; /* static error message, set on failure */
 };
 
-/* service and secret must outlive the handshake. nonce comes from rpc_hello_nonce. On the accepting
+/* service and secret must outlive the handshake. nonce comes from random_system(). On the accepting
  * side, the first message is appended to out. */
 void rpc_hello_init(struct rpc_hello *hello, const char *service, const char *secret,
                     bool accepting, const unsigned char nonce[AUTH_NONCE_BYTES], struct buf *out);
@@ -48,7 +48,5 @@ int rpc_hello_feed(struct rpc_hello *hello, const uint8_t *bytes, size_t len, si
                    struct buf *out);
 /* A static error message for a handshake that did not finish in time. */
 const char *rpc_hello_timeout_reason(const struct rpc_hello *hello, bool over_tls);
-/* Random bytes from the kernel. 0 or TG_IO. */
-int rpc_hello_nonce(unsigned char nonce[AUTH_NONCE_BYTES]);
 
 #endif

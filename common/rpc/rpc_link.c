@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/metrics.h"
+#include "common/base/random.h"
 #include "common/net/tcp.h"
 
 struct rpc_segment {
@@ -272,13 +273,12 @@ static const struct stream_handlers rpc_link_stream_handlers = {.on_ready = rpc_
                                                                 .on_written = rpc_link_on_write,
                                                                 .on_closed = rpc_link_on_close};
 
-void rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service,
-                   const char *secret, bool accepting, const struct rpc_link_handlers *handlers,
-                   void *data)
+void rpc_link_init(struct rpc_link *link, struct loop *loop, const char *secret, bool accepting,
+                   const struct rpc_link_handlers *handlers, void *data)
 {
     memset(link, 0, sizeof *link);
     unsigned char nonce[AUTH_NONCE_BYTES];
-    TG_CHECK(rpc_hello_nonce(nonce) == 0);
+    random_fill(random_system(), nonce, sizeof nonce);
     link->loop = loop;
     link->handlers = handlers;
     link->data = data;
@@ -288,10 +288,9 @@ void rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service
     link->timeout = loop_timer_open(loop, rpc_link_on_timeout, link);
     stream_init(&link->stream, loop, &rpc_link_stream_handlers, link);
     link->hook = (struct loop_turn_hook){.run = rpc_link_flush, .data = link};
-    loop_turn_hook_add(loop, &link->hook);
     rpc_reader_init(&link->reader);
     struct buf out = BUF_INIT;
-    rpc_hello_init(&link->hello, service, secret, accepting, nonce, &out);
+    rpc_hello_init(&link->hello, "rpc", secret, accepting, nonce, &out);
     if (accepting)
         rpc_link_append(link, out.data, out.len);
     buf_close(&out);

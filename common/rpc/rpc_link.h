@@ -52,10 +52,9 @@ struct rpc_link {
     char peer[64];
 };
 
-/* See rpc_hello_init for service and secret. */
-void rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service,
-                   const char *secret, bool accepting, const struct rpc_link_handlers *handlers,
-                   void *data);
+/* `secret` must outlive the handshake. */
+void rpc_link_init(struct rpc_link *link, struct loop *loop, const char *secret, bool accepting,
+                   const struct rpc_link_handlers *handlers, void *data);
 /* Starts the handshake once link->stream has been accepted. */
 void rpc_link_start(struct rpc_link *link);
 /* Connects to "host:port" and starts the handshake. Fails asynchronously, through on_lost. */

@@ -271,8 +271,8 @@ static void rpc_server_accept(void *data, uv_stream_t *socket)
 {
     struct rpc_server *server = data;
     struct rpc_connection *connection = tg_must_calloc(1, sizeof *connection);
-    rpc_link_init(&connection->link, server->loop, "rpc", server->secret, true,
-                  &rpc_connection_handlers, connection);
+    rpc_link_init(&connection->link, server->loop, server->secret, true, &rpc_connection_handlers,
+                  connection);
     connection->server = server;
     listener_add(&server->listener, &connection->entry, connection);
     if (uv_accept(socket, (uv_stream_t *)&connection->link.stream.tcp) != 0) {

@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/base/err.h"
+#include "common/base/random.h"
 #include "common/net/auth.h"
 #include "coordinator/consensus/raft_bridge.h"
 
@@ -251,10 +252,7 @@ static void raft_link_begin(struct raft_link *link)
     unsigned char nonce[AUTH_NONCE_BYTES];
     uv_timer_start(&link->timer, raft_link_on_timeout, link->timeout_ms, 0);
     tcp_prepare_peer(&link->stream->tcp);
-    if (rpc_hello_nonce(nonce) != 0) {
-        raft_link_abort(link, TG_IO, "could not generate a nonce");
-        return;
-    }
+    random_fill(random_system(), nonce, sizeof nonce);
     struct buf out = BUF_INIT;
     rpc_hello_init(&link->hello, "raft", link->secret, link->accepting, nonce, &out);
     raft_link_send(link, &out);

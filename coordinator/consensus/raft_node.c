@@ -548,7 +548,6 @@ int raft_node_open(struct loop *loop, const struct raft_node_options *options, s
     node->dir = dir;
     node->hook.run = node_turn;
     node->hook.data = node;
-    loop_turn_hook_add(loop, &node->hook);
     node_open_core(node, clock, observer);
     bool bootstrap = false;
     if (!raft_sync_is_linked())

@@ -255,11 +255,9 @@ static void send_frame(struct frame *frame, enum direction direction, uint64_t d
 
 /* ---- rpc_link.h, for the connecting side; stream.data is the connection ---- */
 
-void rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service,
-                   const char *secret, bool accepting, const struct rpc_link_handlers *handlers,
-                   void *data)
+void rpc_link_init(struct rpc_link *link, struct loop *loop, const char *secret, bool accepting,
+                   const struct rpc_link_handlers *handlers, void *data)
 {
-    (void)service;
     (void)secret;
     TG_CHECK(!accepting);
     *link = (struct rpc_link){.loop = loop, .handlers = handlers, .data = data};

@@ -105,12 +105,6 @@ bool loop_admit(struct loop *loop, enum loop_queue queue, struct loop_waiter *wa
 
 /* ---- hooks ---- */
 
-void loop_turn_hook_add(struct loop *loop, struct loop_turn_hook *hook)
-{
-    (void)loop;
-    hook->armed = false;
-}
-
 void loop_turn_hook_arm(struct loop *loop, struct loop_turn_hook *hook)
 {
     if (!hook->armed)

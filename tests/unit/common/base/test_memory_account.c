@@ -159,7 +159,7 @@ static void test_trims_near_the_limit_and_when_idle(void **state)
     atomic_store(&node.used, 0);
     int trims = 0;
     for (int i = 0; i < 100; i++) {
-        assert_true(memory_budget_charge(&node, 100 * MIB));
+        assert_true(memory_budget_charge_leaving(&node, 100 * MIB, 0));
         memory_budget_release(&node, 100 * MIB);
         assert_false(memory_trim_is_due(&trim, 700 * MIB)); /* busy between the samples */
     }

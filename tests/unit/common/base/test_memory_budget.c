@@ -28,8 +28,8 @@ static void test_a_charge_must_fit_every_ancestor(void **state)
     assert_string_equal(msg.text, "memory limit exceeded: ones on this node use 6 of 6 MiB, and "
                                   "this one needs 1 MiB more; B");
     assert_int_equal(memory_budget_available(&two), 4 * MIB);
-    assert_false(memory_budget_charge(&two, 4 * MIB + 1));
-    assert_false(memory_budget_charge(&two, UINT64_MAX));
+    assert_false(memory_budget_charge_leaving(&two, 4 * MIB + 1, 0));
+    assert_false(memory_budget_charge_leaving(&two, UINT64_MAX, 0));
     assert_int_equal(atomic_load(&two.used), 0);
     memory_budget_fail(&two, 5 * MIB, &msg);
     assert_non_null(strstr(msg.text, "requests on this node use 6 of 10 MiB"));
@@ -39,12 +39,12 @@ static void test_a_charge_must_fit_every_ancestor(void **state)
     assert_true(memory_budget_resize(&one, 0, &held, 0));
     memory_budget_release(&two, 5 * MIB);
     assert_int_equal(atomic_load(&root.used), 0);
-    assert_true(memory_budget_charge(NULL, UINT64_MAX));
+    assert_true(memory_budget_charge_leaving(NULL, UINT64_MAX, 0));
 }
 
 static void *charge_until_full(void *budget)
 {
-    while (memory_budget_charge(budget, 3))
+    while (memory_budget_charge_leaving(budget, 3, 0))
         continue;
     return NULL;
 }

@@ -109,8 +109,6 @@ static void test_hook_runs_once_per_turn(void **state)
     assert_int_equal(loop_open(&turns.loop, NULL), 0);
     turns.hook = (struct loop_turn_hook){.run = turns_hook, .data = &turns};
     turns.other = (struct loop_turn_hook){.run = turns_other, .data = &turns};
-    loop_turn_hook_add(turns.loop, &turns.hook);
-    loop_turn_hook_add(turns.loop, &turns.other);
     for (size_t i = 0; i < 3; i++) {
         turns.calls[i] = (struct loop_call){.run = turns_call, .data = &turns};
         loop_post(turns.loop, &turns.calls[i]);

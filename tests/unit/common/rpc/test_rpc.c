@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
+#include "common/base/random.h"
 #include "common/rpc/rpc.h"
 #include "common/rpc/rpc_frame.h"
 #include "common/rpc/rpc_hello.h"
@@ -461,7 +462,7 @@ static int dial_with_hello(const struct fixture *fixture)
     struct rpc_hello hello;
     unsigned char nonce[AUTH_NONCE_BYTES];
     struct buf out = BUF_INIT;
-    assert_int_equal(rpc_hello_nonce(nonce), 0);
+    random_fill(random_system(), nonce, sizeof nonce);
     rpc_hello_init(&hello, "rpc", "secret", false, nonce, &out);
     int err = TG_INCOMPLETE;
     while (err == TG_INCOMPLETE) {

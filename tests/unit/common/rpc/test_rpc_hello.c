@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/random.h"
 #include "common/rpc/rpc_hello.h"
 
 struct pair {
@@ -23,8 +24,8 @@ static void pair_init(struct pair *pair, const char *service, const char *server
     unsigned char nonce_a[AUTH_NONCE_BYTES];
     unsigned char nonce_b[AUTH_NONCE_BYTES];
     memset(pair, 0, sizeof *pair);
-    assert_int_equal(rpc_hello_nonce(nonce_a), 0);
-    assert_int_equal(rpc_hello_nonce(nonce_b), 0);
+    random_fill(random_system(), nonce_a, sizeof nonce_a);
+    random_fill(random_system(), nonce_b, sizeof nonce_b);
     rpc_hello_init(&pair->server, "rpc", server_secret, true, nonce_a, &pair->to_client);
     rpc_hello_init(&pair->client, service, client_secret, false, nonce_b, &pair->to_server);
     pair->server_err = TG_INCOMPLETE;
