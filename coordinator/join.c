@@ -169,12 +169,11 @@ int join_start(struct loop *loop, const struct dispatch *dispatch, const char *s
     struct join *j = tg_must_calloc(1, sizeof *j);
 
     int err = rpc_pool_init(&j->pool, loop, secret, msg);
-    if (err == 0)
-        j->timer = loop_timer_open(loop, poll_peers, j);
     if (err != 0) {
         free(j);
         return err;
     }
+    j->timer = loop_timer_open(loop, poll_peers, j);
     j->loop = loop;
     j->self = dispatch->self;
     j->nonce = nonce;

@@ -162,12 +162,11 @@ int preflight_start(struct loop *loop, const struct dispatch *dispatch, const ch
     struct preflight *p = tg_must_calloc(1, sizeof *p);
 
     int err = rpc_pool_init(&p->pool, loop, secret, msg);
-    if (err == 0)
-        p->timer = loop_timer_open(loop, on_timer, p);
     if (err != 0) {
         free(p);
         return err;
     }
+    p->timer = loop_timer_open(loop, on_timer, p);
     p->loop = loop;
     p->dispatch = dispatch;
     p->phase = phase;

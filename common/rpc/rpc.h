@@ -82,6 +82,19 @@ struct rpc_reply {
 };
 typedef void rpc_done(void *data, const struct rpc_reply *reply);
 
+/* An rpc_done for a call whose outcome does not matter. */
+static inline void rpc_ignore_reply(void *data, const struct rpc_reply *reply)
+{
+    (void)data;
+    (void)reply;
+}
+
+/* The reply's message, or else the text of `err`: the reply's error, or that of decoding it. */
+static inline const char *rpc_reply_reason(const struct rpc_reply *reply, int err)
+{
+    return reply->message[0] != '\0' ? reply->message : tg_strerror(err);
+}
+
 /* Copies address and secret; does not connect yet. May be called before the loop runs. Returns
  * TG_INVALID for a malformed address. */
 int rpc_client_open(struct loop *loop, const char *address /* "127.0.0.1:9020" */,

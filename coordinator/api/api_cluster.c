@@ -31,9 +31,10 @@ struct gather {
     struct buf cluster; /* the leader's JSON; empty if it did not respond */
 };
 
-static void print_coordinator(const struct dispatch_peer *peer, const struct status_probe *probe,
-                              struct json_writer *out)
+static void print_coordinator(const struct status_probe *probe, struct json_writer *out)
 {
+    const struct dispatch_peer *peer = &probe->peer;
+
     json_writer_object(out);
     json_member_uint(out, "id", peer->id);
     json_member_str(out, "http", peer->http);
@@ -64,7 +65,7 @@ static void respond(struct gather *gather)
     json_member_uint(&out, "answered_by", dispatch->self);
     json_member_array(&out, "coordinators");
     for (uint32_t i = 0; i < gather->count; i++)
-        print_coordinator(&gather->probes[i].peer, &gather->probes[i], &out);
+        print_coordinator(&gather->probes[i], &out);
     json_writer_array_end(&out);
     json_writer_key(&out, "cluster");
     if (gather->cluster.len > 0)

@@ -49,8 +49,7 @@ static void on_reply(struct api_request *request, const struct rpc_reply *respon
         response->err != 0 ? response->err : msg_query_reply_decode(response->header, &reply);
 
     if (err != 0) {
-        api_iceberg_fail(request->exchange, err,
-                         response->message[0] != '\0' ? response->message : tg_strerror(err));
+        api_iceberg_fail(request->exchange, err, rpc_reply_reason(response, err));
         return;
     }
     http_exchange_respond(request->exchange, 200, API_JSON, NULL, reply.data.data, reply.data.len);

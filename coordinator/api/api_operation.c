@@ -21,8 +21,7 @@ static void on_reply(struct api_request *request, const struct rpc_reply *respon
     if (err == 0)
         api_respond_json(request, &reply.data);
     else
-        api_respond_failure(request, err,
-                            response->message[0] != '\0' ? response->message : tg_strerror(err));
+        api_respond_failure(request, err, rpc_reply_reason(response, err));
 }
 
 static void send_query(struct api_request *request, struct slice text)

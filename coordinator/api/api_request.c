@@ -253,8 +253,7 @@ bool api_decode_reply(struct api_request *request, const struct rpc_reply *respo
 
     if (err == 0)
         return true;
-    const char *error = response->message[0] != '\0' ? response->message : tg_strerror(err);
-    api_respond_call_error(request, err, error);
+    api_respond_call_error(request, err, rpc_reply_reason(response, err));
     return false;
 }
 

@@ -18,7 +18,6 @@ static void respond(struct api_request *request, int status, const struct msg_tx
 
 static void on_reply(struct api_request *request, const struct rpc_reply *response)
 {
-    const char *error = response->message;
     int err = response->err;
     struct msg_txn_2pc_reply reply;
 
@@ -29,7 +28,7 @@ static void on_reply(struct api_request *request, const struct rpc_reply *respon
     } else if (tg_err_may_have_applied(err)) {
         http_exchange_abort(request->exchange);
     } else {
-        txn_2pc_set_error(&reply, "INTERNAL_ERROR", error[0] != '\0' ? error : tg_strerror(err));
+        txn_2pc_set_error(&reply, "INTERNAL_ERROR", rpc_reply_reason(response, err));
         respond(request, tg_err_http_status(err), &reply);
     }
 }

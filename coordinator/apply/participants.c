@@ -10,15 +10,6 @@
 #include "coordinator/state/replica.h"
 #include "coordinator/state/replication.h"
 
-static struct participant_info *find_uuid(struct participants *participants, const char *uuid)
-{
-    for (uint32_t i = 0; i < participants->count; i++) {
-        if (strcmp(participants->list[i].uuid, uuid) == 0)
-            return &participants->list[i];
-    }
-    return NULL;
-}
-
 /* Returns the smallest id that was never used. */
 static node_id next_free_id(const struct participants *participants)
 {
@@ -167,7 +158,8 @@ static int register_participant(struct state *state, const struct command_partic
     if (state_check_node_level(state, command->feature_level, &result->msg) != 0)
         return TG_REFUSED;
 
-    struct participant_info *participant = find_uuid(participants, message->node_uuid);
+    struct participant_info *participant =
+        (struct participant_info *)participants_find_uuid(participants, message->node_uuid);
     bool repeated = participant != NULL && message->new_nonce == participant->nonce;
     const struct participant_info *old = participant;
     int err = rejoin && !repeated   ? check_rejoin(state, participant, message, &old, &result->msg)

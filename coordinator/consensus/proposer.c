@@ -90,7 +90,7 @@ void proposer_step_down(struct proposer *proposer)
     proposer->leading = false;
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++)
         if (proposer->batches[i].state == BATCH_IN_FLIGHT)
-            proposer_failed(proposer, &proposer->batches[i]);
+            proposer_failed(&proposer->batches[i]);
     struct consensus_request *request;
     while ((request = request_list_take(&proposer->waiting)) != NULL)
         proposer_finish(proposer, request, TG_NOT_LEADER);
@@ -352,9 +352,8 @@ void proposer_rejected(struct proposer *proposer, struct proposer_batch *batch, 
     proposer_end(batch, err);
 }
 
-void proposer_failed(struct proposer *proposer, struct proposer_batch *batch)
+void proposer_failed(struct proposer_batch *batch)
 {
-    (void)proposer;
     proposer_end(batch, TG_UNKNOWN_OUTCOME);
 }
 

@@ -124,7 +124,7 @@ void proposer_applied(struct proposer *proposer, struct proposer_batch *batch,
 /* The batch is definitely not in the log. */
 void proposer_rejected(struct proposer *proposer, struct proposer_batch *batch, int err);
 /* The outcome of the batch is unknown. */
-void proposer_failed(struct proposer *proposer, struct proposer_batch *batch);
+void proposer_failed(struct proposer_batch *batch);
 /* Ends a request that is in no list. The next proposer_deliver reports err. */
 void proposer_finish(struct proposer *proposer, struct consensus_request *request, int err);
 /* Calls done for every finished request; the callbacks may add requests. Returns true if it called

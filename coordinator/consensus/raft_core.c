@@ -368,7 +368,7 @@ static void core_on_apply(struct raft_apply *apply, int status, void *result)
         if (status == 0)
             proposer_applied(&core->proposer, entry->batch, core->state.timestamp_us);
         else
-            proposer_failed(&core->proposer, entry->batch);
+            proposer_failed(entry->batch);
         entry->batch = NULL;
     }
     core_wake(core);
@@ -414,7 +414,7 @@ static void core_send(struct raft_core *core, struct raft_core_entry *entry,
         return;
     }
     /* We cannot tell who owns the buffer or whether a peer received the entry. */
-    proposer_failed(&core->proposer, batch);
+    proposer_failed(batch);
     char reason[128];
     snprintf(reason, sizeof reason, "could not append to Raft log: %s", raft_err_name(rc));
     core_fatal(core, reason);

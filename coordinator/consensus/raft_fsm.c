@@ -222,8 +222,6 @@ static int raft_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, v
         return 0;
     }
     shell->applied = true;
-    shell->entries_applied++;
-    shell->bytes_applied += buf->len;
     shell->bytes_since_snapshot += buf->len;
     raft_fsm_arm_snapshot(shell, index);
     return 0;

@@ -42,7 +42,7 @@ struct raft_fsm_shell {
     uint64_t snapshot_index; /* of the last one taken or restored */
     bool started;            /* raft_start has returned; libraft now ignores restore errors */
     bool applied;            /* set when the state changes; cleared by the owner */
-    uint64_t entries_applied, bytes_applied, snapshots_taken, snapshots_restored;
+    uint64_t snapshots_taken, snapshots_restored;
     /* Returns where to store the results of the entry at index, or NULL if no request waits for
      * it. */
     struct apply_result *(*results)(void *data, uint64_t index, uint32_t *results_max);

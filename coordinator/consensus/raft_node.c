@@ -665,8 +665,6 @@ void raft_node_stats(const struct raft_node *node, struct raft_node_stats *stats
     stats->commands_proposed = core->proposer.commands_proposed;
     stats->bytes_proposed = core->proposer.bytes_proposed;
     stats->read_rounds = core->reads.round;
-    stats->entries_applied = core->shell.entries_applied;
-    stats->bytes_applied = core->shell.bytes_applied;
     stats->snapshots_taken = core->shell.snapshots_taken;
     stats->snapshots_refused = node->snapshots_refused;
     stats->snapshots_restored = core->shell.snapshots_restored;

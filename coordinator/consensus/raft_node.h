@@ -89,7 +89,6 @@ struct raft_node_stats {
     uint64_t times_led;
     uint64_t batches_proposed, commands_proposed, bytes_proposed;
     uint64_t read_rounds;
-    uint64_t entries_applied, bytes_applied;
     uint64_t snapshots_taken, snapshots_refused, snapshots_restored;
     uint64_t links_refused;
     uint64_t messages_sent, syncs;

@@ -293,7 +293,7 @@ static bool must_stop(const struct state *state, const struct msg_heartbeat *mes
     return txn != NULL && txn->state == TXN_ABORTED;
 }
 
-/* Ids are never reused, so an assigned id missing from the catalog belongs to a purged table. */
+/* Ids are never reused, so an assigned id that the catalog lacks was removed for good. */
 static bool is_dropped(const struct state *state, tablet_id id)
 {
     return id < state->next_tablet && catalog_tablet(&state->catalog, id) == NULL;

@@ -31,7 +31,7 @@ static void print_tablet(const struct database *db, const struct table *table,
     if (table->partitions.kind != PARTITION_NONE)
         json_member_str(out, "partition", tablet_partition(tablet)->name);
     json_member_uint(out, "bucket", tablet->bucket);
-    json_member_uint(out, "version", tablet_required_version(tablet, UINT64_MAX));
+    json_member_uint(out, "version", tablet_last_touched(tablet));
     print_digest(tablet, out);
     if (tablet->disputed)
         json_member_bool(out, "disputed", true);

@@ -31,7 +31,7 @@ static int find_table(const struct query_call *call, const struct table **table,
                       struct tg_errmsg *msg)
 {
     *table = catalog_table_by_id(&query_state(call)->catalog, call->draft.table);
-    if (*table == NULL || !table_is_live(*table))
+    if (!table_is_live(*table))
         return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", call->table);
     return 0;
 }

@@ -287,7 +287,7 @@ static uint64_t bytes_read(const struct row *row)
     return bytes;
 }
 
-/* Until the job finishes, its run has the totals. */
+/* Until the job finishes, its planner has the totals. */
 static void details(const struct row *row, struct json_writer *out)
 {
     struct job_counts counts = row->job->counts;

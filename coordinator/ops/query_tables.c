@@ -27,7 +27,7 @@ static void print_replicas(const struct query_call *call, const struct table *ta
             if (report != NULL)
                 bytes += report->live_bytes + report->reclaimable_bytes;
             else /* a participant knows a tablet only once it is written */
-                unreported += tablet_required_version(tablet, UINT64_MAX) > 0;
+                unreported += tablet_last_touched(tablet) > 0;
             lagging += replica->lagging;
             offline += !health_is_online(health, replica->node, now_ms);
         }

@@ -62,7 +62,7 @@ static void print_txn(const struct query_call *call, const struct txn *txn, stru
     const struct state *state = query_state(call);
     /* A reason may quote rows. */
     bool shows_reason = txn->reason != NULL && txn_shows_reason(state, txn, call->user);
-    bool final = txn->state == TXN_VISIBLE || txn->state == TXN_ABORTED;
+    bool final = txn_state_is_final(txn->state);
 
     result_uint(out, txn->id);
     result_text(out, txn->label);

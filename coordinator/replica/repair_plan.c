@@ -62,7 +62,7 @@ static node_id choose_source(const struct state *state, const struct health *hea
 static bool is_nearly_caught_up(const struct tablet *tablet, const struct repair *repair)
 {
     if (repair->source == (node_id)repair->key.node)
-        return repair->bound >= tablet_required_version(tablet, UINT64_MAX);
+        return repair->bound >= tablet_last_touched(tablet);
     return repair->round_took_ms <= REPAIR_SHORT_ROUND_MS || repair->rounds >= REPAIR_ROUNDS_MAX;
 }
 
@@ -90,7 +90,7 @@ void repair_set_expected(const struct tablet *tablet, const struct replica *repl
         !replica->catching_up)
         message->discard = tablet->salvage->damage;
     message->verify_to = upto;
-    message->last = tablet_required_version(tablet, UINT64_MAX);
+    message->last = tablet_last_touched(tablet);
     set_next_version(tablet, message);
     message->catching_up = replica->catching_up;
     message->missed = replica->last_missing;

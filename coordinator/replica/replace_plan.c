@@ -15,10 +15,8 @@
 
 static bool is_known(const struct participants *participants, const char *uuid)
 {
-    for (uint32_t i = 0; i < participants->count; i++)
-        if (strcmp(participants->list[i].uuid, uuid) == 0)
-            return true;
-    return participants_was_dropped(participants, uuid);
+    return participants_find_uuid(participants, uuid) != NULL ||
+           participants_was_dropped(participants, uuid);
 }
 
 /* Release 0.1.0 could register several at one address. */

@@ -30,20 +30,18 @@ static const struct participant_info *find_replaced(const struct state *state,
                                                     const struct msg_register *message)
 {
     const struct participant_info *participant =
-        participants_find(&state->participants, message->requested_id);
+        participants_find_uuid(&state->participants, message->node_uuid);
 
-    for (uint32_t i = 0; i < state->participants.count; i++)
-        if (strcmp(state->participants.list[i].uuid, message->node_uuid) == 0)
-            participant = &state->participants.list[i];
+    if (participant == NULL)
+        participant = participants_find(&state->participants, message->requested_id);
     return participant != NULL && participant->nonce != message->new_nonce ? participant : NULL;
 }
 
 static node_id node_of_uuid(const struct participants *participants, const char *uuid)
 {
-    for (uint32_t i = 0; i < participants->count; i++)
-        if (strcmp(participants->list[i].uuid, uuid) == 0)
-            return participants->list[i].node;
-    return 0;
+    const struct participant_info *participant = participants_find_uuid(participants, uuid);
+
+    return participant != NULL ? participant->node : 0;
 }
 
 /* Turns the registration into a rejoin as `node`. */

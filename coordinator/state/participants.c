@@ -18,6 +18,15 @@ const struct participant_info *participants_find(const struct participants *part
     return &participants->list[at];
 }
 
+const struct participant_info *participants_find_uuid(const struct participants *participants,
+                                                      const char *uuid)
+{
+    for (uint32_t i = 0; i < participants->count; i++)
+        if (strcmp(participants->list[i].uuid, uuid) == 0)
+            return &participants->list[i];
+    return NULL;
+}
+
 int participants_index(const struct participants *participants, node_id node)
 {
     const struct participant_info *participant = participants_find(participants, node);

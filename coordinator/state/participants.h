@@ -44,6 +44,9 @@ struct participants {
 
 const struct participant_info *participants_find(const struct participants *participants,
                                                  node_id node);
+/* The participant whose data directory has this uuid, or NULL. */
+const struct participant_info *participants_find_uuid(const struct participants *participants,
+                                                      const char *uuid);
 /* The position of the node in the list, or -1. */
 int participants_index(const struct participants *participants, node_id node);
 /* Returns a number below NODES_MAX that is the same for all participants of a zone, and only for them. */

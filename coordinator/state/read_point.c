@@ -424,9 +424,8 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
     reply->read_epoch = state->read_epoch;
     reply->feature_level = state->feature_level;
     reply->zones = state_table_zones(state, table);
-    if (err == 0)
-        err = table_schema_between(table, message->with_changes ? reply->after : reply->version,
-                                   reply->version, &reply->schema, msg);
+    err = table_schema_between(table, message->with_changes ? reply->after : reply->version,
+                               reply->version, &reply->schema, msg);
     if (err == 0)
         err = fill_table(table, message, reply);
     if (reply->schema.ttl.seconds > 0)

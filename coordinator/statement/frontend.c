@@ -56,8 +56,7 @@ int frontend_take_result(const struct rpc_reply *response, bool checks, struct b
 
     buf_init(result);
     if (err != 0)
-        return tg_fail(msg, err, "%s",
-                       response->message[0] != '\0' ? response->message : tg_strerror(err));
+        return tg_fail(msg, err, "%s", rpc_reply_reason(response, err));
     err = msg_query_reply_decode(response->header, &reply);
     if (err == 0 && reply.is_result) {
         *result = reply.data;

@@ -115,11 +115,6 @@ static void post(struct sql_call *call, void (*step)(struct loop_call *post))
     loop_post(call->frontend->link->loop, &call->post);
 }
 
-static const char *message_of(const struct rpc_reply *response, int err)
-{
-    return response->message[0] != 0 ? response->message : tg_strerror(err);
-}
-
 /* Returns whether the receiver takes more rows now. */
 static bool deliver(struct sql_call *call, const struct sql_column *columns, uint32_t count,
                     struct slice rows)
@@ -208,7 +203,7 @@ static void on_snapshot(void *data, const struct rpc_reply *response)
         response->err != 0 ? response->err : msg_close_time_reply_decode(response->header, &reply);
 
     if (err != 0)
-        dml_fail(&call->ctx, err, "could not take a snapshot: %s", message_of(response, err));
+        dml_fail(&call->ctx, err, "could not take a snapshot: %s", rpc_reply_reason(response, err));
     call->open.session.transaction.snapshot_us = reply.closed_us;
     if (!call->is_select)
         finish(call, (struct sql_outcome){0});
@@ -280,16 +275,10 @@ static void send_request(struct sql_call *call, uint16_t type, rpc_done *done)
     buf_close(&payload);
 }
 
-static void ignore_reply(void *data, const struct rpc_reply *response)
-{
-    (void)data;
-    (void)response;
-}
-
 static void close_cursor(struct sql_call *call)
 {
     if (call->is_open)
-        send_request(call, MSG_SQL_CLOSE, ignore_reply);
+        send_request(call, MSG_SQL_CLOSE, rpc_ignore_reply);
     call->is_open = false;
 }
 
@@ -366,7 +355,7 @@ static void on_participant_reply(void *data, const struct rpc_reply *response)
     if (err == 0 && reply.err == 0 && !is_in_sequence(call, &reply, response->payload))
         err = TG_CORRUPT;
     if (err != 0) {
-        on_participant_error(call, err, message_of(response, err));
+        on_participant_error(call, err, rpc_reply_reason(response, err));
     } else if (reply.err != 0) {
         /* Nothing of a transaction is committed yet, whatever has happened to its loads. */
         const bool is_lost =

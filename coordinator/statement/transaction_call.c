@@ -21,12 +21,6 @@ struct transaction_call {
     void *data;
 };
 
-static void ignore_reply(void *data, const struct rpc_reply *response)
-{
-    (void)data;
-    (void)response;
-}
-
 /* If this is lost, the participant aborts after SQL_IDLE_MS, which cannot undo a commit. */
 static void tell_participant(struct frontend *frontend, const struct sql_transaction *transaction,
                              enum sql_txn_notice notice)
@@ -42,8 +36,8 @@ static void tell_participant(struct frontend *frontend, const struct sql_transac
     memcpy(message.id, transaction->id, sizeof message.id);
     msg_sql_txn_encode(&message, &header);
     if (client != NULL && header.err == 0)
-        rpc_client_call_take(client, MSG_SQL_TXN, &header, &payload, SQL_TXN_KEEP_MS, ignore_reply,
-                             NULL);
+        rpc_client_call_take(client, MSG_SQL_TXN, &header, &payload, SQL_TXN_KEEP_MS,
+                             rpc_ignore_reply, NULL);
     buf_close(&header);
 }
 
@@ -114,9 +108,9 @@ static void on_committed(void *data, const struct rpc_reply *response)
     struct msg_txn_2pc_reply reply;
 
     if (!decode(response, &reply)) {
-        call->err = tg_fail(
-            &call->msg, response->err == TG_UNREACHABLE ? TG_UNREACHABLE : TG_UNKNOWN_OUTCOME, "%s",
-            response->message[0] != 0 ? response->message : tg_strerror(response->err));
+        call->err = tg_fail(&call->msg,
+                            response->err == TG_UNREACHABLE ? TG_UNREACHABLE : TG_UNKNOWN_OUTCOME,
+                            "%s", rpc_reply_reason(response, response->err));
     } else if (is_committed(reply.state)) {
         finish(call, reply.state);
         return;

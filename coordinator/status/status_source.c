@@ -84,7 +84,7 @@ static void add_coordinator(struct status_source *source, uint64_t id, const cha
     }
 }
 
-/* The members, and those that are configured but not members yet. */
+/* The members, or the configured coordinators until the state lists any. */
 static void collect_coordinators(struct status_source *source, const struct coordinators *members)
 {
     const struct coordinator_infos *configured = source->context->configured;

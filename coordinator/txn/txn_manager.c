@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <utlist.h>
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
@@ -71,7 +72,6 @@ struct txn_manager {
     struct archive_store *archive;
     struct clock *clock;
     struct txn_call *calls;
-    uint32_t call_count;
     struct reservations reservations;
     struct txn_manager_stats stats;
 };
@@ -98,14 +98,7 @@ static void complete(struct txn_call *call, int err, const char *error_message, 
 {
     struct txn_manager *m = call->manager;
 
-    if (call->prev != NULL)
-        call->prev->next = call->next;
-    else
-        m->calls = call->next;
-    if (call->next != NULL)
-        call->next->prev = call->prev;
-    TG_CHECK(m->call_count > 0);
-    m->call_count--;
+    DL_DELETE(m->calls, call);
     m->stats.held -= call->held.is_set;
     call->done(call->data, err, error_message, header);
     command_close(&call->command);
@@ -127,11 +120,7 @@ static struct txn_call *new_call(struct txn_manager *m, txn_manager_done *done, 
     call->done = done;
     call->data = data;
     call->request.data = call;
-    call->next = m->calls;
-    if (m->calls != NULL)
-        m->calls->prev = call;
-    m->calls = call;
-    m->call_count++;
+    DL_PREPEND(m->calls, call);
     return call;
 }
 

@@ -78,12 +78,6 @@ static void encode_request(const struct sql_txn *txn, const char *operation, str
 
 /* ---- The loop ---- */
 
-static void ignore_reply(void *data, const struct rpc_reply *response)
-{
-    (void)data;
-    (void)response;
-}
-
 /* Aborts the transaction unless its id was cleared. */
 static void end(void *data)
 {
@@ -96,7 +90,7 @@ static void end(void *data)
     if (txn->shared.txn != 0) {
         encode_request(txn, "abort", &header);
         leader_client_call(txn->txns->node->leader, MSG_TXN_2PC, &header, ABORT_TIMEOUT_MS, 0,
-                           ignore_reply, NULL);
+                           rpc_ignore_reply, NULL);
     }
     for (struct written_table *table = txn->tables, *next; table != NULL; table = next) {
         next = table->next;

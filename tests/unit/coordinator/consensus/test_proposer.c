@@ -118,7 +118,7 @@ static void test_queued_commands_share_a_batch(void **state)
     assert_null(next(f));
     assert_false(a.done);
     buf_clear(&f->bytes);
-    proposer_failed(&f->proposer, batch);
+    proposer_failed(batch);
     proposer_deliver(&f->proposer);
     assert_int_equal(a.err, TG_UNKNOWN_OUTCOME);
     assert_false(a.has_result);
@@ -178,7 +178,7 @@ static void test_timestamps_are_monotonic(void **state)
     create_db(other, "x", &a);
     struct proposer_batch *batch = next(other);
     assert_true(batch->timestamp_us > f->state.timestamp_us);
-    proposer_failed(&other->proposer, batch);
+    proposer_failed(batch);
     fixture_close(other);
     fixture_close(f);
 }
@@ -200,7 +200,7 @@ static void test_lost_batch_timestamp_is_not_reused(void **state)
     create_db(f, "a", &a);
     batch = next(f);
     assert_true(batch->timestamp_us > first);
-    proposer_failed(&f->proposer, batch);
+    proposer_failed(batch);
     fixture_close(f);
 }
 
@@ -451,7 +451,7 @@ static void test_corrupt_or_unknown_batch_fails(void **state)
     lead(f);
     create_db(f, "a", &a);
     struct proposer_batch *batch = next(f);
-    proposer_failed(&f->proposer, batch);
+    proposer_failed(batch);
     for (size_t len = 0; len + 8 < f->bytes.len; len += 8) {
         struct state fresh;
         state_init(&fresh);
