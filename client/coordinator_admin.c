@@ -96,7 +96,7 @@ int coordinator_admin_wait(struct client *client, const char *verb, const char *
 {
     uint64_t until = clock_monotonic_ms(clock_system()) + timeout_ms;
 
-    if (strcmp(verb, "list") == 0 || strcmp(verb, "set-address") == 0)
+    if (strcmp(verb, "set-address") == 0)
         return 0;
     do {
         struct json_doc *doc = NULL;

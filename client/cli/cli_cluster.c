@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate cluster: start, status, stop, kill, restart. */
+/* tidegate cluster: manages a cluster on this machine. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -350,8 +350,6 @@ static int run_status(struct cluster_call *call, struct cluster_node *node)
     for (unsigned i = 0; i < cluster->count; i++) {
         if (node != NULL && node != &cluster->nodes[i])
             continue;
-        /* Another cluster, such as the original of a copy, may be using the same ports. */
-        view.responds[i] = view.responds[i] && cluster_node_is_running(cluster, &cluster->nodes[i]);
         print_status_line(cluster, i, &view);
         healthy = healthy && (view.responds[i] || is_dropped(cluster, &cluster->nodes[i], &view));
     }

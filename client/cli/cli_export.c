@@ -95,11 +95,7 @@ static int run(struct export_call *call, bool lists)
     if (client_sql(client, call->connect.db, statement, &doc, &data, &msg) != 0) {
         rc = cli_failed(&msg);
     } else if (call->as_json) {
-        struct buf text = BUF_INIT;
-
-        json_value_print(data, &text);
-        printf("%.*s\n", (int)text.len, text.len > 0 ? (const char *)text.data : "");
-        buf_close(&text);
+        rc = cli_print_json(data, &msg) == 0 ? CLI_OK : cli_failed(&msg);
     } else if (lists) {
         print_jobs(data);
     } else {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate scan, get, range and changes. */
+/* tidegate scan, get, range, history and changes. */
 #include <stdio.h>
 #include <string.h>
 

@@ -75,11 +75,7 @@ static int run_statement(struct shell *shell)
     if (is_use) {
         shell->db = memcpy(shell->used_db, db, sizeof db);
     } else if (shell->as_json) {
-        struct buf text = BUF_INIT;
-
-        json_value_print(data, &text);
-        printf("%.*s\n", (int)text.len, text.len > 0 ? (const char *)text.data : "");
-        buf_close(&text);
+        err = cli_print_json(data, &msg);
     } else if (json_value_get(data, "affected_rows") != NULL) {
         unsigned long long rows = client_json_uint(data, "affected_rows");
         unsigned long long changed = client_json_uint(data, "changed_values");
@@ -95,7 +91,7 @@ static int run_statement(struct shell *shell)
         print_no_effect(json_value_get(data, "no_effect"));
     }
     json_doc_close(doc);
-    return CLI_OK;
+    return err == 0 ? CLI_OK : cli_failed(&msg);
 }
 
 /* Runs the statements that `lines` completes, up to the first that fails. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shared by the examination of CSV and of JSON. */
+/* Shared by the examination of all formats. */
 #include "client/import/survey.h"
 
 #include <inttypes.h>

@@ -24,6 +24,7 @@
 #include "common/base/config.h"
 #include "common/base/random.h"
 #include "common/base/secret.h"
+#include "common/base/whole_file.h"
 
 enum { LOCK_WAIT_MS = 30000, LOCK_STEP_MS = 20, SECRET_BYTES = 24, AUTO_START_STEPS = 200 };
 
@@ -501,11 +502,8 @@ static bool is_port_line(const char *line)
 
 static int sync_path(const char *path, struct tg_errmsg *msg)
 {
-    const int fd = open(path, O_RDONLY | O_CLOEXEC);
-    const int error = fd < 0 || fsync(fd) != 0 ? errno : 0;
+    const int error = whole_file_write(open(path, O_RDONLY | O_CLOEXEC), slice_of(NULL, 0));
 
-    if (fd >= 0)
-        close(fd);
     return error != 0 ? tg_fail(msg, TG_IO, "could not sync %s: %s", path, strerror(error)) : 0;
 }
 

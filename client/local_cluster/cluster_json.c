@@ -61,8 +61,7 @@ static void print_address(struct json_writer *json, const char *key, unsigned po
     char text[32];
 
     snprintf(text, sizeof text, "127.0.0.1:%u", port);
-    json_writer_key(json, key);
-    json_writer_str(json, text);
+    json_member_str(json, key, text);
 }
 
 static void print_nodes(const struct cluster *cluster, bool coordinators, struct json_writer *json)
@@ -74,8 +73,7 @@ static void print_nodes(const struct cluster *cluster, bool coordinators, struct
         if (node->is_coordinator != coordinators)
             continue;
         json_writer_object(json);
-        json_writer_key(json, "id");
-        json_writer_uint(json, node->id);
+        json_member_uint(json, "id", node->id);
         json_writer_key(json, "pid");
         json_writer_int(json, node->pid);
         print_address(json, "http", node->http_port);

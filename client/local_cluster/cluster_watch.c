@@ -124,6 +124,7 @@ void cluster_watch_poll(const struct cluster *cluster, struct cluster_view *view
     for (unsigned i = 0; i < cluster->count; i++) {
         const struct cluster_node *node = &cluster->nodes[i];
 
+        /* Another cluster, such as the original of a copy, may be using the same ports. */
         if (!cluster_node_is_running(cluster, node))
             continue;
         view->responds[i] = responds(cluster, node);
