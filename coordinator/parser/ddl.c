@@ -117,9 +117,7 @@ static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
     }
     sql_lexer_reject(lexer, "CREATE", (const char *const[]){"ROLE", "MATERIALIZED VIEW", NULL});
     if (!sql_lexer_take(lexer, "TABLE"))
-        return lexer->err != 0
-                   ? lexer->err
-                   : sql_lexer_fail(lexer, "DATABASE, TABLE, VIEW, INDEX, USER or ROUTINE LOAD");
+        return sql_lexer_fail(lexer, "DATABASE, TABLE, VIEW, INDEX, USER or ROUTINE LOAD");
     ddl->kind = DDL_CREATE_TABLE;
     ddl->if_exists = ddl_take_if_exists(lexer, true);
     parse_table_name(lexer, ddl);
@@ -246,8 +244,7 @@ static int parse_drop(struct sql_lexer *lexer, struct ddl *ddl)
     if (sql_lexer_take(lexer, "TABLE") || sql_lexer_take(lexer, "TABLES"))
         return ddl_names_parse_drop_table(lexer, ddl);
     if (!take_database_keyword(lexer))
-        return lexer->err != 0 ? lexer->err
-                               : sql_lexer_fail(lexer, "DATABASE, TABLE, INDEX or USER");
+        return sql_lexer_fail(lexer, "DATABASE, TABLE, INDEX or USER");
     ddl->kind = DDL_DROP_DATABASE;
     ddl->if_exists = ddl_take_if_exists(lexer, false);
     ddl_parse_database_name(lexer, ddl->db);
@@ -294,7 +291,7 @@ static int parse_transaction_filter(struct sql_lexer *lexer, struct ddl *ddl)
     } else if (sql_lexer_take(lexer, "STATUS") || sql_lexer_take(lexer, "TRANSACTIONSTATUS")) {
         ddl->filter = DDL_FILTER_STATUS;
     } else {
-        return lexer->err != 0 ? lexer->err : sql_lexer_fail(lexer, "id, label or status");
+        return sql_lexer_fail(lexer, "id, label or status");
     }
     sql_lexer_expect(lexer, "=");
     struct sql_token start = lexer->token;
@@ -321,12 +318,10 @@ static int parse_show_catalog(struct sql_lexer *lexer, struct ddl *ddl)
         ddl_parse_from(lexer, ddl);
         return parse_transaction_filter(lexer, ddl);
     }
-    return lexer->err != 0
-               ? lexer->err
-               : sql_lexer_fail(
-                     lexer, "DATABASES, TABLES, COLUMNS, PARTITIONS, INDEX, CREATE, TRANSACTION, "
-                            "TIMELINE, SAVEPOINTS, HOLDS, GRANTS, LOAD, ROUTINE LOAD, BACKENDS, "
-                            "FRONTENDS, VARIABLES or WARNINGS");
+    return sql_lexer_fail(lexer,
+                          "DATABASES, TABLES, COLUMNS, PARTITIONS, INDEX, CREATE, TRANSACTION, "
+                          "TIMELINE, SAVEPOINTS, HOLDS, GRANTS, LOAD, ROUTINE LOAD, BACKENDS, "
+                          "FRONTENDS, VARIABLES or WARNINGS");
 }
 
 static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
@@ -428,8 +423,7 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
                                                  : parse_set_global(lexer, ddl);
     if (sql_lexer_take(lexer, "SHOW"))
         return parse_show(lexer, ddl);
-    return lexer->err != 0 ? lexer->err
-                           : sql_lexer_fail(lexer, "a statement such as SELECT, CREATE or SHOW");
+    return sql_lexer_fail(lexer, "a statement such as SELECT, CREATE or SHOW");
 }
 
 static int parse(const char *text, size_t len, bool stops_at_target, struct ddl *ddl,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parser for CREATE, ALTER, DROP, TRUNCATE, SHOW and DESCRIBE in Doris's syntax. It does not consult the
- * catalog and may be called from any thread. */
+/* Parser for CREATE, ALTER, DROP, SHOW and the like, in the syntax of Doris and MySQL. It does not
+ * consult the catalog and may be called from any thread. */
 #ifndef TG_COORDINATOR_PARSER_DDL_H
 #define TG_COORDINATOR_PARSER_DDL_H
 

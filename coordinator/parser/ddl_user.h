@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Statements on users and grants. Passwords are hashed here, and no error message quotes one.
+/* Statements on users and grants. No error message quotes a password.
  * The functions parse what follows the keywords in their comment, and return lexer->err. */
 #ifndef TG_COORDINATOR_PARSER_DDL_USER_H
 #define TG_COORDINATOR_PARSER_DDL_USER_H
@@ -11,8 +11,9 @@
 int ddl_user_parse(struct sql_lexer *lexer, enum user_action action, struct ddl *ddl);
 /* SET PASSWORD */
 int ddl_user_parse_set_password(struct sql_lexer *lexer, struct ddl *ddl);
-/* SHOW [ALL] */
+/* SHOW CREATE USER */
 int ddl_user_parse_show_create(struct sql_lexer *lexer, struct ddl *ddl);
+/* SHOW [ALL] */
 int ddl_user_parse_show_grants(struct sql_lexer *lexer, struct ddl *ddl);
 
 /* name [@ '%'] */

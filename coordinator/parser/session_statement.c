@@ -23,12 +23,6 @@ static bool at_end(const struct sql_lexer *lexer)
     return lexer->token.kind == SQL_END || sql_lexer_is(lexer, ";");
 }
 
-/* A value that needs no escaping between quotes. */
-static struct slice word(const char *text)
-{
-    return slice_str(text);
-}
-
 /* Starts the next column of the SELECT. */
 static void add_name(struct sql_lexer *lexer, struct session_statement *out, const char *name)
 {
@@ -41,6 +35,7 @@ static void add_name(struct sql_lexer *lexer, struct session_statement *out, con
     snprintf(out->names[out->name_count++], NAME_BYTES, "%s", name);
 }
 
+/* The value must need no escaping between quotes. */
 static void assign(struct sql_lexer *lexer, struct session_statement *out, const char *name,
                    struct slice value)
 {
@@ -83,7 +78,7 @@ static void parse_value(struct sql_lexer *lexer, struct session_statement *out, 
     struct buf value = BUF_INIT;
 
     if (is_system && sql_lexer_take(lexer, "DEFAULT")) {
-        assign(lexer, out, name, word(variables_default(name)));
+        assign(lexer, out, name, slice_str(variables_default(name)));
         return;
     }
     copy_expression(lexer, &value);
@@ -121,11 +116,11 @@ static void parse_names(struct sql_lexer *lexer, struct session_statement *out)
     parse_charset(lexer, "character_set_client", charset);
     if (sql_lexer_take(lexer, "COLLATE"))
         parse_charset(lexer, "collation_connection", collation);
-    assign(lexer, out, "character_set_client", word(charset));
-    assign(lexer, out, "character_set_results", word(charset));
+    assign(lexer, out, "character_set_client", slice_str(charset));
+    assign(lexer, out, "character_set_results", slice_str(charset));
     assign(lexer, out, "character_set_connection",
-           word(strcmp(charset, "binary") != 0 ? charset : "utf8mb4"));
-    assign(lexer, out, "collation_connection", word(collation));
+           slice_str(strcmp(charset, "binary") != 0 ? charset : "utf8mb4"));
+    assign(lexer, out, "collation_connection", slice_str(collation));
 }
 
 static void parse_characteristics(struct sql_lexer *lexer, struct session_statement *out,
@@ -142,9 +137,9 @@ static void parse_characteristics(struct sql_lexer *lexer, struct session_statem
         return;
     }
     if (mode->isolation != NULL)
-        assign(lexer, out, "transaction_isolation", word(mode->isolation));
+        assign(lexer, out, "transaction_isolation", slice_str(mode->isolation));
     if (mode->read_only != NULL)
-        assign(lexer, out, "transaction_read_only", word(mode->read_only));
+        assign(lexer, out, "transaction_read_only", slice_str(mode->read_only));
 }
 
 static bool take_session(struct sql_lexer *lexer)
