@@ -103,7 +103,7 @@ static __attribute__((noinline)) void convert_slow(struct convert *c, uint32_t i
     }
 }
 
-/* Defines the stage 2 loop of a type. `parsed` reads p and len, sets to[i], and yields success. */
+/* Defines the stage 2 loop of a type. `parsed` reads job, p and len, sets to[i], and yields success. */
 #define CONVERT_LOOP(name, c_type, parsed)                         \
     static void name(struct convert *c, uint32_t at, uint32_t end) \
     {                                                              \
@@ -194,6 +194,7 @@ CONVERT_LOOP(convert_float, float, float_field(c, i, p, len, &to[i]))
 CONVERT_LOOP(convert_double, double,
              short_double(p, len, &to[i]) || double_field(c, i, p, len, &to[i]))
 CONVERT_LOOP(convert_date, uint32_t, fast_date(p, len, &to[i]))
+CONVERT_LOOP(convert_datetime, int64_t, fast_datetime(p, len, job.type.scale, &to[i]))
 
 static void convert_decimal64(struct convert *c, uint32_t at, uint32_t end)
 {
@@ -224,19 +225,6 @@ static void convert_decimal128(struct convert *c, uint32_t at, uint32_t end)
         if (fast && fast_decimal(p, len, scale, limit, &value))
             to[i] = value;
         else
-            convert_slow(c, i, p, len);
-    }
-}
-
-static void convert_datetime(struct convert *c, uint32_t at, uint32_t end)
-{
-    const struct convert job = *c;
-    int64_t *to = (int64_t *)c->out->fixed + c->out->rows;
-    const uint32_t scale = c->type.scale;
-    for (uint32_t i = at; i < end; i++) {
-        uint32_t len;
-        const char *p = field(&job, i, &len);
-        if (__builtin_expect(!fast_datetime(p, len, scale, &to[i]), 0))
             convert_slow(c, i, p, len);
     }
 }

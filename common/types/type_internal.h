@@ -32,6 +32,15 @@ static inline void type_trim(const char **text, size_t *len)
         (*len)--;
 }
 
+/* Strips a leading sign. Returns whether it was a minus. */
+static inline bool type_take_sign(const char **text, size_t *len)
+{
+    if (*len == 0 || (**text != '-' && **text != '+'))
+        return false;
+    (*len)--;
+    return *(*text)++ == '-';
+}
+
 /* Parses the signed digits after an 'e', clamped to a magnitude beyond any type's range. */
 enum { TYPE_EXPONENT_CAP = 100000000 };
 bool type_parse_exponent(const char *text, size_t len, int64_t *exponent);

@@ -49,11 +49,7 @@ bool type_parse_decimal(const char *text, size_t len, unsigned precision, unsign
                         __int128 *value, bool *inexact)
 {
     type_trim(&text, &len);
-    bool negative = len > 0 && text[0] == '-';
-    if (len > 0 && (text[0] == '-' || text[0] == '+')) {
-        text++;
-        len--;
-    }
+    bool negative = type_take_sign(&text, &len);
     size_t i = 0;
     size_t first = 0; /* index of the first nonzero digit */
     bool dot = false, any = false, significant = false;

@@ -83,11 +83,7 @@ static bool is_fraction(const char *text, size_t len, bool *inexact)
 bool type_parse_integer(const char *text, size_t len, unsigned bits, __int128 *value, bool *inexact)
 {
     type_trim(&text, &len);
-    bool negative = len > 0 && text[0] == '-';
-    if (len > 0 && (text[0] == '-' || text[0] == '+')) {
-        text++;
-        len--;
-    }
+    bool negative = type_take_sign(&text, &len);
     unsigned __int128 limit = ((unsigned __int128)1 << (bits - 1)) - (negative ? 0 : 1);
     unsigned __int128 magnitude = 0;
     size_t i = 0;
@@ -136,11 +132,7 @@ static bool real_read(const char *text, size_t len, struct real_text *real)
 {
     memset(real, 0, sizeof *real);
     type_trim(&text, &len);
-    real->negative = len > 0 && text[0] == '-';
-    if (len > 0 && (text[0] == '-' || text[0] == '+')) {
-        text++;
-        len--;
-    }
+    real->negative = type_take_sign(&text, &len);
     bool dot = false, any = false;
     size_t i = 0;
     for (; i < len; i++) {
