@@ -252,7 +252,6 @@ static uint8_t logarithm(struct expr *e, const struct expr_value *v, struct expr
 
 static uint8_t power(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
-    (void)e;
     return real_result(e, v, pow(v[0].f, v[1].f), out);
 }
 

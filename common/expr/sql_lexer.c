@@ -478,8 +478,7 @@ static const char *hint_for(const char *feature)
         {"SYSTEM", "; use `tidegate node` or `tidegate coordinator`"},
         {"STREAM LOAD", "; use SHOW TRANSACTION or SHOW TIMELINE"},
         {"USERS", "; use SHOW ALL GRANTS"},
-        {"ROLE", "; grant privileges to each user"},
-        {"REPLACE", "; use `tidegate load --overwrite` or the load header overwrite"}};
+        {"ROLE", "; grant privileges to each user"}};
 
     for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++)
         if (strcmp(hints[i][0], feature) == 0)
