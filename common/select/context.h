@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state that all steps of one SELECT, INSERT or DELETE share. One thread uses it at a time.
+/* The state that all steps of one query or write share. One thread uses it at a time.
  *
  * Errors are sticky: the first is kept in the context, and functions of this module that return bool
  * return whether there is none. */

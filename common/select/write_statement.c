@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Chooses a statement's grammar, and parses those that write rows. */
+/* Chooses a statement's grammar, and parses UPDATE and DELETE. */
 #include "common/select/insert_statement.h"
 #include "common/select/query_parser.h"
 
