@@ -137,7 +137,7 @@ int auto_values_generate(struct auto_values *v, int64_t *value)
     return 0;
 }
 
-int auto_values_reserve(struct auto_values *v, uint64_t count, struct auto_span *reserved)
+int auto_values_preallocate(struct auto_values *v, uint64_t count, struct auto_span *preallocated)
 {
     int64_t value;
 
@@ -145,7 +145,7 @@ int auto_values_reserve(struct auto_values *v, uint64_t count, struct auto_span 
         const uint64_t first = (uint64_t)value;
 
         v->next = MIN(first + count, v->free_end);
-        *reserved = (struct auto_span){first, v->next};
+        *preallocated = (struct auto_span){first, v->next};
         if (v->next - first == count)
             return 0;
     }

@@ -48,7 +48,7 @@ struct auto_values {
     struct auto_span supplied[AUTO_SPANS_MAX + 1];
     uint32_t count;
     uint64_t gap;
-    /* If not NULL, the next values to generate, which an earlier load has reserved. Borrowed. */
+    /* If not NULL, the next values to generate, which an earlier load has preallocated. Borrowed. */
     const int64_t *given;
     size_t given_count;
     const struct auto_own *own; /* may be NULL; borrowed */
@@ -67,7 +67,8 @@ void auto_values_skip_gaps(struct auto_values *values);
 /* TG_LIMIT if the range is used up. */
 int auto_values_generate(struct auto_values *values, int64_t *value);
 /* Generates `count` consecutive values, for no rows. Fails likewise. */
-int auto_values_reserve(struct auto_values *values, uint64_t count, struct auto_span *reserved);
+int auto_values_preallocate(struct auto_values *values, uint64_t count,
+                            struct auto_span *preallocated);
 /* Fills a zeroed report, which the caller closes. */
 void auto_values_report(const struct auto_values *values, struct auto_report *report);
 

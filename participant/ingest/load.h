@@ -119,8 +119,8 @@ struct load_result {
     uint64_t unselected_rows;
     uint64_t first_generated, last_supplied; /* AUTO_INCREMENT values, or 0 */
     struct conversion_report conversions;
-    struct auto_span auto_reserved; /* as the request has asked */
-    uint64_t bytes;                 /* received, before decompression */
+    struct auto_span auto_preallocated; /* as the request has asked */
+    uint64_t bytes;                     /* received, before decompression */
     uint64_t load_ms;
     uint64_t begin_ms;
     uint64_t read_ms;   /* waiting for input */
@@ -145,9 +145,9 @@ struct load_request {
     /* If not 0, the input was made for this table and schema, and any other is a conflict. */
     table_id expected_table;
     uint32_t expected_schema;
-    /* For the loads of an SQL transaction. One reserves AUTO_INCREMENT values, and a later one gives them to
+    /* For the loads of an SQL transaction. One preallocates AUTO_INCREMENT values, and a later one gives them to
      * its rows instead of generating others. */
-    uint64_t auto_reserve;
+    uint64_t auto_preallocate;
     const int64_t *auto_given;
     size_t auto_given_count;
     /* Optional, with options->join. If the input fails, the load reports no rows, so that the transaction can

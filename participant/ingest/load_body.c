@@ -490,9 +490,9 @@ static int write_rows(struct load_pipeline *pipeline)
 
     if (err == 0 && pipeline->plan.must_scan_keys)
         err = scan_keys(pipeline);
-    if (err == 0 && request->auto_reserve > 0 &&
-        auto_values_reserve(&pipeline->tally.auto_values, request->auto_reserve,
-                            &pipeline->result->auto_reserved) != 0)
+    if (err == 0 && request->auto_preallocate > 0 &&
+        auto_values_preallocate(&pipeline->tally.auto_values, request->auto_preallocate,
+                                &pipeline->result->auto_preallocated) != 0)
         err = internal_error(pipeline, TG_LIMIT);
     if (err != 0)
         return err;

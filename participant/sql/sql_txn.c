@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A load per statement would be slow, and a transaction has at most LOADS_PER_TXN_MAX. So small statements are
  * only converted, which finds their bad values, and their rows are loaded later in batches. AUTO_INCREMENT
- * values, which the client learns at once, are reserved by empty loads.
+ * values, which the client learns at once, are preallocated by empty loads.
  *
  * Invariant: the loads and batches hold exactly the statements that have succeeded. Where a failure could
  * break that, the transaction is aborted and forgotten. After a crash the batches are gone too. In both cases the
@@ -24,8 +24,8 @@
 enum {
     COLLECTED_BYTES_MAX = 4 * 1024 * 1024,
     GUARANTEED_BYTES = 64 * 1024,
-    EXACT_RESERVATIONS = 16,  /* so that a short transaction leaves no gap in the values */
-    CLAIMING_LOADS_MAX = 100, /* see must_load_supplied_keys() */
+    EXACT_PREALLOCATIONS = 16, /* so that a short transaction leaves no gap in the values */
+    CLAIMING_LOADS_MAX = 100,  /* see must_load_supplied_keys() */
     ABORT_TIMEOUT_MS = 10000
 };
 
@@ -288,18 +288,18 @@ bool sql_txn_flush(struct sql_work *work)
 }
 
 /* The leader must know the values that rows have supplied, or it could lend them. */
-static bool reserve(struct sql_work *work, struct written_table *table,
-                    struct load_options *options, uint64_t count)
+static bool preallocate(struct sql_work *work, struct written_table *table,
+                        struct load_options *options, uint64_t count)
 {
     struct load_result result = {0};
 
-    if (++table->reservations > EXACT_RESERVATIONS)
+    if (++table->preallocations > EXACT_PREALLOCATIONS)
         count = MAX(count, table->generated);
     if ((table->has_unreported_values && !flush(work, table)) ||
-        !load(work, table, (struct load_request){.options = options, .auto_reserve = count},
+        !load(work, table, (struct load_request){.options = options, .auto_preallocate = count},
               slice_str(""), &result))
         return false;
-    table->reserved = result.auto_reserved;
+    table->preallocated = result.auto_preallocated;
     return true;
 }
 
@@ -381,10 +381,11 @@ static int add_keys(void *data, const struct row_batch *batch)
 
 static bool preview(struct statement_rows *s, const struct written_table *table, struct slice body)
 {
-    const struct auto_span reserved = table->reserved;
+    const struct auto_span preallocated = table->preallocated;
 
-    /* Without a reservation, any values will do to count them. */
-    s->preview.auto_first = reserved.first < reserved.end ? reserved.first : AUTO_VALUES_END / 2;
+    /* Without a preallocation, any values will do to count them. */
+    s->preview.auto_first =
+        preallocated.first < preallocated.end ? preallocated.first : AUTO_VALUES_END / 2;
     row_buffer_clear(&s->keys);
     return load_preview_run(&s->preview, body);
 }
@@ -437,8 +438,8 @@ static bool collect(struct sql_work *work, struct written_table *table, struct s
     const uint64_t generated = values->next - values->first;
     if (generated > 0 && (values->count > 0 || s->preview.lacks_partition))
         return false;
-    if (generated > table->reserved.end - table->reserved.first &&
-        !(reserve(work, table, rows->options, generated) && preview(s, table, rows->body)))
+    if (generated > table->preallocated.end - table->preallocated.first &&
+        !(preallocate(work, table, rows->options, generated) && preview(s, table, rows->body)))
         return false;
     rows->count = s->preview.result.loaded_rows;
     rows->generated = (struct auto_span){values->first, values->next};
@@ -455,11 +456,11 @@ static bool collect(struct sql_work *work, struct written_table *table, struct s
     work->txn->target = table;
     table->generated += generated;
     auto_own_add(&table->own, rows->generated);
-    table->reserved.first += generated;
-    TG_CHECK(table->reserved.first <= table->reserved.end);
+    table->preallocated.first += generated;
+    TG_CHECK(table->preallocated.first <= table->preallocated.end);
     table->has_unreported_values |= values->count > 0;
-    if (values->count > 0 && values->supplied[values->count - 1].end > table->reserved.first)
-        table->reserved = (struct auto_span){0};
+    if (values->count > 0 && values->supplied[values->count - 1].end > table->preallocated.first)
+        table->preallocated = (struct auto_span){0};
     return true;
 }
 
@@ -505,7 +506,7 @@ bool sql_txn_join(struct sql_work *work, const struct sql_table *opened,
             table->name);
     if (!flush(work, table) || !join(work, request->options))
         return false;
-    table->reserved = (struct auto_span){0}; /* the load may supply them */
+    table->preallocated = (struct auto_span){0}; /* the load may supply them */
     request->options->own_keys = &table->own;
     txn->target = table;
     request->withdrawn = &txn->is_withdrawn;

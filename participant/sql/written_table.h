@@ -35,10 +35,10 @@ struct written_table {
     uint32_t batch_count, last_serial;
     struct txn_batch *batches[TXN_BATCHES_MAX]; /* to be loaded in this order */
     /* AUTO_INCREMENT values. */
-    struct auto_span reserved; /* not used yet */
+    struct auto_span preallocated; /* not used yet */
     struct auto_own own;
     uint64_t generated;
-    uint32_t reservations;
+    uint32_t preallocations;
     bool has_unreported_values; /* a batch supplies some */
 };
 

@@ -60,25 +60,25 @@ static void test_scattered_values_leave_the_range_free(void **state)
     assert_int_equal(value, 2);
 }
 
-static void test_a_reservation_avoids_supplied_values(void **state)
+static void test_a_preallocation_avoids_supplied_values(void **state)
 {
     struct auto_values values;
-    struct auto_span reserved;
+    struct auto_span preallocated;
 
     (void)state;
     auto_values_init(&values, &(struct schema){0}, 1, 12);
     assert_int_equal(auto_values_supply(&values, 3), 0);
     assert_int_equal(auto_values_supply(&values, 7), 0);
-    assert_int_equal(auto_values_reserve(&values, 3, &reserved), 0);
-    assert_true(reserved.first == 4 && reserved.end == 7);
-    assert_int_equal(auto_values_reserve(&values, 5, &reserved), TG_LIMIT);
+    assert_int_equal(auto_values_preallocate(&values, 3, &preallocated), 0);
+    assert_true(preallocated.first == 4 && preallocated.end == 7);
+    assert_int_equal(auto_values_preallocate(&values, 5, &preallocated), TG_LIMIT);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_spans_cover_supplied_values),
-        cmocka_unit_test(test_a_reservation_avoids_supplied_values),
+        cmocka_unit_test(test_a_preallocation_avoids_supplied_values),
         cmocka_unit_test(test_scattered_values_leave_the_range_free),
     };
 
