@@ -115,7 +115,7 @@ static int write_chunk(void *data, struct buf *text)
     int err = check_access(read, NULL);
 
     if (err == 0)
-        err = read_stream_write(read->stream, text, READ_AHEAD_BYTES, READ_STALL_MS);
+        err = read_stream_write(read->stream, text, READ_UNSENT_BYTES, READ_STALL_MS);
     if (holds_back)
         buf_append_u8(text, last);
     return err;

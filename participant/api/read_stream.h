@@ -13,8 +13,8 @@
 #include "common/net/loop.h"
 
 enum {
-    READ_AHEAD_BYTES = 2 * 1024 * 1024, /* buffered for a slow client */
-    READ_STALL_MS = 60000,              /* a client that reads nothing for this long is dropped */
+    READ_UNSENT_BYTES = 2 * 1024 * 1024, /* buffered for a slow client */
+    READ_STALL_MS = 60000,               /* a client that reads nothing for this long is dropped */
     READ_STALL_CONTENDED_MS = 2000, /* the same while other reads wait for the thread or memory */
     READ_BLOCKED_MS = 100           /* a worker that waits this long counts as blocked */
 };

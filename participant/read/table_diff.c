@@ -10,7 +10,7 @@
 
 #include "common/base/check.h"
 #include "participant/block/rowset_block.h"
-#include "participant/read/row_tally.h"
+#include "participant/read/diff_tally.h"
 
 enum {
     FIRST_BATCH_ROWS = 128, /* batches grow, so that a small page reads little ahead */
@@ -40,7 +40,7 @@ struct merge {
     struct tg_errmsg *msg;
     struct side before, after;
     bool *only_written;
-    struct row_tally tally;
+    struct diff_tally tally;
     struct buf key; /* being tallied */
     struct buf scratch;
 };
@@ -290,7 +290,7 @@ static int tally_row(struct merge *m, struct side *s, int sign)
         return 0;
     int err = digest_row(m, s, &digest);
     if (err == 0)
-        err = row_tally_add(&m->tally, digest, sign);
+        err = diff_tally_add(&m->tally, digest, sign);
     return err != 0 ? err : advance(m, s);
 }
 
@@ -316,7 +316,7 @@ static int report_surplus(struct merge *m, struct side *s, int sign)
     int err = rewind_key(m, s);
 
     while (err == 0 && in_key(m, s) && (err = digest_row(m, s, &digest)) == 0)
-        err = row_tally_take(&m->tally, digest, sign) ? report(m, s) : advance(m, s);
+        err = diff_tally_take(&m->tally, digest, sign) ? report(m, s) : advance(m, s);
     return err;
 }
 
@@ -327,9 +327,9 @@ static int compare_multisets(struct merge *m)
     set_mark(&m->before);
     set_mark(&m->after);
     int err = m->key.err;
-    for (bool more = true; more && err == 0; more = row_tally_next_range(&m->tally)) {
+    for (bool more = true; more && err == 0; more = diff_tally_next_range(&m->tally)) {
         err = tally_key(m);
-        if (err == 0 && row_tally_finish(&m->tally) &&
+        if (err == 0 && diff_tally_finish(&m->tally) &&
             (err = report_surplus(m, &m->before, -1)) == 0)
             err = report_surplus(m, &m->after, 1);
     }
@@ -373,14 +373,14 @@ int table_diff_run(const struct table_reader_context *context, const struct tabl
                       .msg = msg,
                       .only_written =
                           tg_must_calloc(diff->read.point->tablet_count + 1, sizeof(bool)),
-                      .tally.entries_max = ROW_TALLY_ENTRIES_MAX};
+                      .tally.entries_max = DIFF_TALLY_ENTRIES_MAX};
     side_open(&m.before, diff, diff->before, m.only_written);
 
     side_open(&m.after, diff, diff->after, m.only_written);
     int err = merge_sides(&m);
     side_close(&m.before);
     side_close(&m.after);
-    row_tally_close(&m.tally);
+    diff_tally_close(&m.tally);
     buf_close(&m.key);
     buf_close(&m.scratch);
     free(m.only_written);

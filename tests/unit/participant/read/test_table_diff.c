@@ -10,9 +10,9 @@
 
 #include <cmocka.h>
 
+#include "participant/read/diff_tally.h"
 #include "participant/read/feed.h"
 #include "participant/read/revert_scan.h"
-#include "participant/read/row_tally.h"
 #include "participant/read/table_diff.h"
 #include "tests/lib/read_node.h"
 
@@ -360,7 +360,7 @@ static void test_database_page_ends_with_a_transaction(void **state)
 static void test_tally_is_exact_in_little_memory(void **state)
 {
     enum { DISTINCT = 200 };
-    struct row_tally tally = {.entries_max = 16};
+    struct diff_tally tally = {.entries_max = 16};
     int surplus[DISTINCT] = {0};
     int ranges = 0;
 
@@ -369,18 +369,18 @@ static void test_tally_is_exact_in_little_memory(void **state)
         for (int sign = -1; sign <= 1; sign += 2)
             for (int i = 0; i < DISTINCT; i++)
                 for (int n = 0; n < (sign < 0 ? i % 3 : i % 4); n++)
-                    assert_int_equal(row_tally_add(&tally, digest_of(&i, sizeof i), sign), 0);
-        row_tally_finish(&tally);
+                    assert_int_equal(diff_tally_add(&tally, digest_of(&i, sizeof i), sign), 0);
+        diff_tally_finish(&tally);
         for (int sign = -1; sign <= 1; sign += 2)
             for (int i = 0; i < DISTINCT; i++)
-                while (row_tally_take(&tally, digest_of(&i, sizeof i), sign))
+                while (diff_tally_take(&tally, digest_of(&i, sizeof i), sign))
                     surplus[i] += sign;
         ranges++;
-    } while (row_tally_next_range(&tally));
+    } while (diff_tally_next_range(&tally));
     for (int i = 0; i < DISTINCT; i++)
         assert_int_equal(surplus[i], i % 4 - i % 3);
     assert_true(ranges > 8);
-    row_tally_close(&tally);
+    diff_tally_close(&tally);
 }
 
 int main(void)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An array of counts that is sorted and combined whenever it fills up. */
-#include "participant/read/row_tally.h"
+#include "participant/read/diff_tally.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -15,17 +15,17 @@ static int compare(const void *a, const void *b)
     return memcmp(a, b, sizeof(struct digest));
 }
 
-static size_t size_of(const struct row_tally *tally)
+static size_t size_of(const struct diff_tally *tally)
 {
     return tally->entries.len / sizeof(struct entry);
 }
 
-void row_tally_close(struct row_tally *tally)
+void diff_tally_close(struct diff_tally *tally)
 {
     buf_close(&tally->entries);
 }
 
-bool row_tally_finish(struct row_tally *tally)
+bool diff_tally_finish(struct diff_tally *tally)
 {
     struct entry *entries = (void *)tally->entries.data;
     size_t size = size_of(tally);
@@ -42,11 +42,11 @@ bool row_tally_finish(struct row_tally *tally)
     return kept > 0;
 }
 
-int row_tally_add(struct row_tally *tally, struct digest row, int sign)
+int diff_tally_add(struct diff_tally *tally, struct digest row, int sign)
 {
     size_t keep = tally->entries_max / 4 * 3;
 
-    if (size_of(tally) == tally->entries_max && row_tally_finish(tally) && size_of(tally) > keep) {
+    if (size_of(tally) == tally->entries_max && diff_tally_finish(tally) && size_of(tally) > keep) {
         const struct entry *entries = (const void *)tally->entries.data;
 
         tally->to = entries[keep].row;
@@ -58,7 +58,7 @@ int row_tally_add(struct row_tally *tally, struct digest row, int sign)
     return tally->entries.err;
 }
 
-bool row_tally_take(struct row_tally *tally, struct digest row, int sign)
+bool diff_tally_take(struct diff_tally *tally, struct digest row, int sign)
 {
     if (size_of(tally) == 0)
         return false;
@@ -70,7 +70,7 @@ bool row_tally_take(struct row_tally *tally, struct digest row, int sign)
     return true;
 }
 
-bool row_tally_next_range(struct row_tally *tally)
+bool diff_tally_next_range(struct diff_tally *tally)
 {
     bool more = tally->has_to;
 
