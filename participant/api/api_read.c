@@ -173,13 +173,12 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
                                  lookup, (void *)http, &read->request, &msg);
     if (err == 0)
         err = check_parameters(http, kind, &msg);
-    if (err == 0)
-        read->stream = read_stream_open(loop, exchange);
     if (err != 0) {
         api_respond_error(exchange, err, msg.text[0] != 0 ? msg.text : tg_strerror(err));
         free_read(read);
         return;
     }
+    read->stream = read_stream_open(loop, exchange);
     if (read->request.where.root != NULL)
         read->request.now_us = clock_wall_us(clock_system());
     const bool is_feed = kind == READ_CHANGES || kind == READ_DB_CHANGES;

@@ -32,7 +32,7 @@ struct rpc_handlers {
     struct sql_service *sql;
     struct process_list *processes;
     struct task_service *tasks;
-    atomic_bool stopping; /* set before those four are closed */
+    atomic_bool stopping; /* set before loads, reads, sql and tasks are closed */
     const struct node_identity *identity;
 };
 

@@ -35,7 +35,7 @@ void compactor_close(struct compactor *compactor);
 uint32_t compactor_backlog(struct compactor *compactor, uint32_t tail_min, uint32_t runs_min,
                            struct tablet_backlog *list, uint32_t max);
 
-/* Adds a report for each of the heartbeat's tablets. No I/O. */
+/* Adds a report for each of the heartbeat's tablets. May block to read a rowset's metadata. */
 void compactor_report(struct compactor *compactor, struct msg_heartbeat *heartbeat);
 /* Notes the visible versions and starts on the orders. No I/O. */
 void compactor_on_heartbeat_response(struct compactor *compactor,

@@ -92,7 +92,7 @@ static int open_reader(const struct chunk_parser_options *o, const struct row_ma
     return csv_splitter_open(&csv, chunk, &lane->csv);
 }
 
-/* Sets *opened even after a failure, unless there is nothing to close. */
+/* Sets *opened even after a failure. */
 static int open_lane(struct chunk_parser *p, struct lane **opened)
 {
     const struct chunk_parser_options *o = &p->options;
@@ -292,7 +292,6 @@ void chunk_parser_close(struct chunk_parser *parser)
             close_lane(p, lane);
     }
     chunk_parser_shrink(p);
-    if (p->current != NULL)
-        close_lane(p, p->current);
+    close_lane(p, p->current);
     free(p);
 }

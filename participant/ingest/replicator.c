@@ -256,8 +256,7 @@ void replicator_close(struct replicator *replicator)
 {
     if (replicator == NULL)
         return;
-    if (replicator->progress != NULL)
-        progress_release(replicator->progress);
+    progress_release(replicator->progress);
     free(replicator->link_of);
     free(replicator->touched);
     free(replicator->seal_buckets);

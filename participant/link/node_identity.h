@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* This participant's current id and registration epoch. Written by membership, read by any
+/* This participant's current id and registration epoch. Written by registration, read by any
  * thread. */
 #ifndef TG_PARTICIPANT_LINK_NODE_IDENTITY_H
 #define TG_PARTICIPANT_LINK_NODE_IDENTITY_H

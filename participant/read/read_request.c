@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/time_text.h"
 
 /* Smaller numbers are versions; larger ones are microseconds since the epoch (1973 or later). */
@@ -48,21 +49,6 @@ static int get(struct parser *p, const char *name)
     return err;
 }
 
-static bool parse_number(const char *text, uint64_t *value)
-{
-    uint64_t v = 0;
-
-    if (*text == 0)
-        return false;
-    for (; *text != 0; text++) {
-        if (*text < '0' || *text > '9' || __builtin_mul_overflow(v, 10u, &v) ||
-            __builtin_add_overflow(v, (uint64_t)(*text - '0'), &v))
-            return false;
-    }
-    *value = v;
-    return true;
-}
-
 static int get_number(struct parser *p, const char *name, uint64_t max, uint64_t *value)
 {
     int err = get(p, name);
@@ -71,7 +57,7 @@ static int get_number(struct parser *p, const char *name, uint64_t max, uint64_t
         return 0;
     if (err != 0)
         return err;
-    if (!parse_number(p->text, value) || *value > max)
+    if (!ascii_parse_uint(p->text, 0, max, value))
         return tg_fail(p->msg, TG_INVALID, "parameter %s must be a number up to %" PRIu64, name,
                        max);
     return 0;
@@ -131,7 +117,7 @@ static int get_version(struct parser *p, const char *name, struct read_bound *bo
     if (err != 0)
         return err == TG_NOT_FOUND ? 0 : err;
     bound->at = READ_VERSION;
-    if (!parse_number(p->text, &bound->value))
+    if (!ascii_parse_uint(p->text, 0, UINT64_MAX, &bound->value))
         return tg_fail(p->msg, TG_INVALID, "parameter %s must be a version number", name);
     return 0;
 }
@@ -168,7 +154,7 @@ static int get_bound(struct parser *p, const char *name, struct read_bound *boun
         bound->at = READ_EARLIEST;
         return 0;
     }
-    if (parse_number(p->text, &bound->value) && bound->value < FIRST_TIME_US) {
+    if (ascii_parse_uint(p->text, 0, FIRST_TIME_US - 1, &bound->value)) {
         bound->at = READ_VERSION;
         return 0;
     }

@@ -431,7 +431,7 @@ static void start_batch(struct read_service *service)
     end_batch(&batch->post);
 }
 
-/* Returns false if gets cannot wait for the batch. */
+/* Returns false if there is no batch to wait for. */
 static bool wait_for(struct batch *batch)
 {
     if (batch != NULL && batch->timer == NULL) {

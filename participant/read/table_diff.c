@@ -165,7 +165,7 @@ static void side_open(struct side *s, const struct table_diff *diff, version_t v
 static void side_close(struct side *s)
 {
     table_cursor_close(s->cursor);
-    for (uint32_t i = 0; s->columns != NULL && i < s->read.column_count; i++)
+    for (uint32_t i = 0; i < s->read.column_count; i++)
         vector_close(&s->columns[i]);
     free(s->columns);
     free(s->keys);

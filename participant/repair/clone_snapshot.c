@@ -124,7 +124,7 @@ static struct part_copy *find_or_add_part(struct transfer *t, const struct rowse
     part->verified = part->pin != NULL;
     if (!part->verified)
         part->pin = tablet_set_new_part(t->clone->tablets, meta->tablet);
-    return part->pin != NULL ? part : NULL;
+    return part;
 }
 
 static int fetch_content(struct transfer *t, const struct rowset_meta *source,

@@ -79,14 +79,14 @@ static void give_up(struct sql_work *work, unsigned attempts, bool is_too_slow)
                 attempts, last.text);
 }
 
-bool sql_write(struct sql_work *work, struct dml_statement *statement, const char *default_label,
+void sql_write(struct sql_work *work, struct dml_statement *statement, const char *default_label,
                struct msg_sql_reply *reply)
 {
     const char *label = statement->label[0] != 0 ? statement->label : default_label;
     uint64_t reservation = 0, duration_ms = RESERVATION_MS_MIN / 2, fastest_ms = UINT64_MAX;
 
     if (work->txn != NULL && statement->label[0] != 0 && !sql_txn_set_label(work, label))
-        return false;
+        return;
     for (unsigned n = 1;; n++) {
         const uint64_t started_ms = now_ms(work);
         struct msg_reserve needed = {0};
@@ -110,7 +110,7 @@ bool sql_write(struct sql_work *work, struct dml_statement *statement, const cha
             if (may_repeat)
                 give_up(work, n, is_too_slow);
             msg_reserve_close(&needed);
-            return work->ctx.err == 0;
+            return;
         }
         work->ctx.err = 0;
         reservation = 0;

@@ -52,7 +52,8 @@ struct txn_rows {
 };
 
 /* Adds the rows to a batch, such that later writes of a key win. A new batch takes the options and zeroes
- * them. Returns false, and changes nothing, if the table needs another batch or memory and has none. */
+ * them. Returns false if the table needs another batch or memory and has none. The batches are then
+ * unchanged, but the keys may have been recorded. */
 bool written_table_add(struct written_table *table, const struct txn_rows *rows);
 /* Records a write that is in no batch. `keys` is NULL if they are unknown. */
 void written_table_note(struct written_table *table, const struct row_buffer *keys);

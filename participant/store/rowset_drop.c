@@ -517,16 +517,12 @@ int rowset_drop_tablet_unfinished(struct store *store, tablet_id tablet, bool *u
     if (err != 0)
         return err;
     store_key_tablet(&key, tablet);
-    if (lmdb_txn_get(&txn, store->db_tablet, store_key_slice(&key), &bytes)) {
-        err = tablet_value_decode(store_key_slice(&key), bytes, &value);
-        /* The next bind rewrites a corrupt record. */
-        *unfinished = err == 0 && value.state == TABLET_DROPPING;
-        err = 0;
-    }
-    if (err == 0)
-        err = txn.err;
+    /* The next bind rewrites a corrupt record. */
+    *unfinished = lmdb_txn_get(&txn, store->db_tablet, store_key_slice(&key), &bytes) &&
+                  tablet_value_decode(store_key_slice(&key), bytes, &value) == 0 &&
+                  value.state == TABLET_DROPPING;
     lmdb_txn_abort(&txn);
-    return err;
+    return txn.err;
 }
 
 /* ---- rowsets that a corrupt version record left behind ---- */

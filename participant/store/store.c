@@ -268,10 +268,8 @@ static int find_dropping(struct store *store, tablet_id *tablets, uint32_t *coun
         }
         lmdb_cursor_close(&cursor);
     }
-    if (err == 0)
-        err = txn.err;
     lmdb_txn_abort(&txn);
-    return err;
+    return txn.err;
 }
 
 static int resume_drops(struct store *store)

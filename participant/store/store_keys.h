@@ -8,7 +8,7 @@
  *     meta     "format"                          → 4 bytes
  *              "identity"                        → struct store_identity
  *              "intent-log"                      → a record: the position to replay from
- *              "log_point"                       → a record: struct log_point
+ *              "log_point"                       → a record: struct log_points
  *     tablet   │ tablet 8 │                      → struct tablet_value
  *     staged   │ txn 8 │ rowset 8 │ tablet 8 │   → struct staged_value; deleted when bound
  *     rowset   │ tablet 8 │ rowset 8 │           → struct rowset_value; sealed rowsets only
@@ -46,7 +46,7 @@ enum {
     STORE_KEY_MAX = 32,
     EXTENT_64K_BYTES = 65520,   /* 16 pages minus LMDB's 16-byte header */
     EXTENT_256K_BYTES = 262128, /* 64 pages minus the header */
-    STORE_PARTITION = 1         /* every table has one implicit partition */
+    STORE_PARTITION = 1         /* stored in every tablet_value; nothing depends on it */
 };
 
 struct store_key {
@@ -118,8 +118,8 @@ struct version_value {
     version_t prev;
     txn_id txn;
     table_id table;
-    uint64_t bound_us;
-    uint64_t bytes; /* of the rowsets */
+    uint64_t bound_us; /* local wall clock at the bind; informational */
+    uint64_t bytes;    /* of the rowsets */
     uint32_t rowset_count;
     const uint8_t *rowsets; /* set by decoding; read with version_value_rowset */
 };

@@ -13,9 +13,7 @@ enum { GROUP_KEY_BYTES = 24, DROP_SUMMARIES = 1024 /* per transaction */ };
 
 static struct slice key_of(struct store_key *key, const struct summary_group *group, uint64_t block)
 {
-    store_key_block(key, group->tablet, group->rowset, group->fingerprint);
-    store_u64be(key->bytes + GROUP_KEY_BYTES, block);
-    key->len += sizeof block;
+    store_key_pack(key, group->tablet, group->rowset, group->fingerprint, block);
     return store_key_slice(key);
 }
 

@@ -410,7 +410,6 @@ static int visit_version(struct walk *walk, const struct version_value *value)
                                     .txn = value->txn,
                                     .replace = value->replace,
                                     .parent = value->parent,
-                                    .bound_us = value->bound_us,
                                     .bytes = value->bytes,
                                     .rowset_count = value->rowset_count,
                                     .rowsets = walk->rowsets};

@@ -39,7 +39,6 @@ struct version_record {
     txn_id txn;
     bool replace;
     version_t parent;
-    uint64_t bound_us; /* local wall clock at the bind; informational */
     uint64_t bytes;
     uint32_t rowset_count;
     const struct publish_rowset *rowsets; /* ascending ids; valid during the callback */

@@ -11,14 +11,9 @@
 
 enum { ENTRY_BYTES = 32 /* estimated for an entry, and for each of its rowsets */ };
 
-static version_t min_version(version_t a, version_t b)
-{
-    return a < b ? a : b;
-}
-
 version_t changelog_start(const struct tablet_state *state)
 {
-    version_t expired = min_version(state->manifest->retention.horizon, state->manifest->flushed);
+    version_t expired = MIN(state->manifest->retention.horizon, state->manifest->flushed);
 
     return MAX(MAX(expired, state->manifest->trim_mark), state->map.checkpoint.trimmed);
 }
@@ -119,7 +114,7 @@ static bool next_in_packs(struct changelog_cursor *c)
         pack_close(&c->pack);
         c->err = pack_store_read(c->state->store, c->state->tablet, c->after, &c->pack,
                                  &c->corrupt_last);
-        c->corrupt_last = min_version(c->corrupt_last, c->state->map.checkpoint.version);
+        c->corrupt_last = MIN(c->corrupt_last, c->state->map.checkpoint.version);
     }
     c->packed = pack_next(&c->pack, c->after);
     if (c->packed == NULL || c->packed->bind.version > c->until)
@@ -131,7 +126,7 @@ static bool next_in_packs(struct changelog_cursor *c)
 
 bool changelog_next(struct changelog_cursor *c)
 {
-    version_t start = min_version(c->start, c->until);
+    version_t start = MIN(c->start, c->until);
 
     while (c->err == 0 && c->after < start) {
         if (!next_in_map(c, start))

@@ -3,6 +3,7 @@
 #include "participant/tablet/changelog_edit.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
@@ -11,11 +12,6 @@
 
 /* Limits on one transaction, which loads wait for. */
 enum { PACKS_PER_CHANGE = 8, TRIM_VERSIONS = 16 * 1024 };
-
-static version_t min_version(version_t a, version_t b)
-{
-    return a < b ? a : b;
-}
 
 static struct changelog_change change_of(const struct tablet_state *state, enum change_kind kind)
 {
@@ -138,7 +134,7 @@ static version_t referenced_prefix(const struct tablet_state *state)
     const struct version_map *map = &state->map;
     const struct manifest *manifest = state->manifest;
     version_t trimmed = map->checkpoint.trimmed;
-    version_t expired = min_version(trimmed, changelog_expired(state));
+    version_t expired = MIN(trimmed, changelog_expired(state));
     version_t end = 0;
 
     for (uint32_t i = 0; i < manifest->span_count && end < expired; i++) {
@@ -170,7 +166,7 @@ static int plan_trim(const struct tablet_state *state, version_t through,
     /* Versions of an idle tablet can be far apart, so only limit the range if it is dense. */
     if (checkpoint->version > checkpoint->trimmed + TRIM_VERSIONS ||
         version_map_count(map, start) > checkpoint->resident + TRIM_VERSIONS)
-        start = min_version(start, checkpoint->trimmed + TRIM_VERSIONS);
+        start = MIN(start, checkpoint->trimmed + TRIM_VERSIONS);
     change->after = through != 0 ? 0 : referenced_prefix(state);
     change->until = checkpoint->trimmed = through > start ? through : start;
     TG_CHECK(change->until <= state->manifest->flushed); /* the tail is the only copy of its rows */
@@ -203,9 +199,9 @@ int changelog_trim(struct tablet_set *set, tablet_id tablet, version_t through, 
         return err;
     struct changelog_change change =
         change_of(&state, through != 0 ? CHANGE_REPAIR : CHANGE_MAINTAIN);
-    through = min_version(through, state.manifest->flushed);
+    through = MIN(through, state.manifest->flushed);
     if (changelog_trim_is_due(&state) ||
-        through > min_version(change.before.trimmed, changelog_expired(&state))) {
+        through > MIN(change.before.trimmed, changelog_expired(&state))) {
         err = plan_trim(&state, through, &change);
         if (err == 0)
             err = tablet_set_change(set, &state, &change, NULL);
@@ -363,7 +359,7 @@ bool changelog_import_covers(const struct changelog_import *import, const struct
     version_t trimmed = import->change.checkpoint.trimmed;
 
     for (uint32_t i = 0; i < manifest->span_count && manifest->spans[i].after < trimmed; i++) {
-        while (at < count && imported[at].last < min_version(manifest->spans[i].last, trimmed))
+        while (at < count && imported[at].last < MIN(manifest->spans[i].last, trimmed))
             at++;
         if (at == count || imported[at].after > manifest->spans[i].after)
             return false;

@@ -719,12 +719,10 @@ int tablet_set_note_loss(struct tablet_set *set, tablet_id tablet, uint32_t loss
     if (loss_generation == 0)
         return 0;
     pending_binds_clear(set->pending, 0);
-    pthread_rwlock_wrlock(&set->lock);
-    int err = 0;
-    find_or_insert(set, tablet);
-    pthread_rwlock_unlock(&set->lock);
+    tablet_set_add(set, tablet);
     tablet_set_state(set, tablet, &state);
-    if (err == 0 && state.manifest->loss_generation < loss_generation)
+    int err = 0;
+    if (state.manifest->loss_generation < loss_generation)
         err = tablet_set_commit(set, &state,
                                 &(struct manifest_edit){.loss_generation = loss_generation});
     tablet_state_close(&state);

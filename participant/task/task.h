@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A task of a load job, and the interface of the sources that tasks read. See docs/guide/jobs.md. */
+/* A task of a load job or an export, and the interface of the sources that tasks read.
+ * See docs/guide/jobs.md. */
 #ifndef TG_PARTICIPANT_TASK_TASK_H
 #define TG_PARTICIPANT_TASK_TASK_H
 
