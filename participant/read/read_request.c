@@ -362,8 +362,10 @@ static int get_all(struct parser *p, struct read_request *request)
         err = get_bool(p, "ignore_indexes", &request->ignore_indexes);
     if (err == 0)
         err = get_bool(p, "explain", &request->explain);
-    if (request->explain)
+    if (request->explain) {
         request->format = RESULT_JSON;
+        request->as_parquet = false;
+    }
     if (err == 0 && (err = get(p, "columns")) == 0)
         memcpy(request->columns, p->text, sizeof request->columns);
     err = err == TG_NOT_FOUND ? 0 : err;

@@ -78,6 +78,9 @@ static void test_choices_and_numbers(void **state)
     assert_true(r.in_key_order && r.include_deleted && r.local);
     assert_int_equal(r.format, RESULT_CSV);
     read_request_close(&r);
+    r = parse_ok(READ_SCAN, "format=parquet&explain=true");
+    assert_true(r.format == RESULT_JSON && !r.as_parquet);
+    read_request_close(&r);
     refused(READ_SCAN, "limit=0", TG_INVALID, "at least 1");
     refused(READ_SCAN, "limit=-1", TG_INVALID, "limit must be a number");
     refused(READ_SCAN, "limit=4294967296", TG_INVALID, "up to 4294967295");
