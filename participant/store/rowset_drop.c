@@ -396,13 +396,13 @@ static int find_rowsets(struct tablet_drop *self)
         return err;
     if (lmdb_cursor_open(&cursor, &txn, store->db_rowset)) {
         store_key_rowset(&key, self->tablet, 0);
-        bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
-        while (found && drop->count < DROP_ROWSETS) {
-            err = store_key_parse(cursor.key, 2, numbers);
-            if (err == 0 && numbers[0] != self->tablet)
+        for (bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
+             found && drop->count < DROP_ROWSETS; found = lmdb_cursor_next(&cursor)) {
+            if (store_key_parse(cursor.key, 2, numbers) != 0) /* it names no rowset */
+                continue;
+            if (numbers[0] != self->tablet)
                 break;
-            if (err == 0)
-                err = rowset_value_peek(cursor.key, cursor.value, &value);
+            err = rowset_value_peek(cursor.key, cursor.value, &value);
             if (err == TG_CORRUPT) { /* assume it has extents */
                 value = (struct rowset_value){0};
                 err = 0;
@@ -413,7 +413,6 @@ static int find_rowsets(struct tablet_drop *self)
                                                                    .tablet = numbers[0],
                                                                    .rowset = numbers[1],
                                                                    .extents = !value.is_inline};
-            found = lmdb_cursor_next(&cursor);
         }
         lmdb_cursor_close(&cursor);
     }

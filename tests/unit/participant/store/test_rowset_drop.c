@@ -210,6 +210,15 @@ static int count_version(void *data, const struct version_record *record)
     return 0;
 }
 
+static int put_malformed_key(void *data, struct lmdb_txn *txn)
+{
+    const struct store *store = data;
+    struct store_key key;
+    store_key_block(&key, 1, 7, 0);
+    lmdb_txn_put(txn, store->db_rowset, store_key_slice(&key), slice_str("x"));
+    return txn->err;
+}
+
 static void test_drop_tablet(void **state)
 {
     struct fixture *fixture = *state;
@@ -223,6 +232,9 @@ static void test_drop_tablet(void **state)
     assert_int_equal(fixture_put(fixture, 50, 50, 1, LARGE, LARGE), 0);
     assert_int_equal(fixture_put(fixture, 50, 50, 2, LARGE, LARGE), 0);
     assert_int_equal(bind_one(fixture, 50, 50, 2, 1, LARGE), PUBLISH_BOUND);
+    assert_int_equal(
+        store_writer_run(fixture->store->meta_writer, true, 0, put_malformed_key, fixture->store),
+        0);
     assert_int_equal(rowset_drop_tablet(fixture->store, 1), 0);
     assert_int_equal(rowset_drop_tablet(fixture->store, 1), 0);
     for (uint32_t i = 1; i <= 20; i++)
