@@ -5,10 +5,17 @@
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { YEAR_MIN = 1901, YEAR_MAX = 2155, TIME_HOURS_MAX = 838, UUID_DIGITS = 32 };
+enum {
+    YEAR_MIN = 1901,
+    YEAR_MAX = 2155,
+    TIME_HOURS_MAX = 838,
+    SECOND_US = 1000000,
+    UUID_DIGITS = 32
+};
 
 static bool is_named(const char *text, const char *name)
 {
@@ -137,54 +144,126 @@ static bool next_member(const char **at)
     return quote != NULL;
 }
 
-static bool is_member(const char *members, struct slice value)
+/* From 1, or 0 if it is no member. */
+static unsigned position_of(const char *members, struct slice value)
 {
-    for (const char *at = members; next_member(&at);) {
+    unsigned position = 1;
+
+    for (const char *at = members; next_member(&at); position++) {
         bool is_equal = true;
         size_t len = 0;
 
         for (int byte; (byte = next_byte(&at)) >= 0; len++)
             is_equal = is_equal && len < value.len && value.data[len] == byte;
         if (is_equal && len == value.len)
-            return true;
+            return position;
     }
-    return false;
+    return 0;
 }
 
-/* Each element costs a pass over the members, and a default is checked on a coordinator's loop. */
-static bool are_members(const char *members, struct slice list)
+/* Returns 0 unless all elements are members. Each costs a pass over the members, and a default is checked
+ * on a coordinator's loop. */
+static uint64_t bits_of(const char *members, struct slice list)
 {
+    uint64_t bits = 0;
+
     for (size_t begin = 0, end = 0, count = 0; end <= list.len; end++) {
         if (end < list.len && list.data[end] != ',')
             continue;
-        if (++count > DECLARED_SET_MAX ||
-            !is_member(members, slice_of(list.data + begin, end - begin)))
-            return false;
+        const unsigned position = position_of(members, slice_of(list.data + begin, end - begin));
+        if (++count > DECLARED_SET_MAX || position == 0 || position > DECLARED_SET_MAX)
+            return 0;
+        bits |= UINT64_C(1) << (position - 1);
         begin = end + 1;
     }
-    return true;
+    return bits;
+}
+
+uint64_t declared_member_number(const struct schema_column *column, struct slice value)
+{
+    if (is_named(column->mysql_type, "enum"))
+        return position_of(column->mysql_type, value);
+    return value.len > 0 ? bits_of(column->mysql_type, value) : 0;
 }
 
 /* Consumes the prefix, unless it is 0, and a number of at most so many digits. */
-static bool take_number(struct slice *text, uint8_t prefix, size_t digits, unsigned max)
+static bool take_number(struct slice *text, uint8_t prefix, size_t digits, int64_t *number)
 {
     const size_t first = prefix != 0;
-    unsigned number = 0;
     size_t at = first;
 
     if (text->len == 0 || (prefix != 0 && text->data[0] != prefix))
         return false;
-    for (; at < text->len && at < first + digits && isdigit(text->data[at]); at++)
-        number = number * 10 + (unsigned)(text->data[at] - '0');
+    for (*number = 0; at < text->len && at < first + digits && isdigit(text->data[at]); at++)
+        *number = *number * 10 + (text->data[at] - '0');
     *text = slice_of(text->data + at, text->len - at);
-    return at > first && number <= max;
+    return at > first;
 }
 
-static bool is_time(struct slice text)
+bool declared_type_is_time(const struct schema_column *column)
 {
-    return take_number(&text, text.len > 0 && text.data[0] == '-' ? '-' : 0, 3, TIME_HOURS_MAX) &&
-           take_number(&text, ':', 2, 59) && (text.len == 0 || take_number(&text, ':', 2, 59)) &&
-           (text.len == 0 || take_number(&text, '.', 9, UINT32_MAX)) && text.len == 0;
+    return column != NULL && column->mysql_type != NULL && is_named(column->mysql_type, "time");
+}
+
+unsigned declared_time_scale(const struct schema_column *column)
+{
+    const char *open = strchr(column->mysql_type, '(');
+
+    return open != NULL && open[1] >= '0' && open[1] <= '6' ? (unsigned)(open[1] - '0') : 0;
+}
+
+bool declared_time_parse(struct slice text, int64_t *us)
+{
+    const bool has_minus = text.len > 0 && text.data[0] == '-';
+    int64_t hours, minutes, seconds = 0, fraction = 0;
+
+    if (!take_number(&text, has_minus ? '-' : 0, 3, &hours) ||
+        !take_number(&text, ':', 2, &minutes) ||
+        (text.len > 0 && !take_number(&text, ':', 2, &seconds)))
+        return false;
+    size_t len = text.len;
+    if (len > 0 && !take_number(&text, '.', 9, &fraction))
+        return false;
+    for (fraction *= SECOND_US; len > 1 && fraction > 0; len--)
+        fraction /= 10;
+    *us = (((hours * 60 + minutes) * 60 + seconds) * SECOND_US + fraction) * (has_minus ? -1 : 1);
+    return text.len == 0 && hours <= TIME_HOURS_MAX && minutes < 60 && seconds < 60;
+}
+
+int64_t declared_time_truncate(int64_t us, unsigned scale)
+{
+    int64_t unit = 1;
+
+    for (; scale < DATETIME_SCALE_MAX; scale++)
+        unit *= 10;
+    return us - us % unit;
+}
+
+size_t declared_time_print(int64_t us, unsigned scale, char text[TYPE_TEXT_MAX])
+{
+    const unsigned seconds = (unsigned)(llabs(us) / SECOND_US);
+    size_t len = (size_t)snprintf(text, TYPE_TEXT_MAX, "%s%02u:%02u:%02u.%06u", us < 0 ? "-" : "",
+                                  seconds / 3600, seconds / 60 % 60, seconds % 60,
+                                  (unsigned)(llabs(us) % SECOND_US));
+
+    if (declared_time_truncate(us, scale) == us)
+        len -= DATETIME_SCALE_MAX - scale + (scale == 0);
+    text[len] = '\0';
+    return len;
+}
+
+/* Merges compare the text, which has the order of the times only with two digits of hours and no sign. */
+static bool is_merged_by_order(const struct schema_column *column)
+{
+    return column->rule == RULE_MIN || column->rule == RULE_MAX;
+}
+
+static bool holds_time(const struct schema_column *column, struct slice text)
+{
+    int64_t us;
+
+    return declared_time_parse(text, &us) &&
+           (!is_merged_by_order(column) || (us >= 0 && us / SECOND_US / 3600 < 100));
 }
 
 static bool is_uuid(struct slice text)
@@ -214,11 +293,11 @@ bool declared_type_holds(const struct declared_type *type, struct slice value)
     case DECLARED_LENGTH:
         return value.len <= type->max || count_characters(value) <= type->max;
     case DECLARED_ENUM: /* MySQL's can hold '', so dumps have it */
-        return value.len == 0 || is_member(type->column->mysql_type, value);
+        return value.len == 0 || position_of(type->column->mysql_type, value) != 0;
     case DECLARED_SET:
-        return value.len == 0 || are_members(type->column->mysql_type, value);
+        return value.len == 0 || bits_of(type->column->mysql_type, value) != 0;
     case DECLARED_TIME:
-        return is_time(value);
+        return holds_time(type->column, value);
     case DECLARED_UUID:
         return is_uuid(value);
     }
@@ -264,6 +343,8 @@ bool declared_type_includes(const struct schema_column *to, const struct schema_
         return has_range && wide.min <= narrow.min && wide.max >= narrow.max;
     if (wide.kind == DECLARED_UNSIGNED && has_range)
         return narrow.min == 0;
+    if (wide.kind == DECLARED_TIME) /* the stored text has the digits of its precision */
+        return narrow.kind == DECLARED_TIME && declared_time_scale(to) == declared_time_scale(from);
     return wide.kind == narrow.kind && has_members(to->mysql_type, from->mysql_type);
 }
 
@@ -298,6 +379,8 @@ void declared_type_explain(const struct declared_type *type, struct buf *out)
         buf_printf(out, "%" PRId64 " to %" PRIu64, type->min, type->max);
     else if (type->kind == DECLARED_LENGTH)
         buf_printf(out, "%" PRIu64 " characters", type->max);
+    else if (type->kind == DECLARED_TIME && is_merged_by_order(type->column))
+        buf_append_str(out, "times from 00:00:00 to 99:59:59");
     else if (type->kind != DECLARED_ANY)
         buf_append_str(out, VALUES[type->kind]);
 }

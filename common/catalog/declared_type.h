@@ -39,5 +39,19 @@ bool declared_type_includes(const struct schema_column *to, const struct schema_
 int declared_type_check_default(const struct schema_column *column, struct tg_errmsg *msg);
 /* Appends "column 'c' takes only ...". */
 void declared_type_explain(const struct declared_type *type, struct buf *out);
+/* The position of an ENUM's member from 1, or a bit for each member of a SET. 0 for other text. */
+uint64_t declared_member_number(const struct schema_column *column, struct slice value);
+
+/* ---- TIME, which is stored as MySQL prints it ---- */
+
+bool declared_type_is_time(const struct schema_column *column);   /* accepts NULL */
+unsigned declared_time_scale(const struct schema_column *column); /* digits of the fraction */
+/* Reads [-]h:m[:s[.fraction]] as microseconds. */
+bool declared_time_parse(struct slice text, int64_t *us);
+/* Cuts off the digits beyond `scale`, as MariaDB does. */
+int64_t declared_time_truncate(int64_t us, unsigned scale);
+/* Returns the length of the terminated text. A time that `scale` digits cannot hold gets six, so it equals
+ * no stored one. */
+size_t declared_time_print(int64_t us, unsigned scale, char text[TYPE_TEXT_MAX]);
 
 #endif

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/catalog/declared_type.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_binary.h"
 
@@ -26,6 +27,15 @@ static int append_value(const struct schema_column *column, const struct time_zo
                    ? err
                    : tg_fail(msg, err, "key column %s is binary; write its value as in 0x00FF",
                              column->name);
+    }
+    if (declared_type_is_time(column)) {
+        char time[TYPE_TEXT_MAX];
+
+        if (!declared_time_parse(buf_slice(text), &value.i64))
+            return tg_fail(msg, TG_INVALID,
+                           "key column %s is a TIME; write its value as in 12:30:00", column->name);
+        return vector_append_bytes(
+            vector, time, declared_time_print(value.i64, declared_time_scale(column), time));
     }
     if (type_is_bytes(column->type))
         return vector_append_bytes(vector, bytes, text->len);

@@ -182,8 +182,8 @@ static int check_type(const struct schema_column *column, const struct schema_co
                     (const char *)from.data, (const char *)to.data, column->name);
     else if (!declared_type_includes(&changed, column))
         err = tg_fail(msg, TG_UNSUPPORTED,
-                      "Can not change column '%s' to %.100s, which lacks some of its values or "
-                      "reorders its members; add a new column instead",
+                      "Can not change column '%s' to %.100s, which lacks some of its values, "
+                      "reorders its members or has another precision; add a new column instead",
                       column->name,
                       given->mysql_type != NULL ? given->mysql_type : (const char *)to.data);
     buf_close(&from);

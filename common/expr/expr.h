@@ -74,6 +74,9 @@ typedef struct expr *expr_resolver(void *ctx, const char *name);
  * such as the result of an aggregate, or NULL to bind it as usual. */
 typedef struct expr *expr_substitute(void *ctx, const struct sql_node *node);
 void expr_program_substitute(struct expr_program *p, expr_substitute *substitute);
+/* Refuses < and similar operators on nested values, whose text has another order than their elements. Not
+ * for stored jobs and indexes, which must still bind. */
+void expr_program_refuse_nested_order(struct expr_program *p);
 
 /* `tree` has the element types of a nested type, and is borrowed. Without it, subscripts are refused. */
 struct expr *expr_input(struct expr_program *p, struct column_type type,
@@ -110,6 +113,20 @@ void expr_begin(struct expr_program *p, uint32_t rows);
 void expr_feed(struct expr *input, const struct vector *column);
 /* The result is valid for this batch; a constant one, until the next call of expr_eval. */
 const struct vector *expr_eval(struct expr_program *p, struct expr *e);
+
+/* ---- TIME, ENUM and SET ---- */
+
+struct schema_column;
+
+/* Says that an input has the values of `column`, which is borrowed, and returns it. Either may be NULL. */
+struct expr *expr_declare(struct expr *e, const struct schema_column *column);
+/* The TIME, ENUM or SET column whose type `e` has, or NULL. */
+const struct schema_column *expr_declared(const struct expr *e);
+/* A number that sorts as MySQL sorts these types. For other types, `e` itself. */
+struct expr *expr_sort_key(struct expr_program *p, struct expr *e);
+/* The reverse, for a TIME column. */
+struct expr *expr_time_of_key(struct expr_program *p, struct expr *key,
+                              const struct schema_column *column);
 
 /* ---- Losses ----
  *

@@ -8,6 +8,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/catalog/declared_type.h"
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
 #include "common/types/type_binary.h"
@@ -341,6 +342,11 @@ static const struct type_node *unify_nested(struct expr_program *p, const struct
     return tree;
 }
 
+static bool uses_order(const char *name)
+{
+    return ascii_list_has("< <= > >= greatest least", ' ', slice_str(name));
+}
+
 static struct expr *apply(struct expr_program *p, const struct expr_function *f, const char *name,
                           struct expr **args, uint32_t count)
 {
@@ -350,11 +356,8 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
     if (p->refuses_text_folding && !charge_nested(p, args, count))
         return expr_fail(p, TG_INVALID,
                          "the expression uses large nested values too often; simplify it");
-    /* Their text has another order than their elements. Stored jobs and indexes must still bind, so
-     * only statements are refused. */
-    for (uint32_t i = 0; p->substitute != NULL && i < count; i++)
-        if (type_is_nested(args[i]->type) &&
-            ascii_list_has("< <= > >= greatest least", ' ', slice_str(name)))
+    for (uint32_t i = 0; p->refuses_nested_order && i < count; i++)
+        if (type_is_nested(args[i]->type) && uses_order(name))
             return expr_fail(p, TG_UNSUPPORTED,
                              "'%s' cannot order ARRAY, MAP or STRUCT values; use an element, or "
                              "CAST them to STRING",
@@ -398,6 +401,45 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
     if (e != NULL && result == 'c')
         e->tree = tree;
     return e;
+}
+
+/* The most precise TIME column among the arguments that are compared or can be the result, or NULL. As in
+ * MySQL, a choice between a TIME and another type is text. */
+static const struct schema_column *common_time(const struct expr_function *f,
+                                               struct expr *const *args, uint32_t count)
+{
+    const struct schema_column *time = NULL;
+
+    for (uint32_t i = 0; f->bind == NULL && i < count; i++) {
+        const struct schema_column *column = args[i]->declared;
+        const char letter = parameter(f->signature, i, count);
+
+        if (strchr("=co", letter) == NULL || args[i]->is_untyped)
+            continue;
+        if (!declared_type_is_time(column)) {
+            if (f->use != USE_ALL)
+                return NULL;
+        } else if (time == NULL || declared_time_scale(column) > declared_time_scale(time)) {
+            time = column;
+        }
+    }
+    return time;
+}
+
+static struct expr *apply_with_times(struct expr_program *p, const struct expr_function *f,
+                                     const char *name, struct expr **args, uint32_t count)
+{
+    const struct schema_column *time = common_time(f, args, count);
+
+    if (time == NULL || strcasecmp(name, "field") == 0) /* which compares text in MySQL too */
+        return apply(p, f, name, args, count);
+    for (uint32_t i = 0; i < count; i++)
+        if (strchr("=co", parameter(f->signature, i, count)) != NULL)
+            args[i] = expr_time_operand(p, args[i], time, uses_order(name));
+    struct expr *e = p->err == 0 ? apply(p, f, name, args, count) : NULL;
+    if (f->signature[0] == '=')
+        return e;
+    return uses_order(name) ? expr_time_of_key(p, e, time) : expr_declare(e, time);
 }
 
 /* Returns the result of a clock function in p->now_zone. */
@@ -447,11 +489,16 @@ static struct expr *bind_call(struct expr_program *p, const struct sql_node *nod
     for (uint32_t i = 0; i < count; i++)
         args[i] =
             expr_bind_in_zone(p, node->args[i], resolve, ctx, f->uses_time ? NULL : p->now_zone);
-    struct expr *e = p->err == 0 ? apply(p, f, node->text, args, count) : NULL;
+    struct expr *e = p->err == 0 ? apply_with_times(p, f, node->text, args, count) : NULL;
     free(args);
     if (e != NULL && f->is_random)
         e->random_call = node;
     return e != NULL && f->is_clock && p->now_zone != NULL ? in_now_zone(p, e) : e;
+}
+
+void expr_program_refuse_nested_order(struct expr_program *p)
+{
+    p->refuses_nested_order = true;
 }
 
 void expr_program_substitute(struct expr_program *p, expr_substitute *substitute)

@@ -421,6 +421,8 @@ struct expr *expr_bits_as_number(struct expr_program *p, struct expr *e)
 /* Some values take their type from what they are converted to. */
 static struct expr *adapt(struct expr_program *p, struct expr *value, struct column_type type)
 {
+    if (expr_declared(value) != NULL && type.kind <= TYPE_DECIMAL)
+        return expr_refuse_declared(p, value->declared);
     if (p->err != 0)
         return NULL;
     if (type.kind == TYPE_VARBINARY && value->function != NULL && value->function->decodes)

@@ -94,7 +94,8 @@ struct expr {
     struct expr_program *program;
     const struct expr_function *function; /* NULL for inputs and literals */
     struct column_type type;
-    const struct type_node *tree; /* of a nested type, if its element types are known */
+    const struct type_node *tree;         /* of a nested type, if its element types are known */
+    const struct schema_column *declared; /* see expr_declared */
     enum expr_class family;
     enum expr_layout layout;
     __int128 min, max;   /* of expr_value.i */
@@ -127,7 +128,7 @@ struct expr_program {
     uint64_t nested_cost; /* with refuses_text_folding: element types that binding has visited */
     bool refuses_text_folding; /* binding then takes time in proportion to the expression */
     struct expr *newest;       /* owns all nodes, through `older` */
-    bool tracks_losses, is_strict, allows_empty;
+    bool tracks_losses, is_strict, allows_empty, refuses_nested_order;
     uint64_t searches;
     uint32_t nodes;
     uint64_t batch;
@@ -169,6 +170,11 @@ struct expr *expr_bits_as_number(struct expr_program *p, struct expr *e);
 /* Converts nested values to common element types, and returns those. NULL, and no change, if there are none. */
 const struct type_node *expr_unify_nested(struct expr_program *p, struct expr **args,
                                           uint32_t count);
+/* Converts what is compared with a TIME column to its stored form, or to its sort key. */
+struct expr *expr_time_operand(struct expr_program *p, struct expr *e,
+                               const struct schema_column *column, bool as_key);
+/* Fails the program, because a TIME, ENUM or SET column is used as another type. Returns NULL. */
+struct expr *expr_refuse_declared(struct expr_program *p, const struct schema_column *column);
 /* Casts text for the signature letter 'h'. */
 struct expr *expr_cast_clock(struct expr_program *p, struct expr *text);
 /* The microseconds since midnight of such an argument. Those of a TIME may be negative or exceed a day. */

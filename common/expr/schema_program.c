@@ -34,7 +34,7 @@ static struct expr *input_at(struct schema_program *p, int index)
     if (p->inputs[index] == NULL &&
         (p->inputs[index] = expr_input(p->program, column->type, column->tree)) != NULL)
         p->ids[p->id_count++] = column->id;
-    return p->inputs[index];
+    return expr_declare(p->inputs[index], column);
 }
 
 struct expr *schema_program_resolve(void *program, const char *name)

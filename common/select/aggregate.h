@@ -25,6 +25,7 @@ enum aggregate_kind {
 
 struct aggregate {
     const struct sql_node *call;
+    const struct schema_column *time; /* set by the plan if the result is the sort key of a TIME */
     enum aggregate_kind kind;
     struct column_type input, result;
     struct row_set seen; /* DISTINCT: the group and the arguments */

@@ -19,10 +19,16 @@ static struct expr *resolve(void *data, const char *name)
 
     if (at < 0)
         return NULL;
-    return a->values[at] != NULL
-               ? a->values[at]
-               : projection_input(a->ctx, &a->projection, (uint32_t)at, a->schema->columns[at].type,
-                                  a->schema->columns[at].tree);
+    const struct schema_column *column = &a->schema->columns[at];
+    /* Only the load brings the new value into its stored form. */
+    if (a->values[at] != NULL && declared_type_is_time(column))
+        dml_fail(a->ctx, TG_UNSUPPORTED,
+                 "UPDATE cannot use TIME column '%s' after assigning it; repeat its value",
+                 column->name);
+    if (a->values[at] != NULL)
+        return a->values[at];
+    return expr_declare(
+        projection_input(a->ctx, &a->projection, (uint32_t)at, column->type, column->tree), column);
 }
 
 static const struct sql_node *now_of(struct assigner *a, struct sql_builder *b,

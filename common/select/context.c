@@ -97,6 +97,7 @@ struct expr_program *dml_program_open(struct dml_context *ctx)
 {
     struct expr_program *program = expr_program_open(&ctx->env);
 
+    expr_program_refuse_nested_order(program);
     expr_program_watch(program, ctx->stop);
     expr_program_share_pattern_cost(program, &ctx->pattern_cost);
     return program;

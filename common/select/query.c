@@ -8,6 +8,7 @@
 #include <strings.h>
 #include <sys/param.h>
 
+#include "common/catalog/declared_type.h"
 #include "common/expr/sql_parse.h"
 #include "common/select/join.h"
 #include "common/select/pushdown.h"
@@ -140,6 +141,26 @@ static void *allocate(struct dml_context *ctx, size_t count, size_t size)
     return memory;
 }
 
+/* As in MySQL, the UNION of ENUMs, or of a TIME and another type, is text. */
+static const struct schema_column *
+common_declared(struct dml_context *ctx, const struct dml_column *a, const struct dml_column *b)
+{
+    if (!declared_type_is_time(a->declared) || !declared_type_is_time(b->declared))
+        return NULL;
+    if (declared_time_scale(a->declared) != declared_time_scale(b->declared))
+        dml_fail(ctx, TG_UNSUPPORTED,
+                 "column '%.64s' of a UNION has TIME values of different precisions; CAST them to "
+                 "STRING",
+                 a->name);
+    return a->declared;
+}
+
+static bool compare_alike(const struct dml_column *a, const struct dml_column *b)
+{
+    return type_equal(a->type, b->type) &&
+           declared_type_is_time(a->declared) == declared_type_is_time(b->declared);
+}
+
 /* A type's kind stays 0 while all branches have the literal NULL. */
 static void unify_columns(struct source *s, const struct select_plan *plan)
 {
@@ -160,7 +181,7 @@ static void unify_columns(struct source *s, const struct select_plan *plan)
             *to = (struct dml_column){.name = from->name};
         if (node != NULL && node->kind == SQL_NODE_NULL)
             continue;
-        to->has_members |= from->has_members;
+        to->declared = to->type.kind == 0 ? from->declared : common_declared(s->ctx, to, from);
         to->mysql_int =
             to->type.kind == 0 || to->mysql_int == from->mysql_int ? from->mysql_int : 0;
         to->tree = to->type.kind == 0 || to->tree == from->tree ? from->tree : NULL;
@@ -225,7 +246,7 @@ static void describe_subquery(struct query *q, struct source *s, const struct dm
         /* A UNION may change a column's type, and so the meaning of a comparison. */
         for (struct input *in = s->inputs; in < s->inputs + s->input_count; in++)
             if (in->filtered[c] >= 0 &&
-                !type_equal(in->source.table.columns[in->filtered[c]].type, s->columns[c].type))
+                !compare_alike(&in->source.table.columns[in->filtered[c]], &s->columns[c]))
                 in->filtered[c] = -1;
     }
     name_columns(s, select);

@@ -10,7 +10,7 @@ struct dml_column {
     struct column_type type;
     const struct type_node *tree; /* of a nested column of a table, from its schema; else NULL */
     uint8_t mysql_int;            /* enum mysql_int of msg_sql.h */
-    bool has_members;             /* it is an ENUM or a SET */
+    const struct schema_column *declared; /* for expr_declare; may be NULL */
 };
 
 struct dml_scan {

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "common/base/ascii.h"
+#include "common/catalog/declared_type.h"
 #include "common/select/names.h"
 #include "common/select/pushdown.h"
 
@@ -130,10 +130,13 @@ static struct expr *find_input(const struct scope *s, struct select_item item)
 
     if (at < 0)
         return NULL;
-    return projection_input(b->ctx, s->projection, (uint32_t)at,
-                            grouped ? b->plan->groups.keys.columns[at].type
-                                    : b->table->columns[at].type,
-                            tree_of(b, item));
+    struct expr *e = projection_input(b->ctx, s->projection, (uint32_t)at,
+                                      grouped ? b->plan->groups.keys.columns[at].type
+                                              : b->table->columns[at].type,
+                                      tree_of(b, item));
+    return expr_declare(e, grouped
+                               ? expr_declared(projection_output(&b->plan->arguments, (uint32_t)at))
+                               : b->table->columns[at].declared);
 }
 
 static void fail_ungrouped(const struct binder *b, int column)
@@ -142,7 +145,7 @@ static void fail_ungrouped(const struct binder *b, int column)
              b->table->columns[column].name);
 }
 
-static bool add_output(struct scope s, struct select_item item)
+static struct expr *bind_item(struct scope s, struct select_item item)
 {
     struct expr *e;
 
@@ -150,7 +153,12 @@ static bool add_output(struct scope s, struct select_item item)
         e = expr_bind(s.projection->program, item.node, unknown_name, &s);
     else if ((e = find_input(&s, item)) == NULL && sees_groups(&s))
         fail_ungrouped(s.binder, item.column);
-    return projection_add_output(s.binder->ctx, s.projection, e);
+    return e;
+}
+
+static bool add_output(struct scope s, struct select_item item)
+{
+    return projection_add_output(s.binder->ctx, s.projection, bind_item(s, item));
 }
 
 static void add_condition(struct scope s, const struct sql_node *node)
@@ -180,11 +188,22 @@ static bool add_aggregate(struct binder *b, const struct sql_node *call)
     if (plan->aggregate_count == AGGREGATES_MAX)
         return dml_fail(b->ctx, TG_INVALID, "the statement has more than %d aggregates",
                         AGGREGATES_MAX);
-    for (uint32_t i = 0; i < call->count; i++)
-        if (!add_output((struct scope){b, &plan->arguments, "another aggregate", NO_ALIASES},
-                        item_of(b, call->args[i])))
-            return false;
     const enum aggregate_kind kind = aggregate_kind_of(call);
+    const struct schema_column *time = NULL;
+    for (uint32_t i = 0; i < call->count; i++) {
+        struct expr *e =
+            bind_item((struct scope){b, &plan->arguments, "another aggregate", NO_ALIASES},
+                      item_of(b, call->args[i]));
+
+        /* MIN and MAX compare an ENUM as text in MySQL too. */
+        if ((kind == AGGREGATE_MIN || kind == AGGREGATE_MAX) &&
+            declared_type_is_time(expr_declared(e)))
+            time = expr_declared(e);
+        if (time != NULL || (kind == AGGREGATE_GROUP_CONCAT && i > 0))
+            e = expr_sort_key(plan->arguments.program, e);
+        if (!projection_add_output(b->ctx, &plan->arguments, e))
+            return false;
+    }
     const bool is_extreme = kind == AGGREGATE_MAX ||
                             (kind == AGGREGATE_MIN && strcasestr(call->text, "any_value") == NULL);
     for (uint32_t i = 0; i < call->count; i++)
@@ -194,8 +213,10 @@ static bool add_aggregate(struct binder *b, const struct sql_node *call)
     if (list == NULL)
         return dml_check(b->ctx, TG_NOMEM);
     plan->aggregates = list;
-    return aggregate_open(b->ctx, &list[plan->aggregate_count++], call,
-                          call->count > 0 ? &plan->arguments.out.columns[first] : NULL);
+    aggregate_open(b->ctx, &list[plan->aggregate_count], call,
+                   call->count > 0 ? &plan->arguments.out.columns[first] : NULL);
+    list[plan->aggregate_count++].time = time;
+    return b->ctx->err == 0;
 }
 
 static struct expr *bind_aggregate(const struct scope *s, const struct sql_node *call)
@@ -213,8 +234,10 @@ static struct expr *bind_aggregate(const struct scope *s, const struct sql_node 
         i++;
     if (i == plan->aggregate_count && !add_aggregate(b, call))
         return NULL;
-    return projection_input(b->ctx, s->projection, b->select->group_by.count + i,
-                            plan->aggregates[i].result, NULL);
+    const struct aggregate *a = &plan->aggregates[i];
+    struct expr *e =
+        projection_input(b->ctx, s->projection, b->select->group_by.count + i, a->result, NULL);
+    return a->time != NULL ? expr_time_of_key(s->projection->program, e, a->time) : e;
 }
 
 /* Outside of aggregates. */
@@ -242,30 +265,6 @@ static struct expr *bind_alias(const struct scope *s, int alias)
     return projection_output(s->projection, (uint32_t)alias);
 }
 
-/* MySQL compares a number with the position of a member, but only its text is stored. */
-static void check_members(const struct scope *s, const struct sql_node *call)
-{
-    const struct binder *b = s->binder;
-    bool has_number = false;
-
-    if (!ascii_list_has("= == != <> < <= > >= <=> in", ' ', slice_str(call->text)))
-        return;
-    for (uint32_t i = 0; i < call->count; i++)
-        has_number |= call->args[i]->kind == SQL_NODE_NUMBER;
-    for (uint32_t i = 0; has_number && i < call->count; i++) {
-        const int alias = s->aliases == ALIASES_FIRST ? find_alias(b, call->args[i]) : -1;
-        const int column =
-            alias >= 0 ? b->plan->items[alias].column
-                       : column_or_alias(b, call->args[i], s->aliases == COLUMNS_FIRST).column;
-
-        if (column >= 0 && b->table->columns[column].has_members)
-            dml_fail(b->ctx, TG_UNSUPPORTED,
-                     "a number compared with column '%s' could mean a member or its position; give "
-                     "the member as a string",
-                     b->table->columns[column].name);
-    }
-}
-
 static struct expr *substitute(void *data, const struct sql_node *node)
 {
     const struct scope *s = data;
@@ -276,8 +275,6 @@ static struct expr *substitute(void *data, const struct sql_node *node)
         return NULL;
     if (aggregate_kind_of(node) != AGGREGATE_NONE)
         return bind_aggregate(s, node);
-    if (node->kind == SQL_NODE_CALL)
-        check_members(s, node);
     int alias = s->aliases == ALIASES_FIRST ? find_alias(b, node) : -1;
 
     if (alias >= 0)
@@ -352,8 +349,6 @@ static bool expand_items(const struct binder *b)
             const int column = plan->items[plan->column_count].column;
             plan->columns[plan->column_count].mysql_int =
                 column >= 0 ? b->table->columns[column].mysql_int : 0;
-            plan->columns[plan->column_count].has_members =
-                column >= 0 && b->table->columns[column].has_members;
             plan->columns[plan->column_count].tree = tree_of(b, plan->items[plan->column_count]);
             plan->columns[plan->column_count++].name = term->name;
         }
@@ -461,6 +456,13 @@ static void bind_order_by(struct binder *b)
             add_output((struct scope){b, &plan->result, "ORDER BY", COLUMNS_FIRST}, item);
         }
         check_ordered(b, "ORDER BY", &plan->result, (uint32_t)at);
+        struct expr *value =
+            b->ctx->err == 0 ? projection_output(&plan->result, (uint32_t)at) : NULL;
+        if (expr_declared(value) != NULL) {
+            at = (int)plan->result.out.column_count;
+            projection_add_output(b->ctx, &plan->result,
+                                  expr_sort_key(plan->result.program, value));
+        }
         sorter->keys[sorter->key_count++] =
             (struct sort_key){(uint32_t)at, term->descending, term->nulls_first};
     }
@@ -503,8 +505,10 @@ static void bind_items(struct binder *b, const struct dml_scan *outer)
 
         if (is_needed(b, outer, i))
             item = plan->items[i];
-        if (add_output((struct scope){b, &plan->result, "SELECT", NO_ALIASES}, item))
+        if (add_output((struct scope){b, &plan->result, "SELECT", NO_ALIASES}, item)) {
             plan->columns[i].type = plan->result.out.columns[i].type;
+            plan->columns[i].declared = expr_declared(projection_output(&plan->result, i));
+        }
     }
 }
 

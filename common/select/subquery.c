@@ -6,7 +6,10 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "common/base/ascii.h"
+#include "common/catalog/declared_type.h"
 #include "common/expr/sql_parse.h"
+#include "common/select/pushdown.h"
 
 struct evaluation {
     struct dml_context *ctx;
@@ -20,6 +23,7 @@ struct result {
     struct dml_context *ctx;
     struct sql_builder builder;
     bool is_exists;
+    const struct sql_node *parent; /* may be NULL */
     struct column_type type;
     struct sql_node *values; /* its arguments */
 };
@@ -34,6 +38,15 @@ static void on_columns(void *data, const struct dml_column *columns, uint32_t co
     if (count > 1)
         dml_fail(r->ctx, TG_INVALID, "Operand should contain 1 column(s), but the subquery has %u",
                  count);
+    /* Its values become strings, which only a TIME column makes times again. */
+    if (declared_type_is_time(columns[0].declared) && r->parent != NULL &&
+        pushdown_is_constant(r->parent) &&
+        ascii_list_has("= == != <> < <= > >= <=> in greatest least nullif", ' ',
+                       slice_str(r->parent->text)))
+        dml_fail(r->ctx, TG_UNSUPPORTED,
+                 "a subquery that returns TIME column '%s' can be compared only with a column; "
+                 "move the comparison into the subquery",
+                 columns[0].declared->name);
     if (type_is_nested(r->type) || r->type.kind == TYPE_VARBINARY)
         dml_fail(r->ctx, TG_UNSUPPORTED,
                  "a subquery in an expression cannot return a nested or binary value; CAST it to "
@@ -81,11 +94,13 @@ static void fill_in(struct result *r, const struct dml_subquery *subquery, struc
 }
 
 static void evaluate(const struct evaluation *e, struct dml_subquery *subquery,
-                     struct sql_node *cast)
+                     const struct sql_node *parent, struct sql_node *cast)
 {
     struct dml_context *ctx = e->ctx;
-    struct result r = {
-        .ctx = ctx, .builder.tree = &subquery->values, .is_exists = subquery->is_exists};
+    struct result r = {.ctx = ctx,
+                       .builder.tree = &subquery->values,
+                       .is_exists = subquery->is_exists,
+                       .parent = parent};
     const uint32_t rows_max = subquery->in != NULL ? SUBQUERY_VALUES_MAX : 1;
     struct dml_select select = {.source = DML_FROM_SUBQUERY,
                                 .table = DML_NO_TABLE,
@@ -150,7 +165,7 @@ static void walk(const struct evaluation *e, struct sql_node *parent, struct sql
         subquery->in = parent;
         subquery->operand = parent->args[0];
     }
-    evaluate(e, subquery, node);
+    evaluate(e, subquery, parent, node);
 }
 
 bool subquery_evaluate(struct dml_context *ctx, const struct dml_statement *statement,

@@ -110,8 +110,7 @@ static bool take_converted_type(struct sql_lexer *lexer, struct ddl *ddl,
     } else if (sql_lexer_take(lexer, "TIME")) {
         column->type = text_of(strlen("-838:59:59.000000"));
         parse_parameter(lexer, "a precision", 0, DATETIME_SCALE_MAX);
-        ddl_warn(ddl, "Column '%s' is stored as text, which is not compared as a TIME.",
-                 column->name);
+        ddl_warn(ddl, "Column '%s' is stored as text, and is returned as text.", column->name);
     } else if (sql_lexer_take(lexer, "TIMESTAMP")) {
         memcpy(ddl->timestamp_column, column->name, sizeof ddl->timestamp_column);
         column->type.kind = TYPE_DATETIME;

@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "common/base/ascii.h"
+#include "common/catalog/declared_type.h"
 #include "coordinator/parser/ddl_column.h"
 #include "coordinator/parser/ddl_index.h"
 #include "coordinator/parser/ddl_key.h"
@@ -377,7 +378,8 @@ static void apply_mysql_clauses(struct schema *schema, struct draft *draft)
             column->auto_start = MAX(draft->auto_start, 1);
         if (draft->has_mysql_clause && !draft->has_doris_clause) {
             ddl_mysql_widen(column, &draft->forms[i]);
-        } else if (!draft->forms[i].is_marked) {
+        } else if (!draft->forms[i].is_marked && !declared_type_is_time(column) &&
+                   !declared_type_has_members(column)) {
             free(column->mysql_type);
             column->mysql_type = NULL;
         }

@@ -564,8 +564,34 @@ static bool check_declared(struct row_converter *c, uint32_t rows, uint32_t inde
     return any;
 }
 
+/* Gives equal times equal text, and leaves other text to check_declared. Returns as convert_values does. */
+static int normalize_times(struct row_converter *c, uint32_t rows, uint32_t index)
+{
+    const struct row_target *target = &c->mapping->targets[index];
+    const unsigned scale = declared_time_scale(target->declared.column);
+    struct vector *column = &c->columns[index], given = *column;
+    int err = 0;
+
+    vector_init(column, given.type);
+    for (uint32_t r = 0; r < rows && err == 0; r++) {
+        char text[TYPE_TEXT_MAX];
+        int64_t us;
+
+        if (vector_is_null(&given, r) || !declared_time_parse(vector_bytes(&given, r), &us)) {
+            err = vector_append_row(column, &given, r);
+            continue;
+        }
+        const int64_t kept = declared_time_truncate(us, scale);
+        if (kept != us)
+            c->bad[r] = is_exact(target) ? CONVERT_BAD_VALUE : CONVERT_BAD_ROUNDED;
+        err = vector_append_bytes(column, text, declared_time_print(kept, scale, text));
+    }
+    vector_close(&given);
+    return err != 0 ? err : filter_column(c, rows, index);
+}
+
 /* 1 if rows were dropped, 0, or a negative error. */
-static int convert_target(struct row_converter *c, const struct field_rows *rows, uint32_t index)
+static int convert_values(struct row_converter *c, const struct field_rows *rows, uint32_t index)
 {
     const struct row_target *target = &c->mapping->targets[index];
     struct vector *column = &c->columns[index];
@@ -598,6 +624,16 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
     if ((flags & CONVERT_BAD) && allows_empty(c->options, target))
         allow_empty(c, rows, target->field);
     return flags != 0 && filter_column(c, rows->rows, index);
+}
+
+static int convert_target(struct row_converter *c, const struct field_rows *rows, uint32_t index)
+{
+    const int result = convert_values(c, rows, index);
+
+    if (result < 0 || c->mapping->targets[index].declared.kind != DECLARED_TIME)
+        return result;
+    const int more = normalize_times(c, rows->rows, index);
+    return more != 0 ? more : result;
 }
 
 /* A load's sign is only true or false. Another stored value could be DELETE_SIGN_ABSENT. */

@@ -106,7 +106,7 @@ static struct expr *find_column(struct scope *s, const char *name)
     struct row_target *target = &s->mapping->targets[index];
     if (target->input == NULL)
         target->input = expr_input(s->mapping->program, target->type, target->tree);
-    return target->input;
+    return expr_declare(target->input, target->declared.column);
 }
 
 static struct expr *count_mention(struct scope *s, struct expr *value)

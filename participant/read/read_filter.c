@@ -35,7 +35,7 @@ static struct expr *resolve(void *ctx, const char *name)
     if (f->inputs[at] == NULL)
         f->inputs[at] = expr_input(f->program, column->type, column->tree);
     f->reads_values |= (uint32_t)index >= f->schema->key_count;
-    return f->inputs[at];
+    return expr_declare(f->inputs[at], column);
 }
 
 static int check(const struct read_filter *f)
@@ -58,6 +58,7 @@ int read_filter_open(const struct read_request *request, const struct schema *sc
     f->terms = terms;
     f->msg = msg;
     f->program = expr_program_open(&(struct expr_env){&terms->zone, request->now_us, NULL});
+    expr_program_refuse_nested_order(f->program);
     expr_program_watch(f->program, stop);
     f->condition = expr_bind_predicate(f->program, request->where.root, resolve, f);
     return check(f);

@@ -157,6 +157,7 @@ static int apply_condition(const struct sql_node *where, const struct read_reque
     memcpy(terms->condition.time_zone, terms->zone.name, sizeof terms->condition.time_zone);
     schema_program_open(&program, &point->schema,
                         &(struct expr_env){&terms->zone, request->now_us, NULL});
+    expr_program_refuse_nested_order(program.program);
     int err = prune(&program, where, request, point, terms, msg);
     if (err != 0 && expr_program_error(program.program, msg) != 0)
         tg_wrap(msg, err, "parameter where");

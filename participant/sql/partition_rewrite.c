@@ -100,9 +100,11 @@ static struct expr *resolve(void *data, const char *name)
     const struct schema *schema = &r->point->schema;
     const int at = schema_find(schema, name, strlen(name));
 
-    return at < 0 ? NULL
-                  : projection_input(r->ctx, &r->tests, (uint32_t)at, schema->columns[at].type,
-                                     schema->columns[at].tree);
+    return at < 0
+               ? NULL
+               : expr_declare(projection_input(r->ctx, &r->tests, (uint32_t)at,
+                                               schema->columns[at].type, schema->columns[at].tree),
+                              &schema->columns[at]);
 }
 
 static bool prepare_copy(struct rewrite *r, struct sql_builder *b)

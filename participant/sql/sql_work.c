@@ -7,7 +7,6 @@
 
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
-#include "common/catalog/declared_type.h"
 #include "common/select/view.h"
 #include "participant/sql/written_table.h"
 
@@ -254,8 +253,8 @@ static bool open_table(struct sql_work *work, const struct dml_table_name *name,
             column->type.kind == TYPE_BIGINT && column->mysql_type != NULL &&
             strncmp(column->mysql_type, "bi", 2) != 0; /* neither bigint nor bit */
 
-        table->columns[i] = (struct dml_column){column->name, column->type, column->tree,
-                                                MYSQL_INT_NONE, declared_type_has_members(column)};
+        table->columns[i] =
+            (struct dml_column){column->name, column->type, column->tree, MYSQL_INT_NONE, column};
         if (is_mysql_int)
             table->columns[i].mysql_int = strstr(column->mysql_type, "unsigned") != NULL
                                               ? MYSQL_INT_UNSIGNED

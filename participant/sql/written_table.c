@@ -278,8 +278,9 @@ static bool may_match(struct dml_context *ctx, const struct written_table *table
 
     /* The keys are in the stored order of the columns, which may not be the declared one. */
     for (uint32_t i = 0; columns != NULL && i < keys->column_count; i++)
-        columns[i] =
-            (struct dml_column){.name = schema->columns[i].name, .type = schema->columns[i].type};
+        columns[i] = (struct dml_column){.name = schema->columns[i].name,
+                                         .type = schema->columns[i].type,
+                                         .declared = &schema->columns[i]};
     if (!matches && keys->rows > 0 && ctx->err == 0)
         dml_run_select(ctx, &select, &written,
                        &(struct dml_output){.rows = note_match, .data = &matches});

@@ -3,6 +3,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
+from urllib.parse import quote
 
 import pymysql
 import pytest
@@ -42,10 +43,13 @@ CASES = {
     "SET('a', 'b')": [("'a,b'", "a,b"), ("''", ""), ("'a,c'", BAD)],
     "TIME": [
         ("'-838:59:59'", "-838:59:59"),
+        ("'9:5'", "09:05:00"),
+        ("'009:00:00.9'", "09:00:00"),
         ("'839:00:00'", BAD),
         ("'1:60:00'", BAD),
         ("'x'", BAD),
     ],
+    "TIME(2)": [("'1:2:3'", "01:02:03.00"), ("'-0:0:0.019'", "-00:00:00.01")],
     "UUID": [("'123e4567-e89b-12d3-a456-426655440000'", "123e4567-e89b-12d3-a456-426655440000")]
     + [("'123'", BAD)],
 }
@@ -104,6 +108,8 @@ def test_the_expected_values_are_those_of_mariadb(mariadb):
             for first in "DROP DATABASE IF EXISTS d", "CREATE DATABASE d", "USE d":
                 query(db, first)
             check_cases(db, statement)
+        query(db, "DROP TABLE t")
+        check_order(db)
         query(db, "DROP DATABASE d")
 
 
@@ -223,13 +229,121 @@ def test_a_number_is_not_taken_for_a_member(db):
             for value in "1", "1 - 0", "1e0":
                 text = statement.format(k=1, column=column, value=value)
                 assert error_of(query, db, text) == REFUSED
-    for start in "SELECT k FROM t", "DELETE FROM t", "SELECT 1 FROM (SELECT e, s FROM t) x":
-        for condition in "e = 1", "1 < s", "e NOT IN (1, 2)":
+    for start in "SELECT k FROM t", "DELETE FROM t", "SELECT 1 FROM (SELECT k, e, s FROM t) x":
+        for condition in (
+            "e = 1",
+            "1 < s",
+            "e NOT IN (1, 2)",
+            "e = 2 - 1",
+            "e = k",
+            "e + 0",
+            "s & 1",
+        ):
             with pytest.raises(pymysql.Error, match="a member or its position"):
                 query(db, f"{start} WHERE {condition}")
         query(db, f"{start} WHERE e = '1'")
     with pytest.raises(pymysql.Error, match="a member in quotes"):
         query(db, "ALTER TABLE t ADD x ENUM('0', '1') DEFAULT 1")
+
+
+ORDERED_TABLE = [
+    "CREATE TABLE t (k INT, t TIME PRIMARY KEY, f TIME(2), e ENUM('s', 'm', 'l'), "
+    "s SET('y', 'x'), KEY (f))",
+    "INSERT INTO t VALUES (1, '-10:00', '9:00', 's', ''), (2, '-2:00', NULL, 'l', 'y,x'), "
+    "(3, '9:00:00', '09:0:0.0', 'm', 'x'), (4, '20:00', '100:00:00.5', NULL, 'y'), "
+    "(5, '100:00', '-1:00', 'm', NULL)",
+]
+TIME_CONDITIONS = {
+    "t > '10:00:00'": "4 5",
+    "'-3:00' < t": "2 3 4 5",
+    "t BETWEEN '9:00' AND '30:00'": "3 4",
+    "t = '9:0'": "3",
+    "t = '9:00:00.5'": "",
+    "t IN ('-2:00', '020:00:00.0', NULL)": "2 4",
+    "f = '9:00'": "1 3",
+    "t = f": "3",
+    "t < f": "1 4",
+    "coalesce(f, t) < '9:00'": "2 5",
+    "nullif(t, '9:00') IS NULL": "3",
+}
+# Statements in order, and the values that they return.
+ORDERED_RESULTS = [
+    *((f"SELECT k FROM t WHERE {where} ORDER BY k", ks) for where, ks in TIME_CONDITIONS.items()),
+    ("SELECT k FROM t ORDER BY t DESC", "5 4 3 2 1"),
+    ("SELECT min(t), max(t), max(f), min(e) FROM t", "-10:00:00 100:00:00 100:00:00.50 l"),
+    ("SELECT count(*) FROM t GROUP BY f HAVING f > '1:00' ORDER BY f", "2 1"),
+    ("SELECT e FROM t GROUP BY e HAVING max(t) > '3:00' ORDER BY max(t)", "None m"),
+    ("SELECT greatest(t, f), hour(t) FROM t WHERE k = 4", "100:00:00.50 20"),
+    ("SELECT k FROM t WHERE f IN (SELECT t FROM t) ORDER BY k", "1 3"),
+    ("SELECT k FROM (SELECT k, t u FROM t LIMIT 9) x WHERE u > '9:00' ORDER BY u", "4 5"),
+    ("SELECT t FROM t UNION SELECT t FROM t ORDER BY 1 DESC LIMIT 1", "100:00:00"),
+    ("SELECT DISTINCT e FROM t ORDER BY e", "None s m l"),
+    ("SELECT k FROM t ORDER BY CAST(e AS CHAR), k", "4 2 3 5 1"),
+    ("SELECT e FROM t UNION SELECT e FROM t ORDER BY 1", "None l m s"),
+    ("SELECT k FROM t WHERE e > 'm'", "1"),
+    ("SELECT k FROM t ORDER BY s", "5 1 4 3 2"),
+    ("SELECT group_concat(k ORDER BY e, t DESC) FROM t", "4,1,5,3,2"),
+    ("ALTER TABLE t ADD d TIME(1) DEFAULT '7:00'", ""),
+    ("REPLACE INTO t (k, t) VALUES (6, '09:0')", ""),
+    ("UPDATE t SET k = k + 10 * (t > '30:00') WHERE t > '9:00'", ""),
+    ("DELETE FROM t WHERE t < '-3:00'", ""),
+    ("SELECT k FROM t WHERE d = '7:00:00' ORDER BY t", "2 6 4 15"),
+]
+
+
+def check_order(db):
+    for statement in ORDERED_TABLE:
+        query(db, statement)
+    for statement, expected in ORDERED_RESULTS:
+        values = [str(value) for row in query(db, statement) for value in row]
+        assert values == expected.split(), statement
+
+
+def test_times_and_members_have_their_own_order(db):
+    check_order(db)
+
+
+def test_reads_and_loads_compare_times(c, db):
+    for statement in ORDERED_TABLE:
+        query(db, statement)
+    for where, keys in TIME_CONDITIONS.items():
+        assert c.scan("t", f"&columns=k&where={quote(where)}") == [[k] for k in keys.split()]
+    c.load_ok("t", "6\t9:0\n7\t100:0\n", {"columns": "k,t", "where": "t < '10:00'"})
+    assert query(db, "SELECT k FROM t WHERE k > 5") == [(6,)]
+    path = "/api/d/t/_get?format=csv&columns=k&key=9:00"
+    assert tide.request(c.address(), "GET", path).text() == "6\n"
+
+
+def test_times_in_other_table_models(db):
+    query(db, "CREATE TABLE t (k INT, t TIME) DUPLICATE KEY (k)")
+    query(db, "CREATE TABLE a (k INT, t TIME MAX) AGGREGATE KEY (k)")
+    for table in "ta":
+        query(db, f"INSERT INTO {table} VALUES (1, '9:00'), (1, '10:00')")
+    query(db, "DELETE FROM t WHERE t < '9:30'")
+    assert query(db, "SELECT t FROM t") == query(db, "SELECT t FROM a") == [("10:00:00",)]
+    assert error_of(query, db, "INSERT INTO a VALUES (1, '100:00')") == BAD_VALUE
+    query(db, "ALTER TABLE t ADD COLUMN u TIME DEFAULT '9:00'")
+    assert query(db, "SELECT u FROM t WHERE u = '9:0'") == [("09:00:00",)]
+
+
+def test_a_time_is_not_taken_for_another_type(db):
+    query(db, ORDERED_TABLE[0])
+    conditions = "t > 90000", "t = 'x'", "t < now()", "t = e", "t + 0", "(SELECT t FROM t) > '9:0'"
+    for statement in (
+        *(f"SELECT k FROM t WHERE {condition}" for condition in conditions),
+        "SELECT t FROM t UNION SELECT f FROM t",
+        "UPDATE t SET f = '9:00', k = f > '10:00'",
+        "ALTER TABLE t MODIFY f TIME(3)",
+    ):
+        assert error_of(query, db, statement) == REFUSED, statement
+    assert error_of(query, db, "INSERT INTO t (t) VALUES ('9:00:00.5')") == BAD_VALUE
+
+
+def test_a_read_does_not_order_nested_values_as_text(c, db):
+    query(db, "CREATE TABLE t (k INT, a ARRAY<INT>)")
+    query(db, "INSERT INTO t VALUES (1, [9])")
+    response = tide.request(c.address(), "GET", f"/api/d/t/_scan?where={quote('a < [10]')}")
+    assert "cannot order" in response.text()
 
 
 def test_modify_need_not_repeat_sum(db):
