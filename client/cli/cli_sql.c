@@ -52,6 +52,17 @@ static bool parse_use(const char *statement, char db[NAME_BYTES])
     return is_use;
 }
 
+/* True if it has only comments for later versions, which the server would refuse as empty. */
+static bool is_empty(const char *statement)
+{
+    struct sql_lexer lexer;
+    bool empty = sql_lexer_open(&lexer, statement, strlen(statement), NULL) == 0 &&
+                 lexer.token.kind == SQL_END;
+
+    sql_lexer_close(&lexer);
+    return empty;
+}
+
 static int run_statement(struct shell *shell)
 {
     struct tg_errmsg msg = {{0}};
@@ -61,6 +72,10 @@ static int run_statement(struct shell *shell)
     char db[NAME_BYTES];
 
     TG_CHECK_MEMORY(statement != NULL);
+    if (is_empty(statement)) {
+        buf_clear(&shell->script.statement);
+        return CLI_OK;
+    }
     bool is_use = parse_use(statement, db);
     int err = client_sql(shell->client, is_use ? db : shell->db, is_use ? "SHOW TABLES" : statement,
                          &doc, &data, &msg);

@@ -31,8 +31,9 @@ bool sql_script_next(struct sql_script *script, const char **text)
         const char *at = *text;
         char before = script->inside;
         size_t len = step(&script->inside, at);
-        bool is_token = before == 0 && script->inside != '#' && script->inside != '*' &&
-                        !isspace((unsigned char)*at);
+        bool is_versioned = strncmp(at, "/*!", 3) == 0 || strncmp(at, "/*M!", 4) == 0;
+        bool is_token = before == 0 && script->inside != '#' &&
+                        (script->inside != '*' || is_versioned) && !isspace((unsigned char)*at);
 
         script->vertical = is_token && strncmp(at, "\\G", 2) == 0;
         bool is_end = script->vertical || (is_token && *at == ';');

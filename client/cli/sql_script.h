@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Splits text into statements at ; and \G outside quotes and comments, by the rules of sql_lexer.h.
- * Unlike the lexer, it can resume when more lines arrive, and it drops versioned comments that
- * precede a statement's first token. */
+ * Unlike the lexer, it can resume when more lines arrive, and it takes a versioned comment of any
+ * version as one token. */
 #ifndef TG_CLIENT_CLI_SQL_SCRIPT_H
 #define TG_CLIENT_CLI_SQL_SCRIPT_H
 

@@ -701,6 +701,11 @@ static void on_started(struct loop_call *step)
             "transactions and locks need a session, and a statement over HTTP has none; connect "
             "to the MySQL port, or use a transaction of several loads",
             slice_of(NULL, 0));
+    else if (statement.kind == STATEMENT_SET && err == 0)
+        respond(call, TG_UNSUPPORTED,
+                "SET and DO need a session, and a statement over HTTP has none; connect to the "
+                "MySQL port",
+                slice_of(NULL, 0));
     else if (statement.op != NULL &&
              state_require_level(frontend_state(call->frontend), statement.op->level,
                                  statement.op->sql.keywords, &msg) != 0)

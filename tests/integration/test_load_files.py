@@ -586,6 +586,13 @@ def test_script(tool):
     ]
 
 
+def test_script_with_versioned_comments(tool):
+    script = "/*M!999999 SELECT 0 */; /*!50001 SELECT */ /*!50001 ';' a */; /*M! SELECT 2 b */"
+    assert tide.run("tidegate", "sql", script).split() == ["a", ";", "b", "2"]
+    setting = "/*!40103 SET TIME_ZONE='+00:00' */; SELECT 1"
+    assert "need a session" in tide.run("tidegate", "sql", setting, status=1)
+
+
 def on_terminal(arguments, dialogue):
     ours, theirs = pty.openpty()
     command = [f"{tide.BIN}/tidegate", *arguments]
