@@ -110,6 +110,34 @@ static void parse_clause(struct sql_lexer *lexer, enum alter_clause clause, stru
     ddl_tuning_list_properties(lexer, ddl); /* they tune Doris's schema change job */
 }
 
+/* Whether one of Doris's other clauses is next. Their first words are not reserved, so only the tokens
+ * that follow distinguish them from the name of a column. */
+static bool is_other_clause(const struct sql_lexer *lexer, enum alter_clause clause)
+{
+    struct sql_lexer next;
+    bool is_other;
+
+    if (lexer->err != 0 || clause == CLAUSE_RENAME ||
+        sql_lexer_is_any(lexer, (const char *const[]){"PARTITION", "CONSTRAINT", "INDEX", NULL}))
+        return true;
+    if (sql_lexer_open(&next, lexer->text + lexer->next, lexer->len - lexer->next, NULL) != 0) {
+        is_other = false;
+    } else if (clause == CLAUSE_ADD && sql_lexer_is(lexer, "ROLLUP")) {
+        sql_lexer_step(&next); /* name(column, ...), unlike type(10) or ENUM('a') */
+        is_other = sql_lexer_take(&next, "(") && next.token.kind != SQL_NUMBER &&
+                   next.token.kind != SQL_STRING;
+    } else if (clause == CLAUSE_DROP) {
+        is_other = (next.token.kind == SQL_WORD || next.token.kind == SQL_QUOTED_NAME) &&
+                   !sql_lexer_is(&next, "CASCADE") && !sql_lexer_is(&next, "RESTRICT");
+    } else {
+        is_other =
+            next.token.kind == SQL_STRING ||
+            sql_lexer_is_any(&next, (const char *const[]){"TO", "DISTRIBUTED", "PARTITION", NULL});
+    }
+    sql_lexer_close(&next);
+    return is_other;
+}
+
 int ddl_alter_parse(struct sql_lexer *lexer, enum alter_clause clause, struct ddl *ddl)
 {
     static const char *const keywords[] = {
@@ -119,7 +147,8 @@ int ddl_alter_parse(struct sql_lexer *lexer, enum alter_clause clause, struct dd
                                          "DISTRIBUTION", "COMMENT", "ENGINE",
                                          "CONSTRAINT",   "INDEX",   NULL};
 
-    sql_lexer_reject(lexer, keywords[clause], others);
+    if (is_other_clause(lexer, clause))
+        sql_lexer_reject(lexer, keywords[clause], others);
     if (clause == CLAUSE_RENAME && !sql_lexer_is(lexer, "COLUMN"))
         return ddl_names_parse_alter_rename(lexer, ddl);
     ddl->kind = DDL_ALTER_COLUMNS;

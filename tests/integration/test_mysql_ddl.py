@@ -84,6 +84,22 @@ def test_key_in_any_position(c, db):
     ]
 
 
+def test_columns_named_like_doris_clauses(c, db):
+    query(db, "CREATE TABLE t (k INT PRIMARY KEY)")
+    for name in "comment", "engine", "distribution", "rollup":
+        for change in "ADD @ VARCHAR(9)", "MODIFY @ TEXT", "CHANGE @ @ TEXT", "DROP @":
+            query(db, "ALTER TABLE t " + change.replace("@", name))
+            assert names(db, "t") == ("k" if change == "DROP @" else "k" + name)
+    for clause, rest in [
+        ("ADD ROLLUP", "r (k)"),
+        ("DROP ROLLUP", "r"),
+        ("MODIFY COMMENT", "'a'"),
+        ("MODIFY ENGINE", "TO odbc"),
+        ("MODIFY DISTRIBUTION", "DISTRIBUTED BY HASH(k)"),
+    ]:
+        assert f"{clause} is not supported" in c.sql(f"ALTER TABLE d.t {clause} {rest}", fails=True)
+
+
 def test_no_column_can_be_a_key(c, db, tmp_path):
     query(db, "CREATE TABLE t (a TEXT, b FLOAT(53))")
     query(db, "CREATE TABLE u (a JSON, b INT, c BLOB)")
