@@ -47,7 +47,7 @@ static void count_tablets(struct coordinator *c, bool leads)
                            health_is_online(&c->core.health, tablet->replicas[i].node, now_ms));
             c->counting.under_replicated += usable < tablet_replication(tablet);
             c->counting.without_quorum += table_is_live(table) &&
-                                          2 * usable <= tablet_replication(tablet) &&
+                                          usable < tablet_write_quorum(tablet) &&
                                           tablet_partition(tablet)->dropped == 0;
             c->counting.changing += replication_is_changing(tablet);
         }
@@ -103,7 +103,7 @@ static void set_health_metrics(const struct coordinator *c, const struct state *
                       "tablets that have yet to follow a change of replication_num (leader only)",
                       leads ? c->counted.changing : 0);
     metrics_set_gauge("tidegate_tablets_without_quorum",
-                      "tablets without a majority of healthy, online replicas (leader only)",
+                      "tablets without a write quorum of healthy, online replicas (leader only)",
                       leads ? c->counted.without_quorum : 0);
 }
 

@@ -218,6 +218,7 @@ def test_write_quorum_all(c):
     response = c.load("t", "4\td\n", node=running(c))
     tide.assert_load_failed(response, "succ replica num 2 < load required replica num 3")
     assert count(c, "t") == 3
+    wait_until("it is reported", lambda: c.leader().metric("tidegate_tablets_without_quorum") > 0)
     c.participants[2].start()
     load_when_possible(c, "t", "5\te\n")
     heal(c)
