@@ -286,6 +286,16 @@ static struct expr *convert(struct expr_program *p, struct expr *e, int letter,
         return as_time(p, e);
     if (letter == 'e')
         return as_seconds(p, e);
+    if (letter == 'q' && e->family == CLASS_EXACT)
+        return e;
+    /* Unlike DOUBLE, this type holds every BIGINT. */
+    if (letter == 'q' && (e->family == CLASS_REAL || (e->family == CLASS_TEXT && !e->is_bits)))
+        return expr_cast(p, e, decimal_type(19, 19));
+    if (letter == 'r' && (e->family == CLASS_REAL || e->type.kind == TYPE_DECIMAL) &&
+        (e = expr_cast(p, e, decimal_type(DECIMAL_PRECISION_MAX, 0))) == NULL)
+        return NULL;
+    if (letter == 'q' || letter == 'r')
+        letter = 'i';
     /* Unlike CAST, mixing a document with other text leaves it as it is. */
     if ((letter == 'c' || letter == 'o') && type_is_bytes(e->type) && type_is_bytes(common))
         return e;

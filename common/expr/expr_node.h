@@ -61,6 +61,7 @@ typedef uint8_t expr_row(struct expr *e, const struct expr_value *v, struct expr
  *   c the common type of all 'c'               o first as '=', then as 'c'
  *   w CASE's alternating 'b' and 'c'           e exact seconds, with at most 6 fractional digits
  *   h as 't', or text with only a TIME            x as 's', but a binary value stays one
+ *   q an integer or DECIMAL                    r as 'i', but a number is rounded
  *
  * A capital requires a constant. Arguments after '|' are optional, and '*' repeats the last. The
  * result is s, i, f, b or c as above, d DATE, t DATETIME, j JSON, y VARBINARY, x VARBINARY if

@@ -150,6 +150,21 @@ static uint8_t modulo(struct expr *e, const struct expr_value *v, struct expr_va
     return EXPR_VALUE;
 }
 
+static uint8_t integer_divide(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const int shift = e->args[1]->type.scale - e->args[0]->type.scale;
+    __int128 a = shift < 0 ? v[0].i / decimal_power(-shift) : v[0].i;
+
+    if (v[1].i == 0)
+        return EXPR_NULL;
+    if (shift > 0 && !decimal_shift(a, shift, &a))
+        return EXPR_OVERFLOW;
+    if (v[1].i == -1) /* dividing the least LARGEINT by it is undefined */
+        return decimal_multiply(a, -1, &out->i) ? EXPR_VALUE : EXPR_OVERFLOW;
+    out->i = a / v[1].i;
+    return EXPR_VALUE;
+}
+
 static uint8_t integer_operator(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     switch (e->function->variant) {
@@ -162,13 +177,8 @@ static uint8_t integer_operator(struct expr *e, const struct expr_value *v, stru
     case '^':
         out->i = v[0].i ^ v[1].i;
         break;
-    case '~':
-        out->i = ~v[0].i;
-        break;
     default:
-        if (v[1].i == 0)
-            return EXPR_NULL;
-        out->i = v[0].i / v[1].i;
+        out->i = ~v[0].i;
     }
     return EXPR_VALUE;
 }
@@ -281,7 +291,7 @@ const struct expr_function EXPR_NUMERIC[] = {
     {"*", "nn:1", .batch = arithmetic_batch, .variant = '*', .prepare = arithmetic_type},
     {"/", "nn:1", .batch = divide_batch, .variant = '/', .prepare = arithmetic_type},
     {"% mod", "nn:1", .row = modulo, .variant = '%', .prepare = arithmetic_type},
-    {"div", "ii:i", .row = integer_operator, .variant = '/'},
+    {"div", "qq:i", .row = integer_divide},
     {"&", "ii:i", .row = integer_operator, .variant = '&'},
     {"|", "ii:i", .row = integer_operator, .variant = '|'},
     {"^", "ii:i", .row = integer_operator, .variant = '^'},

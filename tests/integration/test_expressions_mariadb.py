@@ -27,7 +27,7 @@ FORMS = {
         extract(WEEK FROM @t); timestampdiff(MONTH, @t, @t); timestampdiff(YEAR, '2005-01-03', @t);
         timestampdiff(WEEK, @t, @t); timestampdiff(QUARTER, @t, t + INTERVAL i MONTH);
         field(@i, 1, @i, 3); strcmp(@s, @s); find_in_set(@s, concat_ws(',', s, 'a', ''));
-        unix_timestamp(@t) DIV 300 * 300; convert(@i, SIGNED)""",
+        unix_timestamp(@t) DIV 300 * 300; convert(@i, SIGNED); @n DIV n; @i DIV n""",
     "n": """@n + @n; @n - @i; @n * n; @n % @n; round(@n, @k); truncate(@n, 1); floor(@n); ceil(@n);
         abs(@n); greatest(@n, @i); coalesce(@n, @i); cast(@n AS DECIMAL(30,1)); round(n / @i, 7);
         cast(sqrt(i) + ln(n) + log2(n) + log10(n) + exp(i) + pow(n, 2) AS DECIMAL(20,3))""",
@@ -45,7 +45,7 @@ FORMS = {
     "t": """@t + INTERVAL i DAY; date_sub(@t, INTERVAL i MONTH); @t - INTERVAL i HOUR;
         date_add(@t, INTERVAL @k YEAR); from_unixtime(unix_timestamp(@t)); greatest(@t, @t);
         timestampadd(WEEK, i, @t); date_add(date(t), INTERVAL (hour(t) * 60 + minute(t)) MINUTE);
-        convert_tz(@t, '+01:00', '-05:30');
+        convert_tz(@t, '+01:00', '-05:30'); @t + INTERVAL n MINUTE;
         str_to_date(date_format(@t, '%d %M %Y %r'), '%d %M %Y %r')""",
     "b": """@i < @n; @n >= @n; @s <= @s; @t > @t; @i <=> @i; @i != @i; @b AND @b OR @b; @b XOR @b;
         NOT @b; @s IS NULL; @b IS NOT FALSE; @i IN (1, 2, @i); @i NOT IN (3, @i);
