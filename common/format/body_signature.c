@@ -9,7 +9,8 @@
     .error = "the body is compressed with " name "; send it with compress_type: " type, \
     .compress_type = type, .compression = kind
 #define OTHER(name) \
-    .error = "the body is in " name " format, which is not supported; send CSV or JSON"
+    .error =        \
+        "the body is in " name " format, which is not supported; send CSV, JSON, Arrow or Parquet"
 #define COLUMNAR(name)                                                                           \
     .error =                                                                                     \
         "the body is in " name " format, which is not supported; convert it to an Arrow stream " \

@@ -78,13 +78,9 @@ static int read_label(const struct reader *r)
     const char *label = header(r, "label");
     struct load_options *o = r->options;
 
-    if (label == NULL) {
-        if (o->join == 0)
-            snprintf(o->label, sizeof o->label, "%s", r->default_label);
-        return 0;
-    }
-    snprintf(o->label, sizeof o->label, "%s", label);
-    if (!txn_label_is_valid(label))
+    if (label == NULL && o->join != 0)
+        o->label[0] = 0;
+    if (label != NULL && !txn_label_is_valid(label))
         return tg_fail(r->msg, TG_INVALID,
                        DORIS_ANALYSIS
                        "Label format error. regex: ^[-_A-Za-z0-9:]{1,128}$, label: %.200s",
@@ -554,15 +550,14 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
         read_merge,       read_rules,     read_partitions,   read_intent, refuse_unsupported,
         refuse_empty,     check_ignored};
     struct reader reader = {lookup, ctx, default_label, options, msg};
+    const char *label = header(&reader, "label");
 
     *options = (struct load_options){.enclose = -1, .escape = -1};
+    snprintf(options->label, sizeof options->label, "%s", label != NULL ? label : default_label);
     for (size_t i = 0; i < sizeof READERS / sizeof READERS[0]; i++) {
         int err = READERS[i](&reader);
-        if (err != 0) {
-            if (options->label[0] == 0 && options->join == 0 && i == 0)
-                snprintf(options->label, sizeof options->label, "%s", default_label);
+        if (err != 0)
             return err;
-        }
     }
     return 0;
 }

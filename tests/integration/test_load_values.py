@@ -243,7 +243,12 @@ CASES["encodings"] = [
     (KV, NAMES, gzip.compress(b"k,v\n1,a"), Fail("compress_type: gz")),
     (KV, LINES, bz2.compress(b'{"k":1}'), Fail("compress_type: bz2")),
     (KV, NAMES, zlib.compress(b"k,v\n1,a"), Fail("compress_type")),
-    (KV, {}, lzma.compress(b"1,a"), Fail("xz")),
+    (
+        KV,
+        {},
+        lzma.compress(b"1,a"),
+        Fail("xz format, which is not supported; send CSV, JSON, Arrow or Parquet"),
+    ),
     (KV, {}, b"PAR1\x15\x04,a", Fail("Parquet")),
     (KV, {}, b"ORC\x11\0\0\n\x06\x12\x04", Fail("ORC format")),
     (KV, {}, b"ORC\n\x06\x12\x04\x08", Fail("ORC format")),

@@ -127,6 +127,18 @@ static void test_csv_with_names(void **state)
     load_options_close(&o);
 }
 
+static void test_invalid_transaction_keeps_label(void **state)
+{
+    struct load_options o;
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(PARSE(&o, "label", "mine", i == 0 ? "txn_id" : "two_phase_commit", "x"),
+                         TG_INVALID);
+        assert_string_equal(o.label, "mine");
+        load_options_close(&o);
+    }
+}
+
 static void test_txn_id_has_no_default_label(void **state)
 {
     struct load_options o;
@@ -226,6 +238,7 @@ int main(void)
         cmocka_unit_test(test_time_zones),
         cmocka_unit_test(test_column_list),
         cmocka_unit_test(test_csv_with_names),
+        cmocka_unit_test(test_invalid_transaction_keeps_label),
         cmocka_unit_test(test_txn_id_has_no_default_label),
         cmocka_unit_test(test_error_messages),
         cmocka_unit_test(test_json_paths),
