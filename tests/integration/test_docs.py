@@ -72,6 +72,7 @@ PAGES = {
     "docs/guide/partitions.md": [],
     "docs/guide/restore.md": [],
     "docs/guide/retention.md": [],
+    "docs/guide/revert.md": [],
     "docs/guide/sql.md": [],
     "docs/operate/backup.md": [],
     "docs/operate/operations.md": ["docs/operate/monitoring.md"],
