@@ -14,7 +14,7 @@ enum { NUMBER_BYTES = 24 };
 
 /* ---- Writing ---- */
 
-void result_begin(struct result *out, const struct result_column *columns, size_t count)
+void result_begin(struct result *out, const struct result_heading *columns, size_t count)
 {
     uint32_t kept = 0;
 

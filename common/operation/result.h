@@ -14,7 +14,7 @@ enum { RESULT_COLUMNS_MAX = 40 };
 
 enum result_type { RESULT_TEXT, RESULT_NUMBER, RESULT_JSON /* a JSON value; text in SQL */ };
 
-struct result_column {
+struct result_heading {
     const char *name; /* if NULL, the column's cells are discarded */
     enum result_type type;
 };
@@ -32,7 +32,7 @@ struct result {
     bool is_discarded[RESULT_COLUMNS_MAX];
 };
 
-void result_begin(struct result *out, const struct result_column *columns, size_t count);
+void result_begin(struct result *out, const struct result_heading *columns, size_t count);
 /* Each of these appends the next cell, which must be of its column's type. Invalid UTF-8 becomes
  * U+FFFD. */
 void result_null(struct result *out);

@@ -174,7 +174,7 @@ void information_columns_parse(const char *columns, struct information_columns *
         TG_CHECK(i < RESULT_COLUMNS_MAX && len < NAME_BYTES);
         snprintf(out->names[i], NAME_BYTES, "%.*s", (int)len, at);
         out->list[i] =
-            (struct result_column){out->names[i], at[len] == '#' ? RESULT_NUMBER : RESULT_TEXT};
+            (struct result_heading){out->names[i], at[len] == '#' ? RESULT_NUMBER : RESULT_TEXT};
         out->visible_count += is_visible;
         at += strcspn(at, ",;");
         is_visible = is_visible && *at != ';';

@@ -36,7 +36,7 @@ const struct information_table *information_table_find(const char *name, bool fo
 struct information_columns {
     size_t count, visible_count;
     char names[RESULT_COLUMNS_MAX][NAME_BYTES];
-    struct result_column list[RESULT_COLUMNS_MAX]; /* points into `names` */
+    struct result_heading list[RESULT_COLUMNS_MAX]; /* points into `names` */
 };
 void information_columns_parse(const char *columns, struct information_columns *out);
 

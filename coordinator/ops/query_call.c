@@ -232,13 +232,13 @@ void query_respond_result(struct query_call *call, struct result *result)
 
 void query_begin_result(const struct query_call *call, struct result *out)
 {
-    struct result_column columns[RESULT_COLUMNS_MAX] = {{0}};
+    struct result_heading columns[RESULT_COLUMNS_MAX] = {{0}};
     size_t count = 0;
 
     for (const struct op_column *c = call->args.op->columns; c->name != NULL || c->member != NULL;
          c++)
         columns[count++] =
-            (struct result_column){call->args.syntax == OP_SQL ? c->name : c->member, c->type};
+            (struct result_heading){call->args.syntax == OP_SQL ? c->name : c->member, c->type};
     result_begin(out, columns, count);
 }
 

@@ -125,7 +125,7 @@ static int list_doris_indexes(const struct query_call *call, struct result *out,
                               struct tg_errmsg *msg)
 {
     /* Doris's columns, then State. */
-    static const struct result_column columns[] = {
+    static const struct result_heading columns[] = {
         {"Table", RESULT_TEXT},        {"Non_unique", RESULT_TEXT},  {"Key_name", RESULT_TEXT},
         {"Seq_in_index", RESULT_TEXT}, {"Column_name", RESULT_TEXT}, {"Collation", RESULT_TEXT},
         {"Cardinality", RESULT_TEXT},  {"Sub_part", RESULT_TEXT},    {"Packed", RESULT_TEXT},

@@ -211,28 +211,28 @@ static void lag(const struct row *row, struct json_writer *out)
     }
 }
 
-static const struct result_column routine_columns[] = {{"Id", RESULT_NUMBER},
-                                                       {"Name", RESULT_TEXT},
-                                                       {"CreateTime", RESULT_TEXT},
-                                                       {"PauseTime", RESULT_TEXT},
-                                                       {"EndTime", RESULT_TEXT},
-                                                       {"DbName", RESULT_TEXT},
-                                                       {"TableName", RESULT_TEXT},
-                                                       {"IsMultiTable", RESULT_TEXT},
-                                                       {"State", RESULT_TEXT},
-                                                       {"DataSourceType", RESULT_TEXT},
-                                                       {"CurrentTaskNum", RESULT_NUMBER},
-                                                       {"JobProperties", RESULT_TEXT},
-                                                       {"DataSourceProperties", RESULT_TEXT},
-                                                       {"CustomProperties", RESULT_TEXT},
-                                                       {"Statistic", RESULT_TEXT},
-                                                       {"Progress", RESULT_TEXT},
-                                                       {"Lag", RESULT_TEXT},
-                                                       {"ReasonOfStateChanged", RESULT_TEXT},
-                                                       {"ErrorLogUrls", RESULT_TEXT},
-                                                       {"OtherMsg", RESULT_TEXT},
-                                                       {"User", RESULT_TEXT},
-                                                       {"Comment", RESULT_TEXT}};
+static const struct result_heading routine_columns[] = {{"Id", RESULT_NUMBER},
+                                                        {"Name", RESULT_TEXT},
+                                                        {"CreateTime", RESULT_TEXT},
+                                                        {"PauseTime", RESULT_TEXT},
+                                                        {"EndTime", RESULT_TEXT},
+                                                        {"DbName", RESULT_TEXT},
+                                                        {"TableName", RESULT_TEXT},
+                                                        {"IsMultiTable", RESULT_TEXT},
+                                                        {"State", RESULT_TEXT},
+                                                        {"DataSourceType", RESULT_TEXT},
+                                                        {"CurrentTaskNum", RESULT_NUMBER},
+                                                        {"JobProperties", RESULT_TEXT},
+                                                        {"DataSourceProperties", RESULT_TEXT},
+                                                        {"CustomProperties", RESULT_TEXT},
+                                                        {"Statistic", RESULT_TEXT},
+                                                        {"Progress", RESULT_TEXT},
+                                                        {"Lag", RESULT_TEXT},
+                                                        {"ReasonOfStateChanged", RESULT_TEXT},
+                                                        {"ErrorLogUrls", RESULT_TEXT},
+                                                        {"OtherMsg", RESULT_TEXT},
+                                                        {"User", RESULT_TEXT},
+                                                        {"Comment", RESULT_TEXT}};
 
 static void print_routine(const struct row *row, struct result *out)
 {
@@ -262,7 +262,7 @@ static void print_routine(const struct row *row, struct result *out)
     result_text(out, job->comment);
 }
 
-static const struct result_column task_columns[] = {
+static const struct result_heading task_columns[] = {
     {"TaskId", RESULT_TEXT}, {"JobId", RESULT_NUMBER}, {"BeId", RESULT_NUMBER}};
 
 static void print_tasks(const struct row *row, struct result *out)
@@ -302,7 +302,7 @@ static void details(const struct row *row, struct json_writer *out)
     json_member_uint(out, "ChangedValues", counts.changed);
 }
 
-static const struct result_column load_columns[] = {
+static const struct result_heading load_columns[] = {
     {"JobId", RESULT_NUMBER},        {"Label", RESULT_TEXT},
     {"State", RESULT_TEXT},          {"Progress", RESULT_TEXT},
     {"Type", RESULT_TEXT},           {"EtlInfo", RESULT_TEXT},
@@ -368,7 +368,7 @@ static void export_properties(const struct row *row, struct json_writer *out)
         json_member_str(out, job->source.list[i].name, "******");
 }
 
-static const struct result_column export_columns[] = {
+static const struct result_heading export_columns[] = {
     {"Id", RESULT_NUMBER},           {"Name", RESULT_TEXT},
     {"DbName", RESULT_TEXT},         {"TableName", RESULT_TEXT},
     {"State", RESULT_TEXT},          {"Location", RESULT_TEXT},

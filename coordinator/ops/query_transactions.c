@@ -10,22 +10,22 @@
 #include "coordinator/state/archive_expiry.h"
 #include "coordinator/state/txn_access.h"
 
-static const struct result_column columns[] = {{"TransactionId", RESULT_NUMBER},
-                                               {"Label", RESULT_TEXT},
-                                               {"Coordinator", RESULT_TEXT},
-                                               {"TransactionStatus", RESULT_TEXT},
-                                               {"LoadJobSourceType", RESULT_TEXT},
-                                               {"PrepareTime", RESULT_TEXT},
-                                               {"PreCommitTime", RESULT_TEXT},
-                                               {"CommitTime", RESULT_TEXT},
-                                               {"PublishTime", RESULT_TEXT},
-                                               {"FinishTime", RESULT_TEXT},
-                                               {"Reason", RESULT_TEXT},
-                                               {"ErrorReplicasCount", RESULT_NUMBER},
-                                               {"ListenerId", RESULT_NUMBER},
-                                               {"TimeoutMs", RESULT_NUMBER},
-                                               {"ErrMsg", RESULT_TEXT},
-                                               {"User", RESULT_TEXT}};
+static const struct result_heading columns[] = {{"TransactionId", RESULT_NUMBER},
+                                                {"Label", RESULT_TEXT},
+                                                {"Coordinator", RESULT_TEXT},
+                                                {"TransactionStatus", RESULT_TEXT},
+                                                {"LoadJobSourceType", RESULT_TEXT},
+                                                {"PrepareTime", RESULT_TEXT},
+                                                {"PreCommitTime", RESULT_TEXT},
+                                                {"CommitTime", RESULT_TEXT},
+                                                {"PublishTime", RESULT_TEXT},
+                                                {"FinishTime", RESULT_TEXT},
+                                                {"Reason", RESULT_TEXT},
+                                                {"ErrorReplicasCount", RESULT_NUMBER},
+                                                {"ListenerId", RESULT_NUMBER},
+                                                {"TimeoutMs", RESULT_NUMBER},
+                                                {"ErrMsg", RESULT_TEXT},
+                                                {"User", RESULT_TEXT}};
 
 /* Doris's Coordinator column: the participant that ran the first load, if any. */
 static void print_origin(const struct state *state, const struct txn *txn, struct result *out)

@@ -219,7 +219,7 @@ static void print_create_user(const struct user *user, struct result *out)
     char text[NAME_BYTES + 128];
 
     snprintf(text, sizeof text, "CREATE USER for %s@%%", user->name);
-    result_begin(out, &(struct result_column){text, RESULT_TEXT}, 1);
+    result_begin(out, &(struct result_heading){text, RESULT_TEXT}, 1);
     snprintf(text, sizeof text, "CREATE USER '%s'@'%%' IDENTIFIED WITH '%s' AS '<secret>'",
              user->name, user->salted[0] != '\0' ? PASSWORD_PLUGIN_SALTED : PASSWORD_PLUGIN_NATIVE);
     result_text(out, text);
@@ -227,10 +227,10 @@ static void print_create_user(const struct user *user, struct result *out)
 
 int query_list_grants(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
-    static const struct result_column columns[] = {{"UserIdentity", RESULT_TEXT},
-                                                   {"GlobalPrivs", RESULT_TEXT},
-                                                   {"DatabasePrivs", RESULT_TEXT},
-                                                   {"TablePrivs", RESULT_TEXT}};
+    static const struct result_heading columns[] = {{"UserIdentity", RESULT_TEXT},
+                                                    {"GlobalPrivs", RESULT_TEXT},
+                                                    {"DatabasePrivs", RESULT_TEXT},
+                                                    {"TablePrivs", RESULT_TEXT}};
     const struct user root = {
         .name = ROOT_USER, .grant_count = 1, .grants = &(struct grant){.privileges = PRIV_ADMIN}};
     const struct users *users = &query_state(call)->users;

@@ -240,10 +240,10 @@ static void print_statement(const struct view_def *view, struct buf *out)
 
 int op_show_create_view(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
-    static const struct result_column columns[] = {{"View", RESULT_TEXT},
-                                                   {"Create View", RESULT_TEXT},
-                                                   {"character_set_client", RESULT_TEXT},
-                                                   {"collation_connection", RESULT_TEXT}};
+    static const struct result_heading columns[] = {{"View", RESULT_TEXT},
+                                                    {"Create View", RESULT_TEXT},
+                                                    {"character_set_client", RESULT_TEXT},
+                                                    {"collation_connection", RESULT_TEXT}};
     const struct view_def *view;
     struct buf text = BUF_INIT;
     int err = find_view(call, &view, msg);

@@ -447,8 +447,8 @@ int variables_add_named(struct sql_session *session, struct slice text, struct t
 
 static void begin_list(struct result *out)
 {
-    static const struct result_column columns[] = {{"Variable_name", RESULT_TEXT},
-                                                   {"Value", RESULT_TEXT}};
+    static const struct result_heading columns[] = {{"Variable_name", RESULT_TEXT},
+                                                    {"Value", RESULT_TEXT}};
 
     result_begin(out, RESULT_COLUMNS(columns));
 }

@@ -30,13 +30,13 @@ void warnings_clear(struct warnings *warnings)
 void warnings_show(const struct warnings *warnings, const struct warnings_filter *filter,
                    struct result *out)
 {
-    static const struct result_column columns[] = {
+    static const struct result_heading columns[] = {
         {"Level", RESULT_TEXT}, {"Code", RESULT_NUMBER}, {"Message", RESULT_TEXT}};
 
     if (filter->only_count) {
-        const struct result_column column = {filter->only_errors ? "@@session.error_count"
-                                                                 : "@@session.warning_count",
-                                             RESULT_NUMBER};
+        const struct result_heading column = {filter->only_errors ? "@@session.error_count"
+                                                                  : "@@session.warning_count",
+                                              RESULT_NUMBER};
 
         result_begin(out, &column, 1);
         result_uint(out, filter->only_errors ? warnings->error_count : warnings->count);

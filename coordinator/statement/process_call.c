@@ -14,7 +14,7 @@
 enum { PROCESS_LEVEL = 2 };
 
 /* MySQL's, and the node. */
-static const struct result_column COLUMNS[] = {
+static const struct result_heading COLUMNS[] = {
     {"Id", RESULT_NUMBER},  {"User", RESULT_TEXT},    {"Host", RESULT_TEXT},
     {"db", RESULT_TEXT},    {"Command", RESULT_TEXT}, {"Time", RESULT_NUMBER},
     {"State", RESULT_TEXT}, {"Info", RESULT_TEXT},    {"Node", RESULT_TEXT}};

@@ -93,7 +93,7 @@ static void test_errors_use_the_terms_of_the_front_end(void **state)
 
 static void test_result_forms(void **state)
 {
-    static const struct result_column columns[] = {
+    static const struct result_heading columns[] = {
         {"a", RESULT_TEXT}, {NULL, RESULT_TEXT}, {"n", RESULT_NUMBER}, {"j", RESULT_JSON}};
     struct buf json = BUF_INIT, parsed = BUF_INIT;
     struct result result = {0};
