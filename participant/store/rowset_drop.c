@@ -92,6 +92,15 @@ int rowset_drop_extents(struct store *store, tablet_id tablet, rowset_id rowset,
 
 /* ---- a transaction's staged rowsets ---- */
 
+/* Skips malformed keys, which name no rowset. False if no other key follows. */
+static bool parse_staged_key(struct lmdb_cursor *cursor, uint64_t numbers[3])
+{
+    while (store_key_parse(cursor->key, 3, numbers) != 0)
+        if (!lmdb_cursor_next(cursor))
+            return false;
+    return true;
+}
+
 /* Collects a batch of the transaction's staged rowsets, skipping shared ones and tablets that are being
  * cloned. */
 static int find_staged(struct store *store, txn_id txn_number, struct drop *drop)
@@ -109,8 +118,7 @@ static int find_staged(struct store *store, txn_id txn_number, struct drop *drop
         store_key_staged(&key, txn_number, 0, 0);
         bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
         while (found && drop->count < DROP_ROWSETS) {
-            err = store_key_parse(cursor.key, 3, numbers);
-            if (err != 0 || numbers[0] != txn_number)
+            if (!parse_staged_key(&cursor, numbers) || numbers[0] != txn_number)
                 break;
             if (staged_value_decode(cursor.key, cursor.value, &value) != 0)
                 value.extents = true; /* corrupt record: assume it has extents */
@@ -604,10 +612,8 @@ static int list_staged(struct store *store, txn_id after, txn_id *txns, uint32_t
     if (lmdb_cursor_open(&cursor, &txn, store->db_staged)) {
         while (*count < max && after != UINT64_MAX) {
             store_key_staged(&key, after + 1, 0, 0);
-            if (!lmdb_cursor_seek(&cursor, store_key_slice(&key)))
-                break;
-            err = store_key_parse(cursor.key, 3, numbers);
-            if (err != 0)
+            if (!lmdb_cursor_seek(&cursor, store_key_slice(&key)) ||
+                !parse_staged_key(&cursor, numbers))
                 break;
             after = numbers[0];
             txns[(*count)++] = after;

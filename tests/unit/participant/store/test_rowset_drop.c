@@ -219,6 +219,29 @@ static int put_malformed_key(void *data, struct lmdb_txn *txn)
     return txn->err;
 }
 
+static int put_malformed_staged_keys(void *data, struct lmdb_txn *txn)
+{
+    const struct store *store = data;
+    struct store_key key;
+    for (txn_id id = 10; id <= 11; id++) {
+        store_key_rowset(&key, id, 1);
+        lmdb_txn_put(txn, store->db_staged, store_key_slice(&key), slice_str("x"));
+    }
+    return txn->err;
+}
+
+static void test_malformed_staged_keys_are_skipped(void **state)
+{
+    struct fixture *fixture = *state;
+    assert_int_equal(fixture_put(fixture, 10, 1, 1, LARGE, LARGE), 0);
+    assert_int_equal(store_writer_run(fixture->store->meta_writer, true, 0,
+                                      put_malformed_staged_keys, fixture->store),
+                     0);
+    assert_int_equal(staged_count(fixture), 1);
+    assert_int_equal(rowset_drop_txn(fixture->store, 10), 0);
+    assert_int_equal(staged_count(fixture), 0);
+}
+
 static void test_drop_tablet(void **state)
 {
     struct fixture *fixture = *state;
@@ -441,6 +464,7 @@ int main(void)
         TEST(test_drop_txn_keeps_bound_rowsets),
         TEST(test_drop_races_with_bind),
         TEST(test_drop_tablet),
+        TEST(test_malformed_staged_keys_are_skipped),
         TEST(test_full_map_recovers_after_drop),
         TEST(test_full_meta_map_still_binds),
         TEST(test_held_tablet_keeps_staged_rowsets),
