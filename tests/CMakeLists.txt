@@ -74,6 +74,8 @@ foreach(source IN LISTS sources)
   target_link_libraries(test_${name} PRIVATE ${foreign})
 endforeach()
 
+target_link_options(test_participant_lake_lake_location PRIVATE
+                    -Wl,--wrap=object_store_list,--wrap=object_store_delete)
 target_link_options(test_coordinator_consensus_libraft_compat_raft_sync PRIVATE ${RAFT_SYNC_WRAP})
 
 file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/sim/test_*.c")

@@ -25,8 +25,7 @@ enum {
     /* With more objects, listing them all is worth it only once in so many commits. */
     SWEEP_ALWAYS_OBJECTS = 2000,
     SWEEP_COMMITS = 16,
-    SWEEP_BATCH = 50000, /* names held at once */
-    BATCH_FULL = 1       /* ends a listing; errors are negative */
+    SWEEP_BATCH = 50000 /* names held at once */
 };
 
 static int no_memory(struct tg_errmsg *msg)
@@ -275,6 +274,7 @@ struct sweep {
     struct buf live, garbage;
     struct buf current; /* like `live`, but without the files that only older snapshots have */
     uint64_t listed;    /* files of `current` in the last listing */
+    uint64_t found;     /* garbage files in it, of which `garbage` has the first batch */
 };
 
 static int note_garbage(void *data, const char *name)
@@ -287,22 +287,23 @@ static int note_garbage(void *data, const char *name)
     if (!iceberg_is_garbage(s->state, buf_slice(&s->live), name))
         return 0;
     TG_CHECK(iceberg_metadata_number(name) < s->state->self.number); /* the newest commit stays */
-    if (append_name(&s->garbage, name) != 0)
-        return TG_NOMEM;
-    return s->garbage.len == (size_t)SWEEP_BATCH * ICEBERG_NAME_BYTES ? BATCH_FULL : 0;
+    return s->found++ < SWEEP_BATCH && append_name(&s->garbage, name) != 0 ? TG_NOMEM : 0;
 }
 
 static int sweep_folder(struct lake_location *l, struct sweep *s, const char *folder,
                         struct tg_errmsg *msg)
 {
+    uint64_t before = UINT64_MAX;
     int err = 0;
 
     for (bool more = true; more && err == 0;) {
         buf_clear(&s->garbage);
-        s->listed = 0;
+        s->listed = s->found = 0;
         err = object_store_list(l->store, folder, note_garbage, s, msg);
-        more = err == BATCH_FULL;
-        if (err >= 0)
+        /* If deleting does not shorten the listing, the rest is left to the next sweep. */
+        more = s->found > SWEEP_BATCH && s->found + SWEEP_BATCH / 2 <= before;
+        before = s->found;
+        if (err == 0)
             err = delete_all(l, &s->garbage, msg);
     }
     return err;

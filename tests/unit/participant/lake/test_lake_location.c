@@ -223,6 +223,53 @@ static void test_tiny_files_are_charged_in_full(void **state)
     memory_account_close(account);
 }
 
+/* Garbage files that only the listing of data/ has. */
+static struct {
+    unsigned count, listings;
+    bool ignores_deletes;
+} garbage;
+
+__typeof__(object_store_list) __real_object_store_list, __wrap_object_store_list;
+__typeof__(object_store_delete) __real_object_store_delete, __wrap_object_store_delete;
+
+int __wrap_object_store_list(struct object_store *store, const char *prefix,
+                             object_store_visit *visit, void *data, struct tg_errmsg *msg)
+{
+    char name[ICEBERG_NAME_BYTES];
+    int err = 0;
+
+    if (garbage.count == 0 || strcmp(prefix, "data/") != 0)
+        return __real_object_store_list(store, prefix, visit, data, msg);
+    assert_true(++garbage.listings < 10);
+    for (unsigned i = 0; i < garbage.count && err == 0; i++) {
+        iceberg_object_name((struct iceberg_object){1, i}, ICEBERG_DATA, name);
+        err = visit(data, name);
+    }
+    return err;
+}
+
+int __wrap_object_store_delete(struct object_store *store, const char *name, struct tg_errmsg *msg)
+{
+    if (garbage.count == 0)
+        return __real_object_store_delete(store, name, msg);
+    garbage.count -= !garbage.ignores_deletes;
+    return 0;
+}
+
+static void test_sweep_continues_only_while_deletes_work(void **state)
+{
+    struct lake_location l = load();
+
+    (void)state;
+    garbage.count = 100001;
+    garbage.ignores_deletes = true;
+    assert_true(commit(&l));
+    garbage.ignores_deletes = false;
+    assert_true(commit(&l));
+    assert_int_equal(garbage.count, 0);
+    lake_location_close(&l);
+}
+
 #define IN_DIR(test) cmocka_unit_test_setup_teardown(test, make_dir, remove_dir)
 
 int main(void)
@@ -235,6 +282,7 @@ int main(void)
         IN_DIR(test_repeated_number_is_no_commit),
         IN_DIR(test_no_escape_from_the_allowed_folder),
         cmocka_unit_test(test_retired_files_stay_while_a_snapshot_has_them),
+        IN_DIR(test_sweep_continues_only_while_deletes_work),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
