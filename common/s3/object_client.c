@@ -12,6 +12,9 @@
 #include "common/base/percent.h"
 #include "common/s3/transfer.h"
 
+/* Pages are counted instead of keys, because any number of valid pages may be empty. */
+enum { PAGES_MAX = 100000 };
+
 struct object_client {
     struct transfer transfer;
     /* The current download. */
@@ -35,6 +38,8 @@ int object_client_open(const struct object_options *options, struct object_clien
         return err;
     *client = tg_must_calloc(1, sizeof **client);
     (*client)->transfer.options = *options;
+    if (options->pages_max == 0)
+        (*client)->transfer.options.pages_max = PAGES_MAX;
     return 0;
 }
 
@@ -175,8 +180,9 @@ int object_read(struct object_client *client, uint8_t *out, size_t cap, size_t *
     const size_t at = (size_t)(c->offset - c->body_offset);
     *n = t->body.len - at < cap ? t->body.len - at : cap;
     memcpy(out, t->body.data + at, *n);
+    if (c->offset % TRANSFER_PROGRESS_BYTES + *n >= TRANSFER_PROGRESS_BYTES)
+        t->failing_since_ms = 0;
     c->offset += *n;
-    t->failing_since_ms = 0;
     return 0;
 }
 
@@ -211,6 +217,7 @@ int object_list(struct object_client *client, const char *url, bool recursive, o
 {
     struct buf query = BUF_INIT, token = BUF_INIT;
     struct object_url prefix;
+    uint32_t pages = 0;
     int err = object_url_parse(url, &prefix, msg);
 
     for (bool more = true; err == 0 && more; more = token.len > 0) {
@@ -232,6 +239,11 @@ int object_list(struct object_client *client, const char *url, bool recursive, o
             err = s3_xml_listing(buf_slice(&client->transfer.body), visit, ctx, &next, msg);
         if (err == 0 && next.len > 0 && slice_equal(buf_slice(&next), buf_slice(&token)))
             err = tg_fail(msg, TG_CORRUPT, "the server repeats a page of the listing");
+        if (err == 0 && next.len > 0 && ++pages == client->transfer.options.pages_max)
+            err = tg_fail(msg, TG_TOO_LARGE,
+                          "the listing has more than %" PRIu32
+                          " pages; use a path with fewer objects",
+                          pages);
         buf_close(&token);
         token = next;
     }

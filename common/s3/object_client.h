@@ -33,7 +33,7 @@ int object_get_whole(struct object_client *client, const char *url, size_t max, 
                      struct tg_errmsg *msg);
 
 /* Visits the keys that start with the key of `url`. Unless `recursive`, the server may leave out those
- * with a further slash. */
+ * with a further slash. TG_TOO_LARGE beyond `pages_max` pages. */
 int object_list(struct object_client *client, const char *url, bool recursive, object_visit *visit,
                 void *ctx, struct tg_errmsg *msg);
 

@@ -22,15 +22,17 @@ enum {
     POLL_MS = 100,
     CONNECT_MS = 10000,
     STALL_MS = 30000,
+    PROGRESS_MS = 60000,
+    POST_PROGRESS_MS = 30 * 60000, /* CompleteMultipartUpload sends only spaces while it works */
     BACKOFF_MS_MAX = 2000,
     REDIRECTS_MAX = 8,
     RECEIVE_BYTES = 256 * 1024,
     ERROR_BODY_BYTES = 64 * 1024
 };
 
-static uint64_t now_ms(void)
+static uint64_t now_ms(const struct transfer *t)
 {
-    return clock_monotonic_ms(clock_system());
+    return clock_monotonic_ms(t->options.clock != NULL ? t->options.clock : clock_system());
 }
 
 static bool is_stopped(const struct transfer *t)
@@ -219,19 +221,32 @@ static int connection_error(const struct transfer *t, struct tg_errmsg *msg)
     return tg_fail(msg, permanent ? TG_INVALID : TG_UNREACHABLE, "%s", text);
 }
 
+static uint64_t transferred(const struct transfer *t)
+{
+    curl_off_t sent = 0;
+
+    curl_easy_getinfo(t->easy, CURLINFO_SIZE_UPLOAD_T, &sent);
+    return (uint64_t)sent + t->body.len;
+}
+
 int transfer_wait(struct transfer *t, size_t want, struct tg_errmsg *msg)
 {
-    uint64_t progress_ms = now_ms(), progress = 0;
+    const unsigned progress_ms = t->is_post ? POST_PROGRESS_MS : PROGRESS_MS;
+    uint64_t last_ms = now_ms(t), silent_ms = 0;
 
     while (t->body.len < want && !t->ended) {
-        curl_off_t sent = 0;
+        const uint64_t before = transferred(t);
         int count;
 
         if (is_stopped(t))
             return tg_fail(msg, TG_CANCELED, "the transfer was stopped");
-        if (now_ms() - progress_ms > STALL_MS)
+        if (silent_ms > STALL_MS)
             return tg_fail(msg, TG_UNREACHABLE, "the server sent nothing for %d seconds",
                            STALL_MS / 1000);
+        if (t->waited_ms > progress_ms)
+            return tg_fail(msg, TG_UNREACHABLE,
+                           "the server transferred less than %d KiB in %u seconds",
+                           TRANSFER_PROGRESS_BYTES / 1024, progress_ms / 1000);
         if (curl_multi_poll(t->multi, NULL, 0, POLL_MS, NULL) != CURLM_OK ||
             curl_multi_perform(t->multi, &count) != CURLM_OK)
             return tg_fail(msg, TG_NOMEM, "out of memory or file descriptors");
@@ -240,10 +255,12 @@ int transfer_wait(struct transfer *t, size_t want, struct tg_errmsg *msg)
             t->ended = true;
             t->result = end->data.result;
         }
-        curl_easy_getinfo(t->easy, CURLINFO_SIZE_UPLOAD_T, &sent);
-        if (progress != (uint64_t)sent + t->body.len)
-            progress_ms = now_ms();
-        progress = (uint64_t)sent + t->body.len;
+        const uint64_t after = transferred(t), step_ms = now_ms(t) - last_ms;
+        last_ms += step_ms;
+        silent_ms = after != before ? 0 : silent_ms + step_ms;
+        t->waited_ms += step_ms;
+        if (after > before && (t->moved_bytes += after - before) >= TRANSFER_PROGRESS_BYTES)
+            t->moved_bytes = t->waited_ms = 0;
     }
     return t->body.err == 0 && (t->body.len >= want || t->result == CURLE_OK)
                ? 0
@@ -289,6 +306,7 @@ int transfer_start(struct transfer *t, const struct transfer_request *request,
     if (err != 0)
         return err;
     t->is_s3 = url.bucket.len > 0;
+    t->is_post = strcmp(request->method, "POST") == 0;
     t->easy = curl_easy_init(); /* also initializes libcurl, which is thread-safe since 7.84 */
     if (t->easy == NULL || (t->multi == NULL && (t->multi = curl_multi_init()) == NULL) ||
         !set_connection(t) ||
@@ -311,7 +329,7 @@ bool transfer_retry(struct transfer *t, int err)
 {
     if (err != TG_UNREACHABLE)
         return false;
-    const uint64_t now = now_ms();
+    const uint64_t now = now_ms(t);
     if (t->failing_since_ms == 0)
         t->failing_since_ms = now;
     const uint64_t failing_ms = now - t->failing_since_ms;
@@ -334,7 +352,7 @@ int transfer_call(struct transfer *t, const struct transfer_request *request, st
         if (err == 0)
             err = transfer_wait(t, S3_XML_BYTES_MAX + 1, msg);
         /* CompleteMultipartUpload can fail after it has sent status 200. */
-        if (err == 0 && strcmp(request->method, "POST") == 0 &&
+        if (err == 0 && t->is_post &&
             s3_xml_text(buf_slice(&t->body), "/Error/Code", &code) != NULL)
             err = status_error(t, msg);
     } while (transfer_retry(t, err));

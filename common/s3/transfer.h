@@ -8,6 +8,9 @@
 
 #include "common/s3/object_options.h"
 
+/* Less does not count as progress, or a server could prolong an operation a byte at a time. */
+enum { TRANSFER_PROGRESS_BYTES = 64 * 1024 };
+
 struct transfer_request {
     const char *method;
     const char *url;
@@ -27,7 +30,8 @@ struct transfer {
     CURLM *multi;
     CURL *easy;
     struct curl_slist *headers;
-    bool is_s3, in_header, ended, any_allowed;
+    uint64_t moved_bytes, waited_ms; /* within transfer_wait, since the last progress */
+    bool is_s3, is_post, in_header, ended, any_allowed;
     CURLcode result;
     char error[CURL_ERROR_SIZE];
     struct tg_errmsg refusal;

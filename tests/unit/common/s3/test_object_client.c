@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Downloads from a server that sends scripted responses, whatever the request says. */
+/* Requests to a server that sends scripted responses, whatever the request says. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,8 +7,10 @@
 
 #include <arpa/inet.h>
 #include <cmocka.h>
+#include <netinet/tcp.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -22,56 +24,116 @@
 #define WHOLE(version, body)       RESPONSE(200, version "Content-Length: 6\r\n", body)
 #define PART(version, range, body) RESPONSE(206, version "Content-Range: bytes " range "\r\n", body)
 #define BROKEN                     WHOLE(ETAG("1"), "ab")
-#define EXPECT(err, ...)           assert_int_equal(download((const char *const[]){__VA_ARGS__, NULL}), err)
+#define EXPECT(err, ...) \
+    assert_int_equal(download((const char *const[]){__VA_ARGS__, NULL}, 0), err)
+#define OK(body)         RESPONSE(200, "", body)
+#define PAGE(name, text) OK("<ListBucketResult><" name ">" text "</" name "></ListBucketResult>")
+#define SLOWLY           "\f" /* the rest of the response arrives at one byte in 10 seconds */
 
-struct server {
-    int listener;
+static struct server {
+    int listener, slow_fd;
     const char *const *responses;
-};
+    const char *_Atomic slow;
+    uint64_t now_s;
+    char url[64];
+    pthread_t thread;
+} server;
+
+/* Time passes only with the slow bytes, which the client's own thread sends. */
+static uint64_t read_clock(struct clock *clock)
+{
+    (void)clock;
+    const char *slow = server.slow;
+
+    if (slow != NULL) {
+        send(server.slow_fd, slow, 1, MSG_NOSIGNAL);
+        server.now_s += 10;
+        server.slow = slow[1] != '\0' ? slow + 1 : NULL;
+        if (slow[1] == '\0')
+            close(server.slow_fd);
+    }
+    return server.now_s * 1000000;
+}
+
+static void read_request(int fd)
+{
+    char text[4096] = "";
+
+    for (size_t n = 0; strstr(text, "\r\n\r\n") == NULL && recv(fd, text + n, 1, 0) == 1;)
+        n++;
+    const char *length = strstr(text, "Content-Length:");
+    for (long left = length != NULL ? atol(strchr(length, ' ')) : 0, n = 1; left > 0 && n > 0;
+         left -= n)
+        n = recv(fd, text, sizeof text, 0);
+}
 
 static void *serve(void *data)
 {
     struct server *s = data;
 
-    for (int fd; (fd = accept(s->listener, NULL, NULL)) >= 0; close(fd)) {
+    for (int fd; (fd = accept(s->listener, NULL, NULL)) >= 0;) {
         const char *response = *s->responses != NULL ? *s->responses++ : RESPONSE(400, "", "");
-        uint8_t byte;
+        const size_t fast = strcspn(response, SLOWLY);
 
-        for (uint32_t last = 0; last != 0x0D0A0D0A && recv(fd, &byte, 1, 0) == 1;)
-            last = last << 8 | byte;
-        send(fd, response, strlen(response), MSG_NOSIGNAL);
+        read_request(fd);
+        setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+        send(fd, response, fast, MSG_NOSIGNAL);
+        if (response[fast] == '\0') {
+            close(fd);
+        } else {
+            s->slow_fd = fd;
+            s->slow = response + fast + 1;
+        }
     }
     return NULL;
 }
 
-/* Succeeds only with the contents "abcdef". */
-static int download(const char *const *responses)
+static struct object_client *start(const char *const *responses)
 {
     static const struct host_policy hosts = {.denied = "localhost, 127.0.0.2"};
+    static struct clock clock = {.monotonic_us = read_clock};
+    const struct object_options options = {.settings.endpoint = server.url,
+                                           .hosts = &hosts,
+                                           .retry_ms = 60000,
+                                           .pages_max = 3,
+                                           .clock = &clock};
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    struct server server = {socket(AF_INET, SOCK_STREAM, 0), responses};
     struct object_client *client;
-    char url[64], text[64] = "";
-    pthread_t thread;
 
+    server = (struct server){
+        .listener = socket(AF_INET, SOCK_STREAM, 0), .responses = responses, .now_s = 1};
     assert_int_equal(bind(server.listener, (struct sockaddr *)&address, sizeof address), 0);
     assert_int_equal(
         getsockname(server.listener, (struct sockaddr *)&address, &(socklen_t){sizeof address}), 0);
     assert_int_equal(listen(server.listener, 4), 0);
-    assert_int_equal(
-        object_client_open(&(struct object_options){.hosts = &hosts, .retry_ms = 60000}, &client,
-                           NULL),
-        0);
-    assert_int_equal(pthread_create(&thread, NULL, serve, &server), 0);
-    snprintf(url, sizeof url, "http://127.0.0.1:%u/", ntohs(address.sin_port));
-    int err = object_get(client, url, &(struct object_info){.bytes = OBJECT_SIZE_UNKNOWN}, NULL);
-    for (size_t n = 1; err == 0 && n > 0;)
-        err = object_read(client, (uint8_t *)text + strlen(text), 3, &n, NULL);
+    snprintf(server.url, sizeof server.url, "http://127.0.0.1:%u/", ntohs(address.sin_port));
+    assert_int_equal(object_client_open(&options, &client, NULL), 0);
+    assert_int_equal(pthread_create(&server.thread, NULL, serve, &server), 0);
+    return client;
+}
+
+static int finish(struct object_client *client, int err)
+{
     object_client_close(client);
     shutdown(server.listener, SHUT_RDWR);
-    pthread_join(thread, NULL);
+    pthread_join(server.thread, NULL);
     close(server.listener);
-    if (err == 0)
+    if (server.slow != NULL)
+        close(server.slow_fd);
+    return err;
+}
+
+/* Succeeds only with the contents "abcdef". */
+static int download(const char *const *responses, uint64_t pause_s)
+{
+    struct object_client *client = start(responses);
+    char text[64] = "";
+    int err =
+        object_get(client, server.url, &(struct object_info){.bytes = OBJECT_SIZE_UNKNOWN}, NULL);
+
+    for (size_t n = 1; err == 0 && n > 0; server.now_s += pause_s)
+        err = object_read(client, (uint8_t *)text + strlen(text), 3, &n, NULL);
+    if (finish(client, err) == 0)
         assert_string_equal(text, "abcdef");
     return err;
 }
@@ -118,11 +180,65 @@ static void checks_redirects(void **state)
     EXPECT(TG_INVALID, RESPONSE(302, "Location: file:///etc/passwd\r\n", ""));
 }
 
+static void single_bytes_are_no_progress(void **state)
+{
+    const char *const breaks[] = {BROKEN, PART(ETAG("1"), "2-3/6", "cd"),
+                                  PART(ETAG("1"), "4-5/6", "ef"), NULL};
+
+    (void)state;
+    EXPECT(TG_UNREACHABLE,
+           RESPONSE(200, "Content-Length: 26\r\n", SLOWLY "abcdefghijklmnopqrstuvwxyz"));
+    assert_int_equal(download(breaks, 60), TG_UNREACHABLE);
+}
+
+static void the_caller_may_be_slow(void **state)
+{
+    (void)state;
+    assert_int_equal(download((const char *const[]){WHOLE("", SLOWLY "abcdef"), NULL}, 3600), 0);
+}
+
+static void completing_an_upload_may_take_minutes(void **state)
+{
+    static uint8_t bytes[OBJECT_PART_BYTES + 1];
+    struct object_client *client = start((const char *const[]){
+        OK("<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>"),
+        OK(""), OK(""),
+        OK(SLOWLY
+           "   <CompleteMultipartUploadResult><ETag>1</ETag></CompleteMultipartUploadResult>"),
+        NULL});
+
+    (void)state;
+    assert_int_equal(
+        finish(client, object_put(client, "s3://bucket/k", slice_of(bytes, sizeof bytes), NULL)),
+        0);
+}
+
+static void a_listing_ends(void **state)
+{
+    const char *const pages[] = {
+        PAGE("NextContinuationToken", "a"), PAGE("NextContinuationToken", "b"),
+        PAGE("NextContinuationToken", "a"), PAGE("IsTruncated", "false"), NULL};
+
+    (void)state;
+    for (int first = 0; first < 2; first++) {
+        struct object_client *client = start(pages + first);
+
+        assert_int_equal(
+            finish(client, object_list(client, "s3://bucket/k", true, NULL, NULL, NULL)),
+            first == 0 ? TG_TOO_LARGE : 0);
+    }
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(resumes_at_the_right_byte), cmocka_unit_test(never_mixes_versions),
-        cmocka_unit_test(never_ends_early), cmocka_unit_test(checks_redirects)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(resumes_at_the_right_byte),
+                                       cmocka_unit_test(never_mixes_versions),
+                                       cmocka_unit_test(never_ends_early),
+                                       cmocka_unit_test(checks_redirects),
+                                       cmocka_unit_test(single_bytes_are_no_progress),
+                                       cmocka_unit_test(the_caller_may_be_slow),
+                                       cmocka_unit_test(completing_an_upload_may_take_minutes),
+                                       cmocka_unit_test(a_listing_ends)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
