@@ -216,7 +216,6 @@ int block_encode_numbers(struct block_encoder *encoder, const struct block_numbe
 static bool narrow_i128(struct block_encoder *encoder, const any_i128 *values, uint32_t count,
                         __int128 range[2])
 {
-    bool fits = true;
     range[0] = range[1] = values[0];
     for (uint32_t i = 0; i < count; i++) {
         __int128 value = values[i];
@@ -224,9 +223,7 @@ static bool narrow_i128(struct block_encoder *encoder, const any_i128 *values, u
         range[1] = value > range[1] ? value : range[1];
         encoder->wide[i] = (int64_t)value;
     }
-    if (range[0] < INT64_MIN || range[1] > INT64_MAX)
-        fits = false;
-    return fits;
+    return range[0] >= INT64_MIN && range[1] <= INT64_MAX;
 }
 
 /* Returns false unless each time is a multiple of the unit. It divides by multiplying with the modular

@@ -123,7 +123,7 @@ static int build_group(struct index_build *build, const struct schema *schema,
     memory_account_enter(outer);
     memory_account_explain(account, err, msg);
     memory_account_close(account);
-    /* Blocks on which the terms cannot be evaluated stay without a summary. */
+    /* If the terms cannot be evaluated on a block, all blocks not yet written stay without a summary. */
     return err == TG_INVALID || err == TG_TOO_LARGE ? 0 : err;
 }
 

@@ -286,10 +286,9 @@ int memtable_sort(struct memtable *memtable, struct memtable_scratch *scratch,
     uint32_t count = memtable->rows;
     int err = scratch_reserve(scratch, count);
 
-    if (err == 0)
-        use_columns(scratch, memtable);
     if (err != 0)
         return err;
+    use_columns(scratch, memtable);
     const struct vector *const *keys = (const struct vector *const *)scratch->pointers;
     struct key_order order = key_order_check(keys, key_count, count, scratch->ties);
     if (!order.sorted) {
