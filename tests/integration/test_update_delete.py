@@ -284,7 +284,7 @@ def test_statements_finish_under_loads_and_a_leader_kill(cluster):
     c.create_table("t", "k INT, v INT", replicas=1)
     c.load_ok("u", b"0\t0\n")
     doomed = c.leader()
-    address = c.follower().http
+    address = next(node for node in c.coordinators if node is not doomed).http
     numbers, stop = itertools.count(1), threading.Event()
     slow = "md5(repeat('x', if(k = 0, 300000, 0))) <> ''"  # so that loads commit meanwhile
 
@@ -302,35 +302,45 @@ def test_statements_finish_under_loads_and_a_leader_kill(cluster):
                 assert response["Status"] in ("Success", "Publish Timeout"), response
         return loaded
 
-    def increment(times):
-        for _ in range(times):
-            c.sql(f"UPDATE u SET v = v + 1 WHERE k = 0 AND {slow}", "d", address)
+    def increment():
+        c.sql(f"UPDATE u SET v = v + 1 WHERE k = 0 AND {slow}", "d", address)
 
-    def delete(times):
-        for _ in range(times):
-            c.sql("INSERT INTO t VALUES (0, 0), (0, 0)", "d", address)
-            response = c.sql(f"DELETE FROM t WHERE k = 0 AND {slow}", "d", address)
-            assert response["affected_rows"] == 2
+    def delete():
+        c.sql("INSERT INTO t VALUES (0, 0), (0, 0)", "d", address)
+        response = c.sql(f"DELETE FROM t WHERE k = 0 AND {slow}", "d", address)
+        assert response["affected_rows"] == 2
 
-    times = tide.scale(2, 5, 50)
+    def repeat(statement, until_killed):
+        """Whether a statement reserves is chance, so no number of them is sure to be enough."""
+        count = 0
+        while count < tide.scale(2, 5, 50) or (
+            until_killed and doomed.alive() and not stop.is_set()
+        ):
+            statement()
+            count += 1
+        return count
+
+    def holds_a_commit():
+        c.make_leader(doomed)  # on a busy machine, leadership may have moved
+        names = "commits_held", "commits_held_total", "reservations_total"
+        metrics = doomed.metrics()
+        return all(metrics.get(f"tidegate_{name}") for name in names)
+
+    increments = 0
     with ThreadPoolExecutor(8) as pool:
         loads = {(t, two): pool.submit(load, t, two) for t in "ut" for two in (False, True)}
         try:
             for kills in False, True:
-                statements = [pool.submit(f, times) for f in (increment,) * 3 + (delete,)]
+                updates = [pool.submit(repeat, increment, kills) for _ in range(3)]
+                deletes = pool.submit(repeat, delete, kills)
                 if kills:
-                    granted = doomed.metric("tidegate_reservations_total")
-                    tide.wait_until(
-                        "a statement has reserved",
-                        lambda: doomed.metric("tidegate_reservations_total") > granted,  # noqa: B023
-                    )
-                    assert doomed.metric("tidegate_commits_held_total") > 0
+                    tide.wait_until("a commit waits for a statement", holds_a_commit)
                     doomed.kill()
-                for statement in statements:
-                    statement.result()
+                increments += sum(update.result() for update in updates)
+                deletes.result()
         finally:
             stop.set()
     c.wait_published()
-    for table, first in ("u", [[0, 6 * times]]), ("t", []):
+    for table, first in ("u", [[0, increments]]), ("t", []):
         keys = sorted(loads[table, False].result() + loads[table, True].result())
         assert rows(c, f"SELECT * FROM {table} ORDER BY k") == first + [[k, 1] for k in keys]
