@@ -100,8 +100,10 @@ def test_tags_expiry_and_merging(shared):
     table = export.start().check()
     assert len(table.snapshots) == 35 and len(table.files(35)) == 4
     assert "metadata/v1.metadata.json" not in table.objects
+    export.sql("PAUSE EXPORT @")  # or it would rest four times as long as all those commits took
     for i in range(2, 36):
         export.sql(f"DROP SAVEPOINT s{i} ON @")
+    export.sql("RESUME EXPORT @")
     assert set(export.check(again=True).snapshots) == {1, 35}
     export.sql("CREATE SAVEPOINT late ON @ VERSION 7")
     table = export.check(again=True)
