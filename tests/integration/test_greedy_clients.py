@@ -159,7 +159,7 @@ def test_one_user_cannot_hold_the_memory_of_all_connections(cluster, stack):
 
 
 def test_one_user_cannot_hold_what_the_writes_of_others_need(cluster, stack, tmp_path):
-    c = cluster(1, 1, coordinator=["memory_bytes=128m"], participant=["sql_statements_max=2"])
+    c = cluster(1, 1, [*tide.WAIT_VISIBLE, "memory_bytes=128m"], ["sql_statements_max=2"])
     node = c.coordinators[0]
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT, s STRING")

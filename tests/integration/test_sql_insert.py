@@ -22,7 +22,7 @@ MIB = 1 << 20
 
 @pytest.fixture(scope="module")
 def c():
-    with tide.Cluster(1, 1) as shared:
+    with tide.Cluster(1, 1, tide.WAIT_VISIBLE) as shared:
         yield shared
 
 

@@ -65,7 +65,7 @@ class Database:
 
 @pytest.fixture(scope="module")
 def shared():
-    with tide.Cluster(1, 2, coordinator=["max_running_txn_num_per_db=40"]) as c:
+    with tide.Cluster(1, 2, [*tide.WAIT_VISIBLE, "max_running_txn_num_per_db=40"]) as c:
         yield c
 
 
@@ -432,7 +432,7 @@ def test_statements_match_mariadb(d, mariadb):
 
 @pytest.mark.long
 def test_failures_of_nodes(cluster):
-    c = cluster(3, 3)
+    c = cluster(3, 3, tide.WAIT_VISIBLE)
     leader = c.leader()
     d = Database(c, c.follower())
     s = d.session()
@@ -487,7 +487,7 @@ def test_orphaned_transaction_is_aborted(cluster):
 
 @pytest.mark.long
 def test_bulk_writes_are_atomic_through_a_leader_kill(cluster):
-    c = cluster(3, 1)
+    c = cluster(3, 1, tide.WAIT_VISIBLE)
     leader = c.leader()
     d = Database(c, c.follower())
     keys = list(range(20_000))

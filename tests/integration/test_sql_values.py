@@ -57,7 +57,7 @@ CASES = {
 
 @pytest.fixture(scope="module")
 def c():
-    with tide.Cluster(1, 1) as c:
+    with tide.Cluster(1, 1, tide.WAIT_VISIBLE) as c:
         yield c
 
 
