@@ -321,7 +321,6 @@ static void describe_server(const struct connection *c, struct sql_session *sess
 
     variables_store(session, "have_ssl", loop_tls(server->loop) != NULL ? "YES" : "DISABLED");
     variables_store(session, "version", server->options.version);
-    variables_store(session, "version()", server->options.version);
     variables_store(session, "hostname", server->options.host);
     variables_store_number(session, "max_connections", server->options.connections_max);
     variables_store_number(session, "port", server->options.port);

@@ -489,6 +489,13 @@ static bool copy_database(char out[NAME_BYTES], struct slice name)
     return copy_name(out, name);
 }
 
+static void init_variables(struct mysql_session *s)
+{
+    variables_init(&s->sql, s->id);
+    if (s->host.version != NULL)
+        variables_store(&s->sql, "version()", s->host.version);
+}
+
 static void finish_login(struct mysql_session *s)
 {
     memcpy(s->sql.user, s->auth.user, sizeof s->sql.user);
@@ -501,7 +508,7 @@ static void finish_login(struct mysql_session *s)
     s->phase = MYSQL_AUTHENTICATED;
     s->task.request.user = s->task.prepared.user = fair_share_user(s->sql.user);
     variables_close(&s->sql);
-    variables_init(&s->sql, s->id);
+    init_variables(s);
     if (s->charset != MYSQL_CHARSET_UTF8)
         warn(s, slice_str("the client's character set"), "has no effect: all text is UTF-8");
     if (s->statement.db[0] != '\0')
@@ -576,7 +583,7 @@ static void reset(struct mysql_session *s)
     mysql_transaction_reset(&s->transaction);
     mysql_prepared_close(&s->task.prepared);
     variables_close(&s->sql);
-    variables_init(&s->sql, s->id);
+    init_variables(s);
     warnings_clear(&s->warnings);
 }
 

@@ -172,13 +172,14 @@ def test_reported_version(cluster):
     with connect(c.coordinators[0]) as db:
         assert db.get_server_info() == "8.4.0"
         assert run(db, "SELECT version(), @@version") == [("8.4.0", "8.4.0")]
+        assert run(db, "SELECT version()") == [("8.4.0",)]
 
 
 def test_a_forgotten_commit_is_logged(c):
     with connect(c.coordinators[0], database="d") as db:
         db.begin()
         run(db, "INSERT INTO t (k) VALUES (9)")
-    c.coordinators[0].wait_log("closed_without_commit")
+    c.coordinators[0].wait_log("closed_without_commit user=root ")
 
 
 def test_unique_key_starts_a_line_as_in_doris(c):
