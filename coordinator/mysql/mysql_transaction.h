@@ -27,6 +27,7 @@ struct mysql_transaction {
     struct mysql_transaction_host host;
     bool is_explicit; /* after BEGIN */
     bool needs_begin; /* to span statements, whatever autocommit says */
+    bool follows_ddl; /* DDL or an operation ended the previous transaction */
     bool is_started;  /* after BEGIN, or after using a table with autocommit off */
     /* Of the started transaction. Before that, what SET TRANSACTION has chosen for it. */
     struct transaction_mode mode;

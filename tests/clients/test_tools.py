@@ -143,6 +143,15 @@ def test_dbt(db, tmp_path):
     assert tuple(catalog["sources"]["source.shop.shop.t"]["columns"]) == COLUMNS
 
 
+@pytest.mark.parametrize("comment", ["null", "nightly", "{append: true}"])
+def test_dbt_seeds_with_another_query_comment(db, tmp_path, comment):
+    project = f"{{name: shop, profile: shop, query-comment: {comment}}}"
+    for key in 1, 2:  # the first run creates the table, and the second truncates it
+        files = {"dbt_project.yml": project, "seeds/ids.csv": f"id\n{key}\n"}
+        dbt_project(db, tmp_path, files)("seed")
+        assert db.stored("ids", ["id"]) == [(key,)]
+
+
 @contextlib.contextmanager
 def mcp_server(db, folder):
     """Yields a function that sends a request of the Model Context Protocol, and returns its result."""

@@ -95,15 +95,41 @@ def test_commit_and_rollback(d):
         assert "need a session" in str(d.c.sql(statement, fails=True))
 
 
-def test_dbt_writes_without_commit(d):
+DBT_COMMENT = '/* {"app": "dbt", "node_id": "seed"} */'
+DBT_SEED = "\n          insert into `{}`.`t` (`k`, `v`) values\n          (1,1)\n      "
+
+
+@pytest.mark.parametrize(
+    "first, write",
+    [
+        (f"{DBT_COMMENT}\nTRUNCATE TABLE t", "INSERT INTO t VALUES (1, 1)"),
+        (f"TRUNCATE TABLE t\n{DBT_COMMENT};", "INSERT INTO t VALUES (1, 1)"),
+        ("TRUNCATE TABLE t", DBT_SEED),
+    ],
+    ids=["comment", "appended", "seed"],
+)
+def test_dbt_writes_without_commit(d, first, write):
     s = d.session()
-    s('/* {"app": "dbt", "node_id": "seed"} */ TRUNCATE TABLE t', "INSERT INTO t VALUES (1, 1)")
+    s(first, "SELECT @@session.sql_mode", write.format(d.name))
     assert "already committed" in s.warnings()
     assert d.other.keys() == s.keys() == [1]
     assert s.error("ROLLBACK") == 1196
     s("BEGIN", "INSERT INTO t VALUES (2, 2)", "ROLLBACK")
     assert d.other.keys() == [1]
     s("INSERT INTO t VALUES (3, 3)", "COMMIT", "ROLLBACK")
+
+
+def test_writes_that_only_resemble_those_of_dbt_roll_back(d):
+    s, seed = d.session(), DBT_SEED.format(d.name)
+    for statements in (
+        ["COMMIT", seed],
+        ["BEGIN", seed],
+        [seed.replace("values\n", "values")],
+        [seed.replace(f"`{d.name}`.", "")],
+        [f"INSERT INTO u VALUES (1, '\n{DBT_COMMENT}') /* traced */"],
+    ):
+        s("TRUNCATE TABLE t", *statements, "ROLLBACK")
+        assert d.other.keys() == d.other.keys("u") == []
 
 
 def test_a_transaction_saves_again_a_row_whose_key_it_generated(d):
