@@ -202,8 +202,11 @@ static void finish_round(const struct job_view *view, struct job_planner *planne
     }
     slot->task = 0;
     slot->failures = 0;
+    const uint64_t rested_ms =
+        MAX(planner->round.rested_ms, slot->started_ms) + (1 + EXPORT_REST_FACTOR) * took_ms;
+    planner->round.rested_ms = rested_ms;
     slot->due_ms = MAX(slot->started_ms + job->limits.batch_seconds * 1000,
-                       view->now_ms + EXPORT_REST_FACTOR * took_ms);
+                       rested_ms - MIN(rested_ms, (uint64_t)EXPORT_POSTPONED_REST_MS));
     planner->error[0] = '\0';
     planner->round.is_done = true;
     planner->round.expiry_ms = reply->due_in_ms != 0 ? view->now_ms + reply->due_in_ms : 0;

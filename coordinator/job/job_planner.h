@@ -12,7 +12,9 @@
 enum {
     JOB_ATTEMPTS_MAX = 20,
     JOB_PROBE_SLOT = JOB_TASKS_MAX,
-    EXPORT_REST_FACTOR = 4,    /* an export rests this many times as long as its last round took */
+    EXPORT_REST_FACTOR = 4, /* an export rests this many times as long as its rounds take */
+    /* Rest that may be postponed, so that an occasional merge does not delay the next rows. */
+    EXPORT_POSTPONED_REST_MS = 10000,
     EXPORT_ROUNDS_PER_NODE = 4 /* at a time, on average; later ones wait */
 };
 
@@ -51,6 +53,7 @@ struct job_planner {
         version_t version;   /* this and the next: of the table, when that round started */
         uint64_t savepoints; /* a checksum */
         uint64_t expiry_ms;  /* when a snapshot expires; 0 for never */
+        uint64_t rested_ms;  /* when it would have had the rest for all its rounds */
         uint64_t waits_ms;   /* since when it waits for other exports; 0 if it does not */
         uint64_t user;       /* fair_share_user() of the owner */
     } round;

@@ -794,7 +794,12 @@ static void test_export_rounds_are_scheduled(void **state)
     end_round(call, 2, 1);
     assert_int_equal(retention()->holds[0].version, 1);
     expect("SHOW TIMELINE FROM t ACTION 'export'", "[[1,export,COMPLETED");
-    assert_int_equal(calls_after(19000), 0); /* it rests */
+    assert_int_equal(calls_after(9000), 0); /* it rests, but postpones 10 of the 20 s */
+    assert_int_equal(calls_after(1000), 1);
+    call = take(TASK_LOAD);
+    fake_clock_advance_ms(&f.scene.clock, 5000);
+    answer(call, (struct msg_task_reply){.outcome = TASK_DONE, .due_in_ms = 1});
+    assert_int_equal(calls_after(19000), 0); /* it cannot postpone more */
     assert_int_equal(calls_after(1000), 1);
     end_round(take(TASK_LOAD), 3, 2);
     assert_int_equal(calls_after(100000), 0); /* nothing has changed */
