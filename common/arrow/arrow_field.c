@@ -407,10 +407,7 @@ static bool read_time(const struct copy *c, int64_t time, union type_value *valu
         return false;
     if (type->scale > DATETIME_SCALE_MAX)
         us = time / (int64_t)TYPE_POW10[type->scale - DATETIME_SCALE_MAX];
-    else if (__builtin_mul_overflow(time,
-                                    type->kind == ARROW_DATE
-                                        ? day_us
-                                        : (int64_t)TYPE_POW10[DATETIME_SCALE_MAX - type->scale],
+    else if (__builtin_mul_overflow(time, (int64_t)TYPE_POW10[DATETIME_SCALE_MAX - type->scale],
                                     &us))
         return false;
     return us >= COPIED_DAY_MIN * day_us && us <= COPIED_DAY_MAX * day_us &&
@@ -418,7 +415,27 @@ static bool read_time(const struct copy *c, int64_t time, union type_value *valu
            type_from_instant(c->out->type, us, zone, value);
 }
 
-/* Booleans, doubles, dates and timestamps. */
+static bool copy_dates(const struct copy *c)
+{
+    const struct vector out = *c->out;
+    const uint8_t *from = c->field->values + c->row * sizeof(int32_t);
+
+    for (uint32_t i = 0; i < out.rows; i++, from += sizeof(int32_t)) {
+        const int32_t day = (int32_t)load_u32le(from);
+        uint32_t packed = 0;
+
+        if (!vector_is_null(&out, i)) {
+            if (day < COPIED_DAY_MIN || day > COPIED_DAY_MAX)
+                return false;
+            const struct calendar_date date = calendar_date_of(day);
+            packed = type_pack_date((uint32_t)date.year, date.month, date.day);
+        }
+        memcpy(out.fixed + i * sizeof packed, &packed, sizeof packed);
+    }
+    return true;
+}
+
+/* Booleans, doubles and timestamps. */
 static bool copy_others(const struct copy *c)
 {
     const struct arrow_field *f = c->field;
@@ -442,11 +459,39 @@ static bool copy_others(const struct copy *c)
         } else if (!read_time(c, load_integer(&f->type, from), &value)) {
             return false;
         }
-        if (c->out->width == 4)
-            memcpy(to, &value, 4);
-        else
-            memcpy(to, &value, 8);
+        memcpy(to, &value, sizeof value.i64);
     }
+    return true;
+}
+
+/* Strings with offsets and without NULLs are adjacent, as in a vector. Returns false, and leaves `out` empty,
+ * if these are not or do not fit. */
+static bool copy_adjacent(const struct arrow_field *f, uint64_t row, uint32_t count, size_t limit,
+                          size_t *bytes_left, struct vector *out)
+{
+    if (f->has_dictionary || f->type.kind != ARROW_BYTES || f->type.width != sizeof(int32_t) ||
+        f->validity != NULL || count == 0)
+        return false;
+    const uint8_t *offset = f->values + row * sizeof(int32_t);
+    const uint32_t first = load_u32le(offset);
+    uint32_t end = first;
+
+    for (uint32_t i = 0; i < count; i++) {
+        const uint32_t begin = end;
+
+        end = load_u32le(offset += sizeof(int32_t));
+        if (end < begin || end - begin > limit)
+            return false;
+        out->ends[i] = end - first;
+    }
+    const size_t len = end - first;
+    if (end > INT32_MAX || end > f->data.len || len == 0 || len > *bytes_left ||
+        vector_reserve(out, count, len) != 0)
+        return false;
+    memcpy(out->bytes, f->data.data + first, len);
+    out->rows = count;
+    out->bytes_len = len;
+    *bytes_left -= len;
     return true;
 }
 
@@ -454,9 +499,10 @@ static bool copy_strings(const struct arrow_field *f, uint64_t row, uint32_t cou
                          size_t *bytes_left, struct vector *out)
 {
     const size_t limit = out->type.kind == TYPE_STRING ? STRING_BYTES_MAX : out->type.length;
+    const bool is_copied = copy_adjacent(f, row, count, limit, bytes_left, out);
     char scratch[SCALAR_BYTES];
 
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; !is_copied && i < count; i++) {
         struct slice text = {0};
         const int result =
             is_null(f, row + i) ? ARROW_IS_NULL : find_scalar(f, row + i, scratch, &text);
@@ -520,5 +566,7 @@ bool arrow_field_copy(const struct arrow_field *field, uint64_t row, uint32_t co
             return false;
         out->nulls[i] = 1;
     }
+    if (field->type.kind == ARROW_DATE)
+        return copy_dates(&copy);
     return field->type.kind == ARROW_NUMBER ? copy_numbers(&copy) : copy_others(&copy);
 }

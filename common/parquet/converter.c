@@ -23,7 +23,7 @@
 #include "common/base/memory_account.h"
 #include "common/parquet/protocol.h"
 
-enum { POLL_MS = 20, STALL_MS = 120000, OUTPUT_BYTES = 256 * 1024 };
+enum { POLL_MS = 20, STALL_MS = 120000, UNREAD_BYTES = 1 << 20, OUTPUT_BYTES = 256 * 1024 };
 
 static pthread_mutex_t slots_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct converter *slots; /* all converters of this process */
@@ -139,6 +139,9 @@ static int start(struct converter *c, struct tg_errmsg *msg)
                           ? errno
                           : spawn(c, data[1], control[1]);
 
+    /* Lets it continue while its reader is busy. The kernel may grant less. */
+    if (error == 0)
+        (void)setsockopt(data[1], SOL_SOCKET, SO_SNDBUF, &(int){UNREAD_BYTES}, sizeof(int));
     c->data = data[0];
     c->control = control[0];
     close_socket(&data[1]);
