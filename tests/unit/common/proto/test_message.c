@@ -139,10 +139,16 @@ static void write_seed(const char *name, int selector, int round, const struct b
     assert_int_equal(fclose(file), 0);
 }
 
+#ifdef __SANITIZE_THREAD__
+enum { ROUNDS = 1 }; /* there is only one thread, and TSan takes minutes for the allocations */
+#else
+enum { ROUNDS = 20 };
+#endif
+
 static void check_message(const char *name, int selector, record_type *type)
 {
     assert_in_range(selector, 0, UINT8_MAX); /* the fuzzer's first byte */
-    for (int round = 0; type != NULL && round < 20; round++) {
+    for (int round = 0; type != NULL && round < ROUNDS; round++) {
         struct buf bytes = BUF_INIT;
         char *message = tg_must_calloc(1, type()->size);
         generate(type, message);
