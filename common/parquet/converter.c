@@ -106,6 +106,20 @@ static void close_socket(int *fd)
 }
 
 /* Returns 0 or an errno. */
+/* A signal to the whole service starts a drain, in which loads finish. If the converter ignored it itself,
+ * it could still be ended while it loads its libraries. */
+static void block_service_signals(posix_spawnattr_t *attributes)
+{
+    sigset_t blocked;
+
+    sigemptyset(&blocked);
+    sigaddset(&blocked, SIGHUP);
+    sigaddset(&blocked, SIGINT);
+    sigaddset(&blocked, SIGTERM);
+    posix_spawnattr_setsigmask(attributes, &blocked);
+    posix_spawnattr_setflags(attributes, POSIX_SPAWN_SETSIGMASK);
+}
+
 static int spawn(struct converter *c, int data, int control)
 {
     static char *const modes[] = {"read", "write", "merge"};
@@ -115,6 +129,7 @@ static int spawn(struct converter *c, int data, int control)
     char limit[24];
     char *const arguments[] = {"tidegate-parquet", modes[c->options.mode], limit, NULL};
     posix_spawn_file_actions_t actions;
+    posix_spawnattr_t attributes;
     pid_t pid;
     int error = posix_spawn_file_actions_init(&actions);
 
@@ -123,8 +138,12 @@ static int spawn(struct converter *c, int data, int control)
     snprintf(limit, sizeof limit, "%zu", c->limit);
     for (int fd = 0; fd < 3 && error == 0; fd++)
         error = posix_spawn_file_actions_adddup2(&actions, from[fd], fd);
-    if (error == 0)
-        error = posix_spawn(&pid, bundle_converter(), &actions, NULL, arguments, environment);
+    if (error == 0 && (error = posix_spawnattr_init(&attributes)) == 0) {
+        block_service_signals(&attributes);
+        error =
+            posix_spawn(&pid, bundle_converter(), &actions, &attributes, arguments, environment);
+        posix_spawnattr_destroy(&attributes);
+    }
     if (error == 0)
         c->pid = pid;
     posix_spawn_file_actions_destroy(&actions);

@@ -147,9 +147,6 @@ static bool confine(rlim_t memory)
     if (has_parent) {
         pollfd parent = {STDERR_FILENO, 0, 0}; /* it may have ended already */
 
-        /* A signal to the whole service starts a drain, in which loads finish. */
-        for (int number : {SIGHUP, SIGINT, SIGTERM})
-            signal(number, SIG_IGN);
         if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || poll(&parent, 1, 0) != 0)
             return false;
     }

@@ -71,6 +71,7 @@ static void test_only_status_0_ends_the_stream(void **state)
     assert_int_equal(convert("echo rows", &space), 0);
     assert_int_equal(convert("echo rows; exit 1", &space), TG_CORRUPT);
     assert_int_equal(convert("echo rows; kill -KILL $$", &space), TG_IO);
+    assert_int_equal(convert("kill -TERM $$; kill -INT $$; kill -HUP $$; echo rows", &space), 0);
 }
 
 static void test_endless_requests_for_memory_fail(void **state)
