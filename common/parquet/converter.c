@@ -105,7 +105,6 @@ static void close_socket(int *fd)
     *fd = -1;
 }
 
-/* Returns 0 or an errno. */
 /* A signal to the whole service starts a drain, in which loads finish. If the converter ignored it itself,
  * it could still be ended while it loads its libraries. */
 static void block_service_signals(posix_spawnattr_t *attributes)
@@ -120,6 +119,7 @@ static void block_service_signals(posix_spawnattr_t *attributes)
     posix_spawnattr_setflags(attributes, POSIX_SPAWN_SETSIGMASK);
 }
 
+/* Returns 0 or an errno. */
 static int spawn(struct converter *c, int data, int control)
 {
     static char *const modes[] = {"read", "write", "merge"};
