@@ -269,14 +269,14 @@ static void *http_fixture_run(void *data)
     return NULL;
 }
 
-int http_fixture_setup(void **state)
+static int open_fixture(void **state, uint32_t time_factor)
 {
     struct http_fixture *fixture = calloc(1, sizeof *fixture);
     struct http_server_options options = {.host = "127.0.0.1",
                                           .connections_max = CONNECTIONS_MAX,
-                                          .head_timeout_ms = HEAD_MS,
-                                          .idle_timeout_ms = IDLE_MS,
-                                          .drain_timeout_ms = DRAIN_MS};
+                                          .head_timeout_ms = time_factor * HEAD_MS,
+                                          .idle_timeout_ms = time_factor * IDLE_MS,
+                                          .drain_timeout_ms = time_factor * DRAIN_MS};
     struct http_server_handlers handlers = {.on_request = on_request, .ctx = fixture};
     assert_int_equal(loop_open(&fixture->loop, NULL), 0);
     assert_int_equal(http_server_open(fixture->loop, &options, &handlers, &fixture->server, NULL),
@@ -285,6 +285,16 @@ int http_fixture_setup(void **state)
     pthread_create(&fixture->thread, NULL, http_fixture_run, fixture);
     *state = fixture;
     return 0;
+}
+
+int http_fixture_setup(void **state)
+{
+    return open_fixture(state, 100);
+}
+
+int http_fixture_setup_timeouts(void **state)
+{
+    return open_fixture(state, 1);
 }
 
 static void http_fixture_server_closed(void *data)

@@ -47,6 +47,8 @@ struct http_fixture {
 
 /* cmocka setup and teardown. Teardown checks that every exchange was closed exactly once. */
 int http_fixture_setup(void **state);
+/* For tests of HEAD_MS, IDLE_MS and DRAIN_MS. Others could exceed those on a busy machine. */
+int http_fixture_setup_timeouts(void **state);
 int http_fixture_teardown(void **state);
 /* Closes the server with a 300 ms grace period, then stops the loop. call must outlive that. */
 void http_fixture_stop(struct http_fixture *fixture, struct loop_call *call);

@@ -255,7 +255,8 @@ int main(void)
         HTTP_TEST(test_reset_detected_while_not_reading),
         HTTP_TEST(test_half_closed_client_gets_response),
         HTTP_TEST(test_half_close_aborts_partial_body),
-        HTTP_TEST(test_header_and_idle_timeouts),
+        cmocka_unit_test_setup_teardown(test_header_and_idle_timeouts, http_fixture_setup_timeouts,
+                                        http_fixture_teardown),
         HTTP_TEST(test_missing_last_chunk_aborts_body),
         cmocka_unit_test_setup(test_close_after_probe_resets, http_fixture_setup),
     };

@@ -133,7 +133,6 @@ static void test_response_backpressure(void **state)
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "GET /stream " H "\r\n");
     usleep(50000); /* the client is not reading, so the producer must pause */
-    /* Sent now, because reading what the kernel has buffered can outlast the idle timeout. */
     http_fixture_put_text(fd, "PUT /echo " H "Content-Length: 1\r\n\r\nx");
     struct buf in = BUF_INIT;
     http_fixture_get_until(fd, &in, "\r\n\r\nx");
