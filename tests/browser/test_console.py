@@ -379,10 +379,20 @@ def test_tables_and_nodes_in_an_outage(cluster, console):
     expect(page.locator("td .bad")).to_have_text(["No quorum: loads fail"])
     expect(page.locator("td .warn")).to_have_text(["Works, 1 replica offline"])
     expect(names).to_have_text(["d.two", "d.three"])
-    page.get_by_role("link", name="Rows loaded").focus()
-    for order in ["d.three", "d.two"], ["d.two", "d.three"]:
-        page.keyboard.press("Enter")
-        expect(names).to_have_text(order)
+    heading = page.get_by_role("link", name="Rows loaded")
+    heading.focus()
+    # The focus also returns if the new page is shown before its data arrives.
+    page.evaluate("""() => {
+        const send = fetch, released = new Promise((resolve) => (window.release = resolve));
+        window.fetch = (...request) => released.then(() => send(...request));
+    }""")
+    page.keyboard.press("Enter")
+    expect(names).to_have_count(0)
+    page.evaluate("release()")
+    expect(names).to_have_text(["d.three", "d.two"])
+    expect(heading).to_be_focused()
+    page.keyboard.press("Enter")
+    expect(names).to_have_text(["d.two", "d.three"])
     click(page, "Degraded 1")
     expect(names).to_have_text(["d.three"])
     fits_a_phone(page)

@@ -61,10 +61,12 @@ async function show(view, previous) {
     : empty(page ? "This page needs ADMIN_PRIV" : "No such page", "Choose one of the pages above.");
   await Promise.race([view.loaded(), new Promise((resolve) => setTimeout(resolve, SWAP_MS))]);
   if (view.signal.aborted) return;
-  replaceContent(main, h("div", banner, content));
+  const restoreFocus = replaceContent(main, h("div", banner, content));
   if (String(view.path) !== String(previous?.path)) scrollTo(0, 0);
   await view.loaded();
-  if (!view.signal.aborted) main.querySelector(".details")?.scrollIntoView({ block: "nearest" });
+  if (view.signal.aborted) return;
+  restoreFocus();
+  main.querySelector(".details")?.scrollIntoView({ block: "nearest" });
 }
 
 async function navigate() {

@@ -73,7 +73,10 @@ export class View {
   }
 }
 
-/** Replaces the only child of `parent`, keeping the focus and scroll positions. */
+/**
+ * Replaces the only child of `parent`, keeping the focus and scroll positions. Returns a function
+ * that restores the focus if its control has appeared only later.
+ */
 export function replaceContent(parent, child) {
   const controls = () => [...parent.querySelectorAll("a, button, input, select")];
   const nameOf = (control) => control.getAttribute("aria-label") ?? control.textContent;
@@ -81,6 +84,11 @@ export function replaceContent(parent, child) {
   const offsets = [...parent.querySelectorAll(".scroll")].map((box) => box.scrollLeft);
   parent.replaceChildren(child);
   parent.querySelectorAll(".scroll").forEach((box, i) => (box.scrollLeft = offsets[i] ?? 0));
-  const successor = focused && controls().find((control) => nameOf(control) === nameOf(focused));
-  successor?.focus({ preventScroll: true });
+  function restoreFocus() {
+    if (!focused || document.activeElement !== document.body) return;
+    const successor = controls().find((control) => nameOf(control) === nameOf(focused));
+    successor?.focus({ preventScroll: true });
+  }
+  restoreFocus();
+  return restoreFocus;
 }
