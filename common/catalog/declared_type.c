@@ -252,6 +252,19 @@ size_t declared_time_print(int64_t us, unsigned scale, char text[TYPE_TEXT_MAX])
     return len;
 }
 
+void declared_time_normalize(const struct schema_column *column, struct buf *text)
+{
+    char time[TYPE_TEXT_MAX];
+    int64_t us;
+
+    if (!declared_type_is_time(column) || text->err != 0 ||
+        !declared_time_parse(buf_slice(text), &us))
+        return;
+    const unsigned scale = declared_time_scale(column);
+    buf_clear(text);
+    buf_append(text, time, declared_time_print(declared_time_truncate(us, scale), scale, time));
+}
+
 /* Merges compare the text, which has the order of the times only with two digits of hours and no sign. */
 static bool is_merged_by_order(const struct schema_column *column)
 {

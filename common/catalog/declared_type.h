@@ -53,5 +53,7 @@ int64_t declared_time_truncate(int64_t us, unsigned scale);
 /* Returns the length of the terminated text. A time that `scale` digits cannot hold gets six, so it equals
  * no stored one. */
 size_t declared_time_print(int64_t us, unsigned scale, char text[TYPE_TEXT_MAX]);
+/* Rewrites a value of a TIME column as a load would store it. Leaves any other text as it is. */
+void declared_time_normalize(const struct schema_column *column, struct buf *text);
 
 #endif

@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/base/utf8.h"
+#include "common/catalog/declared_type.h"
 #include "common/expr/civil_time.h"
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
@@ -421,7 +422,8 @@ struct expr *expr_bits_as_number(struct expr_program *p, struct expr *e)
 /* Some values take their type from what they are converted to. */
 static struct expr *adapt(struct expr_program *p, struct expr *value, struct column_type type)
 {
-    if (expr_declared(value) != NULL && type.kind <= TYPE_DECIMAL)
+    if ((expr_declared(value) != NULL && type.kind <= TYPE_DECIMAL) ||
+        (declared_type_is_time(expr_declared(value)) && expr_class_of(type) == CLASS_TIME))
         return expr_refuse_declared(p, value->declared);
     if (p->err != 0)
         return NULL;

@@ -70,8 +70,8 @@ struct expr *expr_refuse_declared(struct expr_program *p, const struct schema_co
     if (declared_type_is_time(column))
         return expr_fail(
             p, TG_UNSUPPORTED,
-            "TIME column '%s' is no number, and can be compared only with another TIME "
-            "or a constant such as '12:30:00'; use time_to_sec()",
+            "TIME column '%s' is not a number or a date, and can be compared only with another "
+            "TIME or a valid constant such as '12:30:00'; use time_to_sec()",
             column->name);
     return expr_fail(p, TG_UNSUPPORTED,
                      "column '%s' as a number could mean a member or its position; compare it with "

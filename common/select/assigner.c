@@ -21,10 +21,12 @@ static struct expr *resolve(void *data, const char *name)
         return NULL;
     const struct schema_column *column = &a->schema->columns[at];
     /* Only the load brings the new value into its stored form. */
-    if (a->values[at] != NULL && declared_type_is_time(column))
-        dml_fail(a->ctx, TG_UNSUPPORTED,
-                 "UPDATE cannot use TIME column '%s' after assigning it; repeat its value",
-                 column->name);
+    if (a->values[at] != NULL &&
+        (declared_type_is_time(column) || declared_type_has_members(column)))
+        dml_fail(
+            a->ctx, TG_UNSUPPORTED,
+            "UPDATE cannot use TIME, ENUM or SET column '%s' after assigning it; repeat its value",
+            column->name);
     if (a->values[at] != NULL)
         return a->values[at];
     return expr_declare(

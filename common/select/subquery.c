@@ -28,6 +28,13 @@ struct result {
     struct sql_node *values; /* its arguments */
 };
 
+static bool compares_with_column(const struct sql_node *call)
+{
+    return call != NULL && call->kind == SQL_NODE_CALL && !pushdown_is_constant(call) &&
+           ascii_list_has("= == != <> < <= > >= <=> in greatest least nullif", ' ',
+                          slice_str(call->text));
+}
+
 static void on_columns(void *data, const struct dml_column *columns, uint32_t count)
 {
     struct result *r = data;
@@ -39,13 +46,10 @@ static void on_columns(void *data, const struct dml_column *columns, uint32_t co
         dml_fail(r->ctx, TG_INVALID, "Operand should contain 1 column(s), but the subquery has %u",
                  count);
     /* Its values become strings, which only a TIME column makes times again. */
-    if (declared_type_is_time(columns[0].declared) && r->parent != NULL &&
-        pushdown_is_constant(r->parent) &&
-        ascii_list_has("= == != <> < <= > >= <=> in greatest least nullif", ' ',
-                       slice_str(r->parent->text)))
+    if (declared_type_is_time(columns[0].declared) && !compares_with_column(r->parent))
         dml_fail(r->ctx, TG_UNSUPPORTED,
-                 "a subquery that returns TIME column '%s' can be compared only with a column; "
-                 "move the comparison into the subquery",
+                 "a subquery that returns TIME column '%s' can only be compared with a column; "
+                 "move the expression into the subquery, or CAST the column to STRING",
                  columns[0].declared->name);
     if (type_is_nested(r->type) || r->type.kind == TYPE_VARBINARY)
         dml_fail(r->ctx, TG_UNSUPPORTED,

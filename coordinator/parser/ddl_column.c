@@ -75,15 +75,7 @@ static int parse_constant(struct sql_lexer *lexer, struct schema_column *column)
     buf_append_str(&stored, minus ? "-" : "");
     append_constant(lexer, column, text, &stored);
     /* The rows that precede an added column get its default without a load. */
-    int64_t us;
-    if (declared_type_is_time(column) && declared_time_parse(buf_slice(&stored), &us)) {
-        const unsigned scale = declared_time_scale(column);
-        char time[TYPE_TEXT_MAX];
-
-        buf_clear(&stored);
-        buf_append(&stored, time,
-                   declared_time_print(declared_time_truncate(us, scale), scale, time));
-    }
+    declared_time_normalize(column, &stored);
     if (buf_cstr(&stored) == NULL || (column->default_text = strdup(buf_cstr(&stored))) == NULL)
         sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
     buf_close(&stored);

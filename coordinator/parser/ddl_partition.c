@@ -9,6 +9,7 @@
 #include <strings.h>
 #include <sys/param.h>
 
+#include "common/catalog/declared_type.h"
 #include "common/catalog/partition_key.h"
 #include "common/catalog/period.h"
 #include "coordinator/parser/ddl_column.h"
@@ -76,6 +77,7 @@ static void parse_literal(struct sql_lexer *lexer, const struct schema_column *c
         buf_append(&text, lexer->token.text, lexer->token.len);
     else
         sql_lexer_fail(lexer, "a partition value");
+    declared_time_normalize(column, &text);
     check_memory(lexer, buf_cstr(&text) != NULL);
     if (lexer->err == 0 && !partition_key_parse(column->type, buf_slice(&text), key))
         sql_lexer_fail_at(lexer, TG_INVALID,

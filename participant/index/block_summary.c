@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/endian.h"
+#include "common/catalog/declared_type.h"
 #include "common/catalog/row_key.h"
 #include "participant/store/key_filter.h"
 
@@ -160,6 +161,8 @@ uint64_t index_fingerprint(const struct index_def *index, const struct schema *s
                                  column->type.length};
 
         hash = mix(hash, type, sizeof type);
+        if (declared_type_is_time(column)) /* it compares differently than its text */
+            hash = mix(hash, "time", strlen("time"));
         if (column->has_initial)
             hash = mix(hash, column->initial.data, column->initial.len);
     }

@@ -96,7 +96,9 @@ static bool is_in_clause(const struct dml_insert *insert, const char *name)
 static void print_type(const struct insertion *in, const struct dml_column *column,
                        const char *name, struct buf *out)
 {
-    if (type_is_nested(column->type) && column->tree != NULL)
+    if (column->declared != NULL)
+        buf_append_str(out, column->declared->mysql_type);
+    else if (type_is_nested(column->type) && column->tree != NULL)
         type_tree_print(column->tree, out);
     else if (type_is_nested(column->type))
         buf_append_str(out, "JSON");

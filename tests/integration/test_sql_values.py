@@ -283,6 +283,9 @@ ORDERED_RESULTS = [
     ("SELECT k FROM t WHERE e > 'm'", "1"),
     ("SELECT k FROM t ORDER BY s", "5 1 4 3 2"),
     ("SELECT group_concat(k ORDER BY e, t DESC) FROM t", "4,1,5,3,2"),
+    ("CREATE TABLE copied AS SELECT * FROM t", ""),
+    ("SELECT k FROM copied WHERE t > '-3:00' ORDER BY e, t", "4 3 5 2"),
+    ("DROP TABLE copied", ""),
     ("ALTER TABLE t ADD d TIME(1) DEFAULT '7:00'", ""),
     ("REPLACE INTO t (k, t) VALUES (6, '09:0')", ""),
     ("UPDATE t SET k = k + 10 * (t > '30:00') WHERE t > '9:00'", ""),
@@ -326,6 +329,14 @@ def test_times_in_other_table_models(db):
     assert query(db, "SELECT u FROM t WHERE u = '9:0'") == [("09:00:00",)]
 
 
+def test_partitions_by_time(db):
+    partitions = "PARTITION BY LIST (t) (PARTITION a VALUES IN ('9:00'))"
+    query(db, f"CREATE TABLE t (t TIME NOT NULL) DUPLICATE KEY (t) {partitions}")
+    query(db, "ALTER TABLE t ADD PARTITION b VALUES IN ('8:0')")
+    query(db, "INSERT INTO t VALUES ('9:00'), ('8:00')")
+    assert query(db, "SELECT t FROM t PARTITION (a)") == [("09:00:00",)]
+
+
 def test_a_time_is_not_taken_for_another_type(db):
     query(db, ORDERED_TABLE[0])
     conditions = "t > 90000", "t = 'x'", "t < now()", "t = e", "t + 0", "(SELECT t FROM t) > '9:0'"
@@ -333,6 +344,11 @@ def test_a_time_is_not_taken_for_another_type(db):
         *(f"SELECT k FROM t WHERE {condition}" for condition in conditions),
         "SELECT t FROM t UNION SELECT f FROM t",
         "UPDATE t SET f = '9:00', k = f > '10:00'",
+        "UPDATE t SET e = 'l', k = e + 0",
+        "SELECT t + INTERVAL 1 HOUR FROM t",
+        "SELECT date_format(t, '%H') FROM t",
+        "SELECT coalesce(f, (SELECT max(t) FROM t)) > '20:00' FROM t",
+        "SELECT m > '20:00' FROM (SELECT (SELECT max(t) FROM t) m) x",
         "ALTER TABLE t MODIFY f TIME(3)",
     ):
         assert error_of(query, db, statement) == REFUSED, statement

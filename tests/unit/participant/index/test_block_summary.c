@@ -140,6 +140,10 @@ static void test_fingerprint_follows_values(void **state)
     assert_int_equal(index_fingerprint(&index, &schema), original);
     column.type.kind = TYPE_BIGINT;
     assert_int_not_equal(index_fingerprint(&index, &schema), original);
+    column.type.kind = TYPE_VARCHAR;
+    const uint64_t of_text = index_fingerprint(&index, &schema);
+    column.mysql_type = (char[]){"time"};
+    assert_int_not_equal(index_fingerprint(&index, &schema), of_text);
 }
 
 /* Some functions now have other results than in 0.1.0, whose fingerprints these are. */
