@@ -16,6 +16,9 @@ from writers import DB, Writer
 QUIET_S = 30  # deadline for all transactions to finish
 REPAIR_S = 60  # deadline for all replicas to be healthy
 COLLECT_S = 30  # deadline for garbage collection
+# If a session's coordinator dies, the participant waits SQL_IDLE_MS for its statement to be
+# fetched, and as long again before it aborts its transaction.
+ABANDONED_SQL_S = 120
 FEED_S = 60  # deadline for a feed consumer to catch up
 TIMELINE_MAX = 10000
 FINAL_STATES = ("VISIBLE", "ABORTED", "UNKNOWN")
@@ -291,12 +294,13 @@ class Final:
     def stores(self):
         """Records the contents of each participant's store after garbage collection."""
         begin = time.monotonic()
+        seconds = COLLECT_S * self.slow + (ABANDONED_SQL_S if self.run.features else 0)
         while True:
             facts = [
                 {"node": node.name, "val": leaks.inspect(node.data, self.tablets_of(node.http))}
                 for node in self.cluster.participants
             ]
-            if not leaks.check_stores(facts) or time.monotonic() - begin > COLLECT_S * self.slow:
+            if not leaks.check_stores(facts) or time.monotonic() - begin > seconds:
                 break
             time.sleep(1)
         for fact in facts:
