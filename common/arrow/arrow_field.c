@@ -371,7 +371,7 @@ static inline __attribute__((always_inline)) bool copy_from(const struct copy *c
     }
 }
 
-/* Only values of up to 64 bits. */
+/* Converts only values of up to 64 bits. */
 static bool copy_numbers(const struct copy *c)
 {
     const struct column_type type = c->out->type;
@@ -379,6 +379,13 @@ static bool copy_numbers(const struct copy *c)
                                 ? (int64_t)TYPE_POW10[type.precision] - 1
                                 : INT64_MAX;
 
+    if (type.kind != TYPE_DECIMAL && c->field->type.width == c->out->width &&
+        !c->field->type.is_unsigned && !c->out->has_nulls) {
+        const size_t width = c->out->width;
+
+        memcpy(c->out->fixed, c->field->values + c->row * width, c->out->rows * width);
+        return true;
+    }
     switch (c->field->type.width) {
     case 1:
         return copy_from(c, 1, largest);

@@ -37,15 +37,15 @@ static inline int64_t calendar_days(int64_t year, uint32_t month, uint32_t day)
 static inline struct calendar_date calendar_date_of(int64_t days)
 {
     int64_t era = calendar_floor_div(days + CALENDAR_EPOCH_DAY, CALENDAR_ERA_DAYS);
-    int64_t day_of_era = days + CALENDAR_EPOCH_DAY - era * CALENDAR_ERA_DAYS;
-    int64_t year_of_era =
+    uint32_t day_of_era = (uint32_t)(days + CALENDAR_EPOCH_DAY - era * CALENDAR_ERA_DAYS);
+    uint32_t year_of_era =
         (day_of_era - day_of_era / 1460 + day_of_era / 36524 - day_of_era / 146096) / 365;
-    int64_t day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    int64_t m = (5 * day_of_year + 2) / 153;
-    uint32_t month = (uint32_t)(m + (m < 10 ? 3 : -9));
+    uint32_t day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+    uint32_t m = (5 * day_of_year + 2) / 153;
+    uint32_t month = m < 10 ? m + 3 : m - 9;
 
     return (struct calendar_date){year_of_era + era * 400 + (month <= 2), month,
-                                  (uint32_t)(day_of_year - (153 * m + 2) / 5 + 1)};
+                                  day_of_year - (153 * m + 2) / 5 + 1};
 }
 
 #endif

@@ -20,6 +20,7 @@
 #include <linux/audit.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
+#include <malloc.h>
 #include <poll.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -320,8 +321,12 @@ int main(int argc, char **argv)
     has_parent = argc == 3;
     setenv("ARROW_DEFAULT_MEMORY_POOL", "system", 1); /* the others reserve more than they use */
     setvbuf(stdout, output, _IOFBF, sizeof output);
-    if (mode == "read") /* this needs fstat */
-        file = arrow::io::ReadableFile::Open(STDIN_FILENO);
+    if (mode == "read") {
+        file = arrow::io::ReadableFile::Open(STDIN_FILENO); /* this needs fstat */
+        /* Reuses the buffers of pages, instead of faulting them in for every row group. */
+        mallopt(M_MMAP_THRESHOLD, CONVERTER_MEMORY_MIN / 2);
+        mallopt(M_TRIM_THRESHOLD, CONVERTER_MEMORY_MIN);
+    }
     if (!confine(has_parent ? strtoull(argv[2], nullptr, 10) : rlim_t{CONVERTER_MEMORY_MAX})) {
         perror("could not enter the sandbox, which needs seccomp");
         return CONVERTER_EXIT_NO_SANDBOX;
