@@ -75,7 +75,7 @@ typedef struct expr *expr_resolver(void *ctx, const char *name);
 typedef struct expr *expr_substitute(void *ctx, const struct sql_node *node);
 void expr_program_substitute(struct expr_program *p, expr_substitute *substitute);
 /* Refuses < and similar operators on nested values, whose text has another order than their elements. Not
- * for stored jobs and indexes, which must still bind. */
+ * for stored indexes, which must still bind. */
 void expr_program_refuse_nested_order(struct expr_program *p);
 
 /* `tree` has the element types of a nested type, and is borrowed. Without it, subscripts are refused. */

@@ -64,7 +64,8 @@ static struct expr *string_literal(struct expr_program *p, const struct sql_node
 
 static bool is_constant_text(const struct expr *e)
 {
-    return type_is_bytes(e->type) && e->is_constant && !vector_is_null(e->column, 0);
+    return e->declared == NULL && type_is_bytes(e->type) && e->is_constant &&
+           !vector_is_null(e->column, 0);
 }
 
 /* ---- Implicit conversions ---- */
@@ -542,7 +543,8 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
         return e != NULL ? e : expr_fail(p, TG_INVALID, "unknown column '%.64s'", node->text);
     case SQL_NODE_CAST:
         p->err = type_validate(node->type, &p->msg);
-        return expr_cast(p, expr_bind(p, node->args[0], resolve, ctx), node->type);
+        return expr_declare(expr_cast(p, expr_bind(p, node->args[0], resolve, ctx), node->type),
+                            node->declared);
     case SQL_NODE_CALL:
         /* Without its sign, this number would be a DOUBLE. */
         if (node->count == 1 && node->args[0]->kind == SQL_NODE_NUMBER &&

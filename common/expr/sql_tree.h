@@ -23,6 +23,8 @@ struct sql_node {
     enum sql_literal literal;         /* SQL_NODE_STRING */
     bool in_subquery;                 /* of an expression */
     const struct sql_node *qualifier; /* SQL_NODE_COLUMN: the name before a dot, or NULL */
+    /* SQL_NODE_CAST: the ENUM or SET column from which a subquery took the value, or NULL. */
+    const struct schema_column *declared;
     uint32_t count;
     struct sql_node **args; /* a node may be an argument of several others */
     uint32_t depth;

@@ -25,7 +25,8 @@ struct result {
     bool is_exists;
     const struct sql_node *parent; /* may be NULL */
     struct column_type type;
-    struct sql_node *values; /* its arguments */
+    const struct schema_column *declared; /* as in struct sql_node */
+    struct sql_node *values;              /* its arguments */
 };
 
 static bool compares_with_column(const struct sql_node *call)
@@ -42,6 +43,8 @@ static void on_columns(void *data, const struct dml_column *columns, uint32_t co
     if (r->is_exists)
         return;
     r->type = columns[0].type;
+    if (!declared_type_is_time(columns[0].declared))
+        r->declared = columns[0].declared;
     if (count > 1)
         dml_fail(r->ctx, TG_INVALID, "Operand should contain 1 column(s), but the subquery has %u",
                  count);
@@ -92,6 +95,7 @@ static void fill_in(struct result *r, const struct dml_subquery *subquery, struc
         in->args[0] = sql_node_call(&r->builder, "isnull", subquery->operand, NULL);
         cast->args[0] = sql_node_new(&r->builder, SQL_NODE_NUMBER, "2");
         cast->type = (struct column_type){.kind = TYPE_TINYINT};
+        cast->declared = NULL;
     }
     for (uint32_t i = 1; i < r->values->count; i++)
         sql_node_add(&r->builder, in, sql_node_cast(&r->builder, r->values->args[i], r->type));
@@ -133,6 +137,7 @@ static void evaluate(const struct evaluation *e, struct dml_subquery *subquery,
                  "the subquery of IN returns more than %d values; " SQL_ENGINE_HINT,
                  SUBQUERY_VALUES_MAX);
     cast->type = r.type;
+    cast->declared = r.declared;
     if (r.is_exists) {
         cast->type = (struct column_type){.kind = TYPE_BOOLEAN};
         cast->args[0] = sql_node_new(&r.builder, SQL_NODE_NUMBER, r.values->count > 0 ? "1" : "0");
@@ -197,6 +202,7 @@ void subquery_forget(const struct dml_statement *statement)
             continue;
         s->cast->args[0] = s->placeholder;
         s->cast->type = (struct column_type){.kind = TYPE_BOOLEAN};
+        s->cast->declared = NULL;
         if (s->in != NULL) {
             s->in->args[0] = s->operand;
             s->in->count = 2;

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "common/base/check.h"
+#include "common/catalog/declared_type.h"
 #include "common/catalog/key_prefix.h"
 #include "common/catalog/row_key.h"
 #include "participant/read/read_request.h"
@@ -88,6 +89,18 @@ static int check_key(const struct buf *key, struct tg_errmsg *msg)
     return key->len < ROW_KEY_BYTES_MAX
                ? 0
                : tg_fail(msg, TG_INVALID, "the key is longer than %d bytes", ROW_KEY_BYTES_MAX);
+}
+
+/* Keys are sorted by their stored text, in which 100:00:00 precedes 20:00:00. */
+static int check_key_order(const struct schema *schema, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < schema->key_count; i++)
+        if (declared_type_is_time(&schema->columns[i]))
+            return tg_fail(msg, TG_INVALID,
+                           "cannot read in key order, because key column '%s' is a TIME; use "
+                           "_scan with where= and without order=key, or SELECT with ORDER BY",
+                           schema->columns[i].name);
+    return 0;
 }
 
 /* ---- Pruning ---- */
@@ -220,6 +233,8 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
     memset(terms, 0, sizeof *terms);
     terms->delete_sign = terms->rules = -1;
     err = select_zone(request, point, terms, msg);
+    if (err == 0 && request->in_key_order)
+        err = check_key_order(schema, msg);
     if (err == 0)
         err = select_columns(request, schema, terms, msg);
     if (err != 0)

@@ -194,6 +194,15 @@ def test_undo_the_bad_load_of_the_playground(cluster, console):
     fits_a_phone(page)
 
 
+def test_rows_without_a_key_order(c, console):
+    c.sql("CREATE TABLE d.x (t TIME PRIMARY KEY)")
+    c.load_ok("x", "100:00:00\n", {"label": "times"})
+    page = console(c, "#/tables/d/x")
+    click(page, "times")
+    click(page, "Rows")
+    expect(page.locator(".rows td")).to_have_text(["100:00:00"])
+
+
 def test_values_are_exact_and_inert(c, console):
     columns = "k BIGINT, `2` LARGEINT, `1` DECIMAL(38,10), __proto__ JSON, _op STRING, "
     c.create_table("x", columns + f"`<b>` STRING DEFAULT '{HOSTILE}' COMMENT '{HOSTILE}', n STRING")

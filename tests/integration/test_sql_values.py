@@ -315,6 +315,21 @@ def test_reads_and_loads_compare_times(c, db):
     assert query(db, "SELECT k FROM t WHERE k > 5") == [(6,)]
     path = "/api/d/t/_get?format=csv&columns=k&key=9:00"
     assert tide.request(c.address(), "GET", path).text() == "6\n"
+    for read in "_scan?order=key", "_range?from=10:00&to=20:00":
+        response = tide.request(c.address(), "GET", f"/api/d/t/{read}")
+        assert response.status == 400 and "'t' is a TIME" in response.text()
+
+
+def test_a_member_from_a_subquery_is_not_a_number(db):
+    query(db, "CREATE TABLE t (k INT PRIMARY KEY, e ENUM('2', '3'))")
+    query(db, "INSERT INTO t VALUES (1, '2'), (2, '3')")
+    first = "(SELECT e FROM t WHERE k = 1)"
+    for condition in "k IN (SELECT e FROM t)", "1 IN (SELECT e FROM t)", f"k = {first}":
+        assert error_of(query, db, f"SELECT k FROM t WHERE {condition}") == REFUSED, condition
+    assert error_of(query, db, f"SELECT {first} + 0") == REFUSED
+    assert query(db, f"SELECT k FROM t WHERE e IN {first}") == [(1,)]
+    assert query(db, f"SELECT k FROM t WHERE k = CAST({first} AS CHAR)") == [(2,)]
+    assert query(db, "SELECT k FROM t WHERE e IN (SELECT e FROM t WHERE k = 9)") == []
 
 
 def test_times_in_other_table_models(db):
@@ -355,11 +370,12 @@ def test_a_time_is_not_taken_for_another_type(db):
     assert error_of(query, db, "INSERT INTO t (t) VALUES ('9:00:00.5')") == BAD_VALUE
 
 
-def test_a_read_does_not_order_nested_values_as_text(c, db):
+def test_reads_and_loads_do_not_order_nested_values_as_text(c, db):
     query(db, "CREATE TABLE t (k INT, a ARRAY<INT>)")
     query(db, "INSERT INTO t VALUES (1, [9])")
     response = tide.request(c.address(), "GET", f"/api/d/t/_scan?where={quote('a < [10]')}")
     assert "cannot order" in response.text()
+    assert "cannot order" in c.load("t", "2\t[9]\n", {"where": "a < '[10]'"})["Message"]
 
 
 def test_modify_need_not_repeat_sum(db):

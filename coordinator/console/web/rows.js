@@ -46,7 +46,13 @@ async function scan(api, { db, table }, params) {
 export async function versionRows(view, table, version) {
   const { where } = view.params;
   const params = { version, where, order: "key", limit: PAGE_ROWS + 1 };
-  const { names, rows, truncated } = await scan(view.api, table, params);
+  const { names, rows, truncated } = await scan(view.api, table, params).catch((error) => {
+    // Not every table can be read in key order. The server then says to omit the parameter.
+    if (!error.message.includes("without order=key")) throw error;
+    params.order = "none";
+    return scan(view.api, table, params);
+  });
+  const order = params.order === "key" ? " in key order" : "";
   if (rows.length === 0 && !truncated) {
     return empty("No rows", where ? "None matches the condition." : "This version is empty.");
   }
@@ -56,7 +62,7 @@ export async function versionRows(view, table, version) {
       rows,
       valueColumns(names, rows, (row, i) => value(row[i])),
     ),
-    footer(truncated ? `The first ${total} in key order. ${NARROW}` : total),
+    footer(truncated ? `The first ${total}${order}. ${NARROW}` : total),
   ];
 }
 
