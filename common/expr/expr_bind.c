@@ -64,8 +64,7 @@ static struct expr *string_literal(struct expr_program *p, const struct sql_node
 
 static bool is_constant_text(const struct expr *e)
 {
-    return e->declared == NULL && type_is_bytes(e->type) && e->is_constant &&
-           !vector_is_null(e->column, 0);
+    return type_is_bytes(e->type) && e->is_constant && !vector_is_null(e->column, 0);
 }
 
 /* ---- Implicit conversions ---- */
@@ -102,8 +101,9 @@ static struct expr *as_time(struct expr_program *p, struct expr *e)
 
 static struct expr *as_seconds(struct expr_program *p, struct expr *e)
 {
-    struct expr *number =
-        is_constant_text(e) && !e->is_bits ? number_literal(p, vector_bytes(e->column, 0)) : NULL;
+    struct expr *number = is_constant_text(e) && !e->is_bits && e->declared == NULL
+                              ? number_literal(p, vector_bytes(e->column, 0))
+                              : NULL;
 
     if (number != NULL)
         e = number;
@@ -165,7 +165,8 @@ static void make_comparable(struct expr_program *p, struct expr **args, uint32_t
     for (uint32_t i = 0; i < count; i++) {
         if (!time && (args[i] = expr_bits_as_number(p, args[i])) == NULL)
             return;
-        if (is_constant_text(args[i]) && (args[i] = comparand(p, args[i], time)) == NULL)
+        if (is_constant_text(args[i]) && (time || args[i]->declared == NULL) &&
+            (args[i] = comparand(p, args[i], time)) == NULL)
             return;
         if (args[i]->family == CLASS_EXACT) {
             whole = MAX(whole, decimal_whole_digits(args[i]->type));

@@ -327,6 +327,8 @@ def test_a_member_from_a_subquery_is_not_a_number(db):
     for condition in "k IN (SELECT e FROM t)", "1 IN (SELECT e FROM t)", f"k = {first}":
         assert error_of(query, db, f"SELECT k FROM t WHERE {condition}") == REFUSED, condition
     assert error_of(query, db, f"SELECT {first} + 0") == REFUSED
+    with pytest.raises(pymysql.Error, match="not a valid date"):
+        query(db, f"SELECT curdate() <> {first}")
     assert query(db, f"SELECT k FROM t WHERE e IN {first}") == [(1,)]
     assert query(db, f"SELECT k FROM t WHERE k = CAST({first} AS CHAR)") == [(2,)]
     assert query(db, "SELECT k FROM t WHERE e IN (SELECT e FROM t WHERE k = 9)") == []
