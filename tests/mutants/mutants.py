@@ -46,14 +46,14 @@ def prepare_copy():
     run("cmake", "-S", COPY, "-B", COPY / "build", "-G", "Ninja", *options)
 
 
-def output_of(program, *arguments):
-    """Builds and runs the program."""
+def output_of(program, test):
+    """Builds the program and runs one of its tests."""
     run("ninja", "-C", COPY / "build", "-j", os.environ.get("JOBS", "2"), program)
     return subprocess.run(
-        ["timeout", "-sKILL", str(TEST_SECONDS), COPY / "build/bin/tests" / program, *arguments],
+        ["timeout", "-sKILL", str(TEST_SECONDS), COPY / "build/bin/tests" / program],
         capture_output=True,
         errors="replace",
-        env={**os.environ, "TIDEGATE_SOURCE": str(COPY)},
+        env={**os.environ, "TIDEGATE_SOURCE": str(COPY), "CMOCKA_TEST_FILTER": test},
     ).stdout
 
 
@@ -71,12 +71,10 @@ def outcome(output, test):
 def check(patch):
     """Returns None if the bug is caught, else what went wrong."""
     program, test = caught_by(patch)
-    # The simulator's tests take minutes together, so its program can run one of them.
-    command = (program, test) if program == "test_sim_cluster" else (program,)
-    if (before := outcome(unpatched_output_of(*command), test)) != "passed":
+    if (before := outcome(unpatched_output_of(program, test), test)) != "passed":
         return f"{test} {before} without the patch"
     apply(patch, COPY)
-    after = outcome(output_of(*command), test)
+    after = outcome(output_of(program, test), test)
     apply(patch, COPY, "--reverse")
     return None if after == "failed" else f"{test} {after} with the patch"
 

@@ -317,7 +317,7 @@ static void test_mutants_detected(void **state)
     }
 }
 
-int main(int argc, char **argv)
+int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_without_faults),
@@ -335,7 +335,5 @@ int main(int argc, char **argv)
     sim_log_init();
     if (getenv("FAULT") != NULL)
         cmocka_set_test_filter("test_mutants_detected");
-    else if (argc > 1) /* such as test_with_faults */
-        cmocka_set_test_filter(argv[1]);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
