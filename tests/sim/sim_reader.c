@@ -95,6 +95,7 @@ struct tablet_read {
     unsigned failures; /* since the last page */
     node_id previous;  /* the replica that returned it */
     unsigned pauses;   /* spent waiting for a bind */
+    int outdated;      /* TG_EXPIRED or TG_STALE from a replica since the last page, or 0 */
     struct buf rows;   /* struct sim_row */
 };
 
@@ -274,13 +275,16 @@ static void on_page(void *data, int err, struct slice header, struct slice paylo
                     part->tablet.replicas[part->slot], part->query.tablet, part->query.version,
                     part->tablet.required_version, err);
     check_retained(part, err);
+    if (err == 0 || err == TG_EXPIRED || err == TG_STALE)
+        part->outdated = err;
     if (err == TG_BEHIND && part->failures + 1 == count && awaits_bind(part)) {
         part->failures = 0;
         sim_world_after(world, BIND_PAUSE_US, tablet_read_send, part, NULL);
         return;
     }
     if (err == 0 ? take_page(part, header, payload) : ++part->failures == count) {
-        tablet_read_end(part, err);
+        /* The outcome must not depend on which replica was asked last. */
+        tablet_read_end(part, err == TG_BEHIND && part->outdated != 0 ? part->outdated : err);
         return;
     }
     part->slot = err == 0 ? (unsigned)sim_world_below(world, count) : (part->slot + 1) % count;

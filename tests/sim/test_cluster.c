@@ -216,13 +216,16 @@ static void test_load_jobs_and_read_leases(void **state)
 static void test_exports_and_reservations(void **state)
 {
     (void)state;
-    struct sim_seeds seeds = sim_seeds_of(3);
+    struct sim_seeds seeds = sim_seeds_of(4);
     uint64_t advances = 0, reservations = 0;
     for (uint64_t seed = seeds.first; seed <= seeds.last; seed++) {
+        /* Held commits are checked only without faults. That needs many loads per reservation. */
+        const bool has_faults = seed % 3 != 1;
         struct cluster_sim_options options = {.seed = seed,
-                                              .span_us = SPAN_US,
-                                              .operations = OPERATIONS,
-                                              .inject_faults = seed != 1,
+                                              .span_us = has_faults ? SPAN_US : SPAN_US / 4,
+                                              .operations =
+                                                  has_faults ? OPERATIONS : 3 * OPERATIONS,
+                                              .inject_faults = has_faults,
                                               .exports = true,
                                               .reservations = true};
         struct cluster_sim_result result;
