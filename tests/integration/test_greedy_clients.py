@@ -151,7 +151,9 @@ def test_one_user_cannot_hold_the_memory_of_all_connections(cluster, stack):
     head = request_header("POST", QUERY, {"Content-Length": 1 << 20}, tide.basic_auth("ann", ""))
 
     def fill():
-        send_unread(stack, node, head + b" " * 200_000)
+        # More than fit, at once. If they came slowly, each would evict an older one as stalled.
+        for _ in range(256):
+            send_unread(stack, node, head + b" " * 200_000)
         return node.metric("tidegate_connections_memory_refused_total") > 0
 
     wait_until("the bodies hold all memory", fill, every=0)
