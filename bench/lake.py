@@ -25,7 +25,7 @@ FULL_ROWS = 10_000_000
 LAG_SECONDS = 70  # over 32 rounds, so one of them merges small files
 LAG_LOADS_PER_S, LAG_LOAD_ROWS = 10, 1000
 CYCLE_ROUNDS = 5  # a round and its rest; see EXPORT_REST_FACTOR
-LOAD_PAIRS, BESIDE_PAIRS, CLIENTS = 5, 3, 2
+LOAD_PAIRS, BESIDE_PAIRS, CLIENTS = 21, 3, 2
 
 
 class Lake(Cluster):
