@@ -173,11 +173,9 @@ bool column_list_has_key(const struct column_list *list, const char *key)
            memchr(is_key, 0, list->unique_keys) == NULL;
 }
 
-/* Prefers a column that keeps its type as a key, apart from STRING becoming VARCHAR. */
+/* The first column that keeps its type as a key, apart from STRING becoming VARCHAR; or list->count. */
 static uint32_t sort_column(const struct column_list *list, bool keep_markers)
 {
-    uint32_t possible = list->count;
-
     for (uint32_t i = 0; i < list->count; i++) {
         struct column_type value, key;
 
@@ -186,9 +184,8 @@ static uint32_t sort_column(const struct column_list *list, bool keep_markers)
             continue;
         if (key.kind == value.kind || value.kind == TYPE_STRING)
             return i;
-        possible = possible < list->count ? possible : i;
     }
-    return possible < list->count ? possible : 0;
+    return list->count;
 }
 
 static void print_comment(const char *text, struct buf *out)
@@ -216,8 +213,8 @@ int column_list_print_definition(const struct column_list *list, const char *key
     int keys = read_key(list, key, order, is_key, msg);
     if (keys < 0)
         return keys;
-    if (key == NULL)
-        is_key[order[keys++] = sort_column(list, keep_markers)] = true;
+    if (key == NULL && (order[0] = sort_column(list, keep_markers)) < list->count)
+        is_key[order[keys++]] = true;
     for (uint32_t i = 0, next = (uint32_t)keys; i < list->count; i++)
         if (!is_key[i])
             order[next++] = i;
@@ -241,9 +238,9 @@ int column_list_print_definition(const struct column_list *list, const char *key
             print_comment(list->comments[column], out);
         reordered |= column != i;
     }
-    buf_printf(out, "\n) %s KEY", key != NULL ? "UNIQUE" : "DUPLICATE");
+    buf_printf(out, "\n) %s KEY(", key != NULL ? "UNIQUE" : "DUPLICATE");
     for (int i = 0; i < keys; i++) {
-        buf_append_str(out, i == 0 ? "(" : ", ");
+        buf_append_str(out, i == 0 ? "" : ", ");
         ascii_backquote(list->names[order[i]], out);
     }
     buf_append_u8(out, ')');

@@ -16,6 +16,8 @@ static struct column_type number_type(const struct arrow_type *from)
 {
     const uint32_t width = from->is_unsigned ? 2 * from->width : from->width;
 
+    if (from->precision == 0 && width > sizeof(int64_t)) /* a LARGEINT would be exported as text */
+        return (struct column_type){.kind = TYPE_DECIMAL, .precision = 20};
     if (from->precision == 0)
         return (struct column_type){.kind = (uint8_t)(TYPE_TINYINT + __builtin_ctz(width))};
     if (from->precision > DECIMAL_PRECISION_MAX || from->scale < 0 || from->scale > from->precision)

@@ -306,7 +306,8 @@ static int choose_declared(const struct type_guess *guess, enum column_role role
     *type = guess->declared;
     if (role == ROLE_VALUE)
         return 0;
-    if (type->kind == TYPE_STRING || type->kind == TYPE_VARBINARY)
+    /* A schema does not tell the length of the values, so only a key that the user chose limits it. */
+    if (role == ROLE_UNIQUE_KEY && (type->kind == TYPE_STRING || type->kind == TYPE_VARBINARY))
         *type = (struct column_type){.kind = type->kind == TYPE_STRING ? TYPE_VARCHAR : type->kind,
                                      .length = VARCHAR_LENGTH_MAX};
     return type_can_be_key(*type) ? 0 : tg_fail(msg, TG_INVALID, "its type cannot be a key");
@@ -347,10 +348,6 @@ int type_guess_choose(const struct type_guess *guess, enum column_role role, boo
         *type = (struct column_type){.kind = TYPE_STRING};
     else if ((left & AS_TEXT) && !(role == ROLE_UNIQUE_KEY && kinds_merge(guess)))
         *type = (struct column_type){.kind = TYPE_VARCHAR, .length = VARCHAR_LENGTH_MAX};
-    else if (role == ROLE_SORT_KEY && !(guess->excluded & AS_JSON))
-        return tg_fail(
-            msg, TG_INVALID,
-            "only JSON holds its values, but a table needs a column of another type to sort by");
     else
         return tg_fail(msg, TG_INVALID,
                        "it mixes kinds of JSON values that no %stype keeps apart, such as true and "

@@ -114,7 +114,7 @@ def test_parquet(tool):
     }
     files = [parquet(columns), gzip.compress(parquet({"k": ["b"], "t": [None]}))]
     output = tool.load("t", files, "--create", "--strict", "--key", "k")
-    types = "VARCHAR(65533) FLOAT LARGEINT DECIMAL(5,2) VARBINARY(1048576) DATETIME(3)"
+    types = "VARCHAR(65533) FLOAT DECIMAL(20,0) DECIMAL(5,2) VARBINARY(1048576) DATETIME(3)"
     types += " MAP<STRING,STRUCT<`a``b`:ARRAY<TINYINT>>>"
     assert re.findall(r"^ +`\w` (.*?),?$", output, re.M) == types.split()
     assert tool.rows("t") == [
@@ -129,6 +129,21 @@ def test_parquet(tool):
     rows = tool.rows("t")
     tool.load("t", subprocess.check_output(scan), "--overwrite", "--strict")
     assert tool.rows("t") == rows
+
+
+@pytest.mark.parquet
+def test_default_key_changes_no_value(tool):
+    text = "x" * 70000
+    for table, content, row in [
+        ("text", parquet({"v": [text], "id": [1]}), [1, text]),
+        ("bytes", parquet({"v": [text.encode()]}), ["0x" + text.encode().hex()]),
+        ("floats", parquet({"x": [1.5], "y": [2.5]}), [1.5, 2.5]),
+        ("csv", "x,y\n1.5e100,2e-100\n", [1.5e100, 2e-100]),
+    ]:
+        tool.load(table, content, "--create")
+        assert tool.rows(table) == [row]
+    tool.load("keys", parquet({"v": [text + "a", text + "b"]}), "--create", "--key", "v", status=1)
+    assert tool.rows("keys") == []
 
 
 def test_paths(tool):
@@ -225,7 +240,7 @@ def test_inferred_types_hold_their_values(tool):
     assert "`v` JSON" in tool.load("j", text, "--create", "--strict")
     assert [repr(v) for _, v in tool.rows("j")] == list(map(repr, values))
     assert "keeps apart" in tool.load("u", '{"k":1,"v":true}{"k":2,"v":"1"}', "--create", status=1)
-    assert "to sort by" in tool.load("u", '{"v":true}{"v":1}', "--create", status=1)
+    assert "`v` JSON" in tool.load("unsorted", '{"v":true}{"v":1}', "--create")
     assert "v twice" in tool.load("u", '{"v":1,"v":2}', "--create", "--strict", status=1)
     assert "v twice" in tool.load("j", '{"v":1,"v":2}')
     assert "holds at most" in tool.load("u", f"k,v\n1,{'x' * 1100000}\n", "--create", status=1)
