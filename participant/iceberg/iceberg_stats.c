@@ -246,6 +246,9 @@ bool iceberg_stats_promote(const struct iceberg_field *field, struct slice bound
 
     if (!decode_bound(field->type, bound, &value))
         return false;
+    /* Readers disagree on whether the bound of a file of floats in a double column has 4 bytes or 8. */
+    if (field->type.kind == TYPE_DOUBLE && bound.len != sizeof(double))
+        return false;
     /* `is_upper` only chooses the sign of a zero here, which must stay. */
     append_bound(field->type, &value, !signbit(value.real), out);
     return true;

@@ -39,7 +39,7 @@ struct iceberg_entry {
 
 /* False at the end, or if the rest is malformed. */
 bool iceberg_stats_next(struct cursor *stats, struct iceberg_entry *entry);
-/* Appends a bound of an entry as the field's present type has it. False if it does not fit that type. */
+/* Appends a bound of an entry as the field's present type has it. False if it must be left out. */
 bool iceberg_stats_promote(const struct iceberg_field *field, struct slice bound, struct buf *out);
 /* Appends the statistics of the union of files that were all written with `contents`' schema. */
 void iceberg_stats_merge(const struct iceberg_contents *contents, const struct iceberg_file *files,

@@ -204,6 +204,22 @@ def test_dropped_partitions_are_kept(lake):
     export.sql("STOP EXPORT @")
 
 
+def test_filters_on_widened_columns(lake):
+    """Old files keep the narrow types, first in their own manifest and then in a newer one."""
+    export = LakeExport(lake, "widened", "(k INT, f FLOAT, i INT, d DECIMAL(5,2)) DUPLICATE KEY(k)")
+    export.sql("INSERT INTO @ VALUES (1, 1.5, -5, -5), (2, 2.5, 3, 3)")
+    export.start().wait()
+    for column in "f DOUBLE", "i BIGINT", "d DECIMAL(30,2)":
+        export.sql(f"ALTER TABLE @ MODIFY COLUMN {column}")
+    for _ in range(2):
+        rows = export.scan(export.wait().version)
+        for name in "fid":
+            for value in rows[name].drop_null().to_pylist():
+                lake.compare(export.name, None, rows, Filter(name, rows[name].type, "=", value))
+        export.sql("INSERT INTO @ (k) VALUES (3)")
+    export.sql("STOP EXPORT @")
+
+
 # ---- faults ----
 
 
