@@ -272,6 +272,17 @@ def failpoints(report):
     pytest(report, "failpoints-python", directory, "-m", "failpoints", jobs=0)
 
 
+def write_fuzz_dictionary(program):
+    """Lists the keywords that a target contains, so that it reaches those that its corpus lacks."""
+    word = rb"[\w.-]{2,40}"
+    sources = files(["common", "coordinator", "participant", "client"], "*.c")
+    literals = {w for s in sources for w in re.findall(b'"(%s)"' % word, s.read_bytes())}
+    linked = re.findall(b"\0(%s)(?=\0)" % word, program.read_bytes())
+    path = program.with_suffix(".dict")
+    path.write_bytes(b"".join(b'"%s"\n' % w for w in sorted(literals.intersection(linked))))
+    return path
+
+
 def fuzz(report):
     """each fuzz target for FUZZ_SECONDS (default 5) or FUZZ_EXECS; FUZZ_ONLY selects targets"""
     limit = f"-max_total_time={os.environ.get('FUZZ_SECONDS', 5)}"
@@ -290,6 +301,7 @@ def fuzz(report):
         corpus = [d for d in Path("tests/fuzz/corpus").iterdir() if d.name in (name, source.stem)]
         command = [f"build-fuzz/bin/fuzz/{source.stem}", limit, "-timeout=30", "-rss_limit_mb=2048"]
         command += [f"-max_len={FUZZ_MAX_LEN.get(name, 4096)}", f"-artifact_prefix={found}-"]
+        command += [f"-dict={write_fuzz_dictionary(Path(command[0]))}"]
         env = {"ASAN_OPTIONS": os.environ["ASAN_OPTIONS"] + asan}
         report.check(source.stem, [*without_aslr(), *command, found, *corpus], env)
 

@@ -4,6 +4,7 @@
  * Printing and parsing an expression must give the same tree. */
 #include "common/base/check.h"
 #include "common/base/utf8.h"
+#include "common/catalog/schema.h"
 #include "common/expr/expr.h"
 #include "common/expr/sql_parse.h"
 #include "common/expr/sql_print.h"
@@ -11,17 +12,28 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct expr *resolve(void *input, const char *name)
+/* The names of these columns select a declared type. Any other name is a STRING. */
+static const struct schema_column DECLARED[] = {
+    {.name = "t", .type = {.kind = TYPE_STRING}, .mysql_type = (char[]){"time(3)"}},
+    {.name = "e", .type = {.kind = TYPE_STRING}, .mysql_type = (char[]){"enum('b','a','1')"}},
+    {.name = "s", .type = {.kind = TYPE_STRING}, .mysql_type = (char[]){"set('b','a')"}}};
+enum { INPUTS = 1 + sizeof DECLARED / sizeof DECLARED[0] };
+
+static struct expr *resolve(void *ctx, const char *name)
 {
-    (void)name;
-    return input;
+    struct expr **inputs = ctx;
+
+    for (unsigned i = 1; i < INPUTS; i++)
+        if (strcmp(name, DECLARED[i - 1].name) == 0)
+            return inputs[i];
+    return inputs[0];
 }
 
 /* A summary of a matching row must not exclude it. */
-static void check_pruning(struct expr_program *p, const struct sql_node *root, struct expr *input,
+static void check_pruning(struct expr_program *p, const struct sql_node *root, struct expr **inputs,
                           const struct vector *column)
 {
-    struct expr *condition = expr_bind_predicate(p, root, resolve, input);
+    struct expr *condition = expr_bind_predicate(p, root, resolve, inputs);
     const struct vector *result = expr_eval(p, condition);
     struct block_summary summary;
     struct value_ranges ranges;
@@ -29,7 +41,7 @@ static void check_pruning(struct expr_program *p, const struct sql_node *root, s
 
     if (result == NULL)
         return;
-    TG_CHECK(expr_ranges(condition, &input, 1, &ranges) == 0 &&
+    TG_CHECK(expr_ranges(condition, inputs, 1, &ranges) == 0 &&
              block_summary_build(&column, 1, true, &bytes) == 0 &&
              block_summary_decode(buf_slice(&bytes), &summary));
     TG_CHECK((result->fixed[0] | result->fixed[1]) == 0 ||
@@ -76,8 +88,10 @@ static void run(const struct sql_node *root, const char *value)
     struct expr_program *p = expr_program_open(&(struct expr_env){0});
 
     expr_program_track_losses(p, false);
-    struct expr *input = expr_input(p, string, NULL);
-    struct expr *e = expr_assign(p, expr_bind(p, root, resolve, input), string, false);
+    struct expr *inputs[INPUTS] = {expr_input(p, string, NULL)};
+    for (unsigned i = 1; i < INPUTS; i++)
+        inputs[i] = expr_declare(expr_input(p, string, NULL), &DECLARED[i - 1]);
+    struct expr *e = expr_assign(p, expr_bind(p, root, resolve, inputs), string, false);
     struct vector column;
 
     vector_init(&column, string);
@@ -85,14 +99,15 @@ static void run(const struct sql_node *root, const char *value)
         TG_CHECK((row == 1 ? vector_append_null(&column)
                            : vector_append_bytes(&column, value, strlen(value))) == 0);
     expr_begin(p, column.rows);
-    expr_feed(input, &column);
+    for (unsigned i = 0; i < INPUTS; i++)
+        expr_feed(inputs[i], &column);
     const struct vector *result = expr_eval(p, e);
     TG_CHECK((result == NULL) == (expr_program_error(p, NULL) != 0));
     TG_CHECK(result == NULL || (vector_compare(result, 0, result, 2) == 0 &&
                                 utf8_valid(result->bytes, result->bytes_len)));
     if (result != NULL)
         check_losses(e, result);
-    check_pruning(p, root, input, &column);
+    check_pruning(p, root, inputs, &column);
     vector_close(&column);
     expr_program_close(p);
 }

@@ -52,7 +52,8 @@ static void check(const struct load_options *options)
     TG_CHECK(options->timeout_ms >= LOAD_TIMEOUT_S_MIN * UINT64_C(1000));
     TG_CHECK(options->timeout_ms <= LOAD_TIMEOUT_S_MAX * UINT64_C(1000));
     TG_CHECK(options->max_filter_ratio >= 0 && options->max_filter_ratio <= 1);
-    TG_CHECK(options->format == LOAD_CSV || options->format == LOAD_JSON);
+    TG_CHECK(options->format >= LOAD_CSV && options->format <= LOAD_ARROW);
+    TG_CHECK(!options->is_parquet || options->format == LOAD_ARROW);
     TG_CHECK(options->enclose >= -1 && options->enclose <= 255);
     if (options->format == LOAD_CSV)
         TG_CHECK(options->column_separator.len > 0 && options->line_delimiter.len > 0);
