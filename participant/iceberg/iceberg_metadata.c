@@ -67,8 +67,8 @@ static const char LIST_SCHEMA[] = A_RECORD("manifest_file",
         OPTIONAL(upper_bound, A_BYTES, 511)) "}", 507));
 /* clang-format on */
 
-enum { ABSENT, PRESENT };               /* the branches of an optional value */
-enum { STATUS_EXISTING, STATUS_ADDED }; /* of a manifest's entry */
+enum { ABSENT, PRESENT }; /* the branches of an optional value */
+enum status { STATUS_EXISTING, STATUS_ADDED, STATUS_DELETED }; /* of a manifest's entry */
 enum stats_map { MAP_VALUES, MAP_NULLS, MAP_LOWER, MAP_UPPER };
 
 /* Avro's int and long: a zigzag varint. No number that we write is negative. */
@@ -189,14 +189,18 @@ static void put_stats(const struct iceberg_contents *contents, const struct iceb
         put_number(out, 0);
 }
 
-static bool is_added(const struct iceberg_partition *partition, const struct iceberg_file *file)
+static enum status status_of(const struct iceberg_partition *partition,
+                             const struct iceberg_file *file, bool is_removed)
 {
-    return file->object.number == partition->manifest.number;
+    if (is_removed)
+        return STATUS_DELETED;
+    return file->object.number == partition->manifest.number ? STATUS_ADDED : STATUS_EXISTING;
 }
 
 void iceberg_write_manifest(const struct iceberg_state *state,
                             const struct iceberg_contents *contents,
-                            const struct iceberg_partition *partition, struct buf *out)
+                            const struct iceberg_partition *partition, bool is_removed,
+                            struct buf *out)
 {
     struct buf schema = BUF_INIT, records = BUF_INIT;
 
@@ -204,8 +208,8 @@ void iceberg_write_manifest(const struct iceberg_state *state,
         const struct iceberg_file *file = &partition->files[i];
         struct buf url = url_of(state, file->object, ICEBERG_DATA);
 
-        put_number(&records, is_added(partition, file) ? STATUS_ADDED : STATUS_EXISTING);
-        put_optional(&records, file->snapshot);
+        put_number(&records, status_of(partition, file, is_removed));
+        put_optional(&records, is_removed ? partition->manifest_snapshot : file->snapshot);
         put_optional(&records, file->object.number);
         put_optional(&records, file->object.number);
         put_number(&records, 0); /* data */
@@ -233,19 +237,23 @@ void iceberg_write_manifest(const struct iceberg_state *state,
 
 void iceberg_write_manifest_list(const struct iceberg_state *state,
                                  const struct iceberg_contents *contents,
+                                 const struct iceberg_partition *removed,
                                  const struct iceberg_snapshot *snapshot, struct buf *out)
 {
+    const uint32_t count = contents->partition_count + (removed->file_count > 0);
     struct buf records = BUF_INIT;
 
-    for (uint32_t i = 0; i < contents->partition_count; i++) {
-        const struct iceberg_partition *p = &contents->partitions[i];
+    for (uint32_t i = 0; i < count; i++) {
+        const bool is_removed = i == contents->partition_count;
+        const struct iceberg_partition *p = is_removed ? removed : &contents->partitions[i];
         struct buf url = url_of(state, p->manifest, ICEBERG_MANIFEST);
-        struct iceberg_totals added = {0}, existing = {0};
-        uint64_t oldest = p->manifest.number;
+        struct iceberg_totals totals[STATUS_DELETED + 1] = {0};
+        uint64_t oldest = p->manifest.number; /* of the live files */
 
         for (uint32_t j = 0; j < p->file_count; j++) {
-            iceberg_totals_add(is_added(p, &p->files[j]) ? &added : &existing, &p->files[j]);
-            oldest = MIN(oldest, p->files[j].object.number);
+            iceberg_totals_add(&totals[status_of(p, &p->files[j], is_removed)], &p->files[j]);
+            if (!is_removed)
+                oldest = MIN(oldest, p->files[j].object.number);
         }
         const uint64_t numbers[] = {p->manifest_bytes,
                                     0, /* partition_spec_id */
@@ -253,21 +261,21 @@ void iceberg_write_manifest_list(const struct iceberg_state *state,
                                     p->manifest.number,
                                     oldest,
                                     p->manifest_snapshot,
-                                    added.files,
-                                    existing.files,
-                                    0, /* deleted_files_count */
-                                    added.rows,
-                                    existing.rows,
-                                    0 /* deleted_rows_count */};
+                                    totals[STATUS_ADDED].files,
+                                    totals[STATUS_EXISTING].files,
+                                    totals[STATUS_DELETED].files,
+                                    totals[STATUS_ADDED].rows,
+                                    totals[STATUS_EXISTING].rows,
+                                    totals[STATUS_DELETED].rows};
         move_bytes(&records, &url);
         for (size_t j = 0; j < sizeof numbers / sizeof numbers[0]; j++)
             put_number(&records, numbers[j]);
         put_optional(&records, 0); /* no partition fields */
     }
     begin_file(out, LIST_SCHEMA);
-    put_number_pair(out, "snapshot-id", snapshot->version);
+    put_number_pair(out, "snapshot-id", snapshot->id);
     put_number_pair(out, "sequence-number", snapshot->list.number);
-    end_file(out, snapshot->list, contents->partition_count, &records);
+    end_file(out, snapshot->list, count, &records);
 }
 
 /* ---- Table metadata ---- */
@@ -286,7 +294,7 @@ static void print_snapshot(const struct iceberg_state *state, const struct icebe
 {
     struct buf url = url_of(state, s->list, ICEBERG_MANIFEST_LIST);
 
-    buf_printf(out, "{\"snapshot-id\":%" PRIu64, s->version);
+    buf_printf(out, "{\"snapshot-id\":%" PRIu64, s->id);
     if (s->parent != 0)
         buf_printf(out, ",\"parent-snapshot-id\":%" PRIu64, s->parent);
     buf_printf(out,
@@ -297,9 +305,10 @@ static void print_snapshot(const struct iceberg_state *state, const struct icebe
     if (url.err != 0)
         out->err = url.err;
     buf_printf(out, ",\"summary\":{\"operation\":\"%s\"",
-               s->removed.files == 0 ? "append"
-               : s->added.files == 0 ? "delete"
-                                     : "overwrite");
+               s->id > ICEBERG_MERGE_BASE ? "replace"
+               : s->removed.files == 0    ? "append"
+               : s->added.files == 0      ? "delete"
+                                          : "overwrite");
     print_totals("added", &s->added, out);
     print_totals("deleted", &s->removed, out);
     print_totals("total", &s->total, out);
@@ -315,14 +324,14 @@ static void print_log(const struct iceberg_state *state, struct buf *out)
     uint32_t first = state->snapshot_count;
 
     for (uint32_t i = state->snapshot_count; i-- > 0;)
-        if (!state->snapshots[i].detached && state->snapshots[i].version == wanted) {
-            wanted = state->snapshots[i].parent;
+        if (!state->snapshots[i].detached && state->snapshots[i].id == wanted) {
+            wanted = state->snapshots[i].parent % ICEBERG_MERGE_BASE;
             first = i;
         }
     for (uint32_t i = first; i < state->snapshot_count; i++)
-        if (!state->snapshots[i].detached)
+        if (!state->snapshots[i].detached && state->snapshots[i].id < ICEBERG_MERGE_BASE)
             buf_printf(out, "%s{\"snapshot-id\":%" PRIu64 ",\"timestamp-ms\":%" PRIu64 "}",
-                       i > first ? "," : "", state->snapshots[i].version,
+                       i > first ? "," : "", state->snapshots[i].id,
                        state->snapshots[i].time_us / 1000);
 }
 

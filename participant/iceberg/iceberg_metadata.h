@@ -6,12 +6,16 @@
 
 #include "participant/iceberg/iceberg_state.h"
 
-/* The partition's `manifest` must be set. */
+/* The partition's `manifest` must be set. With `is_removed`, it lists the files that a snapshot removed from
+ * all partitions, which readers of changes need. */
 void iceberg_write_manifest(const struct iceberg_state *state,
                             const struct iceberg_contents *contents,
-                            const struct iceberg_partition *partition, struct buf *out);
+                            const struct iceberg_partition *partition, bool is_removed,
+                            struct buf *out);
+/* `removed` is such a list, and needs no manifest if it has no files. */
 void iceberg_write_manifest_list(const struct iceberg_state *state,
                                  const struct iceberg_contents *contents,
+                                 const struct iceberg_partition *removed,
                                  const struct iceberg_snapshot *snapshot, struct buf *out);
 void iceberg_write_metadata(const struct iceberg_state *state, struct buf *out);
 

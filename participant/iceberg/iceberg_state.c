@@ -123,11 +123,10 @@ uint64_t iceberg_metadata_number(const char *name)
 
 /* ---- Lookups ---- */
 
-const struct iceberg_snapshot *iceberg_find_snapshot(const struct iceberg_state *state,
-                                                     version_t version)
+const struct iceberg_snapshot *iceberg_find_snapshot(const struct iceberg_state *state, uint64_t id)
 {
     for (uint32_t i = state->snapshot_count; i-- > 0;)
-        if (state->snapshots[i].version == version)
+        if (state->snapshots[i].id == id)
             return &state->snapshots[i];
     return NULL;
 }
@@ -168,9 +167,9 @@ void iceberg_retire(struct iceberg_state *state, struct iceberg_object object, u
 static bool may_expire(const struct iceberg_state *state, const struct iceberg_snapshot *snapshot)
 {
     for (uint32_t i = 0; i < state->tag_count; i++)
-        if (state->tags[i].version == snapshot->version)
+        if (state->tags[i].version == iceberg_snapshot_version(snapshot))
             return false;
-    return snapshot->version != state->current.version;
+    return iceberg_snapshot_version(snapshot) != state->current.version;
 }
 
 /* Whether a remaining snapshot has the object. A detached one has only those of its own number. */

@@ -20,7 +20,7 @@ enum {
     /* Beyond either, snapshots without a tag expire early. */
     ICEBERG_SNAPSHOTS_KEPT = 300,
     ICEBERG_RETIRED_KEPT = 100000,
-    ICEBERG_SNAPSHOTS_MAX = ICEBERG_SNAPSHOTS_KEPT + 2 * ICEBERG_TAGS_MAX,
+    ICEBERG_SNAPSHOTS_MAX = ICEBERG_SNAPSHOTS_KEPT + 3 * ICEBERG_TAGS_MAX,
     ICEBERG_NAME_BYTES = 80
 };
 
@@ -73,7 +73,7 @@ RECORD_DECLARE(iceberg_file, ICEBERG_FILE_FIELDS);
     F(RAW(struct iceberg_object), manifest) /* none while it must be written */  \
     F(UINT(uint64_t), manifest_bytes)                                            \
     F(UINT(version_t), manifest_snapshot)                                        \
-    F(BOOL, kept) /* it was dropped; the rest is set only then */                \
+    F(BOOL, kept) /* it was dropped; the rest is set then, and stays */          \
     F(CHARS(NAME_BYTES), name)                                                   \
     /* Pairs of msgpack bins. As a list, they could take 30 times their size. */ \
     F(BUF(ICEBERG_STATE_BYTES_MAX), ranges)
@@ -98,18 +98,28 @@ RECORD_DECLARE(iceberg_contents, ICEBERG_CONTENTS_FIELDS);
     F(UINT(uint64_t), bytes)
 RECORD_DECLARE(iceberg_totals, ICEBERG_TOTALS_FIELDS);
 
-#define ICEBERG_SNAPSHOT_FIELDS(F)                                           \
-    F(RANGE(version_t, 1, INT64_MAX), version)                               \
-    F(UINT(version_t), parent)                                               \
-    F(UINT(uint64_t), time_us)                                               \
-    F(RAW(struct iceberg_object), list)                                      \
-    F(UINT(uint32_t), schema)                                                \
-    F(RECORD(iceberg_totals), total)                                         \
-    F(RECORD(iceberg_totals), added)                                         \
-    F(RECORD(iceberg_totals), removed)                                       \
-    F(UINT(uint64_t), superseded_us) /* wall clock; 0 for the current one */ \
+/* A snapshot's id is its version. A merge snapshot has the rows of its parent in fewer files, and its id is the
+ * parent's plus this. It is never the current snapshot, but becomes the parent of the next one. */
+#define ICEBERG_MERGE_BASE UINT64_C(1000000000000000000)
+
+#define ICEBERG_SNAPSHOT_FIELDS(F)                                                         \
+    F(RANGE(version_t, 1, INT64_MAX), id)                                                  \
+    F(UINT(version_t), parent)                                                             \
+    F(UINT(uint64_t), time_us)                                                             \
+    F(RAW(struct iceberg_object), list) /* also names the manifest of its removed files */ \
+    F(UINT(uint32_t), schema)                                                              \
+    F(RECORD(iceberg_totals), total)                                                       \
+    F(RECORD(iceberg_totals), added)                                                       \
+    F(RECORD(iceberg_totals), removed)                                                     \
+    F(UINT(uint64_t), superseded_us) /* wall clock; 0 for the current one */               \
     F(BOOL, detached)                /* an older version that a tag needed; it shares no file */
 RECORD_DECLARE(iceberg_snapshot, ICEBERG_SNAPSHOT_FIELDS);
+
+/* The version whose rows it has. */
+static inline version_t iceberg_snapshot_version(const struct iceberg_snapshot *snapshot)
+{
+    return snapshot->id % ICEBERG_MERGE_BASE;
+}
 
 #define ICEBERG_TAG_FIELDS(F)  \
     F(CHARS(NAME_BYTES), name) \
@@ -159,7 +169,7 @@ uint64_t iceberg_metadata_number(const char *name);
 
 /* NULL if there is none. */
 const struct iceberg_snapshot *iceberg_find_snapshot(const struct iceberg_state *state,
-                                                     version_t version);
+                                                     uint64_t id);
 struct iceberg_partition *iceberg_find_partition(const struct iceberg_contents *contents,
                                                  partition_id id);
 void iceberg_totals_add(struct iceberg_totals *totals, const struct iceberg_file *file);

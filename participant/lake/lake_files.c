@@ -18,12 +18,14 @@ enum {
 
 int lake_files_open(struct lake_files *f)
 {
+    if (f->file_rows == 0)
+        f->file_rows = FILE_ROWS;
+    if (f->point == NULL)
+        return 0;
     const struct schema *schema = &f->point->schema;
     const uint32_t count = f->contents->field_count;
     struct result_column *columns = tg_must_calloc(count, sizeof *columns);
 
-    if (f->file_rows == 0)
-        f->file_rows = FILE_ROWS;
     f->stats = tg_must_calloc(count, sizeof *f->stats);
     for (uint32_t i = 0; i < count; i++) {
         const struct schema_column *column = &schema->columns[schema_declared(schema, i)];
@@ -55,7 +57,7 @@ static int begin_file(struct lake_files *f, enum converter_mode mode)
 {
     TG_CHECK(f->converter == NULL);
     f->file = (struct iceberg_file){.object = lake_location_name(f->location),
-                                    .snapshot = f->point->version,
+                                    .snapshot = f->snapshot,
                                     .schema = f->contents->schema};
     return converter_open(
         &(struct converter_options){

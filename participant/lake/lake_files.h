@@ -11,9 +11,10 @@
 /* The caller sets the first group, whose pointers are borrowed, and zeroes the rest. */
 struct lake_files {
     struct lake_location *location;
-    const struct iceberg_contents *contents; /* its fields are the columns */
-    const struct msg_read_point_reply *point;
-    uint64_t file_rows; /* 0 for the default */
+    const struct iceberg_contents *contents;  /* its fields are the columns */
+    const struct msg_read_point_reply *point; /* NULL if it only merges */
+    uint64_t snapshot;                        /* the id of the one that adds the files */
+    uint64_t file_rows;                       /* 0 for the default */
     const atomic_bool *stop;
     struct tg_errmsg *msg;
 

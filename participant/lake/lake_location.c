@@ -309,14 +309,15 @@ static int sweep_folder(struct lake_location *l, struct sweep *s, const char *fo
     return err;
 }
 
-/* Rounds seldom read data files, so the job would otherwise extend a table that nobody can read. */
-static int check_data_files(struct lake_location *l, uint64_t listed, struct tg_errmsg *msg)
+/* Rounds seldom read what they wrote, so the job would otherwise extend a table that nobody can read. */
+static int check_listed(struct lake_location *l, enum iceberg_kind kind, uint64_t listed,
+                        struct tg_errmsg *msg)
 {
     const struct iceberg_contents *current = &l->state.current;
     uint64_t needed = 0, newest;
 
     for (uint32_t i = 0; i < current->partition_count; i++)
-        needed += current->partitions[i].file_count;
+        needed += kind == ICEBERG_DATA ? current->partitions[i].file_count : 1;
     if (listed >= needed)
         return 0;
     const int err = find_newest(l, l->state.self.number, &newest, msg);
@@ -324,9 +325,10 @@ static int check_data_files(struct lake_location *l, uint64_t listed, struct tg_
         return err;
     return tg_fail(msg, TG_CORRUPT,
                    "\"%s\" lacks %" PRIu64 " of its %" PRIu64
-                   " data files; put them back, or stop the export and create it in an empty "
+                   " %s; put them back, or stop the export and create it in an empty "
                    "location",
-                   object_store_url(l->store), needed - listed, needed);
+                   object_store_url(l->store), needed - listed, needed,
+                   kind == ICEBERG_DATA ? "data files" : "manifests");
 }
 
 int lake_location_tidy(struct lake_location *l, bool thorough, struct tg_errmsg *msg)
@@ -349,8 +351,9 @@ int lake_location_tidy(struct lake_location *l, bool thorough, struct tg_errmsg 
     const bool is_large = s.live.len > SWEEP_ALWAYS_OBJECTS * sizeof(struct iceberg_object);
     if (err == 0 && (thorough || swept + (is_large ? SWEEP_COMMITS : 1) <= number) &&
         (err = sweep_folder(l, &s, "data/", msg)) == 0 &&
-        (err = check_data_files(l, s.listed, msg)) == 0 &&
-        (err = sweep_folder(l, &s, "metadata/", msg)) == 0 && swept < number)
+        (err = check_listed(l, ICEBERG_DATA, s.listed, msg)) == 0 &&
+        (err = sweep_folder(l, &s, "metadata/", msg)) == 0 &&
+        (err = check_listed(l, ICEBERG_MANIFEST, s.listed, msg)) == 0 && swept < number)
         err = put_number(l, SWEPT, msg);
     buf_close(&s.live);
     buf_close(&s.current);

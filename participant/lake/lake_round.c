@@ -22,7 +22,8 @@ struct exporter {
     const struct lake_round *round;
     struct lake_location location;
     struct read_snapshot latest;
-    bool *unreadable; /* parallel to the round's tags */
+    bool *unreadable;  /* parallel to the round's tags */
+    version_t skipped; /* no step stops for a drop at this version or before */
     struct lake_result *result;
     struct tg_errmsg *msg;
 };
@@ -86,12 +87,42 @@ static int pin_changes(const struct exporter *r, version_t target, struct read_s
 }
 
 /* To keep a dropped partition, the version before the drop is exported, and then the drop alone. */
-static version_t next_stop(const struct msg_read_point_reply *changes)
+static version_t next_stop(const struct msg_read_point_reply *changes, version_t skipped)
 {
+    const struct read_point_version *versions = changes->versions;
+
     for (uint32_t i = 0; i < changes->version_count; i++)
-        if (lake_version_drops(changes, &changes->versions[i]))
-            return changes->versions[i > 0 ? i - 1 : 0].version;
+        if (versions[i].version > skipped && lake_version_drops(changes, &versions[i]))
+            return versions[i > 0 && versions[i - 1].version > skipped ? i - 1 : i].version;
     return changes->version;
+}
+
+/* A step to a version before the latest has failed. If its rows or schema are the cause, correcting the table
+ * does not help, so this tells the user how to pass over the version, or raises r->skipped. */
+static int pass_over(struct exporter *r, version_t version, int err)
+{
+    const struct lake_round *round = r->round;
+
+    if (err != TG_INVALID && err != TG_UNSUPPORTED && err != TG_CONFLICT)
+        return err;
+    for (uint32_t i = 0; i < round->tag_count; i++)
+        if (round->tags[i].version == version && !r->unreadable[i])
+            return tg_wrap(r->msg, err,
+                           "could not export version %" PRIu64
+                           " (to pass over it, drop savepoint %s)",
+                           version, round->tags[i].name);
+    if (!round->keep_dropped_partitions || r->location.state.self.number == 0)
+        return err;
+    if (version < round->skip_to_version) {
+        r->skipped = MAX(r->skipped, version);
+        return err;
+    }
+    return tg_wrap(
+        r->msg, err,
+        "could not export version %" PRIu64 " (to pass over it, recover the partitions "
+        "dropped since, or accept that they may lack rows, and set \"skip_to_version\" = \"%" PRIu64
+        "\")",
+        version, r->latest.point.version);
 }
 
 static int add_snapshot(struct exporter *r, struct iceberg_contents *contents, version_t version,
@@ -114,6 +145,26 @@ static int add_snapshot(struct exporter *r, struct iceberg_contents *contents, v
     if (err == 0 && (err = check_ttl(r, step.point)) == 0 && (err = lake_step_run(&step)) == 0)
         *ICEBERG_APPEND(state->snapshots, state->snapshot_count) = step.snapshot;
     read_snapshot_close(&older);
+    return err == 0 || is_latest ? err : pass_over(r, version, err);
+}
+
+/* A merge has a snapshot of its own, because readers of appends skip every snapshot that removes files. */
+static int add_merge(struct exporter *r, bool *added)
+{
+    struct iceberg_state *state = &r->location.state;
+    struct lake_step step = {.round = r->round,
+                             .location = &r->location,
+                             .contents = &state->current,
+                             .result = r->result,
+                             .msg = r->msg};
+    int err = 0;
+
+    if (r->latest.point.schema.key_model == KEY_DUPLICATE &&
+        iceberg_find_snapshot(state, ICEBERG_MERGE_BASE + state->current.version) == NULL)
+        err = lake_step_merge(&step);
+    *added = err == 0 && step.snapshot.removed.files > 0;
+    if (*added)
+        *ICEBERG_APPEND(state->snapshots, state->snapshot_count) = step.snapshot;
     return err;
 }
 
@@ -154,8 +205,8 @@ static int stop_at_drop(const struct exporter *r, version_t *target, struct read
     int err;
 
     while ((err = pin_changes(r, *target, changes)) == 0 || err == TG_INVALID) {
-        const version_t stop =
-            err == 0 ? next_stop(&changes->point) : current + (*target - current + 1) / 2;
+        const version_t stop = err == 0 ? next_stop(&changes->point, r->skipped)
+                                        : current + (*target - current + 1) / 2;
 
         if (stop == *target)
             break;
@@ -294,13 +345,14 @@ static int start_empty(struct exporter *r)
     return err;
 }
 
-/* Adds at most one: the next savepoint or the latest version, and once that is there, an earlier savepoint. */
+/* Adds at most one: a merge, the next savepoint or the latest version, and after that an earlier savepoint. */
 static int add_next_snapshot(struct exporter *r)
 {
     struct iceberg_state *state = &r->location.state;
     const struct msg_read_point_reply *latest = &r->latest.point;
     const bool is_new = state->self.number == 0;
     version_t tagged = 0;
+    bool merged;
     int err;
 
     /* Start where the job did: later versions lack the partitions that were dropped since, and the drops
@@ -313,6 +365,8 @@ static int add_next_snapshot(struct exporter *r)
         err = find_untagged(r, 0, latest->version, &tagged);
         return err != 0 || tagged == 0 ? err : add_detached(r, tagged);
     }
+    if ((err = add_merge(r, &merged)) != 0 || merged)
+        return err;
     err = find_untagged(r, state->current.version, latest->version, &tagged);
     return err != 0 ? err : move_forward(r, tagged != 0 ? tagged : latest->version);
 }
@@ -329,7 +383,7 @@ static int prepare(struct exporter *r, bool *changed)
         return err;
     for (uint32_t i = 0; i < state->snapshot_count; i++)
         if (state->snapshots[i].superseded_us == 0 &&
-            state->snapshots[i].version != state->current.version)
+            iceberg_snapshot_version(&state->snapshots[i]) != state->current.version)
             state->snapshots[i].superseded_us = now_us;
     *changed = state->self.number == 0 || state->snapshot_count > before;
     *changed |= set_tags(r);
@@ -431,7 +485,7 @@ static int commit(struct exporter *r, version_t before)
     /* After a lost race, this reports the winner's state and deletes our files. A sweep may be put off only
      * while the table moves on, because otherwise no later commit may come. */
     if (err == 0 && state->self.number > 0 && (err = report(r)) == 0)
-        err = lake_location_tidy(location, !won || state->current.version == before, r->msg);
+        err = lake_location_tidy(location, !won || before == r->latest.point.version, r->msg);
     if (err == 0 && !won)
         err = tg_fail(r->msg, TG_STALE, "another task has committed to \"%s\" first",
                       object_store_url(location->store));
@@ -454,6 +508,23 @@ static int run_commits(struct exporter *r)
     }
 }
 
+/* A failed step leaves the state in memory changed, so passing over its version means loading it again. */
+static int run_attempts(struct exporter *r)
+{
+    for (;;) {
+        const version_t skipped = r->skipped;
+        int err = begin(r);
+
+        if (err == 0)
+            err = run_commits(r);
+        lake_location_close(&r->location);
+        if (r->skipped == skipped)
+            return err;
+        r->location = (struct lake_location){0};
+        r->msg->text[0] = '\0';
+    }
+}
+
 int lake_round_run(const struct lake_round *round, struct lake_result *result,
                    struct tg_errmsg *msg)
 {
@@ -466,13 +537,10 @@ int lake_round_run(const struct lake_round *round, struct lake_result *result,
 
     TG_CHECK(round->tag_count <= ICEBERG_TAGS_MAX && strlen(round->cluster) < NAME_BYTES);
     *result = (struct lake_result){0};
-    int err = begin(&r);
-    if (err == 0)
-        err = run_commits(&r);
+    const int err = run_attempts(&r);
     if (err == 0 || msg->text[0] == '\0')
         tg_fail(msg, err, "%s", err != 0 ? tg_strerror(err) : "");
     read_snapshot_close(&r.latest);
-    lake_location_close(&r.location);
     free(r.unreadable);
     read_memory_end(memory, err, msg);
     return err;

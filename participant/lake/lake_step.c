@@ -28,8 +28,10 @@ struct work {
     struct lake_step *step;
     struct lake_files files;                         /* being written */
     uint32_t ids[COLUMNS_MAX], tablets[BUCKETS_MAX]; /* the columns and tablets of read_of() */
+    struct iceberg_partition removed; /* the files that were replaced, without statistics */
     struct unresponsive_nodes unresponsive;
     bool only_loads; /* no version replaces the table, restores or reverts */
+    bool has_drop;   /* some version drops partitions */
 };
 
 /* Valid until the next call. */
@@ -75,6 +77,8 @@ static void replace_files(struct work *w, struct iceberg_partition *p, uint32_t 
 
         iceberg_totals_add(&step->snapshot.removed, file);
         iceberg_retire(&step->location->state, file->object, lake_next_number(step->location));
+        *ICEBERG_APPEND(w->removed.files, w->removed.file_count) =
+            (struct iceberg_file){.object = file->object, .rows = file->rows, .bytes = file->bytes};
         record_close(iceberg_file_record, file);
     }
     p->files = tg_must_reallocarray(p->files, MAX(count, p->file_count), sizeof *p->files);
@@ -261,12 +265,11 @@ static int update_duplicate(struct work *w, const struct partition *partition,
         buf_close(&key);
         return err != 0 || !differs ? err : rewrite(w, partition, p, 0, p->file_count);
     }
-    /* Merging comes first, so that it takes only files that earlier snapshots have. */
-    int err = merge_small_files(w, p);
     struct table_read read = read_of(w, w->step->changes, changed);
 
     read.mode = READ_TABLET_CHANGES;
-    if (err == 0 && (err = write_rows(w, &read)) == 0)
+    const int err = write_rows(w, &read);
+    if (err == 0)
         replace_files(w, p, p->file_count, p->file_count);
     return err;
 }
@@ -308,70 +311,86 @@ bool lake_version_drops(const struct msg_read_point_reply *changes,
     return false;
 }
 
-/* Whether a rebucketing has moved the partition's rows to a new one. */
-static bool was_rebucketed(const struct msg_read_point_reply *changes, partition_id id)
+/* Whether a version of this kind has removed the partition: VERSION_LOAD for a drop, and VERSION_NO_ROWS for
+ * a rebucketing, which moves its rows to a new one. */
+static bool was_removed_by(const struct msg_read_point_reply *changes, partition_id id,
+                           unsigned kind)
 {
     const struct partition *old =
         changes != NULL ? partition_by_id(&changes->partitions, id) : NULL;
 
     for (uint32_t i = 0; old != NULL && i < changes->version_count; i++)
-        if (changes->versions[i].kind == VERSION_NO_ROWS &&
+        if (changes->versions[i].kind == kind &&
             partition_is_dropped_by(old, changes->versions[i].version))
             return true;
     return false;
 }
 
-static int remove_or_keep(struct work *w, struct iceberg_partition *p)
-{
-    const struct lake_step *step = w->step;
-    const struct msg_read_point_reply *changes = step->changes;
-
-    if (step->round->keep_dropped_partitions && changes == NULL)
-        return tg_fail(step->msg, TG_EXPIRED,
-                       "a partition was dropped, but the changes after version %" PRIu64
-                       " are no longer available, so it may lack its last rows; export to a new "
-                       "location",
-                       step->contents->version);
-    /* A drop is always exported in a step of its own, so the files are those of the version before it. */
-    if (!step->round->keep_dropped_partitions || changes->version_count != 1 ||
-        !lake_version_drops(changes, &changes->versions[0])) {
-        replace_files(w, p, 0, p->file_count);
-        return 0;
-    }
-    const struct partition *dropped = partition_by_id(&changes->partitions, p->id);
-    if (dropped == NULL)
-        return tg_fail(step->msg, TG_STALE, "a dropped partition is no longer known");
-    p->kept = true;
-    memcpy(p->name, dropped->name, sizeof p->name);
-    buf_clear(&p->ranges);
-    for (uint32_t i = 0; i < dropped->range_count; i++) {
-        mp_bin(&p->ranges, dropped->ranges[i].from.data, dropped->ranges[i].from.len);
-        mp_bin(&p->ranges, dropped->ranges[i].to.data, dropped->ranges[i].to.len);
-    }
-    return p->ranges.err;
-}
-
-static int check_overlap(const struct lake_step *step, const struct iceberg_partition *kept)
+/* Returns a partition of the table in the ranges of `gone`, or NULL. */
+static const struct partition *find_overlap(const struct lake_step *step,
+                                            const struct iceberg_partition *gone, bool with_files)
 {
     const struct partition_map *map = &step->point->partitions;
     struct cursor ranges;
 
-    cursor_init(&ranges, kept->ranges.data, kept->ranges.len);
+    cursor_init(&ranges, gone->ranges.data, gone->ranges.len);
     for (;;) {
         const struct slice from = mp_read_bin(&ranges, SIZE_MAX);
         const struct slice to = mp_read_bin(&ranges, SIZE_MAX);
 
         if (ranges.err != 0) /* the end */
-            return 0;
+            return NULL;
         for (const struct partition *live = map->list; live < map->list + map->count; live++)
             if (partition_overlaps(live, from, to) &&
-                iceberg_find_partition(step->contents, live->id)->file_count > 0)
-                return tg_fail(
-                    step->msg, TG_CONFLICT,
-                    "partition %s has rows in the range of the dropped partition %s, which "
-                    "the Iceberg table keeps; move them elsewhere and truncate it",
-                    live->name, kept->name);
+                (!with_files || iceberg_find_partition(step->contents, live->id)->file_count > 0))
+                return live;
     }
+}
+
+/* Sets p->kept for a partition that is gone. A drop has a step of its own unless the user has skipped it, so
+ * the files are those of the version before it. */
+static int decide_kept(const struct work *w, struct iceberg_partition *p)
+{
+    const struct lake_step *step = w->step;
+    const struct msg_read_point_reply *changes = step->changes;
+
+    if (changes == NULL)
+        return tg_fail(step->msg, TG_EXPIRED,
+                       "a partition was dropped, but the changes after version %" PRIu64
+                       " are no longer available, so it may lack its last rows; export to a new "
+                       "location",
+                       step->contents->version);
+    if (w->has_drop) {
+        const struct partition *dropped = partition_by_id(&changes->partitions, p->id);
+
+        if (dropped == NULL)
+            return tg_fail(step->msg, TG_STALE, "a dropped partition is no longer known");
+        memcpy(p->name, dropped->name, sizeof p->name);
+        buf_clear(&p->ranges);
+        for (uint32_t i = 0; i < dropped->range_count; i++) {
+            mp_bin(&p->ranges, dropped->ranges[i].from.data, dropped->ranges[i].from.len);
+            mp_bin(&p->ranges, dropped->ranges[i].to.data, dropped->ranges[i].to.len);
+        }
+    }
+    const bool is_dropped = was_removed_by(changes, p->id, VERSION_LOAD) &&
+                            !was_removed_by(changes, p->id, VERSION_NO_ROWS);
+
+    /* A restore may repeat an earlier drop, and a skipped drop may follow a rebucketing. So one that may have
+     * been dropped stays too, unless another has taken its place. */
+    p->kept = is_dropped || (p->ranges.len > 0 && find_overlap(step, p, false) == NULL);
+    return p->ranges.err;
+}
+
+static int check_overlap(const struct lake_step *step, const struct iceberg_partition *kept)
+{
+    const struct partition *live = find_overlap(step, kept, true);
+
+    if (live == NULL)
+        return 0;
+    return tg_fail(step->msg, TG_CONFLICT,
+                   "partition %s has rows in the range of the dropped partition %s, which "
+                   "the Iceberg table keeps; move them elsewhere and truncate it",
+                   live->name, kept->name);
 }
 
 /* ---- The step ---- */
@@ -412,10 +431,12 @@ static int update_partitions(struct work *w, const char *cause)
 
         if (partition_by_id(map, p->id) != NULL)
             continue;
-        if (p->kept && was_rebucketed(step->changes, p->id)) /* after it was recovered */
-            p->kept = false;
-        if (!p->kept)
-            err = remove_or_keep(w, p);
+        /* A kept partition may have been recovered and then rebucketed. */
+        if (step->round->keep_dropped_partitions &&
+            (!p->kept || was_removed_by(step->changes, p->id, VERSION_NO_ROWS)))
+            err = decide_kept(w, p);
+        if (err == 0 && !p->kept)
+            replace_files(w, p, 0, p->file_count);
         if (err == 0 && p->kept && cause != NULL)
             err = tg_fail(step->msg, TG_UNSUPPORTED,
                           "the change of column %s needs all files rewritten, but partition %s was "
@@ -443,33 +464,76 @@ static void remove_empty_partitions(struct iceberg_contents *contents)
     contents->partition_count = count;
 }
 
-static int write_manifests(struct lake_step *step)
+static int write_manifest(const struct work *w, struct iceberg_partition *p,
+                          struct iceberg_object name)
 {
+    const struct lake_step *step = w->step;
+    struct buf bytes = BUF_INIT;
+
+    p->manifest = name;
+    p->manifest_snapshot = step->snapshot.id;
+    iceberg_write_manifest(&step->location->state, step->contents, p, p == &w->removed, &bytes);
+    p->manifest_bytes = bytes.len;
+    const int err = lake_location_add(step->location, name, ICEBERG_MANIFEST, &bytes, step->msg);
+    buf_close(&bytes);
+    return err;
+}
+
+static int write_manifests(struct work *w)
+{
+    struct lake_step *step = w->step;
     struct lake_location *location = step->location;
     struct buf bytes = BUF_INIT;
-    int err = 0;
+    int err = w->removed.file_count > 0 ? write_manifest(w, &w->removed, step->snapshot.list) : 0;
 
     for (uint32_t i = 0; i < step->contents->partition_count && err == 0; i++) {
         struct iceberg_partition *p = &step->contents->partitions[i];
 
         for (uint32_t j = 0; j < p->file_count; j++)
             iceberg_totals_add(&step->snapshot.total, &p->files[j]);
-        if (p->manifest.number != 0)
-            continue;
-        p->manifest = lake_location_name(location);
-        p->manifest_snapshot = step->snapshot.version;
-        iceberg_write_manifest(&location->state, step->contents, p, &bytes);
-        p->manifest_bytes = bytes.len;
-        err = lake_location_add(location, p->manifest, ICEBERG_MANIFEST, &bytes, step->msg);
-        buf_clear(&bytes);
+        if (p->manifest.number == 0)
+            err = write_manifest(w, p, lake_location_name(location));
     }
     if (err == 0) {
-        iceberg_write_manifest_list(&location->state, step->contents, &step->snapshot, &bytes);
+        iceberg_write_manifest_list(&location->state, step->contents, &w->removed, &step->snapshot,
+                                    &bytes);
         err = lake_location_add(location, step->snapshot.list, ICEBERG_MANIFEST_LIST, &bytes,
                                 step->msg);
     }
     buf_close(&bytes);
     return err;
+}
+
+/* Starts the step's snapshot. */
+static struct work *open_work(struct lake_step *step, uint64_t id, uint64_t time_us)
+{
+    const struct iceberg_contents *contents = step->contents;
+    const struct iceberg_snapshot *merge =
+        iceberg_find_snapshot(&step->location->state, ICEBERG_MERGE_BASE + contents->version);
+    struct work *w = tg_must_calloc(1, sizeof *w);
+
+    step->snapshot =
+        (struct iceberg_snapshot){.id = id,
+                                  .parent = merge != NULL ? merge->id : contents->version,
+                                  .time_us = time_us,
+                                  .list = lake_location_name(step->location),
+                                  .schema = contents->schema};
+    w->step = step;
+    w->files = (struct lake_files){.location = step->location,
+                                   .contents = contents,
+                                   .point = step->point,
+                                   .snapshot = id,
+                                   .file_rows = step->round->file_rows,
+                                   .stop = step->round->store.s3.stop,
+                                   .msg = step->msg};
+    return w;
+}
+
+static void close_work(struct work *w)
+{
+    lake_files_close(&w->files);
+    record_close(iceberg_partition_record, &w->removed);
+    free(w);
 }
 
 int lake_step_run(struct lake_step *step)
@@ -484,33 +548,36 @@ int lake_step_run(struct lake_step *step)
     int err = iceberg_schema_evolve(&step->location->state, contents, &point->schema, &cause);
     if (err != 0)
         return err;
-    step->snapshot = (struct iceberg_snapshot){.version = point->version,
-                                               .parent = contents->version,
-                                               .time_us = point->time_us,
-                                               .list = lake_location_name(step->location),
-                                               .schema = contents->schema};
-    struct work *w = tg_must_calloc(1, sizeof *w);
-    w->step = step;
+    struct work *w = open_work(step, point->version, point->time_us);
     w->only_loads = changes != NULL;
-    for (uint32_t i = 0; w->only_loads && i < changes->version_count; i++)
-        w->only_loads =
+    for (uint32_t i = 0; changes != NULL && i < changes->version_count; i++) {
+        w->only_loads &=
             changes->versions[i].kind <= VERSION_NO_ROWS && !changes->versions[i].replace;
+        w->has_drop = w->has_drop || lake_version_drops(changes, &changes->versions[i]);
+    }
     for (uint32_t i = 0; i < contents->field_count; i++)
         w->ids[i] = contents->fields[i].column;
-    w->files = (struct lake_files){.location = step->location,
-                                   .contents = contents,
-                                   .point = point,
-                                   .file_rows = step->round->file_rows,
-                                   .stop = step->round->store.s3.stop,
-                                   .msg = step->msg};
-    if ((err = lake_files_open(&w->files)) == 0)
-        err = update_partitions(w, cause);
-    lake_files_close(&w->files);
-    free(w);
-    if (err != 0)
-        return err;
-    remove_empty_partitions(contents);
-    contents->version = point->version;
-    contents->time_us = point->time_us;
-    return write_manifests(step);
+    if ((err = lake_files_open(&w->files)) == 0 && (err = update_partitions(w, cause)) == 0) {
+        remove_empty_partitions(contents);
+        contents->version = point->version;
+        contents->time_us = point->time_us;
+        err = write_manifests(w);
+    }
+    close_work(w);
+    return err;
+}
+
+int lake_step_merge(struct lake_step *step)
+{
+    struct iceberg_contents *contents = step->contents;
+    struct work *w = open_work(step, ICEBERG_MERGE_BASE + contents->version, contents->time_us);
+    int err = lake_files_open(&w->files);
+
+    for (uint32_t i = 0; i < contents->partition_count && err == 0; i++)
+        if (!contents->partitions[i].kept)
+            err = merge_small_files(w, &contents->partitions[i]);
+    if (err == 0 && w->removed.file_count > 0)
+        err = write_manifests(w);
+    close_work(w);
+    return err;
 }

@@ -21,6 +21,9 @@ struct lake_step {
 
 /* After an error, the location's state must not be committed. */
 int lake_step_run(struct lake_step *step);
+/* Instead merges small files of a DUPLICATE table, and needs no `point` or `changes`. There is a merge
+ * snapshot only if snapshot.removed has files. Errors are as above. */
+int lake_step_merge(struct lake_step *step);
 /* Whether the version drops partitions for good, as opposed to rebucketing or restoring the table. */
 bool lake_version_drops(const struct msg_read_point_reply *changes,
                         const struct read_point_version *version);

@@ -14,11 +14,12 @@ static void use_state(struct iceberg_state *state, const char *name)
     for (uint32_t i = 0; i < current->partition_count; i++) {
         const struct iceberg_partition *partition = &current->partitions[i];
 
-        iceberg_write_manifest(state, current, partition, &out);
+        iceberg_write_manifest(state, current, partition, i % 2 == 1, &out);
         iceberg_stats_merge(current, partition->files, partition->file_count, &out);
     }
     if (state->snapshot_count > 0)
-        iceberg_write_manifest_list(state, current, &state->snapshots[0], &out);
+        iceberg_write_manifest_list(state, current, &(struct iceberg_partition){0},
+                                    &state->snapshots[0], &out);
     iceberg_expire(state, state->updated_us, 1);
     iceberg_write_metadata(state, &out);
     if (iceberg_index_objects(state, &out) == 0)

@@ -99,12 +99,15 @@ def test_tags_expiry_and_merging(shared):
         export.sql(f"CREATE SAVEPOINT s{i} ON @")
     table = export.start().check()
     assert len(table.snapshots) == 35 and len(table.files(35)) == 4
+    assert {s["summary"]["operation"] for s in table.snapshots.values()} == {"append"}
+    assert table.merges == {table.snapshots[33]["parent-snapshot-id"]} == {10**18 + 32}
+    assert [entry["snapshot-id"] for entry in table.metadata["snapshot-log"]] == [*range(1, 36)]
     assert "metadata/v1.metadata.json" not in table.objects
     export.sql("PAUSE EXPORT @")  # or it would rest four times as long as all those commits took
     for i in range(2, 36):
         export.sql(f"DROP SAVEPOINT s{i} ON @")
     export.sql("RESUME EXPORT @")
-    assert set(export.check(again=True).snapshots) == {1, 35}
+    assert set(export.check(again=True).by_id) == {1, 35}
     export.sql("CREATE SAVEPOINT late ON @ VERSION 7")
     table = export.check(again=True)
     assert set(table.snapshots) == {1, 7, 35}
@@ -253,6 +256,62 @@ def test_kept_partition_is_recovered_and_rebucketed(shared):
     assert table.read(table.version) == canonical(export.scan(table.version))
 
 
+def start_keeping(c, name):
+    """The lake has the keys 1, 101 and 201, and the table has dropped the first."""
+    definition = f"(k INT, v INT) DUPLICATE KEY(k) {PARTITIONED}"
+    export = Export(c, name, definition, keep_dropped_partitions="true")
+    export.insert([1, 101, 201])
+    export.start().sql("ALTER TABLE @ DROP PARTITION p0")
+    export.wait()
+    return export
+
+
+def assert_keys(export, *keys):
+    table = export.wait()
+    assert table.read(table.version)[1] == sorted(repr((k, 0)) for k in keys)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("case", ["dropped", "recovered", "rebucketed"])
+def test_drop_that_cannot_be_exported_is_skipped_by_choice(shared, case):
+    export = start_keeping(shared, f"skip_{case}")
+    export.sql("ALTER TABLE @ ADD COLUMN n INT DEFAULT '7'")
+    export.wait_paused("column n needs all files rewritten")
+    export.insert([102, 202])
+    if case == "rebucketed":
+        export.sql("CLUSTER TABLE @ BUCKETS 3")
+    export.sql("ALTER TABLE @ DROP PARTITION p1")
+    export.sql("ALTER TABLE @ DROP COLUMN n")
+    export.sql("RESUME EXPORT @")
+    advice = f'"skip_to_version" = "{export.job()["LatestVersion"]}"'
+    export.wait_paused(advice)
+    if case == "recovered":
+        export.sql("RECOVER PARTITION p1 FROM @")
+    export.sql(f"ALTER EXPORT @ PROPERTIES ({advice})")
+    export.sql("RESUME EXPORT @")
+    assert_keys(export, 1, 101, 201, 202, *([102] if case == "recovered" else []))
+
+
+@pytest.mark.long
+def test_restore_that_repeats_a_drop_keeps_the_partition(shared):
+    export = start_keeping(shared, "restored")
+    for version in 1, 2:
+        export.sql(f"RESTORE TABLE @ TO VERSION {version}")
+        assert_keys(export, 1, 101, 201)
+
+
+def test_savepoint_that_cannot_be_exported_is_named(shared):
+    export = Export(shared, "sums", "(k INT, v TINYINT SUM) AGGREGATE KEY(k)")
+    export.insert([1], 100)
+    export.insert([1], 100)
+    export.sql("CREATE SAVEPOINT large ON @")
+    export.sql("ALTER TABLE @ MODIFY COLUMN v INT SUM")
+    export.start().wait_paused("drop savepoint large")
+    export.sql("DROP SAVEPOINT large ON @")
+    export.sql("RESUME EXPORT @")
+    export.check()
+
+
 def test_foreign_locations_are_refused(shared):
     owner, other = (Export(shared, n, "(k INT, v INT) UNIQUE KEY(k)") for n in ("owner", "other"))
     owner.insert([1])
@@ -269,17 +328,20 @@ def test_foreign_locations_are_refused(shared):
 
 
 @pytest.mark.long
-def test_missing_data_file_pauses(shared):
-    export = Export(shared, "damaged", "(k INT, v INT) DUPLICATE KEY(k)")
+@pytest.mark.parametrize(
+    "kind, ending", [("data files", "parquet"), ("manifests", "manifest.avro")]
+)
+def test_missing_file_pauses(shared, kind, ending):
+    export = Export(shared, f"lacks_{kind[:4]}", f"(k INT, v INT) DUPLICATE KEY(k) {PARTITIONED}")
     export.insert([1])
     export.start().check()
-    (file,) = export.folder.glob("data/*.parquet")
+    (file,) = export.folder.glob(f"*/*{ending}")
     content = file.read_bytes()
     file.unlink()
-    export.insert([2])
-    export.wait_paused("lacks 1 of its 2 data files")
+    export.insert([102])
+    export.wait_paused(f"lacks 1 of its 2 {kind}")
     export.sql("STOP EXPORT @")
-    export.start().wait_paused("lacks 1 of its 2 data files")
+    export.start().wait_paused(f"lacks 1 of its 2 {kind}")
     file.write_bytes(content)
     export.sql("RESUME EXPORT @")
     export.insert([3])

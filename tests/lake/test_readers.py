@@ -220,6 +220,32 @@ def test_filters_on_widened_columns(lake):
     export.sql("STOP EXPORT @")
 
 
+def test_incremental_reads(lake):
+    """Version 33 follows a merge of small files, and version 35 removes rows."""
+    export = LakeExport(lake, "appended", "(k INT, v INT) DUPLICATE KEY(k)")
+    for k in range(1, 35):  # each savepoint is a commit, and so a file
+        export.insert([k])
+        export.sql(f"CREATE SAVEPOINT s{k} ON @")
+    export.sql("DELETE FROM @ WHERE k = 7")
+    table = export.start().check()
+    (merge,) = table.merges
+    lake.compare(export.name, merge, export.scan(32))
+    lake.compare(export.name, 33, export.scan(33))
+    catalog, *_, spark = (getattr(reader, "session", None) for reader in lake.readers)
+
+    scan = catalog.load_table("d.appended").incremental_append_scan(
+        from_snapshot_id_exclusive=30, to_snapshot_id_inclusive=34
+    )
+    assert sorted(scan.to_arrow()["k"].to_pylist()) == [31, 32, 33, 34]
+    since = spark.read.format("iceberg").option("start-snapshot-id", 30)
+    assert sorted(row.k for row in since.load("lake.d.appended").collect()) == [31, 32, 33, 34]
+    net = collections.Counter()
+    for row in since.load("lake.d.appended.changes").collect():
+        net[row.k] += {"INSERT": 1, "DELETE": -1}[row["_change_type"]]
+    assert {k: n for k, n in net.items() if n} == {7: -1, 31: 1, 32: 1, 33: 1, 34: 1}
+    export.sql("STOP EXPORT @")
+
+
 # ---- faults ----
 
 

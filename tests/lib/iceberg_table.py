@@ -111,6 +111,9 @@ def canonical(table):
     return table.column_names, sorted(map(repr, zip(*columns)))
 
 
+STATUSES = "existing", "added", "deleted"
+
+
 class Table:
     """The newest commit in `objects`, which maps names below the location to their bytes."""
 
@@ -119,7 +122,9 @@ class Table:
         matches = (re.fullmatch(r"metadata/v(\d+)\.metadata\.json", name) for name in objects)
         self.number = max(int(match[1]) for match in matches if match)
         self.metadata = json.loads(objects[f"metadata/v{self.number}.metadata.json"])
-        self.snapshots = {s["snapshot-id"]: s for s in self.metadata["snapshots"]}
+        self.by_id = {s["snapshot-id"]: s for s in self.metadata["snapshots"]}
+        self.merges = {i for i, s in self.by_id.items() if s["summary"]["operation"] == "replace"}
+        self.snapshots = {i: s for i, s in self.by_id.items() if i not in self.merges}  # versions
         self.version = self.metadata["current-snapshot-id"]
         refs = self.metadata["refs"].items()
         self.tags = {name: ref["snapshot-id"] for name, ref in refs if ref["type"] == "tag"}
@@ -128,18 +133,36 @@ class Table:
         return url.removeprefix(self.metadata["location"] + "/")
 
     def manifests(self, version):
-        return avro_records(self.objects[self.name(self.snapshots[version]["manifest-list"])])
+        return avro_records(self.objects[self.name(self.by_id[version]["manifest-list"])])
 
-    def files(self, version):
-        files = {}
+    def entries(self, version):
         for manifest in self.manifests(version):
             data = self.objects[self.name(manifest["manifest_path"])]
-            entries = [entry["data_file"] for entry in avro_records(data)]
-            rows = manifest["added_rows_count"] + manifest["existing_rows_count"]
+            entries = list(avro_records(data))
             assert manifest["manifest_length"] == len(data)
-            assert rows == sum(entry["record_count"] for entry in entries)
-            files |= {self.name(entry["file_path"]): entry for entry in entries}
-        return files
+            for status, word in enumerate(STATUSES):
+                rows = [e["data_file"]["record_count"] for e in entries if e["status"] == status]
+                assert manifest[f"{word}_rows_count"] == sum(rows)
+            for e in entries:
+                file = e["data_file"]
+                yield self.name(file["file_path"]), STATUSES[e["status"]], e["snapshot_id"], file
+
+    def files(self, version):
+        return {name: f for name, status, _, f in self.entries(version) if status != "deleted"}
+
+    def check_changes(self, version):
+        """Its entries must tell a reader of changes how it differs from its parent."""
+        parent = self.by_id[version].get("parent-snapshot-id")
+        if parent not in self.by_id:
+            return
+        old, new = self.files(parent).keys(), self.files(version).keys()
+        listed = {name: status for name, status, by, _ in self.entries(version) if by == version}
+        assert listed == dict.fromkeys(new - old, "added") | dict.fromkeys(old - new, "deleted")
+        if (
+            parent in self.merges
+            and (before := self.by_id[parent]["parent-snapshot-id"]) in self.by_id
+        ):
+            assert self.read(parent) == self.read(before)
 
     def read_file(self, name, entry, fields):
         rows = pq.ParquetFile(pa.BufferReader(self.objects[name])).read(use_threads=False)
@@ -157,16 +180,17 @@ class Table:
 
     def read(self, version):
         """As canonical()."""
-        wanted = self.snapshots[version]["schema-id"]
+        wanted = self.by_id[version]["schema-id"]
         (fields,) = (s["fields"] for s in self.metadata["schemas"] if s["schema-id"] == wanted)
+        self.check_changes(version)
         files = self.files(version).items()
         rows = [row for file in files for row in zip(*self.read_file(*file, fields))]
-        assert self.snapshots[version]["summary"]["total-records"] == str(len(rows))
+        assert self.by_id[version]["summary"]["total-records"] == str(len(rows))
         return [field["name"] for field in fields], sorted(map(repr, rows))
 
     def garbage(self):
         needed = {f"metadata/{self.number}-{self.metadata['properties']['tidegate.state']}.state"}
-        for version, snapshot in self.snapshots.items():
+        for version, snapshot in self.by_id.items():
             needed |= {self.name(snapshot["manifest-list"]), *self.files(version)}
             needed |= {self.name(manifest["manifest_path"]) for manifest in self.manifests(version)}
         assert needed <= set(self.objects)
