@@ -5,6 +5,7 @@
  * everything but reading its standard input, writing its outputs and allocating limited memory. Its output is
  * checked like a client's, and counts only if it exits with status 0. */
 #include <arrow/buffer.h>
+#include <arrow/extension_type.h>
 #include <arrow/io/file.h>
 #include <arrow/io/memory.h>
 #include <arrow/io/stdio.h>
@@ -12,8 +13,13 @@
 #include <arrow/ipc/writer.h>
 #include <arrow/record_batch.h>
 #include <arrow/util/byte_size.h>
+#include <arrow/util/ubsan.h>
 #include <parquet/arrow/reader.h>
+#include <parquet/arrow/schema.h>
 #include <parquet/arrow/writer.h>
+#include <parquet/column_page.h>
+#include <parquet/column_reader.h>
+#include <parquet/size_statistics.h>
 
 #include <algorithm>
 #include <csignal>
@@ -33,6 +39,7 @@
 using arrow::Status;
 
 constexpr int64_t BATCH_ROWS = 1024, BATCH_BYTES = 2 << 20;
+constexpr int64_t REPEATED_BYTES = 8 << 20; /* of a batch that repeats the longest values */
 constexpr int64_t GROUP_ROWS = 1 << 20, GROUP_BYTES = 64 << 20; /* a row group is held in memory */
 
 /* ---- Memory ---- */
@@ -167,6 +174,119 @@ static bool has_variant(const parquet::schema::Node *node)
     return false;
 }
 
+/* Returns the offset at which the pages, indexes and bloom filter of a chunk end. */
+static uint64_t chunk_end(const parquet::ColumnChunkMetaData &chunk)
+{
+    uint64_t start = chunk.data_page_offset(), filter = chunk.bloom_filter_offset().value_or(0);
+
+    if (chunk.dictionary_page_offset() > 0)
+        start = std::min<uint64_t>(start, chunk.dictionary_page_offset());
+    uint64_t end = std::max(start + chunk.total_compressed_size(),
+                            filter + chunk.bloom_filter_length().value_or(0));
+
+    for (const auto &index : {chunk.GetColumnIndexLocation(), chunk.GetOffsetIndexLocation()})
+        if (index)
+            end = std::max(end, static_cast<uint64_t>(index->offset) + index->length);
+    return end;
+}
+
+static bool is_footer(arrow::io::RandomAccessFile &input, int64_t offset, int64_t length)
+{
+    PARQUET_ASSIGN_OR_THROW(auto bytes, input.ReadAt(offset, length + 8));
+    try {
+        return parquet::ReadMetaData(std::make_shared<arrow::io::BufferReader>(bytes)) != nullptr;
+    } catch (const parquet::ParquetException &) {
+        return false;
+    }
+}
+
+/* Of concatenated files, libparquet would read the first one's pages with the last one's footer. The earlier
+ * files fit in the bytes that this footer leaves unused. A valid file may have some too, so look for a file's end. */
+static Status check_single_file(arrow::io::RandomAccessFile &input,
+                                const parquet::FileMetaData &footer)
+{
+    constexpr uint64_t step = 1 << 16, frame = 12; /* the length of a footer, and PAR1 twice */
+    ARROW_ASSIGN_OR_RAISE(const uint64_t size, input.GetSize());
+    uint64_t end = 0;
+
+    for (int i = 0; i < footer.num_row_groups(); i++)
+        for (int column = 0; column < footer.num_columns(); column++)
+            end = std::max(end, chunk_end(*footer.RowGroup(i)->ColumnChunk(column)));
+    const uint64_t unused = size - std::min(size, end + footer.size() + 8);
+
+    for (uint64_t offset = 0; offset < unused; offset += step) {
+        ARROW_ASSIGN_OR_RAISE(auto block,
+                              input.ReadAt(offset, std::min(step + frame, unused - offset + 4)));
+        const std::string_view bytes(*block);
+
+        for (size_t at = 4; (at = bytes.find("PAR1PAR1", at)) != bytes.npos; at++) {
+            const auto length = arrow::util::SafeLoadAs<uint32_t>(block->data() + at - 4);
+
+            if (length < offset + at - 4 && is_footer(input, offset + at - 4 - length, length))
+                return Status::Invalid("it is several files joined together; load each by itself");
+        }
+    }
+    return Status::OK();
+}
+
+/* Returns the bytes to expect of a value that takes almost no space in a chunk, because it repeats another. */
+static int64_t repeated_value_bytes(parquet::RowGroupReader &group, int column,
+                                    const parquet::ColumnChunkMetaData &chunk)
+{
+    if (chunk.type() == parquet::Type::FIXED_LEN_BYTE_ARRAY)
+        return group.metadata()->schema()->Column(column)->type_length();
+    if (chunk.type() != parquet::Type::BYTE_ARRAY || chunk.num_values() <= 0)
+        return 0;
+    const auto sizes = chunk.size_statistics();
+    const int64_t decoded = sizes ? sizes->unencoded_byte_array_data_bytes.value_or(0) : 0;
+    int64_t longest = decoded / chunk.num_values();
+
+    /* If little is repeated, the average will do, and the dictionary is not read twice. */
+    if ((decoded > 0 && decoded - BATCH_BYTES < chunk.total_uncompressed_size()) ||
+        std::ranges::none_of(chunk.encodings(), [](auto encoding) {
+            return encoding == parquet::Encoding::PLAIN_DICTIONARY ||
+                   encoding == parquet::Encoding::RLE_DICTIONARY;
+        }))
+        return longest;
+    const auto pages = group.GetColumnPageReader(column);
+    const auto page = pages->NextPage();
+
+    if (page && page->type() == parquet::PageType::DICTIONARY_PAGE)
+        for (int64_t at = 0, length; at + 4 <= page->size(); at += 4 + length) {
+            length = arrow::util::SafeLoadAs<uint32_t>(page->data() + at);
+            longest = std::max(longest, length);
+        }
+    return longest;
+}
+
+/* Where a file's stored Arrow schema has a dictionary, libparquet would rebuild all of it for every batch, and
+ * has no option to read the values instead. Returns whether the type changed. */
+static bool remove_dictionaries(parquet::arrow::SchemaField &node)
+{
+    auto type = node.field->type();
+    arrow::FieldVector fields;
+    bool has_changed = false;
+
+    for (auto &child : node.children) {
+        has_changed |= remove_dictionaries(child);
+        fields.push_back(child.field);
+    }
+    if (type->id() == arrow::Type::EXTENSION)
+        type = static_cast<arrow::ExtensionType &>(*type).storage_type();
+    if (type->id() == arrow::Type::DICTIONARY)
+        type = static_cast<arrow::DictionaryType &>(*type).value_type();
+    else if (!has_changed)
+        return false;
+    else if (type->id() == arrow::Type::STRUCT)
+        type = arrow::struct_(fields);
+    else if (type->id() == arrow::Type::MAP)
+        type = std::make_shared<arrow::MapType>(fields[0]);
+    else
+        type = arrow::list(fields[0]); /* all kinds of list load alike */
+    node.field = node.field->WithType(type);
+    return true;
+}
+
 /* Passes the schema of a file to sink.open, and then its rows to sink.add. */
 template <typename Sink>
 static Status read_file(std::shared_ptr<arrow::io::RandomAccessFile> input, Sink &sink)
@@ -175,27 +295,41 @@ static Status read_file(std::shared_ptr<arrow::io::RandomAccessFile> input, Sink
     parquet::ArrowReaderProperties rows;
     parquet::arrow::FileReaderBuilder builder;
     int64_t missing = 0, row_bytes = 1;
+    double repeated_row_bytes = 1;
 
     pages.enable_buffered_stream(); /* or whole column chunks are read at once */
     pages.set_page_checksum_verification(true);
     ARROW_RETURN_NOT_OK(builder.Open(input, pages));
     const auto footer = builder.raw_reader()->metadata();
+    ARROW_RETURN_NOT_OK(check_single_file(*input, *footer));
     for (int i = 0; i < footer->num_columns(); i++)
         if (has_variant(footer->schema()->Column(i)->schema_node().get()))
             return Status::Invalid("column '", footer->schema()->GetColumnRoot(i)->name(),
                                    "' holds VARIANT, which is not supported; write it as JSON");
     for (int i = 0; i < footer->num_row_groups(); i++) {
         const auto group = footer->RowGroup(i);
+        const auto chunks = builder.raw_reader()->RowGroup(i);
+        const int64_t count = std::max<int64_t>(group->num_rows(), 1);
+        double repeated = 0;
 
         if (group->num_rows() < 0 || __builtin_add_overflow(missing, group->num_rows(), &missing))
             return Status::Invalid("a row group has an invalid number of rows");
-        row_bytes =
-            std::max(row_bytes, group->total_byte_size() / std::max<int64_t>(group->num_rows(), 1));
+        for (int column = 0; column < group->num_columns(); column++) {
+            const auto chunk = group->ColumnChunk(column);
+
+            repeated += 1.0 * chunk->num_values() * repeated_value_bytes(*chunks, column, *chunk);
+        }
+        row_bytes = std::max(row_bytes, group->total_byte_size() / count);
+        repeated_row_bytes = std::max(repeated_row_bytes, repeated / count);
     }
-    rows.set_batch_size(std::clamp<int64_t>(BATCH_BYTES / row_bytes, 1, BATCH_ROWS));
+    rows.set_batch_size(std::clamp<int64_t>(
+        std::min<int64_t>(BATCH_BYTES / row_bytes, REPEATED_BYTES / repeated_row_bytes), 1,
+        BATCH_ROWS));
     rows.set_pre_buffer(false);
     rows.set_coerce_int96_timestamp_unit(arrow::TimeUnit::MICRO); /* nanoseconds end in 2262 */
     ARROW_ASSIGN_OR_RAISE(auto reader, builder.properties(rows)->Build());
+    for (auto &node : reader->manifest().schema_fields)
+        remove_dictionaries(const_cast<parquet::arrow::SchemaField &>(node));
     ARROW_ASSIGN_OR_RAISE(auto batches, reader->GetRecordBatchReader());
     ARROW_RETURN_NOT_OK(sink.open(batches->schema()));
     for (auto next : *batches) {

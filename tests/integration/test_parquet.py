@@ -12,6 +12,7 @@ import shutil
 import signal
 import struct
 import subprocess
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -150,6 +151,54 @@ def test_memory_is_charged_as_it_grows(c):
 
     tide.assert_load_failed(c.load("t", file(140), PARQUET), "loads_memory_bytes")
     assert c.load_ok("t", file(24), PARQUET | {"where": "k = 0"})["NumberLoadedRows"] == 1
+
+
+def test_stored_dictionaries_are_read_as_values():
+    """Otherwise every batch carries the whole dictionary, which takes quadratic time."""
+
+    def table(text):
+        columns = {
+            "v": (text, "a"),
+            "l": (pa.list_(pa.list_(text)), [["b", None], None, []]),
+            "m": (pa.map_(text, text), [("c", "d")]),
+            "s": (pa.struct({"v": text, "d": pa.duration("s")}), {"v": "e", "d": 1}),
+            "t": (pa.timestamp("ms", "Asia/Tokyo"), 2),
+        }
+        return pa.table({name: pa.array([v, None], kind) for name, (kind, v) in columns.items()})
+
+    with tempfile.TemporaryFile(buffering=0) as file:
+        file.write(parquet(table(pa.dictionary(pa.int32(), pa.utf8()))))
+        output = subprocess.check_output([CONVERTER, "read"], stdin=file)
+    assert pa.ipc.open_stream(output).read_all() == table(pa.utf8())
+
+
+def test_repeated_long_value_fits_in_memory(cluster):
+    c = cluster(participant=["loads_memory_bytes=128m"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    # After many short values, neither the average nor the previous batch predicts the size.
+    for short_rows, store_schema in ((0, False), (50_000, True)):
+        v = pa.DictionaryArray.from_arrays([0] * short_rows + [1] * 1100, ["", "x" * 300_000])
+        body = parquet({"v": v}, store_schema=store_schema)
+        headers = PARQUET | {"columns": "v, k=length(v)", "where": "k = 300000"}
+        assert c.load_ok("t", body, headers)["NumberLoadedRows"] == 1100
+
+
+@pytest.mark.parametrize(
+    "options", [{}, {"write_page_index": True}, {"bloom_filter_options": {"v": {"ndv": 100_000}}}]
+)
+def test_concatenated_files_are_refused(c, options):
+    def file(table):
+        return parquet(table, compression="none", **options)
+
+    first, second = (file({"k": [k], "v": ["PAR1PAR1"]}) for k in (1, 2))
+    for body in (first + second, first * 3, first + file(WIDE), file(WIDE) + file(WIDE[:0])):
+        tide.assert_load_failed(c.load("t", body, PARQUET), "several files")
+    assert c.scan("t") == []
+    footer = len(first) - 8 - int.from_bytes(first[-8:-4], "little")
+    padded = first[:footer] + bytes(1000) + first[footer:]
+    for body in (first, padded, file({"k": [1], "v": [parquet({"k": [1]}) * 2]})):
+        assert c.load_ok("t", body, PARQUET | {"columns": "k"})["NumberLoadedRows"] == 1
 
 
 @pytest.mark.parametrize("ending", ["exit 1", "kill -SEGV $$"])
