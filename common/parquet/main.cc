@@ -40,6 +40,7 @@ using arrow::Status;
 
 constexpr int64_t BATCH_ROWS = 1024, BATCH_BYTES = 2 << 20;
 constexpr int64_t REPEATED_BYTES = 8 << 20; /* of a batch that repeats the longest values */
+constexpr int64_t REPEATED_ROWS_MIN = 32;   /* because those values may also be rare */
 constexpr int64_t GROUP_ROWS = 1 << 20, GROUP_BYTES = 64 << 20; /* a row group is held in memory */
 
 /* ---- Memory ---- */
@@ -322,9 +323,9 @@ static Status read_file(std::shared_ptr<arrow::io::RandomAccessFile> input, Sink
         row_bytes = std::max(row_bytes, group->total_byte_size() / count);
         repeated_row_bytes = std::max(repeated_row_bytes, repeated / count);
     }
-    rows.set_batch_size(std::clamp<int64_t>(
-        std::min<int64_t>(BATCH_BYTES / row_bytes, REPEATED_BYTES / repeated_row_bytes), 1,
-        BATCH_ROWS));
+    const auto most_rows =
+        std::clamp<int64_t>(REPEATED_BYTES / repeated_row_bytes, REPEATED_ROWS_MIN, BATCH_ROWS);
+    rows.set_batch_size(std::clamp<int64_t>(BATCH_BYTES / row_bytes, 1, most_rows));
     rows.set_pre_buffer(false);
     rows.set_coerce_int96_timestamp_unit(arrow::TimeUnit::MICRO); /* nanoseconds end in 2262 */
     ARROW_ASSIGN_OR_RAISE(auto reader, builder.properties(rows)->Build());
