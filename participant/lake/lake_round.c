@@ -97,19 +97,22 @@ static version_t next_stop(const struct msg_read_point_reply *changes, version_t
     return changes->version;
 }
 
-/* A step to a version before the latest has failed. If its rows or schema are the cause, correcting the table
- * does not help, so this tells the user how to pass over the version, or raises r->skipped. */
-static int pass_over(struct exporter *r, version_t version, int err)
+/* Iceberg reserves "main", and has no snapshot for version 0. */
+static bool can_be_tag(const struct lake_tag *tag)
+{
+    return tag->version > 0 && strcmp(tag->name, "main") != 0;
+}
+
+/* A version before the latest cannot be exported, so correcting the table does not help. Tells the user how to
+ * skip it, or raises r->skipped if they have allowed that. Returns `err`. */
+static int skip_version(struct exporter *r, version_t version, int err)
 {
     const struct lake_round *round = r->round;
 
-    if (err != TG_INVALID && err != TG_UNSUPPORTED && err != TG_CONFLICT)
-        return err;
     for (uint32_t i = 0; i < round->tag_count; i++)
-        if (round->tags[i].version == version && !r->unreadable[i])
+        if (round->tags[i].version == version && can_be_tag(&round->tags[i]) && !r->unreadable[i])
             return tg_wrap(r->msg, err,
-                           "could not export version %" PRIu64
-                           " (to pass over it, drop savepoint %s)",
+                           "could not export version %" PRIu64 " (to skip it, drop savepoint %s)",
                            version, round->tags[i].name);
     if (!round->keep_dropped_partitions || r->location.state.self.number == 0)
         return err;
@@ -119,9 +122,9 @@ static int pass_over(struct exporter *r, version_t version, int err)
     }
     return tg_wrap(
         r->msg, err,
-        "could not export version %" PRIu64 " (to pass over it, recover the partitions "
-        "dropped since, or accept that they may lack rows, and set \"skip_to_version\" = \"%" PRIu64
-        "\")",
+        "could not export version %" PRIu64 " (to skip it, set \"skip_to_version\" = \"%" PRIu64
+        "\"; partitions that were dropped meanwhile then lack their last loads and deletes, "
+        "unless you recover them first)",
         version, r->latest.point.version);
 }
 
@@ -142,10 +145,12 @@ static int add_snapshot(struct exporter *r, struct iceberg_contents *contents, v
 
     if (err == TG_EXPIRED) /* a savepoint was dropped */
         err = TG_STALE;
-    if (err == 0 && (err = check_ttl(r, step.point)) == 0 && (err = lake_step_run(&step)) == 0)
+    if (err == 0 && (err = check_ttl(r, step.point)) != 0)
+        step.is_unexportable = true;
+    if (err == 0 && (err = lake_step_run(&step)) == 0)
         *ICEBERG_APPEND(state->snapshots, state->snapshot_count) = step.snapshot;
     read_snapshot_close(&older);
-    return err == 0 || is_latest ? err : pass_over(r, version, err);
+    return step.is_unexportable && !is_latest ? skip_version(r, version, err) : err;
 }
 
 /* A merge has a snapshot of its own, because readers of appends skip every snapshot that removes files. */
@@ -264,12 +269,6 @@ static int add_detached(struct exporter *r, version_t version)
 }
 
 /* ---- Tags ---- */
-
-/* Iceberg reserves "main", and has no snapshot for version 0. */
-static bool can_be_tag(const struct lake_tag *tag)
-{
-    return tag->version > 0 && strcmp(tag->name, "main") != 0;
-}
 
 /* Sets *version to the lowest one in (after, before) that a tag needs exported, or to 0. */
 static int find_untagged(struct exporter *r, version_t after, version_t before, version_t *version)
@@ -508,7 +507,7 @@ static int run_commits(struct exporter *r)
     }
 }
 
-/* A failed step leaves the state in memory changed, so passing over its version means loading it again. */
+/* A failed step leaves the state in memory changed, so skipping its version means loading it again. */
 static int run_attempts(struct exporter *r)
 {
     for (;;) {

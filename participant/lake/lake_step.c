@@ -32,6 +32,7 @@ struct work {
     struct unresponsive_nodes unresponsive;
     bool only_loads; /* no version replaces the table, restores or reverts */
     bool has_drop;   /* some version drops partitions */
+    int write_err;   /* from `files`, as opposed to a read that feeds them */
 };
 
 /* Valid until the next call. */
@@ -102,16 +103,24 @@ static void replace_files(struct work *w, struct iceberg_partition *p, uint32_t 
 static int on_rows(void *data, const struct vector *columns, const struct vector *versions,
                    uint32_t rows)
 {
+    struct work *w = data;
+
     (void)versions;
-    return lake_files_add(data, columns, rows);
+    return w->write_err = lake_files_add(&w->files, columns, rows);
+}
+
+/* Returns the result of a read. That is TG_INVALID if a sum does not fit its type. */
+static int note_read(const struct work *w, int err)
+{
+    w->step->is_unexportable = err == TG_INVALID && w->write_err == 0;
+    return err;
 }
 
 static int write_rows(struct work *w, const struct table_read *read)
 {
-    const int err =
-        table_reader_run(w->step->round->reader, read, on_rows, &w->files, w->step->msg);
+    const int err = table_reader_run(w->step->round->reader, read, on_rows, w, w->step->msg);
 
-    return err != 0 ? err : lake_files_finish(&w->files);
+    return err != 0 ? note_read(w, err) : lake_files_finish(&w->files);
 }
 
 /* Of a DUPLICATE partition, only all files can be rewritten. */
@@ -159,7 +168,7 @@ static int find_key(struct work *w, const struct partition *changed, enum sought
     if (schema_has_hidden_key(&changes->schema))
         w->ids[diff.read.column_count++] = changes->schema.columns[0].id;
     const int err = table_diff_run(w->step->round->reader, &diff, on_change, key, w->step->msg);
-    return err == FOUND ? 0 : err;
+    return err == FOUND ? 0 : note_read(w, err);
 }
 
 /* If it marks the last file, `key` is that file's first changed key. */
@@ -311,19 +320,37 @@ bool lake_version_drops(const struct msg_read_point_reply *changes,
     return false;
 }
 
-/* Whether a version of this kind has removed the partition: VERSION_LOAD for a drop, and VERSION_NO_ROWS for
- * a rebucketing, which moves its rows to a new one. */
-static bool was_removed_by(const struct msg_read_point_reply *changes, partition_id id,
-                           unsigned kind)
+/* Returns the last version of this kind that removed the partition, or 0. A drop is a VERSION_LOAD, and a
+ * rebucketing a VERSION_NO_ROWS. */
+static version_t removed_by(const struct msg_read_point_reply *changes, partition_id id,
+                            unsigned kind)
 {
     const struct partition *old =
         changes != NULL ? partition_by_id(&changes->partitions, id) : NULL;
 
-    for (uint32_t i = 0; old != NULL && i < changes->version_count; i++)
+    for (uint32_t i = old != NULL ? changes->version_count : 0; i-- > 0;)
         if (changes->versions[i].kind == kind &&
             partition_is_dropped_by(old, changes->versions[i].version))
-            return true;
-    return false;
+            return changes->versions[i].version;
+    return 0;
+}
+
+/* Returns the partition that has the rows of `old` after any rebucketings. Each creates one with the same
+ * ranges and a higher id. */
+static const struct partition *successor_of(const struct msg_read_point_reply *changes,
+                                            const struct partition *old)
+{
+    const struct partition *end = changes->partitions.list + changes->partitions.count;
+    version_t moved = old->range_count > 0 ? removed_by(changes, old->id, VERSION_NO_ROWS) : 0;
+
+    for (const struct partition *next = old + 1; moved != 0 && next < end; next++)
+        if (!partition_is_dropped_at(next, moved) &&
+            partition_overlaps(next, buf_slice(&old->ranges[0].from),
+                               buf_slice(&old->ranges[0].to))) {
+            old = next;
+            moved = removed_by(changes, old->id, VERSION_NO_ROWS);
+        }
+    return old;
 }
 
 /* Returns a partition of the table in the ranges of `gone`, or NULL. */
@@ -347,8 +374,8 @@ static const struct partition *find_overlap(const struct lake_step *step,
     }
 }
 
-/* Sets p->kept for a partition that is gone. A drop has a step of its own unless the user has skipped it, so
- * the files are those of the version before it. */
+/* Sets p->kept for a partition that is gone, and may change its id. A drop has a step of its own unless the
+ * user has skipped it, so the files are those of the version before it. */
 static int decide_kept(const struct work *w, struct iceberg_partition *p)
 {
     const struct lake_step *step = w->step;
@@ -360,33 +387,37 @@ static int decide_kept(const struct work *w, struct iceberg_partition *p)
                        " are no longer available, so it may lack its last rows; export to a new "
                        "location",
                        step->contents->version);
-    if (w->has_drop) {
-        const struct partition *dropped = partition_by_id(&changes->partitions, p->id);
+    const struct partition *gone = partition_by_id(&changes->partitions, p->id);
+    if (gone == NULL && w->has_drop)
+        return tg_fail(step->msg, TG_STALE, "a dropped partition is no longer known");
+    if (gone != NULL)
+        gone = successor_of(changes, gone);
+    if (gone == NULL || removed_by(changes, gone->id, VERSION_LOAD) == 0 ||
+        partition_by_id(&step->point->partitions, gone->id) != NULL) {
+        const bool was_kept = p->ranges.len > 0;
 
-        if (dropped == NULL)
-            return tg_fail(step->msg, TG_STALE, "a dropped partition is no longer known");
-        memcpy(p->name, dropped->name, sizeof p->name);
-        buf_clear(&p->ranges);
-        for (uint32_t i = 0; i < dropped->range_count; i++) {
-            mp_bin(&p->ranges, dropped->ranges[i].from.data, dropped->ranges[i].from.len);
-            mp_bin(&p->ranges, dropped->ranges[i].to.data, dropped->ranges[i].to.len);
-        }
+        /* A restore that leaves its range without a partition repeats the earlier drop. */
+        p->kept = was_kept && find_overlap(step, p, false) == NULL;
+        return 0;
     }
-    const bool is_dropped = was_removed_by(changes, p->id, VERSION_LOAD) &&
-                            !was_removed_by(changes, p->id, VERSION_NO_ROWS);
-
-    /* A restore may repeat an earlier drop, and a skipped drop may follow a rebucketing. So one that may have
-     * been dropped stays too, unless another has taken its place. */
-    p->kept = is_dropped || (p->ranges.len > 0 && find_overlap(step, p, false) == NULL);
+    p->kept = true;
+    p->id = gone->id; /* under which it would be recovered */
+    memcpy(p->name, gone->name, sizeof p->name);
+    buf_clear(&p->ranges);
+    for (uint32_t i = 0; i < gone->range_count; i++) {
+        mp_bin(&p->ranges, gone->ranges[i].from.data, gone->ranges[i].from.len);
+        mp_bin(&p->ranges, gone->ranges[i].to.data, gone->ranges[i].to.len);
+    }
     return p->ranges.err;
 }
 
-static int check_overlap(const struct lake_step *step, const struct iceberg_partition *kept)
+static int check_overlap(struct lake_step *step, const struct iceberg_partition *kept)
 {
     const struct partition *live = find_overlap(step, kept, true);
 
     if (live == NULL)
         return 0;
+    step->is_unexportable = true;
     return tg_fail(step->msg, TG_CONFLICT,
                    "partition %s has rows in the range of the dropped partition %s, which "
                    "the Iceberg table keeps; move them elsewhere and truncate it",
@@ -402,6 +433,7 @@ static int compare_partitions(const void *left, const void *right)
     return (a->id > b->id) - (a->id < b->id);
 }
 
+/* Leaves the list unsorted. */
 static void add_partitions(struct iceberg_contents *contents, const struct partition_map *map)
 {
     const uint32_t known = contents->partition_count;
@@ -412,15 +444,12 @@ static void add_partitions(struct iceberg_contents *contents, const struct parti
         if (at == known || contents->partitions[at].id != map->list[i].id)
             ICEBERG_APPEND(contents->partitions, contents->partition_count)->id = map->list[i].id;
     }
-    if (contents->partition_count > known)
-        qsort(contents->partitions, contents->partition_count, sizeof *contents->partitions,
-              compare_partitions);
 }
 
 /* The refusals come before anything is written. */
 static int update_partitions(struct work *w, const char *cause)
 {
-    const struct lake_step *step = w->step;
+    struct lake_step *step = w->step;
     const struct partition_map *map = &step->point->partitions;
     struct iceberg_contents *contents = step->contents;
     int err = 0;
@@ -433,16 +462,20 @@ static int update_partitions(struct work *w, const char *cause)
             continue;
         /* A kept partition may have been recovered and then rebucketed. */
         if (step->round->keep_dropped_partitions &&
-            (!p->kept || was_removed_by(step->changes, p->id, VERSION_NO_ROWS)))
+            (!p->kept || removed_by(step->changes, p->id, VERSION_NO_ROWS) != 0))
             err = decide_kept(w, p);
         if (err == 0 && !p->kept)
             replace_files(w, p, 0, p->file_count);
-        if (err == 0 && p->kept && cause != NULL)
+        step->is_unexportable = err == 0 && p->kept && cause != NULL;
+        if (step->is_unexportable)
             err = tg_fail(step->msg, TG_UNSUPPORTED,
                           "the change of column %s needs all files rewritten, but partition %s was "
                           "dropped; undo the change, or export to a new location",
                           cause, p->name);
     }
+    if (contents->partition_count > 1)
+        qsort(contents->partitions, contents->partition_count, sizeof *contents->partitions,
+              compare_partitions);
     for (uint32_t i = 0; i < map->count && err == 0; i++)
         err = update_partition(w, &map->list[i], iceberg_find_partition(contents, map->list[i].id),
                                cause != NULL);

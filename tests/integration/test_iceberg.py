@@ -11,7 +11,7 @@ import pytest
 import tide
 from export_history import PARTITIONED, RANGES, Export, start_histories
 from failpoints import EXPORT_POINTS
-from iceberg_table import canonical
+from iceberg_table import Table, canonical
 from object_server import ObjectServer
 from test_lost_ranges import complete, corrupt, declare_lost, load
 from tide import wait_until
@@ -272,15 +272,17 @@ def assert_keys(export, *keys):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("case", ["dropped", "recovered", "rebucketed"])
+@pytest.mark.parametrize("case", ["dropped", "recovered", "rebucketed", "replaced"])
 def test_drop_that_cannot_be_exported_is_skipped_by_choice(shared, case):
     export = start_keeping(shared, f"skip_{case}")
     export.sql("ALTER TABLE @ ADD COLUMN n INT DEFAULT '7'")
     export.wait_paused("column n needs all files rewritten")
     export.insert([102, 202])
-    if case == "rebucketed":
+    if case != "dropped":
         export.sql("CLUSTER TABLE @ BUCKETS 3")
     export.sql("ALTER TABLE @ DROP PARTITION p1")
+    if case == "replaced":
+        export.sql(f"ALTER TABLE @ ADD {RANGES[1]}")
     export.sql("ALTER TABLE @ DROP COLUMN n")
     export.sql("RESUME EXPORT @")
     advice = f'"skip_to_version" = "{export.job()["LatestVersion"]}"'
@@ -290,6 +292,64 @@ def test_drop_that_cannot_be_exported_is_skipped_by_choice(shared, case):
     export.sql(f"ALTER EXPORT @ PROPERTIES ({advice})")
     export.sql("RESUME EXPORT @")
     assert_keys(export, 1, 101, 201, 202, *([102] if case == "recovered" else []))
+    if case == "rebucketed":
+        export.sql("RECOVER PARTITION p1 FROM @")
+        assert_keys(export, 1, 101, 102, 201, 202)
+
+
+@pytest.mark.long
+def test_storage_error_skips_no_drop(shared):
+    definition = f"(k INT, v INT) DUPLICATE KEY(k) {PARTITIONED}"
+    with ObjectServer() as server:
+        export = Export(
+            shared,
+            "refused",
+            definition,
+            server,
+            keep_dropped_partitions="true",
+            skip_to_version=99,
+        )
+        export.insert([1])
+        export.start().wait()
+        export.sql("PAUSE EXPORT @")
+        export.insert(range(2, 40))  # a file ends during the read
+        export.sql("ALTER TABLE @ DROP PARTITION p0")
+        server.hook = lambda r: r.key.endswith(".parquet") and r.fail(400, "ExpiredToken")
+        export.sql("RESUME EXPORT @")
+        export.wait_paused("ExpiredToken")
+        server.hook = lambda request: None
+        export.sql("RESUME EXPORT @")
+        assert_keys(export, *range(1, 40))
+        export.sql("STOP EXPORT @")
+
+
+@pytest.mark.long
+def test_round_fails_after_a_merge(shared):
+    def refuse_next(request):
+        if request.command == "PUT" and "/data/34-" in request.key:
+            request.fail(403, "AccessDenied")
+
+    with ObjectServer() as server:
+        export = Export(
+            shared,
+            "merged",
+            "(k INT, v INT) DUPLICATE KEY(k)",
+            server,
+            keep_seconds=0,
+            file_rows=99,
+        )
+        for i in range(1, 34):
+            export.insert([i])
+            export.sql(f"CREATE SAVEPOINT s{i} ON @")
+        server.hook = refuse_next
+        export.start().wait_paused("AccessDenied")
+        table = Table(export.objects())
+        assert table.version == 32 and len(table.merges) == 1
+        assert table.read(32) == canonical(export.scan(32))
+        server.hook = lambda request: None
+        export.sql("RESUME EXPORT @")
+        assert len(export.check().files(33)) == 2
+        export.sql("STOP EXPORT @")
 
 
 @pytest.mark.long
