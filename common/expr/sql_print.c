@@ -48,6 +48,15 @@ static bool is_call(const struct sql_node *node, const char *name)
     return strcasecmp(node->text, name) == 0;
 }
 
+/* The parser would expand an operator on rows, but leaves a call as it is. */
+static bool has_row(const struct sql_node *node)
+{
+    for (uint32_t i = 0; i < node->count; i++)
+        if (node->args[i]->kind == SQL_NODE_CALL && is_call(node->args[i], "row"))
+            return true;
+    return false;
+}
+
 static bool is_infix(const struct sql_node *node)
 {
     static const char *const words[] = {
@@ -57,7 +66,7 @@ static bool is_infix(const struct sql_node *node)
 
     for (size_t i = 0; i < sizeof words / sizeof *words; i++)
         found = found || is_call(node, words[i]);
-    return found && node->count == 2;
+    return found && node->count == 2 && !has_row(node);
 }
 
 static void print_node(const struct printer *p, const struct sql_node *node, bool is_operand);
@@ -74,7 +83,7 @@ static void print_arguments(const struct printer *p, const struct sql_node *node
 
 static void print_call(const struct printer *p, const struct sql_node *node, bool is_operand)
 {
-    const bool is_in = is_call(node, "in") && node->count > 1;
+    const bool is_in = is_call(node, "in") && node->count > 1 && !has_row(node);
     const bool is_not = is_call(node, "not") && node->count == 1;
     const bool is_operation = is_infix(node) || is_in || is_not;
 
