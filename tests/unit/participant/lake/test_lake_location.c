@@ -50,7 +50,7 @@ static struct iceberg_object add(struct lake_location *l, version_t version)
 
     assert_int_equal(lake_location_add(l, list, ICEBERG_MANIFEST_LIST, &(struct buf){0}, NULL), 0);
     *ICEBERG_APPEND(l->state.snapshots, l->state.snapshot_count) =
-        (struct iceberg_snapshot){.version = version, .list = list};
+        (struct iceberg_snapshot){.id = version, .list = list};
     l->state.current.version = version;
     return list;
 }
@@ -140,10 +140,10 @@ static void test_repeated_number_is_no_commit(void **state)
 static void test_retired_files_stay_while_a_snapshot_has_them(void **state)
 {
     struct iceberg_snapshot snapshots[] = {
-        {.version = 10, .list.number = 1, .superseded_us = 9},
-        {.version = 20, .list.number = 2, .superseded_us = 1},
-        {.version = 5, .list.number = 3, .superseded_us = 9, .detached = true},
-        {.version = 30, .list.number = 4}};
+        {.id = 10, .list.number = 1, .superseded_us = 9},
+        {.id = 20, .list.number = 2, .superseded_us = 1},
+        {.id = 5, .list.number = 3, .superseded_us = 9, .detached = true},
+        {.id = 30, .list.number = 4}};
     struct iceberg_retired retired[] = {{{1, 1}, 2}, {{1, 2}, 4}, {{2, 3}, 4}, {{3, 4}, 4}};
     struct iceberg_state s = {.current.version = 30,
                               .snapshots = snapshots,
