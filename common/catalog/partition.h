@@ -72,8 +72,15 @@ RECORD_DECLARE(clustering, CLUSTERING_FIELDS);
     /* Ascending, and before `dropped`. Also set in read points. */                                \
     F(ADDED(LIST(RECORD(partition_gap), gap_count, UINT32_MAX)), gaps)                             \
     F(ADDED(RECORD(clustering)), clustering)                                                       \
-    F(ADDED(BOOL), rebucketed) /* version `created` copied the rows of its predecessor into it */
+    F(ADDED(BOOL), rebucketed) /* version `created` copied the rows of its predecessor into it */  \
+    F(ADDED(UINT(partition_id)), origin) /* if rebucketed, from level 2; also in read points */
 RECORD_DECLARE(partition, PARTITION_FIELDS);
+
+/* The id that the partition had before any rebucketing. No version has two partitions of one origin. */
+static inline partition_id partition_origin(const struct partition *partition)
+{
+    return partition->origin != 0 ? partition->origin : partition->id;
+}
 
 /* `created` and `dropped` of a partition that a rebucketing is filling. No version has it yet. */
 #define PARTITION_STAGED UINT64_MAX

@@ -4,6 +4,7 @@
 
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/load_jobs.h"
+#include "coordinator/apply/rebucket.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/archive_expiry.h"
@@ -73,6 +74,7 @@ int apply_raise_feature_level(struct state *state, const struct command_feature_
     if (state->feature_level < 2)
         log_gaps_add(&state->gaps, (struct log_gap){state->timestamp_us - 1, state->timestamp_us});
     state->feature_level = command->level;
+    rebucket_set_origins(state);
     replication_follow_cluster_all(state);
     return 0;
 }

@@ -34,6 +34,8 @@ void rebucket_swap(struct state *state, struct table *table, struct txn *txn)
     action->version = source->dropped = staged->created = table->committed;
     staged->dropped = 0;
     staged->changed = source->changed; /* its rows are the same */
+    if (state->feature_level >= 2)
+        staged->origin = partition_origin(source);
     action->copy = (struct rebucket){0};
     if (instant == NULL)
         return;
@@ -44,6 +46,19 @@ void rebucket_swap(struct state *state, struct table *table, struct txn *txn)
 
         instant->stats.bytes_written += part->bytes * (uint64_t)__builtin_popcount(part->sealed);
     }
+}
+
+void rebucket_set_origins(struct state *state)
+{
+    for (struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
+        for (uint32_t i = 0; i < table->partitions.count; i++) {
+            struct partition *list = table->partitions.list, *copy = &list[i];
+
+            /* The version of a swap drops only its source, which has a lower id. */
+            for (uint32_t j = 0; copy->rebucketed && copy->origin == 0 && j < i; j++)
+                if (partition_is_dropped_by(&list[j], copy->created))
+                    copy->origin = partition_origin(&list[j]);
+        }
 }
 
 /* One that may store reverted loads is copied even if it has the right buckets, which leaves those out. */

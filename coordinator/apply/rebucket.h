@@ -11,5 +11,7 @@ int rebucket_check_load(const struct state *state, const struct table *table, pa
                         txn_id txn, struct tg_errmsg *msg);
 /* Swaps the partitions in the version that the transaction has just committed. */
 void rebucket_swap(struct state *state, struct table *table, struct txn *txn);
+/* Sets the origins that feature level 1 did not record, as far as the sources are still retained. */
+void rebucket_set_origins(struct state *state);
 
 #endif

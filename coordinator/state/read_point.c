@@ -263,6 +263,7 @@ static int fill_partition(const struct table *table, const struct partition *par
     struct partition *copy = partition_map_append(&reply->partitions, partition);
     if (copy == NULL)
         return TG_NOMEM;
+    copy->origin = partition->origin;
     copy->dropped = partition->dropped;
     mark_replacement(reply, partition->dropped);
     for (uint32_t i = 0; with_changes && i < partition->gap_count; i++) {

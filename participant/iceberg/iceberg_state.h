@@ -66,17 +66,18 @@ RECORD_DECLARE(iceberg_schema, ICEBERG_SCHEMA_FIELDS);
     F(BUF(ICEBERG_STATS_BYTES_MAX), stats) /* iceberg_stats.h */
 RECORD_DECLARE(iceberg_file, ICEBERG_FILE_FIELDS);
 
-#define ICEBERG_PARTITION_FIELDS(F)                                              \
-    F(UINT(partition_id), id)                                                    \
-    F(UINT(uint64_t), losses) /* the sum of its tablets' loss generations */     \
-    F(LIST(RECORD(iceberg_file), file_count, ICEBERG_FILES_MAX), files)          \
-    F(RAW(struct iceberg_object), manifest) /* none while it must be written */  \
-    F(UINT(uint64_t), manifest_bytes)                                            \
-    F(UINT(version_t), manifest_snapshot)                                        \
-    F(BOOL, kept) /* it was dropped; the rest is set then, and stays */          \
-    F(CHARS(NAME_BYTES), name)                                                   \
-    /* Pairs of msgpack bins. As a list, they could take 30 times their size. */ \
-    F(BUF(ICEBERG_STATE_BYTES_MAX), ranges)
+#define ICEBERG_PARTITION_FIELDS(F)                                                \
+    F(UINT(partition_id), id)                                                      \
+    F(UINT(uint64_t), losses) /* the sum of its tablets' loss generations */       \
+    F(LIST(RECORD(iceberg_file), file_count, ICEBERG_FILES_MAX), files)            \
+    F(RAW(struct iceberg_object), manifest) /* none while it must be written */    \
+    F(UINT(uint64_t), manifest_bytes)                                              \
+    F(UINT(version_t), manifest_snapshot)                                          \
+    F(BOOL, kept) /* it was dropped; the name and ranges are set then, and stay */ \
+    F(CHARS(NAME_BYTES), name)                                                     \
+    /* Pairs of msgpack bins. As a list, they could take 30 times their size. */   \
+    F(BUF(ICEBERG_STATE_BYTES_MAX), ranges)                                        \
+    F(UINT(partition_id), origin) /* see partition_origin() */
 RECORD_DECLARE(iceberg_partition, ICEBERG_PARTITION_FIELDS);
 
 /* The files of one snapshot, and what they were written from. */

@@ -298,6 +298,7 @@ static int update_partition(struct work *w, const struct partition *partition,
         losses += w->step->point->tablets[partition->first_tablet + i].loss_generation;
     must_rewrite |= changed == NULL || p->file_count == 0 || p->kept || p->losses != losses;
     p->losses = losses;
+    p->origin = partition_origin(partition);
     p->kept = false;
     if (must_rewrite)
         return rewrite(w, partition, p, 0, p->file_count);
@@ -320,42 +321,32 @@ bool lake_version_drops(const struct msg_read_point_reply *changes,
     return false;
 }
 
-/* Returns the last version of this kind that removed the partition, or 0. A drop is a VERSION_LOAD, and a
- * rebucketing a VERSION_NO_ROWS. */
-static version_t removed_by(const struct msg_read_point_reply *changes, partition_id id,
-                            unsigned kind)
+/* Returns the partition of this origin that one of the changes drops, or NULL. Restores and rebucketings
+ * also remove partitions, but are no VERSION_LOAD. */
+static const struct partition *find_dropped(const struct msg_read_point_reply *changes,
+                                            partition_id origin)
 {
-    const struct partition *old =
-        changes != NULL ? partition_by_id(&changes->partitions, id) : NULL;
+    const struct partition_map *map = &changes->partitions;
 
-    for (uint32_t i = old != NULL ? changes->version_count : 0; i-- > 0;)
-        if (changes->versions[i].kind == kind &&
-            partition_is_dropped_by(old, changes->versions[i].version))
-            return changes->versions[i].version;
-    return 0;
+    for (const struct partition *old = map->list; old < map->list + map->count; old++)
+        for (uint32_t i = 0; partition_origin(old) == origin && i < changes->version_count; i++)
+            if (changes->versions[i].kind == VERSION_LOAD &&
+                partition_is_dropped_by(old, changes->versions[i].version))
+                return old;
+    return NULL;
 }
 
-/* Returns the partition that has the rows of `old` after any rebucketings. Each creates one with the same
- * ranges and a higher id. */
-static const struct partition *successor_of(const struct msg_read_point_reply *changes,
-                                            const struct partition *old)
+static const struct partition *find_origin(const struct partition_map *map, partition_id origin)
 {
-    const struct partition *end = changes->partitions.list + changes->partitions.count;
-    version_t moved = old->range_count > 0 ? removed_by(changes, old->id, VERSION_NO_ROWS) : 0;
-
-    for (const struct partition *next = old + 1; moved != 0 && next < end; next++)
-        if (!partition_is_dropped_at(next, moved) &&
-            partition_overlaps(next, buf_slice(&old->ranges[0].from),
-                               buf_slice(&old->ranges[0].to))) {
-            old = next;
-            moved = removed_by(changes, old->id, VERSION_NO_ROWS);
-        }
-    return old;
+    for (uint32_t i = 0; i < map->count; i++)
+        if (partition_origin(&map->list[i]) == origin)
+            return &map->list[i];
+    return NULL;
 }
 
-/* Returns a partition of the table in the ranges of `gone`, or NULL. */
+/* Returns a partition of the table that has files in the ranges of `gone`, or NULL. */
 static const struct partition *find_overlap(const struct lake_step *step,
-                                            const struct iceberg_partition *gone, bool with_files)
+                                            const struct iceberg_partition *gone)
 {
     const struct partition_map *map = &step->point->partitions;
     struct cursor ranges;
@@ -369,12 +360,12 @@ static const struct partition *find_overlap(const struct lake_step *step,
             return NULL;
         for (const struct partition *live = map->list; live < map->list + map->count; live++)
             if (partition_overlaps(live, from, to) &&
-                (!with_files || iceberg_find_partition(step->contents, live->id)->file_count > 0))
+                iceberg_find_partition(step->contents, live->id)->file_count > 0)
                 return live;
     }
 }
 
-/* Sets p->kept for a partition that is gone, and may change its id. A drop has a step of its own unless the
+/* Sets p->kept for a partition that is gone. A drop has a step of its own unless the
  * user has skipped it, so the files are those of the version before it. */
 static int decide_kept(const struct work *w, struct iceberg_partition *p)
 {
@@ -387,21 +378,15 @@ static int decide_kept(const struct work *w, struct iceberg_partition *p)
                        " are no longer available, so it may lack its last rows; export to a new "
                        "location",
                        step->contents->version);
-    const struct partition *gone = partition_by_id(&changes->partitions, p->id);
-    if (gone == NULL && w->has_drop)
+    if (partition_by_id(&changes->partitions, p->id) == NULL && w->has_drop)
         return tg_fail(step->msg, TG_STALE, "a dropped partition is no longer known");
-    if (gone != NULL)
-        gone = successor_of(changes, gone);
-    if (gone == NULL || removed_by(changes, gone->id, VERSION_LOAD) == 0 ||
-        partition_by_id(&step->point->partitions, gone->id) != NULL) {
-        const bool was_kept = p->ranges.len > 0;
+    const struct partition *gone = find_dropped(changes, p->origin);
+    const bool was_kept = p->ranges.len > 0;
 
-        /* A restore that leaves its range without a partition repeats the earlier drop. */
-        p->kept = was_kept && find_overlap(step, p, false) == NULL;
+    /* A restore that removes a once dropped partition repeats the drop. */
+    p->kept = gone != NULL || was_kept;
+    if (gone == NULL)
         return 0;
-    }
-    p->kept = true;
-    p->id = gone->id; /* under which it would be recovered */
     memcpy(p->name, gone->name, sizeof p->name);
     buf_clear(&p->ranges);
     for (uint32_t i = 0; i < gone->range_count; i++) {
@@ -413,7 +398,7 @@ static int decide_kept(const struct work *w, struct iceberg_partition *p)
 
 static int check_overlap(struct lake_step *step, const struct iceberg_partition *kept)
 {
-    const struct partition *live = find_overlap(step, kept, true);
+    const struct partition *live = find_overlap(step, kept);
 
     if (live == NULL)
         return 0;
@@ -433,17 +418,26 @@ static int compare_partitions(const void *left, const void *right)
     return (a->id > b->id) - (a->id < b->id);
 }
 
-/* Leaves the list unsorted. */
+static void sort_partitions(struct iceberg_contents *contents)
+{
+    if (contents->partition_count > 1)
+        qsort(contents->partitions, contents->partition_count, sizeof *contents->partitions,
+              compare_partitions);
+}
+
+/* Also sorts the list, whose ids may have changed. */
 static void add_partitions(struct iceberg_contents *contents, const struct partition_map *map)
 {
     const uint32_t known = contents->partition_count;
 
+    sort_partitions(contents);
     for (uint32_t i = 0, at = 0; i < map->count; i++) {
         while (at < known && contents->partitions[at].id < map->list[i].id)
             at++;
         if (at == known || contents->partitions[at].id != map->list[i].id)
             ICEBERG_APPEND(contents->partitions, contents->partition_count)->id = map->list[i].id;
     }
+    sort_partitions(contents);
 }
 
 /* The refusals come before anything is written. */
@@ -454,16 +448,18 @@ static int update_partitions(struct work *w, const char *cause)
     struct iceberg_contents *contents = step->contents;
     int err = 0;
 
-    add_partitions(contents, map);
     for (uint32_t i = 0; i < contents->partition_count && err == 0; i++) {
         struct iceberg_partition *p = &contents->partitions[i];
 
         if (partition_by_id(map, p->id) != NULL)
             continue;
-        /* A kept partition may have been recovered and then rebucketed. */
-        if (step->round->keep_dropped_partitions &&
-            (!p->kept || removed_by(step->changes, p->id, VERSION_NO_ROWS) != 0))
+        const struct partition *rebucketed = find_origin(map, p->origin);
+        if (rebucketed != NULL) {
+            p->id = rebucketed->id;
+            p->kept = false;
+        } else if (step->round->keep_dropped_partitions && !p->kept) {
             err = decide_kept(w, p);
+        }
         if (err == 0 && !p->kept)
             replace_files(w, p, 0, p->file_count);
         step->is_unexportable = err == 0 && p->kept && cause != NULL;
@@ -473,9 +469,7 @@ static int update_partitions(struct work *w, const char *cause)
                           "dropped; undo the change, or export to a new location",
                           cause, p->name);
     }
-    if (contents->partition_count > 1)
-        qsort(contents->partitions, contents->partition_count, sizeof *contents->partitions,
-              compare_partitions);
+    add_partitions(contents, map);
     for (uint32_t i = 0; i < map->count && err == 0; i++)
         err = update_partition(w, &map->list[i], iceberg_find_partition(contents, map->list[i].id),
                                cause != NULL);

@@ -353,11 +353,60 @@ def test_round_fails_after_a_merge(shared):
 
 
 @pytest.mark.long
-def test_restore_that_repeats_a_drop_keeps_the_partition(shared):
-    export = start_keeping(shared, "restored")
-    for version in 1, 2:
+@pytest.mark.parametrize("case", ["dropped", "replaced", "rebucketed"])
+def test_restore_that_repeats_a_drop_keeps_the_partition(shared, case):
+    export = start_keeping(shared, f"restored_{case}")
+    if case == "replaced":
+        export.sql(f"ALTER TABLE @ ADD {RANGES[0]}")
+        export.sql("CLUSTER TABLE @ BUCKETS 3")
+    dropped = export.wait().version
+    export.sql("RESTORE TABLE @ TO VERSION 1")
+    if case == "rebucketed":
+        export.wait()
+        export.sql("CLUSTER TABLE @ BUCKETS 3")
+    for version in dropped, 1, dropped, export.wait().version:
         export.sql(f"RESTORE TABLE @ TO VERSION {version}")
         assert_keys(export, 1, 101, 201)
+
+
+@pytest.mark.long
+def test_restores_across_a_rebucketing_and_a_drop(shared):
+    export = start_keeping(shared, "earlier")
+    export.sql("CLUSTER TABLE @ BUCKETS 3")
+    export.sql("ALTER TABLE @ DROP PARTITION p1")
+    dropped = export.wait().version
+    for version in 2, dropped - 1, 2, dropped:
+        export.sql(f"RESTORE TABLE @ TO VERSION {version}")
+        assert_keys(export, 1, 101, 201)
+
+
+@pytest.mark.long
+def test_restore_between_rebucketings_is_no_drop(shared):
+    export = start_keeping(shared, "twice")
+    export.sql("RECOVER PARTITION p0 FROM @")
+    export.sql("CLUSTER TABLE @ BUCKETS 3")
+    export.wait()
+    export.sql("PAUSE EXPORT @")
+    export.sql("RESTORE TABLE @ TO VERSION 1")
+    export.sql("CLUSTER TABLE @ BUCKETS 5")
+    export.sql("DELETE FROM @ WHERE k = 1")
+    export.sql("RESUME EXPORT @")
+    assert_keys(export, 101, 201)
+
+
+@pytest.mark.long
+def test_restore_that_repeats_a_truncation_keeps_nothing(shared):
+    export = start_keeping(shared, "emptied")
+    export.sql("PAUSE EXPORT @")
+    export.sql("RECOVER PARTITION p0 FROM @")
+    export.sql("TRUNCATE TABLE @ PARTITION (p0)")
+    export.sql("CLUSTER TABLE @ BUCKETS 3")
+    emptied = export.job()["LatestVersion"]
+    export.sql("RESTORE TABLE @ TO VERSION 1")
+    export.sql("RESUME EXPORT @")
+    assert_keys(export, 1, 101, 201)
+    export.sql(f"RESTORE TABLE @ TO VERSION {emptied}")
+    assert_keys(export, 101, 201)
 
 
 def test_savepoint_that_cannot_be_exported_is_named(shared):

@@ -132,6 +132,32 @@ static void test_load_with_partial_plan_continues_in_new_tablets(void **state)
     assert_int_equal(partition_by_name(&table()->partitions, "p")->bucket_count, 3);
 }
 
+/* A coordinator of level 1 would not set it, and the states would differ. */
+static void test_origin_is_set_only_at_level_2(void **state)
+{
+    const partition_id source = partition_by_name(&table()->partitions, "p")->id;
+
+    (void)state;
+    start_copy();
+    assert_int_equal(finish(copy, STAGED), 0);
+    assert_int_equal(partition_by_name(&table()->partitions, "p")->origin, 0);
+    for (uint32_t i = 0; i < b.state.participants.count; i++) {
+        const struct participant_info *node = &b.state.participants.list[i];
+        struct command upgrade = {
+            .type = COMMAND_PARTICIPANT_REGISTER,
+            .participant = {.message = {.previous_nonce = node->nonce, .new_nonce = b.next_nonce++},
+                            .feature_level = 2}};
+
+        memcpy(upgrade.participant.message.node_uuid, node->uuid, sizeof node->uuid);
+        assert_int_equal(state_builder_apply(&b, &upgrade), 0);
+    }
+    struct command raise = {.type = COMMAND_RAISE_FEATURE_LEVEL,
+                            .feature_level = {2, b.state.coordinators.changes}};
+    assert_int_equal(state_builder_apply(&b, &raise), 0);
+    assert_int_equal(partition_by_name(&table()->partitions, "p")->origin, source);
+    assert_int_equal(partition_by_name(&table()->partitions, "q")->origin, 0);
+}
+
 static void test_loses_to_a_commit(void **state)
 {
     (void)state;
@@ -209,6 +235,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_load_with_partial_plan_continues_in_new_tablets, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_origin_is_set_only_at_level_2, setup, teardown),
         cmocka_unit_test_setup_teardown(test_loses_to_a_commit, setup, teardown),
         cmocka_unit_test_setup_teardown(test_loses_to_an_open_load, setup, teardown),
         cmocka_unit_test_setup_teardown(test_loses_to_a_conditional_load, setup, teardown),
