@@ -13,31 +13,8 @@
 
 #include "coordinator/archive/timeline_rows.h"
 #include "coordinator/archive/txn_rows.h"
+#include "tests/lib/golden.h"
 #include "tests/lib/state_builder.h"
-
-enum { FILE_MAX = 1 << 20, PATH_BYTES = 4096 };
-
-static struct slice read_golden(const char *name, const struct buf *fresh, uint8_t *bytes)
-{
-    char path[PATH_BYTES];
-    const char *folder = getenv("TIDEGATE_WRITE_GOLDEN");
-    const char *source = getenv("TIDEGATE_SOURCE");
-    if (folder != NULL) {
-        snprintf(path, sizeof path, "%s/%s", folder, name);
-        FILE *file = fopen(path, "wb");
-        assert_non_null(file);
-        assert_int_equal(fwrite(fresh->data, 1, fresh->len, file), fresh->len);
-        assert_int_equal(fclose(file), 0);
-    } else {
-        snprintf(path, sizeof path, "%s/tests/golden/%s", source == NULL ? "." : source, name);
-    }
-    FILE *file = fopen(path, "rb");
-    if (file == NULL)
-        fail_msg("%s is missing (set TIDEGATE_SOURCE to the top of the tree)", path);
-    size_t len = fread(bytes, 1, FILE_MAX, file);
-    fclose(file);
-    return slice_of(bytes, len);
-}
 
 static void run_transactions(struct state_builder *b)
 {
@@ -246,8 +223,8 @@ static void run_scenario(struct state_builder *b)
 /* Today's encoder writes the golden bytes, and replaying them gives the builder's state. */
 static void check_log(const struct state_builder *b, const char *file)
 {
-    static uint8_t bytes[FILE_MAX];
-    struct slice log = read_golden(file, &b->log, bytes);
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
+    struct slice log = golden_read(file, &b->log, bytes);
     assert_true(slice_equal(log, slice_of(b->log.data, b->log.len)));
     struct state state;
     state_init(&state);
@@ -271,10 +248,10 @@ static void test_golden_log(void **unused)
 
 static void check_snapshot(const struct state_builder *b, const char *file)
 {
-    static uint8_t bytes[FILE_MAX];
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
     struct buf fresh = BUF_INIT;
     state_encode(&b->state, &fresh);
-    struct slice snapshot = read_golden(file, &fresh, bytes);
+    struct slice snapshot = golden_read(file, &fresh, bytes);
     assert_true(slice_equal(snapshot, slice_of(fresh.data, fresh.len)));
     struct state state;
     state_init(&state);
@@ -809,7 +786,7 @@ static void test_golden_level_2(void **unused)
 static void test_golden_records(void **unused)
 {
     (void)unused;
-    static uint8_t bytes[FILE_MAX];
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
     static struct partition partition = {.name = "p", .bucket_count = 2, .id = 3};
     static struct imported_label label = {.text = "l", .user = "etl"};
     static struct work_summary summary = {.table = 1, .action = INSTANT_COMPACTION, .since_us = 2};
@@ -854,7 +831,7 @@ static void test_golden_records(void **unused)
     struct buf fresh = BUF_INIT;
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
         command_encode(&commands[i], &fresh);
-    struct slice golden = read_golden("commands-v1-records.bin", &fresh, bytes);
+    struct slice golden = golden_read("commands-v1-records.bin", &fresh, bytes);
     assert_true(slice_equal(golden, buf_slice(&fresh)));
     buf_close(&fresh);
     struct cursor cursor;
@@ -869,7 +846,7 @@ static void test_golden_records(void **unused)
 static void test_golden_archive_rows(void **unused)
 {
     (void)unused;
-    static uint8_t bytes[FILE_MAX];
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
     struct state_builder b;
     state_builder_init(&b);
     state_builder_participants(&b, 1, 3);
@@ -881,7 +858,7 @@ static void test_golden_archive_rows(void **unused)
     const struct txn *txns[] = {b.state.txns.finished.first, b.state.txns.finished.last};
     struct buf rows = BUF_INIT;
     txn_rows_encode(txns, 2, 1, &rows);
-    assert_true(slice_equal(read_golden("archive-txns-v1.bin", &rows, bytes),
+    assert_true(slice_equal(golden_read("archive-txns-v1.bin", &rows, bytes),
                             slice_of(rows.data, rows.len)));
     buf_close(&rows);
     state_builder_close(&b);
@@ -919,7 +896,7 @@ static void test_golden_packed_archive_rows(void **unused)
 {
     (void)unused;
     enum { TXNS = 130 };
-    static uint8_t bytes[FILE_MAX];
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
     const struct txn *txns[TXNS];
     struct buf rows = BUF_INIT, fresh = BUF_INIT, golden = BUF_INIT;
     struct state_builder b;
@@ -939,7 +916,7 @@ static void test_golden_packed_archive_rows(void **unused)
     txn_rows_encode(txns, TXNS, 2, &rows);
     assert_true(timeline_rows_encode(&b.state, &rows) >= 4);
     decode_archive_rows(buf_slice(&rows), &fresh);
-    decode_archive_rows(read_golden("archive-v2.bin", &rows, bytes), &golden);
+    decode_archive_rows(golden_read("archive-v2.bin", &rows, bytes), &golden);
     assert_true(slice_equal(buf_slice(&golden), buf_slice(&fresh)));
     buf_close(&rows);
     buf_close(&fresh);

@@ -14,8 +14,9 @@
 #include "common/catalog/rowset.h"
 #include "common/codec/record.h"
 #include "participant/block/rowset_block.h"
+#include "tests/lib/golden.h"
 
-enum { ROWS = 600, FILE_MAX = 256 * 1024, PATH_BYTES = 4096, COLUMNS_MOST = 32 };
+enum { ROWS = 600, COLUMNS_MOST = 32 };
 
 /* The golden files depend on this generator; do not change it. */
 static uint64_t golden_mix(uint64_t counter)
@@ -180,36 +181,14 @@ static void encode_columns(const struct vector *vectors, uint32_t count, uint32_
     block_encoder_close(encoder);
 }
 
-/* Reads a golden file, first writing `fresh` to it if TIDEGATE_WRITE_GOLDEN is set. */
-static size_t golden_file(const char *name, const struct buf *fresh, uint8_t *bytes)
-{
-    char path[PATH_BYTES];
-    const char *folder = getenv("TIDEGATE_WRITE_GOLDEN");
-    if (folder != NULL) {
-        snprintf(path, sizeof path, "%s/%s", folder, name);
-        FILE *file = fopen(path, "wb");
-        TG_CHECK(file != NULL && fwrite(fresh->data, 1, fresh->len, file) == fresh->len);
-        TG_CHECK(fclose(file) == 0);
-    } else {
-        const char *source = getenv("TIDEGATE_SOURCE");
-        snprintf(path, sizeof path, "%s/tests/golden/%s", source == NULL ? "." : source, name);
-    }
-    FILE *file = fopen(path, "rb");
-    if (file == NULL)
-        fail_msg("%s is missing (set TIDEGATE_SOURCE to the top of the tree)", path);
-    size_t len = fread(bytes, 1, FILE_MAX, file);
-    fclose(file);
-    return len;
-}
-
 static void check_file(const char *name, const struct golden_column *columns, uint32_t count)
 {
     struct vector vectors[COLUMNS_MOST];
     make_columns(columns, count, vectors);
     struct buf fresh = BUF_INIT;
     encode_columns(vectors, count, columns == level2_file ? 2 : 1, &fresh);
-    static uint8_t bytes[FILE_MAX];
-    size_t len = golden_file(name, &fresh, bytes);
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
+    size_t len = golden_read(name, &fresh, bytes).len;
 
     struct block block;
     struct tg_errmsg msg = {0};
@@ -288,8 +267,8 @@ static void test_v1_rowset_metadata(void **state)
                                    slice_of(keys, 5)) == 0);
     struct buf fresh = BUF_INIT;
     rowset_meta_encode(&meta, &fresh);
-    static uint8_t bytes[FILE_MAX];
-    size_t len = golden_file("rowset-meta-v1.bin", &fresh, bytes);
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
+    size_t len = golden_read("rowset-meta-v1.bin", &fresh, bytes).len;
 
     struct cursor cursor;
     cursor_init(&cursor, bytes, len);
@@ -312,7 +291,7 @@ static void test_v1_rowset_metadata(void **state)
 
 static int decode_changed(const struct buf *encoded, size_t from_end, uint8_t value)
 {
-    static uint8_t bytes[FILE_MAX];
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
     struct rowset_meta meta;
     memcpy(bytes, encoded->data, encoded->len);
     bytes[encoded->len - from_end] = value;
@@ -328,13 +307,13 @@ static void test_shared_rowset_metadata(void **state)
     struct rowset_meta view, back;
     struct rowset_block_ref block;
     struct buf fresh = BUF_INIT;
-    static uint8_t bytes[FILE_MAX];
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
     rowset_range_add(&whole, (struct rowset_range){.tablet = 12, .rows = 300});
     rowset_range_add(&whole, (struct rowset_range){.tablet = 11, .rows = 7, .delete_rows = 2});
     TG_CHECK(rowset_meta_add_block(&whole, 0, 900, 307, 0, slice_str("a"), slice_str("z")) == 0);
     assert_true(rowset_meta_view(&whole, 11, &view, &block));
     rowset_meta_encode(&view, &fresh);
-    size_t len = golden_file("rowset-meta-v1-level2.bin", &fresh, bytes);
+    size_t len = golden_read("rowset-meta-v1-level2.bin", &fresh, bytes).len;
     assert_int_equal(len, fresh.len);
     assert_memory_equal(bytes, fresh.data, len);
     assert_int_equal(record_decode(rowset_meta_record, slice_of(bytes, len), &back), 0);
