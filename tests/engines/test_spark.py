@@ -2,6 +2,7 @@
 """Spark in local mode with the released Doris connector. The tests share one session."""
 
 import random
+import re
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -169,8 +170,18 @@ def test_write_every_scalar_type(spark, c, format):
 
 def test_connector_cannot_write_arrow(spark, c):
     """See "Connector defects" in docs/guide/engines.md."""
-    with pytest.raises(Py4JJavaError, match="NoSuchMethodError.*ArrowWriter.create"):
+    with pytest.raises(Py4JJavaError) as failure:
         write(orders(spark.range(1)), c, "orders", {"doris.sink.properties.format": "arrow"})
+    # The job reports its last attempt, which Spark may refuse because the first began to commit.
+    stage = int(re.search(r"in stage (\d+)", str(failure.value))[1])
+    context = spark._jsc.sc()
+
+    def attempt_lacks_method():
+        attempts = context.statusStore().taskList(stage, 0, 10)
+        errors = [attempts.apply(i).errorMessage().toString() for i in range(attempts.size())]
+        return any(re.search("NoSuchMethodError.*ArrowWriter.create", error) for error in errors)
+
+    tide.wait_until("an attempt has failed in ArrowWriter.create", attempt_lacks_method)
 
 
 def test_read_every_scalar_type(spark, c):
