@@ -451,6 +451,8 @@ static int repair_rest(struct clone_tablet *clone, struct clone_result *end, str
     version_t from = end->corrupt;
     int err = repair_changelog(clone, from, msg); /* records are checked even below check_from */
 
+    if (end->repaired == 0 || from < end->repaired)
+        end->repaired = from;
     if (err == 0 && (err = rewrite_records(clone, UINT64_MAX)) == 0)
         err = find_corrupt(clone, from, UINT64_MAX, &end->corrupt);
     if (err != 0 || end->corrupt == 0)
@@ -544,13 +546,15 @@ static int run_held(struct clone_tablet *clone, struct clone_result *end, struct
 
 int clone_tablet_run(struct clone_tablet *clone, struct clone_result *end, struct tg_errmsg *msg)
 {
-    memset(end, 0, sizeof *end);
+    *end = (struct clone_result){.repaired = clone->request.check_from};
     int err =
         clone->unfinished != NULL ? 0 : rowset_store_hold(clone->store, clone->request.tablet);
 
     if (err != 0)
         return tg_fail(msg, err, "too many concurrent clones");
     err = run_held(clone, end, msg);
+    if (clone->took_snapshot)
+        end->repaired = 1;
     if (err == 0 || clone_peer_lacks(err)) {
         snapshot_copy_free(clone->unfinished);
         clone->unfinished = NULL;

@@ -11,6 +11,7 @@ struct clone_result {
     version_t bound;     /* the last bound version */
     version_t expired;   /* the last one that has left the changelog */
     version_t corrupt;   /* the first corrupt version found, or 0 */
+    version_t repaired;  /* on success, corruption from this version on is gone; 0: not checked */
     version_t verified;  /* the version requested for verification */
     struct digest chain; /* digest of the versions up to that one */
 };

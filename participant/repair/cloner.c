@@ -224,8 +224,12 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
                  clone->request.tablet, clone->request.source, end.bound, tg_err_name(err),
                  log_quote(msg.text));
     } else {
-        if (known != 0)
-            corruption_list_remove(cloner->options.corruption, clone->request.tablet);
+        version_t removed =
+            corruption_list_remove(cloner->options.corruption, clone->request.tablet, end.repaired);
+
+        /* What was found during the round may or may not have been repaired by it. */
+        if (removed != 0 && removed != known)
+            tablet_set_suspect(clone->tablets, clone->request.tablet);
         log_info("clone", "done tablet=%lu source=%u last=%lu bytes=%lu", clone->request.tablet,
                  clone->request.source, end.bound, reply->bytes);
     }
@@ -270,14 +274,15 @@ static void run_work(void *data)
     pthread_mutex_unlock(&cloner->lock);
 }
 
-/* Verifies a tablet after a failed read. Returns false if the corruption list is full, in which
- * case the tablet stays suspect. */
+/* Verifies a tablet after a failed read. Returns false if the corruption list refuses the finding,
+ * in which case the tablet stays suspect. */
 static bool check_suspect(struct cloner *cloner, tablet_id tablet)
 {
     struct clone_tablet clone;
     struct verifier verifier = {cloner->options.store, cloner->options.tablets, clone_progress,
                                 &clone, 0};
     version_t corrupt;
+    uint32_t generation = corruption_list_generation(cloner->options.corruption, tablet);
 
     init_clone(cloner, &clone);
     int err = tablet_verify(&verifier, tablet, 0, UINT64_MAX, &corrupt, &clone.damage);
@@ -288,7 +293,7 @@ static bool check_suspect(struct cloner *cloner, tablet_id tablet)
     if (corrupt == 0)
         return true;
     log_error("clone", "corruption_found tablet=%lu version=%lu", tablet, corrupt);
-    if (corruption_list_add(cloner->options.corruption, tablet, corrupt))
+    if (corruption_list_add(cloner->options.corruption, tablet, corrupt, generation) == 0)
         return true;
     tablet_set_suspect(cloner->options.tablets, tablet);
     return false;

@@ -26,17 +26,31 @@ static struct corrupt_version *find(struct corruption_list *self, tablet_id tabl
     return NULL;
 }
 
-bool corruption_list_add(struct corruption_list *self, tablet_id tablet, version_t version)
+uint32_t corruption_list_generation(struct corruption_list *self, tablet_id tablet)
 {
     pthread_mutex_lock(&self->lock);
-    struct corrupt_version *found = find(self, tablet);
-    bool added = found != NULL || self->count < HEARTBEAT_CORRUPT_MAX;
-    if (found != NULL && version < found->version)
-        found->version = version;
-    else if (found == NULL && added)
-        self->list[self->count++] = (struct corrupt_version){tablet, version};
+    uint32_t generation = self->generations[tablet % CORRUPTION_GENERATIONS];
     pthread_mutex_unlock(&self->lock);
-    return added;
+    return generation;
+}
+
+int corruption_list_add(struct corruption_list *self, tablet_id tablet, version_t version,
+                        uint32_t generation)
+{
+    int err = 0;
+
+    pthread_mutex_lock(&self->lock);
+    struct corrupt_version *found = find(self, tablet);
+    if (generation != self->generations[tablet % CORRUPTION_GENERATIONS])
+        err = TG_STALE;
+    else if (found != NULL)
+        found->version = version < found->version ? version : found->version;
+    else if (self->count < HEARTBEAT_CORRUPT_MAX)
+        self->list[self->count++] = (struct corrupt_version){tablet, version};
+    else
+        err = TG_BUSY;
+    pthread_mutex_unlock(&self->lock);
+    return err;
 }
 
 version_t corruption_list_find(struct corruption_list *self, tablet_id tablet)
@@ -48,13 +62,18 @@ version_t corruption_list_find(struct corruption_list *self, tablet_id tablet)
     return version;
 }
 
-void corruption_list_remove(struct corruption_list *self, tablet_id tablet)
+version_t corruption_list_remove(struct corruption_list *self, tablet_id tablet, version_t from)
 {
+    if (from == 0)
+        return 0;
     pthread_mutex_lock(&self->lock);
     struct corrupt_version *found = find(self, tablet);
-    if (found != NULL)
+    version_t version = found != NULL && found->version >= from ? found->version : 0;
+    if (version != 0)
         *found = self->list[--self->count];
+    self->generations[tablet % CORRUPTION_GENERATIONS]++;
     pthread_mutex_unlock(&self->lock);
+    return version;
 }
 
 void corruption_list_prune(struct corruption_list *self, struct tablet_set *tablets)

@@ -45,15 +45,21 @@ static bool on_progress(void *data, uint64_t bytes)
 }
 
 /* Waits while the corruption list is full; repairs will drain it. */
-static void report(struct scrubber *scrubber, tablet_id tablet, version_t version)
+static void report(struct scrubber *scrubber, tablet_id tablet, version_t version,
+                   uint32_t generation)
 {
+    struct corruption_list *list = scrubber->options.corruption;
+    int err;
+
     log_error("scrub", "corruption_found tablet=%lu version=%lu", tablet, version);
     pthread_mutex_lock(&scrubber->lock);
     scrubber->state.corrupt++;
     pthread_mutex_unlock(&scrubber->lock);
-    while (!corruption_list_add(scrubber->options.corruption, tablet, version) &&
+    while ((err = corruption_list_add(list, tablet, version, generation)) == TG_BUSY &&
            !atomic_load(&scrubber->stop))
         sleep_ms(scrubber, SCRUB_POLL_MS);
+    if (err == TG_STALE)
+        tablet_set_suspect(scrubber->options.tablets, tablet);
 }
 
 static void scrub_tablet(struct scrubber *scrubber, tablet_id tablet)
@@ -62,6 +68,7 @@ static void scrub_tablet(struct scrubber *scrubber, tablet_id tablet)
                                 scrubber, 0};
     struct clone_damage damage;
     version_t corrupt;
+    uint32_t generation = corruption_list_generation(scrubber->options.corruption, tablet);
 
     pthread_mutex_lock(&scrubber->lock);
     scrubber->state.tablet = tablet;
@@ -75,7 +82,7 @@ static void scrub_tablet(struct scrubber *scrubber, tablet_id tablet)
     scrubber->state.rowsets += verifier.rowsets;
     pthread_mutex_unlock(&scrubber->lock);
     if (corrupt != 0)
-        report(scrubber, tablet, corrupt);
+        report(scrubber, tablet, corrupt, generation);
     else if (err != 0 && err != TG_CANCELED)
         log_warn("scrub", "verify_failed tablet=%lu error=%s", tablet, tg_err_name(err));
 }

@@ -257,6 +257,65 @@ static void test_start_and_poll(void **state)
     is_equal(pair);
 }
 
+static int report(struct pair *pair, tablet_id tablet, version_t version)
+{
+    return corruption_list_add(&pair->corruption, tablet, version,
+                               corruption_list_generation(&pair->corruption, tablet));
+}
+
+static void report_version_2(struct pair *pair)
+{
+    assert_int_equal(report(pair, TABLET, 2), 0);
+}
+
+/* Version 2 is corrupt, and is found during a round that checks the versions from `check_from` on. */
+static void find_during_round(struct pair *pair, version_t check_from)
+{
+    struct cloner_options options = {.store = pair->here->store,
+                                     .tablets = pair->here_set,
+                                     .corruption = &pair->corruption,
+                                     .clock = clock_system(),
+                                     .calls = pair->calls};
+    struct msg_clone request = {.tablet = TABLET,
+                                .table = FIXTURE_TABLE,
+                                .round = 1,
+                                .source = 1,
+                                .last = 3,
+                                .check_from = check_from,
+                                .address = "there"};
+    struct msg_clone_reply reply;
+
+    for (version_t v = 1; v <= 3; v++)
+        add_version(pair->there, pair->there_set, v, LARGE / 4);
+    for (version_t v = 1; v <= 2; v++)
+        add_version(pair->here, pair->here_set, v, LARGE / 4);
+    corrupt_rowset_2(pair->here);
+    pair->between = report_version_2;
+    struct cloner *cloner = cloner_open(&options);
+    do
+        assert_int_equal(cloner_request(cloner, &request, &reply), 0);
+    while (reply.state == CLONE_RUNNING);
+    assert_int_equal(reply.state, CLONE_DONE);
+    cloner_close(cloner);
+}
+
+static void test_repaired_finding_is_withdrawn(void **state)
+{
+    struct pair *pair = *state;
+
+    find_during_round(pair, 2);
+    assert_int_equal(fixture_check(pair->here, TABLET, 2, LARGE / 4), 0);
+    assert_int_equal(corruption_list_find(&pair->corruption, TABLET), 0);
+}
+
+static void test_unrepaired_finding_is_reported(void **state)
+{
+    struct pair *pair = *state;
+
+    find_during_round(pair, 3);
+    assert_int_equal(corruption_list_find(&pair->corruption, TABLET), 2);
+}
+
 static void test_throttle(void **state)
 {
     struct throttle throttle;
@@ -281,21 +340,23 @@ static void test_first_corrupt_version_reported(void **state)
     struct corrupt_version *list;
     uint32_t count;
 
-    assert_true(corruption_list_add(&pair->corruption, 1, 9));
-    assert_true(corruption_list_add(&pair->corruption, 1, 4));
-    assert_true(corruption_list_add(&pair->corruption, 2, 7));
+    assert_int_equal(report(pair, 1, 9), 0);
+    assert_int_equal(report(pair, 1, 4), 0);
+    assert_int_equal(report(pair, 2, 7), 0);
     assert_int_equal(corruption_list_copy(&pair->corruption, &list, &count), 0);
     assert_int_equal(count, 2);
     assert_int_equal(list[0].version, 4);
     free(list);
-    corruption_list_remove(&pair->corruption, 1);
-    corruption_list_remove(&pair->corruption, 2);
-    corruption_list_remove(&pair->corruption, 3);
+    assert_int_equal(corruption_list_remove(&pair->corruption, 1, 0), 0);
+    assert_int_equal(corruption_list_remove(&pair->corruption, 1, 5), 0);
+    assert_int_equal(corruption_list_remove(&pair->corruption, 1, 4), 4);
+    corruption_list_remove(&pair->corruption, 2, 1);
+    corruption_list_remove(&pair->corruption, 3, 1);
     assert_int_equal(corruption_list_copy(&pair->corruption, &list, &count), 0);
     assert_int_equal(count, 0);
     for (tablet_id t = 1; t <= HEARTBEAT_CORRUPT_MAX; t++)
-        assert_true(corruption_list_add(&pair->corruption, t, 1));
-    assert_false(corruption_list_add(&pair->corruption, 1000, 1));
+        assert_int_equal(report(pair, t, 1), 0);
+    assert_int_equal(report(pair, 1000, 1), TG_BUSY);
 }
 
 int main(void)
@@ -314,6 +375,8 @@ int main(void)
         TEST(test_interrupted_repair_resumes),
         TEST(test_corrupt_source_not_copied),
         TEST(test_start_and_poll),
+        TEST(test_repaired_finding_is_withdrawn),
+        TEST(test_unrepaired_finding_is_reported),
         TEST(test_throttle),
         TEST(test_first_corrupt_version_reported),
     };

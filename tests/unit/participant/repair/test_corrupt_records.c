@@ -151,7 +151,7 @@ static version_t corruption(struct pair *pair)
     version_t version = list[0].version;
     assert_int_equal(list[0].tablet, TABLET);
     free(list);
-    corruption_list_remove(&pair->corruption, TABLET);
+    corruption_list_remove(&pair->corruption, TABLET, 1);
     return version;
 }
 

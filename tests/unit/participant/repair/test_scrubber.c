@@ -84,6 +84,42 @@ static void test_corruption_reported_once(void **state)
     assert_int_equal(version, 2);
 }
 
+/* The throttle reads the clock after each read of data, so repairs end during every verification. */
+struct repairing_clock {
+    struct clock base;
+    struct corruption_list *corruption;
+};
+
+static uint64_t end_repair(struct clock *clock)
+{
+    struct corruption_list *list = ((struct repairing_clock *)clock)->corruption;
+
+    if (corruption_list_find(list, TABLET) == 0)
+        corruption_list_remove(list, TABLET, 1);
+    return clock_monotonic_us(clock_system());
+}
+
+static void test_finding_older_than_repair_is_verified_again(void **state)
+{
+    struct pair *pair = *state;
+    struct repairing_clock clock = {{.monotonic_us = end_repair}, &pair->corruption};
+    struct scrubber_options options = {.store = pair->here->store,
+                                       .tablets = pair->here_set,
+                                       .corruption = &pair->corruption,
+                                       .clock = &clock.base,
+                                       .bytes_per_s = UINT32_MAX,
+                                       .interval_ms = 3600 * 1000};
+
+    for (version_t v = 1; v <= 2; v++)
+        add_version(pair->here, pair->here_set, v, LARGE / 4);
+    corrupt_rowset_2(pair->here);
+    struct scrubber *scrubber = scrubber_open(&options);
+    wait_passes(scrubber, 1);
+    scrubber_close(scrubber);
+    assert_int_equal(corruption_list_find(&pair->corruption, TABLET), 0);
+    assert_int_equal(tablet_set_take_suspect(pair->here_set), TABLET);
+}
+
 static int corrupt_inline(void *data, struct lmdb_txn *txn)
 {
     struct store *store = data;
@@ -155,6 +191,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_clean_pass),
         TEST(test_corruption_reported_once),
+        TEST(test_finding_older_than_repair_is_verified_again),
         TEST(test_inline_corruption_bypasses_cache),
         TEST(test_throttled_pass_interruptible),
         TEST(test_zero_interval_disables),
