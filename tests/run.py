@@ -129,7 +129,9 @@ class Report:
             else:
                 self.skipped.append(f"{name}: {skip}")
         if errors:
-            output = re.sub(r"\[ RUN +\] \w+\n\[ +OK \] \w+\n", "", output)
+            # What the passing cases printed would push the failure out of the tail.
+            passing = r"\[ RUN +\] (\w+)\n(?:(?!\[ RUN ).*\n)*?\[ +OK \] \1\n"
+            output = re.sub(passing, "", output)
             self.failed.append((name, "\n".join(map(tail, [output, *errors]))))
         elif not passes and not skips:
             self.passed.append(name)

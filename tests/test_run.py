@@ -40,6 +40,18 @@ def test_summary(tmp_path, capsys, strict, summary):
     assert all(text in output for text in ("assert 1 == 2", "no widget", "test_skips"))
 
 
+def test_failure_is_shown_despite_later_output(tmp_path):
+    (tmp_path / "output").write_text(
+        "[ RUN      ] first\nthe reason\n[  FAILED  ] first\n[ RUN      ] second\n"
+        + "log line\n" * 100
+        + "[       OK ] second\n"
+    )
+    (tmp_path / "CTestTestfile.cmake").write_text("add_test(a cat output no-such-file)\n")
+    report = run.Report(tmp_path, strict=False)
+    run.ctest(report, "c", tmp_path)
+    assert "the reason" in report.failed[0][1]
+
+
 def test_empty_suite_and_missing_tool_fail(tmp_path):
     report = run.Report(tmp_path, strict=False)
     run.pytest(report, "python", tmp_path, tmp_path, jobs=0)
