@@ -28,7 +28,8 @@ extern void *__libc_realloc(void *old, size_t size);
 static _Atomic long fail_at; /* 0: never */
 static atomic_bool fail_on;  /* also fail all later allocations */
 static _Atomic long calls;
-static size_t *failed_bytes; /* of the last failed allocation; shared with the parent */
+static _Thread_local size_t failed_bytes; /* of this thread's last failed allocation */
+static size_t *fatal_bytes; /* the same for the thread that exits; shared with the parent */
 
 static bool fails(size_t bytes)
 {
@@ -38,7 +39,7 @@ static bool fails(size_t bytes)
     long call = atomic_fetch_add(&calls, 1) + 1;
     if (call < at || (call > at && !atomic_load(&fail_on)))
         return false;
-    *failed_bytes = bytes;
+    failed_bytes = bytes;
     errno = ENOMEM;
     return true;
 }
@@ -56,6 +57,14 @@ void *calloc(size_t count, size_t size)
 void *realloc(void *old, size_t size)
 {
     return fails(size) ? NULL : __libc_realloc(old, size);
+}
+
+/* While one thread exits, another may still fail a large allocation and handle it. */
+void _exit(int status)
+{
+    if (fatal_bytes != NULL)
+        *fatal_bytes = failed_bytes;
+    _Exit(status);
 }
 
 /* ---- the sweep ---- */
@@ -100,9 +109,9 @@ void memory_sweep(const struct memory_sweep *sweep, const char *what)
 {
     long n[2] = {1, 1};
     int count[2][2] = {{0}}; /* [persistent][exited] */
-    failed_bytes =
-        mmap(NULL, sizeof *failed_bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    assert_true(failed_bytes != MAP_FAILED);
+    fatal_bytes =
+        mmap(NULL, sizeof *fatal_bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    assert_true(fatal_bytes != MAP_FAILED);
     for (int on = 0; on < 2; on++) {
         for (;; n[on]++) {
             if (sweep->before != NULL)
@@ -115,15 +124,16 @@ void memory_sweep(const struct memory_sweep *sweep, const char *what)
             if (status != EXIT_HANDLED && status != TG_EXIT_NO_MEMORY)
                 fail_msg("%s, allocation %ld, %s: status %d", what, n[on], on ? "for ever" : "once",
                          status);
-            if (status == TG_EXIT_NO_MEMORY && *failed_bytes > FATAL_BYTES_MAX)
+            if (status == TG_EXIT_NO_MEMORY && *fatal_bytes > FATAL_BYTES_MAX)
                 fail_msg("%s, allocation %ld: exited for lack of %zu bytes", what, n[on],
-                         *failed_bytes);
+                         *fatal_bytes);
             count[on][status == TG_EXIT_NO_MEMORY]++;
             assert_true(n[on] < RUNS_MAX);
         }
         assert_true(count[on][0] > 0); /* the run reaches allocations that may fail */
     }
-    munmap(failed_bytes, sizeof *failed_bytes);
+    munmap(fatal_bytes, sizeof *fatal_bytes);
+    fatal_bytes = NULL;
     print_message("%s: single failure: %d handled, %d exited; persistent: %d handled, %d exited\n",
                   what, count[0][0], count[0][1], count[1][0], count[1][1]);
 }

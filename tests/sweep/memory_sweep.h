@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fails the n-th allocation, once and persistently, for every n that a run reaches. Each run is a
  * child process that must succeed, return TG_NOMEM or, if the allocation is small, exit with
- * TG_EXIT_NO_MEMORY (see check.h). Linking this file replaces malloc, calloc and realloc. */
+ * TG_EXIT_NO_MEMORY (see check.h). Linking this file replaces malloc, calloc, realloc and _exit. */
 #ifndef TG_TESTS_SWEEP_MEMORY_SWEEP_H
 #define TG_TESTS_SWEEP_MEMORY_SWEEP_H
 
