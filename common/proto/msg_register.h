@@ -12,7 +12,7 @@
 enum { UUID_BYTES = 37, PROGRAM_VERSION_BYTES = 32 };
 
 /* The highest feature level that this build understands. See docs/operate/upgrading.md. */
-enum { FEATURE_LEVEL_MAX = 2 };
+enum { FEATURE_LEVEL_MAX = 3 };
 
 #define MSG_REGISTER_FIELDS(F)                                                                 \
     F(UINT(node_id), requested_id) /* 0 for any id */                                          \
