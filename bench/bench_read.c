@@ -42,7 +42,7 @@ static uint64_t time_of(struct client *http, const char *table, unsigned version
 {
     char text[TEXT_BYTES];
     struct http_reply reply;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     snprintf(text, sizeof text, "/api/bench/%s/_scan?limit=1&version=%u", table, version);
     if (client_request(http, "GET", text, NULL, NULL, 0, &reply, &msg) != 0)
@@ -267,7 +267,7 @@ static void scan(struct client *http, const char *what, const char *query, unsig
     for (unsigned i = 0; i < count; i++) {
         char target[TEXT_BYTES];
         struct http_reply reply;
-        struct tg_errmsg msg = {{0}};
+        struct tg_errmsg msg = {0};
 
         if (query != NULL)
             snprintf(target, sizeof target, "/api/bench/reads/_scan?%s", query);

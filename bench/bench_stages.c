@@ -82,7 +82,7 @@ static void check(int err, const char *what)
 
 static void open_pipeline(struct pipeline *p, uint32_t buckets, char *format)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     msg_txn_begin_reply_init(&p->plan);
     p->plan.schema.key_model = KEY_DUPLICATE;

@@ -18,7 +18,7 @@ enum { WATCH_NS = 5 * 1000 * 1000 };
 void bench_cluster_read(const char *dir, struct bench_cluster *cluster)
 {
     static struct cluster found;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     memset(&found, 0, sizeof found);
     memset(cluster, 0, sizeof *cluster);

@@ -11,7 +11,7 @@
 struct client *bench_connect(const char *address)
 {
     struct client *client;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     struct client_options client_options = {.url = address,
                                             .timeout_ms = 600000,
@@ -33,7 +33,7 @@ static void expect_ok(const char *method, const char *target, const struct http_
 void bench_request(struct client *client, const char *method, const char *target,
                    const char *headers, const void *body, size_t len, struct http_reply *reply)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     if (client_request(client, method, target, headers, body, len, reply, &msg) != 0)
         bench_die("%s %s: %s", method, target, msg.text);
@@ -43,7 +43,7 @@ void bench_request(struct client *client, const char *method, const char *target
 void bench_upload(struct client *client, const char *target, const char *headers,
                   long (*produce)(void *, void *, size_t), void *data, struct http_reply *reply)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     if (client_upload(client, target, headers, produce, data, reply, &msg) != 0)
         bench_die("PUT %s: %s", target, msg.text);
@@ -53,7 +53,7 @@ void bench_upload(struct client *client, const char *target, const char *headers
 void bench_field(const struct http_reply *reply, const char *name, char *out, size_t cap)
 {
     struct json_doc *doc;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     if (json_doc_parse(reply->body.data, reply->body.len, NULL, &doc, &msg) != 0)
         bench_die("not JSON: %.*s", (int)reply->body.len, (const char *)reply->body.data);

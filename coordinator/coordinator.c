@@ -319,7 +319,7 @@ static void fail_start(struct coordinator *c, int err, const char *reason)
 /* Starts serving, once the data directory is known to be safe to use. */
 static void serve(struct coordinator *c)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     if (c->stopping) /* the waits for other coordinators go on while the HTTP port closes */
         return;
@@ -394,7 +394,7 @@ static int start_join(struct coordinator *c, struct tg_errmsg *msg)
 static void discovery_done(void *data, uint64_t id, const struct member_list *members)
 {
     struct coordinator *c = data;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     if (c->stopping)
         return;
@@ -442,7 +442,7 @@ static int start_discovery(struct coordinator *c, const struct raft_dir *dir, st
 /* If another process has both the port and the directory, the directory makes the clearer error. */
 static int open_http_and_dir(struct coordinator *c, struct raft_dir *dir, struct tg_errmsg *msg)
 {
-    struct tg_errmsg port_msg = {{0}};
+    struct tg_errmsg port_msg = {0};
     const int port_err = open_http(c, &port_msg);
 
     http_probes_serve_in_background(&c->probes, "it is opening its data directory");
@@ -491,7 +491,7 @@ static int start(struct coordinator *c, struct tg_errmsg *msg)
 int coordinator_run(const struct coordinator_options *options)
 {
     static struct coordinator c; /* too large for the stack */
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int err;
 
     c.options = options;

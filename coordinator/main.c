@@ -55,7 +55,7 @@ int main(int argc, char **argv)
 {
     static struct coordinator_options options;
     const struct config_option *table = coordinator_option_table;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct buf text = BUF_INIT;
     bool help = false;
     bool version = false;

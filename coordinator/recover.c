@@ -54,7 +54,7 @@ static int run(const struct coordinator_options *options, struct raft_recover *r
 {
     static struct coordinator_info list[COORDINATORS_MAX];
     static char raft_dir[DATA_DIR_RAFT_BYTES];
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     uint32_t count;
     int lock = -1;
     int err = coordinator_options_addresses(options, list, &count, &msg);

@@ -27,7 +27,7 @@ static bool wants_example(int argc, char **argv)
 int main(int argc, char **argv)
 {
     static struct participant_options options;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct buf text = BUF_INIT;
     bool help = false;
     bool version = false;

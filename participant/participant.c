@@ -413,7 +413,7 @@ static int open_http(struct participant *p, struct tg_errmsg *msg)
 /* If another process has both the port and the directory, the directory makes the clearer error. */
 static int open_http_and_core(struct participant *p, struct tg_errmsg *msg)
 {
-    struct tg_errmsg port_msg = {{0}};
+    struct tg_errmsg port_msg = {0};
     const int port_err = open_http(p, &port_msg);
 
     http_probes_serve_in_background(&p->probes, "it is opening its store");
@@ -553,7 +553,7 @@ static void close_rest(struct participant *p)
 int participant_run(const struct participant_options *options)
 {
     static struct participant p;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int err;
 
     p.options = options;
@@ -594,7 +594,7 @@ int participant_run(const struct participant_options *options)
 int participant_shrink(const struct participant_options *options)
 {
     struct store_options store = participant_store_options(options);
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     char meta[OPTION_PATH_BYTES + 16];
     uint64_t freed_bytes = 0;
 

@@ -166,7 +166,7 @@ static int run(enum verb verb, const char *path, const char *only, bool all,
                struct client *clients[2], struct backup_options *options)
 {
     struct backup_manifest manifest = {0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct storage *storage;
     int err = strstr(path, "://") != NULL
                   ? storage_open_s3(path, verb == CREATE, options->retry_s, &storage, &msg)

@@ -46,7 +46,7 @@ static int check_options(const struct cli_usage *usage, const struct string_list
 static int check_plan(const struct cli_usage *usage, struct cluster_call *call)
 {
     struct cluster_plan *plan = &call->plan;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     if (plan->coordinators < 1 || plan->coordinators % 2 == 0 || plan->coordinators > 5)
         return cli_usage_error(usage, "--coordinators must be 1, 3 or 5");
@@ -280,7 +280,7 @@ static int wait_for_all(struct cluster *cluster, unsigned *started, int *culprit
 static int run_start(struct cluster_call *call)
 {
     struct cluster *cluster = &call->cluster;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     unsigned started = 0;
     int culprit = -1;
     double start_time = seconds_now();
@@ -368,7 +368,7 @@ static int run_status(struct cluster_call *call, struct cluster_node *node)
 
 static int stop_one(struct cluster *cluster, struct cluster_node *node)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     bool ran = cluster_node_is_running(cluster, node);
     bool killed;
     int err = cluster_node_stop(cluster, node, &killed, &msg);
@@ -386,7 +386,7 @@ static int stop_one(struct cluster *cluster, struct cluster_node *node)
 static int run_stop(struct cluster_call *call, struct cluster_node *only)
 {
     struct cluster *cluster = &call->cluster;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int rc = CLI_OK;
 
     for (unsigned i = cluster->count; i-- > 0;)
@@ -398,7 +398,7 @@ static int run_stop(struct cluster_call *call, struct cluster_node *only)
 
 static int run_kill(struct cluster_call *call, struct cluster_node *node)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int err = cluster_node_kill(&call->cluster, node, &msg);
 
     if (err == 0)
@@ -412,7 +412,7 @@ static int run_kill(struct cluster_call *call, struct cluster_node *node)
 static int run_restart(struct cluster_call *call, struct cluster_node *node)
 {
     struct cluster *cluster = &call->cluster;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     unsigned started = 0;
     int culprit = -1;
     double start_time = seconds_now();
@@ -442,7 +442,7 @@ static int run_restart(struct cluster_call *call, struct cluster_node *node)
 
 static int run_add_coordinator(struct cluster_call *call)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct cluster_node *node = NULL;
     int err = cluster_members_add(&call->cluster, &node, &msg);
 
@@ -460,7 +460,7 @@ static int run_add_coordinator(struct cluster_call *call)
 static int run_drop_coordinator(struct cluster_call *call, struct cluster_node *node)
 {
     char name[CLUSTER_NAME_BYTES];
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     if (!node->is_coordinator) {
         fprintf(stderr, "tidegate: %s is not a coordinator\n", node->name);
@@ -503,7 +503,7 @@ static int find_node(struct cluster_call *call, const char *name, struct cluster
 static int run_existing(struct cluster_call *call, const char *verb, const char *name)
 {
     struct cluster_node *node = NULL;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int rc = CLI_OK;
     int err = cluster_dir_open(call->dir, false, &call->cluster, &msg);
 

@@ -52,7 +52,7 @@ int cli_client_options(const struct cli_connect *connect, struct client_options 
 int cli_connect(const struct cli_connect *connect, struct client **client)
 {
     struct client_options options;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     if (cli_client_options(connect, &options) != CLI_OK)
         return CLI_FAILED;
@@ -143,7 +143,7 @@ int cli_print_json(const struct json_value *value, struct tg_errmsg *msg)
 int cli_call(const struct cli_connect *connect, const char *method, struct buf *target,
              void (*print)(const struct json_value *data))
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct json_doc *doc = NULL;
     const struct json_value *data;
     struct client *client;
@@ -185,7 +185,7 @@ int cli_output_failed(int error)
 int cli_download(struct client *client, struct buf *target, client_sink *sink, void *data,
                  struct http_reply *reply)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     const char *path = buf_cstr(target);
     int write_error = 0;
     int err = path == NULL ? tg_fail(&msg, TG_NOMEM, "out of memory")

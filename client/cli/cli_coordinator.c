@@ -81,7 +81,7 @@ static bool may_have_leader(const struct json_value *members)
 
 static int list(struct client *client)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct json_doc *local = NULL, *doc = NULL;
     const struct json_value *data = NULL;
 
@@ -105,7 +105,7 @@ static int list(struct client *client)
 
 static int run(struct client *client, const char *verb, const char *id, uint64_t wait_s)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     int err = coordinator_admin(client, verb, id, &doc, &data, &msg);

@@ -101,7 +101,7 @@ static int resolve(struct client *client, const struct diff *d, const char *text
     if (rc == CLI_OK &&
         (http_reply_header(&reply, "X-Tidegate-Version", out->version, sizeof out->version) != 0 ||
          http_reply_header(&reply, "X-Tidegate-As-Of", us, sizeof us) != 0))
-        rc = cli_failed(&(struct tg_errmsg){"the response has no version; check --url"});
+        rc = cli_failed(&(struct tg_errmsg){.text = "the response has no version; check --url"});
     time_text_print(strtoull(us, NULL, 10), out->time);
     http_reply_close(&reply);
     return rc == CLI_OK ? fetch_column_ids(client, d, out) : rc;

@@ -82,7 +82,7 @@ static void print_jobs(const struct json_value *result)
 
 static int run(struct export_call *call, bool lists)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     const char *statement = buf_cstr(&call->statement);

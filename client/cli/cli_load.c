@@ -60,7 +60,7 @@ static long produce(void *data, void *bytes, size_t cap)
 static int open_source(const char *path, struct raw_source *source)
 {
     struct stat info;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     source->fd = strcmp(path, "-") == 0 ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
     if (source->fd < 0) {
@@ -95,7 +95,7 @@ static int upload(struct client *client, const char *target, const char *headers
                   struct raw_source *source)
 {
     struct http_reply reply = {0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int err = target != NULL && headers != NULL
                   ? client_upload(client, target, headers, produce, source, &reply, &msg)
                   : tg_fail(&msg, TG_NOMEM, "out of memory");
@@ -341,7 +341,7 @@ static void warn_of_unknown_headers(const struct string_list *headers)
 {
     struct header_use use = {.headers = headers};
     struct load_options options = {0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int err = load_options_parse(note_header, &use, "", &options, &msg);
 
     load_options_close(&options);

@@ -72,7 +72,7 @@ static void print_state(const struct json_value *data)
 
 static int run_add(const char *dir, const struct string_list *options)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct buf log = BUF_INIT;
     struct cluster_node node;
 

@@ -266,7 +266,7 @@ static int send_once(struct client *client, const struct request *request, bool 
     struct http_reply reply = {0};
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     op_args_url(&request->args, request->connect.db, request->table, &target);
     const char *path = buf_cstr(&target);

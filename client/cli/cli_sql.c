@@ -65,7 +65,7 @@ static bool is_empty(const char *statement)
 
 static int run_statement(struct shell *shell)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     const char *statement = buf_cstr(&shell->script.statement);

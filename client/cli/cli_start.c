@@ -291,7 +291,7 @@ int cli_start(int argc, char **argv)
         flags, sizeof flags / sizeof flags[0]};
     struct cluster_plan plan = {.coordinators = 1, .participants = 1};
     struct cluster_foreground run = {.ready = on_ready, .stopping = on_stopping, .data = &call};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct cli_args args;
     int rc = cli_flags_parse(&usage, argc, argv, &args);
 

@@ -88,7 +88,7 @@ static void print_status(const struct json_value *data)
 /* A container's health check runs in the environment of its server. */
 static int check_ready(struct cli_connect *connect)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct http_reply reply = {0};
     struct client *client;
 
@@ -123,7 +123,7 @@ int cli_status(int argc, char **argv)
                                     "warnings, and 1 if a problem is critical\n"
                                     "or no coordinator responds.",
                                     flags, sizeof flags / sizeof flags[0]};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     struct client *client;

@@ -48,7 +48,7 @@ static int print_page(struct listing *list, const struct json_value *data, struc
 static int fetch_page(struct client *client, struct listing *list)
 {
     struct buf target = BUF_INIT;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     uint64_t wanted = MIN(list->limit - list->printed, INSTANTS_PER_REQUEST);

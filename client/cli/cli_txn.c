@@ -54,7 +54,7 @@ static int run_operation(struct client *client, const char *db, const char *oper
     struct buf target = BUF_INIT;
     struct buf headers = BUF_INIT;
     struct http_reply reply = {0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     client_target(&target, db, NULL, "_stream_load_2pc");
     cli_header(&headers, "txn_operation", operation);

@@ -67,7 +67,7 @@ static void send_file(struct batch *batch, struct upload *upload)
 {
     struct transfer transfer = {.batch = batch, .upload = upload};
     struct http_reply reply = {0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct client *client = NULL;
     const char *headers = buf_cstr(&upload->headers);
     int err = client_open(batch->options->client, &client, &msg);

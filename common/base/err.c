@@ -4,7 +4,6 @@
 
 #include <stddef.h>
 #include <stdio.h>
-#include <string.h>
 
 struct err_info {
     int value;
@@ -58,36 +57,73 @@ bool tg_err_may_have_applied(int err)
     return err_find(err)->may_have_applied;
 }
 
-int tg_fail(struct tg_errmsg *msg, int err, const char *format, ...)
+#define CAUSE_INFO(name, value, code, ...) [value] = {TG_##code, #name},
+static const struct {
+    int code;
+    const char *name;
+} causes[] = {TG_CAUSES(CAUSE_INFO)};
+
+int tg_cause_code(int cause)
 {
-    if (msg == NULL)
-        return err;
-    /* Use a temporary buffer: the arguments may point into msg itself. */
-    char text[TG_ERRMSG_MAX];
+    return cause <= 0 ? cause : cause < CAUSE_END ? causes[cause].code : TG_INVALID;
+}
+
+const char *tg_cause_name(int cause)
+{
+    return cause > 0 && cause < CAUSE_END ? causes[cause].name : tg_err_name(cause);
+}
+
+int tg_cause(int err, const struct tg_errmsg *msg)
+{
+    return err != 0 && msg->text[0] != '\0' && tg_cause_code(msg->cause) == err ? msg->cause : err;
+}
+
+const struct tg_errmsg *tg_errmsg_init(struct tg_errmsg *msg, const char *text)
+{
+    tg_fail(msg, 0, "%s", text);
+    return msg;
+}
+
+int tg_vfail(struct tg_errmsg *msg, int cause, const char *format, va_list args)
+{
+    if (msg != NULL) {
+        struct tg_errmsg next = {.cause = cause}; /* the arguments may point into msg */
+
+        vsnprintf(next.text, sizeof next.text, format, args);
+        *msg = next;
+    }
+    return tg_cause_code(cause);
+}
+
+int tg_fail(struct tg_errmsg *msg, int cause, const char *format, ...)
+{
     va_list args;
     va_start(args, format);
-    int n = vsnprintf(text, sizeof text, format, args);
+    const int err = tg_vfail(msg, cause, format, args);
     va_end(args);
-    if (n < 0)
-        text[0] = '\0';
-    memcpy(msg->text, text, strlen(text) + 1);
     return err;
 }
 
-int tg_wrap(struct tg_errmsg *msg, int err, const char *format, ...)
+int tg_fail_with(struct tg_errmsg *msg, int err, const struct tg_errmsg *from)
 {
-    if (msg == NULL)
-        return err;
-    char text[TG_ERRMSG_MAX];
+    if (msg == NULL || from->text[0] == '\0')
+        return tg_fail(msg, err, "%s", tg_strerror(err));
+    *msg = *from;
+    msg->cause = tg_cause(err, from);
+    return err;
+}
+
+int tg_wrap(struct tg_errmsg *msg, int cause, const char *format, ...)
+{
+    struct tg_errmsg outer;
     va_list args;
     va_start(args, format);
-    int n = vsnprintf(text, sizeof text, format, args);
+    const int err = tg_vfail(&outer, cause, format, args);
     va_end(args);
-    size_t len = n < 0 ? 0 : strnlen(text, sizeof text - 1);
-    if (len > 0) {
-        int more = snprintf(text + len, sizeof text - len, ": %s", msg->text);
-        (void)more; /* truncation is acceptable */
-        memcpy(msg->text, text, strlen(text) + 1);
+    if (msg != NULL && outer.text[0] != '\0') {
+        tg_fail(&outer, tg_cause(cause, msg), "%s: %s", outer.text, msg->text);
+        outer.number = outer.cause != cause ? msg->number : 0;
+        *msg = outer;
     }
     return err;
 }

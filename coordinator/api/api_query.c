@@ -268,7 +268,7 @@ static void parse_later(struct http_statement *s)
 
 void api_query(struct api_request *request)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     /* The client may have held the body back while its password was changed. */
     int err = http_login_check(&request->frontend->options.login,

@@ -128,7 +128,7 @@ int apply_rebucket_step(struct state *state, const struct command_rebucket *comm
     struct table_action *action = table != NULL ? rebucket_action(table) : NULL;
     struct instant *instant =
         action != NULL ? timeline_pending(&state->timeline, table->id, action->id) : NULL;
-    struct tg_errmsg reason = {{0}};
+    struct tg_errmsg reason = {0};
     int err = instant != NULL ? rebucket_status(state, table, action, state->elapsed_ms, &reason)
                               : TG_NOT_YET;
 

@@ -105,7 +105,7 @@ static int check_condition(const struct state *state, const struct txn *txn,
         return fail_condition(table, "if_version", condition->version, "", msg);
     if (!condition->has_since)
         return 0;
-    struct tg_errmsg detail = {{0}};
+    struct tg_errmsg detail = {0};
     if (check_unchanged(state, txn, table, condition->since, &detail) != 0)
         return fail_condition(table, "if_unchanged_since", condition->since, detail.text, msg);
     return 0;

@@ -134,7 +134,7 @@ static void fetch(struct timeline_scan *scan)
 static void on_fetched(void *data, int err, const char *error, struct slice rows)
 {
     struct timeline_scan *scan = data;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     const uint64_t was_us = scan->to_us;
     bool more = true;
 

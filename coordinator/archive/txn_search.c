@@ -411,7 +411,7 @@ static bool is_uncertain(const struct search *s)
 
 static void finish_scan(struct search *s)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int err = 0;
 
     if (is_uncertain(s))

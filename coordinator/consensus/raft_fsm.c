@@ -204,7 +204,7 @@ static int raft_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, v
     uint32_t results_max = 0;
     uint32_t count = 0;
     struct apply_result *results = shell->results(shell->data, index, &results_max);
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     struct slice entry = slice_of(buf->base, buf->len);
     int err = 0;
     raft_fsm_watch_replay(shell, index);
@@ -273,7 +273,7 @@ static int raft_fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 {
     enum { LONG_BYTES = 8 << 20 };
     struct raft_fsm_shell *shell = fsm->data;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     uint64_t index = 0;
     if (buf->len >= LONG_BYTES)
         raft_fsm_blocks(shell, "it is restoring a snapshot");

@@ -33,7 +33,7 @@ static struct rpc_pool *pool_of(struct network *network, enum network_kind kind)
 static void call(struct network *network, struct network_node to, uint16_t type, struct buf *header,
                  uint64_t timeout_ms, rpc_done *done, void *data)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct buf payload = BUF_INIT;
     struct rpc_pool *pool = pool_of(network, to.kind);
     struct rpc_client *client = rpc_pool_client(pool, to.id, to.address, &msg);

@@ -142,7 +142,7 @@ static void on_applied(struct consensus_request *request, int err,
                        const struct apply_result *result)
 {
     struct call *call = request->data;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     if (err == 0 && result->err != 0) {
         err = result->err;
@@ -188,7 +188,7 @@ static void on_candidate_status(void *data, const struct rpc_reply *reply)
 {
     struct call *call = data;
     struct msg_status_reply status = {0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int err = reply->err;
 
     if (err == 0)
@@ -285,7 +285,7 @@ static void on_drop_barrier(struct consensus_request *request, int err,
                             const struct apply_result *result)
 {
     struct call *call = request->data;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     (void)result;
     if (err == 0)
@@ -316,7 +316,7 @@ static void transfer(struct consensus_request *request, int err, const struct ap
 {
     struct call *call = request->data;
     const uint64_t id = call->message.id;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     (void)result;
     err = call->calls->consensus->ops->transfer(call->calls->consensus, id);
@@ -350,7 +350,7 @@ static void on_join_barrier(struct consensus_request *request, int err,
                             const struct apply_result *result)
 {
     struct call *call = request->data;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     enum members_admission entry = MEMBERS_JOIN_WAIT;
 
     (void)result;
@@ -411,7 +411,7 @@ static void on_assign_barrier(struct consensus_request *request, int err,
                               const struct apply_result *result)
 {
     struct call *call = request->data;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     const enum members_assign_step step = err == 0 ? plan_assign(call, &msg) : MEMBERS_ASSIGN_WAIT;
 
     (void)result;
@@ -506,7 +506,7 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
                  members_done *done, void *data)
 {
     struct call *call = tg_must_calloc(1, sizeof *call);
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     int err = 0;
     call->message = *message;

@@ -190,7 +190,7 @@ void query_run(const struct query_context *context, const struct msg_query *mess
                query_done *done, void *data)
 {
     struct query_call *call = query_open(context, done, data);
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     memcpy(call->db, message->db, sizeof call->db);
     memcpy(call->table, message->table, sizeof call->table);

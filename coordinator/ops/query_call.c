@@ -311,7 +311,7 @@ static void drop_progress(struct query_progress *progress)
 static bool continue_output(void *data, int err)
 {
     struct query_call *call = data;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct json_writer out;
 
     if (call->progress == NULL) {
@@ -359,7 +359,7 @@ static void on_barrier(struct consensus_request *request, int err,
                        const struct apply_result *result)
 {
     struct query_call *call = request->data;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     (void)result;
     if (err != 0 || (err = call->after_barrier(call, &msg)) != 0)

@@ -119,7 +119,7 @@ void query_declare_lost(const struct query_context *context, const struct msg_de
                         query_done *done, void *data)
 {
     struct query_call *call = query_open(context, done, data);
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     char object[AUDIT_OBJECT_BYTES];
 
     snprintf(object, sizeof object, "%s.%s", message->db, message->table);

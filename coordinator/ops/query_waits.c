@@ -60,7 +60,7 @@ static void wait_visible(struct query_call *call, txn_id txn)
 void query_applied(struct consensus_request *request, int err, const struct apply_result *result)
 {
     struct query_call *call = request->data;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     query_end_growth(call);
     call->applied = result;

@@ -266,7 +266,7 @@ static int add_column(struct schema *schema, const struct schema_column *column,
 int ddl_column_parse(struct sql_lexer *lexer, struct ddl *ddl, struct column_form *form)
 {
     struct schema_column column = {.nullable = true, .rule = RULE_UNSPECIFIED};
-    struct tg_errmsg reason = {{0}};
+    struct tg_errmsg reason = {0};
     struct sql_token start = lexer->token;
 
     sql_lexer_name(lexer, "a column name", column.name, sizeof column.name);
@@ -304,7 +304,7 @@ int ddl_column_parse_change(struct sql_lexer *lexer, struct ddl *ddl, bool is_my
 {
     struct schema_column *column = &change->column;
     struct sql_token start = lexer->token;
-    struct tg_errmsg reason = {{0}};
+    struct tg_errmsg reason = {0};
     struct schema scratch;
 
     /* The id and type are placeholders, which the encoding requires. */
@@ -371,7 +371,7 @@ int ddl_column_add_sequence(struct sql_lexer *lexer, struct schema *schema, cons
 {
     struct schema_column column = {
         .name = COLUMN_NAME_SEQUENCE, .nullable = true, .rule = RULE_UNSPECIFIED};
-    struct tg_errmsg reason = {{0}};
+    struct tg_errmsg reason = {0};
     struct sql_lexer inner;
 
     sql_lexer_open(&inner, type, strlen(type), &reason);

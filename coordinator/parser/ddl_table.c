@@ -412,7 +412,7 @@ static void apply_primary(struct sql_lexer *lexer, struct ddl *ddl, struct draft
 static int resolve_key(struct sql_lexer *lexer, struct ddl *ddl, struct draft *draft)
 {
     struct schema *schema = &ddl->schema;
-    struct tg_errmsg reason = {{0}};
+    struct tg_errmsg reason = {0};
     int err = 0;
 
     if (draft->primary.count > 0)
@@ -470,7 +470,7 @@ static uint32_t default_buckets(const struct ddl *ddl)
 int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
 {
     struct schema *schema = &ddl->schema;
-    struct tg_errmsg reason = {{0}};
+    struct tg_errmsg reason = {0};
     struct draft draft = {0};
 
     if (sql_lexer_take(lexer, "LIKE"))

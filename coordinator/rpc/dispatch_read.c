@@ -183,7 +183,7 @@ static void resolve(struct dispatch_request *request)
     }
     const uint64_t now_us = consensus->ops->now_us(consensus);
     struct unpublished found = {0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     msg_read_point_reply_init(request->reply);
     int err = catalog_read_point(request->state, message, now_us, request->reply, &msg);
@@ -208,7 +208,7 @@ static void resolve_database(struct dispatch_request *request)
     struct msg_read_database_reply *reply = request->reply;
     struct msg_read_point message = *(const struct msg_read_point *)request->message;
     struct unpublished found = {0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int err = catalog_database_point(request->state, &message, reply, &msg);
 
     if (err != 0) {
@@ -296,7 +296,7 @@ static void handle(struct dispatch_request *request, void (*then)(struct dispatc
 /* An outline needs no barrier, because no rows are read with it. */
 static void send_outline(struct dispatch_request *request, const struct table *table)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     msg_read_point_reply_init(request->reply);
     int err = catalog_read_outline(request->state, table, request->message, request->reply, &msg);

@@ -94,7 +94,7 @@ static void end_listing(struct fan_out *fan_out)
 static void end_kill(struct fan_out *fan_out)
 {
     struct process_call *call = (struct process_call *)fan_out;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int err = 0;
 
     if (call->filter.id != 0 && call->selected == 0)
@@ -180,7 +180,7 @@ void process_call_start(struct frontend *frontend, const char *user,
                         void *data)
 {
     struct process_call *call = tg_must_calloc(1, sizeof *call);
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int err = authorize(frontend, user, statement, &call->filter, &msg);
 
     call->done = done;

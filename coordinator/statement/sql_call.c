@@ -660,7 +660,7 @@ static void on_started(struct loop_call *step)
 {
     struct sql_call *call = step->data;
     struct session_statement statement;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     if (finish_if_stopped(call))
         return;

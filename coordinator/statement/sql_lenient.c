@@ -88,7 +88,7 @@ static void allow_ungrouped(struct sql_builder *b, struct dml_select *select)
 bool sql_make_lenient(struct dml_context *ctx, struct dml_statement *statement)
 {
     const struct sql_variable *mode = session_variable(ctx->session, "sql_mode");
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct sql_builder builder = {.lexer.msg = &msg, .tree = &statement->tree};
 
     ignore_case(&builder);

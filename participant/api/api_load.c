@@ -407,7 +407,7 @@ void api_load_deny(struct api_load *api, struct http_exchange *exchange, const c
 {
     struct upload upload = {.exchange = exchange};
     struct load_result result = {.status = LOAD_FAIL};
-    struct tg_errmsg ignored = {{0}};
+    struct tg_errmsg ignored = {0};
 
     parse_upload(api, http_exchange_request(exchange), &upload, &ignored);
     snprintf(result.message, sizeof result.message, "%s%s",
@@ -433,7 +433,7 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
                                    .interrupt = interrupt_source,
                                    .done = finish_upload,
                                    .data = upload};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     upload->loop = api->context->loop;
     upload->exchange = exchange;

@@ -167,7 +167,7 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
 {
     const struct http_request *http = http_exchange_request(exchange);
     struct http_read *read = tg_must_malloc(sizeof *read);
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     int err = read_request_parse(kind, params->value[0], params->count > 1 ? params->value[1] : "",
                                  lookup, (void *)http, &read->request, &msg);

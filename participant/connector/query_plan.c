@@ -40,7 +40,7 @@ static void hold(const struct sql_work *work, uint64_t ttl_s, const struct dml_t
     struct msg_query request = {.kind = QUERY_HOLD_SET};
     struct msg_query_reply reply = {0};
     struct buf header = BUF_INIT;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     memcpy(request.user, work->ctx.session->user, sizeof request.user);
     memcpy(request.db, name->db, sizeof request.db);
@@ -120,7 +120,7 @@ struct planner {
 static bool list_backends(struct planner *p, struct sql_session *session)
 {
     struct buf header = BUF_INIT;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     p->backends = dml_calloc(&p->work->ctx, 1, sizeof *p->backends);
     if (p->backends == NULL)
@@ -186,7 +186,7 @@ static void print_tablets(void *data, const struct dml_scan *scan)
                                          .now_us = ctx->env.now_us,
                                          .format = RESULT_CSV,
                                          .zone = ctx->zone};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct read_terms terms;
     int err = read_terms_resolve(&request, point, &terms, &msg);
 

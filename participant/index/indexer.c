@@ -94,7 +94,7 @@ static void visit(struct indexer *x, struct indexed_tablet *tablet)
     struct shared_plan *shared = tablet->plan;
     uint64_t layout = tablet->layout;
     uint64_t bytes_before = atomic_load(&x->build.written_bytes); /* only this thread adds to it */
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     shared->refs++;
     pthread_mutex_unlock(&x->lock);

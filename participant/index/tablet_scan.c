@@ -168,7 +168,7 @@ static int read_candidates(struct tablet_scan *s)
 {
     struct stream *c = &s->candidates;
     const struct vector *result = NULL;
-    int err = read_batch(s, c, BLOCK_ROWS, false, &result, &(struct tg_errmsg){{0}});
+    int err = read_batch(s, c, BLOCK_ROWS, false, &result, &(struct tg_errmsg){0});
 
     for (uint32_t row = 0; result != NULL && row < c->rows; row++) {
         /* A call that finds no candidate must still move the position. */
@@ -402,7 +402,7 @@ static int open_with_condition(struct tablet_scan *s, struct store *store,
         err = open_stream(s, &s->merged, tablets, msg);
     if (err == 0 && s->plan.probes_values && r->schema.key_model != KEY_DUPLICATE &&
         !tablet_cursor_is_single_key(r) &&
-        open_stream(s, &s->candidates, tablets, &(struct tg_errmsg){{0}}) != 0)
+        open_stream(s, &s->candidates, tablets, &(struct tg_errmsg){0}) != 0)
         close_stream(&s->candidates);
     return err;
 }

@@ -468,7 +468,7 @@ static int scan_keys(struct load_pipeline *pipeline)
     const struct key_scan scan = {pipeline->request->db, pipeline->request->table,
                                   pipeline->plan.table, &pipeline->live.stopped,
                                   &pipeline->tally.auto_values};
-    struct tg_errmsg reason = {{0}};
+    struct tg_errmsg reason = {0};
     int err = pipeline->context->scan_keys(pipeline->context->scan_data, &scan, &reason);
 
     auto_values_skip_gaps(&pipeline->tally.auto_values);

@@ -63,7 +63,7 @@ static void send_on_loop(struct loop_call *post)
 {
     struct peer_call *call = post->data;
     struct peer_clients *peers = call->peers;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct rpc_client *client;
 
     if (peers->closed) {

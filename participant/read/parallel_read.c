@@ -65,7 +65,7 @@ static void read_tablets(void *data)
     struct parallel_read *p = w->shared;
     struct table_read one = *p->read;
     struct unresponsive_nodes unresponsive = {0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct memory_account *outer = memory_account_enter(p->account);
     int err = 0;
 

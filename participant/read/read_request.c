@@ -91,7 +91,7 @@ static int get_choice(struct parser *p, const char *name, const char *no, const 
 
 static int parse_time(struct parser *p, const char *name, struct read_bound *bound)
 {
-    struct tg_errmsg reason = {{0}};
+    struct tg_errmsg reason = {0};
 
     bound->at = READ_TIME;
     if (time_text_parse(p->text, &bound->value, &reason) != 0)

@@ -229,7 +229,7 @@ static void execute(void *data)
         compute_ranges(work);
         return;
     }
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     bool overflow = false;
     struct read_memory memory = read_memory_begin(&work->service->context, work->sink.user,
                                                   work->sink.stop, !work->express);
@@ -381,7 +381,7 @@ static void run_gets(struct batch *batch, bool on_loop)
     store_set_read_deadline(on_loop ? deadline_us : 0);
     for (struct read_work *work = batch->items; work != NULL && now_us <= deadline_us;
          work = work->next) {
-        struct tg_errmsg ignored = {{0}};
+        struct tg_errmsg ignored = {0};
         const uint64_t began_us = now_us;
         bool overflow = false;
 

@@ -281,7 +281,7 @@ static void run_work(void *data)
     struct tablet_reader_pool *pool = work->pool;
     struct msg_read_tablet_reply reply = {0};
     struct buf payload = BUF_INIT;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     tablet_id tablet = work->message.tablet;
 
     pthread_mutex_lock(&pool->lock);

@@ -195,7 +195,7 @@ static void cancel_call(const struct tablet_source *source, node_id node, const 
     msg_read_cancel_encode(&(struct msg_read_cancel){source->message.call}, &head);
     if (head.err == 0)
         (void)peer_call_wait(source->context->peers, node, address, MSG_READ_CANCEL, &head, NULL,
-                             TABLE_READER_PEER_MS, &at_once, NULL, NULL, &(struct tg_errmsg){{0}});
+                             TABLE_READER_PEER_MS, &at_once, NULL, NULL, &(struct tg_errmsg){0});
     buf_close(&head);
 }
 
@@ -282,8 +282,8 @@ static int next_from_any(struct tablet_source *source, uint32_t max, struct vect
                          struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
 {
     node_id self = atomic_load(&source->context->identity->node);
-    struct tg_errmsg reason = {{0}};
-    struct tg_errmsg expired = {{0}};
+    struct tg_errmsg reason = {0};
+    struct tg_errmsg expired = {0};
     bool is_expired = false;
     const bool is_repeated = source->awaits_bind;
     node_id node = 0;

@@ -192,7 +192,7 @@ static void expire_unfinished(struct cloner *cloner, uint64_t now_ms)
 static void run_round(struct cloner *cloner, struct clone_tablet *clone,
                       struct msg_clone_reply *reply)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     version_t known = corruption_list_find(cloner->options.corruption, clone->request.tablet);
     struct clone_result end = {0};
 

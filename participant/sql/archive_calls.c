@@ -68,7 +68,7 @@ static void on_loaded(void *data, const struct load_result *result)
 void archive_call_put(struct load_context *loads, bool deletes, struct rpc_request *request)
 {
     struct put *put = tg_must_calloc(1, sizeof *put);
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     char label[LABEL_BYTES];
 
     put->request = request;
@@ -180,7 +180,7 @@ void archive_call_range(struct loop *loop, struct read_service *reads, const ato
     struct range *range = tg_must_calloc(1, sizeof *range);
     struct read_sink sink = {
         .describe = ignore_description, .write = collect_text, .stop = stop, .data = range};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     range->loop = loop;
     range->request = request;

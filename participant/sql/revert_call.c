@@ -70,7 +70,7 @@ static void commit(struct revert_call *c)
 static void count(struct revert_call *c)
 {
     struct dml_context *ctx = &c->base.work.ctx;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct read_memory memory =
         read_memory_begin(c->scan.reader, fair_share_user(c->message.user), ctx->stop, true);
     const int err = revert_scan_count(&c->scan, &c->reply, &msg);

@@ -153,7 +153,7 @@ static bool set_options(struct row_sink *s)
 {
     const struct row_sink_options *o = &s->options;
     struct load_options *load = &s->load_options;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     const int err = load_options_parse(header, s, o->label, load, &msg);
 
     if (err != 0)

@@ -107,7 +107,7 @@ static void read_table(const struct sql_table *table, const struct dml_scan *sca
     struct scan s = {scan, dml_calloc(ctx, point->schema.column_count, sizeof *s.view),
                      ctx->account, false};
     const struct read_sink sink = {.rows = on_rows, .stop = ctx->stop, .data = &s};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct buf no_text = BUF_INIT;
 
     if (s.view == NULL)
@@ -343,7 +343,7 @@ static bool open_view(struct sql_work *work, struct dml_statement *statement, ui
     struct dml_context *ctx = &work->ctx;
     const uint32_t known = statement->table_count;
     struct view_def view = {.name = ""};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     const int err = fetch_view(work, &statement->tables[table], &view, &msg);
     /* A leader of 0.1.0 refuses the request as such. */
     const bool may_exist = err == 0 || tg_err_retry_at_leader(err);

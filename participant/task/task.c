@@ -187,7 +187,7 @@ static void log_failure(struct task *task)
 void task_run(struct task *task, const struct task_source *source)
 {
     const bool is_probe = task->order.action == TASK_PROBE;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int err = prepare(task, &msg);
 
     if (err == 0 && source->load == NULL)

@@ -15,7 +15,7 @@ static void check_list(const char *text, size_t len)
 {
     static struct coordinator_options options; /* large */
     struct coordinator_info list[COORDINATORS_MAX];
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     char host[HOST_BYTES];
     uint32_t count = 0;
     uint16_t port;
@@ -47,7 +47,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char text[OPTION_LIST_BYTES];
     char host[HOST_BYTES];
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     struct uuid uuid;
     uint16_t port = 0;
     if (size >= sizeof text)

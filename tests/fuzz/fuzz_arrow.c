@@ -56,7 +56,7 @@ static void check_copies(const struct arrow_field *field, uint32_t rows)
 static void decode(struct slice input)
 {
     struct arrow_reader reader = {0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct buf text = BUF_INIT;
     size_t used;
 

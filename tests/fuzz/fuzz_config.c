@@ -27,7 +27,7 @@ enum { OPTIONS = sizeof options / sizeof options[0] };
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct values values;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     TG_CHECK(config_defaults(options, OPTIONS, &values, &msg) == 0);
     if (config_read_text(options, OPTIONS, slice_of(data, size), "file", &values, &msg) != 0)
         TG_CHECK(msg.text[0] != '\0');

@@ -105,7 +105,7 @@ static void check(const struct ddl *ddl)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct ddl ddl;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     if (ddl_parse((const char *)data, size, &ddl, &msg) == 0)
         check(&ddl);
     else

@@ -44,7 +44,7 @@ static int decompress(enum load_compression kind, const uint8_t *bytes, size_t l
     struct load_source inner = {.read = read_body, .ctx = &body};
     struct decompressor *decompressor;
     struct digest_stream *stream = digest_stream_open();
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     uint8_t out[READ_BYTES];
     size_t n = 1;
     size_t total = 0;

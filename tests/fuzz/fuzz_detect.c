@@ -27,7 +27,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         struct cursor input = {.data = data, .len = size};
         struct load_source source = {.read = read_input, .ctx = &input};
         struct detection result = {0};
-        struct tg_errmsg msg = {""};
+        struct tg_errmsg msg = {0};
         /* Decompression has its own target. */
         int err = detect_input(&(struct survey_options){0}, slice_of(data, 0), &source, &table,
                                &result, &msg);

@@ -64,7 +64,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct headers headers;
     struct load_options options;
     struct auth_basic basic;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     char *text = malloc(size + 1);
     TG_CHECK(text != NULL);
     if (size > 0)

@@ -29,7 +29,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct read_request request; /* too large for the stack */
     struct http_request http = {0};
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     char part[256];
     char unknown[64];
     size_t count;

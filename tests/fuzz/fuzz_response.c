@@ -16,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct http_reply reply = {.status = 200};
     struct json_doc *doc;
     const struct json_value *value;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
 
     if (nowhere == NULL)
         nowhere = fopen("/dev/null", "w");

@@ -171,7 +171,7 @@ static void fake_apply(struct fake_consensus *fake, struct proposer_batch *batch
                        const struct buf *bytes)
 {
     uint32_t count = 0;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     int err = batch_apply(&fake->state, slice_of(bytes->data, bytes->len), batch->results,
                           batch->commands.count, &count, &msg);
     if (err != 0)

@@ -161,7 +161,7 @@ static inline enum load_status load(struct fixture *f, const char *headers, cons
                                  .accept = f->prefetch == NULL || f->expects_continue ? accept_body
                                                                                       : NULL,
                                  .ctx = f};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     fake_load_world_reset(&f->world);
     f->headers = headers;

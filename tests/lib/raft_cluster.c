@@ -101,7 +101,7 @@ int raft_cluster_node_open(struct raft_cluster *cluster, unsigned i, struct tg_e
 
 void raft_cluster_open(struct raft_cluster *cluster, uint64_t snapshot_bytes)
 {
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     memset(cluster, 0, sizeof *cluster);
     assert_int_equal(loop_open(&cluster->loop, NULL), 0);
     test_dir_make(&cluster->root);

@@ -196,7 +196,7 @@ static void *process_main(void *data)
                                   .rebucket = on_rebucket,
                                   .data = participant};
     struct registration_options addresses = {0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     sim_participant_address(participant->node, addresses.rpc);
     snprintf(addresses.http, sizeof addresses.http, "127.0.0.1:%u", 8039 + participant->node);
     if (net->options->load_leases)

@@ -518,7 +518,7 @@ static void check_lease(const struct read *read, const struct msg_read_point_rep
             continue;
         const struct state *state = sim_coordinator_state(read->readers->coordinators[i]);
         struct msg_read_point_reply now;
-        struct tg_errmsg msg = {{0}};
+        struct tg_errmsg msg = {0};
         msg_read_point_reply_init(&now);
         int err = catalog_read_point(state, &read->request, state->timestamp_us, &now, &msg);
         if (err != 0 || now.table != cached->table || now.version != cached->version ||

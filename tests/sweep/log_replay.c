@@ -32,7 +32,7 @@ static int no_listen(struct raft_uv_transport *transport, raft_uv_accept_cb cb)
 
 static int apply(struct state *state, const struct raft_entry *entry, uint64_t index)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     uint32_t count;
 
     if (entry->type != RAFT_COMMAND)

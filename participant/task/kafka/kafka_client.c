@@ -67,7 +67,7 @@ static int resolve(const char *name, const char *service, const struct addrinfo 
                    struct addrinfo **list, void *data)
 {
     struct kafka_client *client = data;
-    struct tg_errmsg refusal = {{0}};
+    struct tg_errmsg refusal = {0};
 
     if (hints == NULL) { /* librdkafka is done with the list */
         freeaddrinfo(*list);

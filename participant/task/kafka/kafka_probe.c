@@ -133,7 +133,7 @@ int kafka_probe(struct kafka_client *client, struct task *task, struct tg_errmsg
 {
     const uint64_t began = clock_monotonic_ms(clock_system());
     struct probe p = {.client = client, .request_ms = REQUEST_MS};
-    struct tg_errmsg cause = {{0}};
+    struct tg_errmsg cause = {0};
     int err;
 
     while ((err = probe_once(&p, task, msg)) == TG_UNREACHABLE || err == TG_NOT_FOUND) {

@@ -30,7 +30,7 @@ static int claim(const char *path, uint64_t id, bool fresh, struct tg_errmsg *ms
 static void test_other_owner_is_rejected(void **state)
 {
     const char *path = ((struct test_dir *)*state)->path;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     assert_int_equal(claim(path, 1, true, &msg), 0);
     assert_int_equal(claim(path, 1, false, &msg), 0);
@@ -44,7 +44,7 @@ static void test_other_owner_is_rejected(void **state)
 static void test_empty_directory_can_change_owner(void **state)
 {
     const char *path = ((struct test_dir *)*state)->path;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     assert_int_equal(claim(path, 12, true, &msg), 0);
     assert_int_equal(claim(path, 1, true, &msg), 0);
@@ -55,7 +55,7 @@ static void test_missing_owner_is_recorded(void **state)
 {
     static const char *const LEFT[] = {"", "7", "seven\n", "99999999999999999999999"};
     const char *path = ((struct test_dir *)*state)->path;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     for (size_t i = 0; i < sizeof LEFT / sizeof LEFT[0]; i++) {
         assert_int_equal(claim(path, 3, true, &msg), 0);
@@ -86,7 +86,7 @@ static void test_other_format_is_refused_untouched(void **state)
 static void test_unreadable_lock_fails(void **state)
 {
     char path[TEST_PATH_SIZE];
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     assert_int_equal(claim(((struct test_dir *)*state)->path, 3, true, &msg), 0);
     int lock = open(test_dir_path(*state, "lock", path), O_WRONLY | O_CLOEXEC);
@@ -100,7 +100,7 @@ static void test_join_nonce_is_stable(void **state)
 {
     const char *path = ((struct test_dir *)*state)->path;
     char file[TEST_PATH_SIZE];
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     uint64_t first, again;
 
     assert_int_equal(join_nonce(path, 4, random_system(), &first, &msg), 0);
@@ -118,7 +118,7 @@ static void test_lock_is_exclusive(void **state)
 {
     const char *path = ((struct test_dir *)*state)->path;
     char raft_dir[DATA_DIR_RAFT_BYTES];
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     int lock, other;
 
     assert_int_equal(data_dir_open(path, &lock, raft_dir, &msg), 0);

@@ -61,7 +61,7 @@ static void test_coordinator_list(void **state)
 static void assert_rejected(const char *coordinators, const char *reason)
 {
     struct coordinator_options options;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     set_defaults(&options);
     strcpy(options.coordinators, coordinators);
@@ -97,7 +97,7 @@ static void test_invalid_coordinator_list(void **state)
 static void test_empty_password_needs_loopback(void **state)
 {
     struct coordinator_options options;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     (void)state;
     set_defaults(&options);
@@ -115,7 +115,7 @@ static void test_empty_password_needs_loopback(void **state)
 static void test_heartbeat_limit(void **state)
 {
     struct coordinator_options options;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     (void)state;
     set_defaults(&options);
@@ -142,7 +142,7 @@ static void test_shipped_configs_are_valid(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         struct coordinator_options options;
-        struct tg_errmsg msg = {{0}};
+        struct tg_errmsg msg = {0};
 
         set_defaults(&options);
         if (config_read_file(coordinator_option_table, coordinator_option_count,

@@ -47,7 +47,7 @@ static void open_server(struct node *node, uint16_t port)
 {
     struct rpc_server_options options = {
         .host = "127.0.0.1", .port = port, .secret = "s", .connections_max = 16};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     node->handlers.dispatch = &node->dispatch;
     if (rpc_server_open(node->fixture->loop, &options, rpc_handlers_call, &node->handlers,

@@ -38,7 +38,7 @@ static void test_shipped_configs_are_valid(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         struct participant_options options;
-        struct tg_errmsg msg = {{0}};
+        struct tg_errmsg msg = {0};
 
         set_defaults(&options);
         if (config_read_file(participant_option_table, participant_option_count,

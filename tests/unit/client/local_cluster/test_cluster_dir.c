@@ -149,7 +149,7 @@ static void test_port_in_use(void **state)
     socklen_t len = sizeof address;
     int fd = socket(AF_INET, SOCK_STREAM, 0);
     struct cluster_node node = {.name = "participant-1", .rpc_port = 1};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     char port[16];
 
     (void)state;

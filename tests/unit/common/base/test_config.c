@@ -45,7 +45,7 @@ static struct options defaults(void)
 {
     struct options options;
     memset(&options, 0xAA, sizeof options);
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     assert_int_equal(config_defaults(table, COUNT, &options, &msg), 0);
     return options;
 }
@@ -64,7 +64,7 @@ static int read_text(const char *text, struct options *options, struct tg_errmsg
 static void file_refused(const char *text, const char *reason)
 {
     struct options options = defaults();
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     int err = read_text(text, &options, &msg);
     if (err != TG_INVALID || strstr(msg.text, reason) == NULL)
         fail_msg("%s: '%s' does not say '%s'", tg_err_name(err), msg.text, reason);
@@ -86,7 +86,7 @@ static int read_flags(char **argv, struct options *options, struct tg_errmsg *ms
 static void flags_refused(char **argv, const char *reason)
 {
     struct options options = defaults();
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     int err = read_flags(argv, &options, &msg);
     if (err != TG_INVALID || strstr(msg.text, reason) == NULL)
         fail_msg("%s: '%s' does not say '%s'", tg_err_name(err), msg.text, reason);
@@ -102,7 +102,7 @@ static void test_defaults(void **state)
     assert_int_equal(options.memory, 64 * 1024 * 1024);
     assert_false(options.verbose);
     static const struct config_option broken = {"n", CONFIG_UINT, 0, 0, 1, 5, "6", "", NULL};
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     assert_int_equal(config_defaults(&broken, 1, &options, &msg), TG_INVALID);
     assert_string_equal(msg.text, "default: n: 6 is not in 1..5");
 }
@@ -111,7 +111,7 @@ static void test_file_options(void **state)
 {
     (void)state;
     struct options options = defaults();
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     int err = read_text("\xEF\xBB\xBF# comment\n; another\n\n"
                         "data_dir = /var/lib/a b \r\n"
                         "  http_port=9\n"
@@ -155,7 +155,7 @@ static void test_long_lines(void **state)
 {
     (void)state;
     struct options options = defaults();
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     struct buf text = BUF_INIT;
     buf_append_str(&text, "peers = ");
     for (int i = 0; i < 999; i++)
@@ -178,7 +178,7 @@ static void test_unreadable_files(void **state)
 {
     (void)state;
     struct options options = defaults();
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     assert_int_equal(config_read_file(table, COUNT, "/nonexistent/x.conf", &options, &msg),
                      TG_NOT_FOUND);
     assert_non_null(strstr(msg.text, "/nonexistent/x.conf: No such file"));
@@ -197,7 +197,7 @@ static void test_flag_spellings(void **state)
 {
     (void)state;
     struct options options = defaults();
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     char *argv[] = {"prog",  "--http-port", "5", "--memory_max=2k", "--verbose", "--peers",
                     "--odd", "--data-dir=", NULL};
     assert_int_equal(read_flags(argv, &options, &msg), 0);
@@ -239,7 +239,7 @@ static void test_flags_override_file(void **state)
     test_dir_write(&dir, "c", text, strlen(text));
     test_dir_path(&dir, "c", path);
     struct options options = defaults();
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     char *argv[] = {"prog", "--http-port=7", "--config", path, "--verbose", NULL};
     assert_int_equal(read_flags(argv, &options, &msg), 0);
     assert_int_equal(options.http_port, 7);
@@ -253,7 +253,7 @@ static void test_environment(void **state)
     (void)state;
     static const char text[] = "http_port = 1\nmemory_max = 1m\ndata_dir = filed\n";
     struct options options = defaults();
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     struct test_dir dir;
     char path[TEST_PATH_SIZE];
     test_dir_make(&dir);
@@ -286,7 +286,7 @@ static void test_help_and_version_skip_file(void **state)
 {
     (void)state;
     struct options options = defaults();
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     bool help;
     bool version;
     char *argv[] = {"prog", "--config=/nonexistent", "--help", NULL};
@@ -322,7 +322,7 @@ static void test_example_round_trip(void **state)
     assert_non_null(strstr(buf_cstr(&out), "\n# Port of HTTP. (1..65535)\n#http_port = 8030\n"));
     struct options want = defaults();
     struct options options = defaults();
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     assert_int_equal(read_text(buf_cstr(&out), &options, &msg), 0);
     /* Again with every option uncommented. */
     for (size_t i = 0; i + 1 < out.len; i++) {

@@ -41,7 +41,7 @@ static void test_ok_and_unknown_codes(void **state)
 static void test_fail_sets_message(void **state)
 {
     (void)state;
-    struct tg_errmsg msg = {"old"};
+    struct tg_errmsg msg = {.text = "old"};
     assert_int_equal(tg_fail(&msg, TG_INVALID, "bucket count %d", 7), TG_INVALID);
     assert_string_equal(msg.text, "bucket count 7");
     assert_int_equal(tg_fail(NULL, TG_IO, "discarded"), TG_IO);
@@ -50,7 +50,7 @@ static void test_fail_sets_message(void **state)
 static void test_wrap_adds_prefix(void **state)
 {
     (void)state;
-    struct tg_errmsg msg = {"no space left"};
+    struct tg_errmsg msg = {.text = "no space left"};
     assert_int_equal(tg_wrap(&msg, TG_NOSPACE, "open store %s", "a"), TG_NOSPACE);
     assert_int_equal(tg_wrap(&msg, TG_NOSPACE, "start"), TG_NOSPACE);
     assert_string_equal(msg.text, "start: open store a: no space left");
@@ -60,7 +60,7 @@ static void test_wrap_adds_prefix(void **state)
 static void test_argument_aliases_message(void **state)
 {
     (void)state;
-    struct tg_errmsg msg = {"inner"};
+    struct tg_errmsg msg = {.text = "inner"};
     tg_fail(&msg, TG_IO, "outer (%s)", msg.text);
     assert_string_equal(msg.text, "outer (inner)");
 }
@@ -71,7 +71,7 @@ static void test_long_message_is_truncated(void **state)
     char text[2 * TG_ERRMSG_MAX];
     memset(text, 'x', sizeof text);
     text[sizeof text - 1] = '\0';
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     tg_fail(&msg, TG_INVALID, "%s", text);
     assert_int_equal(strlen(msg.text), TG_ERRMSG_MAX - 1);
     tg_wrap(&msg, TG_INVALID, "prefix");
@@ -81,6 +81,37 @@ static void test_long_message_is_truncated(void **state)
     assert_int_equal(strlen(msg.text), TG_ERRMSG_MAX - 1);
 }
 
+static void test_cause_follows_its_message(void **state)
+{
+    (void)state;
+    struct tg_errmsg msg, copy;
+    assert_int_equal(tg_fail(&msg, CAUSE_HISTORY_EXPIRED, "inner"), TG_EXPIRED);
+    msg.number = 7;
+    assert_int_equal(tg_wrap(&msg, TG_EXPIRED, "outer"), TG_EXPIRED);
+    assert_int_equal(tg_fail_with(&copy, TG_EXPIRED, &msg), TG_EXPIRED);
+    assert_string_equal(copy.text, "outer: inner");
+    assert_string_equal(tg_cause_name(tg_cause(TG_EXPIRED, &copy)), "HISTORY_EXPIRED");
+    assert_int_equal(copy.number, 7);
+    assert_int_equal(tg_wrap(&msg, CAUSE_INVALID_VIEW, "view"), TG_INVALID);
+    assert_int_equal(msg.cause, CAUSE_INVALID_VIEW);
+    assert_int_equal(tg_fail(NULL, CAUSE_UNKNOWN_TABLE, "discarded"), TG_NOT_FOUND);
+}
+
+static void test_stale_cause_is_dropped(void **state)
+{
+    (void)state;
+    const struct tg_errmsg old = {"old", CAUSE_HISTORY_EXPIRED, 7};
+    struct tg_errmsg msgs[] = {old, old, old, old};
+    tg_fail(&msgs[0], TG_EXPIRED, "new");
+    tg_wrap(&msgs[1], TG_IO, "another code");
+    tg_fail_with(&msgs[2], TG_IO, &old);
+    msgs[3].text[0] = '\0';
+    for (size_t i = 0; i < 4; i++)
+        assert_int_equal(tg_cause(TG_EXPIRED, &msgs[i]), TG_EXPIRED);
+    assert_int_equal(msgs[0].number + msgs[1].number, 0);
+    assert_int_equal(tg_cause(TG_IO, &old), TG_IO);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -88,6 +119,8 @@ int main(void)
         cmocka_unit_test(test_ok_and_unknown_codes),
         cmocka_unit_test(test_fail_sets_message),
         cmocka_unit_test(test_wrap_adds_prefix),
+        cmocka_unit_test(test_cause_follows_its_message),
+        cmocka_unit_test(test_stale_cause_is_dropped),
         cmocka_unit_test(test_argument_aliases_message),
         cmocka_unit_test(test_long_message_is_truncated),
     };

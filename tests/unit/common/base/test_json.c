@@ -16,7 +16,7 @@
 static struct json_doc *parsed(const char *text, struct json_pool *pool)
 {
     struct json_doc *doc = NULL;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     if (json_doc_parse(text, strlen(text), pool, &doc, &msg) != 0)
         fail_msg("%s: %s", text, msg.text);
     return doc;
@@ -118,7 +118,7 @@ static void test_syntax_error_position(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         for (int pooled = 0; pooled < 2; pooled++) {
             struct json_doc *doc = (struct json_doc *)1;
-            struct tg_errmsg msg = {""};
+            struct tg_errmsg msg = {0};
             int err = json_doc_parse(cases[i].text, strlen(cases[i].text), pooled ? pool : NULL,
                                      &doc, &msg);
             if (err != TG_SYNTAX || strstr(msg.text, cases[i].place) == NULL)
@@ -254,7 +254,7 @@ static void test_concatenated_documents(void **state)
     for (size_t i = 0; i < sizeof want / sizeof want[0]; i++) {
         struct json_doc *doc;
         size_t used;
-        struct tg_errmsg msg = {""};
+        struct tg_errmsg msg = {0};
         if (json_doc_parse_first(text + at, len - at, pool, &doc, &used, &msg) != 0)
             fail_msg("document %zu: %s", i, msg.text);
         struct buf out = BUF_INIT;
@@ -274,7 +274,7 @@ static void test_incomplete_document(void **state)
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         struct json_doc *doc;
         size_t used;
-        struct tg_errmsg msg = {""};
+        struct tg_errmsg msg = {0};
         int err = json_doc_parse_first(texts[i], strlen(texts[i]), NULL, &doc, &used, &msg);
         if (err != TG_INCOMPLETE)
             fail_msg("'%s' gives %s", texts[i], tg_err_name(err));
@@ -284,7 +284,7 @@ static void test_incomplete_document(void **state)
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         struct json_doc *doc;
         size_t used;
-        struct tg_errmsg msg = {""};
+        struct tg_errmsg msg = {0};
         assert_int_equal(json_doc_parse_first(wrong[i], strlen(wrong[i]), NULL, &doc, &used, &msg),
                          TG_SYNTAX);
         if (strcmp(wrong[i], "tru") == 0) /* possibly truncated */

@@ -16,7 +16,7 @@
 static uint64_t parsed(const char *text)
 {
     uint64_t us = 0;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     if (time_text_parse(text, &us, &msg) != 0)
         fail_msg("%s: %s", text, msg.text);
     return us;
@@ -25,7 +25,7 @@ static uint64_t parsed(const char *text)
 static void refused(const char *text, const char *reason)
 {
     uint64_t us = 77;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     assert_int_equal(time_text_parse(text, &us, &msg), TG_INVALID);
     assert_int_equal(us, 77);
     if (strstr(msg.text, reason) == NULL)

@@ -27,7 +27,7 @@ static struct schema_column column_of(const char *name, struct column_type type,
 static void add(struct schema *schema, const char *name, struct column_type type, bool is_key)
 {
     struct schema_column column = column_of(name, type, is_key);
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     if (schema_add_column(schema, &column, &msg) != 0)
         fail_msg("%s", msg.text);
 }
@@ -161,7 +161,7 @@ static void test_corrupt_encoding(void **state)
 static void assert_column_refused(const struct schema_column *column, int err, const char *reason)
 {
     struct schema schema;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     build(&schema);
     assert_int_equal(schema_add_column(&schema, column, &msg), err);
     if (strstr(msg.text, reason) == NULL)
@@ -231,7 +231,7 @@ static void test_defaults(void **state)
     };
     for (size_t i = 0; i < sizeof ROWS / sizeof *ROWS; i++) {
         struct schema_column column = column_of("v", ROWS[i].type, false);
-        struct tg_errmsg msg = {""};
+        struct tg_errmsg msg = {0};
         column.default_kind = ROWS[i].kind;
         column.default_text = (char *)ROWS[i].text;
         column.nullable = ROWS[i].nullable;
@@ -244,7 +244,7 @@ static void test_defaults(void **state)
 
 static void assert_invalid(const struct schema *schema, int err, const char *reason)
 {
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     assert_int_equal(schema_validate(schema, &msg), err);
     if (strstr(msg.text, reason) == NULL)
         fail_msg("'%s' does not contain '%s'", msg.text, reason);

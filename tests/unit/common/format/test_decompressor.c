@@ -40,7 +40,7 @@ static char *run(enum load_compression kind, const void *data, size_t len, size_
     struct bytes bytes = {.data = data, .len = len, .piece = piece};
     struct load_source source = {.read = read_bytes, .ctx = &bytes};
     struct decompressor *d;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     char *out = calloc(1, 1 << 20);
     size_t at = 0;
     size_t n;

@@ -31,7 +31,7 @@ static int parse(const char *const *pairs, struct load_options *options, struct 
 }
 
 #define PARSE(options, ...) \
-    parse((const char *const[]){__VA_ARGS__, NULL, NULL}, options, &(struct tg_errmsg){{0}})
+    parse((const char *const[]){__VA_ARGS__, NULL, NULL}, options, &(struct tg_errmsg){0})
 
 static void test_defaults(void **state)
 {

@@ -35,7 +35,7 @@ static void test_conflicting_headers(void **state)
     struct txn_2pc_headers headers = {
         .values[TXN_HEADER_OPERATION] = "commit",
         .values[TXN_HEADER_ID] = "12",
-        .error = {"header 'txn_id' was sent twice with different values"}};
+        .error = {.text = "header 'txn_id' was sent twice with different values"}};
     struct msg_txn_2pc message;
     struct msg_txn_2pc_reply reply;
 

@@ -55,7 +55,7 @@ static void test_client_reused_until_address_changes(void **state)
 static void test_invalid_address_keeps_client(void **state)
 {
     struct fixture *f = *state;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct rpc_client *first = rpc_pool_client(&f->pool, 1, "127.0.0.1:1", NULL);
 
     assert_null(rpc_pool_client(&f->pool, 1, "nowhere", &msg));
@@ -66,7 +66,7 @@ static void test_invalid_address_keeps_client(void **state)
 static void test_lru_eviction(void **state)
 {
     struct fixture *f = *state;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     for (uint64_t node = 1; node <= RPC_POOL_NODES_MAX; node++)
         assert_non_null(rpc_pool_client(&f->pool, node, "127.0.0.1:1", NULL));

@@ -13,7 +13,7 @@
 static void check(const char *name, const char *value, const char *error)
 {
     struct properties source = {0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     properties_set(&source, "kafka_broker_list", "a:9092, [::1]:9093");
     properties_set(&source, "kafka_topic", "Orders.v-1_");

@@ -78,7 +78,7 @@ static void test_invalid_parameters(void **state)
         {TEXT(VARCHAR, 65534), "VARCHAR: length 65534 is not in 1..65533 bytes"},
     };
     for (size_t i = 0; i < COUNT(ROWS); i++) {
-        struct tg_errmsg msg = {""};
+        struct tg_errmsg msg = {0};
         assert_int_equal(type_validate(ROWS[i].type, &msg), TG_INVALID);
         assert_string_equal(msg.text, ROWS[i].reason);
     }

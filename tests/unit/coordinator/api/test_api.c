@@ -166,7 +166,7 @@ static const char *send_request(struct fixture *f, const char *method, const cha
                                 const char *headers, const char *body)
 {
     char all[1024];
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     http_reply_close(&f->reply);
     memset(&f->reply, 0, sizeof f->reply);

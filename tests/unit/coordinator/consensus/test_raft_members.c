@@ -115,7 +115,7 @@ static void test_remove_and_add_server(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     raft_cluster_open(&cluster, 4096);
     raft_cluster_elect(&cluster);
     unsigned gone =

@@ -43,7 +43,7 @@ static void test_failover_catch_up_and_restart(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     raft_cluster_open(&cluster, 1024);
     raft_cluster_elect(&cluster);
     raft_cluster_commit(&cluster, COMMANDS);
@@ -88,7 +88,7 @@ static void test_snapshot_that_does_not_decode_keeps_the_log(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     unsigned committed = 0;
     raft_cluster_open(&cluster, 1024);
     unsigned leader = raft_cluster_elect(&cluster);
@@ -217,7 +217,7 @@ static void test_empty_directory_needs_bootstrap(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     raft_cluster_open(&cluster, 1 << 20);
     raft_cluster_elect(&cluster);
     raft_cluster_commit(&cluster, 3);
@@ -233,7 +233,7 @@ static void test_interrupted_bootstrap_and_lost_log(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     char file[600];
     uint64_t metadata[4] = {1, 1, 1, 0}; /* format, version, term, vote */
     raft_cluster_open(&cluster, 1 << 20);

@@ -42,7 +42,7 @@ static int teardown(void **state)
 static void open_node(bool bootstrap)
 {
     struct raft_node_options options;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
 
     raft_node_options_init(&options);
     options.id = 2;
@@ -100,7 +100,7 @@ static struct consensus_servers servers_now(void)
 static void test_survivor_becomes_only_member(void **state)
 {
     struct raft_recover recover = {.id = 2, .address = "127.0.0.1:2", .dir = dir};
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
 
     (void)state;
     open_node(true);
@@ -131,7 +131,7 @@ static void test_survivor_becomes_only_member(void **state)
 static void test_recovery_requires_a_log(void **state)
 {
     struct raft_recover recover = {.id = 2, .address = "127.0.0.1:2", .dir = dir, .write = true};
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
 
     (void)state;
     assert_int_equal(raft_recover_alone(&recover, &msg), TG_IO); /* no directory */

@@ -155,7 +155,7 @@ static void test_drop_that_loses_quorum_is_refused(void **state)
     struct consensus_servers servers = voters_of(3);
     struct members_alive two = {2, {1, 2}};
     struct members_alive three = {3, {1, 2, 3}};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     (void)state;
     assert_int_equal(members_check_drop(&servers, &two, 3, &msg),
@@ -170,7 +170,7 @@ static void test_drop_that_loses_quorum_is_refused(void **state)
 static void test_join_requires_admission(void **state)
 {
     struct coordinators list = list_of(3);
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     (void)state;
     assert_int_equal(members_check_join(&list, 4, 7, &msg), MEMBERS_JOIN_WAIT);

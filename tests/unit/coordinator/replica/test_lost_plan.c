@@ -191,7 +191,7 @@ static void load_unbound(struct state_builder *b, const char *label)
 
 static void is_refused(struct fixture *f, const char *words)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     version_t kept;
 
     assert_int_equal(plan(f, &kept, &msg), TG_REFUSED);
@@ -203,7 +203,7 @@ static void test_unbound_version_lost_after_all_report(void **state)
 {
     struct state_builder b;
     struct fixture f;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     version_t kept;
 
     (void)state;
@@ -282,7 +282,7 @@ static void test_lost_truncate_discards_older_versions(void **state)
 {
     struct state_builder b;
     struct fixture f;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     version_t kept;
 
     (void)state;

@@ -58,7 +58,7 @@ static void create(uint8_t replication)
 
 static void expect(node_id wanted, const char *reason)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     node_id node;
 
     assert_int_equal(replace_plan(&b.state, &health, &message, NOW_MS, &node, &msg),

@@ -204,7 +204,7 @@ static void assert_has(const struct fixture *f, const char *text)
 static int resolve(struct fixture *f, struct msg_read_point message)
 {
     struct msg_read_point_reply reply;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     strcpy(message.db, "d");
     strcpy(message.table, "t");

@@ -53,7 +53,7 @@ static struct answer resolve(struct state_builder *b, struct read_bound bound,
         message.after = *after;
     }
     struct msg_read_point_reply reply;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     msg_read_point_reply_init(&reply);
     struct answer answer = {0};
     answer.err = catalog_read_point(&b->state, &message, b->state.timestamp_us, &reply, &msg);

@@ -146,7 +146,7 @@ static void test_read_error_message(void **state)
     struct msg_read_tablet message = {.tablet = TABLET, .version = 1, .required_version = 1};
     struct buf header = BUF_INIT;
     struct buf response = BUF_INIT;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     read_table_load(&f->table, &row, 1, 1, 1);
     assert_int_not_equal(read_node_corrupt(&f->node, "needle-rpc"), 0);

@@ -42,7 +42,7 @@ static void add_column(struct schema *schema, const char *name, bool nullable, c
 /* Columns a, b (default dflt), c (not null, default 0). */
 static void setup(struct fixture *f, const char *const *headers)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     memset(f, 0, sizeof *f);
     schema_init(&f->schema);
     f->schema.key_model = KEY_DUPLICATE;

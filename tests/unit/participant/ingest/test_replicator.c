@@ -139,7 +139,7 @@ static void check_sealed(struct fixture *f, uint8_t bits)
 static void test_replicas_get_identical_bytes(void **state)
 {
     struct fixture f;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     (void)state;
     setup(&f, false);
     for (uint32_t b = 0; b < BUCKETS; b++)
@@ -159,7 +159,7 @@ static void test_replicas_get_identical_bytes(void **state)
 static void test_large_content_is_split(void **state)
 {
     struct fixture f;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     (void)state;
     setup(&f, false);
     for (uint32_t b = 0; b < BUCKETS; b++)
@@ -173,7 +173,7 @@ static void test_large_content_is_split(void **state)
 static void test_held_pieces_are_never_sent(void **state)
 {
     struct fixture f;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     (void)state;
     setup_with(&f, false, true);
     assert_int_equal(put(&f, 0, PIECE, &msg), 0);
@@ -186,7 +186,7 @@ static void test_held_pieces_are_never_sent(void **state)
 static void test_stalled_replica_is_dropped(void **state)
 {
     struct fixture f;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     (void)state; /* rule 20 */
     setup(&f, false);
     f.world.silent[3] = true;
@@ -203,7 +203,7 @@ static void test_stalled_replica_is_dropped(void **state)
 static void test_straggler_wait_is_bounded(void **state)
 {
     struct fixture f;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     (void)state;
     setup(&f, false);
     f.world.silent[2] = true;
@@ -219,7 +219,7 @@ static void test_straggler_wait_is_bounded(void **state)
 static void test_lost_quorum_names_tablet(void **state)
 {
     struct fixture f;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     (void)state;
     setup(&f, false);
     f.world.replicate_err[1] = TG_NOSPACE;
@@ -235,7 +235,7 @@ static void test_lost_quorum_names_tablet(void **state)
 static void test_write_all_needs_every_replica(void **state)
 {
     struct fixture f;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     (void)state;
     setup(&f, true);
     f.world.replicate_err[3] = TG_UNREACHABLE;
@@ -248,7 +248,7 @@ static void test_write_all_needs_every_replica(void **state)
 static void test_lagging_replica_is_skipped(void **state)
 {
     struct fixture f;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     (void)state; /* rule 3 */
     setup(&f, false);
     for (uint32_t b = 0; b < BUCKETS; b++)
@@ -275,7 +275,7 @@ static void test_lagging_replica_is_skipped(void **state)
 static void test_catching_up_replica_is_not_in_quorum(void **state)
 {
     struct fixture f;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     (void)state;
     setup(&f, false);
     for (uint32_t b = 0; b < BUCKETS; b++)
@@ -310,7 +310,7 @@ static void test_catching_up_replica_is_not_in_quorum(void **state)
 static void test_stop_cancels_wait(void **state)
 {
     struct fixture f;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     (void)state;
     setup(&f, false);
     f.world.silent[1] = f.world.silent[2] = f.world.silent[3] = true;

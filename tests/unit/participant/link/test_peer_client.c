@@ -125,7 +125,7 @@ static void test_address_change(void **state)
 static void test_unreachable_peer(void **state)
 {
     struct fixture *f = *state;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     fake_coordinator_down(&f->servers[0]);
     assert_int_equal(wait_call(f, f->servers[0].address, 200, NULL, &msg), TG_UNREACHABLE);

@@ -235,7 +235,7 @@ static void test_length_limits(void **state)
 {
     struct http_request http = {.query = ""};
     struct read_request request;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     char name[NAME_BYTES + 1];
     char *query = malloc(READ_TEXT_BYTES + 32);
 

@@ -124,7 +124,7 @@ static void expect(struct fixture *f, unsigned reader, version_t version, versio
                    struct table_read read, const char *expected)
 {
     struct taking t = {.rows = 0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     int err = run(f, reader, version, after, read, &t, &msg);
     if (err != 0)
@@ -355,7 +355,7 @@ static void test_no_fallback_to_older_version(void **state)
     struct fixture *f = *state;
     struct buf expected = BUF_INIT;
     struct taking t = {.rows = 0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     load_many(f, 10, 10, 3, &expected);
     load_many(f, 10, 10, 0, &expected); /* no node has this version */
@@ -385,7 +385,7 @@ static void count_refusals(void *data, enum log_level level, const char *line)
 static void read_early(void *data)
 {
     struct late_bind *late = data;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     completion_signal(&late->read, run(late->fixture, 0, 1, 0, ORDERED, &late->taking, &msg));
 }
@@ -408,7 +408,7 @@ static void test_read_waits_for_unpublished_version(void **state)
     struct late_bind late = {.fixture = f, .read = COMPLETION_INIT};
     struct thread_pool_item items[] = {{.run = read_early, .data = &late},
                                        {.run = bind_late, .data = &late}};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     read_table_load(&f->table, &(struct made_row){1, "new", false}, 1, 10, 0);
     f->first_unpublished = 1;
@@ -437,7 +437,7 @@ static void do_nothing(void *data)
 static void read_in_vain(void *data)
 {
     struct late_bind *late = data;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     const int err = run(late->fixture, 0, 1, 0, ORDERED, &late->taking, &msg);
 
     completion_signal(&late->read,
@@ -478,7 +478,7 @@ static void test_unreachable_node_failover(void **state)
     uint32_t ids[] = {f->table.schema.columns[0].id, f->table.schema.columns[1].id};
     struct table_read read = ORDERED;
     struct taking t = {.rows = 0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     read.point = &point;
     read.columns = ids;
     read.column_count = 2;
@@ -507,7 +507,7 @@ static void test_all_replicas_corrupt(void **state)
     struct fixture *f = *state;
     static const struct made_row rows[] = {{1, "needle-here", 0}};
     struct taking t = {.rows = 0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
 
     read_table_load(&f->table, rows, 1, 1, 3);
     for (unsigned i = 0; i < 2; i++)
@@ -536,7 +536,7 @@ static void test_failover_mid_read(void **state)
     assert_int_not_equal(read_node_corrupt(&f->nodes[1], "needle-25000"), 0);
     for (unsigned round = 0; round < 3; round++) {
         struct taking t = {.rows = 0};
-        struct tg_errmsg msg = {{0}};
+        struct tg_errmsg msg = {0};
         struct table_read read = {.in_key_order = round == 1};
 
         /* Node 1 does not act as a replica and tries node 2 first; node 2 reads locally. */
@@ -568,7 +568,7 @@ static void test_no_ready_replica(void **state)
     struct buf expected = BUF_INIT;
     struct msg_read_point_reply point;
     struct taking t = {.rows = 0};
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct table_read read = ORDERED;
 
     load_many(f, 10, 10, 3, &expected);

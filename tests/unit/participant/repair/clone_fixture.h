@@ -114,7 +114,7 @@ static inline void add_version(struct fixture *fixture, struct tablet_set *set, 
 
 static inline int run(struct pair *pair, version_t lacks, version_t *bound)
 {
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     version_t last = tablet_set_last(pair->there_set, TABLET);
 
     if (pair->self && last < tablet_set_last(pair->here_set, TABLET))

@@ -80,7 +80,7 @@ static inline void prepare(struct replica *r, const struct replica *source, bool
 
 static inline int run_round(void)
 {
-    int err = clone_tablet_run(&cloning, &result, &(struct tg_errmsg){{0}});
+    int err = clone_tablet_run(&cloning, &result, &(struct tg_errmsg){0});
 
     close_sources();
     tablet_set_note_visible(cloning.tablets, TABLET, world.version);

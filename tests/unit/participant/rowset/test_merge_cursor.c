@@ -97,7 +97,7 @@ static void read_text(struct fixture *f, const struct merge_input *inputs, uint3
     uint32_t ids[] = {options->schema->columns[0].id, options->schema->columns[1].id};
     struct merge_cursor *cursor = NULL;
     struct buf position = BUF_INIT;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg = {0};
     struct vector out[2];
     struct vector versions;
     uint32_t rows;

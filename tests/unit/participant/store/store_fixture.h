@@ -30,7 +30,7 @@ struct fixture {
 
 static inline void fixture_open(struct fixture *fixture)
 {
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     int err = store_open(fixture->dir.path, &fixture->options, &fixture->store, &msg);
     if (err != 0)
         fail_msg("open: %s", msg.text);

@@ -80,7 +80,7 @@ static void hash_directory(const char *dir, char hash[64])
 static void assert_format_refused(struct fixture *fixture, const char *format, const char *text)
 {
     struct store *second;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     struct meta_change change = {fixture->store, "format", format, 4};
     char before[64], after[64];
     assert_int_equal(store_writer_run(fixture->store->meta_writer, true, 100, change_meta, &change),
@@ -109,7 +109,7 @@ static void test_missing_format_is_corrupt(void **state)
 {
     struct fixture *fixture = *state;
     struct store *second;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     struct meta_change change = {.store = fixture->store, .name = "format"};
     assert_int_equal(store_writer_run(fixture->store->meta_writer, true, 100, change_meta, &change),
                      0);
@@ -139,7 +139,7 @@ static void test_directory_is_locked(void **state)
 {
     struct fixture *fixture = *state;
     struct store *second;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     assert_int_equal(store_open(fixture->dir.path, &fixture->options, &second, &msg), TG_BUSY);
     assert_non_null(strstr(msg.text, "another process"));
 }
@@ -148,7 +148,7 @@ static void test_missing_directory_fails(void **state)
 {
     struct fixture *fixture = *state;
     struct store *second;
-    struct tg_errmsg msg = {""};
+    struct tg_errmsg msg = {0};
     assert_int_equal(store_open("/nonexistent/tidegate", &fixture->options, &second, &msg), TG_IO);
     assert_string_equal(
         msg.text,
