@@ -57,10 +57,7 @@ struct op_column {
 /* An operation may lack a path, `sql` or a command. Arrays end at the first zeroed element. */
 struct operation {
     enum query_kind kind;
-    const char *name; /* that of the kind, such as "RESTORE" */
-    /* The feature level that it needs. Both the coordinator that has the connection and the leader
-     * check it, because either may be too old to know the operation. */
-    uint32_t level;
+    const char *name;    /* that of the kind, such as "RESTORE" */
     uint32_t need;       /* on its {table} or {db}; see common/access/users.h */
     bool writes_rows;    /* a MySQL client would expect ROLLBACK to undo it */
     bool handler_audits; /* it is in the audit trail only if its handler says so */

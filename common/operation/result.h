@@ -76,10 +76,6 @@ int result_print(struct slice result, uint64_t time_ms, size_t max, struct buf *
 /* An object for each row, without its NULL cells: {"list":[...]}, or the only one if list is NULL. */
 int result_print_objects(struct slice result, const char *list, size_t max, struct buf *json);
 
-/* The inverse of result_print, for the replies of a 0.1.0 leader, which has no other form. Returns 0,
- * TG_SYNTAX, TG_CORRUPT or TG_NOMEM. */
-int result_parse(struct slice json, struct buf *result);
-
 /* A cell of a result without columns names a clause that has no effect, unless it is a whole sentence.
  * Returns what to show after it and a space, or "". */
 static inline const char *result_note_remark(struct slice note)

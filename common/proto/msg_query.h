@@ -18,9 +18,9 @@ enum query_kind {
     QUERY_INFORMATION_SCHEMA = 20, /* text: one of its tables; db, table: filters, "" matches all */
     QUERY_USERS =
         22, /* poll; the reply holds an encoded struct users, or nothing if it is unchanged */
-    QUERY_VIEW = 112, /* db, table; the response is a view_def. Since feature level 2. */
+    QUERY_VIEW = 112, /* db, table; the response is a view_def. */
     /* db, table, each of which may be ""; label: "tables" or "namespaces" to list those of db. The
-     * response is that of the Iceberg REST catalog. Since feature level 2. */
+     * response is that of the Iceberg REST catalog. */
     QUERY_ICEBERG = 120,
 /* db, table; text: the query string of the URL, or the body. */
 #define OPERATION(name, number, ...) QUERY_##name = number,
@@ -36,7 +36,7 @@ enum {
     CLIENT_ADDRESS_BYTES = 48              /* an IP address as text */
 };
 
-/* Who sent a request, for the audit trail. Empty from 0.1.0. */
+/* Who sent a request, for the audit trail. */
 #define REQUESTER_FIELDS(F)    \
     F(CHARS(NAME_BYTES), user) \
     F(CHARS(CLIENT_ADDRESS_BYTES), client)
@@ -57,20 +57,20 @@ RECORD_DECLARE(users_poll, USERS_POLL_FIELDS);
 /* In which form a statement describes a table (docs/reference/mysql.md). */
 enum query_dialect { DIALECT_DORIS, DIALECT_MYSQL, DIALECT_DUMP };
 
-#define MSG_QUERY_FIELDS(F)                                            \
-    F(RANGE(enum query_kind, 1, QUERY_KIND_END - 1), kind)             \
-    F(CHARS(NAME_BYTES), db)                                           \
-    F(CHARS(NAME_BYTES), table)                                        \
-    F(CHARS(LABEL_BYTES), label)                                       \
-    F(CHARS(NAME_BYTES), user)                                         \
-    F(BUF(QUERY_TEXT_MAX), text)                                       \
-    /* A statement's random 128-bit idempotency key, or 0. */          \
-    F(UINT(uint64_t), request_hi)                                      \
-    F(UINT(uint64_t), request_lo)                                      \
-    F(ADDED(RECORD(users_poll)), poll)                                 \
-    F(ADDED(BOOL), wants_result) /* 0.1.0 neither sets nor heeds it */ \
-    F(ADDED(CHARS(CLIENT_ADDRESS_BYTES)), client)                      \
-    F(ADDED(RANGE(enum query_dialect, 0, DIALECT_DUMP)), dialect)      \
+#define MSG_QUERY_FIELDS(F)                                       \
+    F(RANGE(enum query_kind, 1, QUERY_KIND_END - 1), kind)        \
+    F(CHARS(NAME_BYTES), db)                                      \
+    F(CHARS(NAME_BYTES), table)                                   \
+    F(CHARS(LABEL_BYTES), label)                                  \
+    F(CHARS(NAME_BYTES), user)                                    \
+    F(BUF(QUERY_TEXT_MAX), text)                                  \
+    /* A statement's random 128-bit idempotency key, or 0. */     \
+    F(UINT(uint64_t), request_hi)                                 \
+    F(UINT(uint64_t), request_lo)                                 \
+    F(ADDED(RECORD(users_poll)), poll)                            \
+    F(ADDED(BOOL), wants_result) /* instead of JSON */            \
+    F(ADDED(CHARS(CLIENT_ADDRESS_BYTES)), client)                 \
+    F(ADDED(RANGE(enum query_dialect, 0, DIALECT_DUMP)), dialect) \
     F(ADDED(CHARS(NAME_BYTES)), time_zone) /* of a statement's session, if it has set one */
 MESSAGE_DECLARE(msg_query, MSG_QUERY_FIELDS);
 

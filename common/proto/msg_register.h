@@ -11,8 +11,13 @@
 
 enum { UUID_BYTES = 37, PROGRAM_VERSION_BYTES = 32 };
 
-/* The highest feature level that this build understands. See docs/operate/upgrading.md. */
-enum { FEATURE_LEVEL_MAX = 3 };
+/* The feature levels of the clusters that this build serves. See docs/operate/upgrading.md. A state is
+ * below the minimum only before its cluster has formed, or while it replays a log that began there. */
+enum { FEATURE_LEVEL_MIN = 2, FEATURE_LEVEL_MAX = 3 };
+/* Follows the name of a cluster or directory in the error that refuses it. */
+#define FEATURE_LEVEL_TOO_OLD                                                                      \
+    "is at feature level 1, which this release does not support; run release 0.2.0 on all nodes, " \
+    "without hold_feature_level, until tidegate_feature_level is 2, and then upgrade"
 
 #define MSG_REGISTER_FIELDS(F)                                                                 \
     F(UINT(node_id), requested_id) /* 0 for any id */                                          \

@@ -46,8 +46,7 @@ enum {
     SQL_TXN_TIMEOUT_MS = 4 * 3600 * 1000 /* from the first load to the commit */
 };
 
-/* What a statement does to its session's transaction. All but NONE need feature level 2, because a participant
- * of 0.1.0 would ignore them. Only WRITE executes the statement's text. */
+/* What a statement does to its session's transaction. Only WRITE executes the statement's text. */
 enum sql_txn_step {
     SQL_TXN_NONE, /* it reads, or commits by itself */
     SQL_TXN_WRITE,
@@ -57,18 +56,18 @@ enum sql_txn_step {
 };
 
 /* All zero outside a transaction. The participant returns it, updated, after each write. */
-#define SQL_TRANSACTION_FIELDS(F)                                                               \
-    F(CHARS(UUID_TEXT_SIZE), id)  /* random; "" until it writes */                              \
-    F(CHARS(LABEL_BYTES), label)  /* by default, the id */                                      \
-    F(UINT(uint64_t), statements) /* writes that have succeeded */                              \
-    F(UINT(node_id), node)        /* the participant that has run them, and its address */      \
-    F(CHARS(ADDRESS_BYTES), rpc)                                                                \
-    F(CHARS(NAME_BYTES), db)                                                                    \
-    F(UINT(txn_id), txn) /* 0 before its first load */                                          \
-    F(ARRAY(UINT(table_id), table_count, TABLES_PER_TXN_MAX), tables) /* that it has written */ \
-    F(UINT(uint64_t), snapshot_us) /* if not 0, a SELECT reads as of this time */               \
-    F(BOOL, wants_snapshot)        /* the first SELECT on a table sets snapshot_us */           \
-    /* A write commits by itself only because the coordinator has seen feature level 1. */      \
+#define SQL_TRANSACTION_FIELDS(F)                                                                 \
+    F(CHARS(UUID_TEXT_SIZE), id)  /* random; "" until it writes */                                \
+    F(CHARS(LABEL_BYTES), label)  /* by default, the id */                                        \
+    F(UINT(uint64_t), statements) /* writes that have succeeded */                                \
+    F(UINT(node_id), node)        /* the participant that has run them, and its address */        \
+    F(CHARS(ADDRESS_BYTES), rpc)                                                                  \
+    F(CHARS(NAME_BYTES), db)                                                                      \
+    F(UINT(txn_id), txn) /* 0 before its first load */                                            \
+    F(ARRAY(UINT(table_id), table_count, TABLES_PER_TXN_MAX), tables) /* that it has written */   \
+    F(UINT(uint64_t), snapshot_us) /* if not 0, a SELECT reads as of this time */                 \
+    F(BOOL, wants_snapshot)        /* the first SELECT on a table sets snapshot_us */             \
+    /* Set by a 0.2.0 coordinator that has yet to replay its log, and so opens no transaction. */ \
     F(BOOL, assumes_level_1)
 RECORD_DECLARE(sql_transaction, SQL_TRANSACTION_FIELDS);
 

@@ -13,7 +13,7 @@
  *
  *     RPC_OPERATION(NAME, number, sender, members of struct operation...)
  *
- * is for the operations that 0.1.0 coordinators send and expect as RPCs of their own. The coordinator
+ * is for the operations that 0.2.0 coordinators send and expect as RPCs of their own. The coordinator
  * that has the connection binds the parameters, and the sender in coordinator/api/api_admin.c makes
  * the RPC from them. They have no statement. A new operation never needs this form. */
 #ifndef OPERATION
@@ -57,7 +57,7 @@
 
 /* ---- History ---- */
 
-OPERATION(TIMELINE, 6, step, op_timeline, .level = 1, .need = NEED_ANY,
+OPERATION(TIMELINE, 6, step, op_timeline, .need = NEED_ANY,
     .method = "GET", .path = "/api/{db}/{table}/_timeline", .other_path = "/api/{db}/_timeline",
     .has_doris_errors = true,
     .sql = {.keywords = "SHOW TIMELINE", .operands = "FROM {table}"},
@@ -81,7 +81,7 @@ OPERATION(TIMELINE, 6, step, op_timeline, .level = 1, .need = NEED_ANY,
         {"Bytes", NULL, RESULT_NUMBER}, {"Reason", NULL, RESULT_TEXT},
         {"NextCursor", NULL, RESULT_TEXT}})
 
-OPERATION(RESTORE, 19, step, op_restore, .level = 1, .need = PRIV_LOAD | PRIV_ALTER,
+OPERATION(RESTORE, 19, step, op_restore, .need = PRIV_LOAD | PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_restore", .writes_rows = true,
     .sql = {.keywords = "RESTORE TABLE", .operands = "{table}"},
     .command = "restore",
@@ -106,7 +106,7 @@ OPERATION(RESTORE, 19, step, op_restore, .level = 1, .need = PRIV_LOAD | PRIV_AL
         {"RestoredVersion", "restored_version", RESULT_NUMBER},
         {"TransactionId", NULL, RESULT_NUMBER}})
 
-OPERATION(REVERT, 70, step, op_revert, .level = 2, .need = PRIV_LOAD | PRIV_ALTER,
+OPERATION(REVERT, 70, step, op_revert, .need = PRIV_LOAD | PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_revert", .writes_rows = true,
     .sql = {.keywords = "REVERT TABLE", .operands = "{table}"},
     .command = "revert",
@@ -135,7 +135,7 @@ OPERATION(REVERT, 70, step, op_revert, .level = 2, .need = PRIV_LOAD | PRIV_ALTE
 
 /* ---- Retention ---- */
 
-OPERATION(SAVEPOINT_CREATE, 13, step, op_create_savepoint, .level = 1, .need = PRIV_ALTER,
+OPERATION(SAVEPOINT_CREATE, 13, step, op_create_savepoint, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_savepoint",
     .sql = {.keywords = "CREATE SAVEPOINT", .operands = "{name} ON {table}"},
     .command = "savepoint create",
@@ -148,21 +148,21 @@ OPERATION(SAVEPOINT_CREATE, 13, step, op_create_savepoint, .level = 1, .need = P
          .flag = {"N", "version to keep (default: the latest)"}}},
     .columns = SAVEPOINT_COLUMNS)
 
-OPERATION(SAVEPOINT_DROP, 14, step, op_drop_savepoint, .level = 1, .need = PRIV_ALTER,
+OPERATION(SAVEPOINT_DROP, 14, step, op_drop_savepoint, .need = PRIV_ALTER,
     .method = "DELETE", .path = "/api/{db}/{table}/_savepoint",
     .sql = {.keywords = "DROP SAVEPOINT", .operands = "{name} ON {table}"},
     .command = "savepoint drop",
     .parameters = {NAME_PARAMETER},
     .columns = DROPPED_COLUMNS)
 
-OPERATION(SAVEPOINT_LIST, 15, step, op_list_savepoints, .level = 1, .need = NEED_ANY,
+OPERATION(SAVEPOINT_LIST, 15, step, op_list_savepoints, .need = NEED_ANY,
     .method = "GET", .path = "/api/{db}/{table}/_savepoint",
     .sql = {.keywords = "SHOW SAVEPOINTS", .operands = "FROM {table}"},
     .command = "savepoint list",
     .parameters = {{"name", .type = OP_NAME}},
     .list = "savepoints", .columns = SAVEPOINT_COLUMNS)
 
-OPERATION(HOLD_SET, 16, step, op_set_hold, .level = 1, .need = PRIV_SELECT,
+OPERATION(HOLD_SET, 16, step, op_set_hold, .need = PRIV_SELECT,
     .method = "POST", .path = "/api/{db}/{table}/_hold", .handler_audits = true,
     .sql = {.keywords = "CREATE HOLD", .operands = "{name} ON {table}"},
     .command = "hold create",
@@ -178,21 +178,21 @@ OPERATION(HOLD_SET, 16, step, op_set_hold, .level = 1, .need = PRIV_SELECT,
          .flag = {"SECONDS", "time until it expires (default 86400)"}}},
     .columns = HOLD_COLUMNS)
 
-OPERATION(HOLD_DROP, 17, step, op_drop_hold, .level = 1, .need = PRIV_SELECT,
+OPERATION(HOLD_DROP, 17, step, op_drop_hold, .need = PRIV_SELECT,
     .method = "DELETE", .path = "/api/{db}/{table}/_hold", .handler_audits = true,
     .sql = {.keywords = "DROP HOLD", .operands = "{name} ON {table}"},
     .command = "hold drop",
     .parameters = {NAME_PARAMETER},
     .columns = DROPPED_COLUMNS)
 
-OPERATION(HOLD_LIST, 18, step, op_list_holds, .level = 1, .need = NEED_ANY,
+OPERATION(HOLD_LIST, 18, step, op_list_holds, .need = NEED_ANY,
     .method = "GET", .path = "/api/{db}/{table}/_hold",
     .sql = {.keywords = "SHOW HOLDS", .operands = "FROM {table}"},
     .command = "hold list",
     .parameters = {{"name", .type = OP_NAME}},
     .list = "holds", .columns = HOLD_COLUMNS)
 
-OPERATION(CLEAN, 12, step, op_clean, .level = 1, .need = PRIV_ALTER,
+OPERATION(CLEAN, 12, step, op_clean, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_clean",
     .sql = {.keywords = "CLEAN TABLE", .operands = "{table}"},
     .command = "clean",
@@ -216,7 +216,7 @@ OPERATION(CLEAN, 12, step, op_clean, .level = 1, .need = PRIV_ALTER,
 
 /* ---- The recycle bin ---- */
 
-OPERATION(RECYCLE_BIN, 55, lister, op_list_recycle_bin, .level = 2, .need = NEED_LOGIN,
+OPERATION(RECYCLE_BIN, 55, lister, op_list_recycle_bin, .need = NEED_LOGIN,
     .method = "GET", .path = "/api/_recycle_bin",
     .sql = {.keywords = "SHOW CATALOG RECYCLE BIN", .operands = "[WHERE]"},
     .command = "recycle-bin",
@@ -236,7 +236,7 @@ OPERATION(RECYCLE_BIN, 55, lister, op_list_recycle_bin, .level = 2, .need = NEED
         {"DbName", "db", RESULT_TEXT}, {"TableName", "table", RESULT_TEXT},
         {"User", "user", RESULT_TEXT}, {"ExpiresIn", "expires_in", RESULT_NUMBER}})
 
-OPERATION(RECOVER_TABLE, 56, step, op_recover_table, .level = 2, .need = PRIV_DROP,
+OPERATION(RECOVER_TABLE, 56, step, op_recover_table, .need = PRIV_DROP,
     .method = "POST", .path = "/api/{db}/{table}/_recover",
     .sql = {.keywords = "RECOVER TABLE", .operands = "{table} [id]"},
     .command = "recover table",
@@ -247,21 +247,21 @@ OPERATION(RECOVER_TABLE, 56, step, op_recover_table, .level = 2, .need = PRIV_DR
     .parameters = {ENTRY_PARAMETER, AS_PARAMETER},
     .columns = RECOVERED_COLUMNS)
 
-OPERATION(RECOVER_DATABASE, 57, step, op_recover_database, .level = 2, .need = PRIV_DROP,
+OPERATION(RECOVER_DATABASE, 57, step, op_recover_database, .need = PRIV_DROP,
     .method = "POST", .path = "/api/{db}/_recover",
     .sql = {.keywords = "RECOVER DATABASE", .operands = "{db} [id]"},
     .command = "recover database",
     .parameters = {ENTRY_PARAMETER, AS_PARAMETER},
     .columns = RECOVERED_COLUMNS)
 
-OPERATION(RECOVER_PARTITION, 58, step, op_recover_partition, .level = 2, .need = PRIV_ALTER,
+OPERATION(RECOVER_PARTITION, 58, step, op_recover_partition, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_recover_partition",
     .sql = {.keywords = "RECOVER PARTITION", .operands = "{name} [id] [as] FROM {table}"},
     .command = "recover partition",
     .parameters = {PARTITION_PARAMETER, ENTRY_PARAMETER, AS_PARAMETER},
     .columns = RECOVERED_COLUMNS)
 
-OPERATION(PURGE_TABLE, 59, step, op_purge_table, .level = 2, .need = PRIV_DROP,
+OPERATION(PURGE_TABLE, 59, step, op_purge_table, .need = PRIV_DROP,
     .method = "POST", .path = "/api/{db}/{table}/_purge",
     .sql = {.keywords = "PURGE TABLE", .operands = "{table} [id]"},
     .command = "purge table",
@@ -272,21 +272,21 @@ OPERATION(PURGE_TABLE, 59, step, op_purge_table, .level = 2, .need = PRIV_DROP,
     .parameters = {ENTRY_PARAMETER},
     .columns = PURGED_COLUMNS)
 
-OPERATION(PURGE_DATABASE, 60, step, op_purge_database, .level = 2, .need = PRIV_DROP,
+OPERATION(PURGE_DATABASE, 60, step, op_purge_database, .need = PRIV_DROP,
     .method = "POST", .path = "/api/{db}/_purge",
     .sql = {.keywords = "PURGE DATABASE", .operands = "{db} [id]"},
     .command = "purge database",
     .parameters = {ENTRY_PARAMETER},
     .columns = PURGED_COLUMNS)
 
-OPERATION(PURGE_PARTITION, 61, step, op_purge_partition, .level = 2, .need = PRIV_ALTER,
+OPERATION(PURGE_PARTITION, 61, step, op_purge_partition, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_purge_partition",
     .sql = {.keywords = "PURGE PARTITION", .operands = "{name} [id] FROM {table}"},
     .command = "purge partition",
     .parameters = {PARTITION_PARAMETER, ENTRY_PARAMETER},
     .columns = PURGED_COLUMNS)
 
-OPERATION(PURGE_ALL, 62, step, op_purge_all, .level = 2, .need = PRIV_ADMIN,
+OPERATION(PURGE_ALL, 62, step, op_purge_all, .need = PRIV_ADMIN,
     .method = "DELETE", .path = "/api/_recycle_bin",
     .sql = {.keywords = "PURGE CATALOG RECYCLE BIN", .operands = ""},
     .command = "purge all",
@@ -294,7 +294,7 @@ OPERATION(PURGE_ALL, 62, step, op_purge_all, .level = 2, .need = PRIV_ADMIN,
 
 /* ---- Layout ---- */
 
-OPERATION(CLUSTERING, 21, step, op_cluster, .level = 1, .need = PRIV_ALTER,
+OPERATION(CLUSTERING, 21, step, op_cluster, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_cluster",
     .sql = {.keywords = "CLUSTER TABLE", .operands = "{table}"},
     .command = "recluster",
@@ -310,7 +310,7 @@ OPERATION(CLUSTERING, 21, step, op_cluster, .level = 1, .need = PRIV_ALTER,
         WAIT_PARAMETER},
     .columns = ACTION_COLUMNS)
 
-OPERATION(COMPACT, 11, step, op_compact, .level = 1, .need = PRIV_ALTER,
+OPERATION(COMPACT, 11, step, op_compact, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_compact",
     .sql = {.keywords = "COMPACT TABLE", .operands = "{table}"},
     .command = "compact",
@@ -326,7 +326,7 @@ OPERATION(COMPACT, 11, step, op_compact, .level = 1, .need = PRIV_ALTER,
      {"WaitsForTransaction", "waits_for_txn", RESULT_NUMBER}}
 
 /* Its statement is ALTER TABLE. */
-OPERATION(REPLICATION_SET, 50, step, op_set_replication, .level = 2, .need = PRIV_ALTER,
+OPERATION(REPLICATION_SET, 50, step, op_set_replication, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_replication",
     .command = "replication set",
     .help = {"set|show DB.TABLE [NUM]",
@@ -337,7 +337,7 @@ OPERATION(REPLICATION_SET, 50, step, op_set_replication, .level = 2, .need = PRI
         {"num", NULL, OP_NUMBER, .min = 1, .max = REPLICATION_MAX, .rule = OP_REQUIRED}},
     .columns = REPLICATION_COLUMNS)
 
-OPERATION(REPLICATION_SHOW, 51, step, op_show_replication, .level = 2, .need = NEED_ANY,
+OPERATION(REPLICATION_SHOW, 51, step, op_show_replication, .need = NEED_ANY,
     .method = "GET", .path = "/api/{db}/{table}/_replication",
     .sql = {.keywords = "SHOW REPLICATION", .operands = "FROM {table}"},
     .command = "replication show",
@@ -345,19 +345,19 @@ OPERATION(REPLICATION_SHOW, 51, step, op_show_replication, .level = 2, .need = N
 
 /* ---- Overviews ---- */
 
-OPERATION(NODES, 9, printer, op_nodes, .level = 1, .need = PRIV_ADMIN,
+OPERATION(NODES, 9, printer, op_nodes, .need = PRIV_ADMIN,
     .method = "GET", .path = "/api/nodes", .has_doris_errors = true)
 
-OPERATION(REPLICAS, 10, printer, op_replicas, .level = 1, .need = PRIV_ADMIN,
+OPERATION(REPLICAS, 10, printer, op_replicas, .need = PRIV_ADMIN,
     .method = "GET", .path = "/api/_replicas", .has_doris_errors = true, .has_filters = true)
 
-OPERATION(TABLES, 26, printer, op_tables, .level = 1, .need = NEED_LOGIN,
+OPERATION(TABLES, 26, printer, op_tables, .need = NEED_LOGIN,
     .method = "GET", .path = "/api/_tables", .has_doris_errors = true, .has_filters = true)
 
-OPERATION(UNFINISHED, 27, printer, op_unfinished, .level = 1, .need = NEED_LOGIN,
+OPERATION(UNFINISHED, 27, printer, op_unfinished, .need = NEED_LOGIN,
     .method = "GET", .path = "/api/_transactions", .has_doris_errors = true)
 
-OPERATION(AUDIT, 90, step, op_audit, .level = 2, .need = PRIV_ADMIN,
+OPERATION(AUDIT, 90, step, op_audit, .need = PRIV_ADMIN,
     .method = "GET", .path = "/api/_audit",
     .sql = {.keywords = "SHOW AUDIT", .operands = ""},
     .command = "audit",
@@ -384,43 +384,43 @@ OPERATION(AUDIT, 90, step, op_audit, .level = 2, .need = PRIV_ADMIN,
 
 /* ---- The steps of tidegate backup ---- */
 
-OPERATION(BACKUP, 23, step, op_backup, .level = 1, .need = PRIV_SELECT,
+OPERATION(BACKUP, 23, step, op_backup, .need = PRIV_SELECT,
     .method = "GET", .path = "/api/{db}/_backup")
 
-OPERATION(LABELS_LIST, 24, step, op_list_labels, .level = 1, .need = PRIV_SELECT,
+OPERATION(LABELS_LIST, 24, step, op_list_labels, .need = PRIV_SELECT,
     .method = "GET", .path = "/api/{db}/_labels",
     .parameters = {
         {"first_txn", NULL, OP_NUMBER, .max = INT64_MAX},
         {"time_us", NULL, OP_NUMBER, .max = INT64_MAX, .fallback = UINT64_MAX}})
 
-OPERATION(LABELS_IMPORT, 25, step, op_import_labels, .level = 1, .need = PRIV_ADMIN,
+OPERATION(LABELS_IMPORT, 25, step, op_import_labels, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/{db}/_labels", .takes_body = true)
 
 /* It exports password hashes and credentials, so it is a POST, which the audit trail records. */
-OPERATION(CLUSTER_BACKUP, 100, step, op_backup_cluster, .level = 2, .need = PRIV_ADMIN,
+OPERATION(CLUSTER_BACKUP, 100, step, op_backup_cluster, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/_backup",
     .parameters = {{"users_only", NULL, .type = OP_SWITCH}})
 
-OPERATION(JOB_IMPORT, 101, step, op_import_job, .level = 2, .need = PRIV_ADMIN,
+OPERATION(JOB_IMPORT, 101, step, op_import_job, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/{db}/_job", .takes_body = true)
 
-OPERATION(VIEW_IMPORT, 110, step, op_import_view, .level = 2, .need = PRIV_CREATE,
+OPERATION(VIEW_IMPORT, 110, step, op_import_view, .need = PRIV_CREATE,
     .method = "POST", .path = "/api/{db}/_view", .takes_body = true)
 
-OPERATION(CLUSTER_RESTORE, 102, step, op_finish_restore, .level = 2, .need = PRIV_ADMIN,
+OPERATION(CLUSTER_RESTORE, 102, step, op_finish_restore, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/_finish_restore", .takes_body = true)
 
 /* ---- Statements of Doris, with its names for the columns ---- */
 
 /* GET /api/status also works without a leader, so it has a route of its own. */
-OPERATION(STATUS, 80, lister, op_status, .level = 2, .need = NEED_LOGIN,
+OPERATION(STATUS, 80, lister, op_status, .need = NEED_LOGIN,
     .sql = {.keywords = "SHOW CLUSTER STATUS", .operands = ""},
     .columns = {
         {"Problem", NULL, RESULT_TEXT}, {"Severity", NULL, RESULT_TEXT},
         {"Tables", NULL, RESULT_TEXT}, {"Nodes", NULL, RESULT_TEXT}, {"Reason", NULL, RESULT_TEXT},
         {"Action", NULL, RESULT_TEXT}})
 
-OPERATION(SHOW_BACKENDS, 28, lister, op_show_backends, .level = 1, .need = NEED_LOGIN,
+OPERATION(SHOW_BACKENDS, 28, lister, op_show_backends, .need = NEED_LOGIN,
     .sql = {.keywords = "SHOW BACKENDS", .operands = ""},
     .columns = {
         {"BackendId", NULL, RESULT_NUMBER}, {"Host", NULL, RESULT_TEXT},
@@ -430,7 +430,7 @@ OPERATION(SHOW_BACKENDS, 28, lister, op_show_backends, .level = 1, .need = NEED_
         {"LaggingTabletNum", NULL, RESULT_NUMBER}, {"AvailBytes", NULL, RESULT_NUMBER},
         {"TotalBytes", NULL, RESULT_NUMBER}, {"Zone", NULL, RESULT_TEXT}})
 
-OPERATION(SHOW_FRONTENDS, 29, lister, op_show_frontends, .level = 1, .need = NEED_LOGIN,
+OPERATION(SHOW_FRONTENDS, 29, lister, op_show_frontends, .need = NEED_LOGIN,
     .sql = {.keywords = "SHOW FRONTENDS", .operands = ""},
     .columns = {
         {"Name", NULL, RESULT_TEXT}, {"Host", NULL, RESULT_TEXT},
@@ -440,7 +440,7 @@ OPERATION(SHOW_FRONTENDS, 29, lister, op_show_frontends, .level = 1, .need = NEE
         {"IsMaster", NULL, RESULT_TEXT}, {"Alive", NULL, RESULT_TEXT},
         {"Version", NULL, RESULT_TEXT}})
 
-OPERATION(SHOW_PARTITIONS, 30, lister, op_show_partitions, .level = 1, .need = NEED_ANY,
+OPERATION(SHOW_PARTITIONS, 30, lister, op_show_partitions, .need = NEED_ANY,
     .sql = {.keywords = "SHOW PARTITIONS", .operands = "FROM {table}"},
     .columns = {
         {"PartitionId", NULL, RESULT_NUMBER}, {"PartitionName", NULL, RESULT_TEXT},
@@ -448,20 +448,20 @@ OPERATION(SHOW_PARTITIONS, 30, lister, op_show_partitions, .level = 1, .need = N
         {"Range", NULL, RESULT_TEXT}, {"Buckets", NULL, RESULT_NUMBER},
         {"RowCount", NULL, RESULT_NUMBER}})
 
-OPERATION(SHOW_CREATE_DB, 31, lister, op_show_create_database, .level = 1, .need = NEED_ANY,
+OPERATION(SHOW_CREATE_DB, 31, lister, op_show_create_database, .need = NEED_ANY,
     .sql = {"SHOW CREATE DATABASE", "[if_not_exists] {db}", "SHOW CREATE SCHEMA"},
     .parameters = {{"if_not_exists", "IF NOT EXISTS", .type = OP_SWITCH}},
     .columns = {{"Database", NULL, RESULT_TEXT}, {"Create Database", NULL, RESULT_TEXT}})
 
-OPERATION(SHOW_CREATE_TABLE, 32, lister, op_show_create_table, .level = 1, .need = NEED_ANY,
+OPERATION(SHOW_CREATE_TABLE, 32, lister, op_show_create_table, .need = NEED_ANY,
     .sql = {.keywords = "SHOW CREATE TABLE", .operands = "{table}"},
     .columns = {{"Table", NULL, RESULT_TEXT}, {"Create Table", NULL, RESULT_TEXT}})
 
-OPERATION(SHOW_CREATE_VIEW, 111, lister, op_show_create_view, .level = 2, .need = NEED_ANY,
+OPERATION(SHOW_CREATE_VIEW, 111, lister, op_show_create_view, .need = NEED_ANY,
     .sql = {.keywords = "SHOW CREATE VIEW", .operands = "{table}"},
     .columns = {{"View", NULL, RESULT_TEXT}, {"Create View", NULL, RESULT_TEXT}})
 
-OPERATION(DESCRIBE, 33, lister, op_describe, .level = 1, .need = NEED_ANY,
+OPERATION(DESCRIBE, 33, lister, op_describe, .need = NEED_ANY,
     .sql = {.keywords = "DESCRIBE", .operands = "{table}", .synonym = "DESC"},
     .columns = {
         {"Field", NULL, RESULT_TEXT}, {"Type", NULL, RESULT_TEXT}, {"Null", NULL, RESULT_TEXT},
@@ -469,16 +469,16 @@ OPERATION(DESCRIBE, 33, lister, op_describe, .level = 1, .need = NEED_ANY,
 
 /* ---- Nodes and lost data ---- */
 
-RPC_OPERATION(NODE_CHANGE, 34, api_change_node, .level = 1, .need = PRIV_ADMIN,
+RPC_OPERATION(NODE_CHANGE, 34, api_change_node, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/nodes/{id}/{action}",
     .parameters = {
         {"action", NULL, OP_CHOICE, .choices = "decommission, recommission, drop"},
         {"id", NULL, OP_NUMBER, .min = 1, .max = UINT32_MAX}})
 
-RPC_OPERATION(COORDINATOR_LIST, 35, api_list_coordinators, .level = 1, .need = PRIV_ADMIN,
+RPC_OPERATION(COORDINATOR_LIST, 35, api_list_coordinators, .need = PRIV_ADMIN,
     .method = "GET", .path = "/api/coordinators")
 
-RPC_OPERATION(COORDINATOR_CHANGE, 36, api_change_coordinator, .level = 1, .need = PRIV_ADMIN,
+RPC_OPERATION(COORDINATOR_CHANGE, 36, api_change_coordinator, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/coordinators/{action}",
     .parameters = {
         {"action", NULL, OP_CHOICE, .choices = "add, set-address, drop, transfer"},
@@ -487,7 +487,7 @@ RPC_OPERATION(COORDINATOR_CHANGE, 36, api_change_coordinator, .level = 1, .need 
         {"rpc", NULL, OP_TEXT, .max = ADDRESS_BYTES - 1},
         {"http", NULL, OP_TEXT, .max = ADDRESS_BYTES - 1}})
 
-RPC_OPERATION(DECLARE_LOST, 37, api_declare_lost, .level = 1, .need = PRIV_ADMIN,
+RPC_OPERATION(DECLARE_LOST, 37, api_declare_lost, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/{db}/{table}/_declare_lost",
     .command = "declare-lost",
     .help = {"DB TABLE [--tablet N] [--force]",

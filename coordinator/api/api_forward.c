@@ -150,14 +150,8 @@ static void start(struct api_request *request)
 
 void api_forward_load(struct api_request *request)
 {
-    struct tg_errmsg msg;
-
     request->forward = FORWARD_LOAD;
-    /* An older participant would respond with 404, and the client would drop its rows. */
-    if (state_require_level(frontend_state(request->frontend), 2, "_load", &msg) != 0)
-        api_respond_status(request, 503, msg.text);
-    else
-        start(request);
+    start(request);
 }
 
 void api_forward_stream_load(struct api_request *request)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The query string goes to the leader as it is, as from participants and from 0.1.0 coordinators. The
+/* The query string goes to the leader as it is, as from participants. The
  * leader binds it, and responds with JSON that is passed on unread. Only an RPC_OPERATION is bound
  * here. */
 #include "coordinator/api/api_operation.h"
@@ -42,7 +42,7 @@ static void send_body(struct api_request *request)
         send_query(request, buf_slice(&request->body));
 }
 
-/* A 0.1.0 leader ignores the query string of those that have no parameters, so it is read here. */
+/* The leader expects filters in the names of the message, so they are read here. */
 static void send_with_doris_errors(struct api_request *request, const struct operation *op,
                                    const char *db, const char *table, const char *query)
 {
@@ -141,9 +141,7 @@ static void handle(void *ctx, struct http_exchange *exchange, const struct http_
     message->kind = op->kind;
     memcpy(message->user, params->user, sizeof message->user);
     memcpy(message->client, request->requester.client, sizeof message->client);
-    if (state_require_level(frontend_state(ctx), op->level, op->path, &msg) != 0) {
-        api_respond_failure(request, TG_UNSUPPORTED, msg.text);
-    } else if (check_headers(op, http, &msg) != 0) {
+    if (check_headers(op, http, &msg) != 0) {
         api_respond_failure(request, TG_INVALID, msg.text);
     } else if (op->has_rpc) {
         send_rpc(request, op, params, http->query);

@@ -69,12 +69,13 @@ int apply_raise_feature_level(struct state *state, const struct command_feature_
             return tg_fail(&result->msg, TG_STALE,
                            "participant %u does not support feature level %u",
                            state->participants.list[i].node, command->level);
-    /* Level 1 notes no gaps. With this one, a copy that is raised again lacks the original's
-     * points. */
-    if (state->feature_level < 2)
+    if (state->feature_level < 2) { /* only in replay */
+        /* Level 1 noted no gaps. With this one, a copy that is raised again lacks the original's
+         * points. */
         log_gaps_add(&state->gaps, (struct log_gap){state->timestamp_us - 1, state->timestamp_us});
+        rebucket_set_origins(state);
+    }
     state->feature_level = command->level;
-    rebucket_set_origins(state);
     replication_follow_cluster_all(state);
     return 0;
 }

@@ -190,10 +190,6 @@ uint32_t command_level(const struct command *command)
 {
     const struct command_info *info = info_of(command);
     uint32_t level = record_level(info->record, (const char *)command + BODY_OFFSET);
-    if (command->type == COMMAND_LOAD_DONE && command->load_done.message.compact && level < 2)
-        level = 2;
-    if (audit_note_is_set(&command->note) && level < 2)
-        level = 2;
     return level > info->level ? level : info->level;
 }
 

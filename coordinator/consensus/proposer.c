@@ -47,13 +47,13 @@ void proposer_finish(struct proposer *proposer, struct consensus_request *reques
 }
 
 /* Finishes a command as if state_apply had refused it, so that its client gets the message. */
-static void proposer_refuse(struct proposer *proposer, struct consensus_request *request,
+static void proposer_refuse(struct proposer *proposer, struct consensus_request *request, int err,
                             const struct tg_errmsg *msg)
 {
     struct apply_result *refusal = tg_must_malloc(sizeof *refusal);
     log_warn("consensus", "refused command reason=%s", log_quote(msg->text));
     proposer_finish(proposer, request, 0);
-    *refusal = (struct apply_result){.err = TG_INVALID, .msg = *msg};
+    *refusal = (struct apply_result){.err = err, .msg = *msg};
     request->refusal = refusal;
 }
 
@@ -62,7 +62,6 @@ void proposer_init(struct proposer *proposer, uint32_t window)
     memset(proposer, 0, sizeof *proposer);
     TG_CHECK(window >= 1 && window <= PROPOSER_WINDOW_MAX);
     proposer->window = window;
-    proposer->feature_level = 1;
     proposer->batch_commands_max = BATCH_COMMANDS_MAX;
     proposer->batch_bytes_max = BATCH_BYTES_MAX;
     buf_init(&proposer->waiting_bytes);
@@ -108,9 +107,6 @@ static int proposer_admit(const struct proposer *proposer, const struct command 
 {
     if (!proposer->leading)
         return TG_NOT_LEADER;
-    if (proposer->feature_level < FEATURE_LEVEL_MAX &&
-        command_level(command) > proposer->feature_level)
-        return TG_UNSUPPORTED;
     if ((proposer->disk == PROPOSER_DISK_FULL && !command_frees_space(command)) ||
         (proposer->disk == PROPOSER_DISK_LOW && command_is_new_work(command)))
         return TG_NOSPACE;
@@ -141,13 +137,15 @@ void proposer_add_command(struct proposer *proposer, const struct command *comma
         err = TG_NOMEM;
     else if (size > proposer->batch_bytes_max - PROPOSER_BATCH_OVERHEAD_BYTES)
         err = TG_TOO_LARGE;
-    else
+    else if (proposer->state != NULL && proposer->state->feature_level < FEATURE_LEVEL_MAX)
+        err = state_require_level(proposer->state, command_level(command), "the request", &msg);
+    if (err == 0)
         err = command_check(slice_of(bytes->data + before, size), &msg);
     if (err != 0) {
         bytes->len = before;
         bytes->err = 0;
-        if (err == TG_INVALID)
-            proposer_refuse(proposer, request, &msg);
+        if (err == TG_INVALID || err == TG_UNSUPPORTED)
+            proposer_refuse(proposer, request, err, &msg);
         else
             proposer_finish(proposer, request, err);
         return;

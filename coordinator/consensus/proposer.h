@@ -67,8 +67,7 @@ struct proposer {
     uint32_t batch_commands_max;
     size_t batch_bytes_max;
     enum proposer_disk disk;
-    uint32_t feature_level;    /* the cluster's; commands above it fail with TG_UNSUPPORTED */
-    const struct state *state; /* if not NULL, batches end at BATCH_WORK_MAX */
+    const struct state *state; /* if not NULL, its feature level and BATCH_WORK_MAX apply */
     bool leading;
     uint64_t last_us;         /* upper bound on the timestamps used by any batch so far */
     uint64_t elapsed_from_us; /* monotonic time up to which batches account for elapsed time */

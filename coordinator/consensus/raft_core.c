@@ -44,7 +44,6 @@ static void core_propose(struct consensus *consensus, const struct command *comm
                          struct consensus_request *request)
 {
     struct raft_core *core = core_of(consensus);
-    core->proposer.feature_level = consensus_state(consensus)->feature_level;
     core->proposer.state = consensus_state(consensus);
     proposer_add_command(&core->proposer, command, request);
     core_wake(core);

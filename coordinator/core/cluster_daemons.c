@@ -24,12 +24,10 @@ static void on_cluster_init(struct daemon *daemon, const void *arg, int err,
 /* The first leader of a new cluster assigns its UUID and feature level. */
 static void form_cluster(struct daemon *daemon)
 {
-    const uint32_t level = daemon->context->options.feature_level;
-
     if (daemon->calls != NULL || daemon_state(daemon)->cluster_uuid[0] != '\0')
         return;
     struct command command = {.type = COMMAND_CLUSTER_INIT,
-                              .cluster_init.feature_level = level > 1 ? level : 0};
+                              .cluster_init.feature_level = daemon->context->options.feature_level};
     uuid_generate(daemon->context->random, command.cluster_init.uuid);
     daemon_propose(daemon, &command, on_cluster_init, DAEMON_NO_ARG);
 }
@@ -62,7 +60,7 @@ static void set_limits(struct daemon *daemon)
     const struct state_limits *now = &state->limits;
     const uint32_t max_tablets = daemon->context->options.max_tablets;
     const uint32_t tablets_max = /* 0 stands for the default */
-        state->feature_level >= 2 && max_tablets != TABLETS_DEFAULT_MAX ? max_tablets : 0;
+        max_tablets != TABLETS_DEFAULT_MAX ? max_tablets : 0;
     struct limits wanted = daemon->context->options.limits;
 
     d->measured_bytes = state_bytes(state);

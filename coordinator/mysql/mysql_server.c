@@ -265,9 +265,7 @@ static bool on_rows(void *data, struct slice rows)
     struct connection *c = data;
     struct tg_errmsg msg;
 
-    if (c->session.sql.describes) {
-        cancel(c, TG_CANCELED, ""); /* a participant of 0.1.0 runs the statement */
-    } else if (may_buffer(c, rows.len, &msg)) {
+    if (may_buffer(c, rows.len, &msg)) {
         c->has_rows = true;
         mysql_session_rows(&c->session, rows);
     } else {
@@ -459,11 +457,8 @@ static int open_transaction(void *data, char id[UUID_TEXT_SIZE], struct tg_errms
     const struct state *state = frontend_state(c->server->frontend);
     const uint32_t max =
         MIN(state->limits.running_txns_per_db_max / 8 + 1, (uint32_t)USER_TRANSACTIONS_MAX);
-    const int err = state_require_level(state, 2, "writing after BEGIN", msg);
     uint32_t count = 0;
 
-    if (err != 0)
-        return err;
     for (const struct listener_entry *at = c->server->listener.entries; at != NULL; at = at->next) {
         const struct sql_session *other = &((const struct connection *)at->connection)->session.sql;
 

@@ -13,8 +13,7 @@
 enum { MYSQL_SAVEPOINTS_MAX = 256 };
 
 struct mysql_transaction_host {
-    /* Makes the id for a transaction that is about to write. Fails with TG_LIMIT, or with TG_UNSUPPORTED at
-     * feature level 1, for which NULL also stands. */
+    /* Makes the id for a transaction that is about to write. Fails with TG_LIMIT. */
     int (*open)(void *data, char id[UUID_TEXT_SIZE], struct tg_errmsg *msg);
     /* Aborts the session's transaction in the background. */
     void (*discard)(void *data, const struct sql_session *session);

@@ -82,10 +82,6 @@ static int run_handler(struct query_call *call, struct tg_errmsg *msg)
 {
     const struct operation *op = call->args.op;
 
-    if (op != NULL &&
-        state_require_level(query_state(call), op->level,
-                            call->args.syntax == OP_SQL ? op->sql.keywords : op->path, msg) != 0)
-        return TG_UNSUPPORTED;
     if (op != NULL && note_is_change(&call->args) && query_begin_change(call, msg) != 0)
         return TG_BUSY;
     if (op != NULL && handlers[op->kind].step != NULL)
@@ -134,12 +130,6 @@ static int start_statement(struct query_call *call, struct tg_errmsg *msg)
     if (statement.kind == STATEMENT_OPERATION) {
         if ((err = bind_sql(call, statement.op, msg)) == 0)
             start_handler(call, statement.op->kind);
-    } else if (statement.kind == STATEMENT_SHOW_VARIABLES ||
-               statement.kind == STATEMENT_SHOW_WARNINGS) {
-        memcpy(call->ddl.pattern, statement.pattern, sizeof call->ddl.pattern);
-        if (err == 0 && (err = query_authorize(call, NEED_LOGIN, "", "", msg)) == 0)
-            query_list(call, statement.kind == STATEMENT_SHOW_VARIABLES ? query_list_variables
-                                                                        : query_list_warnings);
     } else if (err != TG_NOMEM) {
         err = query_ddl(call, msg); /* it refuses the statements that need a connection */
     }

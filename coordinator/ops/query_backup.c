@@ -170,7 +170,7 @@ static void print_routine_loads(const struct load_jobs *jobs, db_id db, struct j
     json_writer_array_end(out);
 }
 
-/* The member is left out if there are none, as at feature level 1. */
+/* The member is left out if there are none. */
 static void print_views(const struct database *db, struct json_writer *out)
 {
     if (db->view_count == 0)
@@ -520,9 +520,7 @@ static int print_labels(const struct query_call *call, struct json_writer *out,
         json_writer_str(out, line);
     }
     json_writer_array_end(out);
-    if (query_state(call)->feature_level >=
-        2) /* below it, a dropped table does not affect labels */
-        print_label_tables(call->txns, out);
+    print_label_tables(call->txns, out);
     json_writer_object_end(out);
     return 0;
 }
@@ -593,9 +591,7 @@ int op_import_labels(struct query_call *call, struct tg_errmsg *msg)
     if (!parse_labels(&call->text, &command.labels))
         err = tg_fail(msg, TG_INVALID,
                       "invalid body; expected up to 1000 lines of [!|TABLE_ID,...=]LABEL [USER]");
-    else if (command.labels.dropped_count + command.labels.table_count > 0)
-        err = state_require_level(query_state(call), 2, "a label with tables", msg);
-    if (err == 0)
+    else
         query_propose(call, &command, NULL);
     command_close(&command);
     return err;

@@ -112,8 +112,7 @@ void query_submit(struct query_call *call, struct command *command)
     memcpy(command->user, call->user, sizeof command->user);
     if (call->is_change)
         describe(call, command_type_name(command->type));
-    if (query_state(call)->feature_level >= 2)
-        command->note = call->note;
+    command->note = call->note;
     call->submitted = call->request.done;
     call->request.done = on_submitted;
     consensus_propose(call->context.consensus, command, &call->request);

@@ -221,8 +221,6 @@ query_printer query_print_status;
 
 query_lister query_list_grants;
 query_lister query_list_jobs;
-query_lister query_list_variables;
-query_lister query_list_warnings;
 query_lister query_list_information;
 query_lister query_list_catalog;
 

@@ -239,8 +239,6 @@ static int propose(struct query_call *call, struct tg_errmsg *msg)
     }
     call->request.done = on_applied;
     int err = query_find_db(call, &db, msg);
-    if (err == 0 && call->ddl.job.kind == EXPORT_JOB)
-        err = state_require_level(query_state(call), 2, "an export", msg);
     if (err != 0 || call->ddl.kind == DDL_CONTROL_JOBS)
         return err != 0 ? err : propose_control(call, db, msg);
     record_close(load_job_record, job); /* of an attempt that needed the archive */
@@ -292,10 +290,8 @@ static int bind_import(struct query_call *call, struct tg_errmsg *msg)
     const struct database *db = NULL;
     int err = query_find_db(call, &db, msg);
 
-    if (err == 0 && job->kind == EXPORT_JOB) {
-        err = state_require_level(query_state(call), 2, "an export", msg);
+    if (err == 0 && job->kind == EXPORT_JOB)
         detach_export(job);
-    }
     if (err != 0)
         return err;
     job->db = db->id;

@@ -12,8 +12,6 @@
 #include "coordinator/ops/table_text.h"
 #include "coordinator/parser/ddl_index.h"
 #include "coordinator/parser/show_statement.h"
-#include "coordinator/parser/variables.h"
-#include "coordinator/parser/warnings.h"
 
 int op_show_create_database(const struct query_call *call, struct result *out,
                             struct tg_errmsg *msg)
@@ -32,27 +30,6 @@ int op_show_create_database(const struct query_call *call, struct result *out,
     ascii_backquote(call->db, &text);
     result_text(out, call->db);
     result_take(out, &text);
-    return 0;
-}
-
-/* This and the next describe a new session. Only 0.1.0 coordinators ask the leader for them. */
-int query_list_variables(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
-{
-    struct sql_session session = {0};
-
-    (void)msg;
-    variables_init(&session, 0);
-    variables_set_cluster_zone(&session, query_state(call)->time_zone);
-    variables_show(&session, call->ddl.pattern, true, out);
-    variables_close(&session);
-    return 0;
-}
-
-int query_list_warnings(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
-{
-    (void)call;
-    (void)msg;
-    warnings_show(&(struct warnings){0}, &(struct warnings_filter){0}, out);
     return 0;
 }
 

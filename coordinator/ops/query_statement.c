@@ -58,7 +58,7 @@ static void build_create_table(const struct query_call *call, struct command *co
     create->replication = ddl->replication;
     if (ddl->replication == 0) {
         create->replication = replication_of_cluster(query_state(call));
-        create->replication_grows = query_state(call)->feature_level >= 2;
+        create->replication_grows = true;
     }
     create->write_all = ddl->write_all;
     create->occ = ddl->occ;
@@ -103,22 +103,10 @@ static void build_name(const struct query_call *call, struct command *command)
     command->name.force = call->ddl.force;
 }
 
-static uint32_t recycle_s(const struct query_call *call)
+static void build_drop(const struct query_call *call, struct command *command)
 {
-    return recycle_period(query_state(call), call->context.recycle_bin_keep_s);
-}
-
-/* A new leader may not know the feature level before its barrier, and would drop permanently. */
-static int drop(struct query_call *call, struct tg_errmsg *msg)
-{
-    struct command command = {.type = call->ddl.kind == DDL_DROP_TABLE ? COMMAND_DROP_TABLE
-                                                                       : COMMAND_DROP_DB,
-                              .name.recycle_s = recycle_s(call)};
-
-    (void)msg;
-    build_name(call, &command);
-    query_propose(call, &command, NULL);
-    return 0;
+    build_name(call, command);
+    command->name.recycle_s = call->context.recycle_bin_keep_s;
 }
 
 /* Copies what a worker needs of the statement's table. The commands name the table by its id, and
@@ -143,36 +131,14 @@ static int copy_table(struct query_call *call, struct tg_errmsg *msg)
                : 0;
 }
 
-/* The proposer refuses a command of a later level too, but cannot say why. */
-static int check_level(const struct query_call *call, const struct command *command,
-                       struct tg_errmsg *msg)
-{
-    const struct state *state = query_state(call);
-
-    if (call->ddl.index_needs_level_2)
-        return state_require_level(state, 2, "a binary value in an index", msg);
-    if (command->type == COMMAND_ALTER_TABLE && command->alter_table.replication != 0)
-        return state_require_level(state, 2, "changing replication_num", msg);
-    if (state->feature_level == FEATURE_LEVEL_MAX)
-        return 0;
-    return state_require_level(state, command_level(command),
-                               command->type == COMMAND_CREATE_TABLE ||
-                                       command->type == COMMAND_ALTER_COLUMNS
-                                   ? "a type, an attribute or the order of the columns"
-                                   : "the statement",
-                               msg);
-}
-
 /* Returns TG_BUSY if the command has to wait for others that grow the state. */
 static int propose(struct query_call *call, struct command *command, struct tg_errmsg *msg)
 {
     const bool grows = command->type == COMMAND_CREATE_TABLE ||
                        command->type == COMMAND_ALTER_COLUMNS ||
                        command->type == COMMAND_PARTITION_ADD || call->ddl.indexes.count > 0;
-    int err = check_level(call, command, msg);
+    const int err = grows ? query_begin_growth(call, msg) : 0;
 
-    if (err == 0 && grows)
-        err = query_begin_growth(call, msg);
     if (err == 0)
         query_propose(call, command, NULL);
     return err;
@@ -183,12 +149,9 @@ static int change_tables(struct query_call *call, struct tg_errmsg *msg)
     struct command command = {.type = COMMAND_CHANGE_TABLES,
                               .change_tables = {.key = call->key,
                                                 .changes = call->ddl.tables,
-                                                .recycle_s = recycle_s(call)}};
-    const char *feature =
-        call->ddl.kind == DDL_DROP_VIEW ? "DROP VIEW" : "changing several tables in one statement";
-    const int err = state_require_level(query_state(call), 2, feature, msg);
+                                                .recycle_s = call->context.recycle_bin_keep_s}};
 
-    return err != 0 ? err : propose(call, &command, msg);
+    return propose(call, &command, msg);
 }
 
 static int create_table(struct query_call *call, struct tg_errmsg *msg)
@@ -297,7 +260,7 @@ static int propose_partitions(struct query_call *call, struct tg_errmsg *msg)
                                              .force = ddl->force}};
 
     if (command.type == COMMAND_PARTITION_DROP)
-        command.partitions.recycle_s = recycle_s(call);
+        command.partitions.recycle_s = call->context.recycle_bin_keep_s;
     const struct table *table = catalog_table_by_id(&query_state(call)->catalog, call->draft.table);
     command.partitions.candidate_count = find_candidates(
         call, table != NULL ? table->replication : 0, command.partitions.candidates);
@@ -324,7 +287,7 @@ static const struct statement_handler {
     query_lister *list;
 } handlers[] = {
     [DDL_CREATE_DATABASE] = {PRIV_CREATE, .command = COMMAND_CREATE_DB, .build = build_name},
-    [DDL_DROP_DATABASE] = {PRIV_DROP, .after_barrier = drop},
+    [DDL_DROP_DATABASE] = {PRIV_DROP, .command = COMMAND_DROP_DB, .build = build_drop},
     [DDL_RENAME_DATABASE] = {PRIV_ADMIN, .command = COMMAND_RENAME_DB, .build = build_alter_schema},
     [DDL_CREATE_TABLE] = {PRIV_CREATE, .command = COMMAND_CREATE_TABLE,
                           .build = build_create_table},
@@ -334,7 +297,7 @@ static const struct statement_handler {
     [DDL_ALTER_COLUMNS] = {PRIV_ALTER, .command = COMMAND_ALTER_COLUMNS,
                            .build = build_alter_schema},
     [DDL_RENAME_TABLE] = {PRIV_ALTER, .command = COMMAND_RENAME_TABLE, .build = build_alter_schema},
-    [DDL_DROP_TABLE] = {PRIV_DROP, .after_barrier = drop},
+    [DDL_DROP_TABLE] = {PRIV_DROP, .command = COMMAND_DROP_TABLE, .build = build_drop},
     [DDL_TRUNCATE_TABLE] = {PRIV_LOAD, .command = COMMAND_TRUNCATE_TABLE, .build = build_name},
     [DDL_ADD_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},
     [DDL_DROP_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},

@@ -119,10 +119,6 @@ int query_record_time_zone(struct query_call *call, struct tg_errmsg *msg)
 
     if (err != 0)
         return err;
-    if (state->feature_level < 2)
-        return call->ddl.change.ttl.zone[0] == '\0' && call->ddl.kind != DDL_SET_TIME_ZONE
-                   ? 0
-                   : state_require_level(state, 2, "this time zone setting", msg);
     if (call->ddl.kind == DDL_CREATE_TABLE)
         record_in_new_table(state, &call->ddl);
     return call->ddl.kind == DDL_ALTER_COLUMNS ? record_offset(call, &call->ddl.change, msg) : 0;

@@ -131,7 +131,7 @@ static bool wants_salt(const struct query_call *call)
     if (user != NULL && call->ddl.user.action == USER_SET_PASSWORD &&
         !password_hash_equal(&user->password, &empty))
         return user->salted[0] != '\0';
-    return call->context.has_tls && state_require_level(state, 2, "", NULL) == 0;
+    return call->context.has_tls;
 }
 
 static int salt_password(struct query_call *call, struct tg_errmsg *msg)
@@ -156,10 +156,7 @@ void query_change_user(struct query_call *call)
 {
     struct tg_errmsg msg;
 
-    if (call->ddl.plugin == DDL_PLUGIN_SALTED &&
-        state_require_level(query_state(call), 2, PASSWORD_PLUGIN_SALTED, &msg) != 0)
-        query_fail(call, TG_UNSUPPORTED, msg.text);
-    else if (!admit_own_password(call))
+    if (!admit_own_password(call))
         query_fail(call, TG_LIMIT,
                    "could not set the password: it was changed too often; retry in a minute");
     else if (wants_salt(call))

@@ -186,10 +186,7 @@ static int copy_sources(struct query_call *call, struct tg_errmsg *msg)
 
 int query_set_view(struct query_call *call, struct tg_errmsg *msg)
 {
-    int err = state_require_level(query_state(call), 2, "CREATE VIEW", msg);
-
-    if (err != 0)
-        return err;
+    (void)msg;
     memcpy(call->ddl.view.definer, call->user, sizeof call->user);
     call->draft.sources = tg_must_calloc(DML_TABLES_MAX, sizeof *call->draft.sources);
     query_offload(call, check_query, copy_sources);

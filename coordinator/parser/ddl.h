@@ -113,7 +113,6 @@ struct ddl {
     char index[NAME_BYTES];
     uint32_t bloom_columns;    /* that properties have named */
     struct index_list indexes; /* to add; owned; see ddl_index_resolve */
-    bool index_needs_level_2;  /* for its expression; set by ddl_index_resolve */
 
     /* CREATE and ALTER VIEW */
     enum view_mode view_mode;

@@ -209,7 +209,6 @@ struct renaming {
     const struct schema *schema;
     const int16_t *places; /* for id_to_name; see schema_locate_ids */
     char id[sizeof "4294967295"];
-    bool needs_level_2;
     int err;
     struct tg_errmsg *msg;
 };
@@ -235,16 +234,6 @@ static const char *id_to_name(void *ctx, const char *id)
     return at >= 0 ? r->schema->columns[at].name : id;
 }
 
-/* 0.1.0 does without an index whose function it lacks, but could not print the table with this syntax. */
-static bool has_binary(const struct sql_node *node)
-{
-    bool found = node->literal != SQL_LITERAL_TEXT || node->type.kind == TYPE_VARBINARY;
-
-    for (uint32_t i = 0; i < node->count && !found; i++)
-        found = has_binary(node->args[i]);
-    return found;
-}
-
 static int rename_terms(const char *terms, sql_renamer *renamer, struct renaming *r,
                         struct buf *out)
 {
@@ -253,7 +242,6 @@ static int rename_terms(const char *terms, sql_renamer *renamer, struct renaming
     for (size_t used; (r->err = sql_parse_expression(terms, &used, &tree, r->msg)) == 0;
          terms += used + 1) {
         sql_print(tree.root, renamer, r, out);
-        r->needs_level_2 |= has_binary(tree.root);
         sql_tree_close(&tree);
         if (r->err != 0 || terms[used] == '\0')
             break;
@@ -299,7 +287,6 @@ static int resolve(struct index_def *index, struct ddl *ddl, uint64_t *pattern_c
     struct renaming renaming = {.schema = &ddl->schema, .msg = msg};
     int err = rename_terms(index->terms, name_to_id, &renaming, &terms);
 
-    ddl->index_needs_level_2 |= renaming.needs_level_2;
     free(index->terms);
     index->terms = (char *)terms.data;
     if (err == 0 && terms.len > INDEX_TEXT_MAX)

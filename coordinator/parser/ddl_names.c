@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A statement with one step that feature level 1 knows keeps the kind of that step. */
+/* A statement that drops or renames one table keeps the kind of that step. */
 #include "coordinator/parser/ddl_names.h"
 
 #include <stdlib.h>

@@ -386,16 +386,12 @@ static void find_write(const struct sql_lexer *first, struct session_statement *
 {
     struct sql_lexer lexer;
 
-    if (sql_lexer_is(first, "REPLACE") || sql_lexer_is(first, "UPDATE"))
-        out->new_feature = sql_lexer_is(first, "UPDATE") ? "UPDATE" : "REPLACE";
     if (!sql_lexer_is(first, "LOAD") && !sql_lexer_is(first, "CREATE"))
         return;
     sql_lexer_open(&lexer, first->text, MIN(first->len, LEADING_BYTES), NULL);
-    if (sql_lexer_take(&lexer, "LOAD") && sql_lexer_is(&lexer, "DATA"))
-        out->new_feature = "LOAD DATA";
-    else if (sql_lexer_take(&lexer, "CREATE") && creates_from_query(&lexer))
-        out->new_feature = "CREATE TABLE with a SELECT";
-    if (out->new_feature != NULL)
+    if (sql_lexer_take(&lexer, "LOAD")
+            ? sql_lexer_is(&lexer, "DATA")
+            : sql_lexer_take(&lexer, "CREATE") && creates_from_query(&lexer))
         out->kind = STATEMENT_DML_WRITE;
     sql_lexer_close(&lexer);
 }
@@ -506,8 +502,6 @@ int session_statement_parse(struct slice text, struct session_statement *stateme
         err = parse_statement(&lexer, statement);
     else if (err == 0 && has_comment(&lexer))
         statement->kind = STATEMENT_NO_EFFECT;
-    if (is_long)
-        statement->new_feature = "a statement longer than 1 MiB";
     sql_lexer_close(&lexer);
     return err;
 }

@@ -41,7 +41,6 @@ struct session_statement {
     bool commits_first; /* it ends the session's transaction, as DDL does */
     const struct operation *op;
     struct transaction_statement transaction;
-    const char *new_feature;         /* of a write that needs feature level 2; otherwise NULL */
     char db[NAME_BYTES];             /* USE */
     uint64_t id;                     /* KILL */
     char user[NAME_BYTES];           /* KILL USER */

@@ -107,13 +107,11 @@ static void run(struct daemon *daemon)
     if (daemon->calls != NULL)
         return;
     d->proposed = 0;
-    const struct clean_view view = {
-        .state = daemon_state(&d->base),
-        .health = d->base.context->health,
-        .elapsed_ms = daemon_elapsed_ms(&d->base),
-        .now_ms = daemon_now_ms(&d->base),
-        .recycle_s =
-            recycle_period(daemon_state(daemon), daemon->context->options.recycle_bin_keep_s)};
+    const struct clean_view view = {.state = daemon_state(&d->base),
+                                    .health = d->base.context->health,
+                                    .elapsed_ms = daemon_elapsed_ms(&d->base),
+                                    .now_ms = daemon_now_ms(&d->base),
+                                    .recycle_s = daemon->context->options.recycle_bin_keep_s};
     bool is_due = view.now_ms >= d->next_pass_ms;
     const struct table *table = view.state->catalog.tables; /* in order of id */
     uint32_t tablets = 0;

@@ -38,12 +38,6 @@ uint32_t recycle_entry_privileges(const struct state *state, const struct recycl
 bool recycle_entry_allows(const struct state *state, const struct recycle_entry *entry,
                           const char *user);
 
-/* What a command that drops something carries, given the leader's option. */
-static inline uint32_t recycle_period(const struct state *state, uint32_t keep_s)
-{
-    return state->feature_level >= 2 ? keep_s : 0;
-}
-
 /* "database", "table" or "partition". */
 const char *recycle_kind_name(enum recycle_kind kind);
 /* To follow a table's name in an error that purging it would resolve; "" unless it is in the bin. */

@@ -221,7 +221,7 @@ int state_check_node_level(const struct state *state, uint32_t level, struct tg_
 int state_require_level(const struct state *state, uint32_t level, const char *feature,
                         struct tg_errmsg *msg)
 {
-    if (state->feature_level >= level)
+    if (level <= (state->cluster_uuid[0] != '\0' ? state->feature_level : FEATURE_LEVEL_MIN))
         return 0;
     return tg_fail(msg, TG_UNSUPPORTED,
                    "%s needs feature level %u, but the cluster is at level %u; upgrade all nodes, "

@@ -119,10 +119,16 @@ uint64_t state_take_time(struct state *state);
 /* Advances txn_low_water past finished transactions, up to the first load lease. */
 void state_raise_low_water(struct state *state);
 
+/* Whether a cluster has formed and is below FEATURE_LEVEL_MIN. Such a state is replayed, never served. */
+static inline bool state_is_too_old(const struct state *state)
+{
+    return state->cluster_uuid[0] != '\0' && state->feature_level < FEATURE_LEVEL_MIN;
+}
+
 /* TG_REFUSED if a node that supports only `level` is too old for the cluster. All support 1. */
 int state_check_node_level(const struct state *state, uint32_t level, struct tg_errmsg *msg);
 /* TG_UNSUPPORTED if the cluster is below `level`. The message starts with `feature`, and tells the user
- * how to raise the level. */
+ * how to raise the level. The proposer checks every command, so only a feature without one calls this. */
 int state_require_level(const struct state *state, uint32_t level, const char *feature,
                         struct tg_errmsg *msg);
 

@@ -58,12 +58,9 @@ int frontend_take_result(const struct rpc_reply *response, bool checks, struct b
     if (err != 0)
         return tg_fail(msg, err, "%s", rpc_reply_reason(response, err));
     err = msg_query_reply_decode(response->header, &reply);
-    if (err == 0 && reply.is_result) {
+    if (err == 0) {
         *result = reply.data;
-        err = checks ? result_check(buf_slice(result)) : 0;
-    } else if (err == 0) {
-        err = result_parse(buf_slice(&reply.data), result); /* the leader runs 0.1.0 */
-        msg_query_reply_close(&reply);
+        err = !reply.is_result ? TG_CORRUPT : checks ? result_check(buf_slice(result)) : 0;
     }
     return err == 0 ? 0
                     : tg_fail(msg, err, "the statement succeeded, but its result is unreadable: %s",

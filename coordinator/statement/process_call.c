@@ -11,8 +11,6 @@
 #include "common/base/check.h"
 #include "coordinator/statement/fan_out.h"
 
-enum { PROCESS_LEVEL = 2 };
-
 /* MySQL's, and the node. */
 static const struct result_heading COLUMNS[] = {
     {"Id", RESULT_NUMBER},  {"User", RESULT_TEXT},    {"Host", RESULT_TEXT},
@@ -168,11 +166,7 @@ static int authorize(struct frontend *frontend, const char *user,
     snprintf(filter->actor, sizeof filter->actor, "%s", user);
     snprintf(filter->user, sizeof filter->user, "%s", err == 0 ? statement->user : user);
     filter->id = statement->id;
-    /* Drivers cancel their queries with KILL, also during an upgrade. */
-    if (is_kill && !names_user && process_id_node(statement->id) == 0)
-        return 0;
-    return state_require_level(consensus_state(frontend->link->dispatch->consensus), PROCESS_LEVEL,
-                               is_kill ? "this form of KILL" : "SHOW PROCESSLIST", msg);
+    return 0;
 }
 
 void process_call_start(struct frontend *frontend, const char *user,

@@ -5,7 +5,6 @@
 
 #include "common/proto/msg_sql.h"
 #include "coordinator/parser/session_statement.h"
-#include "coordinator/state/state.h"
 
 /* Whether the session alone gives the statement's result. */
 bool session_call_runs(const struct session_statement *statement);
@@ -13,10 +12,8 @@ bool session_call_runs(const struct session_statement *statement);
 struct buf session_call_run(const struct sql_session *session,
                             const struct session_statement *statement);
 /* Returns TG_UNSUPPORTED if the node that would run the text might read it differently than the session
- * means it. Passes on `parse_err`, that of session_statement_parse(), unless that node would report it.
- * At feature level 1, rewrites versioned comments as plain text of the same length. */
+ * means it. Passes on `parse_err`, that of session_statement_parse(), unless that node would report it. */
 int session_call_check(const struct sql_session *session, const struct session_statement *statement,
-                       struct buf *text, const struct state *state, int parse_err,
-                       struct tg_errmsg *msg);
+                       struct slice text, int parse_err, struct tg_errmsg *msg);
 
 #endif

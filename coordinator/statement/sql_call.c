@@ -211,13 +211,10 @@ static void on_snapshot(void *data, const struct rpc_reply *response)
         backend_list_choose(&call->frontend->backends, &call->wait);
 }
 
-/* A participant of 0.1.0 would read the latest version instead. */
 static void take_snapshot(struct sql_call *call)
 {
     struct buf header = BUF_INIT;
 
-    call->ctx.err = state_require_level(frontend_state(call->frontend), 2,
-                                        "reading from a snapshot", &call->ctx.msg);
     if (!finish_if_stopped(call))
         leader_client_call(call->frontend->link->client, MSG_CLOSE_TIME, &header,
                            call->frontend->options.call_timeout_ms, 0, on_snapshot, call);
@@ -641,21 +638,6 @@ static void run_on_session(struct sql_call *call, const struct session_statement
     submit(call, parse);
 }
 
-/* A participant of 0.1.0 would run the first piece of a long statement, and ignore these variables. */
-static int check_level(const struct sql_call *call, const struct session_statement *statement,
-                       struct tg_errmsg *msg)
-{
-    const struct sql_session *session = &call->open.session;
-    const char *feature = statement->new_feature;
-
-    if (variables_number(session, "enable_unique_key_partial_update") != 0)
-        feature = "enable_unique_key_partial_update";
-    if (variables_number(session, "enable_insert_strict") == 0)
-        feature = "enable_insert_strict = false";
-    return feature != NULL ? state_require_level(frontend_state(call->frontend), 2, feature, msg)
-                           : 0;
-}
-
 static void on_started(struct loop_call *step)
 {
     struct sql_call *call = step->data;
@@ -666,8 +648,8 @@ static void on_started(struct loop_call *step)
         return;
     const int err = session_statement_parse(
         call->long_text.len > 0 ? call->long_text : buf_slice(&call->open.text), &statement, &msg);
-    const int refusal = session_call_check(&call->open.session, &statement, &call->open.text,
-                                           frontend_state(call->frontend), err, &msg);
+    const int refusal =
+        session_call_check(&call->open.session, &statement, buf_slice(&call->open.text), err, &msg);
     if (refusal != 0 || session_call_runs(&statement)) {
         if (refusal != 0)
             respond(call, refusal, msg.text, slice_of(NULL, 0));
@@ -691,8 +673,6 @@ static void on_started(struct loop_call *step)
         process_call_start(call->frontend, call->open.session.user, &statement, respond, call);
     else if (call->is_select)
         submit(call, parse);
-    else if (statement.kind == STATEMENT_DML_WRITE && check_level(call, &statement, &msg) != 0)
-        respond(call, TG_UNSUPPORTED, msg.text, slice_of(NULL, 0));
     else if (statement.kind == STATEMENT_DML_WRITE)
         run_on_participant(call);
     else if (statement.kind == STATEMENT_TRANSACTION)
@@ -706,10 +686,6 @@ static void on_started(struct loop_call *step)
                 "SET and DO need a session, and a statement over HTTP has none; connect to the "
                 "MySQL port",
                 slice_of(NULL, 0));
-    else if (statement.op != NULL &&
-             state_require_level(frontend_state(call->frontend), statement.op->level,
-                                 statement.op->sql.keywords, &msg) != 0)
-        respond(call, TG_UNSUPPORTED, msg.text, slice_of(NULL, 0));
     else
         run_on_leader(call, on_leader_reply);
 }

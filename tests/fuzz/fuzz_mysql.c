@@ -34,7 +34,8 @@ static void finish(struct mysql_session *session, struct slice text)
     struct buf row = BUF_INIT, rows = BUF_INIT;
     size_t from = 0;
 
-    if (session->statement.new_feature != NULL) { /* as a LOAD DATA that fails after its request */
+    if (session->statement.kind == STATEMENT_DML_WRITE && text.len > 0 &&
+        (text.data[0] == 'L' || text.data[0] == 'l')) { /* fails after its request */
         mysql_session_read_file(session, "f");
         mysql_session_done(session, &(struct sql_outcome){.err = TG_INVALID, .message = "bad"});
         return;

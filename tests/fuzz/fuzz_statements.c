@@ -271,7 +271,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     cursor_init(&input, data, size);
     coordinator_scene_open(&scene);
     struct state *state = fake_consensus_state(scene.fake);
-    state->feature_level = FEATURE_LEVEL_MAX - choose(&input, FEATURE_LEVEL_MAX);
+    state->feature_level =
+        FEATURE_LEVEL_MAX - choose(&input, FEATURE_LEVEL_MAX - FEATURE_LEVEL_MIN + 1);
     health_init(&health, 5000, clock_monotonic_ms(&scene.clock.clock));
     builder = (struct state_builder){.next_request = 1};
 

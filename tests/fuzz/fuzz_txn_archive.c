@@ -46,7 +46,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     state_init(&state);
     state.next_txn = 100;
-    state.feature_level = 2;
+    state.feature_level = FEATURE_LEVEL_MAX;
     label_filter_add(&state.txns.evicted_labels, &(struct txn){.id = 1, .db = 1, .label = label}, 1,
                      1);
     for (enum txn_search_kind kind = TXN_SEARCH_ID; kind <= TXN_SEARCH_PREFIX; kind++) {

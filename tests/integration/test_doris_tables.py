@@ -186,28 +186,6 @@ def test_generated_keys_replace_no_row(c):
     tide.assert_load_failed(c.load("u", b"\\N\ta\n" * 500_000 + b"1\tb\n"), "keys first")
 
 
-@pytest.mark.slow
-def test_generated_keys_avoid_those_from_before_an_upgrade(cluster):
-    c = cluster(3, 1, coordinator=["hold_feature_level=true"])
-    c.sql("CREATE DATABASE d")
-    c.create_table("t", "k BIGINT NOT NULL AUTO_INCREMENT, v STRING", "UNIQUE")
-    c.load_ok("t", b"1\ta\n2\tb\n6\tc\n")
-    c.sql("DELETE FROM d.t WHERE k = 6")
-    pending = c.load_ok("t", b"4\td\n", {"two_phase_commit": "true"})
-    for node in c.coordinators:
-        node.stop()
-        node.set_option("hold_feature_level", "false")
-    c.start_stopped()
-    tide.wait_until("the level rises", lambda: c.leader().metric("tidegate_feature_level") >= 2)
-    c.load_eventually("t", b"e\n", {"columns": "v", "label": "e"})
-    c.commit(pending["TxnId"])
-    c.sql("INSERT INTO d.t (v) VALUES ('f')")
-    assert [row[1] for row in c.scan("t")] == list("abedf")
-    assert tide.request(c.address(), "POST", "/api/d/t/_restore?version=1").status == 200
-    c.sql("INSERT INTO d.t (v) VALUES ('g')")
-    assert [row[1] for row in c.scan("t")] == list("abcg")
-
-
 def test_auto_increment_does_not_wrap(c):
     c.create_table("t", f"k INT, id BIGINT NOT NULL AUTO_INCREMENT({2**63 - 1})")
     copy_table(c, "u")

@@ -8,8 +8,7 @@ from pathlib import Path
 
 import tide
 
-STATEMENT = "ALTER TABLE d.t ADD COLUMN c DECIMAL(20,10) DEFAULT CURRENT_TIMESTAMP(7)"
-# What version 0.1.0 logged for it, with padding.
+# ALTER TABLE d.t ADD COLUMN c DECIMAL(20,10) DEFAULT CURRENT_TIMESTAMP(7), unchecked and padded.
 COMMAND = bytes.fromhex(
     "c0a4726f6f747397a164a17400cf27077bebdc3c4279cf3d40874a9473b261919197009c01a16309140a00c3c203"
     "c0c007c2c2c2a0a0a000"
@@ -52,19 +51,6 @@ def start_with_row(cluster, coordinators, options=()):
     c.create_table("t", "k INT")
     c.load_ok("t", b"1\n")
     return c
-
-
-def test_cluster_that_the_first_release_left_dead_starts(cluster):
-    c = start_with_row(cluster, 1, ["hold_feature_level=true"])
-    node = c.coordinators[0]
-    assert node.metric("tidegate_feature_level") == 1
-    assert "the current time can only be the default of" in c.sql(STATEMENT, fails=True)
-    node.stop()
-    append_command([node])
-    node.start()
-    c.load_eventually("t", b"2\n", {"label": "after"})
-    assert c.scan("t") == [["1"], ["2"]]
-    assert "refused invalid command in the log type=ALTER_COLUMNS" in node.log()
 
 
 def test_operator_rejects_an_entry(cluster):

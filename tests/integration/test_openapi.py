@@ -107,7 +107,7 @@ def test_handlers_read_exactly_their_parameters():
         return names
 
     for name, row in routes.operations().items():
-        handler = re.search(r"(\w+), \.level", row)[1]
+        handler = re.search(r"(\w+), \.need", row)[1]
         assert reads((None, handler), set()) == dict(re.findall(PARAMETER, row)).keys(), name
 
 

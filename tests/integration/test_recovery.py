@@ -268,21 +268,10 @@ def lose_load(c):
     c.participants[0].kill()
 
 
-def lose_upgrade(c):
-    (coordinator,) = c.coordinators
-    coordinator.stop()
-    coordinator.set_option("hold_feature_level", "false")
-    coordinator.start()
-    wait_until("the level rises", lambda: coordinator.metric("tidegate_feature_level") >= 2)
-    lose_load(c)
-
-
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "lose, level", [(lose_precommit, 2), (lose_statement, 2), (lose_load, 1), (lose_upgrade, 1)]
-)
-def test_late_participant_proves_the_log_old(cluster, lose, level):
-    c = start(cluster, 1, ["t"], [f"hold_feature_level={str(level == 1).lower()}"])
+@pytest.mark.parametrize("lose", [lose_precommit, lose_statement, lose_load])
+def test_late_participant_proves_the_log_old(cluster, lose):
+    c = start(cluster, 1, ["t"])
     (coordinator,), (participant,) = c.coordinators, c.participants
     put(c, "t", 1)
     c.wait_published()
@@ -292,10 +281,7 @@ def test_late_participant_proves_the_log_old(cluster, lose, level):
     restore_directory(coordinator)
     coordinator.start()
     c.sql("CREATE DATABASE later")
-    if lose is lose_upgrade:
-        wait_until("the level rises", lambda: coordinator.metric("tidegate_feature_level") >= 2)
     participant.start(wait=False)
     assert_reported(coordinator)
-    # A point is presented with the registration, a version only after it.
-    assert lose is lose_load or not participant.ready()
+    assert not participant.ready()
     wait_until("it is told why", lambda: "the coordinators' log lacks" in participant.log())

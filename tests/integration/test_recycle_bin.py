@@ -101,17 +101,6 @@ def test_tables_partitions_and_labels(cluster):
     assert (entry["type"], entry["name"], entry["user"]) == ("Partition", "old", "")
 
 
-def test_level_1_drops_permanently(cluster):
-    c = cluster(1, 1, ["hold_feature_level=true"])
-    c.sql("CREATE DATABASE d")
-    c.create_table("t", "k INT")
-    c.load_ok("t", "1\n", {"label": "first"})
-    c.sql("DROP TABLE d.t")
-    assert "needs feature level 2" in c.sql("RECOVER TABLE d.t", fails=True)
-    c.create_table("t", "k INT")
-    assert c.load("t", "1\n", {"label": "first"})["ExistingJobStatus"] == "FINISHED"
-
-
 @pytest.mark.slow
 def test_entries_expire(cluster):
     c = cluster(1, 1, ["recycle_bin_keep_s=1"], ["heartbeat_ms=50"])

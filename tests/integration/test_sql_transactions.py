@@ -551,38 +551,6 @@ def test_bulk_writes_are_atomic_through_a_leader_kill(cluster):
     assert [d.other.keys(table) for table in tables] == [[-1, *keys], [-1, *keys], keys, [-1]]
 
 
-def test_feature_level_1_commits_each_statement_and_refuses_new_features(cluster):
-    d = Database(cluster(1, 1, coordinator=["hold_feature_level=true"]))
-    s = d.session()
-    s("INSERT INTO t VALUES (1, 1)")
-    assert "already committed" in s.warnings()
-    assert s.error("ROLLBACK") == 1196
-    s("INSERT INTO t VALUES (2, 2)", "COMMIT", "BEGIN")
-    assert s.error("INSERT INTO t VALUES (3, 3)") == REFUSED
-    assert s.error("START TRANSACTION WITH CONSISTENT SNAPSHOT") == REFUSED
-    assert s.keys() == [1, 2]
-    for statement in (
-        "UPDATE t SET v = 3",
-        "DELETE FROM u WHERE k = 1",
-        "REPLACE INTO t VALUES (1, 3)",
-        "CREATE TABLE x AS SELECT 1 k",
-        "CREATE TABLE x (k INT, v BLOB)",
-        "CREATE TABLE x (k INT, v BIT(3))",
-        "CREATE TABLE x (v INT, k INT PRIMARY KEY)",
-        "CREATE TABLE x (k INT, v DATETIME ON UPDATE CURRENT_TIMESTAMP)",
-        "CREATE INDEX i ON u (concat(v, X'FF'))",
-        "ALTER TABLE u ALTER COLUMN v DROP DEFAULT",
-        "ALTER TABLE t REPLACE WITH TABLE u",
-        "DROP TABLE t, u",
-        "CREATE VIEW x AS SELECT 1",
-        "CREATE USER x IDENTIFIED WITH caching_sha2_password BY 'x'",
-    ):
-        with pytest.raises(pymysql.NotSupportedError, match="needs feature level 2"):
-            d.other(statement)
-    d.other("CREATE TABLE x (k BIGINT NOT NULL AUTO_INCREMENT)", "INSERT INTO x VALUES (0)")
-    assert d.other.keys("x") == [0]
-
-
 def test_a_subquery_may_match_any_written_key(d):
     s = d.session()
     s("CREATE TABLE a (k INT PRIMARY KEY)", "INSERT INTO a VALUES (1)", "COMMIT")

@@ -38,7 +38,6 @@ void coordinator_scene_open_with(struct coordinator_scene *scene, struct state_b
 
 void coordinator_scene_commit_visibly(struct coordinator_scene *scene)
 {
-    fake_consensus_state(scene->fake)->feature_level = 2;
     scene->reachability.known = true;
 }
 

@@ -22,7 +22,7 @@ struct coordinator_scene {
 void coordinator_scene_open(struct coordinator_scene *scene);
 /* The same with the builder's state. Closes the builder. */
 void coordinator_scene_open_with(struct coordinator_scene *scene, struct state_builder *builder);
-/* Raises the feature level, so that coordinator_scene_load makes its commits visible at once. */
+/* From now on, coordinator_scene_load makes its commits visible at once. */
 void coordinator_scene_commit_visibly(struct coordinator_scene *scene);
 void coordinator_scene_close(struct coordinator_scene *scene);
 const struct state *coordinator_scene_state(const struct coordinator_scene *scene);

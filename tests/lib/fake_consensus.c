@@ -38,7 +38,7 @@ static struct proposer_time fake_time(const struct fake_consensus *fake)
 static void fake_propose(struct consensus *consensus, const struct command *command,
                          struct consensus_request *request)
 {
-    fake_of(consensus)->proposer.feature_level = fake_of(consensus)->state.feature_level;
+    fake_of(consensus)->proposer.state = &fake_of(consensus)->state;
     proposer_add_command(&fake_of(consensus)->proposer, command, request);
 }
 

@@ -62,7 +62,17 @@ static void run_batch(struct state_builder *builder, const struct command *comma
 
 int state_builder_apply(struct state_builder *builder, const struct command *command)
 {
-    run_batch(builder, command, 0);
+    struct command copy = *command;
+    const bool registers =
+        copy.type == COMMAND_PARTICIPANT_REGISTER || copy.type == COMMAND_PARTICIPANT_REJOIN;
+    uint32_t *level = registers                              ? &copy.participant.feature_level
+                      : copy.type == COMMAND_COORDINATOR_ADD ? &copy.coordinator.feature_level
+                                                             : NULL;
+
+    /* A node supports the cluster's level unless the test gives another. */
+    if (level != NULL && *level == 0 && builder->state.feature_level > 1)
+        *level = builder->state.feature_level;
+    run_batch(builder, &copy, 0);
     return builder->last.err;
 }
 
@@ -100,7 +110,7 @@ void state_builder_restore(struct state_builder *builder)
 
 void state_builder_init(struct state_builder *builder)
 {
-    state_builder_init_at(builder, 1);
+    state_builder_init_at(builder, FEATURE_LEVEL_MAX);
 }
 
 void state_builder_init_at(struct state_builder *builder, uint32_t feature_level)
@@ -127,8 +137,6 @@ void state_builder_participants(struct state_builder *builder, node_id first, no
     for (node_id node = first; node <= last; node++) {
         struct command command = {.type = COMMAND_PARTICIPANT_REGISTER};
         struct msg_register *message = &command.participant.message;
-        if (builder->state.feature_level > 1)
-            command.participant.feature_level = builder->state.feature_level;
         message->requested_id = node;
         message->new_nonce = builder->next_nonce++;
         /* A dropped participant returns with a new directory. */

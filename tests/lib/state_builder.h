@@ -24,7 +24,7 @@ struct state_builder {
     struct buf log;                   /* batches: length (u64le), bytes */
 };
 
-/* An initialised cluster without participants, at feature level 1. */
+/* An initialised cluster without participants, at FEATURE_LEVEL_MAX. */
 void state_builder_init(struct state_builder *builder);
 /* The same for a cluster that is formed at another level. */
 void state_builder_init_at(struct state_builder *builder, uint32_t feature_level);

@@ -14,8 +14,6 @@
 #include "common/access/users.h"
 #include "common/proto/msg_register.h"
 
-static const enum query_kind LEVEL_1_KIND_MAX = QUERY_DECLARE_LOST; /* 0.1.0 can execute these */
-
 static bool has_placeholder(const char *pattern, const char *name)
 {
     char placeholder[NAME_BYTES];
@@ -45,7 +43,6 @@ static void test_rows_are_consistent(void **state)
         size_t in_path = has_placeholder(path, "db") + has_placeholder(path, "table"), in_line = 0;
 
         assert_int_not_equal(op->need, 0);
-        assert_in_range(op->level, op->kind <= LEVEL_1_KIND_MAX ? 1 : 2, FEATURE_LEVEL_MAX);
         if (op->sql.synonym != NULL)
             assert_int_equal(count_char(op->sql.synonym, ' '), count_char(op->sql.keywords, ' '));
         /* A route checks the privilege on the names in its path, not on filters. */
@@ -95,7 +92,7 @@ static void test_result_forms(void **state)
 {
     static const struct result_heading columns[] = {
         {"a", RESULT_TEXT}, {NULL, RESULT_TEXT}, {"n", RESULT_NUMBER}, {"j", RESULT_JSON}};
-    struct buf json = BUF_INIT, parsed = BUF_INIT;
+    struct buf json = BUF_INIT;
     struct result result = {0};
 
     (void)state;
@@ -119,13 +116,10 @@ static void test_result_forms(void **state)
     buf_clear(&json);
     assert_int_equal(result_print(bytes, 7, SIZE_MAX, &json), 0);
     assert_non_null(strstr(buf_cstr(&json), "\",-1,\"[true]\"],[null,null,null]],\"status\":{},"));
-    assert_int_equal(result_parse(buf_slice(&json), &parsed), 0);
-    assert_int_equal(parsed.len, bytes.len);
     for (size_t len = 0; len < bytes.len; len++)
         assert_int_equal(result_check(slice_of(bytes.data, len)),
                          len == header_len || len == row_len ? 0 : TG_CORRUPT);
     buf_close(&json);
-    buf_close(&parsed);
     buf_close(&result.bytes);
 }
 

@@ -420,27 +420,6 @@ static void test_no_leader(void **state)
     assert_non_null(strstr(send_request(f, "GET", "/api/cluster", "", NULL), "\"cluster\":null"));
 }
 
-static void lose_and_lower_level(struct loop_call *call)
-{
-    lose(call);
-    fake_consensus_state(((struct fixture *)call->data)->scene.fake)->feature_level = 0;
-}
-
-/* An older leader would not know the operation, so the error must not depend on a leader. */
-static void test_operation_needs_its_level(void **state)
-{
-    struct fixture *f = *state;
-    struct loop_call call = {.run = lose_and_lower_level, .data = f};
-
-    loop_post(f->loop, &call);
-    assert_non_null(
-        strstr(send_request(f, "GET", "/api/d/t/_hold", "", NULL), "_hold needs feature level 1"));
-    assert_int_equal(f->reply.status, 400);
-    assert_non_null(strstr(
-        send_request(f, "POST", "/api/query/internal/d", "", "{\"stmt\":\"SHOW HOLDS FROM t\"}"),
-        "SHOW HOLDS needs feature level 1"));
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -455,7 +434,6 @@ int main(void)
         TEST(test_two_phase_commit),
         TEST(test_invalid_parameters),
         TEST(test_no_leader),
-        TEST(test_operation_needs_its_level),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

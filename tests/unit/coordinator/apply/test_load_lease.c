@@ -28,7 +28,7 @@ static void renew(const char *label, bool two_phase)
 static int setup(void **state)
 {
     (void)state;
-    state_builder_init_at(&b, 2);
+    state_builder_init(&b);
     state_builder_participants(&b, 1, 3);
     state_builder_db(&b, "d");
     for (const char *name = "t\0u\0"; *name != '\0'; name += 2)
@@ -241,7 +241,7 @@ static void test_lagging_restart_and_drop_end_the_lease(void **state)
     struct command restart = {
         .type = COMMAND_PARTICIPANT_REGISTER,
         .participant = {.message = {.previous_nonce = node->nonce, .new_nonce = 999},
-                        .feature_level = 2}};
+                        .feature_level = FEATURE_LEVEL_MAX}};
     (void)state;
     memcpy(restart.participant.message.node_uuid, node->uuid, UUID_BYTES);
     assert_int_equal(state_builder_begin(&b, 2, "d", "t", "m", false), 0);

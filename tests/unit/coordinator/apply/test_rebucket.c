@@ -138,6 +138,7 @@ static void test_origin_is_set_only_at_level_2(void **state)
     const partition_id source = partition_by_name(&table()->partitions, "p")->id;
 
     (void)state;
+    b.state.feature_level = 1;
     start_copy();
     assert_int_equal(finish(copy, STAGED), 0);
     assert_int_equal(partition_by_name(&table()->partitions, "p")->origin, 0);

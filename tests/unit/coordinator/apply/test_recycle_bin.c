@@ -43,7 +43,7 @@ static int setup(void **state)
 {
     (void)state;
     user = ROOT_USER;
-    state_builder_init_at(b, 2);
+    state_builder_init(b);
     state_builder_participants(b, 1, 3);
     assert_int_equal(state_builder_db(b, "d"), 0);
     assert_int_equal(create("t", 2, "ab"), 0);

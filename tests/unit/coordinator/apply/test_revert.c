@@ -41,7 +41,7 @@ static void load(void)
 
 static void open_table(bool unique)
 {
-    state_builder_init_at(&b, 2);
+    state_builder_init(&b);
     state_builder_participants(&b, 1, 3);
     state_builder_db(&b, "d");
     assert_int_equal(

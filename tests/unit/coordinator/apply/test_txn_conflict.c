@@ -177,6 +177,7 @@ static void test_names_to_overwrite_are_limited(void **state)
     create("t", false);
     txn_id txn = begin_explicit();
     memset(names, ',', sizeof names - 1);
+    b.state.feature_level = 1;
     for (int i = 0; i < 5; i++, names[0] ^= 1) /* as before feature level 2 */
         assert_int_equal(add_empty_load(txn, intent), 0);
     b.state.feature_level = 2;
@@ -197,7 +198,6 @@ static void test_rowsets_of_a_transaction_are_limited(void **state)
     for (uint32_t i = 0; i < BUCKETS_MAX; i++)
         tablets[i] =
             (struct load_report_tablet){.tablet = table->tablets[i]->id, .rows = 1, .sealed = 7};
-    b.state.feature_level = 2;
     txn_id txn = begin_explicit();
     for (int rowsets = BUCKETS_MAX; rowsets <= TXN_ROWSETS_MAX + BUCKETS_MAX;
          rowsets += BUCKETS_MAX) {

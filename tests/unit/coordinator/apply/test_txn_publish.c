@@ -12,10 +12,10 @@
 
 #include "tests/lib/state_builder.h"
 
-static int setup_at(void **state, uint32_t level)
+static int setup(void **state)
 {
     static struct state_builder builder;
-    state_builder_init_at(&builder, level);
+    state_builder_init(&builder);
     builder.reachability.known = level >= 2;
     state_builder_participants(&builder, 1, 3);
     assert_int_equal(state_builder_db(&builder, "d"), 0);
@@ -25,16 +25,6 @@ static int setup_at(void **state, uint32_t level)
     assert_int_equal(state_builder_table(&builder, &table), 0);
     *state = &builder;
     return 0;
-}
-
-static int setup(void **state)
-{
-    return setup_at(state, 1);
-}
-
-static int setup_level_2(void **state)
-{
-    return setup_at(state, 2);
 }
 
 static int teardown(void **state)
@@ -530,8 +520,7 @@ static void test_dropped_table_leaves_others_unpublished(void **state)
     assert_int_equal(b->state.txns.publishing.count, 0);
 }
 
-#define TEST_LEVEL_2(name) cmocka_unit_test_setup_teardown(name, setup_level_2, teardown)
-#define TEST(name)         cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
@@ -549,15 +538,15 @@ int main(void)
         TEST(test_dropped_table_does_not_block),
         TEST(test_low_water_stops_at_unfinished),
         TEST(test_publishing_list_is_in_commit_order),
-        TEST_LEVEL_2(test_commit_is_visible_before_it_is_published),
-        TEST_LEVEL_2(test_commit_needs_reachable_healthy_majority),
-        TEST_LEVEL_2(test_archive_is_visible_only_when_published),
-        TEST_LEVEL_2(test_replacement_is_visible_only_when_published),
-        TEST_LEVEL_2(test_unbound_commit_outlives_lagging_replicas),
-        TEST_LEVEL_2(test_unbound_rowsets_are_not_garbage),
-        TEST_LEVEL_2(test_declare_lost_keeps_sealed_visible_version),
-        TEST_LEVEL_2(test_unpublished_versions_are_bounded),
-        TEST_LEVEL_2(test_dropped_table_leaves_others_unpublished),
+        TEST(test_commit_is_visible_before_it_is_published),
+        TEST(test_commit_needs_reachable_healthy_majority),
+        TEST(test_archive_is_visible_only_when_published),
+        TEST(test_replacement_is_visible_only_when_published),
+        TEST(test_unbound_commit_outlives_lagging_replicas),
+        TEST(test_unbound_rowsets_are_not_garbage),
+        TEST(test_declare_lost_keeps_sealed_visible_version),
+        TEST(test_unpublished_versions_are_bounded),
+        TEST(test_dropped_table_leaves_others_unpublished),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

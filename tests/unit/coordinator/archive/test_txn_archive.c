@@ -43,7 +43,6 @@ static int setup(void **state)
 
     coordinator_scene_open(&f->scene);
     f->state = fake_consensus_state(f->scene.fake);
-    f->state->feature_level = 2;
     f->next_key = 1000;
     health_init(&f->health, 60000, clock_monotonic_ms(clock));
     memory_archive_init(&f->archive);

@@ -468,11 +468,13 @@ static void test_command_above_feature_level_is_not_proposed(void **state)
     struct fixture *f = fixture_open(1);
     struct outcome outcome;
     lead(f);
-    f->proposer.feature_level = 0;
+    static const struct state held = {.cluster_uuid = "formed", .feature_level = 0};
+    f->proposer.state = &held;
     create_db(f, "d", &outcome);
     assert_null(next(f));
     assert_true(proposer_deliver(&f->proposer));
-    assert_int_equal(outcome.err, TG_UNSUPPORTED);
+    assert_int_equal(outcome.result.err, TG_UNSUPPORTED);
+    assert_non_null(strstr(outcome.result.msg.text, "remove hold_feature_level"));
     fixture_close(f);
 }
 

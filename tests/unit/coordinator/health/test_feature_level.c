@@ -46,7 +46,7 @@ static int raise_level(struct state_builder *b, uint32_t level, uint64_t changes
 static int setup(void **state)
 {
     static struct state_builder builder;
-    state_builder_init(&builder);
+    state_builder_init_at(&builder, FEATURE_LEVEL_MIN);
     *state = &builder;
     return apply(&builder,
                  (struct command){.type = COMMAND_COORDINATOR_BOOTSTRAP, .coordinator.id = 1});
@@ -105,7 +105,7 @@ static void test_node_that_arrives_first_prevents_raise(void **state)
     assert_int_equal(start_participant(b, NEW), 0);
     assert_int_equal(add_coordinator(b, OLD), 0);
     assert_int_equal(raise_level(b, NEW, changes), TG_STALE);
-    assert_int_equal(b->state.feature_level, 1);
+    assert_int_equal(b->state.feature_level, FEATURE_LEVEL_MIN);
 }
 
 static void test_old_nodes_are_refused(void **state)
@@ -127,7 +127,7 @@ static void test_only_a_new_cluster_starts_at_the_level_of_its_leader(void **sta
     struct command init = {.type = COMMAND_CLUSTER_INIT, .cluster_init = {"uuid", OLD}};
 
     assert_int_equal(apply(b, init), 0);
-    assert_int_equal(b->state.feature_level, 1);
+    assert_int_equal(b->state.feature_level, FEATURE_LEVEL_MIN);
     b->state.cluster_uuid[0] = '\0';
     assert_int_equal(apply(b, init), 0);
     assert_int_equal(b->state.feature_level, OLD);

@@ -48,7 +48,7 @@ static int setup(void **state)
 {
     struct fixture *f = *state = tg_must_calloc(1, sizeof *f);
 
-    state_builder_init_at(&f->b, 2);
+    state_builder_init(&f->b);
     state_builder_participants(&f->b, 1, 3);
     state_builder_db(&f->b, "d");
     state_builder_table(&f->b, &(struct state_builder_table){

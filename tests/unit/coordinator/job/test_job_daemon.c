@@ -232,15 +232,13 @@ static int load(const struct call *call, int64_t to, uint64_t filtered, uint8_t 
 
 static void complete(struct call *call, int64_t to, uint64_t filtered)
 {
-    uint32_t level = coordinator_scene_state(&f.scene)->feature_level;
-
     assert_int_equal(load(call, to, filtered, 7), 0);
     answer(call,
            (struct msg_task_reply){.outcome = TASK_DONE,
                                    .loads = 1,
                                    .batch.counts = {.loaded = 9,
                                                     .filtered = filtered,
-                                                    .changed = level >= 2 ? 2 : 0,
+                                                    .changed = 2,
                                                     .bytes = 100 * call->order.object_count}});
 }
 
@@ -447,7 +445,6 @@ static void test_grants_and_secrets(void **state)
 static void test_broker_load_commits_once_all_tasks_are_done(void **state)
 {
     (void)state;
-    ((struct state *)coordinator_scene_state(&f.scene))->feature_level = 2;
     sql(LOAD " PROPERTIES ('max_filter_ratio' = '0.1')");
     expect("SHOW LOAD", "l,PENDING,0%");
     list(7);
@@ -682,7 +679,6 @@ static void test_schema_change_stops_jobs_that_would_lose_values(void **state)
     char text[256];
 
     (void)state;
-    s->feature_level = 2;
     for (unsigned i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         snprintf(text, sizeof text, "CREATE TABLE t%u (k INT, v INT, n INT) DUPLICATE KEY(k)", i);
         sql(text);
@@ -712,7 +708,6 @@ static void test_dropped_owner_ends_broker_loads(void **state)
     struct state *s = (struct state *)coordinator_scene_state(&f.scene);
 
     (void)state;
-    s->feature_level = 2;
     sql("CREATE USER ann IDENTIFIED BY 'a'");
     sql("GRANT LOAD_PRIV ON d.t TO ann");
     f.user = "ann";
@@ -894,7 +889,6 @@ static void test_endless_rounds_leave_room_for_other_users(void **state)
 static void test_export_and_its_table(void **state)
 {
     (void)state;
-    expect(EXPORT("s3://b/t"), "feature level");
     start_export();
     expect("CREATE EXPORT other ON t TO 's3://b/t'", "overlaps");
     expect("CREATE EXPORT other ON t TO 's3://b/t/data'", "overlaps");

@@ -77,6 +77,7 @@ static void test_rollback_fails_if_rows_may_be_stored(void **state)
     (void)state;
     assert_int_equal(log_in(&s, ""), 0);
     assert_int_equal(variables_set(&s.sql, "autocommit", "off", NULL), 0);
+    s.transaction.needs_begin = true;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         receive(&s, 0, slice_str("\3/* x */ insert into t values (1)"));
         mysql_session_done(

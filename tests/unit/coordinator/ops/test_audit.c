@@ -54,7 +54,6 @@ static int setup(void **unused)
         &b, &(struct state_builder_table){.db = "d", .table = "t", .buckets = 2, .replication = 3});
     coordinator_scene_open_with(&f.scene, &b);
     f.state = fake_consensus_state(f.scene.fake);
-    f.state->feature_level = 2;
     f.user = "root";
     memory_archive_init(&f.archive);
     health_init(&f.health, 60000, clock_monotonic_ms(&f.scene.clock.clock));
@@ -231,15 +230,6 @@ static void test_a_refusal_is_only_logged(void **unused)
     assert_int_equal(count_events(""), 1);
 }
 
-static void test_level_1_only_logs(void **unused)
-{
-    (void)unused;
-    f.state->feature_level = 1;
-    sql("CREATE DATABASE e");
-    assert_non_null(strstr(buf_cstr(&f.log), "changed action=create_db"));
-    assert_null(timeline_log(&f.state->timeline, TIMELINE_AUDIT));
-}
-
 static struct {
     rpc_done *done;
     void *data;
@@ -387,7 +377,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_each_change_is_one_event_without_secrets, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_refusal_is_only_logged, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_level_1_only_logs, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_revert_is_recorded_before_it_can_commit, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_only_holds_of_others_are_recorded, setup, teardown),

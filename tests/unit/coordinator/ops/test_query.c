@@ -256,21 +256,6 @@ static void test_operands(void **state)
     expect_part(*state, QUERY_STATEMENT, "", "CREATE HOLD as ON t VERSION AS OF 0", "[[\"as\",0,");
 }
 
-/* Every operation has level 1 so far, so the state gets one that no cluster has. */
-static void test_operation_needs_its_level(void **state)
-{
-    struct fixture *f = *state;
-    struct response response;
-
-    fake_consensus_state(f->scene.fake)->feature_level = 0;
-    start(f, QUERY_STATEMENT, "", "", "SHOW HOLDS FROM t", &response);
-    assert_int_equal(response.err, TG_UNSUPPORTED);
-    assert_non_null(strstr(response.error, "SHOW HOLDS needs feature level 1"));
-    start(f, QUERY_NODES, "", "", "", &response);
-    assert_int_equal(response.err, TG_UNSUPPORTED);
-    assert_non_null(strstr(response.error, "/api/nodes needs feature level 1"));
-}
-
 static void test_truncate_waits_for_visibility(void **state)
 {
     struct fixture *f = *state;
@@ -396,7 +381,6 @@ static void test_backup_waits_for_broker_loads(void **state)
     struct load_jobs *jobs = &fake_consensus_state(f->scene.fake)->load_jobs;
 
     coordinator_scene_load(&f->scene, 1, "files", LOAD_FINISH_COMMIT);
-    fake_consensus_state(f->scene.fake)->feature_level = 2;
     expect_part(f, QUERY_CLUSTER_BACKUP, "", "", "\"unfinished\":[\"files\"]");
     jobs->ended = calloc(1, sizeof *jobs->ended);
     jobs->ended->kind = BROKER_LOAD;
@@ -424,7 +408,6 @@ static void test_backup_says_when_jobs_are_too_large(void **state)
         paths[i].url = url;
     for (size_t i = 0; i < JOBS; i++)
         load_jobs_add(&cluster->load_jobs, &job);
-    cluster->feature_level = 2;
     start(f, QUERY_CLUSTER_BACKUP, "", "", "", &response);
     assert_int_equal(response.err, TG_TOO_LARGE);
     assert_non_null(strstr(response.error, "60 load jobs exceed"));
@@ -442,7 +425,6 @@ static void test_restore_renames_all_or_nothing(void **state)
     struct fixture *f = *state;
     const struct catalog *catalog = &coordinator_scene_state(&f->scene)->catalog;
 
-    fake_consensus_state(f->scene.fake)->feature_level = 2;
     fake_consensus_do(f->scene.fake, &(struct command){.type = COMMAND_CREATE_DB, .name.db = "e"});
     for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
         struct response response;
@@ -670,7 +652,6 @@ static void test_replace_gains_no_access(void **state)
     assert_int_equal(run_as(*state, "ann", "CREATE TABLE mine LIKE t"), 0);
     assert_int_equal(run_as(*state, "ann", "ALTER TABLE mine REPLACE WITH TABLE t"),
                      TG_UNSUPPORTED);
-    fake_consensus_state(((struct fixture *)*state)->scene.fake)->feature_level = 2;
     assert_int_equal(run_as(*state, "ann", "ALTER TABLE mine REPLACE WITH TABLE t"), 0);
     assert_int_equal(run_as(*state, "root", "GRANT SELECT_PRIV ON d.mine TO ann"), 0);
     assert_int_equal(run_as(*state, "ann", "ALTER TABLE mine REPLACE WITH TABLE t"), TG_REFUSED);
@@ -688,7 +669,6 @@ int main(void)
         TEST(test_show_create_table_round_trip),
         TEST(test_describe),
         TEST(test_operands),
-        TEST(test_operation_needs_its_level),
         TEST(test_user_change_waits_for_every_lease),
         TEST(test_rename_gains_no_access),
         TEST(test_replace_gains_no_access),

@@ -69,13 +69,6 @@ static int setup(void **unused)
     return 0;
 }
 
-static int setup_level_2(void **unused)
-{
-    setup(unused);
-    f.state->feature_level = 2;
-    return 0;
-}
-
 static int teardown(void **unused)
 {
     (void)unused;
@@ -253,14 +246,13 @@ static void test_gap_between_pages_is_an_error(void **unused)
 }
 
 /* A table's pages may refer to the database's only where the same put has those. */
-static void test_pages_of_both_levels(void **unused)
+static void test_pages_of_several_puts(void **unused)
 {
     struct buf before = BUF_INIT, after = BUF_INIT;
     char label[16];
 
     (void)unused;
     run_daemon(0);
-    f.state->feature_level = 2;
     for (unsigned i = 1; i <= 600; i++) {
         struct command command = {.type = COMMAND_TXN_ABORT};
 
@@ -354,8 +346,7 @@ static void test_memory_is_bounded(void **unused)
     assert_int_equal(f.state->timeline.bytes, 0);
 }
 
-#define TEST(name)         cmocka_unit_test_setup_teardown(name, setup, teardown)
-#define LEVEL_2_TEST(name) cmocka_unit_test_setup_teardown(name, setup_level_2, teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
@@ -364,10 +355,7 @@ int main(void)
         TEST(test_pages_stay_until_they_are_archived),
         TEST(test_missing_pages_are_an_error),
         TEST(test_gap_between_pages_is_an_error),
-        LEVEL_2_TEST(test_archiving_changes_no_result),
-        LEVEL_2_TEST(test_missing_pages_are_an_error),
-        LEVEL_2_TEST(test_gap_between_pages_is_an_error),
-        TEST(test_pages_of_both_levels),
+        TEST(test_pages_of_several_puts),
         TEST(test_long_search_returns_a_cursor),
         TEST(test_background_work_is_summarized),
         TEST(test_requested_action),

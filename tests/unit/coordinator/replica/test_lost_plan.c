@@ -121,8 +121,7 @@ static void rejoin(struct fixture *f, node_id node)
     struct command command = {.type = COMMAND_PARTICIPANT_REJOIN};
     struct msg_register *message = &command.participant.message;
 
-    if (coordinator_scene_state(&f->scene)->feature_level > 1)
-        command.participant.feature_level = 2;
+    command.participant.feature_level = FEATURE_LEVEL_MAX;
     message->requested_id = node;
     message->new_nonce = ++f->nonce;
     snprintf(message->node_uuid, sizeof message->node_uuid, "uuid-%lu", (unsigned long)f->nonce);
@@ -233,7 +232,6 @@ static void test_visible_unbound_version_is_awaited(void **state)
     (void)state;
     begin(&b);
     b.reachability.known = true;
-    b.state.feature_level = 2;
     load_unbound(&b, "second");
     assert_int_equal(b.last.txn_state, TXN_VISIBLE);
     open_all(&f, &b);

@@ -33,7 +33,7 @@ static int setup(void **state)
 {
     struct fixture *f = calloc(1, sizeof *f);
 
-    state_builder_init_at(&f->b, 2);
+    state_builder_init(&f->b);
     state_builder_participants(&f->b, 1, 3);
     assert_int_equal(state_builder_db(&f->b, "d"), 0);
     f->now_ms = NOW_MS;

@@ -29,7 +29,7 @@ static void heard(node_id node, uint64_t age_ms)
 static int setup(void **state)
 {
     (void)state;
-    state_builder_init_at(&b, 2);
+    state_builder_init(&b);
     state_builder_participants(&b, 1, 3);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     health_init(&health, LEASE_MS, 0);

@@ -383,7 +383,7 @@ static void test_trim_marks_visit_each_table_once(void **state)
     struct state_builder b;
 
     (void)state;
-    state_builder_init_at(&b, 2);
+    state_builder_init(&b);
     state_builder_participants(&b, 1, 1);
     state_builder_db(&b, "d");
     for (const char *const *name = (const char *[]){"a", "b", NULL}; *name != NULL; name++) {

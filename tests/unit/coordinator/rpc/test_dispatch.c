@@ -147,7 +147,8 @@ static void test_malformed_and_unknown_requests(void **state)
 static void test_register(void **state)
 {
     struct fixture *f = *state;
-    struct msg_register message = {.new_nonce = 99, .http = "h:1", .rpc = "r:1"};
+    struct msg_register message = {
+        .new_nonce = 99, .http = "h:1", .rpc = "r:1", .feature_level = FEATURE_LEVEL_MAX};
     struct msg_register_reply reply;
     struct buf header = BUF_INIT;
 
@@ -210,7 +211,8 @@ static void test_heartbeat_barrier_for_moved_tablet(void **state)
     struct msg_heartbeat message = {.tablets = (tablet_id[]){tablet->id}, .tablet_count = 1};
     struct msg_heartbeat_reply reply;
     struct buf header = BUF_INIT;
-    struct command participant = {.type = COMMAND_PARTICIPANT_REGISTER};
+    struct command participant = {.type = COMMAND_PARTICIPANT_REGISTER,
+                                  .participant.feature_level = FEATURE_LEVEL_MAX};
 
     strcpy(participant.participant.message.node_uuid, "00000000-0000-4000-8000-000000000099");
     participant.participant.message.new_nonce = 99;
@@ -414,6 +416,7 @@ static void test_latest_point_is_reused_until_the_next_command(void **state)
     struct fixture *f = *state;
     const struct command command = {
         .type = COMMAND_PARTICIPANT_REGISTER,
+        .participant.feature_level = FEATURE_LEVEL_MAX,
         .participant.message = {
             .requested_id = 4, .new_nonce = 104, .node_uuid = "new", .rpc = "127.0.0.1:9004"}};
 

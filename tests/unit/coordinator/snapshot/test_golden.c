@@ -210,7 +210,7 @@ static void run_retention(struct state_builder *b)
 
 static void run_scenario(struct state_builder *b)
 {
-    state_builder_init(b);
+    state_builder_init_at(b, 1);
     run_transactions(b);
     run_repair(b);
     run_statements(b);
@@ -389,7 +389,7 @@ static void test_golden_features(void **unused)
 {
     (void)unused;
     struct state_builder b;
-    state_builder_init(&b);
+    state_builder_init_at(&b, 1);
     run_zones_and_users(&b);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 1};
@@ -848,7 +848,7 @@ static void test_golden_archive_rows(void **unused)
     (void)unused;
     static uint8_t bytes[GOLDEN_BYTES_MAX];
     struct state_builder b;
-    state_builder_init(&b);
+    state_builder_init_at(&b, 1);
     state_builder_participants(&b, 1, 3);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
@@ -900,7 +900,7 @@ static void test_golden_packed_archive_rows(void **unused)
     const struct txn *txns[TXNS];
     struct buf rows = BUF_INIT, fresh = BUF_INIT, golden = BUF_INIT;
     struct state_builder b;
-    state_builder_init(&b);
+    state_builder_init_at(&b, 1);
     state_builder_participants(&b, 1, 3);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};

@@ -17,7 +17,7 @@ static int setup(void **state)
 {
     struct state_builder *b = *state = malloc(sizeof *b);
 
-    state_builder_init_at(b, 2);
+    state_builder_init(b);
     assert_int_equal(state_builder_db(b, "d"), 0);
     return 0;
 }

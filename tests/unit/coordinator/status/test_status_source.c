@@ -30,7 +30,7 @@ static int setup(void **state)
     (void)state;
     offline = 0;
     overloaded = 0;
-    state_builder_init_at(&b, 2);
+    state_builder_init(&b);
     state_builder_participants(&b, 1, 3);
     return state_builder_db(&b, "d");
 }

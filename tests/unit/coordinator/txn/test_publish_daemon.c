@@ -381,7 +381,8 @@ static void test_dropped_table_counts_as_published(void **state)
 
 static void register_node(struct fixture *f, node_id node)
 {
-    struct command command = {.type = COMMAND_PARTICIPANT_REGISTER};
+    struct command command = {.type = COMMAND_PARTICIPANT_REGISTER,
+                              .participant.feature_level = FEATURE_LEVEL_MAX};
     struct msg_register *message = &command.participant.message;
 
     message->requested_id = node;

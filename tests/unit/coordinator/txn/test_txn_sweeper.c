@@ -167,7 +167,8 @@ static void test_new_epoch_aborts_old_loads(void **state)
     struct fixture *f = *state;
 
     begin(f, 1, "t", "a");
-    struct command command = {.type = COMMAND_PARTICIPANT_REGISTER};
+    struct command command = {.type = COMMAND_PARTICIPANT_REGISTER,
+                              .participant.feature_level = FEATURE_LEVEL_MAX};
     const struct participant_info *participant = participants_find(&f->b.state.participants, 1);
     memcpy(command.participant.message.node_uuid, participant->uuid, sizeof participant->uuid);
     memcpy(command.participant.message.cluster_uuid, f->b.state.cluster_uuid, UUID_BYTES);
