@@ -61,6 +61,14 @@ tidegate_pkg(rdkafka rdkafka>=2.0.2)
 tidegate_pkg(edit libedit)
 tidegate_pkg(pcre2 libpcre2-8)
 
+# Debian's variants of libcurl have the same headers, in packages that conflict. Whichever is
+# installed, link the variant for OpenSSL: the others lack CURLOPT_CAINFO_BLOB.
+get_filename_component(curl_file "${pc_curl_LIBDIR}/libcurl.so" REALPATH)
+if(curl_file MATCHES "libcurl-(gnutls|nss)")
+  set_target_properties(PkgConfig::pc_curl PROPERTIES
+                        INTERFACE_LINK_LIBRARIES "${pc_curl_LIBDIR}/libcurl.so.4")
+endif()
+
 # Only two filters of libarchive are used. The shared library also needs libxml2 and ICU, which would add
 # over 30 MB to the archive and the image, so take the static one where the system has it.
 find_library(ARCHIVE_STATIC libarchive.a)

@@ -20,6 +20,7 @@ SOURCE = Path(__file__).resolve().parents[2]
 BIN = Path(os.environ.get("TIDEGATE_BIN", SOURCE / "build/bin")).resolve()
 GENERATORS = Path(os.environ.get("TIDEGATE_BENCH_BIN", SOURCE / "build/bin/bench")).resolve()
 PEERS = Path(os.environ.get("TIDEGATE_DEPS", SOURCE / "build/deps")).resolve() / "peers"
+os.environ["PATH"] += f":/usr/sbin:{PEERS.parent}/bin"  # as in tests/lib/tide.py
 PORT_OFFSET = int(os.environ.get("TIDEGATE_PORT_OFFSET", 4000))
 RESULTS = SOURCE / "bench/report/results.json"
 # The share of a core below which a system counts as idle, and how long to wait for that.

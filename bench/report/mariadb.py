@@ -6,7 +6,7 @@ import subprocess
 from datasets import HISTORY_VALUES
 from harness import drive, expect, output, wait_until
 
-SERVER = "/usr/sbin/mariadbd"
+SERVER = "mariadbd"
 SETTINGS = (
     "--no-defaults --bind-address=127.0.0.1 --skip-name-resolve "
     "--default-time-zone=+00:00 --secure-file-priv=/dev/null "

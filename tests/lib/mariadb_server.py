@@ -10,7 +10,7 @@ import pymysql
 
 import tide
 
-PROGRAM = shutil.which("mariadbd", path="/usr/sbin")
+PROGRAM = shutil.which("mariadbd")
 OPTIONS = """--skip-grant-tables --bind-address=127.0.0.1 --socket=socket --max-allowed-packet=64M
     --character-set-server=utf8mb4 --collation-server=utf8mb4_nopad_bin --default-time-zone=+00:00
     --innodb-log-file-size=8M --innodb-flush-log-at-trx-commit=0"""

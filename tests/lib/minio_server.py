@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A real S3 server on loopback. `scripts/setup sources` installs it."""
 
-import os
 import shutil
 import subprocess
 import tempfile
@@ -11,7 +10,6 @@ from urllib.parse import quote
 import tide
 from object_server import SECRET
 
-DEPS = os.environ.get("TIDEGATE_DEPS", tide.SOURCE / "build/deps")
 CURL = [
     *("curl", "-sS", "--fail", "--noproxy", "*", "--user", f"test:{SECRET}"),
     *("--aws-sigv4", "aws:amz:us-east-1:s3", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"),
@@ -31,7 +29,7 @@ class Minio:
         tide.wait_until("the bucket is created", lambda: subprocess.call(create) == 0)
 
     def start(self):
-        program = shutil.which("minio") or f"{DEPS}/minio/bin/minio"
+        program = shutil.which("minio") or f"{tide.DEPS}/minio/bin/minio"
         env = {
             "HOME": self.folder,
             "MINIO_ROOT_USER": "test",

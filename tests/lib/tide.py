@@ -38,6 +38,9 @@ from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2]
 BIN = os.path.abspath(os.environ.get("TIDEGATE_BIN", SOURCE / "build/bin"))
+DEPS = Path(os.environ.get("TIDEGATE_DEPS", SOURCE / "build/deps")).resolve()
+# scripts/setup unpacks MariaDB and Prometheus if the system lacks them.
+os.environ["PATH"] += f":/usr/sbin:{DEPS}/bin"
 SHORT = bool(os.environ.get("TIDEGATE_TEST_SHORT"))
 FULL = bool(os.environ.get("TIDEGATE_TEST_FULL"))
 TLS = bool(os.environ.get("TIDEGATE_TEST_TLS"))

@@ -12,6 +12,7 @@ import threading
 import zipfile
 from functools import partial
 from http.server import HTTPServer, SimpleHTTPRequestHandler
+from pathlib import Path
 
 import pytest
 
@@ -19,8 +20,8 @@ import tide
 
 pytestmark = pytest.mark.unsanitized
 
-TOOLS = """ar as cc cp curl cut dirname env find flock grep gzip ld mkdir mktemp mv nproc pkg-config
-    realpath rm sed sha256sum sort tail tar tr xargs"""
+TOOLS = """ar as cat cc chmod cp curl cut dirname env find flock grep gzip ld ln mkdir mktemp mv
+    nproc pkg-config realpath rm sed sha256sum sort tail tar tr uname xargs"""
 PACKAGES = """
 build  lemon       lemon                  lemon
 build  libuv.pc    libuv1-dev             libuv-devel
@@ -29,12 +30,13 @@ build  /absent|/   data                   -
 demo   absent      demo-only              demo-only
 """
 # A package is installed if a file of its name is in $HOME/installed.
-INSTALL = 'echo "${0##*/} $*" >>~/calls; for name; do : >~/installed/"$name"; done'
+INSTALL = 'echo "${0##*/} $*" >>~/calls; for name; do : >~/installed/"${name##*/}"; done'
+SIMULATE = '[ "$1" != --simulate ] || { shift 3; printf "Inst %s (1)\\n" "$@"; exit; }; '
 MANAGERS = {
     "apt": {
         "dpkg-query": '[ "$2" = dpkg ] || [ -e ~/installed/"$4" ] && echo installed',
         "apt-cache": '[ "$2" = libnew-dev ] || echo "Candidate: 1"',
-        "apt-get": INSTALL,
+        "apt-get": SIMULATE + INSTALL,
         "dnf": "exit 1",
     },
     "dnf": {
@@ -123,12 +125,132 @@ def test_installs_only_what_is_missing(system, manager, names):
     assert manager in advice and advice.endswith(f" {names}\n")
 
     system.programs({"sudo": 'shift; echo sudo >>~/calls; exec env "$@"'})
-    assert f"installing {names}\n" in system.run("setup")
+    assert sorted(system.run("setup").split("installing ")[1].split()) == sorted(names.split())
     calls = (system.home / "calls").read_text()
     sudo, install = calls.splitlines()[-2:]
     assert sudo == "sudo" and " install -y " in install and install.endswith(f" {names}")
+    assert {"apt": "--no-remove", "dnf": "--setopt=obsoletes=False"}[manager] in install
     assert system.run("setup") == ""
     assert (system.home / "calls").read_text() == calls
+
+
+class Debian:
+    """The real apt and dpkg, with a repository and a root directory of their own."""
+
+    def __init__(self, system):
+        self.system, self.root, self.pool = system, system.home / "root", system.home / "www"
+        folders = """etc/apt/preferences.d etc/apt/apt.conf.d var/lib/dpkg var/log/apt
+            var/lib/apt/lists/partial var/cache/apt/archives/partial"""
+        for folder in folders.split():
+            (self.root / folder).mkdir(parents=True)
+        (self.root / "var/lib/dpkg/status").touch()
+        (self.root / "etc/apt/sources.list").write_text(f"deb [trusted=yes] copy:{self.pool} ./\n")
+        (self.root / "apt.conf").write_text(f"""Dir "{self.root}"; APT::Sandbox::User "root";
+            Dir::State::status "{self.root}/var/lib/dpkg/status";
+            DPkg::Options {{ "--root={self.root}"; "--log=/dev/null"; }};\n""")
+        for tool in ("apt-get", "apt-cache", "dpkg-query", "dpkg-deb"):
+            (system.home / "bin" / tool).symlink_to(shutil.which(tool))
+
+    def publish(self, name, version=1, files=(), **fields):
+        fields |= dict(Package=name, Version=version, Architecture="all", Description="-")
+        control = "Maintainer: -\n" + "".join(f"{key}: {value}\n" for key, value in fields.items())
+        tree, deb = self.pool / f"{name}{version}", self.pool / f"{name}{version}.deb"
+        for path, text in {"DEBIAN/control": control, **dict(files)}.items():
+            (tree / path).parent.mkdir(parents=True, exist_ok=True)
+            (tree / path).write_text(text)
+            (tree / path).chmod(0o755)
+        subprocess.run(["dpkg-deb", "--nocheck", "-Znone", "--build", tree, deb], check=True)
+        data = deb.read_bytes()
+        with (self.pool / "Packages").open("a") as index:
+            index.write(f"{control}Filename: {deb.name}\nSize: {len(data)}\n")
+            index.write(f"SHA256: {hashlib.sha256(data).hexdigest()}\n\n")
+
+    def setup(self, row, status=0):
+        (self.system.home / "scripts/packages.txt").write_text(f"{row}\n")
+        for index in self.root.glob("var/lib/apt/lists/*Packages*"):
+            index.unlink()
+        return self.system.run(
+            "setup",
+            status=status,
+            PACKAGE_MANAGER="apt",
+            APT_CONFIG=self.root / "apt.conf",
+            DPKG_ADMINDIR=self.root / "var/lib/dpkg",
+            DPKG_FORCE="not-root,script-chrootless,unsafe-io",
+        )
+
+    def installed(self):
+        return (self.root / "var/lib/dpkg/status").read_text()
+
+
+@pytest.fixture
+def debian(system):
+    if not Path("/etc/debian_version").exists():
+        pytest.skip("needs apt and dpkg")
+    return Debian(system)
+
+
+def test_conflicting_package_is_refused_or_unpacked(system, debian):
+    debian.publish("mysql-client")
+    debian.publish("mysql-server", Depends="mysql-client")
+    debian.publish("libclient", files={"usr/lib/any-linux-gnu/library": "echo from the library"})
+    program = {"usr/bin/client": '#!/bin/sh\nPATH=$LD_LIBRARY_PATH; library; echo "$1"'}
+    debian.publish("other-client", files=program, Conflicts="mysql-client", Depends="libclient")
+    debian.setup("build - mysql-server -")
+    before = debian.installed()
+
+    refusal = debian.setup("build client other-client -", status=1)
+    assert "apt would remove mysql-client mysql-server\n" in refusal
+    row = "+demo,+build client other-client -"
+    assert debian.setup(row) == "setup: unpacking other-client into build/deps/unpacked\n"
+    launcher = system.home / "build/deps/bin/client"
+    assert subprocess.check_output([launcher, "a b"]) == b"from the library\na b\n"
+    assert debian.setup(row) == "" and debian.installed() == before
+
+
+def test_dependencies_and_upgrades_are_listed(debian):
+    for name in ("library", "unrelated", "helper"):
+        debian.publish(name)
+    debian.setup("build - library -\nbuild - unrelated -")
+    debian.publish("library", 2)
+    debian.publish("unrelated", 2)
+    debian.publish("headers", Depends="library (= 2), helper")
+    assert debian.setup("build - headers -\nbuild - unrelated -").splitlines() == [
+        "setup: installing headers helper",
+        "setup: upgrading, as the new packages require: library",
+    ]
+    assert debian.installed().count("Version: 2") == 1
+
+
+def test_service_is_neither_started_nor_enabled(debian):
+    """Without arguments, the real programs that start services would fail."""
+    postinst = """#!/bin/sh -e
+        deb-systemd-helper enable example.service
+        if deb-systemd-helper was-enabled example.service; then exit 1; fi # an upgrade asks this
+        update-rc.d example defaults
+        invoke-rc.d
+        deb-systemd-invoke"""
+    files = {
+        "DEBIAN/postinst": postinst,
+        "lib/systemd/system/example.service": "[Install]\nWantedBy=multi-user.target\n",
+        "etc/init.d/example": "### BEGIN INIT INFO\n# Default-Start: 2\n### END INIT INFO\n",
+    }
+    debian.publish("example", files=files)
+    debian.setup("build - example -")
+    links = [path.name for path in debian.root.glob("etc/**/*") if path.is_symlink()]
+    assert links == ["K01example"]
+
+
+def test_programs_on_other_systems(system):
+    (system.home / "scripts/packages.txt").write_text("+build client - client,library\n")
+    assert "try again: client\n" in system.run("setup", status=1)
+    system.programs({"client": "echo unpacked"})
+    assert system.run("setup") == ""
+    (system.home / "www/usr/bin").mkdir(parents=True)
+    (system.home / "bin/client").rename(system.home / "www/usr/bin/client")
+    download = '[ "$1 $4 $5" = "download client library" ] && tar -czf a.rpm -C ~/www usr'
+    system.programs(MANAGERS["dnf"] | {"dnf": download, "rpm2archive": "cat"})
+    system.run("setup")
+    assert subprocess.check_output([system.home / "build/deps/bin/client"]) == b"unpacked\n"
 
 
 def test_failed_installation_is_shown(system):
