@@ -193,7 +193,7 @@ static void run(struct pipeline *p, const struct buf *body, size_t chunk)
             check(row_converter_finish(&converter, &rows, &batch), "convert");
             since = lap(&p->seconds[CONVERT], since);
             write_text(&batch, RESULT_CSV, &text, &p->csv_seconds);
-            write_text(&batch, RESULT_JSON, &text, &p->json_seconds);
+            write_text(&batch, RESULT_JSON_LINES, &text, &p->json_seconds);
             since = thread_s();
             check(tablet_router_add(&router, &batch, NULL, SIZE_MAX), "route");
             since = lap(&p->seconds[ROUTE], since);

@@ -13,10 +13,12 @@
 #include <strings.h>
 
 #include "common/base/address.h"
+#include "common/base/ascii.h"
 #include "common/base/bundle.h"
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/doris_status.h"
+#include "common/base/err_legacy.h"
 #include "common/base/percent.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000 };
@@ -556,8 +558,18 @@ int client_download(struct client *client, const char *target, client_sink *sink
 
 /* ---- envelopes ---- */
 
-/* What a TLS port responds to plain HTTP. */
-#define NEEDS_TLS "this port requires TLS"
+/* The client's code for every refusal is TG_REFUSED, whatever the code of the cause. */
+static int read_cause(const struct http_reply *reply, struct tg_errmsg *msg)
+{
+    char name[32] = "";
+
+    if (http_reply_header(reply, "X-Tidegate-Cause", name, sizeof name) != 0)
+        err_legacy_find_cause(0, msg);
+    for (int cause = 1; cause < CAUSE_END; cause++)
+        if (strcmp(name, tg_cause_name(cause)) == 0)
+            msg->cause = cause;
+    return msg->cause;
+}
 
 int client_response_error(const struct json_value *root, struct tg_errmsg *msg)
 {
@@ -569,14 +581,9 @@ int client_response_error(const struct json_value *root, struct tg_errmsg *msg)
         text = json_value_text(json_value_get(root, "msg"));
     if (text.len == 0)
         return tg_fail(msg, TG_REFUSED, "the request failed without an error message");
-    const uint8_t *detail = memmem(text.data, text.len, DORIS_DETAIL, sizeof DORIS_DETAIL - 1);
-    if (detail != NULL) {
-        detail += sizeof DORIS_DETAIL - 1;
-        text = slice_of(detail, (size_t)(text.data + text.len - detail));
-    }
-    return tg_fail(msg, TG_REFUSED, "%.*s",
-                   (int)(text.len < TG_ERRMSG_MAX ? text.len : TG_ERRMSG_MAX),
-                   (const char *)text.data);
+    char whole[2 * TG_ERRMSG_MAX];
+    ascii_copy(whole, sizeof whole, text);
+    return tg_fail(msg, TG_REFUSED, "%s", doris_detail(whole));
 }
 
 int client_unexpected_response(const struct http_reply *reply, struct tg_errmsg *msg)
@@ -603,19 +610,21 @@ int client_envelope(const struct http_reply *reply, struct json_doc **doc,
         return tg_fail(msg, TG_UNSUPPORTED,
                        "unknown route (HTTP status 404); this command needs a coordinator's HTTP "
                        "address, not a participant's");
-    if (!is_json && reply->body.len > 0 &&
-        memmem(reply->body.data, reply->body.len, NEEDS_TLS, sizeof NEEDS_TLS - 1) != NULL)
+    int err = is_json ? 0 : client_unexpected_response(reply, msg);
+    if (!is_json && msg != NULL && read_cause(reply, msg) == CAUSE_NEEDS_TLS)
         return tg_fail(msg, TG_REFUSED,
                        "the cluster requires TLS; give its CA with --ca-file or TIDEGATE_CA_FILE, "
                        "or use https:// if the system trusts it");
     if (!is_json)
-        return client_unexpected_response(reply, msg);
+        return err;
     const struct json_value *root = json_doc_root(*doc);
     const struct json_value *code = json_value_get(root, "code");
     *data = json_value_get(root, "data");
     if (code != NULL && slice_equal_str(json_value_text(code), "0"))
         return 0;
-    int err = client_response_error(root, msg);
+    err = client_response_error(root, msg);
+    if (msg != NULL)
+        read_cause(reply, msg);
     json_doc_close(*doc);
     *doc = NULL;
     *data = NULL;

@@ -450,7 +450,7 @@ static int open_http_and_dir(struct coordinator *c, struct raft_dir *dir, struct
     if (err == 0)
         err = raft_dir_inspect(c->raft_dir, dir, msg);
     http_probes_serve_in_background(&c->probes, NULL);
-    return err != 0 || port_err == 0 ? err : tg_fail(msg, port_err, "%s", port_msg.text);
+    return err != 0 || port_err == 0 ? err : tg_fail_with(msg, port_err, &port_msg);
 }
 
 static int start(struct coordinator *c, struct tg_errmsg *msg)

@@ -419,7 +419,7 @@ static int open_http_and_core(struct participant *p, struct tg_errmsg *msg)
     http_probes_serve_in_background(&p->probes, "it is opening its store");
     const int err = open_core(p, msg);
     http_probes_serve_in_background(&p->probes, NULL);
-    return err != 0 || port_err == 0 ? err : tg_fail(msg, port_err, "%s", port_msg.text);
+    return err != 0 || port_err == 0 ? err : tg_fail_with(msg, port_err, &port_msg);
 }
 
 static int open_servers(struct participant *p, struct tg_errmsg *msg)

@@ -28,6 +28,8 @@ def test_valid_tree():
     assert not errors(
         {
             "common/base/a.c": '#include <lz4.h>\n/*\n#include "client/a.h"\n*/\n',
+            "common/base/err_legacy.c": 'strstr(msg->text, "a");\n',
+            "common/base/b.c": 'strstr(message->db, "a");\nstrcmp(reason, old.text);\n',
             "common/base/long.c": "\n" * (tidy.FILE_LINES_MAX - 1),
             "client/a.c": '#include "common/base/a.h"\n' + function("a", "b"),
             "client/b.c": function("b", "hooks->a", tidy.FUNCTION_LINES_MAX),
@@ -48,6 +50,12 @@ VIOLATIONS = {
     "function a has": {"client/a.c": function("a", "b", tidy.FUNCTION_LINES_MAX + 1)},
     "allocate a struct": {"client/a.c": "x = calloc(1, sizeof *x);\n"},
     "instead of checking it": {"client/a.c": "x->a = calloc(1, 2);\nTG_CHECK(x->a != NULL);\n"},
+    "strstr(d->msg.text, searches": {"client/a.c": 'strstr(d->msg.text, "a");\n'},
+    "strncmp(reply->message, searches": {"client/a.c": 'strncmp(reply->message, "a", 1);\n'},
+    "strcmp(reason, PHRASE) searches": {"client/a.c": "strcmp(reason, PHRASE);\n"},
+    "message.includes( searches": {"client/a.js": 'error.message.includes("a");\n'},
+    "keeps its old cause": {"client/a.c": 'snprintf(msg->text, 2, "a");\n'},
+    "loses its cause": {"client/a.c": 'tg_fail(msg, err, "%s", p->msg.text);\n'},
     "call cycle": {"client/a.c": function("a", "b"), "client/b.c": function("b", "a")},
     "calls r_record": {
         "client/a.c": function("a", "r_record"),

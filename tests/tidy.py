@@ -55,6 +55,21 @@ COMMENT_OR_LITERAL = re.compile(
 )
 # clang-format puts the braces of a function alone in the first column.
 FUNCTION = re.compile(r"^(?=\w)([\w *\n]*?)\b(\w+)\([^;{}]*\)\n(\{\n.*?^\})", re.S | re.M)
+# An error message is recognized by the name of its variable.
+MESSAGE = (
+    r"(?:\w+(?:\.|->))*(?:\w+_)?(?:msg|message|reason|error)(?:(?<!message)->text|\.text)?\s*[,)]"
+)
+MESSAGE_SEARCH = re.compile(
+    rf"\b(?:str(?:case)?str|strn(?:case)?cmp|strr?chr|memmem|sscanf)\(\s*{MESSAGE}"
+    rf"|\bstr(?:case)?cmp\(\s*{MESSAGE}\s*[A-Z_]*\)"
+)
+SCRIPT_SEARCH = re.compile(
+    r"(message|msg|reason)\w*\??\.(includes|indexOf|match|search|endsWith)\("
+    r"|\.test\([\w.]*(message|msg|reason)",
+    re.I,
+)
+# They read the messages of 0.2.0, the prefixes of Doris's protocol, and the messages of libraries.
+MESSAGE_READERS = ("/err_legacy.c", "/doris_status.h", "/kafka_client.c", "/raft_trace.c")
 
 
 def declared_modules(cmake):
@@ -117,6 +132,16 @@ def check_product_file(module, code, modules):
             yield f"allocate {name} with a tg_must_ function instead of checking it"
 
 
+def check_messages(path, code):
+    search = SCRIPT_SEARCH if path.endswith(".js") else MESSAGE_SEARCH
+    if not path.endswith(MESSAGE_READERS) and (found := search.search(code)):
+        yield f"{found[0]} searches a message; give the error a cause in err.h"
+    if re.search(r"(printf|cpy)\([\w.>-]*(msg|reason|error)(\.|->)text\b", code):
+        yield "writing to a message keeps its old cause; use tg_fail"
+    if re.search(r"\b(tg|dml)_fail\([^,;]+, [\w.>-]*err,\s*,\s*[\w.>-]*msg\.text\)", code):
+        yield "copying a message loses its cause; use tg_fail_with, tg_wrap or tg_cause"
+
+
 def call_graph(sources):
     """Returns {file: {other file: a function of it that the first calls or refers to}}."""
     exported, names = {}, {}
@@ -155,7 +180,10 @@ def cycles(graph):
 def check(files, cmake):
     """Yields the errors in `files`, a dict of path -> text, given the top-level CMakeLists.txt."""
     modules = declared_modules(cmake)
-    stripped = {path: strip_comments(text) for path, text in files.items()}
+    stripped = {path: strip_comments(text) for path, text in files.items() if path[-3:] != ".js"}
+    for path, text in files.items():
+        if path.startswith(PRODUCT):
+            yield from (f"{path}: {e}" for e in check_messages(path, stripped.get(path, text)))
     for path, code in stripped.items():
         errors = list(check_style(files[path], code))
         if path.startswith(PRODUCT):
@@ -174,7 +202,8 @@ def check_repository():
     files = {
         str(path.relative_to(SOURCE)): path.read_text(encoding="utf-8")
         for folder in (*PRODUCT, "tests", "bench", "cmake")
-        for path in sorted((SOURCE / folder).rglob("*.[ch]"))
+        for pattern in ("*.[ch]", "web/*.js")
+        for path in sorted((SOURCE / folder).rglob(pattern))
     }
     return list(check(files, (SOURCE / "CMakeLists.txt").read_text(encoding="utf-8")))
 

@@ -15,27 +15,13 @@ struct txn_call {
     struct cli_condition condition;
 };
 
-/* As in Doris, the server reports a repeated operation as an error. The match is anchored, because
- * an abort reason can quote any text. */
-static bool is_repeated(const struct json_value *response, const char *operation)
-{
-    char text[128];
-    char state[16] = "";
-
-    snprintf(text, sizeof text, "%.*s", MEMBER(response, "msg"));
-    if (sscanf(text, DORIS_RELAYED "transaction [%*[0-9]] is already %15[a-z]", state) != 1)
-        return false;
-    if (strcmp(state, "aborted") == 0)
-        return strcmp(operation, "abort") == 0;
-    return strcmp(operation, "commit") == 0 &&
-           (strcmp(state, "committed") == 0 || strcmp(state, "visible") == 0);
-}
-
 static int print_result(const struct http_reply *reply, const char *operation)
 {
     struct json_doc *doc = NULL;
+    struct tg_errmsg msg;
     bool parsed = json_doc_parse(reply->body.data, reply->body.len, NULL, &doc, NULL) == 0;
-    bool ok = parsed && is_repeated(json_doc_root(doc), operation);
+    bool ok = parsed && client_response_error(json_doc_root(doc), &msg) != 0 &&
+              doris_is_repeated(msg.text, operation);
 
     if (ok) {
         printf("{\n    \"status\": \"Success\",\n    \"msg\": \"the %s was already done.\"\n}\n",

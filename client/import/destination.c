@@ -9,6 +9,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/base/doris_status.h"
 #include "common/types/time_zone.h"
 
 enum { END_ATTEMPTS = 5, QUERY_BYTES = 1024 };
@@ -25,11 +26,6 @@ static int call(struct destination *d, const char *method, const char *table, co
     return err;
 }
 
-static bool error_has(const struct destination *d, int err, const char *text)
-{
-    return err == TG_REFUSED && strcasestr(d->msg.text, text) != NULL;
-}
-
 int destination_columns(struct destination *d, struct column_list *columns)
 {
     const struct json_value *data, *column;
@@ -37,9 +33,9 @@ int destination_columns(struct destination *d, struct column_list *columns)
     struct json_iter iter;
     int err = call(d, "GET", d->table, "_schema", &doc, &data);
 
-    d->lacks_database = error_has(d, err, "unknown database");
+    d->lacks_database = err == TG_REFUSED && d->msg.cause == CAUSE_UNKNOWN_DATABASE;
     if (err != 0)
-        return d->lacks_database || error_has(d, err, "unknown table") ? TG_NOT_FOUND : err;
+        return d->lacks_database || d->msg.cause == CAUSE_UNKNOWN_TABLE ? TG_NOT_FOUND : err;
     bool is_unique =
         slice_equal_str(json_value_text(json_value_get(data, "keysType")), "UNIQUE_KEYS");
     for (json_iter_init(&iter, json_value_get(data, "properties"));
@@ -296,9 +292,7 @@ int destination_end(struct destination *d, const char *operation)
     for (int attempt = 1;; attempt++) {
         int err = two_phase(d, headers);
 
-        if (strcmp(operation, "abort") == 0
-                ? error_has(d, err, "already aborted")
-                : error_has(d, err, "already visible") || error_has(d, err, "already committed"))
+        if (err == TG_REFUSED && doris_is_repeated(d->msg.text, operation))
             return 0;
         if (err == 0 || err == TG_REFUSED || attempt == END_ATTEMPTS)
             return err;

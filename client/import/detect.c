@@ -59,7 +59,7 @@ static int survey_format(struct survey *s, const char *encoding, struct detectio
         describe_missing(s);
         return err;
     }
-    if (error != NULL && strstr(error, "UTF-16") != NULL)
+    if (error == body_signature_wide)
         error = "it looks like UTF-16 without a byte order mark; give --encoding utf-16";
     if (error != NULL)
         return tg_fail(s->msg, TG_UNSUPPORTED, "%s", error);

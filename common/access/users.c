@@ -123,6 +123,7 @@ int users_check(const struct users *users, const char *name, uint32_t need, cons
         return 0;
     if (strcmp(db, SYSTEM_DB) == 0)
         need = PRIV_ADMIN;
-    return tg_fail(msg, TG_REFUSED, "Access denied; user '%s' needs %s for this operation", name,
+    return tg_fail(msg, CAUSE_NO_PRIVILEGE, "Access denied; user '%s' needs %s for this operation",
+                   name,
                    grant_describe(need == NEED_LOAD_IN_DB ? PRIV_LOAD : need, db, table, text));
 }

@@ -57,7 +57,7 @@ const char *config_getenv(const char *option);
 /* Sets every option that has a valid variable. Returns TG_INVALID for the first one that is not. */
 int config_read_environment(const struct config_option *options, size_t count, void *into,
                             struct tg_errmsg *msg);
-/* Adds to an error the variables that are set for the options that it mentions. */
+/* Adds to an error the variables that are set, since the command line does not show them. */
 void config_name_variables(const struct config_option *options, size_t count,
                            struct tg_errmsg *msg);
 /* Logs each variable that is not an option's, but resembles one. */

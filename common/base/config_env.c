@@ -56,28 +56,14 @@ int config_read_environment(const struct config_option *options, size_t count, v
     return err;
 }
 
-static bool is_name_char(char c)
-{
-    return isalnum((unsigned char)c) || c == '_';
-}
-
-static bool has_word(const char *text, const char *word)
-{
-    for (const char *at = strstr(text, word); at != NULL; at = strstr(at + 1, word))
-        if ((at == text || !is_name_char(at[-1])) && !is_name_char(at[strlen(word)]))
-            return true;
-    return false;
-}
-
 void config_name_variables(const struct config_option *options, size_t count, struct tg_errmsg *msg)
 {
     for (size_t i = 0; i < count; i++) {
-        const size_t len = strlen(msg->text);
         char variable[VARIABLE_BYTES];
 
-        if (config_getenv(options[i].name) != NULL && has_word(msg->text, options[i].name) &&
-            !has_word(msg->text, variable_of(options[i].name, variable)))
-            snprintf(msg->text + len, sizeof msg->text - len, " (%s is set)", variable);
+        if (config_getenv(options[i].name) != NULL)
+            tg_fail(msg, msg->cause, "%s (%s is set)", msg->text,
+                    variable_of(options[i].name, variable));
     }
 }
 

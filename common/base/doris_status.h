@@ -9,6 +9,8 @@
 #ifndef TG_COMMON_BASE_DORIS_STATUS_H
 #define TG_COMMON_BASE_DORIS_STATUS_H
 
+#include <stdbool.h>
+#include <stdio.h>
 #include <string.h>
 
 #define DORIS_DETAIL "detailMessage = "
@@ -30,14 +32,38 @@
 #define DORIS_TIMEOUT         "[TIMEOUT]"
 #define DORIS_TOO_LARGE       "[E-217]"
 
+/* These decode the start of a message only, because the rest can quote any text. */
+
+/* Returns what follows a prefix that ends in DORIS_DETAIL, or else the message. */
+static inline const char *doris_detail(const char *message)
+{
+    int code = 0, relayed = 0, detail = 0;
+
+    sscanf(message, "[%*[-A-Z_0-9]]%n", &code);
+    sscanf(message + code, "TStatus: %n", &relayed);
+    sscanf(message + code + relayed, "errCode = %*1[0-9], " DORIS_DETAIL "%n", &detail);
+    return detail > 0 ? message + code + relayed + detail : message;
+}
+
 /* Returns the message after its prefix, if it has one. */
 static inline const char *doris_reason(const char *message)
 {
-    const char *detail = strstr(message, DORIS_DETAIL), *bracket = strchr(message, ']');
+    int code = 0;
 
-    if (detail != NULL)
-        return detail + strlen(DORIS_DETAIL);
-    return message[0] == '[' && bracket != NULL ? bracket + 1 : message;
+    sscanf(message, "[%*[-A-Z_0-9]]%n", &code);
+    return doris_detail(message + code);
+}
+
+/* Doris's protocol reports a repeated "commit" or "abort" as an error with this detail. */
+static inline bool doris_is_repeated(const char *detail, const char *operation)
+{
+    char state[16] = "";
+
+    sscanf(detail, "transaction [%*[0-9]] is already %15[a-z]", state);
+    if (strcmp(state, "aborted") == 0)
+        return strcmp(operation, "abort") == 0;
+    return strcmp(operation, "commit") == 0 &&
+           (strcmp(state, "committed") == 0 || strcmp(state, "visible") == 0);
 }
 
 #endif

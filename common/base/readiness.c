@@ -7,7 +7,7 @@
 
 void readiness_record(struct readiness *readiness, const char *reason, uint64_t now_ms)
 {
-    snprintf(readiness->reason.text, sizeof readiness->reason.text, "%s", reason);
+    tg_fail(&readiness->reason, 0, "%s", reason);
     readiness->checked_ms = now_ms;
     if (reason[0] != '\0')
         return;

@@ -120,3 +120,17 @@ bool hold_is_for_scans(const char *name)
 {
     return strncmp(name, SCAN_HOLD_PREFIX, strlen(SCAN_HOLD_PREFIX)) == 0;
 }
+
+int retention_fail_expired(struct tg_errmsg *msg, version_t earliest, const char *format, ...)
+{
+    struct tg_errmsg what;
+    va_list args;
+
+    va_start(args, format);
+    tg_vfail(&what, 0, format, args);
+    va_end(args);
+    tg_fail(msg, CAUSE_HISTORY_EXPIRED, "%s the earliest version is %lu", what.text, earliest);
+    if (msg != NULL)
+        msg->number = earliest;
+    return TG_EXPIRED;
+}

@@ -48,4 +48,8 @@ void retention_close(struct retention *retention);
 #define SCAN_HOLD_PREFIX "scan:"
 bool hold_is_for_scans(const char *name);
 
+/* Fails with CAUSE_HISTORY_EXPIRED. Appends " the earliest version is N" to the text. */
+int retention_fail_expired(struct tg_errmsg *msg, version_t earliest, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
 #endif

@@ -139,7 +139,8 @@ int schema_add_column(struct schema *schema, const struct schema_column *column,
         return tg_fail(msg, TG_LIMIT, "column '%s': the type is longer than %d bytes; use VARCHAR",
                        column->name, SCHEMA_MYSQL_TYPE_MAX);
     if (schema_find(schema, column->name, strlen(column->name)) >= 0)
-        return tg_fail(msg, TG_EXISTS, "column '%s' is specified more than once", column->name);
+        return tg_fail(msg, CAUSE_COLUMN_EXISTS, "column '%s' is specified more than once",
+                       column->name);
     if (schema->column_count >= COLUMNS_MAX)
         return tg_fail(msg, TG_LIMIT, "more than %d columns", COLUMNS_MAX);
     uint32_t nodes = column->tree_size;

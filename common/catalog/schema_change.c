@@ -23,9 +23,9 @@ static int find_visible(const struct schema *schema, const char *name)
 }
 
 /* Doris's message, including its grammar. */
-static int fail_unknown(const char *name, struct tg_errmsg *msg)
+static int fail_unknown(int cause, const char *name, struct tg_errmsg *msg)
 {
-    return tg_fail(msg, TG_NOT_FOUND, "Column does not exists: %s", name);
+    return tg_fail(msg, cause, "Column does not exists: %s", name);
 }
 
 static void set_text(char **text, const char *value)
@@ -67,7 +67,7 @@ static int place(struct schema *schema, uint32_t at, const struct column_change 
         int after = find_visible(schema, change->after);
 
         if (after < 0)
-            return fail_unknown(change->after, msg);
+            return fail_unknown(CAUSE_NO_COLUMN_TO_ALTER, change->after, msg);
         to = schema_position(schema, (uint32_t)after);
         to += to < from;
     }
@@ -258,7 +258,7 @@ static int rename_column(struct schema *schema, int at, const char name[NAME_BYT
     int other = schema_find(schema, name, strlen(name));
 
     if (other >= 0 && other != at)
-        return tg_fail(msg, TG_EXISTS, "Column name[%s] is already used", name);
+        return tg_fail(msg, CAUSE_COLUMN_EXISTS, "Column name[%s] is already used", name);
     memcpy(schema->columns[at].name, name, NAME_BYTES);
     return schema_check_name(name, msg);
 }
@@ -270,10 +270,12 @@ static int apply_clause(struct schema *schema, int at, const struct column_chang
 
     if (change->action == COLUMN_ADD)
         return at < 0 ? add(schema, change, local_us, parsed, msg)
-                      : tg_fail(msg, TG_EXISTS,
+                      : tg_fail(msg, CAUSE_COLUMN_EXISTS,
                                 "Can not add column which already exists in base table: %s", name);
     if (at < 0)
-        return fail_unknown(name, msg);
+        return fail_unknown(change->action == COLUMN_DROP ? CAUSE_NOTHING_TO_DROP
+                                                          : CAUSE_NO_COLUMN_TO_ALTER,
+                            name, msg);
     parsed[schema->columns[at].id] &= change->action != COLUMN_MODIFY;
     if (change->action == COLUMN_RENAME)
         return rename_column(schema, at, change->new_name, msg);

@@ -480,7 +480,7 @@ static struct expr *bind_call(struct expr_program *p, const struct sql_node *nod
     if (f == NULL && strcasecmp(node->text, "row") == 0)
         return expr_fail(p, TG_INVALID, "a row such as (a, b) can only be compared with rows");
     if (f == NULL)
-        return expr_fail(p, TG_INVALID, "unknown function '%.64s'", node->text);
+        return expr_fail(p, CAUSE_UNKNOWN_FUNCTION, "unknown function '%.64s'", node->text);
     if (!takes(f, count))
         return expr_fail(p, TG_INVALID, "function '%s' does not take %u argument%s", node->text,
                          count, count == 1 ? "" : "s");
@@ -541,7 +541,8 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
         return string_literal(p, node);
     case SQL_NODE_COLUMN:
         e = resolve(ctx, node->text);
-        return e != NULL ? e : expr_fail(p, TG_INVALID, "unknown column '%.64s'", node->text);
+        return e != NULL ? e
+                         : expr_fail(p, CAUSE_UNKNOWN_COLUMN, "unknown column '%.64s'", node->text);
     case SQL_NODE_CAST:
         p->err = type_validate(node->type, &p->msg);
         return expr_declare(expr_cast(p, expr_bind(p, node->args[0], resolve, ctx), node->type),

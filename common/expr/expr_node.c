@@ -65,7 +65,7 @@ uint32_t expr_batch_rows(const struct expr_program *p, uint32_t max)
 
 int expr_program_error(const struct expr_program *p, struct tg_errmsg *msg)
 {
-    return p->err == 0 ? 0 : tg_fail(msg, p->err, "%s", p->msg.text);
+    return p->err == 0 ? 0 : tg_fail_with(msg, p->err, &p->msg);
 }
 
 void expr_program_watch(struct expr_program *p, const atomic_bool *stop)
@@ -88,15 +88,14 @@ bool expr_is_stopped(struct expr_program *p)
     return true;
 }
 
-struct expr *expr_fail(struct expr_program *p, int err, const char *format, ...)
+struct expr *expr_fail(struct expr_program *p, int cause, const char *format, ...)
 {
     va_list args;
 
     if (p->err != 0)
         return NULL;
-    p->err = err;
     va_start(args, format);
-    vsnprintf(p->msg.text, sizeof p->msg.text, format, args);
+    p->err = tg_vfail(&p->msg, cause, format, args);
     va_end(args);
     return NULL;
 }

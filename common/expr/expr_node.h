@@ -149,7 +149,7 @@ struct expr_program {
 bool expr_may_have_clock(struct slice text);
 
 /* Sets the program's error, unless it has one. Returns NULL. */
-struct expr *expr_fail(struct expr_program *p, int err, const char *format, ...)
+struct expr *expr_fail(struct expr_program *p, int cause, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Fails the program and returns true if it was told to stop. */
 bool expr_is_stopped(struct expr_program *p);

@@ -192,7 +192,7 @@ static bool append_fields(struct expr_program *p, struct expr **args, uint32_t c
         for (size_t other = sizeof(struct type_node); other < at;
              other += node_at(tree, other)->size * sizeof(struct type_node))
             if (strcasecmp(node_at(tree, other)->name, name) == 0)
-                expr_fail(p, TG_INVALID, "field '%s' is named twice", name);
+                expr_fail(p, CAUSE_NAMED_TWICE, "field '%s' is named twice", name);
         strcpy(node_at(tree, at)->name, name);
         args[i / step] = args[i + step - 1];
     }

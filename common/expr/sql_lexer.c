@@ -17,7 +17,7 @@ static bool is_word_byte(char c)
     return isalnum((unsigned char)c) || c == '_' || c == '$' || (unsigned char)c >= 0x80;
 }
 
-int sql_lexer_fail_at(struct sql_lexer *lexer, int err, const char *format, ...)
+int sql_lexer_fail_at(struct sql_lexer *lexer, int cause, const char *format, ...)
 {
     char detail[TG_ERRMSG_MAX];
     size_t line = 1;
@@ -37,9 +37,9 @@ int sql_lexer_fail_at(struct sql_lexer *lexer, int err, const char *format, ...)
             column = 1;
         }
     }
-    lexer->err = tg_fail(lexer->msg, err, "line %zu, column %zu: %s", line, column, detail);
+    lexer->err = tg_fail(lexer->msg, cause, "line %zu, column %zu: %s", line, column, detail);
     lexer->token.kind = SQL_END;
-    return err;
+    return lexer->err;
 }
 
 int sql_lexer_fail(struct sql_lexer *lexer, const char *what)

@@ -83,7 +83,7 @@ int sql_lexer_string(struct sql_lexer *lexer, const char *what, char **out);
  * first error. */
 int sql_lexer_fail(struct sql_lexer *lexer, const char *what);
 /* Sets a custom error, prefixed with the current token's position. */
-int sql_lexer_fail_at(struct sql_lexer *lexer, int err, const char *format, ...)
+int sql_lexer_fail_at(struct sql_lexer *lexer, int cause, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
 #endif

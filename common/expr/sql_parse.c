@@ -329,7 +329,8 @@ static struct sql_node *read_variable(struct sql_builder *b)
     if (value == NULL)
         value = b->variable(b, lexer->token.text);
     if (value == NULL)
-        sql_lexer_fail_at(lexer, TG_INVALID, "unknown variable '%.64s'", lexer->token.text);
+        sql_lexer_fail_at(lexer, CAUSE_UNKNOWN_VARIABLE, "unknown variable '%.64s'",
+                          lexer->token.text);
     return value;
 }
 

@@ -117,7 +117,7 @@ struct sql_node *sql_node_aggregate(struct sql_builder *b, const char *name, con
     char call[64];
 
     if (strlen(name) > 40)
-        sql_lexer_fail_at(&b->lexer, TG_INVALID, "unknown function '%.64s'", name);
+        sql_lexer_fail_at(&b->lexer, CAUSE_UNKNOWN_FUNCTION, "unknown function '%.64s'", name);
     snprintf(call, sizeof call, "%.40s(%.16s)", name, modifier);
     return sql_node_new(b, SQL_NODE_CALL, call);
 }

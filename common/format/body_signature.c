@@ -4,7 +4,9 @@
 
 #include <string.h>
 
-#define WIDE .error = "the body is encoded as UTF-16 or UTF-32; convert it to UTF-8"
+const char body_signature_wide[] = "the body is encoded as UTF-16 or UTF-32; convert it to UTF-8";
+
+#define WIDE .error = body_signature_wide
 #define PACKED(name, type, kind)                                                        \
     .error = "the body is compressed with " name "; send it with compress_type: " type, \
     .compress_type = type, .compression = kind

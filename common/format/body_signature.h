@@ -12,6 +12,7 @@
 /* Returns a static error message, or NULL if the body may be text. `start` holds at least the first
  * 16 bytes, or the whole body. nul_separator: NUL bytes are expected and do not indicate UTF-16. */
 const char *body_signature_error(struct slice start, bool nul_separator);
+extern const char body_signature_wide[]; /* its result for UTF-16 and UTF-32 */
 /* Unless it returns LOAD_PLAIN, also gives the value for the header compress_type. */
 enum load_compression body_signature_compression(struct slice start, const char **compress_type);
 /* The length of the UTF-8 byte order mark at the start, or 0. */

@@ -236,7 +236,7 @@ static la_ssize_t on_archive_read(struct archive *archive, void *data, const voi
 static int archive_failed(struct decompressor *d, struct tg_errmsg *msg)
 {
     if (d->inner_err != 0)
-        return tg_fail(msg, d->inner_err, "%s", d->inner_msg.text);
+        return tg_fail_with(msg, d->inner_err, &d->inner_msg);
     const char *reason = archive_error_string(d->archive);
     return fail_corrupt(msg, reason != NULL ? reason : "bad data");
 }

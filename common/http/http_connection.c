@@ -88,12 +88,13 @@ static void http_connection_linger(struct http_connection *connection)
 
 /* Sends an error response for a request that never reached a handler. */
 static void http_connection_reject(struct http_connection *connection, int status,
-                                   const char *reason)
+                                   const char *reason, const char *headers)
 {
     log_debug("http", "request refused status=%d reason=%s", status, log_quote(reason));
     size_t len = strlen(reason);
     struct http_response_head response = {.status = status,
                                           .content_type = "text/plain;charset=utf-8",
+                                          .headers = headers,
                                           .framing = HTTP_RESPONSE_LENGTH,
                                           .length = len + 1,
                                           .now = time(NULL)};
@@ -177,7 +178,7 @@ static void http_connection_begin_exchange(struct http_connection *connection, c
     int status = 0;
     const char *reason = NULL;
     if (http_head_parse(&exchange->head, exchange->text, len, &status, &reason) != 0) {
-        http_connection_reject(connection, status, reason);
+        http_connection_reject(connection, status, reason, NULL);
         free(exchange);
         return;
     }
@@ -257,13 +258,13 @@ static size_t http_connection_handle_head(struct http_connection *connection, co
     struct tg_errmsg msg;
     if ((err == 0 ? end : len) > INBOUND_FREE_BYTES &&
         !inbound_may_buffer(&connection->client, 3 * (size_t)HTTP_HEAD_BYTES_MAX, true, &msg)) {
-        http_connection_reject(connection, 503, msg.text);
+        http_connection_reject(connection, 503, msg.text, NULL);
         return skipped + len;
     }
     if (err == TG_INCOMPLETE)
         return skipped;
     if (err != 0) {
-        http_connection_reject(connection, connection->scan.status, connection->scan.reason);
+        http_connection_reject(connection, connection->scan.status, connection->scan.reason, NULL);
         return skipped + len;
     }
     memset(&connection->scan, 0, sizeof connection->scan);
@@ -371,7 +372,8 @@ static bool http_connection_detect(struct http_connection *connection, struct sl
         if (log_throttle_allow(reason, connection->peer, http_connection_now(connection)))
             log_warn("http", "connection refused peer=%s reason=%s", connection->peer,
                      log_quote(reason));
-        http_connection_reject(connection, 400, reason);
+        http_connection_reject(connection, 400, reason,
+                               uses_tls ? NULL : "X-Tidegate-Cause: NEEDS_TLS\r\n");
         return false;
     }
     if (uses_tls)
@@ -599,7 +601,7 @@ void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)
     if (now_ms < connection->deadline_ms || connection->state == HTTP_CONNECTION_FINISHING)
         return;
     if (connection->state == HTTP_CONNECTION_HEAD && connection->in.len > 0)
-        http_connection_reject(connection, 408, "timed out reading the request headers");
+        http_connection_reject(connection, 408, "timed out reading the request headers", NULL);
     else
         http_connection_close(connection);
 }
@@ -635,7 +637,7 @@ static void http_connection_reject_excess(struct http_server *server)
     if (!connection->detected && http_connection_needs_tls(connection))
         stream_accept_tls(&connection->stream, TLS_ACCEPT_CLIENT, slice_of(NULL, 0));
     connection->detected = true;
-    http_connection_reject(connection, 503, "too many connections");
+    http_connection_reject(connection, 503, "too many connections", NULL);
     http_connection_flush(connection); /* now: it may be displaced within this turn */
 }
 

@@ -22,16 +22,15 @@ void http_query_fail(struct http_query *query, const char *format, ...)
         return;
     query->err = TG_INVALID;
     va_start(args, format);
-    vsnprintf(query->msg.text, sizeof query->msg.text, format, args);
+    tg_vfail(&query->msg, 0, format, args);
     va_end(args);
 }
 
 static void append_expected(struct http_query *query, const char *const *words)
 {
     for (size_t i = 0; words[i] != NULL; i++) {
-        size_t len = strlen(query->msg.text);
-        snprintf(query->msg.text + len, sizeof query->msg.text - len, "%s%s",
-                 i == 0 ? "; expected one of " : ", ", words[i]);
+        tg_fail(&query->msg, 0, "%s%s%s", query->msg.text, i == 0 ? "; expected one of " : ", ",
+                words[i]);
     }
 }
 

@@ -187,14 +187,14 @@ static void complete(struct call *call, const struct rpc_reply *reply)
     free(call);
 }
 
-static void fail(struct call *call, int err, const char *message)
+static void fail(struct call *call, int err, const struct tg_errmsg *msg)
 {
-    complete(call, &(struct rpc_reply){.err = err, .message = message});
+    complete(call, &(struct rpc_reply){.err = err, .message = msg->text, .error = msg});
 }
 
 static void cancel(struct call *call)
 {
-    fail(call, TG_CANCELED, "node is shutting down");
+    fail(call, TG_CANCELED, TG_ERRMSG("node is shutting down"));
 }
 
 /* ---- Discovery ---- */
@@ -380,7 +380,7 @@ static void handle_any_reply(struct call *call, const struct rpc_reply *reply)
 
     if ((reply->err == TG_NOT_FOUND || reply->err == TG_NOT_YET) && call->target != c->leader) {
         /* This follower may be lagging. */
-        call->follower_err = tg_fail(&call->follower_msg, reply->err, "%s", reply->message);
+        call->follower_err = tg_fail_with(&call->follower_msg, reply->err, RPC_ERRMSG(reply));
     } else if (!tg_err_retry_at_leader(reply->err)) {
         complete(call, reply);
         return;
@@ -389,7 +389,7 @@ static void handle_any_reply(struct call *call, const struct rpc_reply *reply)
     if (--call->peers_left > 0) {
         send_to_any(call, (call->target + 1) % c->peer_count);
     } else if (call->follower_err != 0 && !call->was_busy) {
-        fail(call, call->follower_err, call->follower_msg.text);
+        fail(call, call->follower_err, &call->follower_msg);
     } else {
         start_deadline(call);
         retry_after(call, 0);
@@ -433,9 +433,10 @@ static void on_reply(void *data, const struct rpc_reply *reply)
         handle_leader_reply(call, reply);
 }
 
-static void on_local_reply(void *attempt, int err, const char *message, struct slice header)
+static void on_local_reply(void *attempt, int err, const struct tg_errmsg *msg, struct slice header)
 {
-    on_reply(attempt, &(struct rpc_reply){.err = err, .message = message, .header = header});
+    on_reply(attempt,
+             &(struct rpc_reply){.err = err, .header = header, .message = msg->text, .error = msg});
 }
 
 static void send_to(struct call *call, int target, uint64_t timeout_ms)
@@ -463,18 +464,18 @@ static void on_call_timer(void *data)
     if (call->client->shut_down)
         cancel(call);
     else if (call->rejected == TG_BUSY)
-        fail(call, TG_BUSY, "too many requests to the coordinator leader are in flight");
+        fail(call, TG_BUSY, TG_ERRMSG("too many requests to the coordinator leader are in flight"));
     else if (call->rejected != 0)
-        fail(call, call->rejected, tg_strerror(call->rejected));
+        fail(call, call->rejected, TG_ERRMSG(tg_strerror(call->rejected)));
     else if (time_left(call) > 0)
         send_to_leader(call);
     else if (call->may_have_applied)
         fail(call, TG_UNKNOWN_OUTCOME,
-             "the coordinator leader did not respond in time; the outcome is unknown");
+             TG_ERRMSG("the coordinator leader did not respond in time; the outcome is unknown"));
     else
         fail(call, TG_UNREACHABLE,
-             "could not reach a coordinator leader in time; check that a majority of the "
-             "coordinators is running");
+             TG_ERRMSG("could not reach a coordinator leader in time; check that a majority of the "
+                       "coordinators is running"));
 }
 
 /* Returns NULL if the call must not be sent; its timer then completes it. */

@@ -22,7 +22,8 @@ enum { LEADER_CALLS_MAX = 65536, LEADER_ATTEMPT_MS = 5000 };
 
 struct leader_client;
 
-typedef void leader_dispatch_done(void *attempt, int err, const char *message, struct slice header);
+typedef void leader_dispatch_done(void *attempt, int err, const struct tg_errmsg *msg,
+                                  struct slice header);
 
 struct leader_hooks {
     /* Returns the leader's RPC address, "" if this node is the leader, or NULL if none is known. */

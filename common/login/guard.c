@@ -267,7 +267,7 @@ static int verify(struct guard *guard, struct attempt *attempt, const struct use
     const uint64_t wait_ms = throttle_wait_ms(&guard->throttle, key, now_ms);
 
     if (wait_ms > 0)
-        return tg_fail(msg, TG_LIMIT,
+        return tg_fail(msg, CAUSE_LOGIN_THROTTLED,
                        "too many failed logins for user '%s@%s'; retry in %" PRIu64 " s",
                        attempt->user, attempt->peer, (wait_ms + 999) / 1000);
     const struct password_hash stored = user != NULL ? user->password : (struct password_hash){{0}};

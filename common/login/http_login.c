@@ -131,7 +131,7 @@ static int check_host(const struct http_login *login, const struct http_request 
     const bool is_local = login->host != NULL && host_is_loopback(login->host);
     if (!has_header(request, from_browser) && (!is_local || has_header(request, from_proxy)))
         return 0;
-    return tg_fail(msg, TG_REFUSED,
+    return tg_fail(msg, CAUSE_NO_PRIVILEGE,
                    "Access denied; user '%.64s' has no password, and host name '%s' could belong "
                    "to another web site; set a password, or add the name to allowed_hosts",
                    user, name);

@@ -19,7 +19,7 @@ enum {
 
 static int auth_no_basic(struct tg_errmsg *msg)
 {
-    return tg_fail(msg, TG_DENIED, AUTH_NO_BASIC);
+    return tg_fail(msg, CAUSE_NO_CREDENTIALS, "no valid Basic authorization");
 }
 
 int auth_parse_basic(const char *header, struct auth_basic *basic, struct tg_errmsg *msg)

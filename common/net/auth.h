@@ -17,8 +17,7 @@ struct auth_basic {
 
 /* Parses an Authorization value, which may be NULL. The token of the scheme Bearer, which is all that some
  * Iceberg clients can send, is read like the credentials of Basic. On failure returns TG_DENIED with Doris's
- * message, AUTH_NO_BASIC. */
-#define AUTH_NO_BASIC "no valid Basic authorization"
+ * message and CAUSE_NO_CREDENTIALS. */
 int auth_parse_basic(const char *header, struct auth_basic *basic, struct tg_errmsg *msg);
 /* Constant-time comparison. */
 bool auth_equal(const void *a, size_t a_len, const void *b, size_t b_len);

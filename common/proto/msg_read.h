@@ -129,7 +129,7 @@ enum version_kind {
 RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_NOT_YET (no such version yet), TG_FUTURE (more than 500 ms ahead),
- * TG_EXPIRED (the message ends with "the earliest version is N"). */
+ * TG_EXPIRED (with CAUSE_HISTORY_EXPIRED). */
 #define MSG_READ_POINT_REPLY_FIELDS(F)                                                            \
     F(UINT(table_id), table)                                                                      \
     F(UINT(version_t), version)                                                                   \

@@ -36,9 +36,6 @@ enum { FEATURE_LEVEL_MIN = 2, FEATURE_LEVEL_MAX = 3 };
     F(ADDED(RECORD(log_points)), seen)
 MESSAGE_DECLARE(msg_register, MSG_REGISTER_FIELDS);
 
-/* The message of the one TG_REFUSED that a participant with a new data directory retries. */
-#define REGISTER_NOT_FORMED "the cluster is not formed yet"
-
 /* Errors: TG_BUSY (rejoin while the node to be replaced is alive), TG_CONFLICT (the participant at
  * this address cannot be replaced yet), TG_FENCED (another process has
  * registered this directory, or it is a stale copy), TG_REFUSED (wrong cluster, id taken, or version too old). */

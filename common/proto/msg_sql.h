@@ -144,7 +144,8 @@ RECORD_DECLARE(sql_column, SQL_COLUMN_FIELDS);
     F(ADDED(CHARS(SQL_NOTES_BYTES)), notes)                                                        \
     /* Before it is done. */                                                                       \
     F(ADDED(BOOL), wants_input)                                                                    \
-    F(ADDED(CHARS(SQL_FILE_NAME_BYTES)), file_name) /* "" for the rest of the text */
+    F(ADDED(CHARS(SQL_FILE_NAME_BYTES)), file_name) /* "" for the rest of the text */              \
+    F(ADDED(INT(int32_t)), cause)                   /* of err; 0 from 0.2.0 */
 MESSAGE_DECLARE(msg_sql_reply, MSG_SQL_REPLY_FIELDS);
 
 /* Takes the first of the notes, if there is one. */

@@ -213,7 +213,8 @@ MESSAGE_DECLARE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
     F(UINT(txn_id), txn)         /* 0 if none was begun or found */ \
     F(CHARS(LABEL_BYTES), label) /* for begin */                    \
     F(RANGE(enum txn_state, 0, TXN_PRECOMMITTED), state)            \
-    F(ADDED(RECORD(log_point)), applied)
+    F(ADDED(RECORD(log_point)), applied)                            \
+    F(ADDED(INT(int32_t)), cause) /* of a failure; 0 from 0.2.0 */
 MESSAGE_DECLARE(msg_txn_2pc_reply, MSG_TXN_2PC_REPLY_FIELDS);
 
 #endif

@@ -45,8 +45,8 @@ void rpc_request_reply_take(struct rpc_request *request, int err, struct buf *he
                             struct buf *payload);
 /* Responds with an error; the caller receives text as rpc_reply.message. */
 void rpc_request_fail(struct rpc_request *request, int err, const char *text);
-/* Responds with a status, an error message ("" for none) and a copy of header. */
-void rpc_request_reply_status(struct rpc_request *request, int err, const char *text,
+/* Responds with a status, a message (may be empty) with its cause, and a copy of header. */
+void rpc_request_reply_status(struct rpc_request *request, int err, const struct tg_errmsg *msg,
                               struct slice header);
 /* Responds with TG_CANCELED. */
 void rpc_request_drop(struct rpc_request *request);
@@ -78,8 +78,10 @@ struct rpc_reply {
     int err;
     struct slice header; /* valid during the callback */
     struct slice payload;
-    const char *message; /* error message, "" if none */
+    const char *message;           /* error message, "" if none */
+    const struct tg_errmsg *error; /* the same with its cause, or NULL; use RPC_ERRMSG */
 };
+#define RPC_ERRMSG(reply) ((reply)->error != NULL ? (reply)->error : TG_ERRMSG((reply)->message))
 typedef void rpc_done(void *data, const struct rpc_reply *reply);
 
 /* An rpc_done for a call whose outcome does not matter. */

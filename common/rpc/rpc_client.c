@@ -250,12 +250,9 @@ static void rpc_client_on_frame(void *data, const struct rpc_frame *frame, uint8
     struct rpc_call *call = client == NULL ? NULL : rpc_call_table_find(&client->table, frame->id);
     /* Late responses have no matching call and are ignored. */
     if (call != NULL && call->state == RPC_CALL_SENT && (frame->flags & RPC_FRAME_REPLY) != 0) {
-        char text[RPC_FRAME_TEXT_BYTES_MAX + 1];
-        if (frame->text.len > 0)
-            memcpy(text, frame->text.data, frame->text.len);
-        text[frame->text.len] = '\0';
-        struct rpc_reply reply = {
-            .err = frame->err, .header = frame->header, .payload = frame->payload, .message = text};
+        struct tg_errmsg msg;
+        rpc_error_decode(frame, &msg);
+        struct rpc_reply reply = {frame->err, frame->header, frame->payload, msg.text, &msg};
         rpc_client_remove_call(client, call);
         if (reply.err == TG_FENCED || reply.err == TG_NOT_LEADER)
             rpc_client_reresolve(client);

@@ -7,11 +7,13 @@
 
 #include "common/base/checksum.h"
 #include "common/base/endian.h"
+#include "common/base/err_legacy.h"
 #include "common/rpc/rpc.h"
 
 enum {
     RPC_FRAME_MAGIC = 0x46524754, /* "TGRF" */
     RPC_FRAME_VERSION = 1,
+    RPC_CAUSE_BYTES = 11,
     RPC_READER_DIRECT_MIN = 16 * 1024 /* smaller remainders are read through the shared buffer */
 };
 
@@ -40,6 +42,32 @@ void rpc_frame_encode(const struct rpc_frame *frame, uint8_t preamble[RPC_FRAME_
     store_u64le(preamble + 32, rpc_frame_header_sum(frame));
     store_u64le(preamble + 40, rpc_frame_payload_sum(frame));
     store_u64le(preamble + 48, checksum64(preamble, 48));
+}
+
+struct slice rpc_error_encode(int err, const struct tg_errmsg *msg,
+                              uint8_t out[RPC_FRAME_TEXT_BYTES_MAX])
+{
+    const size_t len = strnlen(msg->text, RPC_FRAME_TEXT_BYTES_MAX - RPC_CAUSE_BYTES);
+    if (len == 0)
+        return slice_of(out, 0);
+    memcpy(out, msg->text, len);
+    out[len] = '\0';
+    store_u16le(out + len + 1, (uint16_t)tg_cause(err, msg));
+    store_u64le(out + len + 3, msg->number);
+    return slice_of(out, len + RPC_CAUSE_BYTES);
+}
+
+void rpc_error_decode(const struct rpc_frame *frame, struct tg_errmsg *msg)
+{
+    const struct slice text = frame->text;
+    tg_fail(msg, frame->err, "%.*s", (int)text.len, text.len > 0 ? (const char *)text.data : "");
+    const size_t len = strlen(msg->text);
+    if (len + RPC_CAUSE_BYTES <= text.len) {
+        msg->cause = (int16_t)load_u16le(text.data + len + 1);
+        msg->number = load_u64le(text.data + len + 3);
+    } else if (frame->err != 0) {
+        err_legacy_find_cause(frame->err, msg);
+    }
 }
 
 static int rpc_frame_fail(int err, const char *message, const char **reason)

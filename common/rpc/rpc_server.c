@@ -93,16 +93,18 @@ static void rpc_request_unlink(struct rpc_request *request)
     connection->request_bytes -= rpc_request_bytes(request);
 }
 
-static void rpc_request_send_response(struct rpc_request *request, int err, const char *text,
-                                      struct buf *header, struct buf *payload)
+static void rpc_request_send_response(struct rpc_request *request, int err,
+                                      const struct tg_errmsg *msg, struct buf *header,
+                                      struct buf *payload)
 {
     struct rpc_connection *connection = request->connection;
     if (connection != NULL) {
+        uint8_t text[RPC_FRAME_TEXT_BYTES_MAX];
         struct rpc_frame frame = {.flags = RPC_FRAME_REPLY,
                                   .type = request->frame.type,
                                   .id = request->frame.id,
                                   .err = err,
-                                  .text = slice_of(text, strnlen(text, RPC_FRAME_TEXT_BYTES_MAX))};
+                                  .text = rpc_error_encode(err, msg, text)};
         size_t header_len = header == NULL ? 0 : header->len;
         size_t payload_len = payload == NULL ? 0 : payload->len;
         const char *failure = NULL;
@@ -115,7 +117,7 @@ static void rpc_request_send_response(struct rpc_request *request, int err, cons
             failure = "send queue to the caller is full";
         }
         if (failure != NULL) {
-            frame.text = slice_str(failure);
+            frame.text = rpc_error_encode(frame.err, TG_ERRMSG(failure), text);
             header = NULL;
             payload = NULL;
         }
@@ -131,7 +133,7 @@ void rpc_request_reply_take(struct rpc_request *request, int err, struct buf *he
                             struct buf *payload)
 {
     TG_CHECK_MEMORY((header == NULL || header->err == 0) && (payload == NULL || payload->err == 0));
-    rpc_request_send_response(request, err, "", header, payload);
+    rpc_request_send_response(request, err, TG_ERRMSG(""), header, payload);
     if (header != NULL)
         buf_close(header);
     if (payload != NULL)
@@ -153,17 +155,17 @@ void rpc_request_reply(struct rpc_request *request, int err, struct slice header
 void rpc_request_fail(struct rpc_request *request, int err, const char *text)
 {
     TG_CHECK(err < 0);
-    rpc_request_send_response(request, err, text == NULL ? "" : text, NULL, NULL);
+    rpc_request_send_response(request, err, TG_ERRMSG(text == NULL ? "" : text), NULL, NULL);
 }
 
-void rpc_request_reply_status(struct rpc_request *request, int err, const char *text,
+void rpc_request_reply_status(struct rpc_request *request, int err, const struct tg_errmsg *msg,
                               struct slice header)
 {
     struct buf copy = BUF_INIT;
     if (request->connection != NULL)
         buf_append(&copy, header.data, header.len);
     TG_CHECK_MEMORY(copy.err == 0);
-    rpc_request_send_response(request, err, text == NULL ? "" : text, &copy, NULL);
+    rpc_request_send_response(request, err, msg, &copy, NULL);
     buf_close(&copy);
 }
 

@@ -27,9 +27,8 @@ static void finish(struct rpc_wait *wait, const struct rpc_reply *reply)
         buf_append(&wait->payload, reply->payload.data, reply->payload.len);
         if (wait->header.err != 0 || wait->payload.err != 0)
             wait->err = TG_NOMEM;
-        tg_fail(&wait->msg, wait->err, "%s",
-                reply->message != NULL && reply->message[0] != 0 ? reply->message
-                                                                 : tg_strerror(wait->err));
+        if (wait->err != 0)
+            tg_fail_with(&wait->msg, wait->err, RPC_ERRMSG(reply));
         pthread_cond_signal(&wait->ended);
     }
     pthread_mutex_unlock(&wait->lock);
@@ -114,7 +113,7 @@ int rpc_wait_end(struct rpc_wait *wait, const atomic_bool *stop, struct buf *hea
     pthread_mutex_lock(&wait->lock);
     int err = wait->err;
     if (err != 0)
-        tg_fail(msg, err, "%s", wait->msg.text);
+        tg_fail_with(msg, err, &wait->msg);
     move_buffer(&wait->header, header);
     move_buffer(&wait->payload, payload);
     pthread_mutex_unlock(&wait->lock);

@@ -149,7 +149,7 @@ static void assign_all(struct assigner *a, const struct dml_terms *assignments,
         const int at = schema_find(a->schema, term->name, strlen(term->name));
 
         if (at < 0)
-            dml_fail(a->ctx, TG_INVALID, "unknown column '%s'", term->name);
+            dml_fail(a->ctx, CAUSE_UNKNOWN_COLUMN, "unknown column '%s'", term->name);
         else
             assign(a, &b, (uint32_t)at,
                    term->node != NULL ? given_value(a, &b, &columns[at], term->node)
@@ -240,7 +240,7 @@ static bool check_change(struct assigner *a, struct declared_type type, const st
     const struct schema_column *column = type.column;
 
     if (!column->nullable && vector_is_null(values, row))
-        return dml_fail(a->ctx, TG_DATA_QUALITY, "nothing was written: column '%s' cannot be null",
+        return dml_fail(a->ctx, CAUSE_NULL_VALUE, "nothing was written: column '%s' cannot be null",
                         column->name);
     if (type.kind == DECLARED_LENGTH && !vector_is_null(values, row) &&
         !declared_type_holds(&type, vector_bytes(values, row)))

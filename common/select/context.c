@@ -62,19 +62,24 @@ struct memory_account *dml_enter(struct dml_context *ctx)
     return memory_account_enter(ctx->account);
 }
 
-bool dml_fail(struct dml_context *ctx, int err, const char *format, ...)
+bool dml_fail(struct dml_context *ctx, int cause, const char *format, ...)
 {
     va_list args;
 
     if (ctx->err != 0)
         return false;
-    ctx->err = err;
     va_start(args, format);
-    vsnprintf(ctx->msg.text, sizeof ctx->msg.text, format, args);
+    ctx->err = tg_vfail(&ctx->msg, cause, format, args);
     va_end(args);
-    if (memory_account_explain(ctx->account, err, &ctx->msg))
+    if (memory_account_explain(ctx->account, ctx->err, &ctx->msg))
         ctx->err = TG_TOO_LARGE;
     return false;
+}
+
+bool dml_fail_with(struct dml_context *ctx, int err, const struct tg_errmsg *msg)
+{
+    return dml_fail(ctx, tg_cause(err, msg), "%s",
+                    msg->text[0] != 0 ? msg->text : tg_strerror(err));
 }
 
 bool dml_check(struct dml_context *ctx, int err)
@@ -109,7 +114,7 @@ bool dml_check_program(struct dml_context *ctx, const struct expr_program *progr
     const int err = expr_program_error(program, &msg);
 
     if (err != 0)
-        dml_fail(ctx, err, "%s", msg.text);
+        dml_fail_with(ctx, err, &msg);
     return dml_check(ctx, 0);
 }
 

@@ -44,8 +44,9 @@ void dml_context_close(struct dml_context *ctx);
  * one, for memory_account_enter(). A statement that exceeds its budget fails with TG_TOO_LARGE. */
 struct memory_account *dml_enter(struct dml_context *ctx);
 
-bool dml_fail(struct dml_context *ctx, int err, const char *format, ...)
+bool dml_fail(struct dml_context *ctx, int cause, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+bool dml_fail_with(struct dml_context *ctx, int err, const struct tg_errmsg *msg);
 /* Takes the result of a vector or buffer operation, and notices cancellation. */
 bool dml_check(struct dml_context *ctx, int err);
 /* Opens a program that stops with the statement. */

@@ -93,7 +93,8 @@ static const char *parse_column(struct parser *p)
     const char *name = parse_qualified(p, qualifier);
 
     if (!means_target(p, qualifier))
-        sql_lexer_fail_at(p->lexer, TG_INVALID, "unknown column '%s.%s'", qualifier, name);
+        sql_lexer_fail_at(p->lexer, CAUSE_UNKNOWN_COLUMN, "unknown column '%s.%s'", qualifier,
+                          name);
     return name;
 }
 

@@ -407,7 +407,7 @@ static void add_side(struct join *join, uint32_t index)
              left++)
             if (strcasecmp(join->origins[left].alias, origin->alias) == 0)
                 dml_fail(
-                    join->ctx, TG_INVALID,
+                    join->ctx, CAUSE_DUPLICATE_ALIAS,
                     "not unique table or alias '%s'; give each joined table an alias of its own",
                     origin->alias);
     }
@@ -445,7 +445,7 @@ static void check_using(const struct join *join, struct sql_builder *b)
 
         if (dml_check(join->ctx, b->lexer.err) &&
             names_find(join->ctx, NULL, join->sides[i % 2], name) < 0)
-            dml_fail(join->ctx, TG_INVALID,
+            dml_fail(join->ctx, CAUSE_UNKNOWN_COLUMN,
                      "unknown column '%.64s' in USING; both sides must have it", name->text);
     }
 }

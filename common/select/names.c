@@ -52,8 +52,8 @@ int names_find(struct dml_context *ctx, const struct dml_select *select,
                const struct dml_table *table, const struct sql_node *node)
 {
     if (names_is_ambiguous(table, node))
-        dml_fail(ctx, TG_INVALID, "column '%.64s' is ambiguous; write it as table.%.64s",
-                 node->text, node->text);
+        dml_fail(ctx, CAUSE_AMBIGUOUS_COLUMN,
+                 "column '%.64s' is ambiguous; write it as table.%.64s", node->text, node->text);
     return find_from(select, table, node, 0);
 }
 

@@ -212,7 +212,7 @@ static void name_columns(struct source *s, const struct dml_select *select)
     const struct dml_terms *names = &select->names;
 
     if (names->count > 0 && names->count != s->table.column_count)
-        dml_fail(s->ctx, TG_INVALID,
+        dml_fail(s->ctx, CAUSE_COLUMN_LIST_LENGTH,
                  "the column list of '%s' has %u names, but its query has %u columns",
                  select->alias, names->count, s->table.column_count);
     for (uint32_t i = 0; i < s->table.column_count && dml_check(s->ctx, 0); i++) {
@@ -221,7 +221,7 @@ static void name_columns(struct source *s, const struct dml_select *select)
         /* The branches of a UNION, which has no alias, may repeat a name. */
         for (uint32_t before = 0; before < i && select->alias != NULL; before++)
             if (strcasecmp(s->columns[before].name, s->columns[i].name) == 0)
-                dml_fail(s->ctx, TG_INVALID,
+                dml_fail(s->ctx, CAUSE_DUPLICATE_COLUMN,
                          "duplicate column name '%.64s' in '%s'; give the columns distinct aliases",
                          s->columns[i].name, select->alias);
     }
@@ -297,12 +297,13 @@ static void close_source(struct source *s)
 
 void dml_blame_view(struct dml_context *ctx, const struct dml_table_name *view)
 {
-    static const char PHRASE[] = "is no longer valid";
+    const int cause = tg_cause(ctx->err, &ctx->msg);
 
-    if ((ctx->err == TG_INVALID || ctx->err == TG_NOT_FOUND) &&
-        strstr(ctx->msg.text, PHRASE) == NULL)
-        ctx->err = tg_wrap(&ctx->msg, TG_INVALID, "view %s.%s %s and must be replaced", view->db,
-                           view->table, PHRASE);
+    if ((ctx->err == TG_INVALID || ctx->err == TG_NOT_FOUND) && cause != CAUSE_INVALID_VIEW &&
+        cause != CAUSE_SUBQUERY_ROWS && cause != CAUSE_SUBQUERY_COLUMNS)
+        ctx->err =
+            tg_wrap(&ctx->msg, CAUSE_INVALID_VIEW,
+                    "view %s.%s is no longer valid and must be replaced", view->db, view->table);
 }
 
 static void open_source(struct query *q, struct source *s, const struct dml_select *select,

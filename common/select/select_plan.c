@@ -72,7 +72,7 @@ static int find_alias(const struct binder *b, const struct sql_node *node)
         if (strcasecmp(plan->columns[i].name, node->text) != 0)
             continue;
         if (found >= 0 && !same_item(b, plan->items[found], plan->items[i]))
-            dml_fail(b->ctx, TG_INVALID,
+            dml_fail(b->ctx, CAUSE_AMBIGUOUS_COLUMN,
                      "column '%.64s' is ambiguous; give the result columns distinct aliases",
                      node->text);
         found = (int)i;
@@ -87,8 +87,8 @@ static int find_alias_or_position(const struct binder *b, const struct sql_node 
     const unsigned long position = strtoul(node->text, NULL, 10);
     if (position >= 1 && position <= b->plan->column_count)
         return (int)position - 1;
-    dml_fail(b->ctx, TG_INVALID, "unknown column '%.64s': positions are from 1 to %u", node->text,
-             b->plan->column_count);
+    dml_fail(b->ctx, CAUSE_UNKNOWN_COLUMN, "unknown column '%.64s': positions are from 1 to %u",
+             node->text, b->plan->column_count);
     return -1;
 }
 
@@ -285,8 +285,8 @@ static struct expr *substitute(void *data, const struct sql_node *node)
     if (s->aliases == COLUMNS_FIRST && input == NULL && (alias = find_alias(b, node)) >= 0)
         return bind_alias(s, alias);
     if (item.column < 0 && node->qualifier != NULL)
-        dml_fail(b->ctx, TG_INVALID, "unknown column '%.64s.%.64s'", node->qualifier->text,
-                 node->text[0] != 0 ? node->text : "*");
+        dml_fail(b->ctx, CAUSE_UNKNOWN_COLUMN, "unknown column '%.64s.%.64s'",
+                 node->qualifier->text, node->text[0] != 0 ? node->text : "*");
     if (input == NULL && item.column >= 0 && dml_check_program(b->ctx, s->projection->program))
         fail_ungrouped(b, item.column);
     return input;
@@ -333,7 +333,7 @@ static bool expand_items(const struct binder *b)
         for (uint32_t n = 0; term->node == NULL && n < b->table->column_count; n++)
             count += names_star_column(b->select, b->table, term, n) >= 0;
         if (count == before && term->star_of != NULL)
-            dml_fail(b->ctx, TG_INVALID, "unknown column '%.64s.*'", term->star_of->text);
+            dml_fail(b->ctx, CAUSE_UNKNOWN_COLUMN, "unknown column '%.64s.*'", term->star_of->text);
         else if (count == before)
             dml_fail(b->ctx, TG_INVALID, "SELECT * needs a table; add FROM");
     }

@@ -216,7 +216,8 @@ struct slice parse_table_name(struct parser *p, struct dml_table_name *name)
         sql_lexer_name(p->lexer, "a table", name->table, sizeof name->table);
     }
     if (name->db[0] == 0 && p->lexer->err == 0)
-        dml_fail(p->ctx, TG_INVALID, "no database selected; write the table as db.%s", name->table);
+        dml_fail(p->ctx, CAUSE_NO_DATABASE_SELECTED,
+                 "no database selected; write the table as db.%s", name->table);
     return slice_of(start, db_len);
 }
 
@@ -266,7 +267,7 @@ void check_qualifiers(struct parser *p, uint32_t table, const struct sql_node *o
             continue;
         checked = n->qualifier;
         if (!names_table(p, table, checked))
-            dml_fail(p->ctx, TG_INVALID, "unknown column '%.64s.%.64s'", checked->text,
+            dml_fail(p->ctx, CAUSE_UNKNOWN_COLUMN, "unknown column '%.64s.%.64s'", checked->text,
                      n->text[0] != 0 ? n->text : "*");
     }
 }
@@ -382,8 +383,7 @@ bool parser_close(struct parser *p)
 {
     sql_lexer_close(p->lexer);
     memory_free(p->common);
-    return p->lexer->err != 0 ? dml_fail(p->ctx, p->lexer->err, "%s", p->msg.text)
-                              : p->ctx->err == 0;
+    return p->lexer->err != 0 ? dml_fail_with(p->ctx, p->lexer->err, &p->msg) : p->ctx->err == 0;
 }
 
 static void close_select(struct dml_select *select)

@@ -46,8 +46,8 @@ static void on_columns(void *data, const struct dml_column *columns, uint32_t co
     if (!declared_type_is_time(columns[0].declared))
         r->declared = columns[0].declared;
     if (count > 1)
-        dml_fail(r->ctx, TG_INVALID, "Operand should contain 1 column(s), but the subquery has %u",
-                 count);
+        dml_fail(r->ctx, CAUSE_SUBQUERY_COLUMNS,
+                 "Operand should contain 1 column(s), but the subquery has %u", count);
     /* Its values become strings, which only a TIME column makes times again. */
     if (declared_type_is_time(columns[0].declared) && !compares_with_column(r->parent))
         dml_fail(r->ctx, TG_UNSUPPORTED,
@@ -124,14 +124,13 @@ static void evaluate(const struct evaluation *e, struct dml_subquery *subquery,
     r.values = sql_node_call(&r.builder, "", NULL, NULL);
     if (dml_check(ctx, r.builder.lexer.err))
         e->run(e->data, &select, &(struct dml_output){on_columns, on_rows, &r});
-    if (ctx->err == TG_INVALID &&
-        strncmp(ctx->msg.text, "unknown column", strlen("unknown column")) == 0)
-        tg_wrap(&ctx->msg, ctx->err,
+    if (tg_cause(ctx->err, &ctx->msg) == CAUSE_UNKNOWN_COLUMN)
+        tg_wrap(&ctx->msg, CAUSE_UNKNOWN_IN_SUBQUERY,
                 "in a subquery, which cannot use the columns of an outer query");
     if (ctx->err != 0)
         return;
     if (r.values->count > rows_max && subquery->in == NULL)
-        dml_fail(ctx, TG_INVALID, "Subquery returns more than 1 row");
+        dml_fail(ctx, CAUSE_SUBQUERY_ROWS, "Subquery returns more than 1 row");
     else if (r.values->count > rows_max)
         dml_fail(ctx, TG_TOO_LARGE,
                  "the subquery of IN returns more than %d values; " SQL_ENGINE_HINT,

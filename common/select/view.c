@@ -207,7 +207,7 @@ static void name_columns(void *data, const struct dml_column *columns, uint32_t 
     if (count > COLUMNS_MAX)
         dml_fail(d->ctx, TG_INVALID, "view '%s' has more than %d columns", view->name, COLUMNS_MAX);
     if (view->column_count > 0 && view->column_count != count)
-        dml_fail(d->ctx, TG_INVALID,
+        dml_fail(d->ctx, CAUSE_COLUMN_LIST_LENGTH,
                  "the column list of '%s' has %u names, but its query has %u columns", view->name,
                  view->column_count, count);
     d->columns = dml_calloc(d->ctx, count, sizeof *d->columns);
@@ -226,7 +226,7 @@ static void name_columns(void *data, const struct dml_column *columns, uint32_t 
             snprintf(column->name, sizeof column->name, "Name_exp_%u", i + 1);
         for (uint32_t before = 0; before < i; before++)
             if (strcasecmp(d->columns[before].name, column->name) == 0)
-                dml_fail(d->ctx, TG_INVALID,
+                dml_fail(d->ctx, CAUSE_DUPLICATE_COLUMN,
                          "duplicate column name '%s' in '%s'; give the columns distinct aliases",
                          column->name, view->name);
     }

@@ -35,7 +35,7 @@ static void parse_deleted_table(struct parser *p, struct dml_select *target)
     parse_table(p, target);
     if (name[0] != 0 && target->table != DML_NO_TABLE && p->lexer->err == 0 &&
         strcmp(name, p->alias[0] != 0 ? p->alias : p->statement->tables[target->table].table) != 0)
-        dml_fail(p->ctx, TG_NOT_FOUND, "unknown table '%s' before FROM", name);
+        dml_fail(p->ctx, CAUSE_UNKNOWN_TABLE, "unknown table '%s' before FROM", name);
 }
 
 static void parse_change(struct parser *p, struct dml_select *target)
@@ -54,7 +54,8 @@ static void parse_change(struct parser *p, struct dml_select *target)
     parse_order(p, &target->order);
     for (uint32_t i = 0; i < order->by.count && p->lexer->err == 0; i++)
         if (order->by.list[i].node->kind == SQL_NODE_NUMBER)
-            dml_fail(p->ctx, TG_INVALID, "unknown column '%.64s' in ORDER BY; use its name",
+            dml_fail(p->ctx, CAUSE_UNKNOWN_COLUMN,
+                     "unknown column '%.64s' in ORDER BY; use its name",
                      order->by.list[i].node->text);
     if (order->offset != 0)
         sql_lexer_fail_at(p->lexer, TG_SYNTAX, "the LIMIT of UPDATE and DELETE takes no offset");

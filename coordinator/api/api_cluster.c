@@ -96,11 +96,11 @@ static void on_status(void *data, const struct rpc_reply *reply)
     finish_one(probe->gather);
 }
 
-static void on_local_status(void *data, int err, const char *error, struct slice header)
+static void on_local_status(void *data, int err, const struct tg_errmsg *msg, struct slice header)
 {
     struct status_probe *probe = data;
 
-    (void)error;
+    (void)msg;
     probe->responded = err == 0 && msg_status_reply_decode(header, &probe->status) == 0;
 }
 

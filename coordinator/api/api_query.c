@@ -178,6 +178,7 @@ static void on_done(void *data, const struct sql_outcome *outcome)
     struct http_statement *s = data;
     const uint64_t time_ms = loop_now_ms(s->request->frontend->link->loop) - s->started_ms;
 
+    s->request->cause = outcome->cause;
     s->call = NULL;
     if (outcome->err != 0)
         fail(s, outcome->err, outcome->message);

@@ -67,6 +67,7 @@ static void on_leader_reply(void *data, const struct rpc_reply *response)
 {
     struct api_request *request = data;
 
+    request->cause = tg_cause(response->err, RPC_ERRMSG(response));
     if (request->exchange != NULL)
         request->on_reply(request, response);
     api_request_unref(request);
@@ -178,13 +179,17 @@ static void respond_envelope(struct api_request *request, int status, const char
                              struct slice data)
 {
     struct buf out = BUF_INIT;
+    char header[64] = "";
 
+    if (code != 0)
+        snprintf(header, sizeof header, "X-Tidegate-Cause: %s\r\n",
+                 request->cause > 0 ? tg_cause_name(request->cause) : "OTHER");
     buf_append_str(&out, "{\"msg\":");
     json_append_cstr(&out, text);
     buf_printf(&out, ",\"code\":%d,\"data\":", code);
     buf_append(&out, data.data, data.len);
     buf_append_str(&out, ",\"count\":0}");
-    http_exchange_respond(request->exchange, status, API_JSON, NULL, out.data, out.len);
+    http_exchange_respond(request->exchange, status, API_JSON, header, out.data, out.len);
     buf_close(&out);
 }
 

@@ -150,7 +150,7 @@ int apply_rename_table(struct state *state, const struct command_alter_schema *c
     if (command->new_name[0] == '\0')
         return tg_fail(&result->msg, TG_INVALID, "a table must have a name");
     if (catalog_has_name(database, command->new_name))
-        return tg_fail(&result->msg, TG_EXISTS, "Table name[%s] is already used",
+        return tg_fail(&result->msg, CAUSE_TABLE_EXISTS, "Table name[%s] is already used",
                        command->new_name);
     if (view != NULL) {
         views_rename(database, command->table, command->new_name);

@@ -98,7 +98,7 @@ static int apply_next(struct state *state, struct cursor *cursor, struct command
         *result = (struct apply_result){.err = err, .msg = reason};
         err = 0;
     } else {
-        err = fail_decode(tg_fail(msg, err, "%s", reason.text), msg);
+        err = fail_decode(tg_fail_with(msg, err, &reason), msg);
     }
     command_close(command);
     return err;

@@ -77,17 +77,17 @@ static int check_step(const struct state *state, const struct table_changes *cha
     if (name != NULL && table == NULL && step->action != TABLE_RENAME)
         return views_fail_no_table(step->table, msg);
     if (name == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", step->table);
+        return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", step->table);
     const char *other_name = name_before(changes, n, database, step->other);
     const struct table *other = other_name != NULL ? catalog_table(database, other_name) : NULL;
     if (step->other[0] == '\0')
         return tg_fail(msg, TG_INVALID, "a table must have a name");
     if (step->action == TABLE_RENAME)
-        return other_name == NULL
-                   ? 0
-                   : tg_fail(msg, TG_EXISTS, "Table name[%s] is already used", step->other);
+        return other_name == NULL ? 0
+                                  : tg_fail(msg, CAUSE_TABLE_EXISTS,
+                                            "Table name[%s] is already used", step->other);
     if (other == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", step->other);
+        return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", step->other);
     if (other == table)
         return tg_fail(msg, TG_INVALID, "table %s cannot replace itself", step->table);
     return check_no_job(state, table, msg);

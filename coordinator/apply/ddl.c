@@ -26,8 +26,8 @@ int apply_create_db(struct state *state, const struct command_name *command,
         result->repeated = true;
         if (command->if_exists)
             return 0;
-        return tg_fail(&result->msg, TG_EXISTS, "Can't create database '%s'; database exists",
-                       command->db);
+        return tg_fail(&result->msg, CAUSE_DATABASE_EXISTS,
+                       "Can't create database '%s'; database exists", command->db);
     }
     if (HASH_CNT(hh_id, catalog->databases_by_id) >= DATABASES_MAX)
         return tg_fail(&result->msg, TG_LIMIT,
@@ -106,7 +106,7 @@ int apply_drop_db(struct state *state, const struct command_name *command,
         result->repeated = true;
         if (command->if_exists)
             return 0;
-        return tg_fail(&result->msg, TG_NOT_FOUND,
+        return tg_fail(&result->msg, CAUSE_NO_DATABASE_TO_DROP,
                        "Can't drop database '%s'; database doesn't exist", command->db);
     }
     if ((database->tables != NULL || database->view_count > 0) && !command->force)
@@ -233,7 +233,8 @@ int apply_create_table(struct state *state, const struct command_create_table *c
         result->table = table != NULL ? table->id : 0;
         if (command->if_not_exists)
             return 0;
-        return tg_fail(&result->msg, TG_EXISTS, "Table '%s' already exists", command->table);
+        return tg_fail(&result->msg, CAUSE_TABLE_EXISTS, "Table '%s' already exists",
+                       command->table);
     }
     struct placement placement = {0};
     placement_add(state, command->candidates, command->candidate_count, &placement);
@@ -371,7 +372,7 @@ int apply_drop_table(struct state *state, const struct command_name *command,
             return 0;
         if (views_find(database, command->table) != NULL)
             return views_fail_no_table(command->table, &result->msg);
-        return tg_fail(&result->msg, TG_NOT_FOUND, "Unknown table '%s'", command->table);
+        return tg_fail(&result->msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", command->table);
     }
     result->table = table->id;
     result->time_us = state_take_time(state);

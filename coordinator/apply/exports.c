@@ -96,7 +96,7 @@ int export_check_new(const struct state *state, const struct load_job *job, stru
     const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
 
     if (!table_is_live(table))
-        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", job->targets[0].name);
+        return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", job->targets[0].name);
     if (table->schema.ttl.seconds > 0 && !job->outdated) /* which must not fail a restore */
         return tg_fail(msg, TG_UNSUPPORTED,
                        "could not export table %s: it has a row TTL, and " TTL_REASON

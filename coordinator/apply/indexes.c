@@ -27,8 +27,8 @@ static int build_list(const struct table *table, const struct command_index *com
 
     if ((command->change == INDEX_DROP || command->change == INDEX_BUILD) &&
         (named == NULL || !index_applies(named, &table->schema)))
-        return tg_fail(msg, TG_NOT_FOUND, "table %s has no index '%s'; see SHOW INDEX", table->name,
-                       command->name);
+        return tg_fail(msg, command->change == INDEX_DROP ? CAUSE_NOTHING_TO_DROP : TG_NOT_FOUND,
+                       "table %s has no index '%s'; see SHOW INDEX", table->name, command->name);
     for (uint32_t i = 0; i < table->indexes.count; i++)
         if (!is_removed(table, command, &table->indexes.list[i]))
             TG_CHECK_MEMORY(index_list_add(indexes, &table->indexes.list[i]) == 0);
@@ -36,7 +36,7 @@ static int build_list(const struct table *table, const struct command_index *com
         const struct index_def *index = &command->added.list[i];
 
         if (index_list_find(indexes, index->name) != NULL)
-            return tg_fail(msg, TG_EXISTS,
+            return tg_fail(msg, CAUSE_INDEX_EXISTS,
                            "index '%s' of table %s already exists; drop it or choose another name",
                            index->name, table->name);
         if (!index_applies(index, &table->schema))

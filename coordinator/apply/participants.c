@@ -148,7 +148,7 @@ static int register_participant(struct state *state, const struct command_partic
     const struct msg_register *message = &command->message;
     struct participants *participants = &state->participants;
     if (state->cluster_uuid[0] == '\0')
-        return tg_fail(&result->msg, TG_REFUSED, "%s", REGISTER_NOT_FORMED);
+        return tg_fail(&result->msg, CAUSE_NOT_FORMED, "the cluster is not formed yet");
     if (message->cluster_uuid[0] != '\0' && strcmp(message->cluster_uuid, state->cluster_uuid) != 0)
         return tg_fail(&result->msg, TG_REFUSED,
                        "this data directory belongs to cluster %s, not to cluster %s",

@@ -188,7 +188,7 @@ static int authorize_name(const struct state *state, const struct recycle_entry 
     }
     const uint32_t missing = need & ~recycle_entry_privileges(state, entry, user);
     if (missing != 0)
-        return tg_fail(msg, TG_REFUSED,
+        return tg_fail(msg, CAUSE_NO_PRIVILEGE,
                        "Access denied; recovering %s '%s' under the name '%s' needs %s, which user "
                        "'%s' did not have on it; ask an administrator",
                        recycle_kind_name(entry->kind), entry->name, name,

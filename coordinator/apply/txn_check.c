@@ -72,6 +72,16 @@ int txn_fail_not_found(txn_id txn, struct tg_errmsg *msg)
     return tg_fail(msg, TG_TXN_NOT_FOUND, "transaction [%" PRIu64 "] not found", txn);
 }
 
+int txn_fail_with_reason(const struct txn *txn, int cause, const char *what, struct tg_errmsg *msg)
+{
+    const int err = tg_fail(msg, cause, "transaction [%" PRIu64 "] %s ", txn->id, what);
+    const size_t offset = strlen(msg->text);
+
+    tg_fail(msg, cause, "%s%s", msg->text, txn->reason != NULL ? txn->reason : "");
+    msg->number = offset;
+    return err;
+}
+
 int txn_fail_state(const struct txn *txn, struct tg_errmsg *msg)
 {
     switch ((enum txn_state)txn->state) {
@@ -83,9 +93,8 @@ int txn_fail_state(const struct txn *txn, struct tg_errmsg *msg)
                        "transaction [%" PRIu64 "] is already committed, not pre-committed.",
                        txn->id);
     case TXN_ABORTED:
-        return tg_fail(msg, TG_TXN_ABORTED,
-                       "transaction [%" PRIu64 "] is already aborted. abort reason: %s", txn->id,
-                       txn->reason != NULL ? txn->reason : "");
+        return txn_fail_with_reason(txn, CAUSE_ALREADY_ABORTED,
+                                    "is already aborted. abort reason:", msg);
     case TXN_PRECOMMITTED:
         return tg_fail(msg, TG_TXN_STATE, "transaction [%" PRIu64 "] is already pre-committed.",
                        txn->id);
@@ -94,8 +103,7 @@ int txn_fail_state(const struct txn *txn, struct tg_errmsg *msg)
         break;
     }
     if (txn->failed)
-        return tg_fail(msg, TG_TXN_STATE, "transaction [%" PRIu64 "] can only be aborted, %s",
-                       txn->id, txn->reason);
+        return txn_fail_with_reason(txn, CAUSE_LOAD_FAILED, "can only be aborted,", msg);
     return tg_fail(msg, TG_TXN_STATE, "transaction [%" PRIu64 "] is prepare, not pre-committed.",
                    txn->id);
 }

@@ -20,6 +20,8 @@ int txn_fail_not_found(txn_id txn, struct tg_errmsg *msg);
 int txn_fail_label_used(const struct state *state, const struct txn *owner,
                         struct apply_result *result);
 int txn_fail_state(const struct txn *txn, struct tg_errmsg *msg);
+/* "transaction [ID] WHAT REASON", marked for command_redact_error(). msg is not NULL. */
+int txn_fail_with_reason(const struct txn *txn, int cause, const char *what, struct tg_errmsg *msg);
 int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t healthy,
                     struct tg_errmsg *msg);
 

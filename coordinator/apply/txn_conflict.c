@@ -135,7 +135,7 @@ static int check_concurrent_writes(const struct state *state, const struct txn *
         const struct tablet *tablet = writes[i].tablet;
         /* A rebucketing touches tablets without changing their partition. */
         if (tablet_last_touched(tablet) > seen && tablet_partition(tablet)->changed > seen)
-            err = tg_fail(msg, TG_REFUSED,
+            err = tg_fail(msg, CAUSE_WRITE_CONFLICT,
                           "transaction [%" PRIu64 "] conflicts with version %" PRIu64
                           " of table %s, which wrote tablet %" PRIu64 " after version %" PRIu64
                           " that this transaction saw",

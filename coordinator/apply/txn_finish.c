@@ -32,11 +32,12 @@ static bool is_same_request(const struct txn *txn, const struct request_key *key
 static int check_tables(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
 {
     if (catalog_database_by_id(&state->catalog, txn->db) == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "unknown database, database id=%" PRIu64, txn->db);
+        return tg_fail(msg, CAUSE_UNKNOWN_DATABASE, "unknown database, database id=%" PRIu64,
+                       txn->db);
     for (uint32_t i = 0; i < txn->table_count; i++) {
         const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
         if (!table_is_live(table))
-            return tg_fail(msg, TG_NOT_FOUND, "table not found, tableName=%s",
+            return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "table not found, tableName=%s",
                            table != NULL ? table->name : "");
     }
     for (uint32_t i = 0; i < txn->load_count; i++) {
@@ -200,9 +201,8 @@ int txn_precheck_abort(const struct txn *txn, const struct command_finish *comma
         result->repeated = is_same_request(txn, &command->key);
         if (result->repeated)
             return 0;
-        return tg_fail(&result->msg, TG_TXN_ABORTED,
-                       "transaction [%" PRIu64 "] is already aborted, abort reason: %s", txn->id,
-                       txn->reason != NULL ? txn->reason : "");
+        return txn_fail_with_reason(txn, CAUSE_ALREADY_ABORTED,
+                                    "is already aborted, abort reason:", &result->msg);
     case TXN_PREPARE:
     case TXN_PRECOMMITTED:
     case TXN_UNKNOWN:

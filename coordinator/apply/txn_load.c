@@ -170,7 +170,7 @@ static int check_placement(const struct table *table, const struct txn_load *loa
                            const struct msg_load_done *message, struct tg_errmsg *msg)
 {
     if (!table_is_live(table))
-        return tg_fail(msg, TG_NOT_FOUND, "table not found, tableName=%s",
+        return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "table not found, tableName=%s",
                        table != NULL ? table->name : "");
     if (message->placement_epoch != load->placement_epoch)
         return tg_fail(msg, TG_STALE, "the load of table %s was planned with another placement",
@@ -345,7 +345,7 @@ int apply_load(struct state *state, const struct command_load *command, struct a
     struct table *table;
     int err = txn_check_begin(state, &command->begin, &database, &table, &begun);
     if (err != 0) /* a begin of its own will look up the label, or name its owner */
-        return tg_fail(&result->msg, begun.needs_archive ? TG_STALE : err, "%s", begun.msg.text);
+        return tg_fail_with(&result->msg, begun.needs_archive ? TG_STALE : err, &begun.msg);
     err = check_lease(state, command, table, &result->msg);
     if (err == 0)
         err = check_as_begun(state, command, table, &tablets, &result->msg);

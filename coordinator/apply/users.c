@@ -20,7 +20,7 @@ static int check_tables(const struct state *state, const struct txn *txn, const 
 {
     if (txn_allows(state, txn, user, PRIV_LOAD))
         return 0;
-    return tg_fail(msg, TG_REFUSED,
+    return tg_fail(msg, CAUSE_NO_PRIVILEGE,
                    "Access denied; user '%s' needs LOAD_PRIV on the tables of transaction [%" PRIu64
                    "]",
                    user, txn->id);
@@ -51,7 +51,7 @@ int command_authorize(const struct state *state, const struct command *command,
     if (command->type == COMMAND_LOAD_START)
         return txn_is_controlled_by(state, txn, command->user, PRIV_LOAD)
                    ? 0
-                   : tg_fail(msg, TG_REFUSED,
+                   : tg_fail(msg, CAUSE_NO_PRIVILEGE,
                              "Access denied; transaction [%" PRIu64
                              "] belongs to another user, so joining it needs LOAD_PRIV on the "
                              "whole database",
@@ -72,18 +72,12 @@ int txn_authorize_load(const struct state *state, const struct txn *txn, struct 
 void command_redact_error(const struct state *state, const struct command *command,
                           const struct txn *txn, struct tg_errmsg *msg)
 {
-    char start[64]; /* the message may have truncated the rest */
+    const bool has_reason = msg->cause == CAUSE_ALREADY_ABORTED || msg->cause == CAUSE_LOAD_FAILED;
 
-    if (txn == NULL || txn->reason == NULL || txn->reason[0] == '\0' ||
-        command_client_txn(command) == 0 || txn_shows_reason(state, txn, command->user))
-        return;
-    snprintf(start, sizeof start, "%.*s", (int)sizeof start - 1, txn->reason);
-    const char *reason = strstr(msg->text, start);
-    if (reason != NULL) {
-        const struct tg_errmsg full = *msg;
-
-        tg_fail(msg, 0, "%.*s(needs SELECT_PRIV)", (int)(reason - msg->text), full.text);
-    }
+    if (has_reason && txn != NULL && command_client_txn(command) != 0 &&
+        !txn_shows_reason(state, txn, command->user))
+        tg_fail(msg, tg_cause_code(msg->cause), "%.*s(needs SELECT_PRIV)", (int)msg->number,
+                msg->text);
 }
 
 int hold_authorize(const struct state *state, const struct table *table, const struct hold *hold,
@@ -94,7 +88,7 @@ int hold_authorize(const struct state *state, const struct table *table, const s
     if (!is_client(user) || strcmp(user, hold->user) == 0 ||
         state_allows(state, user, PRIV_ALTER, table->db, table->id))
         return 0;
-    return tg_fail(msg, TG_REFUSED,
+    return tg_fail(msg, CAUSE_NO_PRIVILEGE,
                    "Access denied; hold \"%s\" does not belong to user '%s', so changing it needs "
                    "ALTER_PRIV on table %s",
                    hold->name, user, table->name);

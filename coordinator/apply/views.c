@@ -22,7 +22,7 @@ int apply_set_view(struct state *state, const struct command_view *command,
         result->repeated = true;
         return command->mode == VIEW_CREATE_IF_MISSING
                    ? 0
-                   : tg_fail(&result->msg, TG_EXISTS, "Table '%s' already exists", name);
+                   : tg_fail(&result->msg, CAUSE_TABLE_EXISTS, "Table '%s' already exists", name);
     }
     if (is_table || (old == NULL && command->mode == VIEW_ALTER))
         return views_fail_no_view(name, is_table, &result->msg);

@@ -74,9 +74,9 @@ void members_infos(const struct coordinators *coordinators, struct coordinator_i
 
 /* ---- responses ---- */
 
-static void finish(struct call *call, int err, const char *message, struct slice header)
+static void finish(struct call *call, int err, const struct tg_errmsg *msg, struct slice header)
 {
-    call->done(call->data, err, message, header);
+    call->done(call->data, err, msg, header);
     free(call);
 }
 
@@ -89,7 +89,7 @@ static void log_outcome(const struct call *call, int err)
 static void refuse(struct call *call, int err, const struct tg_errmsg *msg)
 {
     log_outcome(call, err);
-    finish(call, err, msg->text[0] != '\0' ? msg->text : tg_strerror(err), slice_of(NULL, 0));
+    finish(call, err, msg->text[0] != '\0' ? msg : TG_ERRMSG(tg_strerror(err)), slice_of(NULL, 0));
 }
 
 static void fill_status(const struct members_calls *calls, const struct consensus_servers *servers,
@@ -134,7 +134,7 @@ static void respond(struct call *call, bool admitted)
         fill_status(calls, &servers, reply.coordinators.list[i].id, &reply.health[i]);
     reply.health_count = reply.coordinators.count;
     msg_coordinator_reply_encode(&reply, &header);
-    finish(call, header.err, "", slice_of(header.data, header.len));
+    finish(call, header.err, TG_ERRMSG(""), slice_of(header.data, header.len));
     buf_close(&header);
 }
 

@@ -20,7 +20,7 @@ struct members_calls;
 
 /* Called once, possibly before members_call returns. The arguments are valid only during the
  * call. */
-typedef void members_done(void *data, int err, const char *message, struct slice header);
+typedef void members_done(void *data, int err, const struct tg_errmsg *msg, struct slice header);
 
 /* Borrows its arguments. The caller keeps peers up to date. */
 struct members_calls *members_calls_open(struct consensus *consensus, struct network *network,

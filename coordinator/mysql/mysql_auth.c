@@ -14,7 +14,7 @@ static enum mysql_auth_step conclude(int err, const struct tg_errmsg *msg, struc
 {
     if (err == 0)
         return MYSQL_AUTH_PASSED;
-    mysql_write_error(out, mysql_error_of(err, msg->text), msg->text);
+    mysql_write_error(out, mysql_error_of(err, msg->cause), msg->text);
     return MYSQL_AUTH_FAILED;
 }
 

@@ -274,7 +274,7 @@ static void choose_description(struct mysql_statement *s, struct mysql_request *
     if (err == 0 && statement.kind == STATEMENT_DDL && !is_show)
         check_ddl(s, r);
     if (err != 0 && s->parameter_count == 0)
-        mysql_request_fail(r, mysql_error_of(err, msg.text), "%s", msg.text);
+        mysql_request_fail(r, mysql_error_of(err, msg.cause), "%s", msg.text);
     if (err != 0 || !(statement.kind == STATEMENT_SELECT || (is_show && s->parameter_count == 0)) ||
         !mysql_request_hold(r, filled_bytes_max(s, 0)))
         return;
@@ -315,9 +315,9 @@ void mysql_prepared_add(struct mysql_prepared *p, const char db[NAME_BYTES],
 }
 
 /* Such as date_trunc(t, ?) or FOR VERSION AS OF ?. Errors about names and syntax have their own numbers. */
-bool mysql_prepared_may_need_values(const struct mysql_prepared *p, int err, const char *message)
+bool mysql_prepared_may_need_values(const struct mysql_prepared *p, int err, int cause)
 {
-    return p->current->parameter_count > 0 && mysql_error_of(err, message) == ER_UNKNOWN_ERROR &&
+    return p->current->parameter_count > 0 && mysql_error_of(err, cause) == ER_UNKNOWN_ERROR &&
            err != TG_UNREACHABLE && err != TG_BUSY && !tg_err_may_have_applied(err);
 }
 
@@ -482,7 +482,7 @@ static void add_long_data(struct mysql_prepared *p, struct mysql_statement *s, s
     if (in->err != 0 || index >= s->parameter_count) {
         error = ER_WRONG_ARGUMENTS;
     } else if (s->long_bytes + bytes.len > LONG_BYTES_MAX) {
-        error = ER_NET_PACKET_TOO_LARGE;
+        error = ER_PACKET_TOO_LARGE;
     } else if (!charge(p, bytes.len)) {
         error = ER_OUT_OF_RESOURCES;
     } else {

@@ -35,8 +35,7 @@ void mysql_prepared_close(struct mysql_prepared *prepared);
 void mysql_prepared_add(struct mysql_prepared *prepared, const char db[NAME_BYTES],
                         struct mysql_request *request);
 /* Whether request->text may have failed only because it has no real values. */
-bool mysql_prepared_may_need_values(const struct mysql_prepared *prepared, int err,
-                                    const char *message);
+bool mysql_prepared_may_need_values(const struct mysql_prepared *prepared, int err, int cause);
 /* Writes the response. If the request has failed, that is its error, and the statement is removed. */
 void mysql_prepared_respond(struct mysql_prepared *prepared, struct mysql_request *request,
                             const struct sql_column *columns, uint32_t count,

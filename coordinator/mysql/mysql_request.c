@@ -17,7 +17,7 @@ bool mysql_request_fail(struct mysql_request *r, enum mysql_error code, const ch
         return false;
     r->code = code;
     va_start(args, format);
-    vsnprintf(r->msg.text, sizeof r->msg.text, format, args);
+    tg_vfail(&r->msg, 0, format, args);
     va_end(args);
     return false;
 }

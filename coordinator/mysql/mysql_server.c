@@ -253,11 +253,13 @@ static bool may_buffer(struct connection *c, size_t bytes, struct tg_errmsg *msg
            inbound_may_buffer(&c->client, bytes, c->has_rows, msg);
 }
 
-static void cancel(struct connection *c, int err, const char *message)
+static void cancel(struct connection *c, int cause, const char *message)
 {
     sql_call_cancel(c->call);
     forget_call(c);
-    mysql_session_done(&c->session, &(struct sql_outcome){.err = err, .message = message});
+    mysql_session_done(
+        &c->session,
+        &(struct sql_outcome){.err = tg_cause_code(cause), .message = message, .cause = cause});
 }
 
 static bool on_rows(void *data, struct slice rows)
@@ -412,12 +414,12 @@ static void statistics(void *data, struct buf *text)
 }
 
 /* Leaves the connection's next command to on_written, so that KILLs cannot nest. */
-static void interrupt(struct connection *c, const char *reason)
+static void interrupt(struct connection *c, int cause, const char *reason)
 {
     struct tg_errmsg msg;
 
-    tg_fail(&msg, TG_CANCELED, "Query execution was interrupted: %s", reason);
-    cancel(c, TG_CANCELED, msg.text);
+    tg_fail(&msg, cause, "Query execution was interrupted: %s", reason);
+    cancel(c, cause, msg.text);
     if (c->sending.len == 0 && c->session.out.bytes.len > 0 && !is_closing(c))
         send_output(c);
     else if (c->session.upload.kind == MYSQL_UPLOAD_FILE) /* the rest is read in the next sweep */
@@ -432,7 +434,7 @@ static void kill_connection(struct process *process, bool query_only, const char
     if (!query_only)
         disconnect(c);
     else if (c->call != NULL)
-        interrupt(c, reason);
+        interrupt(c, TG_CANCELED, reason);
 }
 
 /* The statement is not shown, because it may contain a password. */
@@ -597,8 +599,9 @@ static void sweep(void *connection, uint64_t now_ms)
              now_ms - c->active_ms >
                  variables_time_limit_ms(&c->session.sql, statement->kind == STATEMENT_SELECT,
                                          statement->effect == STATEMENT_WRITES_ROWS))
-        interrupt(c, "it exceeded the session's max_statement_time, max_execution_time, "
-                     "query_timeout or insert_timeout");
+        interrupt(c, CAUSE_STATEMENT_TIMEOUT,
+                  "it exceeded the session's max_statement_time, max_execution_time, "
+                  "query_timeout or insert_timeout");
     if (c->has_input_left) {
         c->has_input_left = false;
         advance(c);

@@ -225,7 +225,7 @@ static void finish_set(struct mysql_session *s)
     const int err = mysql_values_assign(&s->values, &s->statement, &changed, &msg);
     if (err != 0) {
         variables_close(&changed);
-        respond_error(s, mysql_error_of(err, msg.text), "%s", msg.text);
+        respond_error(s, mysql_error_of(err, msg.cause), "%s", msg.text);
         return;
     }
     variables_close(&s->sql);
@@ -338,7 +338,7 @@ static void handle_query(struct mysql_session *s, struct slice text)
     else if (err == 0)
         execute(s, text);
     else
-        respond_error(s, mysql_error_of(err, msg.text), "%s", msg.text);
+        respond_error(s, mysql_error_of(err, msg.cause), "%s", msg.text);
     buf_close(&s->statement.select);
 }
 
@@ -411,7 +411,7 @@ static void respond_outcome(struct mysql_session *s, const struct sql_outcome *o
         respond_error(s, ER_ERROR_DURING_COMMIT, "the statement may have been applied: %s",
                       outcome->message);
     else if (outcome->err != 0)
-        respond_error(s, mysql_error_of(outcome->err, outcome->message), "%s", outcome->message);
+        respond_error(s, mysql_error_of(outcome->err, outcome->cause), "%s", outcome->message);
     else if (kind == STATEMENT_SET)
         finish_set(s);
     else if (kind == STATEMENT_USE)
@@ -455,7 +455,9 @@ void mysql_session_done(struct mysql_session *s, const struct sql_outcome *outco
 {
     TG_CHECK(s->running);
     if (s->upload.kind == MYSQL_UPLOAD_FILE && !s->upload.has_ended && s->phase != MYSQL_ENDED) {
-        mysql_upload_fail(&s->upload, outcome->err != 0 ? outcome->err : TG_CORRUPT,
+        const int err = outcome->err != 0 ? outcome->err : TG_CORRUPT;
+
+        mysql_upload_fail(&s->upload, tg_cause_code(outcome->cause) == err ? outcome->cause : err,
                           outcome->message);
         return;
     }
@@ -566,7 +568,7 @@ static void handle_login(struct mysql_session *s, struct slice payload)
     struct tg_errmsg msg;
 
     if (s->host.start_tls != NULL && !s->auth.secure && !s->host.allow_plain) {
-        respond_error(s, ER_SECURE_TRANSPORT_REQUIRED,
+        respond_error(s, ER_NEEDS_TLS,
                       "this port requires TLS; turn it on in the client, or set allow_plain_mysql");
     } else if (mysql_login_decode(payload, &login, &msg) != 0) {
         respond_error(s, ER_HANDSHAKE_ERROR, "%s", msg.text);
@@ -610,7 +612,7 @@ static bool check_user(struct mysql_session *s)
     if (err == TG_DENIED)
         s->phase = MYSQL_ENDED;
     if (err != 0)
-        respond_error(s, mysql_error_of(err, msg.text), "%s", msg.text);
+        respond_error(s, mysql_error_of(err, msg.cause), "%s", msg.text);
     return err == 0;
 }
 
@@ -702,7 +704,7 @@ static void handle_command(struct mysql_session *s, uint8_t command, struct slic
         if (argument.len > 0 && copy_database(s->statement.db, argument))
             start_use(s);
         else
-            respond_error(s, ER_BAD_DB_ERROR, "Unknown database: the name is not valid");
+            respond_error(s, ER_UNKNOWN_DATABASE, "Unknown database: the name is not valid");
         break;
     case MYSQL_COM_PING:
         respond_ok(s);
@@ -743,12 +745,12 @@ static void handle_long_command(struct mysql_session *s)
 
     /* CHANGE_USER would return this memory in the name of another user. */
     if (!has_task && (u->total > MYSQL_INPUT_MAX || command == MYSQL_COM_CHANGE_USER))
-        mysql_upload_fail(u, TG_TOO_LARGE,
+        mysql_upload_fail(u, CAUSE_PACKET_TOO_LARGE,
                           "only a statement may be as long as 'max_allowed_packet'");
     if (u->err != 0) {
         if (!has_task) /* the client may expect no response */
             s->phase = MYSQL_ENDED;
-        respond_error(s, mysql_error_of(u->err, u->msg.text), "%s", u->msg.text);
+        respond_error(s, mysql_error_of(u->err, u->msg.cause), "%s", u->msg.text);
         mysql_upload_close(u);
         return;
     }
@@ -773,7 +775,8 @@ static bool continue_upload(struct mysql_session *s, struct slice *input)
     } else if (u->err != 0 && u->has_ended) {
         const struct tg_errmsg msg = u->msg;
 
-        mysql_session_done(s, &(struct sql_outcome){.err = u->err, .message = msg.text});
+        mysql_session_done(
+            s, &(struct sql_outcome){.err = u->err, .message = msg.text, .cause = msg.cause});
     } else if (u->kind == MYSQL_UPLOAD_FILE && u->err == 0 && (u->bytes.len > 0 || u->has_ended)) {
         u->is_wanted = false;
         s->host.input(s->host.data, buf_slice(&u->bytes));
@@ -802,7 +805,7 @@ static bool handle_packet(struct mysql_session *s, struct slice *input)
     if (err != 0)
         s->phase = MYSQL_ENDED;
     if (err == TG_TOO_LARGE)
-        respond_error(s, ER_NET_PACKET_TOO_LARGE,
+        respond_error(s, ER_PACKET_TOO_LARGE,
                       "Got a packet bigger than 'max_allowed_packet' (%zu bytes); split the "
                       "statement or use Stream Load",
                       max);

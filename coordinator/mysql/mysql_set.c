@@ -78,7 +78,7 @@ int mysql_values_assign(const struct mysql_values *values,
             memcpy(value, cell.data, cell.len);
         if (row.err != 0 || strlen(value) != cell.len || !utf8_valid(value, cell.len))
             return tg_fail(
-                msg, TG_INVALID,
+                msg, CAUSE_VARIABLE_VALUE,
                 "Variable '%s' can't be set to a value that is longer than %d bytes or is not text",
                 name, VALUE_BYTES_MAX);
         if (name[0] == '@')

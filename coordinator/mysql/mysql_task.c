@@ -20,7 +20,7 @@ static void begin_field_list(struct mysql_task *t, struct slice argument)
     const size_t len = strnlen(text, argument.len);
 
     if (len >= NAME_BYTES || argument.len - len > NAME_BYTES) {
-        mysql_request_fail(&t->request, ER_NO_SUCH_TABLE, "the name is longer than %d bytes",
+        mysql_request_fail(&t->request, ER_UNKNOWN_TABLE, "the name is longer than %d bytes",
                            NAME_BYTES - 1);
         return;
     }
@@ -169,8 +169,8 @@ void mysql_task_described(struct mysql_task *t, const struct sql_outcome *outcom
         result_open(&in, outcome->result);
     else if (outcome->err != 0 &&
              !(t->command == MYSQL_COM_STMT_PREPARE &&
-               mysql_prepared_may_need_values(&t->prepared, outcome->err, outcome->message)))
-        mysql_request_fail(&t->request, mysql_error_of(outcome->err, outcome->message), "%s",
+               mysql_prepared_may_need_values(&t->prepared, outcome->err, outcome->cause)))
+        mysql_request_fail(&t->request, mysql_error_of(outcome->err, outcome->cause), "%s",
                            outcome->message);
     struct sql_column *columns = tg_must_calloc(in.column_count + 1, sizeof *columns);
     for (uint32_t i = 0; i < in.column_count; i++) {

@@ -30,7 +30,7 @@ __attribute__((format(printf, 2, 3))) static struct mysql_verdict say(enum mysql
     va_list args;
 
     va_start(args, format);
-    vsnprintf(verdict.msg.text, sizeof verdict.msg.text, format, args);
+    tg_vfail(&verdict.msg, 0, format, args);
     va_end(args);
     return verdict;
 }
@@ -419,7 +419,7 @@ static struct mysql_verdict finish_write(struct mysql_transaction *t,
                                          const struct sql_outcome *outcome)
 {
     const int err = outcome->err;
-    const enum mysql_error error = err != 0 ? mysql_error_of(err, outcome->message) : 0;
+    const enum mysql_error error = err != 0 ? mysql_error_of(err, outcome->cause) : 0;
 
     if (err == 0) {
         t->sql->transaction = *outcome->transaction;

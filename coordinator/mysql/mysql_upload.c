@@ -19,10 +19,10 @@ static void consume(struct slice *input, size_t len)
     *input = slice_of(input->data + len, input->len - len);
 }
 
-void mysql_upload_fail(struct mysql_upload *u, int err, const char *message)
+void mysql_upload_fail(struct mysql_upload *u, int cause, const char *message)
 {
     if (u->err == 0)
-        u->err = tg_fail(&u->msg, err, "%s", message);
+        u->err = tg_fail(&u->msg, cause, "%s", message);
     buf_close(&u->bytes);
     u->is_wanted = false;
 }
@@ -62,7 +62,7 @@ static void keep_bytes(struct mysql_upload *u, struct slice bytes)
     u->total += bytes.len;
     if (u->kind == MYSQL_UPLOAD_COMMAND && u->total > SQL_LONG_TEXT_MAX)
         mysql_upload_fail(
-            u, TG_TOO_LARGE,
+            u, CAUSE_PACKET_TOO_LARGE,
             "Got a packet bigger than 'max_allowed_packet' (67108864 bytes); split the "
             "statement, or use LOAD DATA LOCAL");
     if (u->err == 0)

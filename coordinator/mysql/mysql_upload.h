@@ -35,7 +35,7 @@ void mysql_upload_begin_file(struct mysql_upload *upload, const char *name,
  * a packet is out of order. */
 bool mysql_upload_read(struct mysql_upload *upload, struct slice *input, struct mysql_writer *out);
 /* Keeps the first error. */
-void mysql_upload_fail(struct mysql_upload *upload, int err, const char *message);
+void mysql_upload_fail(struct mysql_upload *upload, int cause, const char *message);
 /* Makes it idle. */
 void mysql_upload_close(struct mysql_upload *upload);
 

@@ -19,18 +19,18 @@ static void cancel_applied(struct consensus_request *request, int err,
     struct buf json = BUF_INIT;
 
     if (err != 0) {
-        query_fail(call, err, "");
+        query_fail(call, err, TG_ERRMSG(""));
         return;
     }
     if (result->err == TG_REFUSED) {
-        query_fail(call, result->err, result->msg.text);
+        query_fail(call, result->err, &result->msg);
         return;
     }
     if (result->err != 0) { /* the transaction changed state in the meantime */
         struct tg_errmsg msg;
 
         tg_fail(&msg, TG_TXN_STATE, "running transaction not found, label=%s", call->label);
-        query_fail(call, TG_TXN_STATE, msg.text);
+        query_fail(call, TG_TXN_STATE, &msg);
         return;
     }
     buf_append_str(&json, "null");
@@ -45,13 +45,13 @@ static void cancel(void *data, int err, const char *error, const struct txn *txn
     struct tg_errmsg msg;
 
     if (err != 0) {
-        query_fail(call, err, error);
+        query_fail(call, err, TG_ERRMSG(error));
         return;
     }
     if (txn == NULL || txn->state != TXN_PREPARE) {
         err = tg_fail(&msg, TG_TXN_NOT_FOUND, "%stransaction not found, label=%s",
                       txn == NULL ? "" : "running ", call->label);
-        query_fail(call, err, msg.text);
+        query_fail(call, err, &msg);
         return;
     }
     command.finish.txn = txn->id;
@@ -108,7 +108,7 @@ int query_bind_url(struct op_args *args, const char *query_string, struct tg_err
             http_query_text(&query, p->name, text, op_text_max(p) + 1))
             err = op_args_set(args, p, text, msg);
     if (err == 0 && http_query_finish(&query) != 0)
-        err = tg_fail(msg, query.err, "%s", query.msg.text);
+        err = tg_fail_with(msg, query.err, &query.msg);
     return err != 0 ? err : op_args_check(args, msg);
 }
 
@@ -194,5 +194,5 @@ void query_run(const struct query_context *context, const struct msg_query *mess
     call->wants_result = message->wants_result;
     const int err = buf_cstr(&call->text) != NULL ? start(call, message, &msg) : TG_NOMEM;
     if (err != 0)
-        query_fail(call, err, msg.text);
+        query_fail(call, err, &msg);
 }

@@ -53,7 +53,7 @@ struct query_context {
 /* Called exactly once, possibly before query_run returns. On success, header is an encoded
  * msg_query_reply, valid only during the call. A statement retried with the same idempotency key is
  * applied once. */
-typedef void query_done(void *data, int err, const char *error, struct slice header);
+typedef void query_done(void *data, int err, const struct tg_errmsg *msg, struct slice header);
 
 /* Copies the message and the context. What the context points to must outlive the query. */
 void query_run(const struct query_context *context, const struct msg_query *message,

@@ -60,13 +60,13 @@ static void on_scanned(void *data, int err, const char *error)
     struct tg_errmsg msg;
 
     if (err != 0) {
-        query_fail(listing->call, err, error);
+        query_fail(listing->call, err, TG_ERRMSG(error));
     } else if (listing->count == 0 && listing->scan.to_us != 0) {
         /* No row could carry the cursor, and an empty result would claim that nothing matches. */
         tg_fail(&msg, TG_LIMIT,
                 "the search found no event within its time limit; continue it with cursor %" PRIu64,
                 listing->scan.to_us);
-        query_fail(listing->call, TG_LIMIT, msg.text);
+        query_fail(listing->call, TG_LIMIT, &msg);
     } else {
         if (listing->count > 0)
             result_uint_or_null(&listing->result, listing->scan.to_us);

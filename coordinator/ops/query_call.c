@@ -129,7 +129,7 @@ int query_authorize(const struct query_call *call, uint32_t need, const char *db
                     struct tg_errmsg *msg)
 {
     if (db[0] == '\0' && need != NEED_LOGIN && need != PRIV_ADMIN)
-        return tg_fail(msg, TG_INVALID, "No database selected.");
+        return tg_fail(msg, CAUSE_NO_DATABASE_SELECTED, "No database selected.");
     if (need == NEED_ANY && (ddl_is_information_schema(db) || query_is_empty_built_in(call, db)))
         need = NEED_LOGIN;
     return users_check(&query_state(call)->users, call->user, need, db, table, msg);
@@ -161,7 +161,7 @@ static void query_free(struct query_call *call)
     free(call);
 }
 
-void query_fail(struct query_call *call, int err, const char *error)
+void query_fail(struct query_call *call, int err, const struct tg_errmsg *msg)
 {
     /* The error is left out, because it may quote a secret. */
     if (call->is_change && !call->is_logged && err != TG_NOT_LEADER) {
@@ -170,9 +170,10 @@ void query_fail(struct query_call *call, int err, const char *error)
         if (audit_note_is_set(&call->note))
             audit_note_log(&call->note, call->user, err);
     }
-    if (error[0] == '\0')
-        error = consensus_strerror(call->context.consensus, err);
-    call->done(call->data, err, error, slice_of(NULL, 0));
+    call->done(call->data, err,
+               msg->text[0] != '\0' ? msg
+                                    : TG_ERRMSG(consensus_strerror(call->context.consensus, err)),
+               slice_of(NULL, 0));
     query_free(call);
 }
 
@@ -182,7 +183,7 @@ void query_respond_record(struct query_call *call, record_type *type, const void
 
     record_encode(type, reply, &header);
     TG_CHECK_MEMORY(header.err == 0);
-    call->done(call->data, 0, "", buf_slice(&header));
+    call->done(call->data, 0, TG_ERRMSG(""), buf_slice(&header));
     buf_close(&header);
     query_free(call);
 }
@@ -196,7 +197,7 @@ static void respond(struct query_call *call, struct buf *data, bool is_result)
     buf_init(data);
     TG_CHECK_MEMORY(reply.data.err == 0);
     if (query_check_size(&reply.data, &msg) != 0)
-        query_fail(call, TG_TOO_LARGE, msg.text);
+        query_fail(call, TG_TOO_LARGE, &msg);
     else
         query_respond_record(call, msg_query_reply_record, &reply);
     msg_query_reply_close(&reply);
@@ -265,7 +266,7 @@ static void on_worked(void *data, int err)
     struct tg_errmsg msg = call->work_msg;
 
     if (err != 0 || (err = call->after_work(call, &msg)) != 0)
-        query_fail(call, err, msg.text);
+        query_fail(call, err, &msg);
 }
 
 void query_offload(struct query_call *call, query_work *work, query_step *step)
@@ -282,7 +283,8 @@ void query_offload(struct query_call *call, query_work *work, query_step *step)
     int err =
         query_workers_submit(call->context.workers, call->user, bytes, run_work, on_worked, call);
     if (err != 0)
-        query_fail(call, err, err == TG_BUSY ? "too many statements are waiting; retry later" : "");
+        query_fail(call, err,
+                   TG_ERRMSG(err == TG_BUSY ? "too many statements are waiting; retry later" : ""));
 }
 
 /* ---- Reads ---- */
@@ -328,7 +330,7 @@ static bool continue_output(void *data, int err)
     if (err == TG_INCOMPLETE && progress->next < progress->names.len)
         return true;
     if (err != 0)
-        query_fail(call, err, msg.text);
+        query_fail(call, err, &msg);
     else if (call->print != NULL)
         query_respond(call, &result->bytes);
     else
@@ -348,8 +350,9 @@ void query_finish(struct query_call *call)
         const int err =
             query_workers_take_turns(call->context.workers, call->user, continue_output, call);
         if (err != 0)
-            query_fail(call, err,
-                       err == TG_BUSY ? "too many listings are waiting; retry later" : "");
+            query_fail(
+                call, err,
+                TG_ERRMSG(err == TG_BUSY ? "too many listings are waiting; retry later" : ""));
         return;
     }
 }
@@ -362,7 +365,7 @@ static void on_barrier(struct consensus_request *request, int err,
 
     (void)result;
     if (err != 0 || (err = call->after_barrier(call, &msg)) != 0)
-        query_fail(call, err, msg.text);
+        query_fail(call, err, &msg);
 }
 
 void query_after_barrier(struct query_call *call, query_step *step)
@@ -409,13 +412,16 @@ void query_search(struct query_call *call, txn_search_done *done)
 static void check_label_access(void *data, int err, const char *error, const struct txn *txn)
 {
     struct query_call *call = data;
+    struct tg_errmsg msg;
 
     if (txn != NULL && archive_abort_is_stale(query_state(call), txn))
         txn = NULL;
     if (err == 0 && txn != NULL && !txn_allows(query_state(call), txn, call->user, PRIV_ALL))
-        query_fail(
-            call, TG_REFUSED,
-            "Access denied; inspecting a label needs a privilege on the tables of its transaction");
+        query_fail(call,
+                   tg_fail(&msg, CAUSE_NO_PRIVILEGE,
+                           "Access denied; inspecting a label needs a privilege on the tables of "
+                           "its transaction"),
+                   &msg);
     else
         call->label_found(call, err, error, txn);
 }
@@ -434,7 +440,7 @@ void query_print_found(void *data, int err, const char *error, const struct txn 
 
     call->txns = newest;
     if (err != 0)
-        query_fail(call, err, error);
+        query_fail(call, err, TG_ERRMSG(error));
     else
         query_finish(call);
 }
@@ -444,10 +450,10 @@ void query_print_found(void *data, int err, const char *error, const struct txn 
 int query_find_db(const struct query_call *call, const struct database **db, struct tg_errmsg *msg)
 {
     if (call->db[0] == '\0')
-        return tg_fail(msg, TG_INVALID, "No database selected.");
+        return tg_fail(msg, CAUSE_NO_DATABASE_SELECTED, "No database selected.");
     *db = catalog_database(&query_state(call)->catalog, call->db);
     if (*db == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "Unknown database '%s'", call->db);
+        return tg_fail(msg, CAUSE_UNKNOWN_DATABASE, "Unknown database '%s'", call->db);
     return 0;
 }
 
@@ -461,7 +467,7 @@ int query_fail_unknown_table(const struct query_call *call, const char name[NAME
     memcpy(wanted.table, name, NAME_BYTES);
     const bool is_in_bin =
         recycle_find(query_state(call), &wanted, call->user, false, &entry, NULL) == 0;
-    tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'%s", name,
+    tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'%s", name,
             is_in_bin ? "; it is in the recycle bin, and RECOVER TABLE brings it back" : "");
     return TG_NOT_FOUND;
 }

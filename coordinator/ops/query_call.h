@@ -118,7 +118,7 @@ uint64_t query_now_ms(const struct query_call *call);
 
 struct query_call *query_open(const struct query_context *context, query_done *done, void *data);
 /* Each of these completes the call and frees it. */
-void query_fail(struct query_call *call, int err, const char *error);
+void query_fail(struct query_call *call, int err, const struct tg_errmsg *msg);
 void query_respond_record(struct query_call *call, record_type *type, const void *reply);
 void query_respond(struct query_call *call, struct buf *json); /* takes ownership of json */
 void query_respond_result(struct query_call *call, struct result *result); /* the same */

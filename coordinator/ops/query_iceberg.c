@@ -137,7 +137,7 @@ static void on_fetched(void *data, const struct rpc_reply *response)
                       reply.error[0] != '\0' ? reply.error
                                              : tg_strerror(err != 0 ? err : TG_TIMEOUT));
     if (err != 0)
-        query_fail(call, err, msg.text);
+        query_fail(call, err, &msg);
     msg_task_reply_close(&reply);
 }
 

@@ -586,7 +586,7 @@ int query_list_form(const struct query_call *call, const struct show_form *form,
 
 int query_fail_unknown_information(const char *name, struct tg_errmsg *msg)
 {
-    return tg_fail(msg, TG_NOT_FOUND,
+    return tg_fail(msg, CAUSE_UNKNOWN_TABLE,
                    "Unknown table '%.64s' in " INFORMATION_SCHEMA
                    "; see SHOW TABLES FROM " INFORMATION_SCHEMA,
                    name);

@@ -87,7 +87,7 @@ static int build_create(const struct query_call *call, const struct database *db
         if (err != 0)
             return err;
         if (table == NULL)
-            return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", target->name);
+            return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", target->name);
         target->table = table->id;
         if (job->kind != EXPORT_JOB && (err = record_zone(call, table, &target->headers, msg)) != 0)
             return err;
@@ -168,10 +168,10 @@ static void on_label_found(void *data, int err, const char *error, const struct 
     struct apply_result used;
 
     if (err != 0)
-        query_fail(call, err, error);
+        query_fail(call, err, TG_ERRMSG(error));
     else if (txn != NULL && txn->state != TXN_ABORTED &&
              !txn_has_expired(txn, state->elapsed_ms, state->limits.label_keep_ms))
-        query_fail(call, txn_fail_label_used(state, txn, &used), used.msg.text);
+        query_fail(call, txn_fail_label_used(state, txn, &used), &used.msg);
     else if (call->has_ddl)
         query_change_jobs(call);
     else
@@ -299,7 +299,7 @@ static int bind_import(struct query_call *call, struct tg_errmsg *msg)
         const struct table *table = catalog_table(db, job->targets[i].name);
 
         if (table == NULL)
-            return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", job->targets[i].name);
+            return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", job->targets[i].name);
         job->targets[i].table = table->id;
     }
     audit_note_init(&call->note, call->args.op->name, call->client, call->db, job->name);

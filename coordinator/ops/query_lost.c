@@ -57,7 +57,7 @@ static int find_lost(struct query_call *call, const struct msg_declare_lost *mes
 
     if (table == NULL)
         return tg_fail(
-            msg, TG_NOT_FOUND,
+            msg, CAUSE_UNKNOWN_TABLE,
             "table not found, tableName=%s; if it is in the recycle bin, name one of its "
             "tablets",
             message->table);
@@ -127,5 +127,5 @@ void query_declare_lost(const struct query_context *context, const struct msg_de
     audit_note_init(&call->note, "declare_lost", call->client, object, "");
     int err = context->repairs != NULL ? find_lost(call, message, &msg) : TG_UNSUPPORTED;
     if (err != 0 || (err = declare_next(call, &msg)) != 0)
-        query_fail(call, err, msg.text);
+        query_fail(call, err, &msg);
 }

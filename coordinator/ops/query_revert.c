@@ -32,7 +32,7 @@ static int find_table(const struct query_call *call, const struct table **table,
 {
     *table = catalog_table_by_id(&query_state(call)->catalog, call->draft.table);
     if (!table_is_live(*table))
-        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", call->table);
+        return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", call->table);
     return 0;
 }
 
@@ -160,16 +160,16 @@ static void on_reply(void *data, const struct rpc_reply *response)
     struct tg_errmsg msg;
 
     if (response->err == TG_CANCELED) { /* the state may be closed */
-        query_fail(call, response->err, response->message);
+        query_fail(call, response->err, RPC_ERRMSG(response));
         return;
     }
     int err =
         response->err != 0 ? response->err : msg_revert_reply_decode(response->header, &reply);
-    tg_fail(&msg, err, "%s", response->message);
+    tg_fail_with(&msg, err, RPC_ERRMSG(response));
     err =
         find_table(call, &table, &msg) != 0 ? TG_NOT_FOUND : finish(call, table, err, &reply, &msg);
     if (err != 0)
-        query_fail(call, err, msg.text);
+        query_fail(call, err, &msg);
     msg_revert_reply_close(&reply);
 }
 
@@ -216,7 +216,7 @@ static void on_label(void *data, int err, const char *error, const struct txn *t
     else
         err = start(call, &msg);
     if (err != 0)
-        query_fail(call, err, msg.text);
+        query_fail(call, err, &msg);
 }
 
 int op_revert(struct query_call *call, struct tg_errmsg *msg)

@@ -369,7 +369,7 @@ static void end_response(struct listing *listing, struct position next)
         tg_fail(&msg, TG_LIMIT,
                 "the search found no instant within its time limit; continue it with CURSOR '%s'",
                 cursor);
-        query_fail(listing->call, TG_LIMIT, msg.text);
+        query_fail(listing->call, TG_LIMIT, &msg);
     } else {
         if (listing->count > 0)
             result_text_or_null(&listing->result, cursor);
@@ -467,7 +467,7 @@ static void on_scanned(void *data, int err, const char *error)
         end_response(listing, (struct position){PART_COMPLETED, listing->scan.to_us});
         return;
     }
-    query_fail(listing->call, err, error);
+    query_fail(listing->call, err, TG_ERRMSG(error));
     buf_close(&listing->result.bytes);
     free(listing);
 }

@@ -157,8 +157,9 @@ void query_change_user(struct query_call *call)
     struct tg_errmsg msg;
 
     if (!admit_own_password(call))
-        query_fail(call, TG_LIMIT,
-                   "could not set the password: it was changed too often; retry in a minute");
+        query_fail(
+            call, TG_LIMIT,
+            TG_ERRMSG("could not set the password: it was changed too often; retry in a minute"));
     else if (wants_salt(call))
         query_offload(call, salt_password, propose_change);
     else

@@ -56,7 +56,7 @@ static int copy_source(const struct query_call *call, struct view_source *source
     const struct table *table = db != NULL ? catalog_table(db, name) : NULL;
     const struct view_def *view = db != NULL ? views_find(db, name) : NULL;
     if (table == NULL && view == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s.%s'", source->db, name);
+        return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s.%s'", source->db, name);
     if (strcmp(source->db, call->db) == 0 && strcmp(name, call->table) == 0 && view != NULL &&
         call->ddl.view_mode >= VIEW_REPLACE)
         return tg_fail(msg, TG_INVALID,
@@ -204,7 +204,8 @@ static int find_view(const struct query_call *call, const struct view_def **view
         return 0;
     if (query_find_table(call, &table, msg) != 0)
         return call->db[0] != '\0' ? TG_NOT_FOUND : TG_INVALID;
-    tg_fail(msg, TG_INVALID, "'%s' is a table, not a view; use SHOW CREATE TABLE", call->table);
+    tg_fail(msg, CAUSE_NOT_A_VIEW, "'%s' is a table, not a view; use SHOW CREATE TABLE",
+            call->table);
     return TG_INVALID;
 }
 

@@ -66,16 +66,16 @@ void query_applied(struct consensus_request *request, int err, const struct appl
     call->applied = result;
     if (err == TG_TOO_LARGE)
         query_fail(call, err,
-                   "the definitions do not fit in one log entry; "
-                   "add some of the partitions, columns or indexes with ALTER TABLE");
+                   TG_ERRMSG("the definitions do not fit in one log entry; "
+                             "add some of the partitions, columns or indexes with ALTER TABLE"));
     else if (err != 0)
-        query_fail(call, err, "");
+        query_fail(call, err, TG_ERRMSG(""));
     else if (result->err != 0)
-        query_fail(call, result->err, result->msg.text);
+        query_fail(call, result->err, &result->msg);
     else if (call->after_apply == NULL)
         wait_visible(call, result->txn);
     else if ((err = call->after_apply(call, &msg)) != 0)
-        query_fail(call, err, msg.text);
+        query_fail(call, err, &msg);
 }
 
 void query_propose(struct query_call *call, struct command *command, query_step *step)

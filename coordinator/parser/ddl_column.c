@@ -97,7 +97,7 @@ static uint8_t parse_now(struct sql_lexer *lexer, const struct schema_column *co
     uint8_t scale = 0;
 
     if (schema_check_default_now(column, &reason) != 0)
-        sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
+        sql_lexer_fail_at(lexer, tg_cause(TG_INVALID, &reason), "%s", reason.text);
     if (!sql_lexer_take(lexer, "("))
         return 0;
     if (!sql_lexer_is(lexer, ")"))
@@ -276,7 +276,7 @@ int ddl_column_parse(struct sql_lexer *lexer, struct ddl *ddl, struct column_for
     int err = lexer->err == 0 ? add_column(&ddl->schema, &column, &reason) : 0;
     if (err != 0) {
         lexer->token = start;
-        sql_lexer_fail_at(lexer, err, "%s", reason.text);
+        sql_lexer_fail_at(lexer, tg_cause(err, &reason), "%s", reason.text);
     }
     free(column.default_text);
     free(column.comment);
@@ -338,7 +338,7 @@ int ddl_column_parse_change(struct sql_lexer *lexer, struct ddl *ddl, bool is_my
     int err = check_not_hidden(change->new_name, &reason);
     if (err != 0 || (err = add_column(&scratch, column, &reason)) != 0) {
         lexer->token = start;
-        sql_lexer_fail_at(lexer, err, "%s", reason.text);
+        sql_lexer_fail_at(lexer, tg_cause(err, &reason), "%s", reason.text);
     }
     schema_close(&scratch);
     return lexer->err;
@@ -362,8 +362,8 @@ int ddl_column_parse_name(struct sql_lexer *lexer, const struct schema *schema, 
     }
     lexer->token = start;
     if (index < 0 || repeated)
-        return sql_lexer_fail_at(lexer, TG_INVALID, "%s column '%s'",
-                                 repeated ? "duplicate" : "unknown", name);
+        return sql_lexer_fail_at(lexer, repeated ? CAUSE_DUPLICATE_COLUMN : CAUSE_UNKNOWN_COLUMN,
+                                 "%s column '%s'", repeated ? "duplicate" : "unknown", name);
     return sql_lexer_fail_at(lexer, TG_LIMIT, "more than %u columns", max);
 }
 
@@ -379,7 +379,7 @@ int ddl_column_add_sequence(struct sql_lexer *lexer, struct schema *schema, cons
     if (inner.err != 0 || inner.token.kind != SQL_END)
         sql_lexer_fail_at(lexer, TG_INVALID, "unknown sequence type '%.64s'", type);
     else if (schema_add_column(schema, &column, &reason) != 0)
-        sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
+        sql_lexer_fail_at(lexer, tg_cause(TG_INVALID, &reason), "%s", reason.text);
     sql_lexer_close(&inner);
     return lexer->err;
 }

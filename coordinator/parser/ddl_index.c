@@ -157,8 +157,8 @@ void ddl_index_add_column(struct sql_lexer *lexer, struct ddl *ddl, const char *
     sql_lexer_open(&terms, (const char *)text.data, text.len, &msg);
     ddl->index[0] = '\0';
     if (ddl_index_parse_definition(&terms, ddl) != 0)
-        sql_lexer_fail_at(lexer, terms.err, "could not index column '%s': %.300s", column,
-                          msg.text);
+        sql_lexer_fail_at(lexer, tg_cause(terms.err, &msg), "could not index column '%s': %.300s",
+                          column, msg.text);
     sql_lexer_close(&terms);
     buf_close(&text);
 }
@@ -219,7 +219,7 @@ static const char *name_to_id(void *ctx, const char *name)
     int at = schema_find(r->schema, name, strlen(name));
 
     if (at < 0)
-        r->err = tg_fail(r->msg, TG_INVALID, "unknown column '%.64s'", name);
+        r->err = tg_fail(r->msg, CAUSE_UNKNOWN_COLUMN, "unknown column '%.64s'", name);
     else
         snprintf(r->id, sizeof r->id, "%u", r->schema->columns[at].id);
     return r->id;

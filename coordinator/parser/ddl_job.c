@@ -143,7 +143,7 @@ static void parse_expression(struct sql_lexer *lexer, struct buf *out)
     TG_CHECK_MEMORY(buf_cstr(out) != NULL);
     int err = sql_parse_expression((const char *)out->data + at, NULL, &tree, &msg);
     if (err != 0)
-        sql_lexer_fail_at(lexer, err, "in the preceding expression: %s", msg.text);
+        sql_lexer_fail_at(lexer, tg_cause(err, &msg), "in the preceding expression: %s", msg.text);
     sql_tree_close(&tree);
 }
 
@@ -353,7 +353,7 @@ static int parse_location(struct sql_lexer *lexer, struct ddl *ddl)
     if (ddl_parse_string(lexer, text, sizeof text) != 0)
         return lexer->err;
     if (export_location_parse(text, location, &msg) != 0)
-        return sql_lexer_fail_at(lexer, TG_INVALID, "%s", msg.text);
+        return sql_lexer_fail_at(lexer, tg_cause(TG_INVALID, &msg), "%s", msg.text);
     ddl->job.lake.location = tg_must_strdup(location);
     return parse_tail(lexer, ddl);
 }

@@ -351,7 +351,7 @@ int ddl_partition_parse_clause(struct sql_lexer *lexer, struct ddl *ddl)
     types_only.key_model = KEY_DUPLICATE;
     if (parse_columns(lexer, ddl) == 0 &&
         partition_map_check_columns(map, &types_only, &reason) != 0)
-        sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
+        sql_lexer_fail_at(lexer, tg_cause(TG_INVALID, &reason), "%s", reason.text);
     if (!sql_lexer_take(lexer, "("))
         return lexer->err;
     while (lexer->err == 0 && !sql_lexer_is(lexer, ")")) {
@@ -384,6 +384,6 @@ int ddl_partition_set_property(struct sql_lexer *lexer, struct ddl *ddl, const c
         time_zone_close(&zone);
     }
     if (dynamic_properties_set(&ddl->dynamic, name, value, &reason) != 0)
-        return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
+        return sql_lexer_fail_at(lexer, tg_cause(TG_INVALID, &reason), "%s", reason.text);
     return 0;
 }

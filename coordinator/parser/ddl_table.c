@@ -91,7 +91,7 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
         struct tg_errmsg reason;
 
         if (row_ttl_parse(&ddl->change.ttl, name, value, &reason) != 0)
-            return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
+            return sql_lexer_fail_at(lexer, tg_cause(TG_INVALID, &reason), "%s", reason.text);
     } else if (strcasecmp(name, "replication_num") == 0) {
         if (strlen(value) != 1 || value[0] < '1' || value[0] > '0' + REPLICATION_MAX)
             return sql_lexer_fail_at(lexer, TG_INVALID, "replication_num must be 1 to %d",
@@ -428,7 +428,7 @@ static int resolve_key(struct sql_lexer *lexer, struct ddl *ddl, struct draft *d
         err = ddl_key_hide(ddl, &draft->key, &reason);
     }
     if (err != 0)
-        return sql_lexer_fail_at(lexer, err, "%s", reason.text);
+        return sql_lexer_fail_at(lexer, tg_cause(err, &reason), "%s", reason.text);
     for (uint32_t i = 0; i < schema->column_count; i++)
         if (schema->columns[i].is_key && !has_column(&draft->key, i))
             return sql_lexer_fail_at(lexer, TG_INVALID,
@@ -494,7 +494,7 @@ int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
     if (schema_validate(schema, &reason) != 0 ||
         row_ttl_apply(&ddl->change.ttl, schema, &reason) != 0 ||
         ddl_index_resolve(ddl, &reason) != 0)
-        return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
+        return sql_lexer_fail_at(lexer, tg_cause(TG_INVALID, &reason), "%s", reason.text);
     if (ddl->distribution_count == 0)
         default_distribution(ddl);
     if (ddl->bucket_count == 0)

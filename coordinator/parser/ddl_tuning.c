@@ -145,7 +145,7 @@ static void skip_columns(struct sql_lexer *lexer, struct ddl *ddl)
                               "clauses without effect name more than %d columns; remove them",
                               IGNORED_COLUMNS_MAX);
         else if (schema_find(&ddl->schema, token->text, token->len) < 0)
-            sql_lexer_fail_at(lexer, TG_INVALID, "unknown column '%.64s'", token->text);
+            sql_lexer_fail_at(lexer, CAUSE_UNKNOWN_COLUMN, "unknown column '%.64s'", token->text);
         sql_lexer_step(lexer);
     } while (sql_lexer_take(lexer, ","));
     sql_lexer_expect(lexer, ")");

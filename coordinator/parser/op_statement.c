@@ -47,7 +47,7 @@ static void parse_new_name(struct sql_lexer *lexer, const struct op_parameter *p
         return;
     snprintf(text, sizeof text, "%s%s%s", db, db[0] != '\0' ? "." : "", name);
     if (op_args_set(args, p, text, &msg) != 0)
-        sql_lexer_fail_at(lexer, TG_INVALID, "%s", msg.text);
+        sql_lexer_fail_at(lexer, tg_cause(TG_INVALID, &msg), "%s", msg.text);
 }
 
 static void parse_value(struct sql_lexer *lexer, const struct op_parameter *p, struct op_args *args)
@@ -60,7 +60,7 @@ static void parse_value(struct sql_lexer *lexer, const struct op_parameter *p, s
     else if (are_keywords(p->keyword, "AS") && lexer->token.kind != SQL_STRING)
         parse_new_name(lexer, p, args);
     else if (op_args_set(args, p, implied != NULL ? implied : lexer->token.text, &msg) != 0)
-        sql_lexer_fail_at(lexer, TG_INVALID, "%s", msg.text);
+        sql_lexer_fail_at(lexer, tg_cause(TG_INVALID, &msg), "%s", msg.text);
     else if (implied == NULL)
         sql_lexer_step(lexer);
 }

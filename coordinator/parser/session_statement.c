@@ -180,7 +180,8 @@ static void parse_variable(struct sql_lexer *lexer, struct session_statement *ou
     if (sql_lexer_name(lexer, "a variable", name, sizeof name) != 0)
         return;
     if (variables_default(name) == NULL) {
-        sql_lexer_fail_at(lexer, TG_INVALID, "unknown variable '%s'; see SHOW VARIABLES", name);
+        sql_lexer_fail_at(lexer, CAUSE_UNKNOWN_VARIABLE,
+                          "unknown variable '%s'; see SHOW VARIABLES", name);
         return;
     }
     parse_assignment(lexer, out, name);
@@ -494,7 +495,7 @@ int session_statement_parse(struct slice text, struct session_statement *stateme
     if (is_long && (text.len > SQL_LONG_TEXT_MAX ||
                     !(sql_lexer_is(&lexer, "INSERT") || sql_lexer_is(&lexer, "REPLACE") ||
                       sql_lexer_is(&lexer, "UPDATE"))))
-        err = tg_fail(msg, TG_TOO_LARGE,
+        err = tg_fail(msg, CAUSE_PACKET_TOO_LARGE,
                       "the statement is longer than %d bytes; only INSERT, REPLACE and UPDATE "
                       "may be, up to 'max_allowed_packet' (%d bytes)",
                       QUERY_TEXT_MAX, SQL_LONG_TEXT_MAX);

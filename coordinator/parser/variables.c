@@ -617,8 +617,9 @@ static int refuse(const struct variable *variable, const char *value, struct tg_
                                         [ZONE] = "use a zone such as '+02:00' or 'Europe/Berlin'",
                                         [UNUSED] = "use a number or a short text"};
 
-    return tg_fail(msg, TG_INVALID, "Variable '%s' can't be set to the value of '%.120s'; %s%s",
-                   variable->name, value != NULL ? value : "NULL", hints[variable->kind],
+    return tg_fail(msg, CAUSE_VARIABLE_VALUE,
+                   "Variable '%s' can't be set to the value of '%.120s'; %s%s", variable->name,
+                   value != NULL ? value : "NULL", hints[variable->kind],
                    variable->choices != NULL ? variable->choices : "");
 }
 

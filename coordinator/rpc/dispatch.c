@@ -194,7 +194,7 @@ static void handle_coordinator(struct dispatch_request *request)
                   : TG_UNSUPPORTED;
 
     if (err != 0)
-        dispatch_fail(request, err, "");
+        dispatch_fail(request, err, TG_ERRMSG(""));
     else
         dispatch_release(request);
 }
@@ -250,7 +250,7 @@ void dispatch_call(struct dispatch *dispatch, uint16_t type, struct slice header
         /* Only the leader's rejection is final: it may run a newer version than this node. */
         if (!is_leader)
             err = TG_NOT_LEADER;
-        done(data, err, tg_strerror(err), slice_of(NULL, 0));
+        done(data, err, TG_ERRMSG(tg_strerror(err)), slice_of(NULL, 0));
         return;
     }
     request->dispatch = dispatch;

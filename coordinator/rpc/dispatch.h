@@ -74,7 +74,7 @@ struct dispatch {
 
 /* Called exactly once, possibly before dispatch_call returns. The error message and the reply
  * header are valid only during the call. */
-typedef void dispatch_done(void *data, int err, const char *error, struct slice header);
+typedef void dispatch_done(void *data, int err, const struct tg_errmsg *msg, struct slice header);
 
 void dispatch_call(struct dispatch *dispatch, uint16_t type, struct slice header,
                    dispatch_done *done, void *data);

@@ -93,8 +93,9 @@ static void on_bound(void *data, int err)
     if (err == 0)
         dispatch_reply(request);
     else
-        dispatch_fail(request, err,
-                      err == TG_BUSY ? "no replica has bound the version yet; retry later" : "");
+        dispatch_fail(
+            request, err,
+            TG_ERRMSG(err == TG_BUSY ? "no replica has bound the version yet; retry later" : ""));
 }
 
 static void reply_when_bound(struct dispatch_request *request, const struct unpublished *found)
@@ -112,7 +113,7 @@ static void reply_when_bound(struct dispatch_request *request, const struct unpu
     if (found->count == 0)
         dispatch_reply(request);
     else if (dispatch->publisher == NULL || !consensus_is_leader(dispatch->consensus))
-        dispatch_fail(request, TG_NOT_LEADER, "");
+        dispatch_fail(request, TG_NOT_LEADER, TG_ERRMSG(""));
     else
         publish_daemon_await(dispatch->publisher, &read);
 }
@@ -164,7 +165,7 @@ static void reply_and_keep(struct dispatch_request *request, struct dispatch_poi
     if (header.err == 0)
         dispatch_reply_encoded(request, buf_slice(&header));
     else
-        dispatch_fail(request, header.err, "");
+        dispatch_fail(request, header.err, TG_ERRMSG(""));
     buf_close(&header);
 }
 
@@ -188,7 +189,7 @@ static void resolve(struct dispatch_request *request)
     msg_read_point_reply_init(request->reply);
     int err = catalog_read_point(request->state, message, now_us, request->reply, &msg);
     if (err != 0) {
-        dispatch_fail(request, err, msg.text);
+        dispatch_fail(request, err, &msg);
         return;
     }
     add_point(request->state, request->reply, &found);
@@ -212,7 +213,7 @@ static void resolve_database(struct dispatch_request *request)
     int err = catalog_database_point(request->state, &message, reply, &msg);
 
     if (err != 0) {
-        dispatch_fail(request, err, msg.text);
+        dispatch_fail(request, err, &msg);
         return;
     }
     for (uint32_t i = 0; i < reply->table_count; i++)
@@ -282,9 +283,10 @@ static void handle(struct dispatch_request *request, void (*then)(struct dispatc
     uint64_t closes_us = latest_time(message);
 
     if (needs_barrier && !consensus_is_leader(consensus))
-        dispatch_fail(request, TG_NOT_LEADER, "");
+        dispatch_fail(request, TG_NOT_LEADER, TG_ERRMSG(""));
     else if (closes_us > consensus->ops->now_us(consensus) + READ_AHEAD_US_MAX)
-        dispatch_fail(request, TG_FUTURE, "requested time is more than 500 ms in the future");
+        dispatch_fail(request, TG_FUTURE,
+                      TG_ERRMSG("requested time is more than 500 ms in the future"));
     else if (needs_barrier && (closes_us > request->state->timestamp_us || depends_on_now(request)))
         dispatch_barrier(request, closes_us, then);
     else if (needs_barrier)
@@ -301,7 +303,7 @@ static void send_outline(struct dispatch_request *request, const struct table *t
     msg_read_point_reply_init(request->reply);
     int err = catalog_read_outline(request->state, table, request->message, request->reply, &msg);
     if (err != 0)
-        dispatch_fail(request, err, msg.text);
+        dispatch_fail(request, err, &msg);
     else
         dispatch_reply(request);
 }

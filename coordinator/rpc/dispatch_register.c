@@ -79,12 +79,12 @@ void handle_register(struct dispatch_request *request)
         tg_fail(&msg, TG_BUSY,
                 "participant %u is still alive; stop it and wait for its lease to expire",
                 replaced->node);
-        dispatch_fail(request, TG_BUSY, msg.text);
+        dispatch_fail(request, TG_BUSY, &msg);
         return;
     }
     int err = replace_plan(request->state, dispatch->health, message, now_ms, &at_address, &msg);
     if (err != 0) {
-        dispatch_fail(request, err, msg.text);
+        dispatch_fail(request, err, &msg);
         return;
     }
     struct command command = {.type = message->rejoin ? COMMAND_PARTICIPANT_REJOIN
@@ -128,7 +128,7 @@ static void reply_to_heartbeat(struct dispatch_request *request, bool after_barr
         err =
             health_record_heartbeat(dispatch->health, message, clock_monotonic_ms(dispatch->clock));
     if (err != 0) {
-        dispatch_fail(request, err, "");
+        dispatch_fail(request, err, TG_ERRMSG(""));
         return;
     }
     ready_check_participant(request->state, dispatch->health, message,
@@ -155,7 +155,7 @@ void handle_heartbeat(struct dispatch_request *request)
 
     /* With the id and epoch of a participant here, it would be told to delete its tablets. */
     if (message->seen.count > 0 && state_is_other_cluster(request->state, message->seen.list)) {
-        dispatch_fail(request, TG_FENCED, "this participant belongs to another cluster");
+        dispatch_fail(request, TG_FENCED, TG_ERRMSG("this participant belongs to another cluster"));
         return;
     }
     log_check_report(dispatch->consensus, dispatch->health, is_known ? message->node : 0,

@@ -45,16 +45,16 @@ void dispatch_release(struct dispatch_request *request)
     free(request);
 }
 
-void dispatch_fail(struct dispatch_request *request, int err, const char *error)
+void dispatch_fail(struct dispatch_request *request, int err, const struct tg_errmsg *msg)
 {
-    request->done(request->data, err, error[0] != '\0' ? error : tg_strerror(err),
+    request->done(request->data, err, msg->text[0] != '\0' ? msg : TG_ERRMSG(tg_strerror(err)),
                   slice_of(NULL, 0));
     dispatch_release(request);
 }
 
 void dispatch_reply_encoded(struct dispatch_request *request, struct slice header)
 {
-    request->done(request->data, 0, "", header);
+    request->done(request->data, 0, TG_ERRMSG(""), header);
     dispatch_release(request);
 }
 
@@ -65,7 +65,7 @@ void dispatch_reply(struct dispatch_request *request)
     if (request->info->reply != NULL)
         record_encode(request->info->reply, request->reply, &header);
     if (header.err != 0)
-        dispatch_fail(request, header.err, "");
+        dispatch_fail(request, header.err, TG_ERRMSG(""));
     else
         dispatch_reply_encoded(request, buf_slice(&header));
     buf_close(&header);
@@ -90,7 +90,8 @@ bool dispatch_check_log(struct dispatch_request *request)
     /* The missing entries may have committed a running load, so it must not be failed (rule 11). */
     if (consensus->log_check != LOG_OLD || info == message_find(MSG_LOAD) ||
         info == message_find(MSG_LOAD_DONE) || info == message_find(MSG_LOAD_FAILED)) {
-        dispatch_fail(request, TG_BUSY, "the leader is comparing its log with the participants");
+        dispatch_fail(request, TG_BUSY,
+                      TG_ERRMSG("the leader is comparing its log with the participants"));
         return false;
     }
     tg_fail(&msg, TG_STALE, "%s", LOG_OLD_REASON);
@@ -98,7 +99,7 @@ bool dispatch_check_log(struct dispatch_request *request)
         tg_wrap(&msg, TG_STALE, "could not read table %s.%s", read->db, read->table);
     else if (info == message_find(MSG_TXN_BEGIN))
         tg_wrap(&msg, TG_STALE, "could not load table %s.%s", begin->db, begin->table);
-    dispatch_fail(request, TG_STALE, msg.text);
+    dispatch_fail(request, TG_STALE, &msg);
     return false;
 }
 
@@ -107,9 +108,10 @@ static void resume(struct consensus_request *pending, int err, const struct appl
     struct dispatch_request *request = pending->data;
 
     if (err != 0) {
-        dispatch_fail(request, err, consensus_strerror(request->dispatch->consensus, err));
+        dispatch_fail(request, err,
+                      TG_ERRMSG(consensus_strerror(request->dispatch->consensus, err)));
     } else if (result != NULL && result->err != 0) {
-        dispatch_fail(request, result->err, result->msg.text);
+        dispatch_fail(request, result->err, &result->msg);
     } else {
         request->state = consensus_state(request->dispatch->consensus);
         request->result = result;

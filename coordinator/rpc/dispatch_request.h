@@ -35,7 +35,7 @@ int dispatch_request_open(const struct message_info *info, struct slice header,
 void dispatch_reply(struct dispatch_request *request);
 void dispatch_reply_encoded(struct dispatch_request *request, struct slice header);
 /* An empty error message stands for the default message of err. */
-void dispatch_fail(struct dispatch_request *request, int err, const char *error);
+void dispatch_fail(struct dispatch_request *request, int err, const struct tg_errmsg *msg);
 /* Continues with `next` after consensus_barrier(), or fails the request. */
 void dispatch_barrier(struct dispatch_request *request, uint64_t closes_us, dispatch_step *next);
 /* Likewise, after consensus_read_barrier(). */

@@ -10,9 +10,9 @@
 #include "coordinator/health/peer_watch.h"
 #include "coordinator/membership/discovery_plan.h"
 
-static void respond(void *data, int err, const char *error, struct slice header)
+static void respond(void *data, int err, const struct tg_errmsg *msg, struct slice header)
 {
-    rpc_request_reply_status(data, err, error, header);
+    rpc_request_reply_status(data, err, msg, header);
 }
 
 static void respond_startup_status(const struct rpc_handlers *handlers,

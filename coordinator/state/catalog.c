@@ -82,7 +82,7 @@ int catalog_find_any_db(const struct catalog *catalog, const char *name, struct 
 {
     *found = catalog_database(catalog, name);
     if (*found == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "unknown database, database=%s", name);
+        return tg_fail(msg, CAUSE_UNKNOWN_DATABASE, "unknown database, database=%s", name);
     return 0;
 }
 
@@ -113,7 +113,7 @@ int catalog_find_table(const struct database *database, const char *name, struct
     if (*found == NULL && views_find(database, name) != NULL)
         return views_fail_no_table(name, msg);
     if (*found == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "table not found, tableName=%s", name);
+        return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "table not found, tableName=%s", name);
     return 0;
 }
 

@@ -55,8 +55,7 @@ int horizon_check(const struct table *table, version_t version, bool onward, str
     if (version >= retention->horizon ||
         (!onward && savepoint_of_version(retention, version) != NULL))
         return 0;
-    return tg_fail(msg, TG_EXPIRED,
-                   "%sversion %" PRIu64 " of table %s %s expired; the earliest version is %" PRIu64,
-                   onward ? "the changes after " : "", version, table->name,
-                   onward ? "have" : "has", retention->horizon);
+    return retention_fail_expired(
+        msg, retention->horizon, "%sversion %" PRIu64 " of table %s %s expired;",
+        onward ? "the changes after " : "", version, table->name, onward ? "have" : "has");
 }

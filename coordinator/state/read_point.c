@@ -48,10 +48,9 @@ static int resolve_time(const struct table *table, uint64_t us, bool is_lower_en
     }
     time_text_print(us, requested);
     time_text_print(table_version_time(table, horizon), earliest);
-    return tg_fail(msg, TG_EXPIRED,
-                   "the history of table %s at %s has expired; the earliest time is %s and "
-                   "the earliest version is %" PRIu64,
-                   table->name, requested, earliest, horizon);
+    return retention_fail_expired(
+        msg, horizon, "the history of table %s at %s has expired; the earliest time is %s and",
+        table->name, requested, earliest);
 }
 
 /* Resolves one bound of a read to a version. A time before the table's creation is an error, except
@@ -156,10 +155,10 @@ static int resolve_after(const struct state *state, const struct table *table,
     if (err != 0 || !onward || reply->after >= reply->changes_after)
         return err;
     /* A feed must not pass over changes that were declared lost while their rows remain. */
-    return tg_fail(msg, TG_EXPIRED,
-                   "changes after version %" PRIu64
-                   " of table %s were declared lost; the earliest version is %" PRIu64,
-                   reply->after, table->name, reply->changes_after);
+    return retention_fail_expired(msg, reply->changes_after,
+                                  "changes after version %" PRIu64
+                                  " of table %s were declared lost;",
+                                  reply->after, table->name);
 }
 
 static version_t next_readable(const struct table_retention *retention, version_t after)

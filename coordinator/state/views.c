@@ -95,7 +95,7 @@ uint64_t views_bytes(const struct database *db)
 
 int views_fail_no_table(const char *name, struct tg_errmsg *msg)
 {
-    return tg_fail(msg, TG_NOT_FOUND,
+    return tg_fail(msg, CAUSE_NOT_A_TABLE,
                    "'%s' is a view, not a table; read it with SELECT, change it with ALTER VIEW or "
                    "DROP VIEW, and write to its table",
                    name);
@@ -104,7 +104,7 @@ int views_fail_no_table(const char *name, struct tg_errmsg *msg)
 int views_fail_no_view(const char *name, bool is_table, struct tg_errmsg *msg)
 {
     if (is_table)
-        return tg_fail(msg, TG_INVALID,
+        return tg_fail(msg, CAUSE_NOT_A_VIEW,
                        "'%s' is a table, not a view; use DROP TABLE or ALTER TABLE", name);
-    return tg_fail(msg, TG_NOT_FOUND, "Unknown table or view '%s'", name);
+    return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table or view '%s'", name);
 }

@@ -56,7 +56,7 @@ int frontend_take_result(const struct rpc_reply *response, bool checks, struct b
 
     buf_init(result);
     if (err != 0)
-        return tg_fail(msg, err, "%s", rpc_reply_reason(response, err));
+        return tg_fail_with(msg, err, RPC_ERRMSG(response));
     err = msg_query_reply_decode(response->header, &reply);
     if (err == 0) {
         *result = reply.data;

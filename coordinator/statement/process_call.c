@@ -67,12 +67,10 @@ static int add_reply(struct fan_out *fan_out, node_id node, struct slice header)
     return err;
 }
 
-static void finish(struct process_call *call, int err, const char *message)
+static void finish(struct process_call *call, int err, const struct tg_errmsg *msg)
 {
-    if (err == 0 && (err = call->out.bytes.err) != 0)
-        message = tg_strerror(err);
-    call->done(call->data, err, message,
-               err == 0 ? buf_slice(&call->out.bytes) : slice_of(NULL, 0));
+    err = err != 0 ? err : call->out.bytes.err;
+    call->done(call->data, err, msg, err == 0 ? buf_slice(&call->out.bytes) : slice_of(NULL, 0));
     buf_close(&call->out.bytes);
     free(call);
 }
@@ -86,7 +84,7 @@ static void end_listing(struct fan_out *fan_out)
     for (uint32_t i = 0; i < fan_out->call_count; i++)
         if (!fan_out->calls[i].responded)
             print_row(&call->out, &MISSING, "participant", fan_out->calls[i].node);
-    finish(call, 0, "");
+    finish(call, 0, TG_ERRMSG(""));
 }
 
 static void end_kill(struct fan_out *fan_out)
@@ -96,7 +94,7 @@ static void end_kill(struct fan_out *fan_out)
     int err = 0;
 
     if (call->filter.id != 0 && call->selected == 0)
-        err = tg_fail(&msg, TG_NOT_FOUND,
+        err = tg_fail(&msg, CAUSE_UNKNOWN_THREAD,
                       "Unknown thread id: %" PRIu64 "; it has ended, or belongs to another %s",
                       call->filter.id,
                       process_id_node(call->filter.id) == 0 ? "user or coordinator" : "user");
@@ -107,7 +105,7 @@ static void end_kill(struct fan_out *fan_out)
                           "repeat the statement",
                           fan_out->calls[i].node);
     result_begin(&call->out, NULL, 0);
-    finish(call, err, msg.text);
+    finish(call, err, &msg);
 }
 
 static void ask_participants(struct process_call *call, struct frontend *frontend)
@@ -116,7 +114,7 @@ static void ask_participants(struct process_call *call, struct frontend *fronten
 
     msg_process_encode(&call->filter, &header);
     if (header.err != 0)
-        finish(call, header.err, tg_strerror(header.err));
+        finish(call, header.err, TG_ERRMSG(tg_strerror(header.err)));
     else
         fan_out_start(&call->fan_out, frontend, buf_slice(&header),
                       process_id_node(call->filter.id));
@@ -162,7 +160,7 @@ static int authorize(struct frontend *frontend, const char *user,
     if (err != 0 && (err != TG_REFUSED || (names_user && strcmp(statement->user, user) != 0)))
         return err;
     if (is_kill && !names_user && statement->id == 0) /* the filter would select everything */
-        return tg_fail(msg, TG_NOT_FOUND, "Unknown thread id: 0");
+        return tg_fail(msg, CAUSE_UNKNOWN_THREAD, "Unknown thread id: 0");
     snprintf(filter->actor, sizeof filter->actor, "%s", user);
     snprintf(filter->user, sizeof filter->user, "%s", err == 0 ? statement->user : user);
     filter->id = statement->id;
@@ -180,7 +178,7 @@ void process_call_start(struct frontend *frontend, const char *user,
     call->done = done;
     call->data = data;
     if (err != 0)
-        finish(call, err, msg.text);
+        finish(call, err, &msg);
     else if (statement->kind == STATEMENT_SHOW_PROCESSLIST)
         start_listing(call, frontend);
     else

@@ -8,7 +8,8 @@
 #include "coordinator/statement/frontend.h"
 
 /* result is as in common/operation/result.h, or empty after an error. Valid during the call. */
-typedef void process_call_done(void *data, int err, const char *message, struct slice result);
+typedef void process_call_done(void *data, int err, const struct tg_errmsg *msg,
+                               struct slice result);
 
 /* `statement` is STATEMENT_SHOW_PROCESSLIST or a KILL. Calls done once, possibly before it returns. */
 void process_call_start(struct frontend *frontend, const char *user,

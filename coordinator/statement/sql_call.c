@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/endian.h"
+#include "common/base/err_legacy.h"
 #include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 #include "common/select/result_encoder.h"
@@ -71,6 +72,7 @@ static void finish(struct sql_call *call, struct sql_outcome outcome)
 {
     outcome.err = call->ctx.err;
     outcome.message = call->ctx.msg.text;
+    outcome.cause = call->ctx.msg.cause;
     outcome.transaction = &call->open.session.transaction;
     outcome.reads_tables = call->is_select && call->has_columns && call->tried > 0;
     process_remove(&call->process);
@@ -97,7 +99,7 @@ static bool hold(struct sql_call *call, size_t bytes)
     if (bytes <= INBOUND_FREE_BYTES || set_held(call, call->held + bytes))
         return true;
     const int err = memory_budget_fail(call->memory, bytes, &msg);
-    return dml_fail(&call->ctx, err, "%s", msg.text);
+    return dml_fail_with(&call->ctx, err, &msg);
 }
 
 /* Frees the call and returns true if it has failed or was canceled. */
@@ -149,7 +151,7 @@ static struct buf take_result(struct sql_call *call, const struct rpc_reply *res
     const int err = frontend_take_result(response, checks, &result, &msg);
 
     if (err != 0)
-        dml_fail(&call->ctx, err, "%s", msg.text);
+        dml_fail_with(&call->ctx, err, &msg);
     return result;
 }
 
@@ -335,7 +337,7 @@ static void supply_input(struct sql_call *call, const char *file_name)
         call->receiver.read_file(call->receiver.data, file_name);
     } else {
         close_cursor(call);
-        dml_fail(&call->ctx, TG_UNSUPPORTED,
+        dml_fail(&call->ctx, CAUSE_NO_LOCAL_INFILE,
                  "LOAD DATA LOCAL needs a MySQL client with local_infile turned on");
         finish(call, (struct sql_outcome){0});
     }
@@ -357,8 +359,12 @@ static void on_participant_reply(void *data, const struct rpc_reply *response)
         /* Nothing of a transaction is committed yet, whatever has happened to its loads. */
         const bool is_lost =
             call->open.session.step != SQL_TXN_NONE && tg_err_may_have_applied(reply.err);
+        struct tg_errmsg msg;
 
-        dml_fail(&call->ctx, is_lost ? TG_TXN_ABORTED : reply.err, "%s", reply.message);
+        tg_fail(&msg, reply.cause, "%s", reply.message);
+        if (reply.cause == 0)
+            err_legacy_find_cause(reply.err, &msg);
+        dml_fail_with(&call->ctx, is_lost ? TG_TXN_ABORTED : reply.err, &msg);
         finish(call, (struct sql_outcome){0});
     } else if (reply.done && call->open.session.step != SQL_TXN_NONE) {
         continue_transaction(call, &reply);
@@ -568,12 +574,12 @@ static void parse(void *data)
 
 /* ---- On all nodes ---- */
 
-static void respond(void *data, int err, const char *message, struct slice result)
+static void respond(void *data, int err, const struct tg_errmsg *msg, struct slice result)
 {
     struct sql_call *call = data;
 
     if (err != 0)
-        dml_fail(&call->ctx, err, "%s", message);
+        dml_fail_with(&call->ctx, err, msg);
     finish(call, (struct sql_outcome){.result = result});
 }
 
@@ -652,7 +658,7 @@ static void on_started(struct loop_call *step)
         session_call_check(&call->open.session, &statement, buf_slice(&call->open.text), err, &msg);
     if (refusal != 0 || session_call_runs(&statement)) {
         if (refusal != 0)
-            respond(call, refusal, msg.text, slice_of(NULL, 0));
+            respond(call, refusal, &msg, slice_of(NULL, 0));
         else
             run_on_session(call, &statement);
         buf_close(&statement.select);
@@ -668,7 +674,7 @@ static void on_started(struct loop_call *step)
     if (!is_on_processes && statement.kind != STATEMENT_DML_WRITE)
         list_process(call);
     if (err == TG_NOMEM || (err != 0 && (is_on_processes || call->long_text.len > 0)))
-        respond(call, err, msg.text, slice_of(NULL, 0));
+        respond(call, err, &msg, slice_of(NULL, 0));
     else if (is_on_processes)
         process_call_start(call->frontend, call->open.session.user, &statement, respond, call);
     else if (call->is_select)
@@ -676,15 +682,15 @@ static void on_started(struct loop_call *step)
     else if (statement.kind == STATEMENT_DML_WRITE)
         run_on_participant(call);
     else if (statement.kind == STATEMENT_TRANSACTION)
-        respond(
-            call, TG_UNSUPPORTED,
-            "transactions and locks need a session, and a statement over HTTP has none; connect "
-            "to the MySQL port, or use a transaction of several loads",
-            slice_of(NULL, 0));
+        respond(call, TG_UNSUPPORTED,
+                TG_ERRMSG("transactions and locks need a session, and a statement over HTTP has "
+                          "none; connect to the MySQL port, or use a transaction of several loads"),
+                slice_of(NULL, 0));
     else if (statement.kind == STATEMENT_SET && err == 0)
         respond(call, TG_UNSUPPORTED,
-                "SET and DO need a session, and a statement over HTTP has none; connect to the "
-                "MySQL port",
+                TG_ERRMSG(
+                    "SET and DO need a session, and a statement over HTTP has none; connect to the "
+                    "MySQL port"),
                 slice_of(NULL, 0));
     else
         run_on_leader(call, on_leader_reply);

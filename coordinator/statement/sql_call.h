@@ -12,6 +12,7 @@
 struct sql_outcome {
     int err;             /* may follow rows; the client must then see an error */
     const char *message; /* if err != 0 */
+    int cause;           /* of the message, or 0 */
     /* As in common/operation/result.h. Empty for SELECT, INSERT and DELETE. */
     struct slice result;
     const struct msg_sql_reply *write; /* of an INSERT or DELETE; else NULL */
@@ -40,8 +41,7 @@ struct sql_call;
 
 /* Copies its arguments, but borrows a text longer than QUERY_TEXT_MAX until the call is done or canceled.
  * `client` is an IP address. Never returns NULL. Errors include TG_SYNTAX, TG_UNSUPPORTED, TG_NOT_FOUND
- * (database or table), TG_INVALID ("unknown column ...", "unknown variable ...", "no database
- * selected ..."), TG_TOO_LARGE (memory), TG_LABEL_EXISTS and TG_UNKNOWN_OUTCOME. */
+ * (database or table), TG_INVALID, TG_TOO_LARGE (memory), TG_LABEL_EXISTS and TG_UNKNOWN_OUTCOME. */
 struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_session *session,
                                 const char *client, struct slice text,
                                 const struct sql_receiver *receiver);

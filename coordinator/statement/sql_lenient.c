@@ -95,5 +95,5 @@ bool sql_make_lenient(struct dml_context *ctx, struct dml_statement *statement)
     if (mode != NULL && mode->value != NULL && strstr(mode->value, "ONLY_FULL_GROUP_BY") == NULL)
         for (struct dml_select *s = statement->newest_select; s != NULL; s = s->older)
             allow_ungrouped(&builder, s);
-    return builder.lexer.err == 0 || dml_fail(ctx, builder.lexer.err, "%s", msg.text);
+    return builder.lexer.err == 0 || dml_fail_with(ctx, builder.lexer.err, &msg);
 }

@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
+#include "common/base/err_legacy.h"
 #include "common/proto/msg_txn.h"
 
 struct transaction_call {
@@ -95,13 +96,6 @@ static void send_abort(struct transaction_call *call)
     ask_leader(call, "abort", call->frontend->options.call_timeout_ms, on_aborted);
 }
 
-/* The reply has only Doris's text. tests/integration/test_sql_transactions.py pins these phrases. */
-static bool is_conflict(const char *reason)
-{
-    return strstr(reason, "condition failed: ") != NULL ||
-           strstr(reason, "] conflicts with version ") != NULL;
-}
-
 static void on_committed(void *data, const struct rpc_reply *response)
 {
     struct transaction_call *call = data;
@@ -115,8 +109,12 @@ static void on_committed(void *data, const struct rpc_reply *response)
         finish(call, reply.state);
         return;
     } else {
-        call->err = tg_fail(&call->msg, is_conflict(reply.msg) ? TG_CONFLICT : TG_TXN_ABORTED,
-                            "%.400s", doris_reason(reply.msg));
+        tg_fail(&call->msg, reply.cause, "%.400s", doris_reason(reply.msg));
+        if (reply.cause == 0)
+            err_legacy_find_cause(0, &call->msg);
+        const bool conflicts =
+            reply.cause == TG_CONFLICT || call->msg.cause == CAUSE_WRITE_CONFLICT;
+        call->err = conflicts ? TG_CONFLICT : TG_TXN_ABORTED;
     }
     send_abort(call);
 }

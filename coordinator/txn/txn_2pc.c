@@ -21,6 +21,7 @@ refuse(struct msg_txn_2pc_reply *reply, const char *status, const char *format, 
     va_list args;
 
     snprintf(reply->status, sizeof reply->status, "%s", status);
+    reply->cause = TG_INVALID; /* the caller may know a better one */
     va_start(args, format);
     vsnprintf(reply->msg, sizeof reply->msg, format, args);
     va_end(args);

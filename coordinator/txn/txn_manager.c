@@ -94,22 +94,23 @@ void txn_manager_set_precommit_timeout(struct txn_manager *m, uint64_t timeout_m
 }
 
 /* Invokes the callback and frees the call. */
-static void complete(struct txn_call *call, int err, const char *error_message, struct slice header)
+static void complete(struct txn_call *call, int err, const struct tg_errmsg *msg,
+                     struct slice header)
 {
     struct txn_manager *m = call->manager;
 
     DL_DELETE(m->calls, call);
     m->stats.held -= call->held.is_set;
-    call->done(call->data, err, error_message, header);
+    call->done(call->data, err, msg, header);
     command_close(&call->command);
     free(call);
 }
 
-static void fail_call(struct txn_call *call, int err, const char *error_message)
+static void fail_call(struct txn_call *call, int err, const struct tg_errmsg *msg)
 {
-    if (error_message[0] == 0)
-        error_message = consensus_strerror(call->manager->consensus, err);
-    complete(call, err, error_message, slice_of(NULL, 0));
+    complete(call, err,
+             msg->text[0] != 0 ? msg : TG_ERRMSG(consensus_strerror(call->manager->consensus, err)),
+             slice_of(NULL, 0));
 }
 
 static struct txn_call *new_call(struct txn_manager *m, txn_manager_done *done, void *data)
@@ -144,10 +145,10 @@ void txn_manager_close(struct txn_manager *manager)
     for (struct txn_call *call = manager->calls; call != NULL; call = next) {
         next = call->next;
         if (call->waiting) {
-            fail_call(call, TG_NOT_LEADER, "the coordinator is shutting down");
+            fail_call(call, TG_NOT_LEADER, TG_ERRMSG("the coordinator is shutting down"));
             continue;
         }
-        call->done(call->data, TG_UNKNOWN_OUTCOME, "the coordinator is shutting down",
+        call->done(call->data, TG_UNKNOWN_OUTCOME, TG_ERRMSG("the coordinator is shutting down"),
                    slice_of(NULL, 0));
         call->manager = NULL;
     }
@@ -181,7 +182,7 @@ static void on_fetched(void *data, int err, const char *error, const struct txn 
     if (err != 0) {
         /* A participant must keep asking until it knows the outcome of its load (rule 11). */
         fail_call(call, type == COMMAND_LOAD_DONE || type == COMMAND_LOAD_FAILED ? TG_BUSY : err,
-                  error);
+                  TG_ERRMSG(error));
     } else if (state_archived_result(state_of(call), &call->command, txn, &result)) {
         while (txn != NULL && txn->id != result.txn)
             txn = txn->older_label;
@@ -249,7 +250,7 @@ static void on_applied(struct consensus_request *request, int err,
     if (free_if_orphaned(call))
         return;
     if (err != 0)
-        fail_call(call, err, "");
+        fail_call(call, err, TG_ERRMSG(""));
     else if (result->needs_archive)
         fetch(call);
     else if (state_txn_is_evicted(state_of(call),
@@ -294,7 +295,7 @@ static bool hold_back(struct txn_call *call)
     if (now_ms >= last_ms && call->command.type == COMMAND_TXN_COMMIT)
         return false;
     if (now_ms >= last_ms) {
-        fail_call(call, TG_BUSY, "the commit waits for an UPDATE or DELETE");
+        fail_call(call, TG_BUSY, TG_ERRMSG("the commit waits for an UPDATE or DELETE"));
         return true;
     }
     call->held.until_ms = MIN(until_ms, last_ms);
@@ -330,7 +331,7 @@ static void respond_to_begin(struct txn_call *call, const struct apply_result *r
 {
     struct msg_txn_begin_reply reply;
     struct buf header = BUF_INIT;
-    const char *error_message = result->msg.text;
+    struct tg_errmsg msg = result->msg;
     int err = result->err;
 
     msg_txn_begin_reply_init(&reply);
@@ -340,15 +341,15 @@ static void respond_to_begin(struct txn_call *call, const struct apply_result *r
         TG_CHECK(txn != NULL);
         /* A retried begin may find that its transaction was aborted in the meantime. */
         if (txn->state == TXN_ABORTED) {
-            err = TG_TXN_ABORTED;
-            error_message = txn->reason != NULL ? txn->reason : "transaction is aborted";
+            err = tg_fail(&msg, TG_TXN_ABORTED, "%s",
+                          txn->reason != NULL ? txn->reason : "transaction is aborted");
         } else {
             err = txn_plan_fill(state_of(call), txn, result->rowset, call->all_partitions, &reply);
-            error_message = tg_strerror(err);
+            tg_fail(&msg, err, "%s", err != 0 ? tg_strerror(err) : "");
         }
     }
     msg_txn_begin_reply_encode(&reply, &header);
-    complete(call, err, err == 0 ? "" : error_message, slice_of(header.data, header.len));
+    complete(call, err, &msg, slice_of(header.data, header.len));
     msg_txn_begin_reply_close(&reply);
     buf_close(&header);
 }
@@ -382,7 +383,7 @@ static void refuse(struct txn_call *call, const struct tablet_backlog *backlog)
                 tablet->id, tablet->table->name, backlog->tail, BACKPRESSURE_TAIL_MAX,
                 backlog->runs, BACKPRESSURE_RUNS_MAX);
     call->manager->stats.refused++;
-    fail_call(call, TG_LIMIT, msg.text);
+    fail_call(call, TG_LIMIT, &msg);
 }
 
 /* Proposes a begin, unless back-pressure delays or refuses it. */
@@ -393,7 +394,7 @@ static void admit(struct txn_call *call, uint64_t now_ms)
     uint64_t due_ms = call->arrived_ms + plan.delay_ms;
 
     if (plan.refuse && call->command.type == COMMAND_LOAD) { /* its begin will wait instead */
-        fail_call(call, TG_LIMIT, "");
+        fail_call(call, TG_LIMIT, TG_ERRMSG(""));
         return;
     }
     call->waiting = now_ms < due_ms;
@@ -424,9 +425,9 @@ static void on_partitions_added(struct consensus_request *request, int err,
     if (free_if_orphaned(call))
         return;
     if (err != 0)
-        fail_call(call, err, "");
+        fail_call(call, err, TG_ERRMSG(""));
     else if (result->err != 0)
-        fail_call(call, result->err, result->msg.text);
+        fail_call(call, result->err, &result->msg);
     else
         propose(call);
 }
@@ -493,7 +494,7 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
 /* ---- Responses ---- */
 
 static void respond_with_state(struct txn_call *call, const struct txn *txn, int err,
-                               const char *error_message)
+                               const struct tg_errmsg *msg)
 {
     const struct log_point applied = state_log_point(consensus_state(call->manager->consensus));
     struct buf header = BUF_INIT;
@@ -501,13 +502,12 @@ static void respond_with_state(struct txn_call *call, const struct txn *txn, int
     if (call->message.operation[0] != 0) {
         struct msg_txn_2pc_reply reply;
 
-        txn_2pc_format_response(&call->message, &call->target, err, error_message, call->txn,
-                                &reply);
+        txn_2pc_format_response(&call->message, &call->target, err, msg->text, call->txn, &reply);
         reply.state = txn != NULL ? (enum txn_state)txn->state : TXN_UNKNOWN;
         reply.applied = applied;
+        reply.cause = tg_cause(err, msg);
         msg_txn_2pc_reply_encode(&reply, &header);
         err = 0;
-        error_message = "";
     } else {
         struct msg_txn_reply reply = {.txn = call->txn, .applied = applied};
 
@@ -518,7 +518,7 @@ static void respond_with_state(struct txn_call *call, const struct txn *txn, int
         }
         msg_txn_reply_encode(&reply, &header);
     }
-    complete(call, err, error_message, slice_of(header.data, header.len));
+    complete(call, err, msg, slice_of(header.data, header.len));
     buf_close(&header);
 }
 
@@ -529,7 +529,7 @@ static void respond_or_wait(struct txn_call *call, const struct txn *txn, uint64
     if (txn == NULL)
         propose(call); /* evicted during the wait; the command is idempotent */
     else if (!call->waiting)
-        respond_with_state(call, txn, 0, "");
+        respond_with_state(call, txn, 0, TG_ERRMSG(""));
 }
 
 /* ---- Reservations (rule 31) ---- */
@@ -539,7 +539,7 @@ static void respond_to_reserve(struct txn_call *call, bool granted)
     struct buf header = BUF_INIT;
 
     msg_reserve_reply_encode(&(struct msg_reserve_reply){granted}, &header);
-    complete(call, header.err, "", buf_slice(&header));
+    complete(call, header.err, TG_ERRMSG(""), buf_slice(&header));
     buf_close(&header);
 }
 
@@ -553,7 +553,7 @@ static void await_earlier_commits(struct consensus_request *request, int err,
     if (free_if_orphaned(call))
         return;
     if (err != 0) {
-        fail_call(call, err, "");
+        fail_call(call, err, TG_ERRMSG(""));
         return;
     }
     const struct table *table = catalog_table_by_id(&state_of(call)->catalog, call->table);
@@ -589,7 +589,8 @@ void txn_manager_reserve(struct txn_manager *m, const struct msg_reserve *messag
         reservations_release(&m->reservations, message->id, now_ms);
         respond_to_reserve(call, false);
     } else if (reservations_request(&m->reservations, message, now_ms) != 0) {
-        fail_call(call, TG_LIMIT, "too many UPDATE and DELETE statements wait for their turn");
+        fail_call(call, TG_LIMIT,
+                  TG_ERRMSG("too many UPDATE and DELETE statements wait for their turn"));
     } else {
         call->table = message->table;
         call->reserve.awaits = RESERVE_TURN;
@@ -644,7 +645,7 @@ void txn_manager_leadership_lost(struct txn_manager *m)
     for (struct txn_call *call = m->calls; call != NULL; call = next) {
         next = call->next;
         if (call->waiting)
-            fail_call(call, TG_NOT_LEADER, "");
+            fail_call(call, TG_NOT_LEADER, TG_ERRMSG(""));
     }
     reservations_clear(&m->reservations);
 }
@@ -661,7 +662,7 @@ static void respond_to_load(struct txn_call *call, const struct apply_result *re
     if (result->err == 0 && commits)
         respond_or_wait(call, txn, clock_monotonic_ms(call->manager->clock));
     else
-        respond_with_state(call, txn, result->err, result->msg.text);
+        respond_with_state(call, txn, result->err, &result->msg);
 }
 
 /* Responds with the table's schema and returns true if a running load has not seen it. The load then
@@ -682,7 +683,7 @@ static bool respond_if_altered(struct txn_call *call, rowset_id rowset, uint32_t
         return false;
     schema_encode(&table->schema, &header);
     TG_CHECK_MEMORY(header.err == 0);
-    complete(call, TG_ALTERED, tg_strerror(TG_ALTERED), buf_slice(&header));
+    complete(call, TG_ALTERED, TG_ERRMSG(tg_strerror(TG_ALTERED)), buf_slice(&header));
     buf_close(&header);
     return true;
 }
@@ -756,14 +757,14 @@ static void respond_to_lease(struct txn_call *call, const struct apply_result *r
 
     (void)txn;
     if (lease == NULL) {
-        fail_call(call, result->err != 0 ? result->err : TG_STALE, result->msg.text);
+        fail_call(call, result->err != 0 ? result->err : TG_STALE, &result->msg);
         return;
     }
     msg_txn_begin_reply_init(&reply.plan);
     int err = txn_plan_fill_lease(state, lease, &reply.plan);
     if (err == 0)
         msg_load_lease_reply_encode(&reply, &header);
-    complete(call, err, "", buf_slice(&header));
+    complete(call, err, TG_ERRMSG(""), buf_slice(&header));
     msg_load_lease_reply_close(&reply);
     buf_close(&header);
 }
@@ -784,7 +785,7 @@ void txn_manager_load_lease(struct txn_manager *m, const struct msg_load_lease *
     call->respond = respond_to_lease;
     int err = load_lease_check(state_of(call), lease, &table, &msg);
     if (err != 0)
-        fail_call(call, err, msg.text);
+        fail_call(call, err, &msg);
     else
         propose(call);
 }
@@ -825,7 +826,7 @@ static void respond_to_2pc(struct txn_call *call, const struct apply_result *res
     if (result->err == 0 && commits)
         respond_or_wait(call, txn, clock_monotonic_ms(call->manager->clock));
     else
-        respond_with_state(call, txn, result->err, result->msg.text);
+        respond_with_state(call, txn, result->err, &result->msg);
 }
 
 static void propose_2pc(struct txn_call *call)
@@ -875,7 +876,7 @@ static void refuse_2pc(struct txn_call *call, const struct msg_txn_2pc_reply *re
     struct buf header = BUF_INIT;
 
     msg_txn_2pc_reply_encode(reply, &header);
-    complete(call, 0, "", slice_of(header.data, header.len));
+    complete(call, 0, TG_ERRMSG(""), slice_of(header.data, header.len));
     buf_close(&header);
 }
 
@@ -887,7 +888,7 @@ static void on_label_found(void *data, int err, const char *error, const struct 
     if (free_if_orphaned(call))
         return;
     if (err != 0)
-        fail_call(call, err, error);
+        fail_call(call, err, TG_ERRMSG(error));
     else if (txn_2pc_resolve_label(state_of(call), &call->message, txn, &call->target, &reply))
         propose_2pc(call);
     else
@@ -905,7 +906,7 @@ static void resolve_again(struct consensus_request *request, int err,
     if (free_if_orphaned(call))
         return;
     if (err != 0) {
-        fail_call(call, err, "");
+        fail_call(call, err, TG_ERRMSG(""));
         return;
     }
     if (txn_2pc_resolve(state_of(call), &call->message, &call->target, &reply))

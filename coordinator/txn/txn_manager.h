@@ -21,7 +21,8 @@ struct txn_manager;
 
 /* Called exactly once per request, never synchronously. `header` is the encoded response; it is
  * valid only during the callback and may be empty on error. */
-typedef void txn_manager_done(void *data, int err, const char *error_message, struct slice header);
+typedef void txn_manager_done(void *data, int err, const struct tg_errmsg *msg,
+                              struct slice header);
 
 /* The arguments must outlive the manager. */
 struct txn_manager *txn_manager_open(struct consensus *consensus, const struct health *health,

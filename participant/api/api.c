@@ -238,7 +238,7 @@ static bool admit(void *ctx, struct http_exchange *exchange, const struct http_r
     if (err == TG_INCOMPLETE)
         http_login_defer(&api->login, exchange, api_on_request, ctx);
     else if (is_denied && is_load)
-        api_load_deny(api->load, exchange, msg.text);
+        api_load_deny(api->load, exchange, &msg);
     else if (is_denied && is_2pc)
         api_load_deny_2pc(exchange, msg.text);
     else if (err != 0)

@@ -174,7 +174,7 @@ static int read_options_with_url(const struct http_request *request, const char 
     if (check_headers(&url.headers, msg) != 0)
         return TG_INVALID;
     if (url.err != 0)
-        return tg_fail(msg, url.err, "%s", url.msg.text);
+        return tg_fail_with(msg, url.err, &url.msg);
     if (err == 0 &&
         http_request_unknown_parameter(request, url.names, url.count, unknown, sizeof unknown) == 0)
         return tg_fail(msg, TG_INVALID,
@@ -403,15 +403,16 @@ static int parse_upload(const struct api_load *api, const struct http_request *h
     return err;
 }
 
-void api_load_deny(struct api_load *api, struct http_exchange *exchange, const char *reason)
+void api_load_deny(struct api_load *api, struct http_exchange *exchange,
+                   const struct tg_errmsg *msg)
 {
     struct upload upload = {.exchange = exchange};
     struct load_result result = {.status = LOAD_FAIL};
     struct tg_errmsg ignored = {0};
 
     parse_upload(api, http_exchange_request(exchange), &upload, &ignored);
-    snprintf(result.message, sizeof result.message, "%s%s",
-             strcmp(reason, AUTH_NO_BASIC) == 0 ? DORIS_NOT_AUTHORIZED : DORIS_ANALYSIS, reason);
+    snprintf(result.message, sizeof result.message, "%s%.450s",
+             msg->cause == CAUSE_NO_CREDENTIALS ? DORIS_NOT_AUTHORIZED : DORIS_ANALYSIS, msg->text);
     load_metrics_add(&result);
     respond_load(&upload, &result);
     load_options_close(&upload.options);

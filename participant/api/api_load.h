@@ -33,7 +33,8 @@ void api_load_load(struct api_load *api, struct http_exchange *exchange,
 void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
                   const struct http_params *params);
 /* Doris's responses to a request that fails its access check. */
-void api_load_deny(struct api_load *api, struct http_exchange *exchange, const char *reason);
+void api_load_deny(struct api_load *api, struct http_exchange *exchange,
+                   const struct tg_errmsg *msg);
 void api_load_deny_2pc(struct http_exchange *exchange, const char *reason);
 /* Unauthenticated, as in Doris. */
 void api_load_error_log(struct api_load *api, struct http_exchange *exchange,

@@ -16,7 +16,7 @@
 enum { PARAMETER_SHOWN_BYTES = 64 };
 
 static const char *const CONTENT_TYPES[] = {
-    [RESULT_JSON] = "application/x-ndjson",
+    [RESULT_JSON_LINES] = "application/x-ndjson",
     [RESULT_CSV] = "text/csv; charset=utf-8",
     [RESULT_CSV_WITH_NAMES] = "text/csv; charset=utf-8",
     [RESULT_ARROW] = "application/vnd.apache.arrow.stream",
@@ -29,18 +29,14 @@ struct http_read {
     char user[NAME_BYTES];
 };
 
-static void print_error(int err, const char *message, struct buf *out)
+static void print_error(int err, const struct tg_errmsg *msg, struct buf *out)
 {
-    /* An RPC error has only a message, so TG_EXPIRED names the version in it (msg_read.h). */
-    static const char phrase[] = "the earliest version is ";
-    const char *earliest = err == TG_EXPIRED ? strstr(message, phrase) : NULL;
     const char *title = err == TG_NOT_FOUND ? "Not Found" : err == TG_EXPIRED ? "EXPIRED" : "Error";
 
     buf_printf(out, "{\"msg\":\"%s\",\"code\":%d,\"data\":", title, tg_err_http_status(err));
-    json_append_cstr(out, message);
-    if (earliest != NULL)
-        buf_printf(out, ",\"earliest_version\":%llu",
-                   strtoull(earliest + strlen(phrase), NULL, 10));
+    json_append_cstr(out, msg->text[0] != 0 ? msg->text : tg_strerror(err));
+    if (tg_cause(err, msg) == CAUSE_HISTORY_EXPIRED)
+        buf_printf(out, ",\"earliest_version\":%" PRIu64, msg->number);
     buf_append_str(out, ",\"count\":0}\n");
 }
 
@@ -48,7 +44,7 @@ void api_respond_error(struct http_exchange *exchange, int err, const char *mess
 {
     struct buf body = BUF_INIT;
 
-    print_error(err, message, &body);
+    print_error(err, TG_ERRMSG(message), &body);
     http_exchange_respond(exchange, tg_err_http_status(err), API_JSON, NULL, body.data, body.len);
     buf_close(&body);
 }
@@ -144,18 +140,18 @@ static void free_read(struct http_read *read)
     free(read);
 }
 
-static void on_done(void *data, int err, const char *message, struct buf *rest)
+static void on_done(void *data, int err, const struct tg_errmsg *msg, struct buf *rest)
 {
     struct http_read *read = data;
     struct buf body = BUF_INIT;
 
     struct tg_errmsg denial;
     if (err == 0 && (err = check_access(read, &denial)) != 0)
-        message = denial.text;
+        msg = &denial;
     if (err == 0) {
         read_stream_end(read->stream, rest);
     } else {
-        print_error(err, message, &body);
+        print_error(err, msg, &body);
         read_stream_fail(read->stream, tg_err_http_status(err), &body);
     }
     free_read(read);

@@ -20,7 +20,7 @@ struct response {
     struct rpc_handlers *handlers;
     struct rpc_request *request;
     int err;
-    char message[TG_ERRMSG_MAX]; /* "" for the error's default message */
+    struct tg_errmsg msg; /* empty for the error's default message */
     struct buf header;
     struct buf payload;
 };
@@ -41,9 +41,9 @@ static void send_on_loop(struct loop_call *post)
     if (response->err == 0 && (response->header.err != 0 || response->payload.err != 0))
         response->err = TG_NOMEM;
     if (response->err != 0)
-        rpc_request_fail(response->request, response->err,
-                         response->message[0] != 0 ? response->message
-                                                   : tg_strerror(response->err));
+        rpc_request_reply_status(response->request,
+                                 tg_fail_with(&response->msg, response->err, &response->msg),
+                                 &response->msg, slice_of(NULL, 0));
     else
         rpc_request_reply_take(response->request, response->err, &response->header,
                                &response->payload);
@@ -134,13 +134,13 @@ static void handle_replicate(struct rpc_handlers *handlers, struct rpc_request *
     msg_replicate_close(&message);
 }
 
-static void tablet_read(void *data, int err, const char *message,
+static void tablet_read(void *data, int err, const struct tg_errmsg *msg,
                         struct msg_read_tablet_reply *reply, struct buf *payload)
 {
     struct response *response = data;
 
     response->err = err;
-    snprintf(response->message, sizeof response->message, "%s", message);
+    response->msg = *msg;
     if (err == 0) {
         msg_read_tablet_reply_encode(reply, &response->header);
         response->payload = *payload;

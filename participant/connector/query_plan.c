@@ -128,7 +128,8 @@ static bool list_backends(struct planner *p, struct sql_session *session)
     int err = sql_work_ask_leader(p->work, MSG_BACKENDS, &header, msg_backends_reply_record,
                                   p->backends, &msg);
     if (err != 0)
-        return dml_fail(&p->work->ctx, err, "could not list the participants: %s", msg.text);
+        return dml_fail(&p->work->ctx, tg_cause(err, &msg), "could not list the participants: %s",
+                        msg.text);
     memcpy(session->cluster_zone, p->backends->time_zone, sizeof session->cluster_zone);
     return dml_context_default_zone(&p->work->ctx, session->cluster_zone);
 }
@@ -191,7 +192,7 @@ static void print_tablets(void *data, const struct dml_scan *scan)
     int err = read_terms_resolve(&request, point, &terms, &msg);
 
     if (err != 0)
-        dml_fail(ctx, err, "%s", msg.text[0] != 0 ? msg.text : tg_strerror(err));
+        dml_fail_with(ctx, err, &msg);
     if (scan->combines_rows)
         refuse(ctx);
     for (uint32_t i = 0; ctx->err == 0 && i < terms.tablet_count; i++)

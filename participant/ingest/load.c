@@ -183,9 +183,11 @@ static bool retry(struct load *load, int err)
 /* ---- Outcomes ---- */
 
 /* Formats an error from the leader as Doris would. */
-static int set_leader_error(struct load *load, int err, const char *text)
+static int set_leader_error(struct load *load, int err, const struct tg_errmsg *from)
 {
     struct tg_errmsg *msg = &load->pipeline.msg;
+    const char *text = from->text[0] != 0 ? from->text : tg_strerror(err);
+    const int cause = tg_cause(err, from);
 
     load->result.err = err;
     load->result.conflict = err == TG_CONFLICT;
@@ -193,20 +195,19 @@ static int set_leader_error(struct load *load, int err, const char *text)
         load->result.input_err = err;
     if (tg_err_retry_at_leader(err) && load_pipeline_check(&load->pipeline, msg) != 0)
         return err;
-    if (text[0] == 0)
-        text = tg_strerror(err);
-    if (text[0] == '[')
-        return tg_fail(msg, err, "%s", text);
+    if (doris_reason(text) != text) /* an abort reason, which has its prefix */
+        return tg_fail(msg, cause, "%s", text);
     if (err == TG_NOT_FOUND)
-        return tg_fail(msg, err, DORIS_NOT_FOUND "%.400s", text);
+        return tg_fail(msg, cause, DORIS_NOT_FOUND "%.400s", text);
     if (err == TG_NOMEM)
         return tg_fail(msg, err, DORIS_INTERNAL "out of memory");
-    return tg_fail(msg, err, DORIS_ANALYSIS "%.400s", text);
+    return tg_fail(msg, cause, DORIS_ANALYSIS "%.400s", text);
 }
 
 static void finish(struct load *load, enum load_status status, const char *message)
 {
     load->result.status = status;
+    load->result.cause = tg_cause(load->result.err, &load->pipeline.msg);
     copy_text(load->result.message, sizeof load->result.message, message);
     enter(load, DONE);
 }
@@ -369,7 +370,7 @@ static void accept_plan(struct load *load)
     if (load->request.expected_table != 0 &&
         (pipeline->plan.table != load->request.expected_table ||
          pipeline->plan.schema.id != load->request.expected_schema)) {
-        set_leader_error(load, TG_CONFLICT, "the table was altered or replaced");
+        set_leader_error(load, TG_CONFLICT, TG_ERRMSG("the table was altered or replaced"));
         start_abort(load);
         return;
     }
@@ -437,7 +438,7 @@ static void on_begin_reply(void *data, const struct rpc_reply *reply)
                 pipeline->options->label, pipeline->plan.txn, txn_state_name(pipeline->plan.state));
         finish(load, LOAD_LABEL_EXISTS, pipeline->msg.text);
     } else {
-        set_leader_error(load, err, reply->message);
+        set_leader_error(load, err, RPC_ERRMSG(reply));
         if (reply->err == 0 || tg_err_retry_at_leader(err)) /* a transaction may exist */
             start_abort(load);
         else
@@ -459,7 +460,7 @@ static void on_extend_reply(void *data, const struct rpc_reply *reply)
         fetch->plan->rowset != load->pipeline.plan.rowset) /* ours has ended and expired */
         err = TG_TXN_ABORTED;
     if (err != 0)
-        set_leader_error(load, err, reply->message);
+        set_leader_error(load, err, RPC_ERRMSG(reply));
     load->state = WRITING; /* with the same worker */
     completion_signal(&fetch->done, err);
 }
@@ -683,7 +684,7 @@ static void on_report_reply(void *data, const struct rpc_reply *reply)
         else
             start_abort(load);
     } else if (err != 0) {
-        set_leader_error(load, err, reply->message);
+        set_leader_error(load, err, RPC_ERRMSG(reply));
         /* The request was valid when it began. If something has changed since, such as a partition
          * or a grant, only a new attempt can tell whether it still is. */
         if (err != TG_CONFLICT && err != TG_DATA_QUALITY)
@@ -895,8 +896,9 @@ static int admit(struct load *load)
         return load_pipeline_no_memory(pipeline);
     }
     if (strlen(request->db) >= NAME_BYTES || strlen(request->table) >= NAME_BYTES) {
-        tg_fail(&pipeline->msg, TG_NOT_FOUND, "table not found, tableName=%.100s", request->table);
-        return set_leader_error(load, TG_NOT_FOUND, pipeline->msg.text);
+        tg_fail(&pipeline->msg, CAUSE_UNKNOWN_TABLE, "table not found, tableName=%.100s",
+                request->table);
+        return set_leader_error(load, TG_NOT_FOUND, &pipeline->msg);
     }
     return 0;
 }

@@ -100,7 +100,7 @@ enum load_status {
 struct load_result {
     enum load_status status;
     /* LOAD_FAIL: why. An error with a 4xx status in the table means that the request is at fault. */
-    int err;
+    int err, cause;
     int input_err;           /* LOAD_FAIL: the error of the source or the row pipeline, or 0 */
     txn_id txn;              /* 0 if none began */
     table_id table;          /* likewise */

@@ -197,14 +197,6 @@ static bool is_final(int err)
            err == TG_UNSUPPORTED;
 }
 
-/* A new node may start before its cluster has formed. A node that already belongs to a cluster must
- * not wait for another one. */
-static bool is_too_early(const struct registration *m, int err, const char *message)
-{
-    return err == TG_REFUSED && m->record.cluster_uuid[0] == 0 &&
-           strstr(message, REGISTER_NOT_FORMED) != NULL;
-}
-
 static void on_registered(void *data, const struct rpc_reply *reply)
 {
     struct registration *m = data;
@@ -217,7 +209,9 @@ static void on_registered(void *data, const struct rpc_reply *reply)
         return;
     if (err == TG_CANCELED)
         return;
-    if (is_too_early(m, err, reply->message)) {
+    /* A new node may start before its cluster has formed. A node that already belongs to a cluster must
+     * not wait for another one. */
+    if (tg_cause(err, RPC_ERRMSG(reply)) == CAUSE_NOT_FORMED && m->record.cluster_uuid[0] == 0) {
         loop_timer_start(m->timer, NOT_FORMED_RETRY_MS, 0);
         return;
     }

@@ -33,7 +33,7 @@ enum { ARROW_METADATA_COUNT = sizeof ARROW_METADATA / sizeof ARROW_METADATA[0] }
 
 static bool is_json(const struct feed_text *t)
 {
-    return t->format == RESULT_JSON;
+    return t->format == RESULT_JSON_LINES;
 }
 
 static void add_field(struct feed_text *t, const char *name, struct slice value)

@@ -80,7 +80,7 @@ static void read_tablets(void *data)
     atomic_store(&p->next, p->read->tablet_count);
     pthread_mutex_lock(&p->lock);
     if (p->err == 0 && err != 0)
-        p->err = tg_fail(p->msg, err, "%s", msg.text);
+        p->err = tg_fail_with(p->msg, err, &msg);
     pthread_mutex_unlock(&p->lock);
     memory_account_enter(outer);
     completion_signal(&w->done, 0);

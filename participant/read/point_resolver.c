@@ -213,7 +213,7 @@ static void on_reply(void *data, const struct rpc_reply *reply)
         update_table(calls, err == 0 && resolved.point.partitions.kind == PARTITION_NONE);
     for (struct point_call *call = calls, *next; call != NULL; call = next) {
         next = call->next;
-        call->done(call->data, err, reply->message, &resolved);
+        call->done(call->data, err, RPC_ERRMSG(reply), &resolved);
         free(call);
     }
     release(resolver);

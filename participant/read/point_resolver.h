@@ -23,7 +23,7 @@ struct resolved_point {
 };
 
 /* The callee owns the contents of `resolved`, which is an empty point after an error. */
-typedef void point_done(void *data, int err, const char *message,
+typedef void point_done(void *data, int err, const struct tg_errmsg *msg,
                         const struct resolved_point *resolved);
 
 /* Any thread. Borrows the loop and the client. */

@@ -323,7 +323,7 @@ static int get_format(struct parser *p, struct read_request *request)
     if (err != 0)
         return err == TG_NOT_FOUND ? 0 : err;
     request->as_parquet = strcmp(p->text, "parquet") == 0;
-    for (int format = RESULT_JSON; format <= last; format++)
+    for (int format = RESULT_JSON_LINES; format <= last; format++)
         if (strcmp(request->as_parquet ? "arrow" : p->text, names[format]) == 0) {
             request->format = (enum result_format)format;
             return 0;
@@ -363,7 +363,7 @@ static int get_all(struct parser *p, struct read_request *request)
     if (err == 0)
         err = get_bool(p, "explain", &request->explain);
     if (request->explain) {
-        request->format = RESULT_JSON;
+        request->format = RESULT_JSON_LINES;
         request->as_parquet = false;
     }
     if (err == 0 && (err = get(p, "columns")) == 0)

@@ -136,12 +136,12 @@ static void discard_point(struct read_work *work)
     msg_read_point_reply_init(&work->point);
 }
 
-static void finish(struct read_work *work, int err, const char *message)
+static void finish(struct read_work *work, int err, const struct tg_errmsg *msg)
 {
     TG_CHECK(work->poll_timer == NULL && !work->blocked);
     read_pins_release(&work->pin);
     discard_database(work);
-    work->done(work->sink.data, err, message[0] != 0 ? message : tg_strerror(err), &work->rest);
+    work->done(work->sink.data, err, msg, &work->rest);
     buf_close(&work->rest);
     discard_point(work);
     if (work->outlined)
@@ -157,7 +157,8 @@ static void enqueue(struct read_work *work, void (*run)(void *data))
     work->item.run = run;
     int err = thread_pool_submit(work->service->main_pool, &work->item);
     if (err != 0)
-        finish(work, err, err == TG_BUSY ? "too many reads are waiting; retry later" : "");
+        finish(work, err,
+               TG_ERRMSG(err == TG_BUSY ? "too many reads are waiting; retry later" : ""));
 }
 
 static int write_result(struct read_work *work, const struct read_sink *sink, bool *overflow,
@@ -203,7 +204,7 @@ static void resolve_ranges(struct loop_call *post)
     work->outlined = true;
     discard_point(work);
     if (atomic_load(work->sink.stop))
-        finish(work, TG_CANCELED, "");
+        finish(work, TG_CANCELED, TG_ERRMSG(""));
     else
         resolve(work);
 }
@@ -243,7 +244,7 @@ static void execute(void *data)
     if (overflow || (work->express && err == TG_NOMEM))
         enqueue(work, execute);
     else
-        finish(work, err, msg.text);
+        finish(work, err, &msg);
 }
 
 /* Marks the queued reads that the express pool has not tried yet. */
@@ -285,7 +286,7 @@ static void schedule(struct read_work *work)
 
     /* A stopped read must not use the pools, which may be closed. */
     if (atomic_load(work->sink.stop)) {
-        finish(work, TG_CANCELED, "");
+        finish(work, TG_CANCELED, TG_ERRMSG(""));
     } else if (thread_pool_try_run(service->main_pool, &work->item) != 0) {
         enqueue(work, execute_stealable);
         wake_express(service);
@@ -303,7 +304,7 @@ void read_withdraw(struct read_service *service, const atomic_bool *stop)
     struct thread_pool_item *item = thread_pool_steal(service->main_pool, has_stop_flag, stop);
 
     if (item != NULL)
-        finish(item->data, TG_CANCELED, "");
+        finish(item->data, TG_CANCELED, TG_ERRMSG(""));
 }
 
 bool read_work_set_blocked(struct read_work *work, bool blocked)
@@ -360,7 +361,7 @@ static void end_batch(struct loop_call *post)
     for (struct read_work *work; (work = pop(&batch->items)) != NULL;) {
         get_speed_record(&batch->service->speed, work->point.table, work->fast);
         if (work->succeeded)
-            finish(work, 0, "");
+            finish(work, 0, TG_ERRMSG(""));
         else
             schedule(work);
     }
@@ -483,7 +484,7 @@ static void on_poll_timer(void *data)
     loop_timer_close(work->poll_timer);
     work->poll_timer = NULL;
     if (atomic_load(work->sink.stop))
-        finish(work, TG_CANCELED, "");
+        finish(work, TG_CANCELED, TG_ERRMSG(""));
     else
         resolve(work);
 }
@@ -525,7 +526,7 @@ static void pin_and_schedule(struct read_work *work)
         if (work->snapshot != NULL) {
             work->snapshot->point = work->point;
             msg_read_point_reply_init(&work->point);
-            finish(work, 0, "");
+            finish(work, 0, TG_ERRMSG(""));
             return;
         }
         schedule_after_turn(work);
@@ -533,8 +534,10 @@ static void pin_and_schedule(struct read_work *work)
         discard_point(work);
         resolve(work);
     } else {
-        finish(work, TG_STALE,
-               "could not pin the version: the coordinator's responses are stale; retry later");
+        finish(
+            work, TG_STALE,
+            TG_ERRMSG(
+                "could not pin the version: the coordinator's responses are stale; retry later"));
     }
 }
 
@@ -559,7 +562,7 @@ static void accept_point(struct read_work *work, size_t bytes)
                               bytes * POINT_EXPANSION)) {
         struct tg_errmsg msg;
 
-        finish(work, memory_budget_fail(work->memory, bytes * POINT_EXPANSION, &msg), msg.text);
+        finish(work, memory_budget_fail(work->memory, bytes * POINT_EXPANSION, &msg), &msg);
         return;
     }
     metric_add(work->service->listed_tablets, work->point.tablet_count);
@@ -570,7 +573,7 @@ static void accept_point(struct read_work *work, size_t bytes)
     pin_and_schedule(work);
 }
 
-static void on_resolved(struct read_work *work, int err, const char *message, size_t bytes)
+static void on_resolved(struct read_work *work, int err, const struct tg_errmsg *msg, size_t bytes)
 {
     /* A token from a dropped table would skip the first versions of one recreated under its name. */
     bool of_database = work->request->of_database;
@@ -578,19 +581,21 @@ static void on_resolved(struct read_work *work, int err, const char *message, si
     db_id token_database = of_database ? work->request->token.id : 0;
 
     if (atomic_load(work->sink.stop))
-        finish(work, TG_CANCELED, "");
+        finish(work, TG_CANCELED, TG_ERRMSG(""));
     else if (err == TG_NOT_YET && token_table != 0)
         finish(work, err,
-               "the token is ahead of the table; it may belong to another table or a dropped one");
+               TG_ERRMSG("the token is ahead of the table; it may belong to another table or a "
+                         "dropped one"));
     else if (err != 0)
-        finish(work, err, message);
+        finish(work, err, msg);
     else if (token_table != 0 && token_table != work->point.table)
         finish(work, TG_INVALID,
-               "the token belongs to another table or a dropped one; restart with after=earliest");
+               TG_ERRMSG("the token belongs to another table or a dropped one; restart with "
+                         "after=earliest"));
     else if (token_database != 0 && token_database != work->database.database)
-        finish(
-            work, TG_INVALID,
-            "the token belongs to another database or a dropped one; restart with after=earliest");
+        finish(work, TG_INVALID,
+               TG_ERRMSG("the token belongs to another database or a dropped one; restart with "
+                         "after=earliest"));
     else if (should_poll(work))
         poll_later(work);
     else if (has_stale_ranges(work))
@@ -599,14 +604,14 @@ static void on_resolved(struct read_work *work, int err, const char *message, si
         accept_point(work, bytes);
 }
 
-static void on_point(void *data, int err, const char *message,
+static void on_point(void *data, int err, const struct tg_errmsg *msg,
                      const struct resolved_point *resolved)
 {
     struct read_work *work = data;
 
     work->point = resolved->point;
     work->cached = resolved->shared;
-    on_resolved(work, err, message, resolved->bytes);
+    on_resolved(work, err, msg, resolved->bytes);
 }
 
 static void on_database(void *data, const struct rpc_reply *reply)
@@ -616,7 +621,7 @@ static void on_database(void *data, const struct rpc_reply *reply)
 
     if (err == 0)
         err = msg_read_database_reply_decode(reply->header, &work->database);
-    on_resolved(work, err, reply->message, reply->header.len);
+    on_resolved(work, err, RPC_ERRMSG(reply), reply->header.len);
 }
 
 static void resolve(struct read_work *work)
@@ -679,13 +684,13 @@ struct pinning {
     struct completion done;
 };
 
-static void end_pinning(void *data, int err, const char *message, struct buf *rest)
+static void end_pinning(void *data, int err, const struct tg_errmsg *msg, struct buf *rest)
 {
     struct pinning *p = data;
 
     (void)rest;
     if (err != 0)
-        tg_fail(p->msg, err, "%s", message);
+        tg_fail_with(p->msg, err, msg);
     completion_signal(&p->done, err);
 }
 

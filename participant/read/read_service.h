@@ -17,8 +17,8 @@ struct read_service;
 struct read_work;
 
 /* Called once with the sink's data, on the loop or a worker, never from within read_start(). On
- * success, rest is the end of the output; the callee may take its memory. */
-typedef void read_done(void *data, int err, const char *message, struct buf *rest);
+ * success, rest is the end of the output; the callee may take its memory. msg may be empty. */
+typedef void read_done(void *data, int err, const struct tg_errmsg *msg, struct buf *rest);
 
 /* threads limits the reads running at once; as many again may be blocked on their sinks. Copies
  * context and borrows pins. */

@@ -19,7 +19,8 @@ static int select_column(const struct schema *schema, const char *name, size_t l
 
     for (uint32_t i = 0; at >= 0 && i < terms->output_count; i++)
         if (terms->ids[i] == schema->columns[at].id)
-            return tg_fail(msg, TG_INVALID, "the column '%.*s' is named twice", (int)len, name);
+            return tg_fail(msg, CAUSE_NAMED_TWICE, "the column '%.*s' is named twice", (int)len,
+                           name);
     if (at >= 0) {
         shown->name = schema->columns[at].name;
         shown->type = schema->columns[at].type;

@@ -67,7 +67,7 @@ int result_writer_open(struct result_writer *writer, enum result_format format,
         slot->is_real = type.kind == TYPE_FLOAT || type.kind == TYPE_DOUBLE;
         slot->is_bare = type_json_is_bare(type);
         slot->is_json = type_is_document(type);
-        if (format == RESULT_JSON && make_lead(slot, columns[i].name) != 0) {
+        if (format == RESULT_JSON_LINES && make_lead(slot, columns[i].name) != 0) {
             result_writer_close(writer);
             return TG_NOMEM;
         }
@@ -273,7 +273,7 @@ static void json_column(const struct result_slot *slot, const struct vector *vec
 static size_t max_row_bytes(const struct result_writer *writer, const struct vector *vectors,
                             const struct tile *tile)
 {
-    size_t growth = writer->format == RESULT_JSON ? JSON_GROWTH_MAX : CSV_GROWTH_MAX;
+    size_t growth = writer->format == RESULT_JSON_LINES ? JSON_GROWTH_MAX : CSV_GROWTH_MAX;
     size_t needed = writer->row_bytes;
 
     for (uint32_t c = 0; c < writer->column_count; c++) {
@@ -305,7 +305,7 @@ uint32_t result_writer_rows(struct result_writer *writer, const struct vector *v
                             uint32_t begin, uint32_t end, const struct result_prefix *prefix,
                             struct buf *out)
 {
-    const bool json = writer->format == RESULT_JSON;
+    const bool json = writer->format == RESULT_JSON_LINES;
     const char *text = prefix == NULL ? "" : json ? prefix->json : prefix->csv;
     const size_t len = strlen(text);
     struct tile tile = {.begin = begin, .count = MIN(end - begin, TILE_ROWS)};

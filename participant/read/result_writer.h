@@ -10,8 +10,8 @@
 #include "common/types/vector.h"
 
 enum result_format {
-    RESULT_JSON, /* one object per line */
-    RESULT_CSV,  /* no header, NULL as \N; reloads with enclose:" and trim_double_quotes:true */
+    RESULT_JSON_LINES, /* one object per line */
+    RESULT_CSV, /* no header, NULL as \N; reloads with enclose:" and trim_double_quotes:true */
     RESULT_CSV_WITH_NAMES,
     RESULT_ARROW /* written by arrow_result.h instead */
 };

@@ -675,7 +675,7 @@ int revert_scan_count(const struct revert_scan *scan, struct msg_revert_reply *r
                                .read = scan->point->version,
                                .partitions = tg_must_calloc(scan->point->partitions.count + 1,
                                                             sizeof *reply->plan.partitions)};
-    int err = result_writer_open(&w.keys, RESULT_JSON, keys, schema->key_count);
+    int err = result_writer_open(&w.keys, RESULT_JSON_LINES, keys, schema->key_count);
     if (err == 0)
         err = visit_tablets(&w);
     result_writer_close(&w.keys);

@@ -302,9 +302,9 @@ static void run_work(void *data)
         if (err != TG_BEHIND && err != TG_CLOSED && err != TG_CANCELED)
             log_warn("read", "could not serve peer tablet=%lu error=%s reason=%s", tablet,
                      tg_err_name(err), log_quote(msg.text));
-        work->done(work->data, err, msg.text[0] != 0 ? msg.text : tg_strerror(err), NULL, NULL);
+        work->done(work->data, err, &msg, NULL, NULL);
     } else {
-        work->done(work->data, 0, "", &reply, &payload);
+        work->done(work->data, 0, TG_ERRMSG(""), &reply, &payload);
     }
     msg_read_tablet_reply_close(&reply);
     buf_close(&payload);
@@ -375,7 +375,7 @@ void tablet_reader_serve(struct tablet_reader_pool *pool, struct msg_read_tablet
     free(work);
 
     msg_read_tablet_close(message);
-    done(data, TG_BUSY, "too many reads from other nodes are waiting", NULL, NULL);
+    done(data, TG_BUSY, TG_ERRMSG("too many reads from other nodes are waiting"), NULL, NULL);
 }
 
 void tablet_reader_cancel(struct tablet_reader_pool *pool, uint64_t call)

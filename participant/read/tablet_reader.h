@@ -26,7 +26,7 @@ void tablet_reader_pool_close(struct tablet_reader_pool *pool);
 
 /* Runs on a pool thread, or on the caller's with TG_BUSY. reply and payload are NULL on error;
  * otherwise they are valid during the call and the callee may take their memory. */
-typedef void tablet_reader_done(void *data, int err, const char *message,
+typedef void tablet_reader_done(void *data, int err, const struct tg_errmsg *msg,
                                 struct msg_read_tablet_reply *reply, struct buf *payload);
 /* Takes ownership of message. Any thread; does not block. */
 void tablet_reader_serve(struct tablet_reader_pool *pool, struct msg_read_tablet *message,

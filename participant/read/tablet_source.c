@@ -333,12 +333,12 @@ static int next_from_any(struct tablet_source *source, uint32_t max, struct vect
         source->replica = (uint8_t)((source->replica + 1) % source->tablet->ready);
     }
     if (is_expired) /* whatever the others said, a retry cannot succeed */
-        return tg_fail(msg, TG_EXPIRED, "%s", expired.text);
+        return tg_fail_with(msg, TG_EXPIRED, &expired);
     if (err != TG_CORRUPT && err != TG_CANCELED && !is_final(err))
         err = TG_UNREACHABLE;
     const char *text = reason.text[0] != 0 ? reason.text : tg_strerror(err);
     if (err != TG_UNREACHABLE)
-        return tg_fail(msg, err, "tablet %lu: %s", source->tablet->tablet, text);
+        return tg_fail(msg, tg_cause(err, &reason), "tablet %lu: %s", source->tablet->tablet, text);
     return tg_fail(
         msg, err,
         "tablet %lu: %s; no replica could be read, the last on participant %u; see tidegate status",

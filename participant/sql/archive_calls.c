@@ -50,7 +50,7 @@ static int read_text(struct load_source *source, uint8_t *out, size_t cap, uint6
 
 static void end_put(struct put *put, int err, const char *message)
 {
-    rpc_request_reply_status(put->request, err, message, slice_of(NULL, 0));
+    rpc_request_reply_status(put->request, err, TG_ERRMSG(message), slice_of(NULL, 0));
     load_options_close(&put->options);
     buf_close(&put->text);
     free(put);
@@ -136,12 +136,12 @@ static void end_range(struct loop_call *post)
     free(range);
 }
 
-static void on_read(void *data, int err, const char *message, struct buf *rest)
+static void on_read(void *data, int err, const struct tg_errmsg *msg, struct buf *rest)
 {
     struct range *range = data;
 
     if (err != 0)
-        tg_fail(&range->msg, err, "%s", message);
+        tg_fail_with(&range->msg, err, msg);
     else
         err = collect_text(range, rest);
     if (err == 0)
@@ -187,7 +187,7 @@ void archive_call_range(struct loop *loop, struct read_service *reads, const ato
     int err = read_request_parse(READ_RANGE, SYSTEM_DB, ARCHIVE_TABLE, read_parameter,
                                  (void *)message, &range->read, &msg);
     if (err != 0)
-        on_read(range, err, msg.text, &(struct buf)BUF_INIT);
+        on_read(range, err, &msg, &(struct buf)BUF_INIT);
     else
         read_start(reads, &range->read, &sink, on_read);
 }

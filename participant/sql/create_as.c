@@ -7,25 +7,20 @@
 #include <strings.h>
 
 #include "common/base/ascii.h"
-#include "common/base/json.h"
+#include "common/operation/result.h"
 
 /* Keeps those that fit. */
 static void copy_notes(struct slice response, char notes[SQL_NOTES_BYTES])
 {
-    struct json_doc *doc;
+    struct result_reader in;
+    struct slice note;
     size_t len = 0;
 
-    if (json_doc_parse(response.data, response.len, NULL, &doc, NULL) != 0)
-        return;
-    const struct json_value *list = json_value_get(json_doc_root(doc), "no_effect");
-    for (size_t i = 0; list != NULL && i < json_value_count(list); i++) {
-        const struct slice note = json_value_text(json_value_at(list, i));
-
+    result_open(&in, response);
+    while (result_has_more(&in) && result_read(&in, &note))
         if (len + note.len + 1 < SQL_NOTES_BYTES)
             len += (size_t)snprintf(notes + len, SQL_NOTES_BYTES - len, "%.*s\n", (int)note.len,
                                     (const char *)note.data);
-    }
-    json_doc_close(doc);
 }
 
 /* `notes` may be NULL. */
@@ -35,6 +30,7 @@ static int run_on_leader(const struct sql_work *work, struct buf *text, char *no
     const struct sql_session *session = work->ctx.session;
     struct msg_query request = {.kind = QUERY_STATEMENT,
                                 .text = *text,
+                                .wants_result = true,
                                 .request_hi = random_u64(random_system()),
                                 .request_lo = random_u64(random_system()) | 1};
     struct msg_query_reply reply = {0};
@@ -52,7 +48,7 @@ static int run_on_leader(const struct sql_work *work, struct buf *text, char *no
         msg_query_encode(&request, &header);
         err = sql_work_ask_leader(work, MSG_QUERY, &header, msg_query_reply_record, &reply, msg);
     }
-    if (err == 0 && notes != NULL)
+    if (err == 0 && notes != NULL && result_check(buf_slice(&reply.data)) == 0)
         copy_notes(buf_slice(&reply.data), notes);
     msg_query_reply_close(&reply);
     buf_close(text);
@@ -191,7 +187,7 @@ bool create_as_begin(struct insertion *in, const struct dml_column *columns, uin
         buf_printf(&text, " (%s) %s", buf_cstr(&list), insert->clauses);
         const int err = run_on_leader(in->work, &text, in->notes, &msg);
         if (err != 0)
-            dml_fail(in->ctx, err, "%s", msg.text);
+            dml_fail_with(in->ctx, err, &msg);
         else if (!insertion_open_table(in))
             tg_wrap(&in->ctx->msg, in->ctx->err, "table '%s' was created and remains empty",
                     insert->target.table);

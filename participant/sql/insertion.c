@@ -54,7 +54,7 @@ int insertion_find(struct insertion *in, const char *name)
     const int index = schema_find(in->schema, name, strlen(name));
 
     if (index < 0)
-        dml_fail(in->ctx, TG_INVALID, "unknown column '%s'", name);
+        dml_fail(in->ctx, CAUSE_UNKNOWN_COLUMN, "unknown column '%s'", name);
     return index;
 }
 
@@ -71,7 +71,7 @@ bool insertion_add_column(struct insertion *in, const char *name)
     const int index = insertion_find(in, name);
 
     if (index >= 0 && writes(in, (uint32_t)index))
-        dml_fail(in->ctx, TG_INVALID, "column '%s' is named twice", name);
+        dml_fail(in->ctx, CAUSE_NAMED_TWICE, "column '%s' is named twice", name);
     if (in->ctx->err == 0)
         in->indexes[in->count++] = (uint32_t)index;
     return in->ctx->err == 0;

@@ -199,7 +199,7 @@ static int copy_partitions(void *data, const struct schema *schema, load_add_row
                      r->matches[i], r->table->name, r->removed);
     }
     memory_account_enter(r->load_account);
-    return r->ctx->err != 0 ? tg_fail(msg, r->ctx->err, "%s", r->ctx->msg.text) : r->load_err;
+    return r->ctx->err != 0 ? tg_fail_with(msg, r->ctx->err, &r->ctx->msg) : r->load_err;
 }
 
 /* ---- The load ---- */

@@ -63,7 +63,7 @@ static void commit(struct revert_call *c)
     memcpy(options.label, c->message.label, sizeof options.label);
     /* After any other status, the leader looks up the outcome. */
     if (sql_work_load(&c->base.work, request, &result) && result.status == LOAD_FAIL)
-        dml_fail(&c->base.work.ctx, result.err != 0 ? result.err : TG_TXN_ABORTED, "%s",
+        dml_fail(&c->base.work.ctx, result.err != 0 ? result.cause : TG_TXN_ABORTED, "%s",
                  doris_reason(result.message));
 }
 
@@ -80,7 +80,7 @@ static void count(struct revert_call *c)
         dml_fail(ctx, err, "could not revert version %" PRIu64 " of table %s: %s",
                  c->message.version, c->message.table, msg.text);
     else if (err != 0)
-        dml_fail(ctx, err, "could not read table %s: %s", c->message.table,
+        dml_fail(ctx, tg_cause(err, &msg), "could not read table %s: %s", c->message.table,
                  msg.text[0] != 0 ? msg.text : tg_strerror(err));
 }
 
@@ -154,7 +154,7 @@ static bool take(struct sql_cursor *base, bool is_last)
     if (err != 0 && (tg_err_retry_at_leader(err) || tg_err_http_status(err) == 200))
         err = TG_LIMIT;
     if (c->request != NULL && err != 0)
-        rpc_request_fail(c->request, err, base->work.ctx.msg.text);
+        rpc_request_reply_status(c->request, err, &base->work.ctx.msg, slice_of(NULL, 0));
     else if (c->request != NULL)
         respond(c, &c->reply);
     unlist(c);

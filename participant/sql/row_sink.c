@@ -157,7 +157,7 @@ static bool set_options(struct row_sink *s)
     const int err = load_options_parse(header, s, o->label, load, &msg);
 
     if (err != 0)
-        return dml_fail(s->ctx, err, "%s", doris_reason(msg.text));
+        return dml_fail(s->ctx, tg_cause(err, &msg), "%s", doris_reason(msg.text));
     load->intent.condition = o->condition;
     load->zero_is_auto = o->generates_for_zero;
     load->is_sql = !o->has_stored_keys; /* stored text may exceed its declared length */

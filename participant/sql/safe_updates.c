@@ -43,7 +43,7 @@ bool safe_updates_check(struct dml_context *ctx, const struct dml_statement *sta
         statement->selects->order.limit != DML_NO_LIMIT ||
         restricts_key(statement->selects->where, schema))
         return true;
-    return dml_fail(ctx, TG_INVALID,
+    return dml_fail(ctx, CAUSE_UNSAFE_UPDATE,
                     "safe update mode is on, and the statement has no condition on a key column of "
                     "'%s'; add one, or SET sql_safe_updates = 0",
                     statement->tables[0].table);

@@ -13,7 +13,7 @@
 static bool check_width(struct insertion *in, uint32_t width, uint64_t row)
 {
     return width == in->count ||
-           dml_fail(in->ctx, TG_INVALID,
+           dml_fail(in->ctx, CAUSE_VALUE_COUNT,
                     "expected %u values, one per column, found %u in row %" PRIu64, in->count,
                     width, row);
 }

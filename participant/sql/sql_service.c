@@ -127,6 +127,7 @@ static bool send_output(struct sql_cursor *base, bool is_last)
         c->has_sent_columns = true;
     }
     reply.err = c->base.work.ctx.err;
+    reply.cause = tg_cause(reply.err, &c->base.work.ctx.msg);
     if (reply.err != 0)
         memcpy(reply.message, c->base.work.ctx.msg.text, sizeof reply.message);
     check_columns(c, &reply);
@@ -354,7 +355,7 @@ void sql_service_handle(struct sql_service *service, struct rpc_request *request
     } else if (err != 0) {
         rpc_request_fail(request, err, tg_strerror(err));
     } else if (type == MSG_SQL_CLOSE) {
-        rpc_request_reply_status(request, 0, "", slice_of(NULL, 0));
+        rpc_request_reply_status(request, 0, TG_ERRMSG(""), slice_of(NULL, 0));
         close_cursor(c);
     } else if (c->fetch != NULL) {
         rpc_request_fail(request, TG_INVALID, "the statement already has a fetch in flight");
@@ -374,7 +375,7 @@ void sql_service_notify(struct sql_service *service, struct rpc_request *request
 
     if (err == 0)
         sql_txns_notify(service->txns, &message);
-    rpc_request_reply_status(request, err, "", slice_of(NULL, 0));
+    rpc_request_reply_status(request, err, TG_ERRMSG(""), slice_of(NULL, 0));
 }
 
 void sql_service_revert(struct sql_service *service, struct rpc_request *request)

@@ -215,7 +215,8 @@ static bool begin(struct sql_work *work)
         return work->ctx.err == 0;
     const int err = ask_leader(work, "begin", &reply, &msg);
     if (err != 0)
-        return dml_fail(&work->ctx, err, "could not begin the transaction: %s", msg.text);
+        return dml_fail(&work->ctx, tg_cause(err, &msg), "could not begin the transaction: %s",
+                        msg.text);
     if (strcmp(reply.status, "Success") != 0)
         return dml_fail(&work->ctx,
                         strcmp(reply.status, "Label Already Exists") == 0 ? TG_LABEL_EXISTS

@@ -120,7 +120,7 @@ static void read_table(const struct sql_table *table, const struct dml_scan *sca
     if (err == TG_UNREACHABLE)
         tg_wrap(&msg, err, "could not read table %s.%s", table->db, table->name);
     if (err != 0 && !s.has_enough)
-        dml_fail(ctx, err, "%s", msg.text[0] != 0 ? msg.text : tg_strerror(err));
+        dml_fail_with(ctx, err, &msg);
     buf_close(&no_text);
     free(s.view);
 }
@@ -195,7 +195,7 @@ bool sql_work_pin(struct sql_work *work, const struct read_request *request,
         return false;
     const int err = read_pin_snapshot(work->node->reads, request, &sink, snapshot, &msg);
     if (err != 0)
-        dml_fail(&work->ctx, err, "%s", msg.text);
+        dml_fail_with(&work->ctx, err, &msg);
     return work->ctx.err == 0;
 }
 
@@ -437,8 +437,7 @@ static void on_leader_reply(void *data, const struct rpc_reply *response)
     r->err = response->err != 0 ? response->err
                                 : record_decode(r->reply_type, response->header, r->reply);
     if (r->err != 0)
-        tg_fail(r->msg, r->err, "%s",
-                response->message[0] != 0 ? response->message : tg_strerror(r->err));
+        tg_fail_with(r->msg, r->err, RPC_ERRMSG(response));
     completion_signal(&r->done, 0);
 }
 

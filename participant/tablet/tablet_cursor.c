@@ -148,8 +148,8 @@ static void apply_mark(struct tablet_cursor *c)
 static int changelog_failed(const struct tablet_cursor *c, int err, struct tg_errmsg *msg)
 {
     if (err == TG_EXPIRED)
-        return tg_fail(msg, err, "changes of tablet %lu have expired; the earliest version is %lu",
-                       c->state.tablet, changelog_expired(&c->state));
+        return retention_fail_expired(msg, changelog_expired(&c->state),
+                                      "changes of tablet %lu have expired;", c->state.tablet);
     return tg_fail(msg, err, "could not read the changelog of tablet %lu: %s", c->state.tablet,
                    tg_strerror(err));
 }
@@ -427,9 +427,9 @@ static int check_retained(const struct tablet_cursor *c, struct tg_errmsg *msg)
                        r->tablet);
     if (history ? r->after >= retention->horizon : retention_keeps(retention, r->version))
         return 0;
-    return tg_fail(msg, TG_EXPIRED,
-                   "version %lu of tablet %lu is no longer retained; the earliest version is %lu",
-                   history ? r->after : r->version, r->tablet, retention->horizon);
+    return retention_fail_expired(msg, retention->horizon,
+                                  "version %lu of tablet %lu is no longer retained;",
+                                  history ? r->after : r->version, r->tablet);
 }
 
 /* Appends the rowsets that the request's range of versions has above `after`. Stops early, and sets *all,

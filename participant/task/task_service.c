@@ -67,7 +67,7 @@ static void respond(struct entry *entry)
                                      .error = "the list of objects is too long; split the load"},
             &header);
     }
-    rpc_request_reply_status(entry->poll, header.err, "", buf_slice(&header));
+    rpc_request_reply_status(entry->poll, header.err, TG_ERRMSG(""), buf_slice(&header));
     buf_close(&header);
     entry->poll = NULL;
     if (entry->ended)

@@ -175,12 +175,12 @@ static void expand(struct cursor *input, struct slice pattern, unsigned long cou
 
 /* ---- Running them ---- */
 
-static void on_done(void *data, int err, const char *error, struct slice header)
+static void on_done(void *data, int err, const struct tg_errmsg *error, struct slice header)
 {
     (void)header;
     if (getenv("FUZZ_PRINT") != NULL)
-        fprintf(stderr, "  -> %s\n", err == 0 ? "ok" : error);
-    TG_CHECK(strstr(error, "the log cannot store") == NULL);
+        fprintf(stderr, "  -> %s\n", err == 0 ? "ok" : error->text);
+    TG_CHECK(strstr(error->text, "the log cannot store") == NULL);
     *(bool *)data = true;
 }
 

@@ -60,6 +60,8 @@ def test_login(cluster):
 
 
 def test_error_numbers(c, db):
+    query(db, "CREATE INDEX i ON t (v)")
+    query(db, "CREATE VIEW two AS SELECT (SELECT 1 UNION ALL SELECT 2) AS x FROM (SELECT 1) u")
     expected = {
         "": 1065,
         "SELEC 1": 1064,
@@ -89,6 +91,34 @@ def test_error_numbers(c, db):
         "SET sql_auto_is_null = 1": 1231,
         "SET GLOBAL autocommit = 1": 1235,
         "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE": 1235,
+        "CREATE TABLE u (a INT, a INT)": 1060,
+        "CREATE TABLE u (a INT, PRIMARY KEY (a, a))": 1060,
+        "CREATE TABLE u (a INT, PRIMARY KEY (b))": 1054,
+        "CREATE TABLE t AS SELECT 1 AS a": 1050,
+        "ALTER TABLE t ADD COLUMN v INT": 1060,
+        "ALTER TABLE t RENAME COLUMN v k": 1060,
+        "ALTER TABLE t MODIFY COLUMN nope INT": 1054,
+        "ALTER TABLE t DROP COLUMN nope": 1091,
+        "CREATE INDEX i ON t (k)": 1061,
+        "CREATE INDEX j ON t (nope)": 1054,
+        "DROP INDEX nope ON t": 1091,
+        "DROP VIEW t": 1347,
+        "TRUNCATE TABLE two": 1347,
+        "CREATE VIEW w AS SELECT nope FROM t": 1054,
+        "CREATE VIEW w (a, b) AS SELECT k FROM t": 1353,
+        "SELECT * FROM two": 1242,
+        "SELECT (SELECT k, v FROM t)": 1241,
+        "SELECT (SELECT (SELECT nope FROM t))": 1054,
+        "SELECT k FROM (SELECT 1 k) a JOIN (SELECT 1 k) b": 1052,
+        "SELECT 1 FROM (SELECT 1 k) a JOIN (SELECT 1 k) a": 1066,
+        "INSERT INTO t (k, k) VALUES (1, 1)": 1110,
+        "INSERT INTO t VALUES (1)": 1136,
+        # Names and values that look like other errors.
+        "SELECT `safe update mode` FROM t": 1054,
+        "SELECT * FROM `unknown database`": 1146,
+        "DROP INDEX `unknown table` ON t": 1091,
+        "INSERT INTO t VALUES ('cannot be null', 'a')": 1366,
+        "CREATE TABLE u (a INT DEFAULT 'unknown column')": 1105,
     }
     assert {text: error_of(query, db, text) for text in expected} == expected
     with connect(c.coordinators[0]) as other:

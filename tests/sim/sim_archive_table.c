@@ -51,7 +51,7 @@ static void on_response(void *data, int err, struct slice header, struct slice p
 
     if (table != NULL) {
         table->net->result->archive_failed_loads += err == TG_UNKNOWN_OUTCOME;
-        complete(call, &(struct rpc_reply){err, header, payload, ""});
+        complete(call, &(struct rpc_reply){err, header, payload, "", NULL});
         table->turn(table->data);
     }
     free(call);

@@ -54,11 +54,11 @@ static void on_response(void *data)
                                                .message = exchange->error});
 }
 
-static void on_dispatched(void *data, int err, const char *error, struct slice header)
+static void on_dispatched(void *data, int err, const struct tg_errmsg *error, struct slice header)
 {
     struct exchange *exchange = data;
     exchange->err = err;
-    snprintf(exchange->error, sizeof exchange->error, "%s", error);
+    snprintf(exchange->error, sizeof exchange->error, "%s", error->text);
     buf_append(&exchange->header, header.data, header.len);
     if (sim_coordinator_is_up(exchange->to))
         sim_net_send(exchange->net, sim_coordinator_node(exchange->to), exchange->from, on_response,

@@ -60,7 +60,8 @@ static bool is_paused(const struct sim_coordinator *coordinator)
     return coordinator->up && coordinator->net->world.now_us < coordinator->resumes_us;
 }
 
-static void ignore_response(void *data, int err, const char *message, struct slice header)
+static void ignore_response(void *data, int err, const struct tg_errmsg *message,
+                            struct slice header)
 {
     (void)data, (void)err, (void)message, (void)header;
 }
@@ -162,7 +163,7 @@ static void on_reply(void *data, const struct rpc_reply *reply)
 
 static void on_participant_reply(void *data, int err, struct slice header, struct slice payload)
 {
-    on_reply(data, &(struct rpc_reply){err, header, payload, ""});
+    on_reply(data, &(struct rpc_reply){err, header, payload, "", NULL});
 }
 
 static void network_call(struct network *network, struct network_node to, uint16_t type,
@@ -635,14 +636,15 @@ struct sim_response {
     uint8_t request[];
 };
 
-static void sim_response_end(void *data, int err, const char *message, struct slice header)
+static void sim_response_end(void *data, int err, const struct tg_errmsg *message,
+                             struct slice header)
 {
     struct sim_response response = *(struct sim_response *)data;
     free(data);
     struct sim_coordinator *coordinator = response.coordinator;
     /* The coordinator crashed while handling the request. */
     if (!coordinator->up || coordinator->incarnation != response.incarnation) {
-        response.done(response.data, TG_UNKNOWN_OUTCOME, "", slice_of(NULL, 0));
+        response.done(response.data, TG_UNKNOWN_OUTCOME, TG_ERRMSG(""), slice_of(NULL, 0));
         return;
     }
     if (err == 0 && sim_coordinator_applied(coordinator) < response.floor)
@@ -670,7 +672,7 @@ static void dispatch(void *data)
     struct sim_coordinator *coordinator = response->coordinator;
     struct buf header = BUF_INIT; /* the response may be freed during the call */
     if (!coordinator->up || coordinator->incarnation != response->incarnation) {
-        sim_response_end(response, 0, "", slice_of(NULL, 0));
+        sim_response_end(response, 0, TG_ERRMSG(""), slice_of(NULL, 0));
         return;
     }
     buf_append(&header, response->request, response->len);
@@ -709,7 +711,7 @@ static bool mutant_respond(struct sim_coordinator *coordinator, uint16_t type, s
         msg_txn_2pc_reply_encode(&reply, &header);
     }
     if (responds)
-        done(data, 0, "", slice_of(header.data, header.len));
+        done(data, 0, TG_ERRMSG(""), slice_of(header.data, header.len));
     buf_close(&header);
     return responds;
 }

@@ -96,11 +96,13 @@ static void receive(struct loop_call *post)
         link->up = true;
         link->handlers->on_up(link->data);
     } else if (link != NULL) {
+        uint8_t text[RPC_FRAME_TEXT_BYTES_MAX];
         const struct rpc_frame response = {.flags = RPC_FRAME_REPLY,
                                            .type = frame->type,
                                            .id = frame->id,
                                            .err = frame->err,
-                                           .text = slice_str(frame->message.text),
+                                           .text =
+                                               rpc_error_encode(frame->err, &frame->message, text),
                                            .header = buf_slice(&frame->header),
                                            .payload = buf_slice(&frame->payload)};
         link->handlers->on_frame(link->data, &response, NULL);
@@ -149,7 +151,7 @@ static void respond(void *data, const struct rpc_reply *reply)
     }
     struct frame *frame = frame_open(request->connection, request->type, request->id);
     frame->err = reply->err;
-    snprintf(frame->message.text, sizeof frame->message.text, "%s", reply->message);
+    frame->message = *RPC_ERRMSG(reply);
     buf_append(&frame->header, reply->header.data, reply->header.len);
     buf_append(&frame->payload, reply->payload.data, reply->payload.len);
     frame_close(request);
@@ -158,10 +160,12 @@ static void respond(void *data, const struct rpc_reply *reply)
     send_frame(frame, TO_CLIENT, taps ? sim_tap_incoming(client, frame->type, &frame->header) : 0);
 }
 
-static void on_coordinator_done(void *data, int err, const char *message, struct slice header)
+static void on_coordinator_done(void *data, int err, const struct tg_errmsg *message,
+                                struct slice header)
 {
     const struct connection *connection = ((struct frame *)data)->connection;
-    const struct rpc_reply reply = {.err = err, .header = header, .message = message};
+    const struct rpc_reply reply = {
+        .err = err, .header = header, .message = message->text, .error = message};
     respond(data, sim_coordinator_is_up(connection->client->coordinators[connection->server])
                       ? &reply
                       : NULL);
@@ -302,7 +306,8 @@ static void repeat(const struct frame *frame)
                  &payload, REPEAT_US, NULL, NULL);
 }
 
-static void ignore_response(void *data, int err, const char *message, struct slice header)
+static void ignore_response(void *data, int err, const struct tg_errmsg *message,
+                            struct slice header)
 {
     (void)data, (void)err, (void)message, (void)header;
 }

@@ -549,7 +549,7 @@ static void leave_resolver(struct read *read, int err)
     sim_world_after(&read->readers->net->world, 0, after_resolver, read, NULL);
 }
 
-static void on_resolved(void *data, int err, const char *message,
+static void on_resolved(void *data, int err, const struct tg_errmsg *message,
                         const struct resolved_point *resolved)
 {
     struct read *read = data;
@@ -577,7 +577,7 @@ static void use_resolver(struct loop_call *call)
     check_lease(read, &found.point);
     read->readers->net->result->leased_points++;
     read->readers->net->result->leased_reads += !read->only_point;
-    on_resolved(read, 0, "", &found);
+    on_resolved(read, 0, TG_ERRMSG(""), &found);
 }
 
 static void enter_resolver(struct read *read)

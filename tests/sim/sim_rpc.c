@@ -83,7 +83,7 @@ void rpc_request_free_body(struct rpc_request *request)
 void rpc_request_reply(struct rpc_request *request, int err, struct slice header,
                        struct slice payload)
 {
-    end_request(request, &(struct rpc_reply){err, header, payload, ""});
+    end_request(request, &(struct rpc_reply){err, header, payload, "", NULL});
 }
 
 void rpc_request_reply_take(struct rpc_request *request, int err, struct buf *header,
@@ -97,15 +97,16 @@ void rpc_request_reply_take(struct rpc_request *request, int err, struct buf *he
     buf_close(payload);
 }
 
-void rpc_request_reply_status(struct rpc_request *request, int err, const char *text,
+void rpc_request_reply_status(struct rpc_request *request, int err, const struct tg_errmsg *msg,
                               struct slice header)
 {
-    end_request(request, &(struct rpc_reply){.err = err, .header = header, .message = text});
+    end_request(request, &(struct rpc_reply){
+                             .err = err, .header = header, .message = msg->text, .error = msg});
 }
 
 void rpc_request_fail(struct rpc_request *request, int err, const char *text)
 {
-    rpc_request_reply_status(request, err, text, slice_of(NULL, 0));
+    rpc_request_reply_status(request, err, TG_ERRMSG(text), slice_of(NULL, 0));
 }
 
 void rpc_request_drop(struct rpc_request *request)

@@ -26,7 +26,7 @@ const explanation = (text, label) => [
 /** ErrorLogUrls does not tell, because it also explains other reasons for a pause. */
 const hadBadRows = ({ ErrorLogUrls, Statistic, ReasonOfStateChanged }) =>
   ErrorLogUrls &&
-  (JSON.parse(Statistic).errorRows > 0 || ReasonOfStateChanged.includes("DATA_QUALITY_ERROR"));
+  (JSON.parse(Statistic).errorRows > 0 || ReasonOfStateChanged.startsWith("[DATA_QUALITY_ERROR]"));
 
 const ROUTINE_COLUMNS = [
   ["Name", (job) => job.Name, "wrap"],

@@ -47,8 +47,8 @@ export async function versionRows(view, table, version) {
   const { where } = view.params;
   const params = { version, where, order: "key", limit: PAGE_ROWS + 1 };
   const { names, rows, truncated } = await scan(view.api, table, params).catch((error) => {
-    // Not every table can be read in key order. The server then says to omit the parameter.
-    if (!error.message.includes("without order=key")) throw error;
+    // Not every table can be read in key order. Any other error occurs again.
+    if (error.code !== 400 && error.code !== 503) throw error;
     params.order = "none";
     return scan(view.api, table, params);
   });

@@ -79,7 +79,7 @@ static int refill(struct kafka_fetch *fetch, struct tg_errmsg *msg)
     drop_messages(fetch);
     int err = kafka_client_poll(fetch->client, &fetch->outage);
     if (err != 0 && err != TG_UNREACHABLE)
-        return tg_fail(msg, err, "%s", fetch->outage.text);
+        return tg_fail_with(msg, err, &fetch->outage);
     /* Waiting for a full array would let it hold more bytes than the queue may. */
     fetch->count =
         rd_kafka_consume_batch_queue(fetch->queue, 0, fetch->messages, KAFKA_FETCH_MESSAGES);

@@ -269,10 +269,10 @@ static void test_environment(void **state)
     assert_int_equal(options.http_port, 2);
     assert_string_equal(options.data_dir, "filed");
 
-    tg_fail(&msg, TG_INVALID, "http_port or data_dir, not my_memory_max");
+    tg_fail(&msg, TG_INVALID, "invalid");
     config_name_variables(table, COUNT, &msg);
     assert_string_equal(msg.text,
-                        "http_port or data_dir, not my_memory_max (TIDEGATE_HTTP_PORT is set)");
+                        "invalid (TIDEGATE_HTTP_PORT is set) (TIDEGATE_MEMORY_MAX is set)");
     setenv("TIDEGATE_HTTP_PORT", "tcp://10.0.0.1:80", 1);
     assert_int_equal(read_flags(argv, &options, &msg), 0);
     assert_int_equal(options.http_port, 1);

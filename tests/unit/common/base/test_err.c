@@ -11,6 +11,8 @@
 
 #include "common/base/err.h"
 
+#include "common/base/doris_status.h"
+
 static void test_table_lookup(void **state)
 {
     (void)state;
@@ -112,6 +114,19 @@ static void test_stale_cause_is_dropped(void **state)
     assert_int_equal(tg_cause(TG_IO, &old), TG_IO);
 }
 
+static void test_quoted_text_is_not_a_doris_prefix(void **state)
+{
+    (void)state;
+    const char *aborted =
+        "transaction [1] is already aborted. abort reason: transaction [1] is already visible";
+    assert_string_equal(doris_reason(DORIS_NOT_FOUND "[A]b"), "[A]b");
+    assert_string_equal(doris_reason(DORIS_TOO_LARGE "'" DORIS_FRONTEND), "'" DORIS_FRONTEND);
+    assert_string_equal(doris_detail(DORIS_FRONTEND "a"), "a");
+    assert_string_equal(doris_detail(DORIS_TIMEOUT "a"), DORIS_TIMEOUT "a");
+    assert_true(doris_is_repeated(aborted, "abort"));
+    assert_false(doris_is_repeated(aborted, "commit"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -121,6 +136,7 @@ int main(void)
         cmocka_unit_test(test_wrap_adds_prefix),
         cmocka_unit_test(test_cause_follows_its_message),
         cmocka_unit_test(test_stale_cause_is_dropped),
+        cmocka_unit_test(test_quoted_text_is_not_a_doris_prefix),
         cmocka_unit_test(test_argument_aliases_message),
         cmocka_unit_test(test_long_message_is_truncated),
     };

@@ -207,11 +207,48 @@ static void test_callback_stops_reading(void **state)
     buf_close(&bytes);
 }
 
+static struct tg_errmsg decode_error(int err, struct slice text)
+{
+    struct tg_errmsg msg = {"old", CAUSE_UNKNOWN_COLUMN, 1};
+    rpc_error_decode(&(struct rpc_frame){.err = err, .text = text}, &msg);
+    return msg;
+}
+
+static void test_error_has_its_cause(void **state)
+{
+    (void)state;
+    uint8_t bytes[RPC_FRAME_TEXT_BYTES_MAX];
+    struct tg_errmsg msg;
+    tg_fail(&msg, CAUSE_HISTORY_EXPIRED, "%600s", "long");
+    msg.number = UINT64_MAX;
+    struct slice text = rpc_error_encode(TG_EXPIRED, &msg, bytes);
+    assert_int_equal(decode_error(TG_EXPIRED, text).cause, CAUSE_HISTORY_EXPIRED);
+    assert_int_equal(decode_error(TG_EXPIRED, text).number, UINT64_MAX);
+    while (text.len-- > 0)
+        assert_int_equal(decode_error(TG_EXPIRED, text).cause, TG_EXPIRED);
+
+    text = rpc_error_encode(TG_INVALID, TG_ERRMSG("value 'unknown column'"), bytes);
+    assert_int_equal(decode_error(TG_INVALID, text).cause, TG_INVALID);
+    assert_string_equal((char *)bytes, "value 'unknown column'"); /* what 0.2.0 reads */
+}
+
+static void test_error_of_0_2_0(void **state)
+{
+    (void)state;
+    const struct slice table = slice_str("Unknown table 'unknown database'");
+    const struct slice expired = slice_str("version 3 has expired; the earliest version is 12");
+    assert_int_equal(decode_error(TG_NOT_FOUND, table).cause, CAUSE_UNKNOWN_TABLE);
+    assert_int_equal(decode_error(TG_SYNTAX, table).cause, TG_SYNTAX);
+    assert_int_equal(decode_error(TG_EXPIRED, expired).number, 12);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_split_input),
         cmocka_unit_test(test_empty_frame),
+        cmocka_unit_test(test_error_has_its_cause),
+        cmocka_unit_test(test_error_of_0_2_0),
         cmocka_unit_test(test_bit_flips_are_detected),
         cmocka_unit_test(test_limits_checked_before_allocation),
         cmocka_unit_test(test_large_body_is_not_copied),

@@ -75,31 +75,31 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Some responses end with the current log point, which every entry changes. */
-static struct slice without_log_point(const struct fixture *f, struct slice response)
+/* Some responses hold the current log point, which every entry changes. */
+static void append_without_log_point(struct fixture *f, struct slice response)
 {
     const struct log_point point = state_log_point(f->state);
-    struct buf end = BUF_INIT;
+    struct buf bytes = BUF_INIT;
 
-    record_encode(log_point_record, &point, &end);
-    if (response.len >= end.len &&
-        memcmp(response.data + response.len - end.len, end.data, end.len) == 0)
-        response.len -= end.len;
-    buf_close(&end);
-    return response;
+    record_encode(log_point_record, &point, &bytes);
+    const uint8_t *at = memmem(response.data, response.len, bytes.data, bytes.len);
+    const size_t before = at != NULL ? (size_t)(at - response.data) : response.len;
+    buf_append(&f->all, response.data, before);
+    if (at != NULL)
+        buf_append(&f->all, at + bytes.len, response.len - before - bytes.len);
+    buf_close(&bytes);
 }
 
-static void on_done(void *data, int err, const char *error, struct slice header)
+static void on_done(void *data, int err, const struct tg_errmsg *error, struct slice header)
 {
     struct fixture *f = data;
 
     f->responses++;
     f->err = err;
     buf_clear(&f->last);
-    buf_printf(&f->last, "%s %s ", tg_err_name(err), error);
+    buf_printf(&f->last, "%s %s ", tg_err_name(err), error->text);
     buf_append(&f->last, header.data, header.len);
-    const struct slice lasting = without_log_point(f, buf_slice(&f->last));
-    buf_append(&f->all, lasting.data, lasting.len);
+    append_without_log_point(f, buf_slice(&f->last));
 }
 
 static bool responded(const struct fixture *f, const char *text)
@@ -410,7 +410,7 @@ static bool never(void *data, const struct txn *txn)
 
 static void on_searched(void *data, int err, const char *error, const struct txn *newest)
 {
-    on_done(data, err, error, slice_str(newest != NULL ? "found" : ""));
+    on_done(data, err, TG_ERRMSG(error), slice_str(newest != NULL ? "found" : ""));
 }
 
 /* Like UUIDs, the labels are in no relation to the ids, so each page of them refers to all groups. */

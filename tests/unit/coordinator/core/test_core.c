@@ -124,10 +124,10 @@ static bool is_publishing(void)
     return coordinator_core_daemon(&f.core, &publish_daemon)->calls != NULL;
 }
 
-static void on_response(void *data, int err, const char *error, struct slice header)
+static void on_response(void *data, int err, const struct tg_errmsg *error, struct slice header)
 {
     (void)data, (void)header;
-    f.err = tg_fail(&f.error, err, "%s", error);
+    f.err = tg_fail(&f.error, err, "%s", error->text);
 }
 
 static int request(uint16_t type, const void *message)

@@ -96,7 +96,7 @@ static int teardown(void **state)
 }
 
 /* Keeps the response without quotes and escapes. */
-static void on_response(void *data, int err, const char *error, struct slice header)
+static void on_response(void *data, int err, const struct tg_errmsg *error, struct slice header)
 {
     struct msg_query_reply reply = {0};
     size_t len = 0;
@@ -104,7 +104,7 @@ static void on_response(void *data, int err, const char *error, struct slice hea
     (void)data;
     f.err = err;
     TG_CHECK(err != 0 || msg_query_reply_decode(header, &reply) == 0);
-    for (const char *c = err != 0 ? error : buf_cstr(&reply.data); *c != 0; c++)
+    for (const char *c = err != 0 ? error->text : buf_cstr(&reply.data); *c != 0; c++)
         if (*c != '"' && *c != '\\' && len + 1 < sizeof f.response)
             f.response[len++] = *c;
     f.response[len] = 0;

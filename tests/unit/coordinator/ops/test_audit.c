@@ -84,7 +84,7 @@ static int teardown(void **unused)
     return 0;
 }
 
-static void on_done(void *data, int err, const char *error, struct slice header)
+static void on_done(void *data, int err, const struct tg_errmsg *error, struct slice header)
 {
     struct msg_query_reply reply = {0};
 
@@ -93,7 +93,7 @@ static void on_done(void *data, int err, const char *error, struct slice header)
     if (err == 0)
         assert_int_equal(msg_query_reply_decode(header, &reply), 0);
     buf_clear(&f.response);
-    buf_append_str(&f.response, err == 0 ? buf_cstr(&reply.data) : error);
+    buf_append_str(&f.response, err == 0 ? buf_cstr(&reply.data) : error->text);
     msg_query_reply_close(&reply);
 }
 

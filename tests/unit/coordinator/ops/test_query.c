@@ -29,14 +29,14 @@ struct response {
     char *data;
 };
 
-static void on_done(void *data, int err, const char *error, struct slice header)
+static void on_done(void *data, int err, const struct tg_errmsg *error, struct slice header)
 {
     struct response *response = data;
     struct msg_query_reply reply = {0};
 
     response->count++;
     response->err = err;
-    snprintf(response->error, sizeof response->error, "%s", error);
+    snprintf(response->error, sizeof response->error, "%s", error->text);
     free(response->data);
     response->data = NULL;
     if (err == 0) {

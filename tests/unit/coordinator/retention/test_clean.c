@@ -159,14 +159,14 @@ static void load(struct fixture *f, unsigned count)
         publish(f, start_load(f, LOAD_FINISH_COMMIT), 7);
 }
 
-static void on_response(void *data, int err, const char *error, struct slice header)
+static void on_response(void *data, int err, const struct tg_errmsg *error, struct slice header)
 {
     struct fixture *f = data;
     struct msg_query_reply reply = {0};
 
     f->responded = true;
     f->err = err != 0 ? err : msg_query_reply_decode(header, &reply);
-    snprintf(f->response, sizeof f->response, "%s", err != 0 ? error : buf_cstr(&reply.data));
+    snprintf(f->response, sizeof f->response, "%s", err != 0 ? error->text : buf_cstr(&reply.data));
     for (char *quote = f->response; (quote = strchr(quote, '"')) != NULL;)
         *quote = '\'';
     msg_query_reply_close(&reply);

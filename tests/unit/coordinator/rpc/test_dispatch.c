@@ -63,13 +63,13 @@ static int teardown(void **state)
     return 0;
 }
 
-static void on_done(void *data, int err, const char *error, struct slice header)
+static void on_done(void *data, int err, const struct tg_errmsg *error, struct slice header)
 {
     struct fixture *f = data;
 
     f->responses++;
     f->err = err;
-    snprintf(f->error, sizeof f->error, "%s", error);
+    snprintf(f->error, sizeof f->error, "%s", error->text);
     buf_clear(&f->header);
     buf_append(&f->header, header.data, header.len);
 }

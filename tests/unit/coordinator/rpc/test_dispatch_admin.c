@@ -54,13 +54,13 @@ static int teardown(void **state)
     return 0;
 }
 
-static void on_done(void *data, int err, const char *error, struct slice header)
+static void on_done(void *data, int err, const struct tg_errmsg *error, struct slice header)
 {
     struct fixture *f = data;
 
     f->responses++;
     f->err = err;
-    snprintf(f->error, sizeof f->error, "%s", error);
+    snprintf(f->error, sizeof f->error, "%s", error->text);
     if (err == 0)
         assert_int_equal(record_decode(f->info->reply, header, f->reply), 0);
 }

@@ -55,7 +55,8 @@ static void on_request(void *ctx, struct rpc_request *request)
         other->held = request;
         return;
     }
-    rpc_request_reply_status(request, other->err, other->err == 0 ? "" : "injected error",
+    rpc_request_reply_status(request, other->err,
+                             TG_ERRMSG(other->err == 0 ? "" : "injected error"),
                              slice_str("hello"));
 }
 
@@ -275,7 +276,7 @@ static void dispatch_script(void *data, uint16_t type, struct slice head,
     struct script *script = data;
 
     (void)type;
-    done(attempt, script->calls++ == 0 ? script->first : script->rest, "", head);
+    done(attempt, script->calls++ == 0 ? script->first : script->rest, TG_ERRMSG(""), head);
 }
 
 static int call_script(struct fixture *f, int first, int rest)

@@ -30,13 +30,13 @@ struct response {
     struct buf head;
 };
 
-static void on_done(void *data, int err, const char *error_text, struct slice head)
+static void on_done(void *data, int err, const struct tg_errmsg *error_text, struct slice head)
 {
     struct response *response = data;
 
     response->count++;
     response->err = err;
-    snprintf(response->error_text, sizeof response->error_text, "%s", error_text);
+    snprintf(response->error_text, sizeof response->error_text, "%s", error_text->text);
     buf_clear(&response->head);
     buf_append(&response->head, head.data, head.len);
 }
@@ -578,7 +578,8 @@ static void test_backlog_holds_back_leased_loads(void **state)
 
 enum { RESERVED_MS = 5000 };
 
-static void ignore_header(void *data, int err, const char *error_text, struct slice head)
+static void ignore_header(void *data, int err, const struct tg_errmsg *error_text,
+                          struct slice head)
 {
     struct response *response = data;
 
@@ -586,7 +587,7 @@ static void ignore_header(void *data, int err, const char *error_text, struct sl
     buf_close(&response->head);
 }
 
-static void on_reserved(void *data, int err, const char *error_text, struct slice head)
+static void on_reserved(void *data, int err, const struct tg_errmsg *error_text, struct slice head)
 {
     struct msg_reserve_reply reply;
 

@@ -626,7 +626,7 @@ static void ignore_point(void *data, const struct msg_read_point_reply *point, c
     (void)data, (void)point, (void)token;
 }
 
-static void on_burst_done(void *data, int err, const char *message, struct buf *rest)
+static void on_burst_done(void *data, int err, const struct tg_errmsg *message, struct buf *rest)
 {
     struct burst_get *read = data;
 
@@ -746,7 +746,7 @@ static void note_version(void *data, const struct msg_read_point_reply *point, c
     atomic_fetch_add(&((struct gets *)data)->newest, point->version == 3);
 }
 
-static void on_get(void *data, int err, const char *message, struct buf *rest)
+static void on_get(void *data, int err, const struct tg_errmsg *message, struct buf *rest)
 {
     struct gets *gets = data;
 

@@ -86,7 +86,7 @@ static void hold_thread(void *data, const struct msg_read_point_reply *point, co
     sem_wait(&read->release);
 }
 
-static void ignore_result(void *data, int err, const char *message, struct buf *rest)
+static void ignore_result(void *data, int err, const struct tg_errmsg *message, struct buf *rest)
 {
     (void)data, (void)err, (void)message, (void)rest;
 }

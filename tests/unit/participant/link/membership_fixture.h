@@ -70,7 +70,10 @@ static inline void handle_register(struct fixture *f, struct rpc_request *reques
     if (n < REGISTERED_MAX)
         f->registered[n] = message;
     if (n < f->register_error_count) {
-        rpc_request_fail(request, f->register_errors[n], f->register_message);
+        struct tg_errmsg msg;
+        const int err = tg_fail(&msg, f->register_errors[n], "%s", f->register_message);
+
+        rpc_request_reply_status(request, err, &msg, slice_of(NULL, 0));
         return;
     }
     reply.epoch = 100 + n;

@@ -129,8 +129,8 @@ static void test_new_node_waits_for_cluster(void **state)
 {
     struct fixture *f = *state;
 
-    f->register_errors[0] = f->register_errors[1] = TG_REFUSED;
-    f->register_message = REGISTER_NOT_FORMED;
+    f->register_errors[0] = f->register_errors[1] = CAUSE_NOT_FORMED;
+    f->register_message = "too early";
     f->register_error_count = 2;
     start(f);
     expect(f, &f->joined, 1);
@@ -143,8 +143,8 @@ static void test_known_node_rejects_unformed_cluster(void **state)
 
     strcpy(f->record.cluster_uuid, CLUSTER);
     f->record.nonce = 77;
-    f->register_errors[0] = TG_REFUSED;
-    f->register_message = REGISTER_NOT_FORMED;
+    f->register_errors[0] = CAUSE_NOT_FORMED;
+    f->register_message = "too early";
     f->register_error_count = 1;
     start(f);
     expect(f, &f->fenced, 1);

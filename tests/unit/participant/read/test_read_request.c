@@ -62,7 +62,7 @@ static void test_defaults(void **state)
     assert_int_equal(r.bound.at, READ_LATEST);
     assert_false(r.local || r.in_key_order || r.include_deleted);
     assert_int_equal(r.limit, 0);
-    assert_int_equal(r.format, RESULT_JSON);
+    assert_int_equal(r.format, RESULT_JSON_LINES);
     assert_string_equal(r.columns, "");
     read_request_close(&r);
 }
@@ -79,7 +79,7 @@ static void test_choices_and_numbers(void **state)
     assert_int_equal(r.format, RESULT_CSV);
     read_request_close(&r);
     r = parse_ok(READ_SCAN, "format=parquet&explain=true");
-    assert_true(r.format == RESULT_JSON && !r.as_parquet);
+    assert_true(r.format == RESULT_JSON_LINES && !r.as_parquet);
     read_request_close(&r);
     refused(READ_SCAN, "limit=0", TG_INVALID, "at least 1");
     refused(READ_SCAN, "limit=-1", TG_INVALID, "limit must be a number");

@@ -83,7 +83,7 @@ static void test_values_as_json(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
-        expect(cases[i].type, cases[i].text, RESULT_JSON, cases[i].expected);
+        expect(cases[i].type, cases[i].text, RESULT_JSON_LINES, cases[i].expected);
 }
 
 static void test_values_as_csv(void **state)
@@ -129,7 +129,7 @@ static void test_row_prefix(void **state)
     append_text(&vectors[0], "2");
     append_text(&vectors[1], "x");
     append_text(&vectors[1], NULL);
-    assert_int_equal(result_writer_open(&writer, RESULT_JSON, columns, 2), 0);
+    assert_int_equal(result_writer_open(&writer, RESULT_JSON_LINES, columns, 2), 0);
     result_writer_row(&writer, vectors, 1, &prefix, &out);
     result_writer_row(&writer, vectors, 0, NULL, &out);
     assert_string_equal(buf_cstr(&out), "{\"_version\":7,\"a\\\"b\":2,\"c\":null}\n"
@@ -159,7 +159,7 @@ static void test_all_types_yield_valid_json(void **state)
         vector_init(&vector, sample_types[t]);
         sample_column(&vector, type_is_bytes(sample_types[t]) ? SAMPLE_WIDE : SAMPLE_SMALL,
                       SAMPLE_SOME_NULLS, 300, t);
-        assert_int_equal(result_writer_open(&writer, RESULT_JSON, &column, 1), 0);
+        assert_int_equal(result_writer_open(&writer, RESULT_JSON_LINES, &column, 1), 0);
         for (uint32_t row = 0; row < vector.rows; row++) {
             struct buf out = BUF_INIT;
             struct json_doc *doc;
@@ -193,7 +193,7 @@ static void test_many_rows_equal_single_rows(void **state)
         for (unsigned i = 0; i < 5; i++)
             append_text(&vectors[t], vectors[t].width == 0 ? long_text : NULL);
     }
-    for (enum result_format format = RESULT_JSON; format <= RESULT_CSV; format++) {
+    for (enum result_format format = RESULT_JSON_LINES; format <= RESULT_CSV; format++) {
         struct buf many = BUF_INIT, single = BUF_INIT;
         struct result_writer writer;
 
@@ -266,10 +266,10 @@ static void test_escaping_at_every_position(void **state)
                 buf_append_str(&csv, quoted ? "\"\n" : "\n");
                 for (unsigned format = 0; format < 2; format++) {
                     struct buf out = BUF_INIT;
-                    assert_int_equal(result_writer_open(&writer,
-                                                        format == 0 ? RESULT_JSON : RESULT_CSV,
-                                                        &column, 1),
-                                     0);
+                    assert_int_equal(
+                        result_writer_open(&writer, format == 0 ? RESULT_JSON_LINES : RESULT_CSV,
+                                           &column, 1),
+                        0);
                     result_writer_row(&writer, &vector, 0, NULL, &out);
                     assert_string_equal(buf_cstr(&out), buf_cstr(format == 0 ? &json : &csv));
                     result_writer_close(&writer);

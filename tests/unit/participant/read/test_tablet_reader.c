@@ -62,19 +62,19 @@ struct served {
     pthread_cond_t done;
     bool is_done;
     int err;
-    char error_text[256];
+    char error_text[TG_ERRMSG_MAX];
     struct msg_read_tablet_reply reply;
     struct buf payload;
 };
 
-static void on_served(void *data, int err, const char *error_text,
+static void on_served(void *data, int err, const struct tg_errmsg *error_text,
                       struct msg_read_tablet_reply *reply, struct buf *payload)
 {
     struct served *served = data;
 
     pthread_mutex_lock(&served->lock);
     served->err = err;
-    snprintf(served->error_text, sizeof served->error_text, "%s", error_text);
+    snprintf(served->error_text, sizeof served->error_text, "%s", error_text->text);
     if (err == 0) {
         served->reply = *reply;
         memset(reply, 0, sizeof *reply);
@@ -488,7 +488,7 @@ struct flood {
     unsigned completed, busy, canceled;
 };
 
-static void on_flood(void *data, int err, const char *error_text,
+static void on_flood(void *data, int err, const struct tg_errmsg *error_text,
                      struct msg_read_tablet_reply *reply, struct buf *payload)
 {
     struct flood *flood = data;

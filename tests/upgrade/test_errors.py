@@ -1,0 +1,28 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Errors keep their meaning between nodes of the previous release and of this one."""
+
+import pytest
+
+import tide
+from mysql_client import connect, error_of, query
+
+
+@pytest.mark.parametrize("upgraded", ["coordinators", "participants"])
+def test_error_numbers(release, cluster, upgraded):
+    c = cluster(1, 1, programs=release)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT NOT NULL, v INT", "UNIQUE")
+    (node,) = getattr(c, upgraded)
+    node.stop()
+    node.programs = tide.BIN
+    node.start()
+    c.wait_healthy()
+    expected = {
+        "SELECT * FROM nope.t": 1049,
+        "SELECT * FROM nope": 1146,
+        "SELECT nope FROM t": 1054,
+        "INSERT INTO t VALUES (1)": 1136,
+        "CREATE TABLE t AS SELECT 1 AS a": 1050,
+    }
+    with connect(c.coordinators[0], database="d", autocommit=True) as db:
+        assert {text: error_of(query, db, text) for text in expected} == expected
