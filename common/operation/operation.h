@@ -69,11 +69,11 @@ struct operation {
     bool has_filters;      /* ?db= and ?table= instead of parameters, in call->db and call->table */
 
     /* The keywords that select it, then more keywords, {db}, {table} and {parameter}s. The remaining
-     * parameters follow in any order, as KEYWORD [=] value. A synonym has as many words as `keywords`.
+     * parameters follow in any order, as KEYWORD [=] value. In `keywords`, A|B is either word.
      * A [parameter] may be left out; it is its keyword and value, or a number if it has no keyword.
-     * [WHERE] is that optional word. */
+     * `lookups` are the keywords of parameters that may also follow WHERE. */
     struct {
-        const char *keywords, *operands, *synonym;
+        const char *keywords, *operands, *lookups;
     } sql;
 
     /* One word or two. Of the operations that share the first word, only the first has help. */

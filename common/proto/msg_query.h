@@ -57,21 +57,24 @@ RECORD_DECLARE(users_poll, USERS_POLL_FIELDS);
 /* In which form a statement describes a table (docs/reference/mysql.md). */
 enum query_dialect { DIALECT_DORIS, DIALECT_MYSQL, DIALECT_DUMP };
 
-#define MSG_QUERY_FIELDS(F)                                       \
-    F(RANGE(enum query_kind, 1, QUERY_KIND_END - 1), kind)        \
-    F(CHARS(NAME_BYTES), db)                                      \
-    F(CHARS(NAME_BYTES), table)                                   \
-    F(CHARS(LABEL_BYTES), label)                                  \
-    F(CHARS(NAME_BYTES), user)                                    \
-    F(BUF(QUERY_TEXT_MAX), text)                                  \
-    /* A statement's random 128-bit idempotency key, or 0. */     \
-    F(UINT(uint64_t), request_hi)                                 \
-    F(UINT(uint64_t), request_lo)                                 \
-    F(ADDED(RECORD(users_poll)), poll)                            \
-    F(ADDED(BOOL), wants_result) /* instead of JSON */            \
-    F(ADDED(CHARS(CLIENT_ADDRESS_BYTES)), client)                 \
-    F(ADDED(RANGE(enum query_dialect, 0, DIALECT_DUMP)), dialect) \
-    F(ADDED(CHARS(NAME_BYTES)), time_zone) /* of a statement's session, if it has set one */
+#define MSG_QUERY_FIELDS(F)                                                                  \
+    F(RANGE(enum query_kind, 1, QUERY_KIND_END - 1), kind)                                   \
+    F(CHARS(NAME_BYTES), db)                                                                 \
+    F(CHARS(NAME_BYTES), table)                                                              \
+    F(CHARS(LABEL_BYTES), label)                                                             \
+    F(CHARS(NAME_BYTES), user)                                                               \
+    F(BUF(QUERY_TEXT_MAX), text)                                                             \
+    /* A statement's random 128-bit idempotency key, or 0. */                                \
+    F(UINT(uint64_t), request_hi)                                                            \
+    F(UINT(uint64_t), request_lo)                                                            \
+    F(ADDED(RECORD(users_poll)), poll)                                                       \
+    F(ADDED(BOOL), wants_result) /* instead of JSON */                                       \
+    F(ADDED(CHARS(CLIENT_ADDRESS_BYTES)), client)                                            \
+    F(ADDED(RANGE(enum query_dialect, 0, DIALECT_DUMP)), dialect)                            \
+    F(ADDED(CHARS(NAME_BYTES)), time_zone) /* of a statement's session, if it has set one */ \
+    /* The first rows of a SHOW that its filter reads, or 0. From feature level 3 on, the */ \
+    /* leader fails rather than leave one of them out. */                                    \
+    F(ADDED(UINT(uint64_t)), filter_rows)
 MESSAGE_DECLARE(msg_query, MSG_QUERY_FIELDS);
 
 /* data is a result (common/operation/result.h) only if that was wanted. Otherwise it is JSON for the

@@ -218,7 +218,7 @@ OPERATION(CLEAN, 12, step, op_clean, .need = PRIV_ALTER,
 
 OPERATION(RECYCLE_BIN, 55, lister, op_list_recycle_bin, .need = NEED_LOGIN,
     .method = "GET", .path = "/api/_recycle_bin",
-    .sql = {.keywords = "SHOW CATALOG RECYCLE BIN", .operands = "[WHERE]"},
+    .sql = {.keywords = "SHOW CATALOG RECYCLE BIN", .operands = "", .lookups = "NAME"},
     .command = "recycle-bin",
     .help = {"[--name NAME]", "list the dropped objects that can be recovered",
         "Lists the dropped databases, tables and partitions that you may recover, newest first."},
@@ -449,7 +449,7 @@ OPERATION(SHOW_PARTITIONS, 30, lister, op_show_partitions, .need = NEED_ANY,
         {"RowCount", NULL, RESULT_NUMBER}})
 
 OPERATION(SHOW_CREATE_DB, 31, lister, op_show_create_database, .need = NEED_ANY,
-    .sql = {"SHOW CREATE DATABASE", "[if_not_exists] {db}", "SHOW CREATE SCHEMA"},
+    .sql = {.keywords = "SHOW CREATE DATABASE|SCHEMA", .operands = "[if_not_exists] {db}"},
     .parameters = {{"if_not_exists", "IF NOT EXISTS", .type = OP_SWITCH}},
     .columns = {{"Database", NULL, RESULT_TEXT}, {"Create Database", NULL, RESULT_TEXT}})
 
@@ -462,7 +462,7 @@ OPERATION(SHOW_CREATE_VIEW, 111, lister, op_show_create_view, .need = NEED_ANY,
     .columns = {{"View", NULL, RESULT_TEXT}, {"Create View", NULL, RESULT_TEXT}})
 
 OPERATION(DESCRIBE, 33, lister, op_describe, .need = NEED_ANY,
-    .sql = {.keywords = "DESCRIBE", .operands = "{table}", .synonym = "DESC"},
+    .sql = {.keywords = "DESCRIBE|DESC", .operands = "{table}"},
     .columns = {
         {"Field", NULL, RESULT_TEXT}, {"Type", NULL, RESULT_TEXT}, {"Null", NULL, RESULT_TEXT},
         {"Key", NULL, RESULT_TEXT}, {"Default", NULL, RESULT_TEXT}, {"Extra", NULL, RESULT_TEXT}})

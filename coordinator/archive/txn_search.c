@@ -392,7 +392,7 @@ static bool has_enough(const struct search *s)
     if (s->query.kind != TXN_SEARCH_NEWEST)
         return s->count == s->query.limit;
     /* The rows of a group are in no order, so the scan must have passed the oldest result's group. */
-    return s->scanned >= TXN_SEARCH_SCAN_MAX ||
+    return (s->scanned >= TXN_SEARCH_SCAN_MAX && !s->query.is_exact) ||
            (s->count == s->query.limit &&
             s->last_id / TXN_GROUP < s->found[s->count - 1]->id / TXN_GROUP);
 }
@@ -401,7 +401,8 @@ static bool has_enough(const struct search *s)
  * would have needed that to be aborted or expired. */
 static bool is_uncertain(const struct search *s)
 {
-    if (s->elapsed_ms >= s->lost_until_ms || s->query.kind == TXN_SEARCH_NEWEST)
+    if (s->elapsed_ms >= s->lost_until_ms ||
+        (s->query.kind == TXN_SEARCH_NEWEST && !s->query.is_exact))
         return false;
     if (s->query.kind == TXN_SEARCH_LABEL && s->count > 0)
         return s->found[0]->state == TXN_ABORTED ||
@@ -450,7 +451,8 @@ static void continue_scan(struct search *s)
         scan_ids(s, s->lowest_id, UINT64_MAX);
     } else {
         finish(s, TG_TOO_LARGE,
-               "too many archived transactions to search: start the pattern with a longer prefix");
+               "too many archived transactions to search: use WHERE label LIKE with a longer "
+               "prefix");
     }
 }
 

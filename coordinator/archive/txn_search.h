@@ -20,7 +20,7 @@ enum txn_search_kind {
     TXN_SEARCH_LABEL, /* of any age */
     /* The others cover the transactions whose labels have not expired. */
     TXN_SEARCH_RANGE,  /* all matches among the `limit` ids from `id` on */
-    TXN_SEARCH_NEWEST, /* the newest matches; ends silently at the scan limit */
+    TXN_SEARCH_NEWEST, /* the newest matches; ends at the scan limit */
     TXN_SEARCH_PREFIX  /* all matches, or any `limit` of them; fails at the scan limit */
 };
 
@@ -30,6 +30,7 @@ struct txn_query {
     db_id db;
     char label[LABEL_BYTES]; /* or the prefix, which may be empty */
     uint32_t limit;          /* of results; at least 1 */
+    bool is_exact;           /* TXN_SEARCH_NEWEST fails if it may have missed a match */
     bool unfinished_only;    /* `matches` rejects final states, so a listing skips the archive */
     bool (*matches)(void *data, const struct txn *txn); /* a further condition, or NULL */
 };

@@ -271,7 +271,7 @@ static void choose_description(struct mysql_statement *s, struct mysql_request *
 
     buf_close(&statement.select);
     s->is_use = statement.kind == STATEMENT_USE;
-    if (err == 0 && statement.kind == STATEMENT_DDL && !is_show)
+    if (statement.kind == STATEMENT_DDL && !is_show)
         check_ddl(s, r);
     if (err != 0 && s->parameter_count == 0)
         mysql_request_fail(r, mysql_error_of(err, msg.cause), "%s", msg.text);

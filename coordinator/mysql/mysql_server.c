@@ -349,6 +349,7 @@ static void start_statement(void *data, const struct sql_session *session, struc
                                     .rows = on_rows,
                                     .done = on_done,
                                     .data = c,
+                                    .warnings = &c->session.warnings,
                                     .read_file = c->session.local_files ? on_input_wanted : NULL};
     const enum session_statement_kind kind = c->session.statement.kind;
     struct sql_session described = {0};

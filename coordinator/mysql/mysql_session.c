@@ -247,18 +247,6 @@ static void finish_set(struct mysql_session *s)
     respond_ok(s);
 }
 
-static void show_warnings(struct mysql_session *s)
-{
-    struct result result = {0};
-
-    warnings_show(&s->warnings, &s->statement.warnings, &result);
-    if (result.bytes.err == 0)
-        respond_result(s, buf_slice(&result.bytes));
-    else
-        respond_error(s, ER_OUT_OF_RESOURCES, "%s", tg_strerror(result.bytes.err));
-    buf_close(&result.bytes);
-}
-
 static void execute(struct mysql_session *s, struct slice text)
 {
     const struct session_statement *statement = &s->statement;
@@ -282,6 +270,7 @@ static void execute(struct mysql_session *s, struct slice text)
     case STATEMENT_SHOW_PROCESSLIST:
     case STATEMENT_SHOW_VARIABLES:
     case STATEMENT_SHOW_STATUS:
+    case STATEMENT_SHOW_WARNINGS:
         start(s, text);
         break;
     case STATEMENT_SET:
@@ -292,9 +281,6 @@ static void execute(struct mysql_session *s, struct slice text)
         break;
     case STATEMENT_TRANSACTION:
         respond_to_control(s);
-        break;
-    case STATEMENT_SHOW_WARNINGS:
-        show_warnings(s);
         break;
     }
 }

@@ -2,7 +2,9 @@
 /* Routes a MSG_QUERY by its kind, and a statement by its leading keywords. */
 #include "coordinator/ops/query.h"
 
+#include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/http/http_query.h"
 #include "coordinator/ops/query_call.h"
@@ -112,11 +114,18 @@ int query_bind_url(struct op_args *args, const char *query_string, struct tg_err
     return err != 0 ? err : op_args_check(args, msg);
 }
 
-static int bind_sql(struct query_call *call, const struct operation *op, struct tg_errmsg *msg)
+static int bind_sql(struct query_call *call, const struct statement_form *form,
+                    struct tg_errmsg *msg)
 {
+    const struct operation *op = form->op;
+    char limit[16];
     int err =
         op_statement_parse(buf_slice(&call->text), op, call->db, call->table, &call->args, msg);
 
+    snprintf(limit, sizeof limit, "%d", (int)MIN(call->filter_rows, QUERY_ROWS_MAX));
+    if (err == 0 && form->truncates && call->filter_rows > 0 &&
+        op_args_put(&call->args, "limit", limit, msg) != 0)
+        err = tg_fail(msg, TG_INVALID, "LIMIT must follow WHERE and ORDER BY");
     call->is_change = err == 0 && note_is_change(&call->args);
     return err != 0 ? err : query_authorize(call, op->need, call->db, call->table, msg);
 }
@@ -128,11 +137,15 @@ static int start_statement(struct query_call *call, struct tg_errmsg *msg)
 
     buf_close(&statement.select);
     if (statement.kind == STATEMENT_OPERATION) {
-        if ((err = bind_sql(call, statement.op, msg)) == 0)
-            start_handler(call, statement.op->kind);
+        if ((err = bind_sql(call, &statement.form, msg)) == 0)
+            start_handler(call, statement.form.op->kind);
     } else if (err != TG_NOMEM) {
         err = query_ddl(call, msg); /* it refuses the statements that need a connection */
     }
+    if (err == TG_SYNTAX && statement.filter.at > 0) /* a coordinator of 0.2.0 passes it on */
+        return tg_fail(msg, TG_UNSUPPORTED,
+                       "this coordinator cannot apply the statement's WHERE, ORDER BY or LIMIT; "
+                       "connect to an upgraded one, or finish the upgrade");
     return err;
 }
 
@@ -189,6 +202,7 @@ void query_run(const struct query_context *context, const struct msg_query *mess
     memcpy(call->client, message->client, sizeof call->client);
     buf_append(&call->text, message->text.data, message->text.len);
     call->key = (struct request_key){.epoch = message->request_hi, .request = message->request_lo};
+    call->filter_rows = message->filter_rows;
     call->dialect = message->dialect;
     memcpy(call->time_zone, message->time_zone, sizeof call->time_zone);
     call->wants_result = message->wants_result;

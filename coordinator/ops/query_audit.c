@@ -61,6 +61,9 @@ static void on_scanned(void *data, int err, const char *error)
 
     if (err != 0) {
         query_fail(listing->call, err, TG_ERRMSG(error));
+    } else if (listing->scan.to_us != 0 &&
+               query_check_truncation(listing->call, listing->count, "SINCE", &msg) != 0) {
+        query_fail(listing->call, TG_TOO_LARGE, &msg);
     } else if (listing->count == 0 && listing->scan.to_us != 0) {
         /* No row could carry the cursor, and an empty result would claim that nothing matches. */
         tg_fail(&msg, TG_LIMIT,

@@ -251,6 +251,16 @@ int query_check_size(const struct buf *out, struct tg_errmsg *msg)
     return 0;
 }
 
+int query_check_truncation(const struct query_call *call, uint64_t rows, const char *narrowers,
+                           struct tg_errmsg *msg)
+{
+    if (rows < call->filter_rows)
+        return tg_fail(msg, TG_TOO_LARGE,
+                       "%s has too many rows to filter or sort; narrow it with %s",
+                       call->args.op->sql.keywords, narrowers);
+    return 0;
+}
+
 /* ---- Workers ---- */
 
 static int run_work(void *data)

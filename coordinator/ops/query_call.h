@@ -49,6 +49,7 @@ struct query_call {
     struct buf text;        /* NUL-terminated */
     struct op_args args;    /* args.op is NULL unless it is an operation */
     bool wants_result;      /* as in MSG_QUERY */
+    uint64_t filter_rows;   /* as in MSG_QUERY */
     enum query_dialect dialect;
     char time_zone[NAME_BYTES]; /* as in MSG_QUERY */
     bool has_one_row;           /* HTTP gets that instead of the operation's list */
@@ -186,6 +187,9 @@ int query_fail_unknown_table(const struct query_call *call, const char name[NAME
                              struct tg_errmsg *msg);
 /* Returns TG_TOO_LARGE once the output no longer fits in a reply. */
 int query_check_size(const struct buf *out, struct tg_errmsg *msg);
+/* For a listing that stops early, after `rows`. Returns TG_TOO_LARGE if a filter needs more. */
+int query_check_truncation(const struct query_call *call, uint64_t rows, const char *narrowers,
+                           struct tg_errmsg *msg);
 
 /* The handlers of the operations. Each finds its parameters in call->args. */
 #define OPERATION(name, number, type, handler, ...) query_##type handler;

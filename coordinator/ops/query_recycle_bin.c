@@ -110,6 +110,8 @@ int op_list_recycle_bin(const struct query_call *call, struct result *out, struc
     for (size_t i = 0; i < count && i < limit; i++)
         list_entry(call, &entries[i], now_ms, out);
     buf_close(&listing.entries);
+    if (count > limit)
+        return query_check_truncation(call, limit, "WHERE NAME = 'name'", msg);
     return err != 0 ? tg_fail(msg, err, "%s", tg_strerror(err)) : 0;
 }
 

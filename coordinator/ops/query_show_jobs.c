@@ -471,7 +471,7 @@ int query_list_jobs(const struct query_call *call, struct result *out, struct tg
     } else {
         result_begin(out, RESULT_COLUMNS(routine_columns));
     }
-    for (uint64_t i = ddl->offset; i < count && i - ddl->offset < ddl->limit; i++)
-        print(&rows[ddl->newest_first ? count - 1 - i : i], out);
+    for (uint32_t i = 0; i < count; i++)
+        print(&rows[i], out);
     return 0;
 }

@@ -279,51 +279,47 @@ static int change_partitions(struct query_call *call, struct tg_errmsg *msg)
 
 /* A statement has one of run, after_barrier, command with build, and list. */
 static const struct statement_handler {
-    uint32_t need;                        /* on the database or table that it names */
     void (*run)(struct query_call *call); /* a statement that completes the call itself */
     query_step *after_barrier;            /* one whose command depends on the state */
     enum command_type command;
     void (*build)(const struct query_call *call, struct command *command);
     query_lister *list;
 } handlers[] = {
-    [DDL_CREATE_DATABASE] = {PRIV_CREATE, .command = COMMAND_CREATE_DB, .build = build_name},
-    [DDL_DROP_DATABASE] = {PRIV_DROP, .command = COMMAND_DROP_DB, .build = build_drop},
-    [DDL_RENAME_DATABASE] = {PRIV_ADMIN, .command = COMMAND_RENAME_DB, .build = build_alter_schema},
-    [DDL_CREATE_TABLE] = {PRIV_CREATE, .command = COMMAND_CREATE_TABLE,
-                          .build = build_create_table},
-    [DDL_CREATE_TABLE_LIKE] = {PRIV_CREATE, .after_barrier = create_like},
-    [DDL_CHANGE_TABLES] = {NEED_ANY, .after_barrier = change_tables}, /* and see authorize_steps */
-    [DDL_ALTER_TABLE] = {PRIV_ALTER, .command = COMMAND_ALTER_TABLE, .build = build_alter_table},
-    [DDL_ALTER_COLUMNS] = {PRIV_ALTER, .command = COMMAND_ALTER_COLUMNS,
-                           .build = build_alter_schema},
-    [DDL_RENAME_TABLE] = {PRIV_ALTER, .command = COMMAND_RENAME_TABLE, .build = build_alter_schema},
-    [DDL_DROP_TABLE] = {PRIV_DROP, .command = COMMAND_DROP_TABLE, .build = build_drop},
-    [DDL_TRUNCATE_TABLE] = {PRIV_LOAD, .command = COMMAND_TRUNCATE_TABLE, .build = build_name},
-    [DDL_ADD_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},
-    [DDL_DROP_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},
-    [DDL_TRUNCATE_PARTITIONS] = {PRIV_LOAD, .after_barrier = change_partitions},
-    [DDL_CREATE_VIEW] = {PRIV_CREATE, .after_barrier = query_set_view},
-    [DDL_REPLACE_VIEW] = {PRIV_CREATE | PRIV_DROP, .after_barrier = query_set_view},
-    [DDL_DROP_VIEW] = {PRIV_DROP, .after_barrier = change_tables},
-    [DDL_CREATE_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
-    [DDL_DROP_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
-    [DDL_BUILD_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
-    [DDL_SET_BLOOM_FILTERS] = {PRIV_ALTER, .after_barrier = change_indexes},
-    [DDL_SHOW_INDEX] = {NEED_ANY, .list = query_list_catalog},
-    [DDL_SHOW_DATABASES] = {NEED_LOGIN, .list = query_list_catalog},
-    [DDL_SHOW_TABLES] = {NEED_ANY, .list = query_list_catalog},
-    [DDL_SHOW_COLUMNS] = {NEED_ANY, .list = query_list_catalog},
-    [DDL_SET_TIME_ZONE] = {PRIV_ADMIN, .run = query_set_time_zone},
-    [DDL_SHOW_TRANSACTION] = {NEED_ANY, .run = query_show_transactions},
-    [DDL_CHANGE_USER] = {PRIV_ADMIN, .run = query_change_user},
-    [DDL_SET_PASSWORD] = {PRIV_ADMIN, .run = query_change_user},
-    [DDL_SHOW_GRANTS] = {PRIV_ADMIN, .list = query_list_grants},
-    /* These also check the tables of each job. */
-    [DDL_CREATE_JOB] = {NEED_LOAD_IN_DB, .run = query_change_jobs},
-    [DDL_ALTER_JOB] = {NEED_LOAD_IN_DB, .run = query_change_jobs},
-    [DDL_CONTROL_JOBS] = {NEED_LOAD_IN_DB, .run = query_change_jobs},
-    [DDL_SHOW_JOBS] = {NEED_LOGIN, .list = query_list_jobs},
-    [DDL_SHOW_TASKS] = {NEED_LOGIN, .list = query_list_jobs},
+    [DDL_CREATE_DATABASE] = {.command = COMMAND_CREATE_DB, .build = build_name},
+    [DDL_DROP_DATABASE] = {.command = COMMAND_DROP_DB, .build = build_drop},
+    [DDL_RENAME_DATABASE] = {.command = COMMAND_RENAME_DB, .build = build_alter_schema},
+    [DDL_CREATE_TABLE] = {.command = COMMAND_CREATE_TABLE, .build = build_create_table},
+    [DDL_CREATE_TABLE_LIKE] = {.after_barrier = create_like},
+    [DDL_CHANGE_TABLES] = {.after_barrier = change_tables},
+    [DDL_ALTER_TABLE] = {.command = COMMAND_ALTER_TABLE, .build = build_alter_table},
+    [DDL_ALTER_COLUMNS] = {.command = COMMAND_ALTER_COLUMNS, .build = build_alter_schema},
+    [DDL_RENAME_TABLE] = {.command = COMMAND_RENAME_TABLE, .build = build_alter_schema},
+    [DDL_DROP_TABLE] = {.command = COMMAND_DROP_TABLE, .build = build_drop},
+    [DDL_TRUNCATE_TABLE] = {.command = COMMAND_TRUNCATE_TABLE, .build = build_name},
+    [DDL_ADD_PARTITIONS] = {.after_barrier = change_partitions},
+    [DDL_DROP_PARTITIONS] = {.after_barrier = change_partitions},
+    [DDL_TRUNCATE_PARTITIONS] = {.after_barrier = change_partitions},
+    [DDL_CREATE_VIEW] = {.after_barrier = query_set_view},
+    [DDL_REPLACE_VIEW] = {.after_barrier = query_set_view},
+    [DDL_DROP_VIEW] = {.after_barrier = change_tables},
+    [DDL_CREATE_INDEX] = {.after_barrier = change_indexes},
+    [DDL_DROP_INDEX] = {.after_barrier = change_indexes},
+    [DDL_BUILD_INDEX] = {.after_barrier = change_indexes},
+    [DDL_SET_BLOOM_FILTERS] = {.after_barrier = change_indexes},
+    [DDL_SHOW_INDEX] = {.list = query_list_catalog},
+    [DDL_SHOW_DATABASES] = {.list = query_list_catalog},
+    [DDL_SHOW_TABLES] = {.list = query_list_catalog},
+    [DDL_SHOW_COLUMNS] = {.list = query_list_catalog},
+    [DDL_SET_TIME_ZONE] = {.run = query_set_time_zone},
+    [DDL_SHOW_TRANSACTION] = {.run = query_show_transactions},
+    [DDL_CHANGE_USER] = {.run = query_change_user},
+    [DDL_SET_PASSWORD] = {.run = query_change_user},
+    [DDL_SHOW_GRANTS] = {.list = query_list_grants},
+    [DDL_CREATE_JOB] = {.run = query_change_jobs},
+    [DDL_ALTER_JOB] = {.run = query_change_jobs},
+    [DDL_CONTROL_JOBS] = {.run = query_change_jobs},
+    [DDL_SHOW_JOBS] = {.list = query_list_jobs},
+    [DDL_SHOW_TASKS] = {.list = query_list_jobs},
 };
 
 /* Grants follow names, so a rename must not give its user access to the table's rows. */
@@ -373,9 +369,8 @@ static int authorize(struct query_call *call, struct tg_errmsg *msg)
         memcpy(ddl->user.name, call->user, sizeof call->user);
     const bool is_own_account = (ddl->kind == DDL_SET_PASSWORD || ddl->kind == DDL_SHOW_GRANTS) &&
                                 !ddl->full && strcmp(ddl->user.name, call->user) == 0;
-    const bool changes_export = ddl->job.kind == EXPORT_JOB && ddl->kind != DDL_SHOW_JOBS;
-    const uint32_t need = changes_export ? NEED_ANY : handlers[ddl->kind].need;
-    int err = query_authorize(call, is_own_account ? NEED_LOGIN : need, call->db, ddl->table, msg);
+    int err =
+        query_authorize(call, is_own_account ? NEED_LOGIN : ddl->need, call->db, ddl->table, msg);
 
     if (err == 0 && ddl->assumed_db[0] != '\0' && strcmp(ddl->assumed_db, call->request_db) != 0)
         return tg_fail(msg, TG_UNSUPPORTED, DDL_MOVE_ERROR);

@@ -364,6 +364,9 @@ static void end_response(struct listing *listing, struct position next)
             json_member_str(&listing->out, "next_cursor", cursor);
         json_writer_object_end(&listing->out);
         query_respond(listing->call, &listing->result.bytes);
+    } else if (next.us != 0 &&
+               query_check_truncation(listing->call, listing->count, "SINCE", &msg) != 0) {
+        query_fail(listing->call, TG_TOO_LARGE, &msg);
     } else if (listing->count == 0 && next.us != 0) {
         /* No row could carry the cursor, and an empty result would claim that nothing matches. */
         tg_fail(&msg, TG_LIMIT,

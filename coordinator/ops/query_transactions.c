@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "common/expr/like.h"
 #include "coordinator/ops/query_call.h"
@@ -129,7 +130,9 @@ static int print_transactions(const struct query_call *call, struct result *out,
     for (const struct txn *txn = call->txns; txn != NULL && err == 0; txn = txn->older_label) {
         if (++rows > QUERY_ROWS_MAX)
             return tg_fail(msg, TG_TOO_LARGE,
-                           "more than %d transactions match: use a longer pattern", QUERY_ROWS_MAX);
+                           "more than %d transactions match: start WHERE with id, label or "
+                           "status, or use a longer pattern",
+                           QUERY_ROWS_MAX);
         print_txn(call, txn, out);
         err = query_check_size(&out->bytes, msg);
     }
@@ -159,6 +162,9 @@ void query_show_transactions(struct query_call *call)
 
     *search = (struct txn_query){
         .kind = TXN_SEARCH_NEWEST, .limit = QUERY_ROWS_MAX, .matches = is_listed};
+    search->is_exact = call->filter_rows > 0 || ddl->filter == DDL_FILTER_STATUS;
+    if (call->filter_rows > 0)
+        search->limit = (uint32_t)MIN(call->filter_rows, QUERY_ROWS_MAX + 1);
     if (ddl->filter == DDL_FILTER_ID) {
         search->kind = TXN_SEARCH_ID;
         search->id = ddl->filter_id;
@@ -168,7 +174,7 @@ void query_show_transactions(struct query_call *call)
     } else if (ddl->filter == DDL_FILTER_LIKE) {
         /* Connectors recover their offsets from this result, so truncating it is an error. */
         search->kind = TXN_SEARCH_PREFIX;
-        search->limit++;
+        search->limit = QUERY_ROWS_MAX + 1;
         like_prefix(ddl->pattern, search->label);
     } else if (ddl->filter == DDL_FILTER_STATUS) {
         search->unfinished_only = !has_status(ddl, TXN_VISIBLE) && !has_status(ddl, TXN_ABORTED);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Recursive-descent parser for statements. */
+/* Recursive-descent parsers for the LEADER rows of statement_list.h. */
 #include "coordinator/parser/ddl.h"
 
 #include <search.h>
@@ -85,39 +85,27 @@ static int parse_new_database(struct sql_lexer *lexer, char name[NAME_BYTES])
     return sql_lexer_name(lexer, "a database name", name, NAME_BYTES);
 }
 
-static bool take_database_keyword(struct sql_lexer *lexer)
+static int parse_unique_index(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    return sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA");
+    if (parse_index(lexer, ddl, DDL_CREATE_INDEX) == 0)
+        ddl_mysql_warn_unique(ddl, ddl->index);
+    return lexer->err;
 }
 
-static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
+static int parse_create_database(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    if (sql_lexer_take(lexer, "USER"))
-        return ddl_user_parse(lexer, USER_CREATE, ddl);
-    if (sql_lexer_take(lexer, "ROUTINE"))
-        return ddl_job_parse_create(lexer, ddl);
-    if (sql_lexer_take(lexer, "EXPORT"))
-        return ddl_job_parse_create_export(lexer, ddl);
-    if (sql_lexer_take(lexer, "INDEX"))
-        return parse_index(lexer, ddl, DDL_CREATE_INDEX);
-    if (sql_lexer_take(lexer, "UNIQUE") && sql_lexer_expect(lexer, "INDEX") == 0) {
-        if (parse_index(lexer, ddl, DDL_CREATE_INDEX) == 0)
-            ddl_mysql_warn_unique(ddl, ddl->index);
-        return lexer->err;
-    }
-    if (take_database_keyword(lexer)) {
-        ddl->kind = DDL_CREATE_DATABASE;
-        ddl->if_exists = ddl_take_if_exists(lexer, true);
-        parse_new_database(lexer, ddl->db);
-        ddl_end_target(lexer, ddl);
-        while (ddl_mysql_take_charset(lexer, ddl))
-            continue;
-        ddl_tuning_list_properties(lexer, ddl);
-        return lexer->err;
-    }
-    sql_lexer_reject(lexer, "CREATE", (const char *const[]){"ROLE", "MATERIALIZED VIEW", NULL});
-    if (!sql_lexer_take(lexer, "TABLE"))
-        return sql_lexer_fail(lexer, "DATABASE, TABLE, VIEW, INDEX, USER or ROUTINE LOAD");
+    ddl->kind = DDL_CREATE_DATABASE;
+    ddl->if_exists = ddl_take_if_exists(lexer, true);
+    parse_new_database(lexer, ddl->db);
+    ddl_end_target(lexer, ddl);
+    while (ddl_mysql_take_charset(lexer, ddl))
+        continue;
+    ddl_tuning_list_properties(lexer, ddl);
+    return lexer->err;
+}
+
+static int parse_create_table(struct sql_lexer *lexer, struct ddl *ddl)
+{
     ddl->kind = DDL_CREATE_TABLE;
     ddl->if_exists = ddl_take_if_exists(lexer, true);
     parse_table_name(lexer, ddl);
@@ -192,24 +180,18 @@ static int parse_add_or_drop(struct sql_lexer *lexer, struct ddl *ddl)
     return lexer->err;
 }
 
-static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
+static int parse_alter_database(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    if (sql_lexer_take(lexer, "USER"))
-        return ddl_user_parse(lexer, USER_SET_PASSWORD, ddl);
-    if (sql_lexer_take(lexer, "ROUTINE"))
-        return ddl_job_parse_alter(lexer, ddl);
-    if (sql_lexer_take(lexer, "EXPORT"))
-        return ddl_job_parse_alter_export(lexer, ddl);
-    if (sql_lexer_take(lexer, "DATABASE")) {
-        ddl->kind = DDL_RENAME_DATABASE;
-        ddl_parse_database_name(lexer, ddl->db);
-        sql_lexer_expect(lexer, "RENAME");
-        sql_lexer_take(lexer, "TO");
-        return parse_new_database(lexer, ddl->new_name);
-    }
-    sql_lexer_reject(lexer, "ALTER", (const char *const[]){"SYSTEM", NULL});
+    ddl->kind = DDL_RENAME_DATABASE;
+    ddl_parse_database_name(lexer, ddl->db);
+    sql_lexer_expect(lexer, "RENAME");
+    sql_lexer_take(lexer, "TO");
+    return parse_new_database(lexer, ddl->new_name);
+}
+
+static int parse_alter_table(struct sql_lexer *lexer, struct ddl *ddl)
+{
     ddl->kind = DDL_ALTER_TABLE;
-    sql_lexer_expect(lexer, "TABLE");
     parse_table_name(lexer, ddl);
     if (ddl_end_target(lexer, ddl) != 0)
         return lexer->err;
@@ -235,29 +217,13 @@ static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
     return ddl_table_parse_properties(lexer, ddl);
 }
 
-static int parse_drop(struct sql_lexer *lexer, struct ddl *ddl)
+static int parse_drop_database(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    if (sql_lexer_take(lexer, "USER"))
-        return ddl_user_parse(lexer, USER_DROP, ddl);
-    if (sql_lexer_take(lexer, "INDEX"))
-        return parse_index(lexer, ddl, DDL_DROP_INDEX);
-    if (sql_lexer_take(lexer, "TABLE") || sql_lexer_take(lexer, "TABLES"))
-        return ddl_names_parse_drop_table(lexer, ddl);
-    if (!take_database_keyword(lexer))
-        return sql_lexer_fail(lexer, "DATABASE, TABLE, INDEX or USER");
     ddl->kind = DDL_DROP_DATABASE;
     ddl->if_exists = ddl_take_if_exists(lexer, false);
     ddl_parse_database_name(lexer, ddl->db);
     ddl->force = sql_lexer_take(lexer, "FORCE");
     return lexer->err;
-}
-
-static int parse_like(struct sql_lexer *lexer, struct ddl *ddl)
-{
-    if (!sql_lexer_take(lexer, "LIKE"))
-        return lexer->err;
-    ddl->filter = DDL_FILTER_LIKE;
-    return ddl_parse_string(lexer, ddl->pattern, sizeof ddl->pattern);
 }
 
 /* Rejects a misspelled status, which would otherwise match no transaction. */
@@ -274,9 +240,11 @@ static int check_status(struct sql_lexer *lexer, const struct ddl *ddl, struct s
                              "status must be prepare, precommitted, committed, visible or aborted");
 }
 
-/* WHERE id = n | label = 'x' | label LIKE 'x%' | status = 'visible' */
-static int parse_transaction_filter(struct sql_lexer *lexer, struct ddl *ddl)
+/* [FROM db] [WHERE id = n | label = 'x' | label LIKE 'x%' | status = 'visible'] */
+static int parse_show_transaction(struct sql_lexer *lexer, struct ddl *ddl)
 {
+    ddl->kind = DDL_SHOW_TRANSACTION;
+    ddl_parse_from(lexer, ddl);
     if (!sql_lexer_take(lexer, "WHERE"))
         return lexer->err;
     if (sql_lexer_take(lexer, "ID")) {
@@ -285,15 +253,13 @@ static int parse_transaction_filter(struct sql_lexer *lexer, struct ddl *ddl)
         return sql_lexer_uint(lexer, "a transaction id", UINT64_MAX, &ddl->filter_id);
     }
     if (sql_lexer_take(lexer, "LABEL")) {
-        if (sql_lexer_is(lexer, "LIKE"))
-            return parse_like(lexer, ddl);
-        ddl->filter = DDL_FILTER_LABEL;
+        ddl->filter = sql_lexer_is(lexer, "LIKE") ? DDL_FILTER_LIKE : DDL_FILTER_LABEL;
     } else if (sql_lexer_take(lexer, "STATUS") || sql_lexer_take(lexer, "TRANSACTIONSTATUS")) {
         ddl->filter = DDL_FILTER_STATUS;
     } else {
         return sql_lexer_fail(lexer, "id, label or status");
     }
-    sql_lexer_expect(lexer, "=");
+    sql_lexer_expect(lexer, ddl->filter == DDL_FILTER_LIKE ? "LIKE" : "=");
     struct sql_token start = lexer->token;
     if (ddl_parse_string(lexer, ddl->pattern, sizeof ddl->pattern) == 0 &&
         ddl->filter == DDL_FILTER_STATUS)
@@ -301,54 +267,11 @@ static int parse_transaction_filter(struct sql_lexer *lexer, struct ddl *ddl)
     return lexer->err;
 }
 
-/* The SHOW statements on databases and tables. */
-static int parse_show_catalog(struct sql_lexer *lexer, struct ddl *ddl)
+/* time_zone [:]= {'name' | word | DEFAULT} */
+static int parse_global(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    ddl->full = sql_lexer_take(lexer, "FULL");
-    if (show_statement_parse(lexer, ddl))
-        return lexer->err;
-    if (!ddl->full && sql_lexer_take(lexer, "CREATE")) { /* the supported forms are operations */
-        if (sql_lexer_take(lexer, "USER"))
-            return ddl_user_parse_show_create(lexer, ddl);
-        sql_lexer_reject(lexer, "SHOW CREATE", (const char *const[]){"ROUTINE LOAD", "LOAD", NULL});
-        return sql_lexer_fail(lexer, "TABLE");
-    }
-    if (sql_lexer_take(lexer, "TRANSACTION")) {
-        ddl->kind = DDL_SHOW_TRANSACTION;
-        ddl_parse_from(lexer, ddl);
-        return parse_transaction_filter(lexer, ddl);
-    }
-    return sql_lexer_fail(lexer,
-                          "DATABASES, TABLES, COLUMNS, PARTITIONS, INDEX, CREATE, TRANSACTION, "
-                          "TIMELINE, SAVEPOINTS, HOLDS, GRANTS, LOAD, ROUTINE LOAD, BACKENDS, "
-                          "FRONTENDS, VARIABLES or WARNINGS");
-}
-
-static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
-{
-    sql_lexer_reject(lexer, "SHOW", (const char *const[]){"STREAM LOAD", "USERS", NULL});
-    if (sql_lexer_take(lexer, "LOAD"))
-        return ddl_job_parse_show_load(lexer, ddl);
-    ddl->full = sql_lexer_take(lexer, "ALL");
-    if (sql_lexer_take(lexer, "ROUTINE"))
-        return ddl_job_parse_show_routine(lexer, ddl);
-    if (sql_lexer_take(lexer, "EXPORT") || sql_lexer_take(lexer, "EXPORTS"))
-        return ddl_job_parse_show_export(lexer, ddl);
-    if (sql_lexer_is(lexer, "GRANTS") || ddl->full)
-        return ddl_user_parse_show_grants(lexer, ddl);
-    return parse_show_catalog(lexer, ddl);
-}
-
-/* {GLOBAL | @@GLOBAL.} time_zone [:]= {'name' | word | DEFAULT} */
-static int parse_set_global(struct sql_lexer *lexer, struct ddl *ddl)
-{
-    const bool is_variable = sql_lexer_take(lexer, "@") && sql_lexer_expect(lexer, "@") == 0;
     struct time_zone zone;
 
-    if (!sql_lexer_take(lexer, "GLOBAL"))
-        return sql_lexer_fail(lexer, "GLOBAL or PASSWORD");
-    if (is_variable)
-        sql_lexer_expect(lexer, ".");
     if (!sql_lexer_take(lexer, "time_zone"))
         return sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
                                  "SET GLOBAL is not supported, except for time_zone");
@@ -375,55 +298,34 @@ static int parse_set_global(struct sql_lexer *lexer, struct ddl *ddl)
     return 0;
 }
 
+static int parse_truncate(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->kind = DDL_TRUNCATE_TABLE;
+    sql_lexer_take(lexer, "TABLE");
+    parse_table_name(lexer, ddl);
+    if (!take_partition_keyword(lexer))
+        return lexer->err;
+    ddl->kind = DDL_TRUNCATE_PARTITIONS;
+    ddl_end_target(lexer, ddl);
+    return ddl_partition_parse_names(lexer, ddl);
+}
+
 static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    static const char *const controls[] = {[LOAD_JOB_RUNNING] = "RESUME",
-                                           [LOAD_JOB_PAUSED] = "PAUSE",
-                                           [LOAD_JOB_STOPPED] = "STOP",
-                                           [LOAD_JOB_CANCELLED] = "CANCEL"};
+    struct statement_form form;
 
-    for (enum load_job_state state = 0; state <= LOAD_JOB_CANCELLED; state++)
-        if (sql_lexer_take(lexer, controls[state]))
-            return ddl_job_parse_control(lexer, state, ddl);
-    if (sql_lexer_take(lexer, "LOAD"))
-        return ddl_job_parse_load(lexer, ddl);
-    sql_lexer_reject(lexer, "the statement", (const char *const[]){"EXPLAIN", "BACKUP", NULL});
-    if (ddl_view_is_statement(lexer))
-        return ddl_view_parse(lexer, ddl);
-    if (sql_lexer_take(lexer, "CREATE"))
-        return parse_create(lexer, ddl);
-    if (sql_lexer_take(lexer, "ALTER"))
-        return parse_alter(lexer, ddl);
-    if (sql_lexer_take(lexer, "DROP"))
-        return parse_drop(lexer, ddl);
-    if (sql_lexer_take(lexer, "RENAME"))
-        return ddl_names_parse_rename(lexer, ddl);
-    if (sql_lexer_take(lexer, "BUILD") && sql_lexer_expect(lexer, "INDEX") == 0)
-        return parse_index(lexer, ddl, DDL_BUILD_INDEX);
-    if (sql_lexer_take(lexer, "TRUNCATE")) {
-        ddl->kind = DDL_TRUNCATE_TABLE;
-        sql_lexer_take(lexer, "TABLE");
-        parse_table_name(lexer, ddl);
-        if (!take_partition_keyword(lexer))
-            return lexer->err;
-        ddl->kind = DDL_TRUNCATE_PARTITIONS;
-        ddl_end_target(lexer, ddl);
-        return ddl_partition_parse_names(lexer, ddl);
+    if (!statement_form_find(lexer, &form))
+        return lexer->err;
+    ddl->need = form.need;
+    ddl->show = form.show;
+    ddl->full = form.is_full;
+    switch (form.line) {
+#define LEADER(words, effect, parser, ...) \
+    case __LINE__:                         \
+        return parser;
+#include "coordinator/parser/statement_list.h"
     }
-    if (sql_lexer_take(lexer, "RESTORE")) { /* RESTORE TABLE is an operation */
-        sql_lexer_reject(lexer, "RESTORE", (const char *const[]){"SNAPSHOT", NULL});
-        return sql_lexer_fail(lexer, "TABLE");
-    }
-    if (sql_lexer_take(lexer, "GRANT"))
-        return ddl_user_parse(lexer, USER_GRANT, ddl);
-    if (sql_lexer_take(lexer, "REVOKE"))
-        return ddl_user_parse(lexer, USER_REVOKE, ddl);
-    if (sql_lexer_take(lexer, "SET"))
-        return sql_lexer_take(lexer, "PASSWORD") ? ddl_user_parse_set_password(lexer, ddl)
-                                                 : parse_set_global(lexer, ddl);
-    if (sql_lexer_take(lexer, "SHOW"))
-        return parse_show(lexer, ddl);
-    return sql_lexer_fail(lexer, "a statement such as SELECT, CREATE or SHOW");
+    return sql_lexer_fail_at(lexer, TG_SYNTAX, "expected a statement such as CREATE TABLE");
 }
 
 static int parse(const char *text, size_t len, bool stops_at_target, struct ddl *ddl,

@@ -58,6 +58,19 @@ enum ddl_kind {
     DDL_SHOW_TASKS,
 };
 
+/* A SHOW statement that is a projection of a table of information_schema. */
+struct show_form {
+    /* What it lists the contents of: DDL_SHOW_DATABASES the server, DDL_SHOW_TABLES a database,
+     * and the other two a table. */
+    enum ddl_kind kind;
+    const char *source; /* the table; NULL if the result is always empty */
+    const char *like;   /* the source's column to which LIKE applies */
+    /* "Heading=SOURCE_COLUMN,...", where the second part may be left out if it differs only in
+     * case. A heading that ends in '_' is followed by the name of the database. */
+    const char *columns;
+    const char *full_columns; /* after FULL; NULL for the same */
+};
+
 enum ddl_filter {
     DDL_FILTER_NONE,
     DDL_FILTER_ID,
@@ -68,6 +81,7 @@ enum ddl_filter {
 
 struct ddl {
     enum ddl_kind kind;
+    uint32_t need;       /* as in its row of statement_list.h */
     bool if_exists;      /* IF EXISTS, or IF NOT EXISTS for CREATE */
     bool force;          /* DROP … FORCE */
     char db[NAME_BYTES]; /* "" = the database of the request */
@@ -130,8 +144,6 @@ struct ddl {
     struct load_job job; /* kind, name, comment, targets without ids, and the state to set */
     struct properties job_properties, source_properties;
     char job_state[DDL_PATTERN_BYTES]; /* WHERE STATE = */
-    bool newest_first;
-    uint64_t limit, offset;
 
     /* SHOW */
     const struct show_form *show; /* of a statement that lists the catalog */
@@ -146,8 +158,8 @@ struct ddl {
  * after success. */
 int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg);
 /* Like ddl_parse, but in time linear in the text, with a bounded number of tokens. If the statement
- * may go on at length, this stops after the name of its object and sets is_partial. Then only db and
- * table are valid, and kind is one that needs the same privilege. */
+ * may go on at length, this stops after the name of its object and sets is_partial. Then only db,
+ * table and need are valid, and kind is that of a related statement. */
 int ddl_parse_target(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg);
 /* Partition values have the types of their columns, so ddl_parse stops after ADD PARTITION. This
  * parses the rest of the same text. The caller first gives ddl the table's schema and an empty map

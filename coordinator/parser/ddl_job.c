@@ -283,7 +283,6 @@ int ddl_job_parse_create(struct sql_lexer *lexer, struct ddl *ddl)
     struct job_target *target = add_target(&ddl->job);
 
     ddl->kind = DDL_CREATE_JOB;
-    sql_lexer_expect(lexer, "LOAD");
     parse_job_name(lexer, ddl);
     ddl_end_target(lexer, ddl);
     if (!sql_lexer_take(lexer, "ON"))
@@ -298,7 +297,6 @@ int ddl_job_parse_create(struct sql_lexer *lexer, struct ddl *ddl)
 int ddl_job_parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
 {
     ddl->kind = DDL_ALTER_JOB;
-    expect_words(lexer, "LOAD FOR");
     parse_job_name(lexer, ddl);
     ddl_end_target(lexer, ddl);
     parse_clauses(lexer, false, &add_target(&ddl->job)->headers);
@@ -320,10 +318,12 @@ static void parse_equals_name(struct sql_lexer *lexer, struct ddl *ddl)
     ddl_parse_string(lexer, ddl->job.name, sizeof ddl->job.name);
 }
 
-/* [FROM db] [FOR name | LIKE "pattern" | WHERE JobName = "name"] */
-static int parse_selection(struct sql_lexer *lexer, struct ddl *ddl)
+/* [TASK] [FROM db] [FOR name | LIKE "pattern" | WHERE JobName = "name"] */
+int ddl_job_parse_show(struct sql_lexer *lexer, enum load_job_kind kind, struct ddl *ddl)
 {
-    ddl->limit = UINT64_MAX;
+    ddl->kind =
+        kind == ROUTINE_LOAD && sql_lexer_take(lexer, "TASK") ? DDL_SHOW_TASKS : DDL_SHOW_JOBS;
+    ddl->job.kind = kind;
     ddl_parse_from(lexer, ddl);
     if (sql_lexer_take(lexer, "FOR"))
         parse_job_name(lexer, ddl);
@@ -332,13 +332,6 @@ static int parse_selection(struct sql_lexer *lexer, struct ddl *ddl)
     else if (take_words(lexer, "WHERE JOBNAME"))
         parse_equals_name(lexer, ddl);
     return lexer->err;
-}
-
-int ddl_job_parse_show_routine(struct sql_lexer *lexer, struct ddl *ddl)
-{
-    sql_lexer_expect(lexer, "LOAD");
-    ddl->kind = sql_lexer_take(lexer, "TASK") ? DDL_SHOW_TASKS : DDL_SHOW_JOBS;
-    return parse_selection(lexer, ddl);
 }
 
 /* ---- Export ---- */
@@ -397,13 +390,6 @@ int ddl_job_parse_alter_export(struct sql_lexer *lexer, struct ddl *ddl)
                                              : sql_lexer_fail(lexer, "TO or PROPERTIES");
 }
 
-int ddl_job_parse_show_export(struct sql_lexer *lexer, struct ddl *ddl)
-{
-    ddl->kind = DDL_SHOW_JOBS;
-    ddl->job.kind = EXPORT_JOB;
-    return parse_selection(lexer, ddl);
-}
-
 /* ---- Broker Load ---- */
 
 static void parse_data(struct sql_lexer *lexer, struct job_target *target)
@@ -433,7 +419,6 @@ int ddl_job_parse_load(struct sql_lexer *lexer, struct ddl *ddl)
 {
     ddl->kind = DDL_CREATE_JOB;
     ddl->job.kind = BROKER_LOAD;
-    sql_lexer_expect(lexer, "LABEL");
     parse_job_name(lexer, ddl);
     ddl_end_target(lexer, ddl);
     lexer->has_secret = true; /* URLs may be signed */
@@ -493,43 +478,23 @@ int ddl_job_parse_show_load(struct sql_lexer *lexer, struct ddl *ddl)
     ddl->kind = DDL_SHOW_JOBS;
     ddl->job.kind = BROKER_LOAD;
     ddl->full = true;
-    ddl->limit = UINT64_MAX;
     ddl_parse_from(lexer, ddl);
-    if (sql_lexer_take(lexer, "WHERE"))
-        parse_load_filter(lexer, ddl);
-    if (take_words(lexer, "ORDER BY")) {
-        if (!sql_lexer_take(lexer, "JobId") && !sql_lexer_take(lexer, "LoadStartTime"))
-            sql_lexer_expect(lexer, "CreateTime");
-        ddl->newest_first = !sql_lexer_take(lexer, "ASC") && sql_lexer_take(lexer, "DESC");
-    }
-    if (!sql_lexer_take(lexer, "LIMIT"))
-        return lexer->err;
-    sql_lexer_uint(lexer, "a number of rows", UINT32_MAX, &ddl->limit);
-    if (sql_lexer_take(lexer, ",")) {
-        ddl->offset = ddl->limit;
-        sql_lexer_uint(lexer, "a number of rows", UINT32_MAX, &ddl->limit);
-    } else if (sql_lexer_take(lexer, "OFFSET")) {
-        sql_lexer_uint(lexer, "a number of rows", UINT32_MAX, &ddl->offset);
-    }
-    return lexer->err;
+    return sql_lexer_take(lexer, "WHERE") ? parse_load_filter(lexer, ddl) : lexer->err;
 }
 
-int ddl_job_parse_control(struct sql_lexer *lexer, enum load_job_state state, struct ddl *ddl)
+int ddl_job_parse_control(struct sql_lexer *lexer, enum load_job_kind kind,
+                          enum load_job_state state, struct ddl *ddl)
 {
     ddl->kind = DDL_CONTROL_JOBS;
+    ddl->job.kind = kind;
     ddl->job.state = state;
-    if (state != LOAD_JOB_CANCELLED && sql_lexer_take(lexer, "EXPORT"))
+    if (kind == EXPORT_JOB)
         return parse_export_name(lexer, ddl);
-    /* Only the restore of a backup makes a Broker Load that is paused. */
-    if (state == LOAD_JOB_CANCELLED || (state == LOAD_JOB_RUNNING && sql_lexer_is(lexer, "LOAD"))) {
-        ddl->job.kind = BROKER_LOAD;
-        sql_lexer_expect(lexer, "LOAD");
+    if (kind == BROKER_LOAD) {
         ddl_parse_from(lexer, ddl);
         sql_lexer_expect(lexer, "WHERE");
         return parse_load_filter(lexer, ddl);
     }
-    if (state != LOAD_JOB_STOPPED && take_words(lexer, "ALL ROUTINE LOAD"))
-        return lexer->err;
-    expect_words(lexer, "ROUTINE LOAD FOR");
-    return parse_job_name(lexer, ddl);
+    return ddl->full || sql_lexer_expect(lexer, "FOR") != 0 ? lexer->err
+                                                            : parse_job_name(lexer, ddl);
 }

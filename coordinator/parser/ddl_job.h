@@ -6,16 +6,15 @@
 #include "common/expr/sql_lexer.h"
 #include "coordinator/parser/ddl.h"
 
-/* Each continues after the words in its comment. */
-int ddl_job_parse_create(struct sql_lexer *lexer, struct ddl *ddl);        /* CREATE ROUTINE */
-int ddl_job_parse_alter(struct sql_lexer *lexer, struct ddl *ddl);         /* ALTER ROUTINE */
-int ddl_job_parse_show_routine(struct sql_lexer *lexer, struct ddl *ddl);  /* SHOW [ALL] ROUTINE */
-int ddl_job_parse_load(struct sql_lexer *lexer, struct ddl *ddl);          /* LOAD */
-int ddl_job_parse_show_load(struct sql_lexer *lexer, struct ddl *ddl);     /* SHOW LOAD */
-int ddl_job_parse_create_export(struct sql_lexer *lexer, struct ddl *ddl); /* CREATE EXPORT */
-int ddl_job_parse_alter_export(struct sql_lexer *lexer, struct ddl *ddl);  /* ALTER EXPORT */
-int ddl_job_parse_show_export(struct sql_lexer *lexer, struct ddl *ddl);   /* SHOW [ALL] EXPORT */
-/* PAUSE, RESUME, STOP or CANCEL */
-int ddl_job_parse_control(struct sql_lexer *lexer, enum load_job_state state, struct ddl *ddl);
+/* Each continues after the keywords of its row in statement_list.h. */
+int ddl_job_parse_create(struct sql_lexer *lexer, struct ddl *ddl);
+int ddl_job_parse_alter(struct sql_lexer *lexer, struct ddl *ddl);
+int ddl_job_parse_show(struct sql_lexer *lexer, enum load_job_kind kind, struct ddl *ddl);
+int ddl_job_parse_load(struct sql_lexer *lexer, struct ddl *ddl);
+int ddl_job_parse_show_load(struct sql_lexer *lexer, struct ddl *ddl);
+int ddl_job_parse_create_export(struct sql_lexer *lexer, struct ddl *ddl);
+int ddl_job_parse_alter_export(struct sql_lexer *lexer, struct ddl *ddl);
+int ddl_job_parse_control(struct sql_lexer *lexer, enum load_job_kind kind,
+                          enum load_job_state state, struct ddl *ddl);
 
 #endif

@@ -81,8 +81,6 @@ int ddl_names_parse_drop_view(struct sql_lexer *lexer, struct ddl *ddl)
 int ddl_names_parse_rename(struct sql_lexer *lexer, struct ddl *ddl)
 {
     ddl->kind = DDL_ALTER_TABLE;
-    if (!sql_lexer_take(lexer, "TABLES"))
-        sql_lexer_expect(lexer, "TABLE");
     ddl_parse_table_name(lexer, ddl->db, ddl->table);
     if (ddl_end_target(lexer, ddl) != 0)
         return lexer->err;

@@ -164,11 +164,9 @@ int ddl_user_parse_show_create(struct sql_lexer *lexer, struct ddl *ddl)
                : ddl_parse_user_name(lexer, ddl->user.name);
 }
 
-/* ALL GRANTS | GRANTS [FOR user] */
 int ddl_user_parse_show_grants(struct sql_lexer *lexer, struct ddl *ddl)
 {
     ddl->kind = DDL_SHOW_GRANTS;
-    sql_lexer_expect(lexer, "GRANTS");
     return !ddl->full && sql_lexer_take(lexer, "FOR") ? ddl_parse_user_name(lexer, ddl->user.name)
                                                       : lexer->err;
 }

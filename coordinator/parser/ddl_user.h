@@ -13,7 +13,7 @@ int ddl_user_parse(struct sql_lexer *lexer, enum user_action action, struct ddl 
 int ddl_user_parse_set_password(struct sql_lexer *lexer, struct ddl *ddl);
 /* SHOW CREATE USER */
 int ddl_user_parse_show_create(struct sql_lexer *lexer, struct ddl *ddl);
-/* SHOW [ALL] */
+/* SHOW [ALL] GRANTS */
 int ddl_user_parse_show_grants(struct sql_lexer *lexer, struct ddl *ddl);
 
 /* name [@ '%'] */

@@ -6,7 +6,6 @@
 
 #include "common/base/check.h"
 #include "common/base/utf8.h"
-#include "coordinator/parser/ddl_names.h"
 #include "coordinator/parser/ddl_tuning.h"
 
 enum { DEFINER_TOKENS_MAX = 16 };
@@ -14,24 +13,6 @@ enum { DEFINER_TOKENS_MAX = 16 };
 static bool at_security_or_view(const struct sql_lexer *lexer)
 {
     return sql_lexer_is(lexer, "SQL") || sql_lexer_is(lexer, "VIEW");
-}
-
-bool ddl_view_is_statement(const struct sql_lexer *lexer)
-{
-    struct sql_lexer ahead;
-    struct tg_errmsg ignored;
-
-    if (!sql_lexer_is(lexer, "CREATE") && !sql_lexer_is(lexer, "ALTER") &&
-        !sql_lexer_is(lexer, "DROP"))
-        return false;
-    sql_lexer_open(&ahead, lexer->text, lexer->len, &ignored);
-    sql_lexer_step(&ahead);
-    if (sql_lexer_take(&ahead, "OR"))
-        sql_lexer_take(&ahead, "REPLACE");
-    const bool found = at_security_or_view(&ahead) || sql_lexer_is(&ahead, "ALGORITHM") ||
-                       sql_lexer_is(&ahead, "DEFINER");
-    sql_lexer_close(&ahead);
-    return found;
 }
 
 /* A view is always read with the privileges of its reader. */
@@ -102,10 +83,8 @@ int ddl_view_parse(struct sql_lexer *lexer, struct ddl *ddl)
 {
     char comment[VIEW_COMMENT_MAX];
 
-    if (sql_lexer_take(lexer, "DROP")) {
-        sql_lexer_expect(lexer, "VIEW");
-        return ddl_names_parse_drop_view(lexer, ddl);
-    }
+    sql_lexer_close(lexer);
+    sql_lexer_open(lexer, lexer->text, lexer->len, lexer->msg);
     if (sql_lexer_take(lexer, "ALTER"))
         ddl->view_mode = VIEW_ALTER;
     else if (sql_lexer_take(lexer, "CREATE") && sql_lexer_take(lexer, "OR") &&

@@ -9,31 +9,11 @@
 #include "common/expr/sql_lexer.h"
 #include "coordinator/parser/ddl.h"
 
-enum { KEYWORDS_MAX = 4, KEYWORD_BYTES = 32 };
+enum { KEYWORD_BYTES = 32 };
 
 static bool are_keywords(const char *keywords, const char *words)
 {
     return keywords != NULL && strcasecmp(keywords, words) == 0;
-}
-
-int op_statement_find(struct slice text, const struct operation **op)
-{
-    char words[KEYWORDS_MAX * KEYWORD_BYTES] = "";
-    struct sql_lexer lexer;
-    size_t len = 0;
-    const int err = sql_lexer_open(&lexer, (const char *)text.data, text.len, NULL);
-
-    *op = NULL;
-    for (int i = 0; i < KEYWORDS_MAX && *op == NULL && lexer.token.kind == SQL_WORD; i++) {
-        len += (size_t)snprintf(words + len, sizeof words - len, "%s%.*s", i > 0 ? " " : "",
-                                KEYWORD_BYTES - 1, lexer.token.text);
-        for (const struct operation *row = op_table; row->kind != 0; row++)
-            if (are_keywords(row->sql.keywords, words) || are_keywords(row->sql.synonym, words))
-                *op = row;
-        sql_lexer_step(&lexer);
-    }
-    sql_lexer_close(&lexer);
-    return err == TG_NOMEM ? err : 0; /* the statement's parser reports any other */
 }
 
 /* The handler checks the database, because the other front ends give it this text too. */
@@ -88,8 +68,6 @@ static void parse_pattern(struct sql_lexer *lexer, const char *pattern, char db[
             ddl_parse_database_name(lexer, db);
         else if (word[0] == '{')
             parse_value(lexer, op_parameter(args->op, slice_of(pattern + 1, len - 2)), args);
-        else if (strcmp(word, "[WHERE]") == 0)
-            sql_lexer_take(lexer, "WHERE");
         else if (word[0] == '[')
             parse_optional(lexer, op_parameter(args->op, slice_of(pattern + 1, len - 2)), args);
         else
@@ -130,7 +108,7 @@ int op_statement_parse(struct slice text, const struct operation *op, char db[NA
             sql_lexer_step(&lexer);
         parse_pattern(&lexer, op->sql.operands, db, table, args);
         if (op->parameters[0].name != NULL)
-            sql_lexer_take(&lexer, "TO");
+            sql_lexer_take(&lexer, op->sql.lookups != NULL ? "WHERE" : "TO");
         /* This is bounded, because no parameter may be repeated. */
         while (lexer.token.kind != SQL_END && !sql_lexer_is(&lexer, ";") && lexer.err == 0)
             parse_option(&lexer, args);

@@ -1,17 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of leading keywords, and the parsers of SET, DO, USE, SWITCH, FLUSH, KILL, and SHOW
- * PROCESSLIST, VARIABLES, STATUS and WARNINGS. */
+/* The parsers of the SESSION rows of statement_list.h. */
 #include "coordinator/parser/session_statement.h"
 
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/param.h>
 
 #include "common/expr/sql_parse.h"
 #include "coordinator/parser/ddl_user.h"
-#include "coordinator/parser/op_statement.h"
 #include "coordinator/parser/variables.h"
 
 enum { LEADING_BYTES = 64 * 1024 /* in which a long statement must show its kind */ };
@@ -167,13 +164,8 @@ static void parse_variable(struct sql_lexer *lexer, struct session_statement *ou
         parse_assignment(lexer, out, name);
         return;
     }
-    if (sql_lexer_is(lexer, "GLOBAL")) {
-        if (out->name_count > 0)
-            sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "SET GLOBAL must be a statement of its own");
-        else
-            out->kind = STATEMENT_DDL; /* for the leader */
-        return;
-    }
+    if (sql_lexer_is(lexer, "GLOBAL"))
+        sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "SET GLOBAL must be a statement of its own");
     sql_lexer_reject(lexer, "SET", (const char *const[]){"PERSIST", "STATEMENT", "ROLE", NULL});
     if (take_session(lexer))
         sql_lexer_expect(lexer, ".");
@@ -197,10 +189,6 @@ static void check_length(struct sql_lexer *lexer)
 
 static void parse_set(struct sql_lexer *lexer, struct session_statement *out)
 {
-    if (sql_lexer_is(lexer, "PASSWORD")) {
-        out->kind = STATEMENT_DDL;
-        return;
-    }
     check_length(lexer);
     do {
         bool for_session = take_session(lexer);
@@ -227,11 +215,6 @@ static void parse_do(struct sql_lexer *lexer, struct session_statement *out)
 
 /* ---- Other statements ---- */
 
-static void parse_use(struct sql_lexer *lexer, struct session_statement *out)
-{
-    ddl_parse_database_name(lexer, out->db);
-}
-
 /* Doris's own catalog is the only one. */
 static void parse_switch(struct sql_lexer *lexer, struct session_statement *out)
 {
@@ -239,13 +222,6 @@ static void parse_switch(struct sql_lexer *lexer, struct session_statement *out)
         strcasecmp(out->db, "internal") != 0)
         sql_lexer_fail_at(lexer, TG_NOT_FOUND, "unknown catalog '%s'; there is only internal",
                           out->db);
-}
-
-/* Every read sees all completed writes, on any coordinator. */
-static void parse_sync(struct sql_lexer *lexer, struct session_statement *out)
-{
-    (void)lexer;
-    (void)out;
 }
 
 /* Nothing that these name is cached or buffered. */
@@ -279,63 +255,11 @@ static void parse_kill(struct sql_lexer *lexer, struct session_statement *out)
         sql_lexer_uint(lexer, "an id from SHOW PROCESSLIST", UINT64_MAX, &out->id);
 }
 
-/* MySQL ignores case in these conditions. */
-static void parse_variables_filter(struct sql_lexer *lexer, struct session_statement *out)
+static void parse_like(struct sql_lexer *lexer, struct session_statement *out)
 {
-    struct buf *select = &out->select;
-
     strcpy(out->pattern, "%");
-    if (sql_lexer_take(lexer, "LIKE")) {
+    if (sql_lexer_take(lexer, "LIKE"))
         ddl_parse_string(lexer, out->pattern, sizeof out->pattern);
-    } else if (sql_lexer_take(lexer, "WHERE")) {
-        check_length(lexer);
-        buf_append_str(select, "SELECT * FROM " INFORMATION_SCHEMA ".variables WHERE ");
-        while (lexer->err == 0 && !at_end(lexer)) {
-            const bool is_text = lexer->token.kind == SQL_STRING ||
-                                 strcasecmp(lexer->token.text, "Variable_name") == 0 ||
-                                 strcasecmp(lexer->token.text, "Value") == 0;
-
-            buf_append_str(select, is_text ? " lower(" : "");
-            copy_token(lexer, select);
-            buf_append_str(select, is_text ? ")" : "");
-        }
-    }
-}
-
-static void parse_warnings(struct sql_lexer *lexer, struct warnings_filter *filter)
-{
-    filter->only_count = sql_lexer_take(lexer, "COUNT");
-    for (const char *const *symbol = (const char *const[]){"(", "*", ")", NULL};
-         filter->only_count && *symbol != NULL; symbol++)
-        sql_lexer_expect(lexer, *symbol);
-    filter->only_errors = sql_lexer_take(lexer, "ERRORS");
-    if (!filter->only_errors)
-        sql_lexer_expect(lexer, "WARNINGS");
-    filter->limit = UINT64_MAX;
-    for (int i = 0; i < 2 && sql_lexer_take(lexer, i == 0 ? "LIMIT" : ","); i++) {
-        filter->offset = i == 0 ? 0 : filter->limit;
-        sql_lexer_uint(lexer, "a number of rows", UINT64_MAX, &filter->limit);
-    }
-}
-
-static void parse_show(struct sql_lexer *lexer, struct session_statement *out)
-{
-    out->is_global = sql_lexer_take(lexer, "GLOBAL");
-    if (!out->is_global && !sql_lexer_take(lexer, "FULL"))
-        take_session(lexer);
-    if (sql_lexer_take(lexer, "PROCESSLIST")) {
-        out->kind = STATEMENT_SHOW_PROCESSLIST;
-    } else if (sql_lexer_is(lexer, "WARNINGS") || sql_lexer_is(lexer, "ERRORS") ||
-               sql_lexer_is(lexer, "COUNT")) {
-        out->kind = STATEMENT_SHOW_WARNINGS;
-        parse_warnings(lexer, &out->warnings);
-    } else if (sql_lexer_take(lexer, "VARIABLES")) {
-        out->kind = STATEMENT_SHOW_VARIABLES;
-        parse_variables_filter(lexer, out);
-    } else if (sql_lexer_take(lexer, "STATUS")) {
-        out->kind = STATEMENT_SHOW_STATUS;
-        parse_variables_filter(lexer, out);
-    }
 }
 
 /* Hints are comments, but Doris's SET_VAR(name = value, ...) could change the result. */
@@ -372,9 +296,8 @@ static void check_hint(struct sql_lexer *lexer)
 /* Whether a SELECT follows the definition, within the part that the loop has time to read. */
 static bool creates_from_query(struct sql_lexer *lexer)
 {
-    if (!sql_lexer_take(lexer, "TABLE"))
-        return false;
-    for (bool is_name = true; lexer->token.kind != SQL_END; sql_lexer_step(lexer)) {
+    for (bool is_name = true; lexer->token.kind != SQL_END && lexer->next <= LEADING_BYTES;
+         sql_lexer_step(lexer)) {
         if (!is_name && sql_lexer_is(lexer, "SELECT"))
             return true;
         is_name = sql_lexer_is(lexer, ".");
@@ -382,95 +305,35 @@ static bool creates_from_query(struct sql_lexer *lexer)
     return false;
 }
 
-/* Finds the writes that share their first word with statements for the leader. */
-static void find_write(const struct sql_lexer *first, struct session_statement *out)
-{
-    struct sql_lexer lexer;
-
-    if (!sql_lexer_is(first, "LOAD") && !sql_lexer_is(first, "CREATE"))
-        return;
-    sql_lexer_open(&lexer, first->text, MIN(first->len, LEADING_BYTES), NULL);
-    if (sql_lexer_take(&lexer, "LOAD")
-            ? sql_lexer_is(&lexer, "DATA")
-            : sql_lexer_take(&lexer, "CREATE") && creates_from_query(&lexer))
-        out->kind = STATEMENT_DML_WRITE;
-    sql_lexer_close(&lexer);
-}
-
-/* A parser may change the kind. What remains STATEMENT_DDL is an operation if its row's keywords match. */
-static const struct form {
-    const char *first; /* NULL for any other */
-    enum session_statement_kind kind;
-    enum statement_effect effect;
-    void (*parse)(struct sql_lexer *lexer, struct session_statement *out);
-} forms[] = {
-    {"SELECT", STATEMENT_SELECT, STATEMENT_READS, NULL},
-    {"(", STATEMENT_SELECT, STATEMENT_READS, NULL},
-    {"WITH", STATEMENT_SELECT, STATEMENT_READS, NULL},
-    {"INSERT", STATEMENT_DML_WRITE, STATEMENT_WRITES_ROWS, NULL},
-    {"REPLACE", STATEMENT_DML_WRITE, STATEMENT_WRITES_ROWS, NULL},
-    {"UPDATE", STATEMENT_DML_WRITE, STATEMENT_WRITES_ROWS, NULL},
-    {"DELETE", STATEMENT_DML_WRITE, STATEMENT_WRITES_ROWS, NULL},
-    {"SET", STATEMENT_SET, STATEMENT_READS, parse_set},
-    {"DO", STATEMENT_SET, STATEMENT_READS, parse_do},
-    {"SYNC", STATEMENT_NO_EFFECT, STATEMENT_READS, parse_sync},
-    {"SWITCH", STATEMENT_NO_EFFECT, STATEMENT_READS, parse_switch},
-    {"FLUSH", STATEMENT_NO_EFFECT, STATEMENT_READS, parse_flush},
-    {"USE", STATEMENT_USE, STATEMENT_READS, parse_use},
-    {"KILL", STATEMENT_KILL_CONNECTION, STATEMENT_READS, parse_kill},
-    {"SHOW", STATEMENT_DDL, STATEMENT_READS, parse_show},
-    {"DESC", STATEMENT_DDL, STATEMENT_READS, NULL},
-    {"DESCRIBE", STATEMENT_DDL, STATEMENT_READS, NULL},
-    {"LOAD", STATEMENT_DDL, STATEMENT_WRITES_ROWS, NULL},
-    {NULL, STATEMENT_DDL, STATEMENT_CHANGES, NULL},
-};
-
-/* A statement with any other first word is refused later, and a typing error must not commit. */
-static bool is_ddl_word(const struct sql_lexer *lexer)
-{
-    static const char *const words[] = {"ALTER", "BUILD",    "CANCEL", "CREATE", "DROP",
-                                        "GRANT", "PAUSE",    "RENAME", "RESUME", "REVOKE",
-                                        "STOP",  "TRUNCATE", NULL};
-
-    return sql_lexer_is_any(lexer, words);
-}
-
 static int parse_statement(struct sql_lexer *lexer, struct session_statement *out)
 {
-    const struct form *form = forms;
+    const struct statement_form *form = &out->form;
+    const bool is_show = sql_lexer_is(lexer, "SHOW");
 
-    if (transaction_statement_parse(lexer, &out->transaction)) {
-        out->kind = STATEMENT_TRANSACTION;
-        return ddl_parse_end(lexer);
-    }
-    out->commits_first = is_ddl_word(lexer);
-    while (form->first != NULL && !sql_lexer_is(lexer, form->first))
-        form++;
-    out->kind = form->kind;
-    out->effect = form->effect;
     check_hint(lexer);
-    find_write(lexer, out);
-    if (form->parse != NULL) {
-        sql_lexer_step(lexer);
-        form->parse(lexer, out);
-        if (out->select.err != 0)
-            sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
-        if (out->kind != STATEMENT_DDL)
-            return ddl_parse_end(lexer);
-    }
-    if (out->kind != STATEMENT_DDL)
+    const bool is_known = statement_form_find(lexer, &out->form);
+    out->kind = form->may_select && creates_from_query(lexer) ? STATEMENT_DML_WRITE : form->kind;
+    out->effect = form->effect;
+    if (!is_known)
         return lexer->err;
-    if (form->kind == STATEMENT_SET) /* GLOBAL or PASSWORD */
-        out->effect = STATEMENT_CHANGES;
-    if (op_statement_find(slice_of(lexer->text, lexer->len), &out->op) != 0)
-        sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
-    if (out->op != NULL) {
-        out->kind = STATEMENT_OPERATION;
-        out->effect = out->op->writes_rows ? STATEMENT_WRITES_ROWS : out->effect;
+    out->commits_first = form->effect != STATEMENT_READS && form->kind != STATEMENT_DML_WRITE &&
+                         !form->keeps_transaction;
+    if (is_show && show_filter_find(slice_of(lexer->text, lexer->len), form, &out->filter) != 0)
+        return sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
+    switch (form->line) {
+#define SESSION(words, kind, parser) \
+    case __LINE__:                   \
+        (void)(parser);              \
+        break;
+#include "coordinator/parser/statement_list.h"
+    default:
+        if (form->kind != STATEMENT_TRANSACTION)
+            return 0; /* its own parser reports any error after the keywords */
+        transaction_statement_parse(lexer, form, &out->transaction);
     }
-    out->commits_first |= out->effect == STATEMENT_WRITES_ROWS || /* on the leader */
-                          (out->op != NULL && out->effect != STATEMENT_READS);
-    return lexer->err;
+    if (out->select.err != 0)
+        sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
+    return lexer->token.at == lexer->text + out->filter.at ? lexer->err : ddl_parse_end(lexer);
 }
 
 /* Before the first token. */

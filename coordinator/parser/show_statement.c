@@ -1,102 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of those statements. The headings are MariaDB's, or Doris's where only Doris has the statement. */
+/* Only finds the filter; sql_call runs it as a SELECT. */
 #include "coordinator/parser/show_statement.h"
 
-#include <string.h>
 #include <strings.h>
 
-#include "common/expr/sql_lexer.h"
-
-#define FIELD_AND_TYPE "Field=COLUMN_NAME,Type=RESULT_TYPE,"
-#define NULL_TO_EXTRA  "Null=IS_NULLABLE,Key=COLUMN_KEY,Default=COLUMN_DEFAULT,Extra"
-#define CHARSETS       "character_set_client,collation_connection,Database Collation"
-
-static const struct show_form forms[] = {
-    {"ALTER TABLE", DDL_SHOW_TABLES,
-     /* A schema change is complete when its statement returns. */
-     .columns = "JobId,TableName,CreateTime,FinishTime,IndexName,IndexId,OriginIndexId,"
-                "SchemaVersion,TransactionId,State,Msg,Progress,Timeout"},
-    {"CATALOGS", DDL_SHOW_DATABASES, "CATALOGS", "CatalogName",
-     .columns = "CatalogId,CatalogName,Type,IsCurrent,CreateTime,LastUpdateTime,Comment"},
-    {"CHARSET|CHARACTER SET|CHAR SET", DDL_SHOW_DATABASES, "CHARACTER_SETS", "CHARACTER_SET_NAME",
-     .columns =
-         "Charset=CHARACTER_SET_NAME,Description,Default collation=DEFAULT_COLLATE_NAME,Maxlen"},
-    {"COLLATION", DDL_SHOW_DATABASES, "COLLATIONS", "COLLATION_NAME",
-     .columns = "Collation=COLLATION_NAME,Charset=CHARACTER_SET_NAME,Id,Default=IS_DEFAULT,"
-                "Compiled=IS_COMPILED,Sortlen"},
-    {"COLUMNS|FIELDS", DDL_SHOW_COLUMNS, "COLUMNS", "COLUMN_NAME",
-     .columns = FIELD_AND_TYPE NULL_TO_EXTRA,
-     .full_columns = FIELD_AND_TYPE "Collation=COLLATION_NAME," NULL_TO_EXTRA
-                                    ",Privileges,Comment=COLUMN_COMMENT"},
-    {"DATABASES|SCHEMAS", DDL_SHOW_DATABASES, "SCHEMATA", "SCHEMA_NAME",
-     .columns = "Database=SCHEMA_NAME"},
-    {"ENGINES|STORAGE ENGINES", DDL_SHOW_DATABASES, "ENGINES", "ENGINE",
-     .columns = "Engine,Support,Comment,Transactions,XA,Savepoints"},
-    {"EVENTS", DDL_SHOW_TABLES,
-     .columns = "Db,Name,Definer,Time zone,Type,Execute at,Interval value,Interval field,Starts,"
-                "Ends,Status,Originator," CHARSETS},
-    {"FUNCTION STATUS|PROCEDURE STATUS", DDL_SHOW_DATABASES,
-     .columns = "Db,Name,Type,Definer,Modified,Created,Security_type,Comment," CHARSETS},
-    {"INDEX|INDEXES|KEY|KEYS", DDL_SHOW_INDEX, "STATISTICS", "INDEX_NAME",
-     .columns = "Table=TABLE_NAME,Non_unique,Key_name=INDEX_NAME,Seq_in_index,Column_name,"
-                "Collation,Cardinality,Sub_part,Packed,Null=NULLABLE,Index_type,Comment,"
-                "Index_comment,Ignored"},
-    {"OPEN TABLES", DDL_SHOW_DATABASES, .columns = "Database,Table,In_use,Name_locked"},
-    {"PLUGINS", DDL_SHOW_DATABASES, .columns = "Name,Status,Type,Library,License"},
-    {"PRIVILEGES", DDL_SHOW_DATABASES, "PRIVILEGES", "Privilege",
-     .columns = "Privilege,Context,Comment"},
-    {"TABLES", DDL_SHOW_TABLES, "TABLES", "TABLE_NAME", .columns = "Tables_in_=TABLE_NAME",
-     .full_columns = "Tables_in_=TABLE_NAME,Table_type"},
-    {"TABLE STATUS", DDL_SHOW_TABLES, "TABLES", "TABLE_NAME",
-     .columns = "Name=TABLE_NAME,Engine,Version,Row_format,Rows=TABLE_ROWS,Avg_row_length,"
-                "Data_length,Max_data_length,Index_length,Data_free,Auto_increment,Create_time,"
-                "Update_time,Check_time,Collation=TABLE_COLLATION,Checksum,Create_options,"
-                "Comment=TABLE_COMMENT,Max_index_length,Temporary"},
-    {"TRIGGERS", DDL_SHOW_TABLES,
-     .columns = "Trigger,Event,Table,Statement,Timing,Created,sql_mode,Definer," CHARSETS},
-};
-
-/* The alternative whose first word is the current token, or NULL. */
-static const char *match(const struct sql_lexer *lexer, const char *keywords)
-{
-    for (const char *at = keywords; lexer->token.kind == SQL_WORD; at++) {
-        if (strcspn(at, " |") == lexer->token.len &&
-            strncasecmp(at, lexer->token.text, lexer->token.len) == 0)
-            return at;
-        if ((at = strchr(at, '|')) == NULL)
-            break;
-    }
-    return NULL;
-}
-
-static const struct show_form *find_form(const struct sql_lexer *lexer)
-{
-    for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++)
-        if (match(lexer, forms[i].keywords) != NULL)
-            return &forms[i];
-    return NULL;
-}
-
-static void take_keywords(struct sql_lexer *lexer, const char *words)
-{
-    char second[NAME_BYTES] = "";
-
-    sql_lexer_step(lexer);
-    words += strcspn(words, " |");
-    if (*words != ' ')
-        return;
-    memcpy(second, words + 1, strcspn(words + 1, "|"));
-    sql_lexer_expect(lexer, second);
-}
-
-/* COLUMN | ROLLUP | MATERIALIZED VIEW */
-static void parse_job_type(struct sql_lexer *lexer)
-{
-    if (sql_lexer_take(lexer, "MATERIALIZED"))
-        sql_lexer_expect(lexer, "VIEW");
-    else if (!sql_lexer_take(lexer, "ROLLUP"))
-        sql_lexer_expect(lexer, "COLUMN");
-}
+enum { HEAD_TOKENS_MAX = 64, CONDITION_TOKENS_MAX = 1024 };
 
 static void parse_catalog(struct sql_lexer *lexer)
 {
@@ -105,18 +13,11 @@ static void parse_catalog(struct sql_lexer *lexer)
     sql_lexer_step(lexer);
 }
 
-bool show_statement_parse(struct sql_lexer *lexer, struct ddl *ddl)
+int show_statement_parse(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    const struct show_form *form = find_form(lexer);
-    const bool is_alter = sql_lexer_is(lexer, "ALTER");
+    const struct show_form *form = ddl->show;
 
-    if (form == NULL)
-        return false;
-    ddl->show = form;
     ddl->kind = form->kind;
-    take_keywords(lexer, match(lexer, form->keywords));
-    if (is_alter)
-        parse_job_type(lexer);
     if (form->kind == DDL_SHOW_COLUMNS || form->kind == DDL_SHOW_INDEX) {
         if (!sql_lexer_take(lexer, "IN"))
             sql_lexer_expect(lexer, "FROM");
@@ -130,29 +31,81 @@ bool show_statement_parse(struct sql_lexer *lexer, struct ddl *ddl)
         ddl->filter = DDL_FILTER_LIKE;
         ddl_parse_string(lexer, ddl->pattern, sizeof ddl->pattern);
     }
-    return true;
+    return lexer->err;
 }
 
-size_t show_statement_find_filter(struct slice text)
+static bool at_end_or(const struct sql_lexer *lexer, const char *words)
 {
-    enum { TOKENS_MAX = 16 };
+    return lexer->token.kind == SQL_END || sql_lexer_is(lexer, ";") ||
+           statement_word_matches(lexer, words);
+}
+
+static struct show_filter filter_here(const struct sql_lexer *lexer)
+{
+    return (struct show_filter){(size_t)(lexer->token.at - lexer->text), sql_lexer_is(lexer, "AND"),
+                                lexer->versioned_marks % 2 == 1};
+}
+
+/* name = literal | LABEL LIKE literal */
+static bool take_lookup(struct sql_lexer *lexer, const char *names)
+{
+    const bool is_label = sql_lexer_is(lexer, "LABEL");
+
+    if (names == NULL || !statement_word_matches(lexer, names))
+        return false;
+    sql_lexer_step(lexer);
+    if (!(sql_lexer_take(lexer, "=") || (is_label && sql_lexer_take(lexer, "LIKE"))) ||
+        (lexer->token.kind != SQL_STRING && lexer->token.kind != SQL_NUMBER))
+        return false;
+    sql_lexer_step(lexer);
+    return at_end_or(lexer, "AND|ORDER|LIMIT");
+}
+
+/* Whether it is certain that no operator in the rest of the text binds more loosely than AND. */
+static bool is_conjunction(struct sql_lexer *lexer)
+{
+    for (int i = 0, depth = 0; i < CONDITION_TOKENS_MAX && lexer->token.kind != SQL_END; i++) {
+        if (depth == 0 && sql_lexer_is_any(lexer, (const char *const[]){"OR", "XOR", "|", NULL}))
+            return false;
+        depth += sql_lexer_is(lexer, "(") - sql_lexer_is(lexer, ")");
+        sql_lexer_step(lexer);
+    }
+    return lexer->token.kind == SQL_END && lexer->err == 0;
+}
+
+/* After LIMIT: a positive number without an offset, which an operation takes as its page size. */
+static bool take_page_size(struct sql_lexer *lexer)
+{
+    uint64_t rows = 0;
+
+    return sql_lexer_uint(lexer, "", QUERY_ROWS_MAX, &rows) == 0 && rows > 0 &&
+           !statement_word_matches(lexer, ",|OFFSET");
+}
+
+int show_filter_find(struct slice text, const struct statement_form *form, struct show_filter *out)
+{
     struct sql_lexer lexer;
-    size_t offset = 0;
+    bool is_name = false;
 
-    if (sql_lexer_open(&lexer, (const char *)text.data, text.len, NULL) == 0 &&
-        sql_lexer_take(&lexer, "SHOW")) {
-        sql_lexer_take(&lexer, "FULL");
-        const bool has_filter =
-            find_form(&lexer) != NULL || match(&lexer, "BACKENDS|FRONTENDS|PARTITIONS") != NULL;
-        bool is_name = false;
+    sql_lexer_open(&lexer, (const char *)text.data, text.len, NULL);
+    for (int i = 0; i < HEAD_TOKENS_MAX && out->at == 0 && lexer.token.kind != SQL_END; i++) {
+        const struct show_filter here = filter_here(&lexer);
+        const bool is_clause = !is_name && statement_word_matches(&lexer, "WHERE|ORDER|LIMIT");
+        const bool is_where = sql_lexer_is(&lexer, "WHERE");
+        const bool may_page = sql_lexer_is(&lexer, "LIMIT") && form->op != NULL && form->truncates;
 
-        for (int i = 0; has_filter && i < TOKENS_MAX && offset == 0; i++) {
-            if (!is_name && match(&lexer, "WHERE|ORDER|LIMIT") != NULL)
-                offset = (size_t)(lexer.token.at - lexer.text);
-            is_name = match(&lexer, "FROM|IN") != NULL || sql_lexer_is(&lexer, ".");
-            sql_lexer_step(&lexer);
+        is_name = statement_word_matches(&lexer, "FROM|IN|FOR|BY|TABLE|.");
+        sql_lexer_step(&lexer);
+        if (!is_clause || at_end_or(&lexer, ".") || (may_page && take_page_size(&lexer)))
+            continue;
+        if (!is_where || !take_lookup(&lexer, form->lookups)) {
+            *out = here;
+        } else if (sql_lexer_is(&lexer, "AND")) {
+            const struct show_filter rest = filter_here(&lexer);
+
+            *out = is_conjunction(&lexer) ? rest : here;
         }
     }
     sql_lexer_close(&lexer);
-    return offset;
+    return lexer.err == TG_NOMEM ? TG_NOMEM : 0;
 }

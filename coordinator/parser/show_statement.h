@@ -1,30 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The SHOW statements that list the catalog. Each is a projection of a table of information_schema.
- * Thread-safe. */
+/* The SHOW statements that list the catalog, and the filter of every SHOW. Thread-safe. */
 #ifndef TG_COORDINATOR_PARSER_SHOW_STATEMENT_H
 #define TG_COORDINATOR_PARSER_SHOW_STATEMENT_H
 
 #include "coordinator/parser/ddl.h"
+#include "coordinator/parser/statement_form.h"
 
-struct show_form {
-    const char *keywords; /* after SHOW [FULL]; alternatives are separated by '|' */
-    /* What it lists the contents of: DDL_SHOW_DATABASES the server, DDL_SHOW_TABLES a database, and the
-     * other two a table. */
-    enum ddl_kind kind;
-    const char *source; /* the table; NULL if the result is always empty */
-    const char *like;   /* the source's column to which LIKE applies */
-    /* "Heading=SOURCE_COLUMN,...", where the second part may be left out if it differs only in case. A
-     * heading that ends in '_' is followed by the name of the database. */
-    const char *columns;
-    const char *full_columns; /* after FULL; NULL for the same */
+/* Parses what follows the keywords of a CATALOG row. Returns lexer->err. */
+int show_statement_parse(struct sql_lexer *lexer, struct ddl *ddl);
+
+/* The WHERE, ORDER BY and LIMIT that apply to the result of a SHOW as to a table. */
+struct show_filter {
+    size_t at;           /* its offset, or 0 if there is none; the text before it is a statement */
+    bool follows_lookup; /* it starts with AND instead of WHERE */
+    bool is_in_comment;  /* it starts within a versioned comment */
 };
 
-/* Parses what follows SHOW [FULL], and sets ddl->show. Returns false, and consumes nothing, if the first
- * word starts none of these statements. Errors are in the lexer. */
-bool show_statement_parse(struct sql_lexer *lexer, struct ddl *ddl);
-
-/* The result of most SHOW statements can be filtered like a table. Returns the offset of the WHERE, ORDER BY
- * or LIMIT that does so, or 0. The text before it is a complete statement. Reads only a few tokens. */
-size_t show_statement_find_filter(struct slice text);
+/* Sets a zeroed `out`. Reads a bounded number of tokens. Returns 0 or TG_NOMEM. */
+int show_filter_find(struct slice text, const struct statement_form *form, struct show_filter *out);
 
 #endif

@@ -50,7 +50,6 @@ static void parse_begin(struct sql_lexer *lexer, struct transaction_statement *o
 
 static void parse_start(struct sql_lexer *lexer, struct transaction_statement *out)
 {
-    sql_lexer_expect(lexer, "TRANSACTION");
     if (!sql_lexer_is(lexer, "WITH") && !sql_lexer_is(lexer, "READ"))
         return;
     do {
@@ -67,12 +66,6 @@ static void parse_start(struct sql_lexer *lexer, struct transaction_statement *o
 static void parse_savepoint(struct sql_lexer *lexer, struct transaction_statement *out)
 {
     sql_lexer_name(lexer, "the name of a savepoint", out->name, sizeof out->name);
-}
-
-static void parse_release(struct sql_lexer *lexer, struct transaction_statement *out)
-{
-    sql_lexer_expect(lexer, "SAVEPOINT");
-    parse_savepoint(lexer, out);
 }
 
 /* [WORK] [AND [NO] CHAIN] [[NO] RELEASE], or after ROLLBACK, [WORK] TO [SAVEPOINT] name */
@@ -95,13 +88,6 @@ static void parse_end(struct sql_lexer *lexer, struct transaction_statement *out
         out->release = sql_lexer_take(lexer, "RELEASE");
 }
 
-static void parse_tables_keyword(struct sql_lexer *lexer, struct transaction_statement *out)
-{
-    (void)out;
-    if (!sql_lexer_take(lexer, "TABLE"))
-        sql_lexer_expect(lexer, "TABLES");
-}
-
 /* table [[AS] alias] {READ [LOCAL] | [LOW_PRIORITY] WRITE [CONCURRENT]}, ... [WAIT n | NOWAIT]
  * A snapshot covers all tables, so their names are not kept. */
 static void parse_lock(struct sql_lexer *lexer, struct transaction_statement *out)
@@ -109,7 +95,6 @@ static void parse_lock(struct sql_lexer *lexer, struct transaction_statement *ou
     char name[NAME_BYTES];
     uint64_t seconds;
 
-    parse_tables_keyword(lexer, out);
     do {
         sql_lexer_name(lexer, "a table name", name, sizeof name);
         if (sql_lexer_take(lexer, "."))
@@ -133,26 +118,15 @@ static void parse_lock(struct sql_lexer *lexer, struct transaction_statement *ou
         sql_lexer_take(lexer, "NOWAIT");
 }
 
-bool transaction_statement_parse(struct sql_lexer *lexer, struct transaction_statement *out)
+void transaction_statement_parse(struct sql_lexer *lexer, const struct statement_form *form,
+                                 struct transaction_statement *out)
 {
-    static const struct {
-        const char *first;
-        enum transaction_verb verb; /* the parser may change it */
-        void (*parse)(struct sql_lexer *lexer, struct transaction_statement *out);
-    } forms[] = {{"BEGIN", TRANSACTION_BEGIN, parse_begin},
-                 {"START", TRANSACTION_BEGIN, parse_start},
-                 {"COMMIT", TRANSACTION_COMMIT, parse_end},
-                 {"ROLLBACK", TRANSACTION_ROLLBACK, parse_end},
-                 {"SAVEPOINT", TRANSACTION_SAVEPOINT, parse_savepoint},
-                 {"RELEASE", TRANSACTION_RELEASE, parse_release},
-                 {"LOCK", TRANSACTION_LOCK_READ, parse_lock},
-                 {"UNLOCK", TRANSACTION_UNLOCK, parse_tables_keyword}};
-
-    for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++)
-        if (sql_lexer_take(lexer, forms[i].first)) {
-            out->verb = forms[i].verb;
-            forms[i].parse(lexer, out);
-            return true;
-        }
-    return false;
+    switch (form->line) {
+#define TRANSACTION(words, initial, parser) \
+    case __LINE__:                          \
+        out->verb = TRANSACTION_##initial;  \
+        (void)(parser);                     \
+        break;
+#include "coordinator/parser/statement_list.h"
+    }
 }

@@ -3,8 +3,7 @@
 #ifndef TG_COORDINATOR_PARSER_TRANSACTION_STATEMENT_H
 #define TG_COORDINATOR_PARSER_TRANSACTION_STATEMENT_H
 
-#include "common/expr/sql_lexer.h"
-#include "common/types/ids.h"
+#include "coordinator/parser/statement_form.h"
 
 enum transaction_verb {
     TRANSACTION_BEGIN,
@@ -33,9 +32,9 @@ struct transaction_statement {
     char name[LABEL_BYTES];       /* of a savepoint, or the label of a BEGIN */
 };
 
-/* Parses a statement from its first word to its last. Returns false, and consumes nothing, if it is of
- * another kind. `out` starts zeroed. Errors are in the lexer. */
-bool transaction_statement_parse(struct sql_lexer *lexer, struct transaction_statement *out);
+/* Parses what follows the keywords of a TRANSACTION row into a zeroed `out`, or fails the lexer. */
+void transaction_statement_parse(struct sql_lexer *lexer, const struct statement_form *form,
+                                 struct transaction_statement *out);
 /* Parses what follows SET [SESSION] TRANSACTION. */
 void transaction_mode_parse(struct sql_lexer *lexer, struct transaction_mode *out);
 

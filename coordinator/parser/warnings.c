@@ -27,29 +27,27 @@ void warnings_clear(struct warnings *warnings)
     warnings->count = warnings->error_count = 0;
 }
 
-void warnings_show(const struct warnings *warnings, const struct warnings_filter *filter,
+void warnings_show(const struct warnings *warnings, bool only_errors, bool only_count,
                    struct result *out)
 {
     static const struct result_heading columns[] = {
         {"Level", RESULT_TEXT}, {"Code", RESULT_NUMBER}, {"Message", RESULT_TEXT}};
 
-    if (filter->only_count) {
-        const struct result_heading column = {filter->only_errors ? "@@session.error_count"
-                                                                  : "@@session.warning_count",
-                                              RESULT_NUMBER};
+    if (only_count) {
+        const struct result_heading column = {
+            only_errors ? "@@session.error_count" : "@@session.warning_count", RESULT_NUMBER};
 
         result_begin(out, &column, 1);
-        result_uint(out, filter->only_errors ? warnings->error_count : warnings->count);
+        result_uint(out, only_errors ? warnings->error_count : warnings->count);
         return;
     }
     result_begin(out, RESULT_COLUMNS(columns));
-    for (size_t at = 0, matched = 0; at < warnings->entries.len;) {
+    for (size_t at = 0; at < warnings->entries.len;) {
         const uint8_t *entry = warnings->entries.data + at;
         const char *message = (const char *)entry + HEADER_BYTES;
 
         at += HEADER_BYTES + strlen(message) + 1;
-        if ((filter->only_errors && !entry[0]) || ++matched <= filter->offset ||
-            matched - filter->offset > filter->limit)
+        if (only_errors && !entry[0])
             continue;
         result_text(out, entry[0] ? "Error" : "Warning");
         result_uint(out, load_u16le(entry + 1));

@@ -13,17 +13,11 @@ struct warnings {
     uint16_t count, error_count; /* count includes the errors */
 };
 
-/* SHOW [COUNT(*)] {WARNINGS | ERRORS} [LIMIT [offset,] limit] */
-struct warnings_filter {
-    bool only_errors, only_count;
-    uint64_t offset, limit;
-};
-
 /* `code` is MySQL's error number. Warnings beyond WARNINGS_MAX are dropped. */
 void warnings_add(struct warnings *warnings, bool is_error, uint16_t code, const char *message);
 /* Also frees the memory. */
 void warnings_clear(struct warnings *warnings);
-void warnings_show(const struct warnings *warnings, const struct warnings_filter *filter,
+void warnings_show(const struct warnings *warnings, bool only_errors, bool only_count,
                    struct result *out);
 
 #endif

@@ -23,12 +23,16 @@ struct process_call {
     process_call_done *done;
     void *data;
     uint32_t selected;
+    bool has_filter, lacks_rows;
     struct result out;
 };
 
-static void print_row(struct result *out, const struct process_row *row, const char *role,
+static void print_row(struct process_call *call, const struct process_row *row, const char *role,
                       uint64_t node)
 {
+    struct result *out = &call->out;
+
+    call->lacks_rows |= row->id == 0;
     result_uint_or_null(out, row->id);
     result_text_or_null(out, row->user);
     result_text_or_null(out, row->host);
@@ -40,18 +44,18 @@ static void print_row(struct result *out, const struct process_row *row, const c
     result_printf(out, "%s-%" PRIu64, role, node);
 }
 
-static void print_rows(struct result *out, const struct msg_process_reply *reply, const char *role,
-                       uint64_t node)
+static void print_rows(struct process_call *call, const struct msg_process_reply *reply,
+                       const char *role, uint64_t node)
 {
     struct process_row rest = {.command = "Unknown"};
 
     for (uint32_t i = 0; i < reply->row_count; i++)
-        print_row(out, &reply->rows[i], role, node);
+        print_row(call, &reply->rows[i], role, node);
     if (reply->selected <= reply->row_count)
         return;
     snprintf(rest.info, sizeof rest.info, "%u newer requests are not shown",
              reply->selected - reply->row_count);
-    print_row(out, &rest, role, node);
+    print_row(call, &rest, role, node);
 }
 
 static int add_reply(struct fan_out *fan_out, node_id node, struct slice header)
@@ -62,7 +66,7 @@ static int add_reply(struct fan_out *fan_out, node_id node, struct slice header)
 
     call->selected += reply.selected;
     if (fan_out->type == MSG_PROCESS_LIST)
-        print_rows(&call->out, &reply, "participant", node);
+        print_rows(call, &reply, "participant", node);
     msg_process_reply_close(&reply);
     return err;
 }
@@ -83,8 +87,13 @@ static void end_listing(struct fan_out *fan_out)
 
     for (uint32_t i = 0; i < fan_out->call_count; i++)
         if (!fan_out->calls[i].responded)
-            print_row(&call->out, &MISSING, "participant", fan_out->calls[i].node);
-    finish(call, 0, TG_ERRMSG(""));
+            print_row(call, &MISSING, "participant", fan_out->calls[i].node);
+    if (call->has_filter && call->lacks_rows)
+        finish(call, TG_LIMIT,
+               TG_ERRMSG("the process list is incomplete, so it cannot be filtered; SHOW "
+                         "PROCESSLIST alone says what is missing"));
+    else
+        finish(call, 0, TG_ERRMSG(""));
 }
 
 static void end_kill(struct fan_out *fan_out)
@@ -132,7 +141,7 @@ static void start_listing(struct process_call *call, struct frontend *frontend)
         PROCESSES_LISTED_MAX / (consensus_state(dispatch->consensus)->participants.count + 1);
     process_list_show(guard_processes(frontend->options.login.guard), &call->filter, &own);
     result_begin(&call->out, RESULT_COLUMNS(COLUMNS));
-    print_rows(&call->out, &own, "coordinator", dispatch->self);
+    print_rows(call, &own, "coordinator", dispatch->self);
     msg_process_reply_close(&own);
     ask_participants(call, frontend);
 }
@@ -177,6 +186,7 @@ void process_call_start(struct frontend *frontend, const char *user,
 
     call->done = done;
     call->data = data;
+    call->has_filter = statement->filter.at > 0;
     if (err != 0)
         finish(call, err, &msg);
     else if (statement->kind == STATEMENT_SHOW_PROCESSLIST)

@@ -15,17 +15,18 @@ bool session_call_runs(const struct session_statement *statement)
            statement->kind == STATEMENT_SHOW_STATUS || statement->kind == STATEMENT_SHOW_WARNINGS;
 }
 
-struct buf session_call_run(const struct sql_session *session,
+struct buf session_call_run(const struct sql_session *session, const struct warnings *warnings,
                             const struct session_statement *statement)
 {
     struct result result = {0};
 
     if (statement->kind == STATEMENT_SHOW_VARIABLES)
-        variables_show(session, statement->pattern, statement->is_global, &result);
+        variables_show(session, statement->pattern, statement->form.is_full, &result);
     else if (statement->kind == STATEMENT_SHOW_STATUS)
         variables_show_status(session, statement->pattern, &result);
-    else if (statement->kind == STATEMENT_SHOW_WARNINGS) /* a MySQL connection shows its own */
-        warnings_show(&(struct warnings){0}, &statement->warnings, &result);
+    else if (statement->kind == STATEMENT_SHOW_WARNINGS)
+        warnings_show(warnings != NULL ? warnings : &(struct warnings){0}, statement->only_errors,
+                      statement->only_count, &result);
     else
         result_begin(&result, NULL, 0);
     return result.bytes;
@@ -59,13 +60,11 @@ static bool has_pipes(struct slice text)
 }
 
 int session_call_check(const struct sql_session *session, const struct session_statement *statement,
-                       struct slice text, int parse_err, struct tg_errmsg *msg)
+                       struct slice text, struct tg_errmsg *msg)
 {
     const bool is_for_leader =
         statement->kind == STATEMENT_DDL || statement->kind == STATEMENT_OPERATION;
 
-    if (parse_err != 0 && (session_call_runs(statement) || parse_err == TG_UNSUPPORTED))
-        return parse_err;
     if (is_for_leader && variables_has_mode(session, "PIPES_AS_CONCAT") && has_pipes(text))
         return tg_fail(msg, TG_UNSUPPORTED,
                        "PIPES_AS_CONCAT does not apply to this statement; write concat() or OR "

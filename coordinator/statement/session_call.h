@@ -9,11 +9,11 @@
 /* Whether the session alone gives the statement's result. */
 bool session_call_runs(const struct session_statement *statement);
 /* Returns that result, before any WHERE, as in common/operation/result.h. The caller closes it. */
-struct buf session_call_run(const struct sql_session *session,
+struct buf session_call_run(const struct sql_session *session, const struct warnings *warnings,
                             const struct session_statement *statement);
 /* Returns TG_UNSUPPORTED if the node that would run the text might read it differently than the session
- * means it. Passes on `parse_err`, that of session_statement_parse(), unless that node would report it. */
+ * means it. */
 int session_call_check(const struct sql_session *session, const struct session_statement *statement,
-                       struct slice text, int parse_err, struct tg_errmsg *msg);
+                       struct slice text, struct tg_errmsg *msg);
 
 #endif

@@ -4,6 +4,7 @@
 #include "coordinator/statement/sql_call.h"
 
 #include <stdlib.h>
+#include <strings.h>
 #include <sys/param.h>
 
 #include "common/base/check.h"
@@ -13,7 +14,6 @@
 #include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 #include "common/select/result_encoder.h"
-#include "coordinator/parser/show_statement.h"
 #include "coordinator/parser/variables.h"
 #include "coordinator/statement/process_call.h"
 #include "coordinator/statement/session_call.h"
@@ -49,7 +49,8 @@ struct sql_call {
     /* Here. */
     struct thread_pool_item work;
     struct dml_statement statement; /* empty if it runs on a participant */
-    size_t filter_at;               /* of a SHOW statement whose result is filtered here, or 0 */
+    struct statement_form form;
+    struct show_filter filter;
     uint32_t result_set_count;
     struct buf result_sets[DML_TABLES_MAX];
     struct sql_local_filter *filters;
@@ -170,6 +171,17 @@ static enum query_dialect dialect_of(const struct sql_session *session)
     return variables_number(session, "sql_quote_show_create") != 0 ? DIALECT_DUMP : DIALECT_MYSQL;
 }
 
+/* LIMIT alone reads only the first rows of a listing. */
+static uint64_t rows_to_filter(const struct dml_statement *filter)
+{
+    const struct dml_select *s = filter->selects;
+
+    if (filter->select_total > 1 || s->where != NULL || s->order.by.count > 0 ||
+        MAX(s->order.offset, s->order.limit) > QUERY_ROWS_MAX)
+        return UINT64_MAX;
+    return MAX(1, s->order.offset + s->order.limit);
+}
+
 static void run_on_leader(struct sql_call *call, rpc_done *done)
 {
     struct msg_query request = {.kind = QUERY_STATEMENT,
@@ -177,8 +189,14 @@ static void run_on_leader(struct sql_call *call, rpc_done *done)
                                 .dialect = dialect_of(&call->open.session)};
 
     memcpy(request.time_zone, call->open.session.time_zone, sizeof request.time_zone);
-    if (call->filter_at > 0)
-        request.text.len = call->filter_at;
+    if (call->filter.at > 0) {
+        request.text.len = call->filter.at;
+        request.filter_rows = rows_to_filter(&call->statement);
+        if (call->filter.is_in_comment) { /* the filter is parsed, so its text is free */
+            memcpy(request.text.data + request.text.len, "*/", 2);
+            request.text.len += 2;
+        }
+    }
     /* Connectors send "information_schema" over HTTP to mean no default database. */
     if (call->open.session.encoding != SQL_ROWS_JSON ||
         strcmp(call->open.session.db, "information_schema") != 0)
@@ -505,13 +523,14 @@ static void continue_select(struct loop_call *step)
     if (call->statement.kind == DML_NONE) {
         process_remove(&call->process);
         run_on_participant(call);
-    } else if (call->filter_at > 0 && call->result_set_count == 0) {
+    } else if (call->filter.at > 0 && call->result_set_count == 0) {
         run_on_leader(call, on_result_set);
     } else if (call->result_set_count < call->statement.table_count) {
         sql_local_request(&call->statement, call->filters, call->result_set_count, &request);
         ask_leader(call, &request, on_result_set);
         msg_query_close(&request);
-    } else if (call->filters == NULL && sql_local_needs_filters(&call->statement)) {
+    } else if (call->filter.at == 0 && call->filters == NULL &&
+               sql_local_needs_filters(&call->statement)) {
         submit(call, find_filters);
     } else {
         submit(call, execute);
@@ -529,20 +548,39 @@ static void on_result_set(void *data, const struct rpc_reply *response)
         post(call, continue_select);
 }
 
-/* The filter of a SHOW statement becomes a SELECT, whose table is the leader's result. */
+/* Clients find the newest job with ORDER BY CreateTime DESC LIMIT 1, but times are in seconds. */
+static void order_by_sequence(struct sql_call *call)
+{
+    const struct dml_terms by = call->statement.selects->order.by;
+    struct dml_term *last = by.count > 0 ? &by.list[by.count - 1] : NULL;
+    struct sql_builder builder = {.tree = &call->statement.tree};
+
+    if (last != NULL && last->node->kind == SQL_NODE_COLUMN &&
+        (strcasecmp(last->node->text, "CreateTime") == 0 ||
+         strcasecmp(last->node->text, "LoadStartTime") == 0))
+        last->node = sql_node_new(&builder, SQL_NODE_COLUMN, call->form.sequence);
+    dml_check(&call->ctx, builder.lexer.err);
+}
+
+/* The filter of a SHOW statement becomes a SELECT, whose table is the statement's result. */
 static bool parse_select(struct sql_call *call)
 {
     struct buf text = BUF_INIT;
 
-    if (call->filter_at == 0)
+    if (call->filter.at == 0)
         return dml_parse(&call->ctx, buf_slice(&call->open.text), &call->statement);
-    buf_append_str(&text, "SELECT * FROM " INFORMATION_SCHEMA ".`SHOW` ");
-    buf_append(&text, call->open.text.data + call->filter_at,
-               call->open.text.len - call->filter_at);
+    call->open.session.select_limit = 0;
+    buf_printf(&text, "SELECT * FROM " INFORMATION_SCHEMA ".`SHOW` %s%s",
+               call->filter.is_in_comment ? "/*! " : "",
+               call->filter.follows_lookup ? "WHERE TRUE " : "");
+    buf_append(&text, call->open.text.data + call->filter.at,
+               call->open.text.len - call->filter.at);
     if (dml_check(&call->ctx, text.err) &&
         dml_parse(&call->ctx, buf_slice(&text), &call->statement) &&
         call->statement.table_count > 1)
         dml_fail(&call->ctx, TG_UNSUPPORTED, "the filter of a SHOW statement cannot read a table");
+    if (call->ctx.err == 0 && call->form.sequence != NULL)
+        order_by_sequence(call);
     buf_close(&text);
     return call->ctx.err == 0;
 }
@@ -574,13 +612,20 @@ static void parse(void *data)
 
 /* ---- On all nodes ---- */
 
+/* Takes a result that this coordinator has made. */
 static void respond(void *data, int err, const struct tg_errmsg *msg, struct slice result)
 {
     struct sql_call *call = data;
 
     if (err != 0)
         dml_fail_with(&call->ctx, err, msg);
-    finish(call, (struct sql_outcome){.result = result});
+    if (call->filter.at > 0 && dml_check(&call->ctx, 0) && hold(call, result.len)) {
+        buf_append(&call->result_sets[call->result_set_count++], result.data, result.len);
+        dml_check(&call->ctx, call->result_sets[0].err);
+        submit(call, parse);
+    } else {
+        finish(call, (struct sql_outcome){.result = result});
+    }
 }
 
 /* Only a SELECT is shown, because other statements may contain a password. */
@@ -626,22 +671,30 @@ static void list_process(struct sql_call *call)
 
 /* ---- The receiver's side ---- */
 
-/* A WHERE clause makes it a SELECT whose table is the result. */
 static void run_on_session(struct sql_call *call, const struct session_statement *statement)
 {
-    struct buf result = session_call_run(&call->open.session, statement);
+    struct buf result = session_call_run(&call->open.session, call->receiver.warnings, statement);
 
-    if (!dml_check(&call->ctx, result.err) || statement->select.len == 0) {
-        finish(call, (struct sql_outcome){.result = buf_slice(&result)});
-        buf_close(&result);
-        return;
-    }
-    call->is_select = true;
-    call->open.session.select_limit = 0;
-    call->result_sets[call->result_set_count++] = result;
-    buf_clear(&call->open.text);
-    buf_append(&call->open.text, statement->select.data, statement->select.len);
-    submit(call, parse);
+    respond(call, result.err, TG_ERRMSG(tg_strerror(result.err)), buf_slice(&result));
+    buf_close(&result);
+}
+
+static int check_statement(const struct sql_call *call, const struct session_statement *statement,
+                           struct tg_errmsg *msg)
+{
+    if (statement->kind == STATEMENT_TRANSACTION)
+        return tg_fail(msg, TG_UNSUPPORTED,
+                       "transactions and locks need a session, and a statement over HTTP has none; "
+                       "connect to the MySQL port, or use a transaction of several loads");
+    if (statement->kind == STATEMENT_SET || statement->kind == STATEMENT_USE)
+        return tg_fail(msg, TG_UNSUPPORTED,
+                       "USE, SET and DO need a session, and a statement over HTTP has none; "
+                       "connect to the MySQL port");
+    /* A leader of 0.2.0 ignores filter_rows. */
+    if (statement->filter.at > 0 && statement->form.truncates &&
+        state_require_level(frontend_state(call->frontend), 3, "this filter of SHOW", msg) != 0)
+        return TG_UNSUPPORTED;
+    return session_call_check(&call->open.session, statement, buf_slice(&call->open.text), msg);
 }
 
 static void on_started(struct loop_call *step)
@@ -652,48 +705,29 @@ static void on_started(struct loop_call *step)
 
     if (finish_if_stopped(call))
         return;
-    const int err = session_statement_parse(
+    int err = session_statement_parse(
         call->long_text.len > 0 ? call->long_text : buf_slice(&call->open.text), &statement, &msg);
-    const int refusal =
-        session_call_check(&call->open.session, &statement, buf_slice(&call->open.text), err, &msg);
-    if (refusal != 0 || session_call_runs(&statement)) {
-        if (refusal != 0)
-            respond(call, refusal, &msg, slice_of(NULL, 0));
-        else
-            run_on_session(call, &statement);
-        buf_close(&statement.select);
-        return;
-    }
-    const bool is_on_processes = statement.kind == STATEMENT_SHOW_PROCESSLIST ||
-                                 statement.kind == STATEMENT_KILL_QUERY ||
-                                 statement.kind == STATEMENT_KILL_CONNECTION;
     buf_close(&statement.select);
-    if (statement.kind == STATEMENT_DDL || statement.kind == STATEMENT_OPERATION)
-        call->filter_at = show_statement_find_filter(buf_slice(&call->open.text));
-    call->is_select = statement.kind == STATEMENT_SELECT || call->filter_at > 0;
-    if (!is_on_processes && statement.kind != STATEMENT_DML_WRITE)
-        list_process(call);
-    if (err == TG_NOMEM || (err != 0 && (is_on_processes || call->long_text.len > 0)))
+    call->form = statement.form;
+    call->filter = statement.filter;
+    call->is_select = statement.kind == STATEMENT_SELECT || call->filter.at > 0;
+    if (err != 0 || (err = check_statement(call, &statement, &msg)) != 0) {
         respond(call, err, &msg, slice_of(NULL, 0));
-    else if (is_on_processes)
+    } else if (session_call_runs(&statement)) {
+        run_on_session(call, &statement);
+    } else if (statement.kind == STATEMENT_SHOW_PROCESSLIST ||
+               statement.kind == STATEMENT_KILL_QUERY ||
+               statement.kind == STATEMENT_KILL_CONNECTION) {
         process_call_start(call->frontend, call->open.session.user, &statement, respond, call);
-    else if (call->is_select)
-        submit(call, parse);
-    else if (statement.kind == STATEMENT_DML_WRITE)
+    } else if (statement.kind == STATEMENT_DML_WRITE) {
         run_on_participant(call);
-    else if (statement.kind == STATEMENT_TRANSACTION)
-        respond(call, TG_UNSUPPORTED,
-                TG_ERRMSG("transactions and locks need a session, and a statement over HTTP has "
-                          "none; connect to the MySQL port, or use a transaction of several loads"),
-                slice_of(NULL, 0));
-    else if (statement.kind == STATEMENT_SET && err == 0)
-        respond(call, TG_UNSUPPORTED,
-                TG_ERRMSG(
-                    "SET and DO need a session, and a statement over HTTP has none; connect to the "
-                    "MySQL port"),
-                slice_of(NULL, 0));
-    else
-        run_on_leader(call, on_leader_reply);
+    } else {
+        list_process(call);
+        if (call->is_select)
+            submit(call, parse);
+        else
+            run_on_leader(call, on_leader_reply);
+    }
 }
 
 static void on_step_started(struct loop_call *step)

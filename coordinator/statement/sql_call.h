@@ -35,6 +35,7 @@ struct sql_receiver {
     /* Optional. LOAD DATA LOCAL wants the next piece of a file. After this, only done() can be called until
      * sql_call_input(). */
     void (*read_file)(void *data, const char *name);
+    const struct warnings *warnings; /* for SHOW WARNINGS; NULL if there is no session */
 };
 
 struct sql_call;

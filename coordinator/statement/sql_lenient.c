@@ -17,8 +17,9 @@ static bool is_one_of(const char *text, const char *const *list)
 
 static bool keeps_case(const char *column)
 {
-    static const char *const names[] = {"Database",      "Name",           "Table",
-                                        "PartitionName", "PARTITION_NAME", NULL};
+    static const char *const names[] = {"Database",       "Name",   "Table",     "PartitionName",
+                                        "PARTITION_NAME", "DbName", "TableName", "Label",
+                                        "User",           NULL};
 
     return is_one_of(column, names) || strcasestr(column, "SCHEMA") != NULL ||
            strcasestr(column, "TABLE_NAME") != NULL || strcasestr(column, "Tables_in_") != NULL;

@@ -8,7 +8,7 @@
 
 /* Rewrites the statement so that:
  *   - comparing a column with strings ignores case, as in IS_NULLABLE = 'yes', except for the names of
- *     databases, tables and partitions;
+ *     databases, tables, partitions and users, and for labels;
  *   - a selected column need not be in GROUP BY, unless sql_mode has ONLY_FULL_GROUP_BY. */
 bool sql_make_lenient(struct dml_context *ctx, struct dml_statement *statement);
 

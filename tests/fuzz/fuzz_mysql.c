@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void start(void *data, const struct sql_session *session, struct slice text)
 {
     struct msg_query *statement = data;
-    const struct operation *op = NULL;
+    struct session_statement parsed;
     struct op_args args;
     struct sql_session copy;
 
@@ -24,8 +24,10 @@ static void start(void *data, const struct sql_session *session, struct slice te
     variables_close(&copy);
     buf_clear(&statement->text);
     buf_append(&statement->text, text.data, text.len);
-    if (text.len > 0 && op_statement_find(text, &op) == 0 && op != NULL)
-        (void)op_statement_parse(text, op, statement->db, statement->table, &args, NULL);
+    if (session_statement_parse(text, &parsed, NULL) == 0 && parsed.form.op != NULL)
+        (void)op_statement_parse(text, parsed.form.op, statement->db, statement->table, &args,
+                                 NULL);
+    buf_close(&parsed.select);
 }
 
 /* Returns the statement's quoted strings as one row, so that the input chooses the values of SET. */

@@ -43,8 +43,6 @@ static void test_rows_are_consistent(void **state)
         size_t in_path = has_placeholder(path, "db") + has_placeholder(path, "table"), in_line = 0;
 
         assert_int_not_equal(op->need, 0);
-        if (op->sql.synonym != NULL)
-            assert_int_equal(count_char(op->sql.synonym, ' '), count_char(op->sql.keywords, ' '));
         /* A route checks the privilege on the names in its path, not on filters. */
         if (op->has_filters)
             assert_true(op->has_doris_errors && op->parameters[0].name == NULL &&

@@ -280,6 +280,20 @@ static void test_responses_do_not_change(void **state)
     assert_int_equal(f->state->next_txn, 5);
 }
 
+static int list_for_filter(struct fixture *f, const char *statement, uint64_t rows)
+{
+    struct query_context context = {.consensus = f->scene.consensus,
+                                    .archive = &f->archive.store,
+                                    .clock = &f->scene.clock.clock};
+    struct msg_query message = {
+        .kind = QUERY_STATEMENT, .user = "root", .db = "d", .filter_rows = rows};
+
+    buf_append_str(&message.text, statement);
+    query_run(&context, &message, on_done, f);
+    msg_query_close(&message);
+    return await(f);
+}
+
 static void ask_listings(struct fixture *f)
 {
     assert_int_equal(query(f, QUERY_STATEMENT, ""), 0);
@@ -302,6 +316,10 @@ static void test_listings_page_through_the_archive(void **state)
         load(f, label, "abort");
     }
     expect_same_after_archiving(f, ask_listings);
+    assert_int_equal(list_for_filter(f, "SHOW TRANSACTION", UINT64_MAX), TG_TOO_LARGE);
+    assert_int_equal(list_for_filter(f, "SHOW TRANSACTION", 5), 0);
+    assert_int_equal(list_for_filter(f, "SHOW TIMELINE FROM t", UINT64_MAX), TG_TOO_LARGE);
+    assert_int_equal(list_for_filter(f, "SHOW TIMELINE FROM t", 5), 0);
 }
 
 static void ask_uuids(struct fixture *f)

@@ -484,36 +484,43 @@ static void test_late_task_spoils_the_attempt(void **state)
     assert_int_equal(versions(), 1);
 }
 
+static void expect_last_cancelled(const char *part)
+{
+    expect("SHOW LOAD FROM d WHERE LABEL LIKE 'l%' AND STATE = 'cancelled'", part);
+    const char *row = f.response;
+    while (strstr(row, "],[") != NULL)
+        row = strstr(row, "],[") + 1;
+    assert_non_null(strstr(row, part));
+}
+
 static void test_broker_load_fails_clearly(void **state)
 {
     (void)state;
-    const char *last = "SHOW LOAD FROM d WHERE LABEL LIKE 'l%' AND STATE = 'cancelled' ORDER BY "
-                       "CreateTime DESC LIMIT 1";
     sql(LOAD);
     for (int i = 0; i < JOB_ATTEMPTS_MAX; i++)
         answer(take(TASK_PROBE),
                (struct msg_task_reply){.outcome = TASK_RETRY, .error = "refused"});
-    expect(last, "attempt 20 of 20 failed");
+    expect_last_cancelled("attempt 20 of 20 failed");
     sql(LOAD " PROPERTIES ('max_filter_ratio' = '0.1')");
     list(1);
     complete(take(TASK_LOAD), 0, 2);
-    expect(last, "too many filtered rows: 2 of 11");
+    expect_last_cancelled("too many filtered rows: 2 of 11");
     sql(LOAD " PROPERTIES ('timeout' = '5')");
     fake_clock_advance_ms(&f.scene.clock, 5000);
     run();
-    expect(last, "timed out after 5 s");
+    expect_last_cancelled("timed out after 5 s");
     sql(LOAD);
     assert_int_equal(finish_txn(COMMAND_TXN_ABORT, take(TASK_PROBE)->order.txn), 0);
     expect(LOAD, "has already been used");
     run();
-    expect(last, "a client aborted");
+    expect_last_cancelled("a client aborted");
     sql(LOAD);
     list(1);
     struct call *task = take(TASK_LOAD);
     assert_int_equal(load(task, 0, 0, 7), 0);
     sql("CANCEL LOAD FROM d WHERE LABEL = 'l'");
     answer(task, (struct msg_task_reply){.outcome = TASK_DONE, .loads = 1});
-    expect(last, "USER_CANCEL");
+    expect_last_cancelled("USER_CANCEL");
     assert_int_equal(versions(), 0);
     assert_int_equal(coordinator_scene_state(&f.scene)->txns.open.count, 0);
 }
@@ -609,6 +616,7 @@ static void test_invalid_statements(void **state)
     expect(CREATE KAFKA(", 'kafka_partitions' = '0,1,1'"), "lists 1 twice");
     expect(CREATE KAFKA(", 'kafka_partitions' = '1024'"), "from 0 to 1023");
     expect("SHOW CREATE ROUTINE LOAD FOR j", "ROUTINE LOAD is not supported");
+    expect("SHOW LOAD LIMIT 1", "finish the upgrade"); /* as 0.2.0 forwards it */
     expect("SHOW LOAD WARNINGS", "WARNINGS is not supported");
     expect(LOAD " WITH HDFS ()", "HDFS is not supported");
     expect("CANCEL LOAD WHERE LABEL = ''", "expected a job name");

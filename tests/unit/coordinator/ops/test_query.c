@@ -182,8 +182,8 @@ static void test_create_and_drop(void **state)
 static void test_syntax_error_position(void **state)
 {
     expect_error(*state, QUERY_STATEMENT, "", "", "CREATE TABEL x", TG_SYNTAX,
-                 "line 1, column 8: expected DATABASE, TABLE, VIEW, INDEX, USER or ROUTINE LOAD, "
-                 "found 'TABEL'");
+                 "line 1, column 8: expected one of DATABASE, TABLE, INDEX, UNIQUE, VIEW, OR, "
+                 "USER, ROUTINE, EXPORT, SAVEPOINT, HOLD, found 'TABEL'");
 }
 
 static void test_default_replication(void **state)
