@@ -23,6 +23,18 @@
 
 enum { FETCH_TIMEOUT_MS = SQL_FETCH_WAIT_MS + 18000, PARTICIPANTS_TRIED_MAX = 4 };
 
+/* Of the statement's cursor on a participant. */
+enum cursor_state {
+    CLOSED,       /* or not opened yet */
+    OPENING,      /* the participant has not replied, so the statement may not have started */
+    RUNNING,      /* a request is in flight, or posted */
+    PAUSED,       /* until sql_call_resume() */
+    AWAITING_FILE /* until sql_call_input() */
+};
+
+/* A SELECT that may have started moves to another participant only in its FIRST_RUN. */
+enum result_state { FIRST_RUN, SECOND_RUN, DELIVERING /* the receiver has the columns */ };
+
 struct sql_call {
     struct backend_wait wait; /* must be first */
     struct frontend *frontend;
@@ -30,6 +42,7 @@ struct sql_call {
     struct msg_sql_open open;
     char client[CLIENT_ADDRESS_BYTES];
     bool is_select;
+    enum result_state result;
     atomic_bool canceled;
     struct loop_call post;
     struct dml_context ctx; /* its error is the call's */
@@ -40,8 +53,7 @@ struct sql_call {
     /* On a participant. */
     struct backend backend;
     unsigned tried;
-    bool was_restarted; /* after a participant was lost while it may have been running it */
-    bool is_open, has_replied, has_columns, is_paused, awaits_file;
+    enum cursor_state cursor;
     struct slice long_text; /* borrowed; open.text is its first piece */
     size_t text_sent;
     struct buf input;
@@ -75,7 +87,7 @@ static void finish(struct sql_call *call, struct sql_outcome outcome)
     outcome.message = call->ctx.msg.text;
     outcome.cause = call->ctx.msg.cause;
     outcome.transaction = &call->open.session.transaction;
-    outcome.reads_tables = call->is_select && call->has_columns && call->tried > 0;
+    outcome.reads_tables = call->is_select && call->result == DELIVERING && call->tried > 0;
     process_remove(&call->process);
     if (!is_canceled(call))
         call->receiver.done(call->receiver.data, &outcome);
@@ -123,7 +135,7 @@ static bool deliver(struct sql_call *call, const struct sql_column *columns, uin
                     struct slice rows)
 {
     if (count > 0) {
-        call->has_columns = true;
+        call->result = DELIVERING;
         call->receiver.columns(call->receiver.data, columns, count);
     }
     return rows.len == 0 || is_canceled(call) || call->receiver.rows(call->receiver.data, rows);
@@ -250,7 +262,7 @@ static void continue_transaction(struct sql_call *call, const struct msg_sql_rep
     session->transaction.node = call->backend.node;
     memcpy(session->transaction.rpc, call->backend.rpc, sizeof session->transaction.rpc);
     session->transaction.snapshot_us = before.snapshot_us;
-    call->is_open = false;
+    call->cursor = CLOSED;
     if (strcmp(reply->transaction.id, before.id) != 0 ||
         reply->transaction.statements != before.statements + 1) {
         dml_fail(&call->ctx, TG_UNKNOWN_OUTCOME, "participant %u has ignored the transaction",
@@ -294,9 +306,9 @@ static void send_request(struct sql_call *call, uint16_t type, rpc_done *done)
 
 static void close_cursor(struct sql_call *call)
 {
-    if (call->is_open)
+    if (call->cursor != CLOSED)
         send_request(call, MSG_SQL_CLOSE, rpc_ignore_reply);
-    call->is_open = false;
+    call->cursor = CLOSED;
 }
 
 /* A write goes to another participant only if it cannot have started, and a SELECT only while the
@@ -306,15 +318,14 @@ static void on_participant_error(struct sql_call *call, int err, const char *mes
 {
     const bool not_sent = err == TG_UNREACHABLE || err == TG_BUSY;
     const bool is_lost = not_sent || err == TG_CLOSED || err == TG_TIMEOUT || err == TG_CANCELED;
-    const bool may_have_run = !not_sent || call->has_replied;
-    const bool may_repeat =
-        !may_have_run || (call->is_select && !call->has_columns && !call->was_restarted);
+    const bool may_have_run = !not_sent || call->cursor != OPENING;
+    const bool may_repeat = !may_have_run || (call->is_select && call->result == FIRST_RUN);
 
     close_cursor(call);
     if (is_lost && may_repeat && !is_bound_to_participant(call) &&
         call->tried < PARTICIPANTS_TRIED_MAX) {
-        call->was_restarted |= may_have_run;
-        call->has_replied = false;
+        if (may_have_run)
+            call->result = SECOND_RUN;
         backend_list_choose(&call->frontend->backends, &call->wait);
         return;
     }
@@ -337,7 +348,8 @@ static bool is_in_sequence(const struct sql_call *call, const struct msg_sql_rep
 {
     if (!call->is_select)
         return reply->column_count == 0 && rows.len == 0;
-    return (reply->column_count > 0) == (!call->has_columns && (rows.len > 0 || reply->done));
+    return (reply->column_count > 0) ==
+           (call->result != DELIVERING && (rows.len > 0 || reply->done));
 }
 
 static void on_participant_reply(void *data, const struct rpc_reply *response);
@@ -351,7 +363,7 @@ static void supply_input(struct sql_call *call, const char *file_name)
         call->text_sent += len;
         send_request(call, MSG_SQL_INPUT, on_participant_reply);
     } else if (call->receiver.read_file != NULL && file_name[0] != '\0') {
-        call->awaits_file = true;
+        call->cursor = AWAITING_FILE;
         call->receiver.read_file(call->receiver.data, file_name);
     } else {
         close_cursor(call);
@@ -387,10 +399,10 @@ static void on_participant_reply(void *data, const struct rpc_reply *response)
     } else if (reply.done && call->open.session.step != SQL_TXN_NONE) {
         continue_transaction(call, &reply);
     } else if (reply.wants_input) {
-        call->has_replied = true;
+        call->cursor = RUNNING;
         supply_input(call, reply.file_name);
     } else {
-        call->has_replied = true;
+        call->cursor = RUNNING;
         const bool wants_more = deliver(call, reply.columns, reply.column_count, response->payload);
 
         if (reply.done || is_canceled(call))
@@ -399,7 +411,7 @@ static void on_participant_reply(void *data, const struct rpc_reply *response)
         else if (wants_more)
             send_request(call, MSG_SQL_FETCH, on_participant_reply);
         else
-            call->is_paused = true;
+            call->cursor = PAUSED;
     }
     msg_sql_reply_close(&reply);
 }
@@ -416,7 +428,7 @@ static void on_backend(struct backend_wait *wait, const struct backend *backend)
         return;
     uuid_generate(call->frontend->random, call->open.id);
     call->tried++;
-    call->is_open = true;
+    call->cursor = OPENING;
     send_request(call, MSG_SQL_OPEN, on_participant_reply);
 }
 
@@ -481,8 +493,8 @@ static void on_executed(struct loop_call *step)
 
     if (finish_if_stopped(call))
         return;
-    deliver(call, call->encoder.columns, call->has_columns ? 0 : call->encoder.column_count,
-            next_rows(call));
+    deliver(call, call->encoder.columns,
+            call->result == DELIVERING ? 0 : call->encoder.column_count, next_rows(call));
     if (call->delivered < call->encoder.rows.len)
         post(call, on_executed);
     else
@@ -789,24 +801,27 @@ struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_sess
 
 void sql_call_input(struct sql_call *call, struct slice piece)
 {
-    TG_CHECK(call->awaits_file && piece.len <= SQL_INPUT_BYTES_MAX);
-    call->awaits_file = false;
+    TG_CHECK(call->cursor == AWAITING_FILE && piece.len <= SQL_INPUT_BYTES_MAX);
+    call->cursor = RUNNING;
     buf_append(&call->input, piece.data, piece.len);
     post(call, on_input);
 }
 
 void sql_call_resume(struct sql_call *call)
 {
-    if (call->is_paused)
+    if (call->cursor == PAUSED) {
+        call->cursor = RUNNING;
         post(call, on_resumed);
-    call->is_paused = false;
+    }
 }
 
 void sql_call_cancel(struct sql_call *call)
 {
+    const bool is_idle = call->cursor == PAUSED || call->cursor == AWAITING_FILE;
+
     atomic_store(&call->canceled, true);
     process_remove(&call->process);
     close_cursor(call);
-    if (call->is_paused || call->awaits_file)
+    if (is_idle)
         finish(call, (struct sql_outcome){0});
 }
