@@ -10,7 +10,6 @@
 #include <time.h>
 
 #include "common/base/check.h"
-#include "common/proto/msg_register.h"
 #include "common/types/vector.h"
 #include "participant/block/rowset_block.h"
 
@@ -148,7 +147,6 @@ static void measure(const char *name, struct vector *vectors, uint32_t count, ui
                                       : (double)vectors[i].bytes_len + 4.0 * rows;
     }
     struct block_encoder *encoder = block_encoder_open();
-    block_encoder_set_level(encoder, FEATURE_LEVEL_MAX);
     struct block_decoder *decoder = block_decoder_open();
     TG_CHECK(encoder != NULL && decoder != NULL);
     struct buf out = BUF_INIT;

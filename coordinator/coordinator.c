@@ -289,6 +289,13 @@ static int open_mysql(struct coordinator *c, struct tg_errmsg *msg)
     return 0;
 }
 
+static void fail_start(struct coordinator *c, int err, const char *reason)
+{
+    log_error("coordinator", "cannot_start error=%s reason=%s", tg_err_name(err),
+              log_quote(reason[0] != '\0' ? reason : tg_strerror(err)));
+    coordinator_stop(c, 1);
+}
+
 static void on_tick(void *data)
 {
     struct coordinator *c = data;
@@ -300,6 +307,12 @@ static void on_tick(void *data)
     coordinator_metrics_tick(c);
     coordinator_check_readiness(c);
     coordinator_core_tick(&c->core);
+
+    const struct consensus *consensus = c->core.dispatch.consensus;
+    const struct peer_status *leader =
+        peer_table_find(&c->core.peers.table, consensus->ops->leader(consensus));
+    if (leader != NULL && leader->is_too_old && !c->stopping)
+        fail_start(c, TG_UNSUPPORTED, "the cluster " FEATURE_LEVEL_TOO_OLD);
 }
 
 static void start_timers(struct coordinator *c)
@@ -307,13 +320,6 @@ static void start_timers(struct coordinator *c)
     c->tick = loop_timer_open(c->loop, on_tick, c);
     loop_timer_start(c->tick, 0, COORDINATOR_TICK_MS);
     user_sync_start(&c->user_sync, c->loop, c->link.client, c->guard, true, c->core.dispatch.self);
-}
-
-static void fail_start(struct coordinator *c, int err, const char *reason)
-{
-    log_error("coordinator", "cannot_start error=%s reason=%s", tg_err_name(err),
-              log_quote(reason[0] != '\0' ? reason : tg_strerror(err)));
-    coordinator_stop(c, 1);
 }
 
 /* Starts serving, once the data directory is known to be safe to use. */

@@ -9,11 +9,13 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
+#include "coordinator/apply/batch.h"
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/consensus/raft_fsm.h"
 #include "coordinator/snapshot/snapshot.h"
@@ -44,10 +46,31 @@ static ssize_t read_newest_snapshot(DIR *dir, uint8_t *prefix, size_t size)
     return len;
 }
 
-/* Refuses an incompatible snapshot before libraft opens the directory, which renames and truncates
- * log segments. */
-static int check_snapshot_format(const char *raft_dir, struct tg_errmsg *msg)
+/* Raises *data to the feature level that a log entry sets, until that is high enough. */
+static void find_level(void *data, struct slice entry)
 {
+    uint32_t *level = data;
+    struct batch_header header = {0};
+    struct command command;
+    struct cursor in;
+
+    cursor_init(&in, entry.data, entry.len);
+    batch_decode_header(&in, &header);
+    for (uint32_t i = 0; i < header.count && in.err == 0 && *level < FEATURE_LEVEL_MIN; i++) {
+        command_read(&in, &command, NULL);
+        if (command.type == COMMAND_CLUSTER_INIT)
+            *level = MAX(command.cluster_init.feature_level, 1);
+        else if (command.type == COMMAND_RAISE_FEATURE_LEVEL)
+            *level = command.feature_level.level;
+        command_close(&command);
+    }
+}
+
+/* Refuses incompatible data before libraft opens the directory, which renames and truncates log segments.
+ * If an entry that raises the level turns out to have no effect, the node stops later (state_is_too_old). */
+static int check_raft_dir(const char *raft_dir, uint32_t claimed_level, struct tg_errmsg *msg)
+{
+    uint32_t level = 0;
     uint8_t prefix[256];
     DIR *dir = opendir(raft_dir);
 
@@ -55,15 +78,22 @@ static int check_snapshot_format(const char *raft_dir, struct tg_errmsg *msg)
         return 0;
     ssize_t len = dir != NULL ? read_newest_snapshot(dir, prefix, sizeof prefix) : -1;
     int err = len < 0 ? tg_fail(msg, TG_IO, "%s", strerror(errno))
-                      : raft_fsm_check_format(slice_of(prefix, (size_t)len), msg);
+                      : raft_fsm_check_format(slice_of(prefix, (size_t)len), &level, msg);
     if (dir != NULL)
         closedir(dir);
+    level = MAX(level, claimed_level);
+    if (err == 0 && level < FEATURE_LEVEL_MIN)
+        err = raft_dir_visit_log(raft_dir, find_level, &level, msg);
+    if (err == 0 && level != 0 && level < FEATURE_LEVEL_MIN)
+        return tg_fail(msg, TG_UNSUPPORTED, "data_dir " FEATURE_LEVEL_TOO_OLD);
     return err != 0 ? tg_wrap(msg, err, "could not read \"%s\"", raft_dir) : 0;
 }
 
 /* The lock file has one line: the owner's id and the snapshot format, which also identifies a log
- * that has no snapshot yet. *id is 0 if the file is empty or was torn by a crash. */
-static int read_owner(int lock, uint64_t *id, struct tg_errmsg *msg)
+ * that has no snapshot yet. *id is 0 if the file is empty or was torn by a crash. Since 0.3.0 the
+ * FEATURE_LEVEL_MIN of its first owner follows, because a log that such a node is still receiving may end
+ * below the cluster's level. */
+static int read_owner(int lock, uint64_t *id, uint32_t *level, struct tg_errmsg *msg)
 {
     char text[OWNER_BYTES] = {0};
     uint64_t format = 0;
@@ -71,7 +101,8 @@ static int read_owner(int lock, uint64_t *id, struct tg_errmsg *msg)
     *id = 0;
     if (pread(lock, text, sizeof text - 1, 0) < 0)
         return tg_fail(msg, TG_IO, "could not read lock file in data_dir: %s", strerror(errno));
-    if (strchr(text, '\n') == NULL || sscanf(text, "%20" SCNu64 " %20" SCNu64, id, &format) < 1 ||
+    if (strchr(text, '\n') == NULL ||
+        sscanf(text, "%20" SCNu64 " %20" SCNu64 " %9" SCNu32, id, &format, level) < 1 ||
         format == SNAPSHOT_FORMAT)
         return 0;
     return tg_fail(msg, TG_UNSUPPORTED, "the format of data_dir is not supported; %s",
@@ -98,21 +129,21 @@ int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_B
                        "could not lock data_dir \"%s\": another coordinator is using it", data_dir);
     }
     uint64_t owner;
-    int err = read_owner(*lock, &owner, msg);
-    if (err != 0)
+    uint32_t level = 0;
+    snprintf(raft_dir, DATA_DIR_RAFT_BYTES, "%s/raft", data_dir);
+    int err = read_owner(*lock, &owner, &level, msg);
+    if (err != 0 || (err = check_raft_dir(raft_dir, level, msg)) != 0)
         return err;
     private_dir_tighten(
         data_dir, (const char *[]){"lock", "join", "initial_members", "members", "raft", NULL});
-    snprintf(raft_dir, DATA_DIR_RAFT_BYTES, "%s/raft", data_dir);
-    err = check_snapshot_format(raft_dir, msg);
-    return err != 0 ? err : raft_dir_prepare(raft_dir, msg);
+    return raft_dir_prepare(raft_dir, msg);
 }
 
 int data_dir_claim(int lock, uint64_t id, bool fresh, struct tg_errmsg *msg)
 {
     uint64_t owner;
     char text[OWNER_BYTES];
-    int err = read_owner(lock, &owner, msg);
+    int err = read_owner(lock, &owner, &(uint32_t){0}, msg);
 
     if (err != 0 || owner == id)
         return err;
@@ -121,7 +152,8 @@ int data_dir_claim(int lock, uint64_t id, bool fresh, struct tg_errmsg *msg)
                        "data directory belongs to coordinator %" PRIu64 ", not to %" PRIu64
                        "; check coordinator_id and data_dir",
                        owner, id);
-    int len = snprintf(text, sizeof text, "%" PRIu64 " %d\n", id, SNAPSHOT_FORMAT);
+    int len =
+        snprintf(text, sizeof text, "%" PRIu64 " %d %d\n", id, SNAPSHOT_FORMAT, FEATURE_LEVEL_MIN);
     if (ftruncate(lock, 0) == 0 && pwrite(lock, text, (size_t)len, 0) == len &&
         fdatasync(lock) == 0)
         return 0;
@@ -135,7 +167,7 @@ int data_dir_claim(int lock, uint64_t id, bool fresh, struct tg_errmsg *msg)
 
 int data_dir_owner(int lock, uint64_t *id, struct tg_errmsg *msg)
 {
-    int err = read_owner(lock, id, msg);
+    int err = read_owner(lock, id, &(uint32_t){0}, msg);
 
     if (err == 0 && *id == 0)
         return tg_fail(msg, TG_REFUSED,

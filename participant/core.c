@@ -117,7 +117,6 @@ static int save_identity(void *data, const struct registration_record *record)
         .nonce = record->nonce,
         .pending_nonce = record->pending_nonce,
         .epoch = record->epoch,
-        .feature_level = record->feature_level,
     };
 
     memcpy(identity.node_uuid, record->node_uuid, sizeof identity.node_uuid);

@@ -519,7 +519,7 @@ static int rename_staging(struct restore *r)
     struct buf body = BUF_INIT;
     struct json_writer out;
 
-    if (!is_of_cluster(r)) { /* this also works at feature level 1 */
+    if (!is_of_cluster(r)) {
         buf_printf(&r->sql, "ALTER DATABASE %s RENAME ", r->targets[0].staging);
         ascii_backquote(r->targets[0].name, &r->sql);
         return backup_session_sql(&r->session, &r->sql);

@@ -25,7 +25,7 @@ enum {
 #define MSG_ARCHIVE_PUT_FIELDS(F) \
     F(UINT(node_id), node)        \
     F(UINT(uint64_t), epoch)      \
-    F(ADDED(BOOL), deletes) /* the rows with these keys; from feature level 2 */
+    F(ADDED(BOOL), deletes) /* the rows with these keys */
 MESSAGE_DECLARE(msg_archive_put, MSG_ARCHIVE_PUT_FIELDS);
 
 #define MSG_ARCHIVE_RANGE_FIELDS(F)                       \

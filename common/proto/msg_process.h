@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* MSG_PROCESS_LIST and MSG_PROCESS_KILL: a coordinator lists or ends the requests that are running on a
- * participant. Both need feature level 2. */
+ * participant. */
 #ifndef TG_COMMON_PROTO_MSG_PROCESS_H
 #define TG_COMMON_PROTO_MSG_PROCESS_H
 

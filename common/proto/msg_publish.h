@@ -42,7 +42,7 @@ RECORD_DECLARE(publish_bind, PUBLISH_BIND_FIELDS);
  * epoch are the receiver's.
  *
  * `binds` is a LIST of up to PUBLISH_BINDS_MAX. Adjacent binds may point to the same rowsets. If
- * `compact` is set, which needs feature level 2, those that differ only in `tablet` and `prev` are
+ * `compact` is set, those that differ only in `tablet` and `prev` are
  * encoded as a few bytes each. */
 extern const struct record_hooks publish_binds_hooks;
 #define MSG_PUBLISH_FIELDS(F)                                      \

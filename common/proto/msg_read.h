@@ -56,7 +56,7 @@ enum {
     F(LIST(BUF(READ_TEXT_BYTES), to_count, READ_KEYS_MAX), to)     \
     F(BOOL, is_get)              /* of `from` */                   \
     F(INT(int32_t), zone_offset) /* seconds east of UTC */         \
-    F(ADDED(BOOL), any_zone) /* the sender does not know the offset; old leaders use zone_offset */
+    F(ADDED(BOOL), any_zone)     /* the sender does not know the offset */
 RECORD_DECLARE(read_keys, READ_KEYS_FIELDS);
 
 enum { READ_BOUNDS_MAX = 512 };
@@ -241,10 +241,10 @@ RECORD_DECLARE(read_stats, READ_STATS_FIELDS);
     F(ADDED(UINT(uint64_t)), skip_rows)                                                                      \
     F(ADDED(UINT(uint64_t)), user) /* from fair_share_user(), or 0 */                                        \
     F(ADDED(UINT(uint64_t)), call) /* if not 0, names the request in MSG_READ_CANCEL */                      \
-    /* With written_until, for a DUPLICATE tablet at either end of that range, from feature level 2:         \
+    /* With written_until, for a DUPLICATE tablet at either end of that range:                               \
      * unless the range starts an era, exactly the rows up to written_after are left out. */                 \
     F(ADDED(BOOL), only_added)                                                                               \
-    /* The rest is for ROWS, from feature level 2. */                                                        \
+    /* The rest is for ROWS. */                                                                              \
     F(ADDED(RECORD(hidden_loads)), hidden) /* as in the read point */                                        \
     /* DUPLICATE: if not 0, only the rows that this version added, which must be in the era of `version`. */ \
     F(ADDED(UINT(version_t)), only_load)                                                                     \

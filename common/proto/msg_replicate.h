@@ -22,7 +22,7 @@ RECORD_DECLARE(replicate_piece, REPLICATE_PIECE_FIELDS);
 /* Errors: TG_NOSPACE, TG_DIGEST (the data does not match a seal), TG_STALE (a gap in the offsets),
  * TG_REFUSED (the transaction is known to be aborted).
  *
- * A shared rowset (feature level 2) is its message's only seal. It is sealed for `tablets`, which start with
+ * A shared rowset is its message's only seal. It is sealed for `tablets`, which start with
  * the seal's and are in the order of its ranges, or only for the seal's if there are none. */
 #define MSG_REPLICATE_FIELDS(F)                                                 \
     F(UINT(node_id), sender)                                                    \

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* MSG_RESERVE: an UPDATE or DELETE asks the leader to hold back other commits to some partitions (rule 31).
- * From feature level 2. The request is idempotent. The sender repeats it until it is granted. */
+ * The request is idempotent. The sender repeats it until it is granted. */
 #ifndef TG_COMMON_PROTO_MSG_RESERVE_H
 #define TG_COMMON_PROTO_MSG_RESERVE_H
 

@@ -70,20 +70,20 @@ RECORD_DECLARE(index_plan, INDEX_PLAN_FIELDS);
 enum { INDEX_PLAN_BYTES_MAX = 16 * 1024 * 1024 };
 
 /* Action numbers increase; 0 is no action. */
-#define REPLICA_ORDER_FIELDS(F)                                                                        \
-    F(UINT(tablet_id), tablet)                                                                         \
-    F(RECORD(retention), retention)                                                                    \
-    /* Flush the versions that are visible on receipt, and merge the runs as far as possible. */       \
-    F(UINT(uint64_t), compact_action)                                                                  \
-    /* Adopt the record and remove all garbage, however little. */                                     \
-    F(UINT(uint64_t), clean_action)                                                                    \
-    F(ADDED(BUF(INDEX_PLAN_BYTES_MAX)), index_plan) /* encoded; empty for no change */                 \
-    /* The record omits the parents of expired restores. A replica that has bound this version */      \
-    /* knows all of those restores; any other must not adopt the record yet. */                        \
-    F(ADDED(UINT(version_t)), required_version)                                                        \
-    /* Copy the bulk DUPLICATE versions up to this one into runs (docs/guide/clustering.md). */        \
-    F(ADDED(UINT(version_t)), clustered)                                                               \
-    /* From feature level 2: up to this version, DUPLICATE rows that are in runs need no changelog. */ \
+#define REPLICA_ORDER_FIELDS(F)                                                                   \
+    F(UINT(tablet_id), tablet)                                                                    \
+    F(RECORD(retention), retention)                                                               \
+    /* Flush the versions that are visible on receipt, and merge the runs as far as possible. */  \
+    F(UINT(uint64_t), compact_action)                                                             \
+    /* Adopt the record and remove all garbage, however little. */                                \
+    F(UINT(uint64_t), clean_action)                                                               \
+    F(ADDED(BUF(INDEX_PLAN_BYTES_MAX)), index_plan) /* encoded; empty for no change */            \
+    /* The record omits the parents of expired restores. A replica that has bound this version */ \
+    /* knows all of those restores; any other must not adopt the record yet. */                   \
+    F(ADDED(UINT(version_t)), required_version)                                                   \
+    /* Copy the bulk DUPLICATE versions up to this one into runs (docs/guide/clustering.md). */   \
+    F(ADDED(UINT(version_t)), clustered)                                                          \
+    /* Up to this version, DUPLICATE rows that are in runs need no changelog. */                  \
     F(ADDED(UINT(version_t)), trim_mark)
 RECORD_DECLARE(replica_order, REPLICA_ORDER_FIELDS);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* MSG_REVERT: the leader has a participant revert a version, or count what that changes. See "Revert" in
- * docs/internals/maintenance.md. It needs feature level 2. */
+ * docs/internals/maintenance.md. */
 #ifndef TG_COMMON_PROTO_MSG_REVERT_H
 #define TG_COMMON_PROTO_MSG_REVERT_H
 

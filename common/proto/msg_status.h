@@ -80,4 +80,13 @@ MESSAGE_DECLARE(msg_status, MSG_STATUS_FIELDS);
     F(ADDED(ARRAY(UINT(uint64_t), voter_count, COORDINATORS_MAX)), voters)
 MESSAGE_DECLARE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);
 
+/* Whether a leader's status shows feature level 1. Release 0.1.0 sends no version. 0.2.0 lists voters once it
+ * has applied its whole log, and has no log point at that level. */
+static inline bool msg_status_is_too_old(const struct msg_status_reply *leader)
+{
+    return leader->program_version[0] == '\0' ||
+           (leader->voter_count > 0 && leader->cluster_uuid[0] != '\0' &&
+            leader->applied.closed_us == 0);
+}
+
 #endif

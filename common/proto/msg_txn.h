@@ -105,7 +105,7 @@ enum load_finish {
     F(RAW(struct digest), digest)
 RECORD_DECLARE(load_report_tablet, LOAD_REPORT_TABLET_FIELDS);
 
-/* Encodes the tablets of a report. `compact` needs feature level 2, and selects a form that does not repeat
+/* Encodes the tablets of a report. `compact` selects a form that does not repeat
  * equal digests. The other form is that of `list`, a bare record with the LIST. */
 struct msg_load_done;
 void load_report_encode(record_type *list, const struct msg_load_done *message, struct buf *out);
@@ -148,7 +148,7 @@ MESSAGE_DECLARE(msg_txn_reply, MSG_TXN_REPLY_FIELDS);
 
 enum { LOAD_LEASE_MS = 2000, LOAD_LEASE_IDS_MAX = 256 }; /* replaying the log depends on them */
 
-/* From feature level 2. A repeated request gets another lease, which merely goes unused. */
+/* A repeated request gets another lease, which merely goes unused. */
 #define MSG_LOAD_LEASE_FIELDS(F) \
     F(UINT(node_id), node)       \
     F(UINT(uint64_t), epoch)     \

@@ -88,7 +88,7 @@ static void record_ttl_zone(const struct state *state, const struct table *table
         row_ttl_is_given(change) &&
         (table->schema.ttl.seconds > 0 || draft->ttl.seconds > 0 || row_ttl_gives_zone(change));
 
-    if (state->feature_level >= 2 && (changes_ttl || row_ttl_sequence_defaults_to_now(draft)))
+    if (!state_replays_level_1(state) && (changes_ttl || row_ttl_sequence_defaults_to_now(draft)))
         row_ttl_record_zone(change, table_zones_for_timestamps(&zones), &draft->ttl);
 }
 
@@ -116,7 +116,7 @@ int apply_alter_columns(struct state *state, const struct command_alter_schema *
     int applied = schema_change_apply(&command->change, state->timestamp_us, &draft, &result->msg);
     TG_CHECK_MEMORY(applied != TG_NOMEM);
     record_ttl_zone(state, table, &command->change.ttl, &draft);
-    if (applied > 0 && state->feature_level >= 2)
+    if (applied > 0 && !state_replays_level_1(state))
         keep_sequence_not_null(&table->schema, &draft);
     result->repeated = applied == 0;
     err = applied > 0 ? check_draft(state, table, &draft, &result->msg) : applied;

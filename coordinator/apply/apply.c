@@ -21,11 +21,11 @@ int state_begin_batch(struct state *state, const struct batch_header *header)
         return TG_INVALID;
     age_map_advance(&state->ages, (struct age_sample){state->elapsed_ms, state->timestamp_us},
                     state->elapsed_ms + header->elapsed_delta_ms);
-    if (state->feature_level >= 2)
+    if (!state_replays_level_1(state))
         age_map_advance(&state->txn_ages,
                         (struct age_sample){state->elapsed_ms, state->next_txn - 1},
                         state->elapsed_ms + header->elapsed_delta_ms);
-    if (state->feature_level >= 2)
+    if (!state_replays_level_1(state))
         log_gaps_note(&state->gaps, (struct log_gap){state->timestamp_us, header->timestamp_us},
                       header->elapsed_delta_ms);
     state->timestamp_us = header->timestamp_us;

@@ -78,11 +78,6 @@ static int fail_decode(int err, struct tg_errmsg *msg)
  * reports and stores nothing of that batch first, so no coordinator has acted on it, and all can
  * refuse the command now. From level 2 on every leader checks what it logs. A violation then means
  * that this copy or this build differs from the leader's, and continuing would diverge. */
-static bool may_be_unchecked(const struct state *state)
-{
-    return state->feature_level < 2;
-}
-
 static int apply_next(struct state *state, struct cursor *cursor, struct command *command,
                       struct apply_result *result, struct tg_errmsg *msg)
 {
@@ -91,7 +86,7 @@ static int apply_next(struct state *state, struct cursor *cursor, struct command
 
     if (err == 0) {
         state_apply(state, command, result);
-    } else if (err == TG_INVALID && may_be_unchecked(state)) {
+    } else if (err == TG_INVALID && state_replays_level_1(state)) {
         log_warn("consensus", "refused invalid command in the log type=%s user=%s reason=%s",
                  command_type_name(command->type), log_quote(command->user),
                  log_quote(reason.text));

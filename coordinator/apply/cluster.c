@@ -69,7 +69,7 @@ int apply_raise_feature_level(struct state *state, const struct command_feature_
             return tg_fail(&result->msg, TG_STALE,
                            "participant %u does not support feature level %u",
                            state->participants.list[i].node, command->level);
-    if (state->feature_level < 2) { /* only in replay */
+    if (state_replays_level_1(state)) {
         /* Level 1 noted no gaps. With this one, a copy that is raised again lacks the original's
          * points. */
         log_gaps_add(&state->gaps, (struct log_gap){state->timestamp_us - 1, state->timestamp_us});
@@ -103,9 +103,9 @@ int apply_user_change(struct state *state, const struct command_user_change *com
         return err;
     result->repeated = existed ? command->change.action == USER_CREATE : !grows; /* IF EXISTS */
     result->time_us = state_take_time(state);
-    if (command->change.action == USER_DROP && state->feature_level >= 2)
+    if (command->change.action == USER_DROP && !state_replays_level_1(state))
         load_jobs_suspend_owner(state, command->change.name);
-    if (grows && state->feature_level >= 2)
+    if (grows && !state_replays_level_1(state))
         holds_disown(state, command->change.name);
     return 0;
 }

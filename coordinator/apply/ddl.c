@@ -311,7 +311,7 @@ static int change_dynamic(const struct state *state, struct table *table,
     for (uint32_t i = 0; i < change->count; i++)
         dynamic_properties_set(&merged, dynamic_property_name(&change->list[i]),
                                change->list[i].value, NULL);
-    if (state->feature_level >= 2 && table->dynamic.count == 0) {
+    if (!state_replays_level_1(state) && table->dynamic.count == 0) {
         const struct table_zones zones = state_table_zones(state, table);
 
         dynamic_properties_record_zone(&merged, table_zones_for_timestamps(&zones));

@@ -117,14 +117,13 @@ static void begin_attempt(struct state *state, struct database *db, struct load_
     job->txn = txn->id;
 }
 
-/* The reserve needs level 2, because release 0.1 cannot decode more jobs than the limit. */
 static bool can_add(const struct state *state, const char *owner)
 {
     const struct load_jobs *jobs = &state->load_jobs;
     uint32_t held = 0;
 
     for (uint32_t i = 0; i < jobs->count; i++)
-        held += state->feature_level < 2 || strcmp(jobs->list[i].owner, owner) == 0;
+        held += state_replays_level_1(state) || strcmp(jobs->list[i].owner, owner) == 0;
     return fair_share_available(LOAD_JOBS_LIMIT, jobs->count, held) > 0;
 }
 
@@ -340,7 +339,7 @@ void load_jobs_follow_schema(struct state *state, const struct table *table)
 {
     const struct schema *old = &table->history.list[table->history.count - 1].schema;
 
-    for (uint32_t i = 0; state->feature_level >= 2 && i < state->load_jobs.count; i++) {
+    for (uint32_t i = 0; !state_replays_level_1(state) && i < state->load_jobs.count; i++) {
         struct load_job *job = &state->load_jobs.list[i];
         const bool is_routine = job->kind == ROUTINE_LOAD;
         char reason[TG_ERRMSG_MAX];

@@ -57,7 +57,7 @@ void placement_add(const struct state *state, const node_id *nodes, uint32_t cou
             placement->closeness[i][j] = placement->closeness[j][i] =
                 participants_closeness(participants_find(&state->participants, placement->nodes[i]),
                                        participants_find(&state->participants, placement->nodes[j]),
-                                       state->feature_level >= 2);
+                                       !state_replays_level_1(state));
 }
 
 int placement_check(const struct placement *placement, uint32_t replication, struct tg_errmsg *msg)

@@ -29,7 +29,7 @@ static void purge_table(struct state *state, struct table *table)
     catalog_table_ref(table); /* keeps the table alive while transactions release it */
     /* This visits every publishing transaction, and a database can have many tables, so it is skipped
      * if none refers to the table. It also finishes other transactions, which level 1 must still do. */
-    if (table->txn_refs > 1 || state->feature_level < 2)
+    if (table->txn_refs > 1 || state_replays_level_1(state))
         txn_skip_purged_table(state, table);
     catalog_table_unref(&state->catalog, table);
 }

@@ -280,7 +280,7 @@ static int check_join(const struct state *state, const struct txn *txn, const st
 static int check_overwrites(const struct state *state, const struct txn *txn, table_id table,
                             const struct load_intent *intent, struct tg_errmsg *msg)
 {
-    if (state->feature_level < 2 || intent->partitions == NULL)
+    if (state_replays_level_1(state) || intent->partitions == NULL)
         return 0;
     const char *names = txn_new_overwrites(txn, txn->load_count, table, intent);
     size_t bytes = names != NULL ? strlen(names) : 0;

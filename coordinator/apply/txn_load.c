@@ -185,7 +185,7 @@ static int check_rowset_count(const struct state *state, const struct txn *txn, 
     uint32_t count = added;
     for (uint32_t i = 0; i < txn->load_count; i++)
         count += txn->loads[i].tablet_count;
-    if (state->feature_level >= 2 && count > TXN_ROWSETS_MAX)
+    if (!state_replays_level_1(state) && count > TXN_ROWSETS_MAX)
         return tg_fail(msg, TG_LIMIT,
                        "the loads of transaction [%" PRIu64
                        "] write over %d rowsets, one for each load "

@@ -32,7 +32,7 @@ struct archive_store_ops {
      * Fails with TG_TOO_LARGE if the rows exceed ARCHIVE_PUT_BYTES_MAX. */
     void (*range)(struct archive_store *store, struct slice from, struct slice to, uint32_t limit,
                   archive_done *done, void *data);
-    /* Like put, but deletes the rows, whose values are empty. From feature level 2. */
+    /* Like put, but deletes the rows, whose values are empty. */
     void (*remove)(struct archive_store *store, struct slice rows, archive_done *done, void *data);
 };
 

@@ -198,7 +198,6 @@ static void on_marked(struct daemon *daemon, const void *arg, int err,
 static void run(struct daemon *daemon)
 {
     struct expiry_daemon *d = (struct expiry_daemon *)daemon;
-    const struct state *state = daemon_state(daemon);
     const struct command command = {.type = COMMAND_ARCHIVE_EXPIRE,
                                     .archive_expire.keep_ms = keep_ms(daemon)};
 
@@ -206,8 +205,7 @@ static void run(struct daemon *daemon)
         return;
     if (d->phase != IDLE)
         step(d);
-    else if (state->feature_level >= 2 && keep_ms(daemon) != 0 &&
-             daemon_elapsed_ms(daemon) > keep_ms(daemon))
+    else if (keep_ms(daemon) != 0 && daemon_elapsed_ms(daemon) > keep_ms(daemon))
         daemon_propose(daemon, &command, on_marked, DAEMON_NO_ARG);
 }
 

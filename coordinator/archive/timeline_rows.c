@@ -63,8 +63,7 @@ uint32_t timeline_rows_encode(const struct state *state, struct buf *rows)
     page = state->timeline.sealed;
     for (uint32_t i = 0; i < count; i++, page = page->next) {
         buf_clear(&value);
-        if (state->feature_level < 2 ||
-            !pack_page(page, choose_source(state, count, page), &value)) {
+        if (!pack_page(page, choose_source(state, count, page), &value)) {
             buf_clear(&value);
             record_encode(timeline_page_record, page, &value);
         }

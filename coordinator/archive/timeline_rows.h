@@ -2,7 +2,7 @@
 /* How timeline pages are stored in the archive, one per row. Pure functions; see "Archive table" in
  * docs/internals/formats.md.
  *
- * A database's timeline has every instant of its tables. From feature level 2, a table's page therefore
+ * A database's timeline has every instant of its tables. A table's page therefore
  * only refers to that timeline if the same put has the pages with its instants. A put is stored or lost
  * as a whole, so a reference never outlives them. */
 #ifndef TG_COORDINATOR_ARCHIVE_TIMELINE_ROWS_H

@@ -83,7 +83,7 @@ static uint32_t encode_batch(struct txn_archiver *a, const struct state *state, 
         for (uint32_t i = 0; i < count; i++, txn = txn->next)
             a->batch[i] = txn;
         buf_clear(rows);
-        txn_rows_encode(a->batch, count, state->feature_level, rows);
+        txn_rows_encode(a->batch, count, rows);
         if (rows->len <= ARCHIVE_PUT_BYTES_MAX)
             return count;
     }

@@ -89,27 +89,24 @@ static void append_row(struct buf *rows, const struct buf *key, const struct buf
                            slice_of(records->data + from, records->len - from));
 }
 
-void txn_rows_encode(const struct txn **txns, uint32_t count, uint32_t feature_level,
-                     struct buf *rows)
+void txn_rows_encode(const struct txn **txns, uint32_t count, struct buf *rows)
 {
     struct buf key = BUF_INIT, group = BUF_INIT, packed = BUF_INIT;
-    bool compact = feature_level >= 2;
 
     qsort(txns, count, sizeof *txns, txn_compare_newest_first);
     for (uint32_t i = 0; i < count; i++) {
         const struct txn *txn = txns[i];
-        size_t start = group.len;
 
         record_encode(txn_record, txn, &group);
-        set_label_key(&key, txn, compact);
-        append_row(rows, &key, &group, compact ? group.len : start);
+        set_label_key(&key, txn, true);
+        append_row(rows, &key, &group, group.len);
         if (i + 1 < count && txns[i + 1]->id / TXN_GROUP == txn->id / TXN_GROUP &&
             group.len <= GROUP_ROW_BYTES)
             continue;
         buf_clear(&packed);
         buf_append_u8(&packed, ARCHIVE_PACKED);
         const struct buf *value =
-            compact && group.err == 0 && record_pack(buf_slice(&group), &packed) ? &packed : &group;
+            group.err == 0 && record_pack(buf_slice(&group), &packed) ? &packed : &group;
         start_group_key(&key, txn->id);
         buf_append_u64be(&key, checksum64(value->data, value->len));
         append_row(rows, &key, value, 0);
@@ -120,7 +117,7 @@ void txn_rows_encode(const struct txn **txns, uint32_t count, uint32_t feature_l
     buf_close(&packed);
 }
 
-/* A group that is not packed may be of either feature level. */
+/* A group that is not packed may have been written at feature level 1. */
 void txn_rows_append_label_keys(const struct txn *txn, struct slice group, struct buf *rows)
 {
     struct buf key = BUF_INIT;

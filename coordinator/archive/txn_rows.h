@@ -4,10 +4,10 @@
  *
  *     key                                            value
  *     'x', ~(id / TXN_GROUP), checksum of the value  records of transactions in that group (txn_record)
- *     'l', database, label, NUL, ~id                 level 1: the record; level 2: empty
- *     'l', database, stem, 1, label's hash, ~id      level 2, if the label ends with a UUID: empty
+ *     'l', database, label, NUL, ~id                 empty; the record if written at level 1
+ *     'l', database, stem, 1, label's hash, ~id      if the label ends with a UUID: empty
  *
- * From feature level 2 the records of a group are packed, and a label's row only refers to its record,
+ * The records of a group are packed, and a label's row only refers to its record,
  * which the same put stores. A stem is a label with only the first four digits of its UUID, which would
  * otherwise be the largest part of the archive. Such a row may thus belong to another label.
  *
@@ -21,8 +21,7 @@
 enum { TXN_GROUP = 32 };
 
 /* Appends the rows of these transactions, and sorts the array by id. Errors are sticky in rows. */
-void txn_rows_encode(const struct txn **txns, uint32_t count, uint32_t feature_level,
-                     struct buf *rows);
+void txn_rows_encode(const struct txn **txns, uint32_t count, struct buf *rows);
 
 /* Appends, with empty values, the rows by label that may have been put together with `group`, the value
  * of a row by id that has the transaction. */

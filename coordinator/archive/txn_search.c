@@ -36,8 +36,8 @@ struct search {
     void *data;
     uint64_t elapsed_ms, keep_ms; /* from the state */
     txn_id lowest_id;             /* of the archived transactions that may be unexpired */
-    uint64_t lost_until_ms;     /* until then, an unexpired match may be missing from the archive */
-    bool has_losses, has_stems; /* the archive may lack rows; it may have rows by stem */
+    uint64_t lost_until_ms; /* until then, an unexpired match may be missing from the archive */
+    bool has_losses;        /* the archive may lack rows */
 
     struct row_range scan;
     bool by_id;       /* it has keys of groups, not of labels */
@@ -230,9 +230,8 @@ static bool next_stem_range(struct search *s)
     char literal[LABEL_BYTES];
     bool prefix = get_literal(s, literal);
 
-    return !s->by_id && s->has_stems &&
-           txn_rows_stem_range(s->query.db, literal, prefix, &s->next_stem, &s->scan.from,
-                               &s->scan.to);
+    return !s->by_id && txn_rows_stem_range(s->query.db, literal, prefix, &s->next_stem,
+                                            &s->scan.from, &s->scan.to);
 }
 
 static int compare_wanted(const void *a, const void *b)
@@ -500,7 +499,6 @@ void txn_search(struct archive_store *store, const struct state *state,
                          .elapsed_ms = state->elapsed_ms,
                          .keep_ms = state->limits.label_keep_ms,
                          .has_losses = state->txns.evicted_labels.losses > 0,
-                         .has_stems = state->feature_level >= 2,
                          .lowest_id = label_filter_lowest_id(&state->txns.evicted_labels)};
     if (!search_memory(s, state)) {
         finish(s, 0, "");

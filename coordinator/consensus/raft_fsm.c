@@ -69,12 +69,13 @@ static int raft_fsm_check_snapshot(struct slice bytes, struct slice *body, uint6
     return 0;
 }
 
-int raft_fsm_check_format(struct slice prefix, struct tg_errmsg *msg)
+int raft_fsm_check_format(struct slice prefix, uint32_t *level, struct tg_errmsg *msg)
 {
     if (prefix.len < SNAPSHOT_HEADER_BYTES || load_u32le(prefix.data) != SNAPSHOT_MAGIC)
         return 0;
     return state_check_format(
-        slice_of(prefix.data + SNAPSHOT_HEADER_BYTES, prefix.len - SNAPSHOT_HEADER_BYTES), msg);
+        slice_of(prefix.data + SNAPSHOT_HEADER_BYTES, prefix.len - SNAPSHOT_HEADER_BYTES), level,
+        msg);
 }
 
 int raft_fsm_decode_snapshot(struct slice bytes, struct state *state, uint64_t *index,

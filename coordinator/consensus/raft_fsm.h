@@ -73,6 +73,6 @@ int raft_fsm_decode_snapshot(struct slice bytes, struct state *state, uint64_t *
 int raft_fsm_try_snapshot(struct slice bytes, struct tg_errmsg *msg);
 
 /* Like state_check_format, for the first bytes of a snapshot file. */
-int raft_fsm_check_format(struct slice prefix, struct tg_errmsg *msg);
+int raft_fsm_check_format(struct slice prefix, uint32_t *level, struct tg_errmsg *msg);
 
 #endif

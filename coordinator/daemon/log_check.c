@@ -55,11 +55,8 @@ void log_check_report(struct consensus *consensus, struct health *health, node_i
         return;
     for (uint32_t i = 0; points != NULL && i < points->count; i++)
         check_claim(consensus, reports, node, &(struct log_claim){.point = points->list[i]});
-    /* At level 2, a sender without points may be of an earlier cluster. If not, it is about to get
-     * one. */
-    const bool has_versions =
-        heartbeat != NULL && node != 0 &&
-        (heartbeat->seen.count > 0 || consensus_state(consensus)->feature_level < 2);
+    /* A sender without points may be of an earlier cluster. If not, it is about to get one. */
+    const bool has_versions = heartbeat != NULL && node != 0 && heartbeat->seen.count > 0;
     for (uint32_t i = 0; has_versions && i < heartbeat->report_count; i++)
         check_claim(consensus, reports, node,
                     &(struct log_claim){.tablet = heartbeat->reports[i].tablet,

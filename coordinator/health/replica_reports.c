@@ -263,8 +263,7 @@ static version_t next_trim_mark(const struct state *state, const struct tablet *
     const struct table *table = tablet->table;
     version_t done = MAX(report->trim_mark, table->retention.horizon);
 
-    if (state->feature_level < 2 || table->schema.key_model != KEY_DUPLICATE ||
-        done >= tablet_last_touched(tablet))
+    if (table->schema.key_model != KEY_DUPLICATE || done >= tablet_last_touched(tablet))
         return 0;
     version_t mark = table_version_at(table, until_us);
     if (mark <= done)

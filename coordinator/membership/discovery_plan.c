@@ -53,10 +53,8 @@ static bool plan_join(const struct discovery_view *view, struct discovery_plan *
                     "coordinators; if their data is lost, see \"Majority of coordinators lost\" in "
                     "docs/operate/runbook.md",
                     peer->rpc);
-        } else if (peer->status.program_version[0] == '\0') {
-            tg_fail(&plan->reason, TG_BUSY,
-                    "the leader %.100s runs release 0.1.0, which cannot assign ids; upgrade it, or "
-                    "set coordinator_id and join",
+        } else if (msg_status_is_too_old(&peer->status)) {
+            tg_fail(&plan->reason, TG_BUSY, "the cluster of %.100s " FEATURE_LEVEL_TOO_OLD,
                     peer->rpc);
             break;
         } else {

@@ -158,10 +158,8 @@ static void on_applied(struct consensus_request *request, int err,
 
 static void submit(struct call *call, struct command *command)
 {
-    if (consensus_state(call->calls->consensus)->feature_level >= 2) {
-        memcpy(command->user, call->message.requester.user, sizeof command->user);
-        command->note = call->note;
-    }
+    memcpy(command->user, call->message.requester.user, sizeof command->user);
+    command->note = call->note;
     call->request.data = call;
     consensus_propose(call->calls->consensus, command, &call->request);
 }
@@ -338,8 +336,7 @@ static void record_and_transfer(struct call *call)
 {
     call->request.done = transfer;
     call->request.data = call;
-    if (audit_note_is_set(&call->note) &&
-        consensus_state(call->calls->consensus)->feature_level >= 2)
+    if (audit_note_is_set(&call->note))
         submit(call, &(struct command){.type = COMMAND_AUDIT});
     else
         transfer(&call->request, 0, NULL);

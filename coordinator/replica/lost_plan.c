@@ -114,7 +114,7 @@ int lost_plan(const struct state *state, const struct daemon *repairs,
     version_t next = 0;
 
     *command = (struct command_lost){.tablet = tablet->id, .kept = best.kept};
-    for (unsigned i = 0; force && state->feature_level >= 2 && i < tablet->replica_count; i++)
+    for (unsigned i = 0; force && i < tablet->replica_count; i++)
         if (tablet->replicas[i].node != 0 &&
             !repair_daemon_is_alive(repairs, tablet->replicas[i].node))
             command->down |= (uint8_t)(1u << i);

@@ -403,12 +403,7 @@ static int wanted_change(const struct tablet *tablet)
 /* Returns why the tablet needs a new replica at its current replication, or 0. */
 static enum move_reason find_reason(const struct plan *p, const struct tablet *tablet)
 {
-    /* See archive_table_adjust_replication. */
-    bool is_old_archive = tablet->table->db == SYSTEM_DB_ID && p->state->feature_level < 2;
-    unsigned wanted =
-        is_old_archive ? replication_of_cluster(p->state) : tablet_replication(tablet);
-
-    if (count_of(tablet_all(tablet)) < wanted)
+    if (count_of(tablet_all(tablet)) < tablet_replication(tablet))
         return MOVE_MISSING;
     enum move_reason reason = find_leaving(p, tablet);
     return reason == 0 && wanted_change(tablet) == 0 && tablet_lagging(tablet) == 0 &&

@@ -45,7 +45,7 @@ static node_id node_of_uuid(const struct participants *participants, const char 
 }
 
 /* Turns the registration into a rejoin as `node`. */
-static void take_over(const struct state *state, node_id node, struct command *command)
+static void take_over(node_id node, struct command *command)
 {
     struct msg_register *message = &command->participant.message;
     char object[AUDIT_OBJECT_BYTES], detail[AUDIT_DETAIL_BYTES];
@@ -55,8 +55,7 @@ static void take_over(const struct state *state, node_id node, struct command *c
     snprintf(object, sizeof object, "participant:%u", node);
     snprintf(detail, sizeof detail, "rpc=%s", message->rpc);
     log_info("members", "replacing node=%u rpc=%s", node, log_quote(message->rpc));
-    if (state->feature_level >= 2)
-        audit_note_init(&command->note, "replace_node", "", object, detail);
+    audit_note_init(&command->note, "replace_node", "", object, detail);
 }
 
 void handle_register(struct dispatch_request *request)
@@ -96,7 +95,7 @@ void handle_register(struct dispatch_request *request)
     memcpy(command.participant.zone, message->zone, sizeof command.participant.zone);
     command.participant.feature_level = message->feature_level;
     if (at_address != 0)
-        take_over(request->state, at_address, &command);
+        take_over(at_address, &command);
     dispatch_propose(request, &command, on_registered);
 }
 

@@ -186,7 +186,7 @@ const char *state_format_advice(uint64_t format)
                                       "with that build and load them into a new cluster";
 }
 
-int state_check_format(struct slice prefix, struct tg_errmsg *msg)
+int state_check_format(struct slice prefix, uint32_t *level, struct tg_errmsg *msg)
 {
     struct cursor cursor;
     cursor_init(&cursor, prefix.data, prefix.len);
@@ -196,13 +196,16 @@ int state_check_format(struct slice prefix, struct tg_errmsg *msg)
         return tg_fail(msg, TG_UNSUPPORTED,
                        "snapshot format %" PRIu64 " is not supported (expected %d); %s", format,
                        SNAPSHOT_FORMAT, state_format_advice(format));
+    mp_read_array(&cursor, UINT16_MAX); /* HEADER_FIELDS */
+    if (mp_read_str(&cursor, UUID_BYTES).len > 0)
+        *level = (uint32_t)mp_read_uint_max(&cursor, UINT32_MAX);
     return 0;
 }
 
 static int decode(struct state *state, struct slice bytes, bool strip, struct tg_errmsg *msg)
 {
     TG_CHECK(state->seq == 0);
-    int err = state_check_format(bytes, msg);
+    int err = state_check_format(bytes, &state->feature_level, msg);
     if (err != 0)
         return err;
     struct cursor cursor;

@@ -15,8 +15,9 @@ int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
 /* Makes the same checks in less memory: each table and transaction is reduced to what later records can
  * refer to (table_strip, txn_strip) once it has passed. The state is fit only for closing. */
 int state_decode_stripped(struct state *state, struct slice bytes, struct tg_errmsg *msg);
-/* Returns TG_UNSUPPORTED if the first bytes of an encoded state name another format, else 0. */
-int state_check_format(struct slice prefix, struct tg_errmsg *msg);
+/* Returns TG_UNSUPPORTED if the first bytes of an encoded state name another format, else 0. Sets *level
+ * to its feature level, unless its cluster has not formed or the bytes do not tell. */
+int state_check_format(struct slice prefix, uint32_t *level, struct tg_errmsg *msg);
 /* What an operator can do about data of another format. */
 const char *state_format_advice(uint64_t format);
 /* XXH3 of the encoding, for comparing coordinators at the same applied index. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the archive table and, at feature level 1, sets its replication. */
+/* Finds the archive table and, in the replay of feature level 1, sets its replication. */
 #include "coordinator/state/archive_table.h"
 
 #include "coordinator/state/replication.h"
@@ -25,7 +25,7 @@ static unsigned staying_replicas(const struct state *state, const struct tablet 
 /* A tablet may have only one replica more than its table's replication, hence the single steps. */
 void archive_table_adjust_replication(struct state *state)
 {
-    struct table *table = state->feature_level < 2 ? archive_table(state) : NULL;
+    struct table *table = state_replays_level_1(state) ? archive_table(state) : NULL;
     if (table == NULL)
         return;
     const struct tablet *tablet = table->tablets[0];

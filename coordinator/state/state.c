@@ -86,7 +86,7 @@ uint64_t state_bytes(const struct state *state)
 
 uint32_t state_tablets_max(const struct state *state)
 {
-    if (state->feature_level < 2)
+    if (state_replays_level_1(state))
         return TABLETS_MAX;
     return state->limits.tablets_max != 0 ? state->limits.tablets_max : TABLETS_DEFAULT_MAX;
 }
@@ -110,7 +110,7 @@ static struct log_point applied_point(const struct state *state)
 
 struct log_point state_log_point(const struct state *state)
 {
-    return state->feature_level >= 2 ? applied_point(state) : (struct log_point){0};
+    return state_replays_level_1(state) ? (struct log_point){0} : applied_point(state);
 }
 
 bool state_lacks_point(const struct state *state, const struct log_point *point)
@@ -210,7 +210,7 @@ bool txn_has_publish_quorum(const struct state *state, const struct txn *txn, co
 
 int state_check_node_level(const struct state *state, uint32_t level, struct tg_errmsg *msg)
 {
-    if (state->feature_level <= 1 || level >= state->feature_level)
+    if (state_replays_level_1(state) || level >= state->feature_level)
         return 0;
     return tg_fail(
         msg, TG_REFUSED,

@@ -119,6 +119,13 @@ uint64_t state_take_time(struct state *state);
 /* Advances txn_low_water past finished transactions, up to the first load lease. */
 void state_raise_low_water(struct state *state);
 
+/* Whether the entry being applied was logged at feature level 1. A cluster that began there may still have
+ * such entries, and they must replay as they first applied. */
+static inline bool state_replays_level_1(const struct state *state)
+{
+    return state->feature_level < 2;
+}
+
 /* Whether a cluster has formed and is below FEATURE_LEVEL_MIN. Such a state is replayed, never served. */
 static inline bool state_is_too_old(const struct state *state)
 {

@@ -320,9 +320,9 @@ static void on_response(struct daemon *daemon, const void *arg, int err, const c
 struct reachability publish_reachability(const struct state *state, const struct health *health,
                                          uint64_t now_ms)
 {
-    struct reachability result = {.known = state->feature_level >= 2};
+    struct reachability result = {.known = true};
 
-    for (uint32_t i = 0; result.known && i < state->participants.count; i++)
+    for (uint32_t i = 0; i < state->participants.count; i++)
         if (!health_is_reachable(health, state->participants.list[i].node, now_ms))
             result.unreachable[result.unreachable_count++] = state->participants.list[i].node;
     return result;
@@ -544,9 +544,8 @@ static void send_requests(struct publish_daemon *d)
 
         if (peer == NULL || peer->sent.bind_count > 0 || now < peer->not_before_ms)
             continue;
-        peer->sent = (struct msg_publish){.node = participant->node,
-                                          .epoch = participant->epoch,
-                                          .compact = state->feature_level >= 2};
+        peer->sent = (struct msg_publish){
+            .node = participant->node, .epoch = participant->epoch, .compact = true};
         add_binds(d, peer);
         if (peer->sent.bind_count == 0) {
             msg_publish_close(&peer->sent);

@@ -28,7 +28,7 @@ extern const struct daemon_type publish_daemon;
 bool publish_daemon_lacks(const struct daemon *daemon, const struct txn *txn,
                           const struct tablet *tablet, node_id node);
 
-/* What the leader logs with a commit. All zero below feature level 2. */
+/* What the leader logs with a commit. */
 struct reachability publish_reachability(const struct state *state, const struct health *health,
                                          uint64_t now_ms);
 

@@ -688,8 +688,7 @@ static bool respond_if_altered(struct txn_call *call, rowset_id rowset, uint32_t
     return true;
 }
 
-static void copy_report(const struct state *state, const struct msg_load_done *from,
-                        struct command_load_done *report)
+static void copy_report(const struct msg_load_done *from, struct command_load_done *report)
 {
     struct msg_load_done *to = &report->message;
 
@@ -699,10 +698,9 @@ static void copy_report(const struct state *state, const struct msg_load_done *f
     to->tablets = tg_must_calloc(from->tablet_count + 1, sizeof *to->tablets);
     if (from->tablet_count > 0)
         memcpy(to->tablets, from->tablets, from->tablet_count * sizeof *to->tablets);
-    to->compact = state->feature_level >= 2;
+    to->compact = true;
     report->auto_used = from->auto_used;
-    if (state->feature_level >= 2 &&
-        (from->auto_report.skipped != 0 || from->auto_report.supplied_count != 0))
+    if (from->auto_report.skipped != 0 || from->auto_report.supplied_count != 0)
         record_copy(auto_report_record, &from->auto_report, &report->auto_report);
     if (from->batch.job != 0)
         record_copy(job_batch_record, &from->batch, &report->batch);
@@ -717,7 +715,7 @@ void txn_manager_load_done(struct txn_manager *m, const struct msg_load_done *me
     if (respond_if_altered(call, message->rowset, message->schema_id))
         return;
     call->until_ms = wait_until(m, message->wait_visible_ms);
-    copy_report(state_of(call), message, &call->command.load_done);
+    copy_report(message, &call->command.load_done);
     call->respond = respond_to_load;
     propose(call);
 }
@@ -806,7 +804,7 @@ void txn_manager_load(struct txn_manager *m, const struct msg_load *message, txn
     struct txn_call *call = open_call(m, done, data, COMMAND_LOAD);
 
     copy_begin(state_of(call), &message->begin, &call->command.load.begin);
-    copy_report(state_of(call), &message->report, &call->command.load.done);
+    copy_report(&message->report, &call->command.load.done);
     call->txn = message->report.txn;
     call->respond = respond_to_leased_load;
     call->arrived_ms = clock_monotonic_ms(m->clock);

@@ -2890,7 +2890,7 @@ components:
         cluster_uuid: {type: string}
         disk_full: {type: boolean, description: Below its reserve}
         disk_free_bytes: {type: integer, format: int64}
-        version: {type: string, description: Of the program; empty if it is 0.1.0 or unknown}
+        version: {type: string, description: Of the program; empty if unknown}
     LeaderStatus:
       description: Null without a leader
       type: [object, 'null']
@@ -2952,7 +2952,7 @@ components:
         http: {type: string}
         rpc: {type: string}
         zone: {type: string}
-        version: {type: string, description: Of the program; empty if it is 0.1.0 or unknown}
+        version: {type: string, description: Of the program; empty if unknown}
         feature_level: {type: integer, format: int64}
         alive: {type: boolean}
         silent_ms: {type: integer, format: int64}
@@ -3159,5 +3159,5 @@ components:
         labels: {type: array, items: {type: string}}
         tables:
           type: array
-          description: For each label, the ids of the tables that it wrote; from feature level 2
+          description: For each label, the ids of the tables that it wrote
           items: {type: array, items: {type: integer, format: int64}}

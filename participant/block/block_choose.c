@@ -264,7 +264,7 @@ static uint64_t groups_cost(const struct block_numbers *numbers, unsigned bits)
  * and delta decode more slowly, so each must save an eighth over the best so far. Deltas are
  * measured in full only if a sample saves a quarter. */
 struct block_choice block_choose(const struct block_numbers *numbers, unsigned width,
-                                 uint32_t feature_level, uint32_t *run_starts)
+                                 uint32_t *run_starts)
 {
     uint64_t n = numbers->count;
     unsigned bits = block_bitpack_width((uint64_t)numbers->max - (uint64_t)numbers->min);
@@ -278,7 +278,7 @@ struct block_choice block_choose(const struct block_numbers *numbers, unsigned w
         choice.bits = 8 * width;
     }
     uint64_t base_cost = n * choice.bits;
-    if (feature_level >= 2 && numbers->is_narrow && !numbers->is_codes && n > BITPACK_GROUP) {
+    if (numbers->is_narrow && !numbers->is_codes && n > BITPACK_GROUP) {
         uint64_t cost = groups_cost(numbers, bits);
         if (cost < base_cost / 32 * 31) {
             choice = (struct block_choice){.encoding = BLOCK_GROUPS, .bits = bits};

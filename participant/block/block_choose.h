@@ -57,6 +57,6 @@ struct block_choice {
 
 /* Chooses for values of `width` bytes. For RLE, fills run_starts (numbers->runs + 1 entries). */
 struct block_choice block_choose(const struct block_numbers *numbers, unsigned width,
-                                 uint32_t feature_level, uint32_t *run_starts);
+                                 uint32_t *run_starts);
 
 #endif

@@ -35,7 +35,6 @@ struct dictionary_entry {
 
 struct block_encoder {
     uint32_t rows; /* capacity of the arrays */
-    uint32_t feature_level;
     void *memory;
     uint8_t *filled;      /* values with NULLs replaced; 16 bytes per row */
     int64_t *wide;        /* 128-bit values that fit 64 bits, or times in a coarser unit */

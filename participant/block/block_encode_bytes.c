@@ -290,7 +290,7 @@ int block_encode_bytes(struct block_encoder *encoder, const struct vector *vecto
     struct block_choice choice;
     if (fits) {
         block_numbers_load_codes(&codes, count, encoder->narrow);
-        choice = block_choose(&codes, 4, encoder->feature_level, encoder->run_starts);
+        choice = block_choose(&codes, 4, encoder->run_starts);
     }
     uint64_t cost = fits ? dictionary_cost(encoder, &codes, &choice) : UINT64_MAX;
     if (cost >= (uint64_t)total * 8) {

@@ -269,23 +269,20 @@ int block_encode_fixed(struct block_encoder *encoder, const struct vector *vecto
     __int128 range[2];
     struct block_numbers numbers;
     struct block_choice choice = {.encoding = BLOCK_PLAIN};
-    uint32_t level = encoder->feature_level;
-    int unit = level >= 2 && vector->type.kind == TYPE_DATETIME
-                   ? choose_time_unit(encoder, values, count)
-                   : -1;
+    int unit = vector->type.kind == TYPE_DATETIME ? choose_time_unit(encoder, values, count) : -1;
     if (unit >= 0) {
         block_numbers_load(&numbers, encoder->wide, width, count, encoder->narrow);
         range[0] = block_time_expand((uint64_t)numbers.min, block_time_units[unit]);
         range[1] = block_time_expand((uint64_t)numbers.max, block_time_units[unit]);
-        choice = block_choose(&numbers, width, level, encoder->run_starts);
+        choice = block_choose(&numbers, width, encoder->run_starts);
     } else if (width != 16) {
         block_numbers_load(&numbers, values, width, count, encoder->narrow);
         range[0] = numbers.min;
         range[1] = numbers.max;
-        choice = block_choose(&numbers, width, level, encoder->run_starts);
+        choice = block_choose(&numbers, width, encoder->run_starts);
     } else if (narrow_i128(encoder, values, count, range)) {
         block_numbers_load(&numbers, encoder->wide, 8, count, encoder->narrow);
-        choice = block_choose(&numbers, width, level, encoder->run_starts);
+        choice = block_choose(&numbers, width, encoder->run_starts);
     } else if (range[0] == range[1]) {
         choice.encoding = BLOCK_CONSTANT;
     }

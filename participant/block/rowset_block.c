@@ -43,11 +43,6 @@ void block_encoder_close(struct block_encoder *encoder)
     free(encoder);
 }
 
-void block_encoder_set_level(struct block_encoder *encoder, uint32_t feature_level)
-{
-    encoder->feature_level = feature_level;
-}
-
 /* One allocation for all arrays; each starts at a cache line. */
 static int reserve_rows(struct block_encoder *encoder, uint32_t rows)
 {
@@ -138,7 +133,7 @@ static int encode_column(struct block_encoder *encoder, const struct vector *vec
     }
     bool has_nulls = nulls != NULL && skip_flags(nulls, 0, count, false) < count;
     encoded->flags = has_nulls ? BLOCK_HAS_NULLS : 0;
-    if (has_nulls && encoder->feature_level >= 2 && append_null_runs(nulls, count, out))
+    if (has_nulls && append_null_runs(nulls, count, out))
         encoded->flags |= BLOCK_NULL_RUNS;
     else if (has_nulls)
         append_bitmap(nulls, count, out);

@@ -25,13 +25,12 @@ enum block_encoding {
     BLOCK_RLE = 4,        /* runs: value - min and length, both bit-packed */
     BLOCK_DELTA = 5,      /* delta - minimum delta, bit-packed */
     BLOCK_DICTIONARY = 6, /* bytes columns: distinct values, then packed or RLE codes */
-    BLOCK_GROUPS = 7      /* feature level 2: frame of reference for each group of 256 rows */
+    BLOCK_GROUPS = 7      /* frame of reference for each group of 256 rows */
 };
 enum block_flag {
     BLOCK_HAS_NULLS = 1, /* a null bitmap precedes the values */
     BLOCK_ALL_NULL = 2,  /* all rows are null: no bitmap, no values */
     BLOCK_LZ4 = 4,       /* the bytes of a plain bytes column are LZ4-compressed */
-    /* Feature level 2: */
     BLOCK_NULL_RUNS = 8, /* with BLOCK_HAS_NULLS: a list of runs replaces the bitmap */
     BLOCK_TIME_UNIT = 16 /* DATETIME: the time of day is counted in a unit above microseconds */
 };
@@ -39,9 +38,6 @@ enum block_flag {
 struct block_encoder; /* reusable scratch memory; one per thread */
 struct block_encoder *block_encoder_open(void);
 void block_encoder_close(struct block_encoder *encoder);
-/* Allows the encodings of a feature level that the cluster has reached. A new encoder writes only what
- * 0.1.0 can read. */
-void block_encoder_set_level(struct block_encoder *encoder, uint32_t feature_level);
 
 /* Appends a block with rows [begin, begin+count) of `columns`, whose column ids are `ids`. The
  * output is deterministic. Returns 0, TG_NOMEM, or TG_LIMIT if the row count, column count or size

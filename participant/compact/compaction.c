@@ -67,7 +67,6 @@ static struct run_build describe_build(const struct compaction *work, const stru
     return (struct run_build){.store = work->options->store,
                               .tablets = work->options->tablets,
                               .memory = work->options->memory,
-                              .feature_level = work->feature_level,
                               .tablet = work->state.tablet,
                               .inputs = (const void *)inputs->list.data,
                               .input_count =

@@ -24,7 +24,6 @@ struct compaction {
     const atomic_bool *stop;
     uint64_t flush_memory;     /* limit on the estimated bytes of a flush's input blocks */
     uint64_t flush_rows;       /* limit on a keyed flush, unless the tablet has many more keys */
-    uint32_t feature_level;    /* that the cluster has reached, or a lower one */
     struct flush_batch *batch; /* for flushes of small rowsets; may be NULL */
     struct tablet_state state;
     bool lacks_tail;        /* state.map may end before the tail does */

@@ -100,8 +100,7 @@ struct compactor {
     struct compactor_options options;
     struct thread_pool *pools[WORKERS];
     atomic_bool stop;
-    _Atomic uint32_t feature_level; /* of the cluster; 0 until a leader has said */
-    pthread_mutex_t lock;           /* protects everything below; released during I/O */
+    pthread_mutex_t lock; /* protects everything below; released during I/O */
     uint64_t collect_at_ms, forget_at_ms;
     struct tablet_work *tablets; /* by id */
     struct tablet_work *active;
@@ -274,8 +273,7 @@ static struct compaction begin_work(struct compactor *c, tablet_id tablet)
     struct compaction work = {.options = &c->options,
                               .stop = &c->stop,
                               .flush_memory = FLUSH_MEMORY_BYTES,
-                              .flush_rows = FLUSH_ROWS,
-                              .feature_level = atomic_load(&c->feature_level)};
+                              .flush_rows = FLUSH_ROWS};
 
     tablet_set_state(c->options.tablets, tablet, &work.state);
     return work;
@@ -856,7 +854,6 @@ static void accept_order(struct compactor *c, const struct replica_order *order)
 void compactor_on_heartbeat_response(struct compactor *c,
                                      const struct msg_heartbeat_reply *response)
 {
-    atomic_store(&c->feature_level, response->feature_level);
     for (uint32_t i = 0; i < response->visible_count; i++)
         tablet_set_note_visible(c->options.tablets, response->visible[i].tablet,
                                 response->visible[i].version);

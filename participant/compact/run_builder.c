@@ -160,7 +160,6 @@ static int builder_init(struct builder *b, struct manifest_edit *edit)
         w->writer.meta.schema_id = b->schema.id;
     }
     b->encoder = block_encoder_open();
-    block_encoder_set_level(b->encoder, b->build->feature_level);
     rows_init(b, &b->batch);
     rows_init(b, &b->carry);
     return 0;

@@ -12,7 +12,6 @@ struct run_build {
     struct store *store;
     struct tablet_set *tablets;
     struct memory_budget *memory; /* may be NULL */
-    uint32_t feature_level;       /* see block_encoder_set_level */
     tablet_id tablet;
     const struct merge_input *inputs;
     uint32_t input_count;

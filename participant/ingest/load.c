@@ -354,7 +354,6 @@ static void accept_plan(struct load *load)
 
     load->result.txn = is_leased(load) ? 0 : pipeline->plan.txn; /* it may yet get another */
     load->result.table = pipeline->plan.table;
-    load->result.feature_level = pipeline->plan.feature_level;
     copy_text(load->result.label, sizeof load->result.label, pipeline->plan.label);
     pipeline->report = (struct msg_load_done){.node = pipeline->node,
                                               .epoch = pipeline->epoch,
@@ -759,7 +758,7 @@ static void complete(struct load *load)
     if (context->history != NULL)
         load_history_add(context->history, load->pipeline.node, clock_wall_us(context->clock),
                          request, r);
-    if (r->status == LOAD_SUCCESS && r->on_loop && r->feature_level >= 2 && may_use_lease(load))
+    if (r->status == LOAD_SUCCESS && r->on_loop && may_use_lease(load))
         lease_cache_count(context->leases, request->db, request->table);
     request->done(request->data, r);
 

@@ -104,7 +104,6 @@ struct load_result {
     int input_err;           /* LOAD_FAIL: the error of the source or the row pipeline, or 0 */
     txn_id txn;              /* 0 if none began */
     table_id table;          /* likewise */
-    uint32_t feature_level;  /* the cluster's when it began; 0 if the leader did not say */
     char label[LABEL_BYTES]; /* of the transaction */
     bool conflict;           /* LOAD_FAIL: its commit condition did not hold */
     enum txn_state existing; /* LOAD_LABEL_EXISTS: state of the label's transaction */

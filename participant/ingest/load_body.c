@@ -211,37 +211,11 @@ static int route(struct load_pipeline *pipeline, const struct field_rows *rows,
     return err;
 }
 
-/* Below feature level 2 a rowset has one set of rules, so an omitted field would erase a value. */
-static int check_complete(struct load_pipeline *pipeline, const struct row_batch *batch)
-{
-    const struct row_mapping *m = &pipeline->mapping;
-
-    for (uint32_t i = 0; i < batch->count; i++) {
-        const uint32_t row = batch->selected != NULL ? batch->selected[i] : i;
-        const bool deletes = batch->columns[m->target_count - 1].fixed[row] != 0;
-
-        for (const struct row_target *t = m->targets; t < m->targets + m->target_count; t++)
-            if (row_rules_omits(&batch->columns[m->target_count], row, t) &&
-                (!deletes || t->rule == RULE_SEQUENCE))
-                return tg_fail(&pipeline->msg, TG_UNSUPPORTED,
-                               DORIS_ANALYSIS_ONLY
-                               "a row of the partial update omits column '%s', "
-                               "which needs feature level 2; upgrade all nodes, or give every row "
-                               "the same fields and list them in the header 'columns'",
-                               t->name);
-    }
-    return 0;
-}
-
 static int consume(void *ctx, const struct field_rows *rows, struct row_batch *batch)
 {
     struct load_pipeline *pipeline = ctx;
-    int err = pipeline->mapping.by_row && pipeline->plan.feature_level < 2
-                  ? check_complete(pipeline, batch)
-                  : 0;
+    int err = route(pipeline, rows, batch);
 
-    if (err == 0)
-        err = route(pipeline, rows, batch);
     if (err == 0 && pipeline->on_loop && pipeline->log.rows > 0) /* the log is a file */
         return TG_BUSY;
     if (err == 0 && rows->broken)
@@ -403,7 +377,7 @@ static int open_output(struct load_pipeline *pipeline)
     return replicator_open(&options, &pipeline->replicator);
 }
 
-static uint8_t level2_rule(const struct row_target *target)
+static uint8_t stored_rule(const struct row_target *target)
 {
     if (target->is_optional)
         return RULE_BY_ROW;
@@ -421,7 +395,7 @@ static int apply_rules(struct load_pipeline *pipeline)
 
     for (uint32_t i = 0; i < schema->column_count; i++) {
         const struct row_target *target = &pipeline->mapping.targets[i];
-        const uint8_t rule = pipeline->plan.feature_level >= 2 ? level2_rule(target) : target->rule;
+        const uint8_t rule = stored_rule(target);
 
         if (schema->columns[i].rule != rule && pipeline->table_schema.column_count == 0 &&
             schema_copy(schema, &pipeline->table_schema) != 0)
@@ -557,7 +531,7 @@ static void make_report(struct load_pipeline *pipeline, struct msg_load_done *me
 {
     struct tablet_router *router = &pipeline->router;
 
-    message->compact = pipeline->plan.feature_level >= 2;
+    message->compact = true;
     message->rows = router->rows;
     message->auto_used = pipeline->tally.auto_values.next - pipeline->plan.auto_first;
     message->bytes = pipeline->source->received;

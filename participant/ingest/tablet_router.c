@@ -144,7 +144,6 @@ static void start_flush(struct tablet_router *r, struct tablet_flush *f, uint32_
 
     if (f->encoder == NULL)
         f->encoder = block_encoder_open();
-    block_encoder_set_level(f->encoder, r->plan->feature_level);
     f->bucket = bucket;
     f->writer = &output->writer;
     f->offset = output->writer.meta.bytes;
@@ -458,7 +457,6 @@ static int share_first(struct tablet_router *r)
     TG_CHECK(r->touched_count == 0 && r->own.scratch == NULL && r->own.encoder == NULL);
     r->own.scratch = memtable_scratch_open();
     r->own.encoder = block_encoder_open();
-    block_encoder_set_level(r->own.encoder, r->plan->feature_level);
     if (err == 0)
         err = memtable_sort_groups(&r->first, r->own.scratch, r->order, r->starts, r->bucket_count,
                                    sizes, &columns);

@@ -68,7 +68,7 @@ struct tablet_router {
     /* A small first batch, with its order and starts above; further small ones may extend it. If no other
      * follows, the tablets get their rows one after the other and can share one memtable. */
     struct memtable first;
-    /* From feature level 2, they may instead share one block, which is not emitted. */
+    /* They may instead share one block, which is not emitted. */
     struct buf shared; /* empty if they do not */
     struct rowset_writer shared_writer;
     struct rowset_meta view;
@@ -79,7 +79,7 @@ struct tablet_router {
  * keeps at most one such block. */
 static inline bool tablet_router_may_share(const struct msg_txn_begin_reply *plan)
 {
-    return plan->feature_level >= 2 && plan->load_no <= 1;
+    return plan->load_no <= 1;
 }
 
 void tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,

@@ -36,7 +36,6 @@ struct registration {
     struct loop_work work;
     struct msg_heartbeat heartbeat;
     int work_err;
-    uint32_t saved_level; /* the feature level of the record that was last saved */
     bool busy;
     bool joined;
     bool fenced;
@@ -124,8 +123,6 @@ static void run_save(struct loop_work *work)
     struct registration *m = work->data;
 
     m->work_err = m->hooks.save(m->hooks.data, &m->record);
-    if (m->work_err == 0)
-        m->saved_level = m->record.feature_level;
 }
 
 static void save_then(struct registration *m, void (*then)(struct loop_work *work))
@@ -233,6 +230,10 @@ static void on_registered(void *data, const struct rpc_reply *reply)
         loop_timer_start(m->timer, REGISTER_RETRY_MS, 0);
         return;
     }
+    if (response.feature_level < FEATURE_LEVEL_MIN) {
+        fence(m, TG_UNSUPPORTED, "the cluster " FEATURE_LEVEL_TOO_OLD);
+        return;
+    }
     bool recovered = m->recovering;
     m->recovering = false;
     m->options.rejoin = false; /* repeating it would discard replica verification done since */
@@ -241,7 +242,6 @@ static void on_registered(void *data, const struct rpc_reply *reply)
     m->record.node = response.node;
     m->record.epoch = response.epoch;
     m->record.point = response.applied;
-    m->record.feature_level = response.feature_level;
     memcpy(m->record.cluster_uuid, response.cluster_uuid, sizeof m->record.cluster_uuid);
     announce_cluster(m);
     save_then(m, recovered ? old_pending_saved : accepted_saved);
@@ -296,13 +296,12 @@ static void set_phase(struct registration *m, enum heartbeat_phase phase)
     m->since_rowset = 0;
 }
 
-/* A leader of an earlier release checks nothing, so it gives no reason. */
 static void record_check(struct registration *m, const struct msg_heartbeat_reply *reply)
 {
     const bool has_reason = reply->reason[0] != '\0';
 
     m->asked_ms = 0;
-    if (reply->phase != PHASE_UNKNOWN && reply->phase != m->phase)
+    if (reply->phase != m->phase)
         return;
     m->since_rowset = reply->since_rowset;
     m->is_needed = has_reason;
@@ -357,7 +356,6 @@ static void on_heartbeat_reply(void *data, const struct rpc_reply *reply)
     }
     if (err == 0) {
         record_check(m, &response);
-        m->record.feature_level = response.feature_level;
         if (response.coordinator_count > 0)
             leader_client_learn(m->coordinators, response.coordinators, response.coordinator_count);
         m->hooks.on_heartbeat_reply(m->hooks.data, &response); /* may close */
@@ -372,8 +370,6 @@ static void fill_heartbeat(struct loop_work *work)
 {
     struct registration *m = work->data;
 
-    if (m->record.feature_level > m->saved_level)
-        run_save(work); /* after a failure, the next heartbeat tries again */
     m->work_err = m->hooks.fill(m->hooks.data, &m->heartbeat);
 }
 

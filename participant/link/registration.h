@@ -24,7 +24,6 @@ struct registration_record {
     uint64_t epoch;
     uint64_t nonce;         /* accepted */
     uint64_t pending_nonce; /* possibly sent, not acknowledged */
-    uint32_t feature_level; /* the cluster's; 0 until a leader has said */
     struct log_point point; /* of the accepted registration */
 };
 

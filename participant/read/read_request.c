@@ -485,8 +485,7 @@ void read_request_point(const struct read_request *request, struct msg_read_poin
                                            .to = (struct buf *)request->to,
                                            .to_count = request->to_count,
                                            .is_get = request->kind == READ_GET,
-                                           .zone_offset = is_named ? request->zone.offset
-                                                                   : TIME_ZONE_LEGACY_OFFSET,
+                                           .zone_offset = is_named ? request->zone.offset : 0,
                                            .any_zone = !is_named};
     /* Deletes may be returned without matching the condition. Gets have keys, and share points. */
     message->wants_outline = may_prune && request->where.root != NULL &&

@@ -69,8 +69,8 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
         message->written_until = read->written_until;
         until = MAX(until, read->written_until);
     }
-    message->only_added = message->written_until != 0 && read->point->feature_level >= 2 &&
-                          read->point->schema.key_model == KEY_DUPLICATE;
+    message->only_added =
+        message->written_until != 0 && read->point->schema.key_model == KEY_DUPLICATE;
     /* No replica is needed if the tablet has no writes in the range being read. */
     source->done = tablet->required_version <= after || read->point->version == 0;
     message->tablet = tablet->tablet;

@@ -171,8 +171,6 @@ bool insertion_start(struct insertion *in)
     if (in->count == 0)
         dml_fail(in->ctx, TG_INVALID, "the statement writes no column of table '%s'",
                  in->table.name);
-    /* A participant of 0.1.0 stores the 0, and the row must not depend on which one is chosen. */
-    o->generates_for_zero &= in->table.snapshot.point.feature_level >= 2;
     o->column_count = in->count;
     if (in->ctx->err == 0)
         in->sink = row_sink_open(in->work, o);

@@ -145,9 +145,6 @@ static void change_table(struct change *c, struct msg_sql_reply *reply)
                  "%s KEY table, but '%s' is not one; use INSERT OVERWRITE instead",
                  updates ? "UPDATE needs a UNIQUE" : "DELETE needs a UNIQUE or DUPLICATE",
                  c->table.name);
-    else if (point->feature_level < 2 && (updates || model != KEY_UNIQUE))
-        dml_fail(c->ctx, TG_UNSUPPORTED, "%s needs feature level 2; upgrade all nodes",
-                 updates ? "UPDATE" : "DELETE from a DUPLICATE KEY table");
     else if (updates)
         update_rows(c, reply);
     else if (model == KEY_UNIQUE)
@@ -162,8 +159,6 @@ static void describe_need(const struct change *c, struct msg_reserve *needed)
     const struct dml_select *select = &c->statement->selects[0];
     bool candidates[PARTITIONS_MAX] = {0};
 
-    if (point->feature_level < 2)
-        return;
     needed->table = point->table;
     if (point->partitions.kind == PARTITION_NONE ||
         (select->where == NULL && select->partitions == NULL) ||

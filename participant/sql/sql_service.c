@@ -97,18 +97,6 @@ static bool take_input(struct rpc_cursor *c)
     return has_input;
 }
 
-/* A coordinator of 0.1.0, which sends no cluster zone, would take the type for corrupt data. */
-static void check_columns(const struct rpc_cursor *c, struct msg_sql_reply *reply)
-{
-    for (uint32_t i = 0; i < reply->column_count && reply->err == 0; i++) {
-        if (reply->columns[i].kind == TYPE_VARBINARY &&
-            c->base.work.ctx.session->cluster_zone[0] == '\0') {
-            *reply = (struct msg_sql_reply){.err = TG_UNSUPPORTED, .done = reply->done};
-            strcpy(reply->message, "the coordinator cannot return a binary value; upgrade it");
-        }
-    }
-}
-
 static bool send_output(struct sql_cursor *base, bool is_last)
 {
     struct rpc_cursor *c = (struct rpc_cursor *)base;
@@ -130,7 +118,6 @@ static bool send_output(struct sql_cursor *base, bool is_last)
     reply.cause = tg_cause(reply.err, &c->base.work.ctx.msg);
     if (reply.err != 0)
         memcpy(reply.message, c->base.work.ctx.msg.text, sizeof reply.message);
-    check_columns(c, &reply);
     respond(c, &reply, reply.err == 0 ? &c->encoder.rows : NULL);
     if (is_last)
         unlist(c);

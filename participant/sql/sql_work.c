@@ -232,8 +232,8 @@ static bool open_table(struct sql_work *work, const struct dml_table_name *name,
     if (work->txn == NULL && name->bound.at == READ_LATEST && transaction->snapshot_us != 0)
         request.bound = (struct read_bound){.at = READ_TIME, .value = transaction->snapshot_us};
     sql_work_pin(work, &request, &table->snapshot);
-    /* A coordinator that has just started may not have applied the entry that raised the level. */
-    if (transaction->assumes_level_1 && table->snapshot.point.feature_level >= 2)
+    /* A 0.2.0 coordinator that has just started may not have applied the entry that raised the level. */
+    if (transaction->assumes_level_1)
         dml_fail(&work->ctx, TG_STALE,
                  "nothing was written: the coordinator does not know yet that the cluster supports "
                  "transactions; retry");
@@ -345,7 +345,6 @@ static bool open_view(struct sql_work *work, struct dml_statement *statement, ui
     struct view_def view = {.name = ""};
     struct tg_errmsg msg = {0};
     const int err = fetch_view(work, &statement->tables[table], &view, &msg);
-    /* A leader of 0.1.0 refuses the request as such. */
     const bool may_exist = err == 0 || tg_err_retry_at_leader(err);
 
     if (may_exist) {

@@ -34,7 +34,7 @@ typedef int intent_log_prepare(struct store *store, const struct intent_record *
  * succeeds, and the writer keeps trying. Errors: TG_IO, TG_NOMEM, and the others of `prepare`. */
 int intent_log_replay(struct intent_log *log, intent_log_prepare *prepare, struct tg_errmsg *msg);
 
-/* Begins to accept appends; the store must have STORE_FORMAT_LEVEL_2. Blocks. If there is no space for the
+/* Begins to accept appends. Blocks. If there is no space for the
  * file, the log's thread keeps trying. Further calls do nothing. */
 void intent_log_start(struct intent_log *log);
 

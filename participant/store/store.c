@@ -15,6 +15,7 @@
 #include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/base/log.h"
+#include "common/proto/msg_register.h"
 #include "participant/store/disk_reserve.h"
 #include "participant/store/intent_log.h"
 #include "participant/store/page_cache.h"
@@ -66,21 +67,18 @@ void store_set_read_deadline(uint64_t deadline_us)
 
 enum { IDENTITY_BYTES = 512 };
 
+/* Also writes the format; see read_format. */
 static int put_identity(struct lmdb_txn *txn, MDB_dbi db, const struct store_identity *identity)
 {
     struct slice key = slice_str("identity");
     struct buf bytes = BUF_INIT;
+    uint8_t format[FORMAT_BYTES];
+
+    store_u32le(format, STORE_FORMAT);
+    lmdb_txn_put(txn, db, slice_str("format"), slice_of(format, sizeof format));
     identity_value_encode(key, identity, &bytes);
     lmdb_txn_put_buf(txn, db, key, &bytes);
     return txn->err;
-}
-
-static void put_format(struct lmdb_txn *txn, MDB_dbi db, uint32_t format)
-{
-    uint8_t bytes[FORMAT_BYTES];
-
-    store_u32le(bytes, format);
-    lmdb_txn_put(txn, db, slice_str("format"), slice_of(bytes, sizeof bytes));
 }
 
 int store_identity_load(struct store *store, struct store_identity *identity)
@@ -110,8 +108,6 @@ static int apply_save(void *data, struct lmdb_txn *txn)
 {
     const struct save *save = data;
 
-    if (save->identity->feature_level >= 2)
-        put_format(txn, save->store->db_meta, STORE_FORMAT_LEVEL_2);
     store_put_log_points(save->store, txn);
     return put_identity(txn, save->store->db_meta, save->identity);
 }
@@ -121,7 +117,7 @@ int store_identity_save(struct store *store, const struct store_identity *identi
     struct save save = {store, identity};
     /* May use the reserve: a node must be able to start on a full disk. */
     int err = store_writer_run(store->meta_writer, true, IDENTITY_BYTES, apply_save, &save);
-    if (err == 0 && identity->feature_level >= 2)
+    if (err == 0)
         intent_log_start(store->intents);
     return err;
 }
@@ -196,7 +192,15 @@ static int read_format(struct lmdb_txn *txn, uint32_t *format)
     if (err != 0)
         return err;
     if (lmdb_txn_get(txn, db, slice_str("format"), &value) && value.len == FORMAT_BYTES) {
+        struct store_identity identity;
+
         *format = load_u32le(value.data);
+        /* A store that has never joined a cluster holds nothing of level 1. */
+        if (*format == STORE_FORMAT_LEVEL_1 &&
+            lmdb_txn_get(txn, db, slice_str("identity"), &value) &&
+            identity_value_decode(slice_str("identity"), value, &identity) == 0 &&
+            identity.node == 0)
+            *format = STORE_FORMAT;
         return 0;
     }
     if (!lmdb_cursor_open(&cursor, txn, db))
@@ -217,14 +221,15 @@ static int check_format(struct store *store, bool *is_new, struct tg_errmsg *msg
     *is_new = err == TG_NOT_FOUND;
     if (err != 0 && !*is_new)
         return tg_fail(msg, err, "could not read the store format: %s", tg_strerror(err));
-    if (format == STORE_FORMAT || format == STORE_FORMAT_LEVEL_2)
+    if (format == STORE_FORMAT)
         return 0;
+    if (format == STORE_FORMAT_LEVEL_1)
+        return tg_fail(msg, TG_UNSUPPORTED, "data_dir " FEATURE_LEVEL_TOO_OLD);
     return tg_fail(
         msg, TG_UNSUPPORTED,
-        "store format %u is not supported (expected %u or %u); use the Tidegate version that wrote "
-        "it, "
+        "store format %u is not supported (expected %u); use the Tidegate version that wrote it, "
         "or start with an empty data_dir and --rejoin to restore the data from other replicas",
-        format, STORE_FORMAT, STORE_FORMAT_LEVEL_2);
+        format, STORE_FORMAT);
 }
 
 static int initialize(struct store *store)
@@ -233,7 +238,6 @@ static int initialize(struct store *store)
     int err = lmdb_txn_write(&store->meta, &txn);
     if (err != 0)
         return err;
-    put_format(&txn, store->db_meta, STORE_FORMAT);
     put_identity(&txn, store->db_meta, &(struct store_identity){0});
     return lmdb_txn_commit(&txn);
 }

@@ -78,12 +78,9 @@ struct store_identity {
     uint64_t nonce;                      /* last accepted by the cluster; 0 in a new store */
     uint64_t pending_nonce;              /* sent but not yet acknowledged; 0 if none */
     uint64_t epoch;                      /* of the last accepted registration */
-    /* The cluster's; loaded as 0. Saving level 2 raises the store's format for good, because version 0.1.0
-     * would take what that level stores for corruption. It also starts the intent log. */
-    uint32_t feature_level;
 };
 int store_identity_load(struct store *store, struct store_identity *identity);
-/* Blocks until the identity is durable. Returns 0, TG_NOSPACE or TG_IO. */
+/* Blocks until the identity is durable, and starts the intent log. Returns 0, TG_NOSPACE or TG_IO. */
 int store_identity_save(struct store *store, const struct store_identity *identity);
 
 /* ---- the points of the coordinators' log that this node has seen (rule 28) ----

@@ -41,8 +41,8 @@
 #include "participant/store/store.h"
 
 enum {
-    STORE_FORMAT = 5,         /* stored under meta "format" */
-    STORE_FORMAT_LEVEL_2 = 6, /* replaces it once the cluster has reached feature level 2 */
+    STORE_FORMAT = 6,         /* stored under meta "format" */
+    STORE_FORMAT_LEVEL_1 = 5, /* of earlier releases, until they learned of feature level 2 */
     STORE_KEY_MAX = 32,
     EXTENT_64K_BYTES = 65520,   /* 16 pages minus LMDB's 16-byte header */
     EXTENT_256K_BYTES = 262128, /* 64 pages minus the header */

@@ -2,17 +2,8 @@
 /* Writes, finds and splits batches of versions. */
 #include "participant/store/version_batch.h"
 
-#include "common/base/endian.h"
 #include "participant/store/pack_store.h"
 #include "participant/store/store_internal.h"
-
-bool version_batch_allowed(const struct store *store, struct lmdb_txn *txn)
-{
-    struct slice format;
-
-    return lmdb_txn_get(txn, store->db_meta, slice_str("format"), &format) &&
-           format.len == sizeof(uint32_t) && load_u32le(format.data) >= STORE_FORMAT_LEVEL_2;
-}
 
 void version_batch_put(struct store *store, struct lmdb_txn *txn, tablet_id tablet,
                        struct version_batch *batch)
@@ -60,7 +51,7 @@ bool version_batch_split(struct store *store, struct lmdb_txn *txn, tablet_id ta
     if (version == 0 || err == TG_NOT_FOUND || last == version)
         return true;
     if (err != 0)
-        return !version_batch_allowed(store, txn);
+        return false;
     if (values.items[0].version > version)
         return true;
     for (uint32_t i = 0; i < values.count; i++) {
@@ -84,8 +75,7 @@ void version_batch_keep_corrupt(struct store *store, struct lmdb_txn *txn, table
     struct slice present;
 
     store_key_version(&key, tablet, version);
-    if (version_batch_allowed(store, txn) && checkpoint_get(store, txn, tablet, &checkpoint) == 0 &&
-        version > checkpoint.version &&
+    if (checkpoint_get(store, txn, tablet, &checkpoint) == 0 && version > checkpoint.version &&
         !lmdb_txn_get(txn, store->db_version, store_key_slice(&key), &present))
         lmdb_txn_put(txn, store->db_version, store_key_slice(&key), slice_of("", 1));
 }

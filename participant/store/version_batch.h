@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Batches in the `version` database. From feature level 2, consecutive versions of a tablet that are
+/* Batches in the `version` database. Consecutive versions of a tablet that are
  * bound in one transaction share a record, under the key of the last one. A small load can touch many
  * tablets, and a record for each would cost more than its rows.
  *
@@ -13,9 +13,6 @@
 #include "participant/store/store_keys.h"
 
 /* These take a transaction of the meta environment, which keeps their errors. */
-
-/* Whether the store's format allows batches. */
-bool version_batch_allowed(const struct store *store, struct lmdb_txn *txn);
 
 /* Writes the batch, unless it is empty, and empties it. */
 void version_batch_put(struct store *store, struct lmdb_txn *txn, tablet_id tablet,

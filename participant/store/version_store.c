@@ -38,7 +38,6 @@ struct bind_work {
     version_store_done done;
     void *data;
     struct shared_binder shared;
-    bool may_batch;
     struct bound_tablet *tablets;
     MDB_dbi database;            /* of the current bind's record */
     struct bind_staged staged[]; /* scratch for the current bind */
@@ -172,8 +171,7 @@ static bool read_bound(struct bind_work *self, struct lmdb_txn *txn, struct publ
         facts->bound_same = same_packed(self->store, txn, bind);
         return false;
     }
-    facts->corrupt =
-        err == TG_CORRUPT && (last == bind->version || (self->may_batch && has_checkpoint));
+    facts->corrupt = err == TG_CORRUPT && (last == bind->version || has_checkpoint);
     if (facts->corrupt)
         log_error("store", "corrupt version record tablet=%lu version=%lu", bind->tablet,
                   bind->version);
@@ -244,7 +242,7 @@ static int write_version(struct bind_work *self, struct lmdb_txn *txn, struct bo
                                     .bytes = bind->bytes,
                                     .rowset_count = bind->rowset_count};
     bool appends = bind->version > tablet->value.last;
-    bool batched = self->may_batch && appends && bind->rowset_count == 1 && !bind->replace;
+    bool batched = appends && bind->rowset_count == 1 && !bind->replace;
     if (!batched || tablet->batch.count == VERSION_BATCH_MAX)
         version_batch_put(self->store, txn, tablet->id, &tablet->batch);
     if (batched) {
@@ -308,7 +306,6 @@ static int apply_bind(struct bind_work *self, struct lmdb_txn *txn, struct publi
 static int bind_apply(struct store_work *work, struct lmdb_txn *txn)
 {
     struct bind_work *self = (struct bind_work *)work;
-    self->may_batch = version_batch_allowed(self->store, txn);
     self->shared = (struct shared_binder){.store = self->store, .txn = txn};
     /* An error aborts the transaction, which may already contain earlier binds of this message. */
     for (uint32_t i = 0; i < self->count && txn->err == 0; i++) {
@@ -456,7 +453,7 @@ static int walk_versions(struct walk *walk, tablet_id tablet, version_t *first, 
         if (*first_missing != 0) {
             /* Skip the rest of the tablet. */
         } else if (!decode_record(walk)) {
-            *first_missing = version_batch_allowed(walk->store, &walk->txn) ? *last + 1 : version;
+            *first_missing = *last + 1;
         } else if (values[0].prev != *last) {
             *first_missing = values[0].prev > *last ? values[0].prev : values[0].version;
         } else {

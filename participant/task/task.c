@@ -31,8 +31,6 @@ static void set_error_url(struct task *task, const char *file)
 static void count_rows(struct task_call *call, const struct load_result *result)
 {
     struct job_batch *batch = &call->task->reply.batch;
-    /* job_counts is a replicated record, so an older leader would refuse the field, not skip it. */
-    const uint64_t changed = result->feature_level >= 2 ? result->conversions.total : 0;
 
     call->is_counted = true;
     job_counts_add(&batch->counts,
@@ -41,7 +39,7 @@ static void count_rows(struct task_call *call, const struct load_result *result)
                                         .filtered = result->filtered_rows,
                                         .unselected = result->unselected_rows,
                                         .bytes = result->bytes,
-                                        .changed = changed});
+                                        .changed = result->conversions.total});
     if (result->error_file[0] != '\0')
         set_error_url(call->task, result->error_file);
 }

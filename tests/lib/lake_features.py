@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Adds to features.py what needs feature level 2 and the Parquet converter.
+"""Adds to features.py SQL writes, and what needs the Parquet converter.
 
 Three threads write the same keys of a UNIQUE table: with Parquet loads, with UPDATE and DELETE, and
 with SQL transactions that also write a journal. Both tables and the model's are exported.

@@ -7,7 +7,9 @@
 #include <utlist.h>
 
 #include "common/base/check.h"
+#include "common/base/checksum.h"
 #include "common/base/err.h"
+#include "coordinator/archive/txn_rows.h"
 
 struct memory_row {
     uint8_t *bytes; /* the key, then the value */
@@ -51,12 +53,57 @@ static void submit(struct archive_store *store, const struct memory_operation *f
     LL_APPEND(archive->pending, operation);
 }
 
+static void append_level_1_group(struct slice group_key, struct slice value, struct buf *out)
+{
+    struct buf scratch = BUF_INIT, key = BUF_INIT;
+    struct cursor records;
+
+    txn_rows_read_records(value, &scratch, &records);
+    while (cursor_left(&records) > 0) {
+        const size_t start = records.at;
+        struct txn *txn = txn_copy_read(&records);
+
+        TG_CHECK(txn != NULL);
+        buf_append_u8(&key, 'l');
+        buf_append_u64be(&key, txn->db);
+        buf_append(&key, txn->label, strlen(txn->label) + 1);
+        buf_append_u64be(&key, ~txn->id);
+        archive_row_append(out, buf_slice(&key),
+                           slice_of(records.data + start, records.at - start));
+        buf_clear(&key);
+        txn_copy_free(txn);
+    }
+    buf_append(&key, group_key.data, group_key.len - sizeof(uint64_t));
+    buf_append_u64be(&key, checksum64(records.data, records.len));
+    archive_row_append(out, buf_slice(&key), slice_of(records.data, records.len));
+    buf_close(&key);
+    buf_close(&scratch);
+}
+
+void memory_archive_make_level_1(struct buf *rows)
+{
+    struct buf old = BUF_INIT;
+    struct slice key, value;
+    struct cursor in;
+
+    cursor_init(&in, rows->data, rows->len);
+    while (archive_row_read(&in, &key, &value))
+        if (key.data[0] == ARCHIVE_TXN)
+            append_level_1_group(key, value, &old);
+        else if (key.data[0] != 'l')
+            archive_row_append(&old, key, value);
+    buf_close(rows);
+    *rows = old;
+}
+
 static void put(struct archive_store *store, struct slice rows, archive_done *done, void *data)
 {
     struct memory_operation operation = {.done = done, .data = data};
 
     TG_CHECK(rows.len > 0 && rows.len <= ARCHIVE_PUT_BYTES_MAX);
     buf_append(&operation.input, rows.data, rows.len);
+    if (((struct memory_archive *)store)->stores_level_1)
+        memory_archive_make_level_1(&operation.input);
     submit(store, &operation);
 }
 

@@ -14,7 +14,11 @@ struct memory_archive {
     /* Deleted rows are only marked. In a copy of this struct, these choose the rows that reads see. */
     enum { MEMORY_LIVE_ROWS, MEMORY_ALL_ROWS, MEMORY_NEVER_DELETED_ROWS } view;
     uint64_t live_bytes, deleted_rows;
+    bool stores_level_1; /* puts pass through memory_archive_make_level_1 */
 };
+
+/* Rewrites the transactions of a put as feature level 1 stored them; upgraded clusters have such rows. */
+void memory_archive_make_level_1(struct buf *rows);
 
 void memory_archive_init(struct memory_archive *archive);
 /* Cancels the pending operations. */

@@ -21,7 +21,6 @@ Environment:
 
 import base64
 import contextlib
-import functools
 import http.client
 import json
 import os
@@ -147,11 +146,8 @@ def run(program, *args, status=0, env=None, prefix=()):
     return result.stdout
 
 
-@functools.cache
-def defaults(programs):
-    """The options of a test's nodes. A drain would delay most stops, but 0.1.0 has none."""
-    has_drain = "drain" in run(os.path.join(programs, "tidegate-participant"), "--help")
-    return ["disk_reserve_bytes=1m"] + ["drain_s=0"] * has_drain
+# The options of a test's nodes. A drain would delay most stops.
+DEFAULTS = ["disk_reserve_bytes=1m", "drain_s=0"]
 
 
 def is_running(pid):
@@ -505,7 +501,7 @@ class Cluster:
             self.flags.append("--tls")
             self.tls.verify_flags |= ssl.VERIFY_X509_STRICT
         for role, options in (("coordinator", coordinator), ("participant", participant)):
-            merged = dict(option.split("=", 1) for option in (*defaults(programs), *options))
+            merged = dict(option.split("=", 1) for option in (*DEFAULTS, *options))
             self.flags += [f"--{role}-option={name}={value}" for name, value in merged.items()]
         self.coordinators = []
         self.participants = []

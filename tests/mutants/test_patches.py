@@ -9,5 +9,5 @@ import mutants
 @pytest.mark.parametrize("patch", mutants.PATCHES, ids=lambda patch: patch.stem)
 def test_patch_is_current(patch):
     mutants.apply(patch, mutants.SOURCE, "--dry-run")
-    test = mutants.caught_by(patch)[1].removesuffix("_with_batches")  # which a macro appends
+    test = mutants.caught_by(patch)[1]
     mutants.run("grep", "-rqw", "--include=*.c", test, mutants.SOURCE / "tests")

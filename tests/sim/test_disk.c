@@ -139,7 +139,7 @@ static void *process_main(void *data)
     rig->opened++;
     check_rowsets(rig);
     if (rig->logs)
-        (void)store_identity_save(rig->store, &(struct store_identity){.feature_level = 2});
+        (void)store_identity_save(rig->store, &(struct store_identity){0});
     for (int i = 0; i < 4; i++)
         fiber_spawn(&rig->process, true, put_rowsets, rig);
     return NULL;

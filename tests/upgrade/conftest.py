@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Builds the previous release from the history, for `make test-upgrade`.
+"""Builds the previous release from the history, for `make test SUITE=upgrade`.
 
 Environment:
     TIDEGATE_RELEASE_BIN  directory of that release's programs, to use instead
@@ -12,8 +12,9 @@ import subprocess
 import pytest
 
 import tide
+from object_server import ObjectServer
 
-RELEASE, COMMIT = "0.1.0", "3f60d5641a2ebe54adc2cc673c6e1f7398578c3a"
+RELEASE, COMMIT = "0.2.0", "c97d50aa72c20b86c18fd1c860189c77df5ee9a7"
 
 
 def build_release():
@@ -42,3 +43,10 @@ def build_release():
 def release():
     """The directory of the previous release's programs."""
     return os.path.abspath(os.environ.get("TIDEGATE_RELEASE_BIN") or build_release())
+
+
+@pytest.fixture
+def s3():
+    with ObjectServer() as server:
+        server.objects.update({"a.tsv": b"1\ta\n", "b.tsv": b"2\tb\n"})
+        yield server

@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""An archive that the previous release began gives the same answers once it has rows of this one."""
+"""An archive that began at feature level 1 gives the same answers once it has newer rows."""
 
 import uuid
 
 import tide
+from test_level_1 import HELD, raise_level
+from test_release import upgrade_at_once
 
 
 def test_archive_with_rows_of_both_releases(release, cluster):
-    c = cluster(1, 1, ["archive_after_s=0", "timeline_memory=1"], programs=release)
+    c = cluster(1, 1, [HELD, "archive_after_s=0", "timeline_memory=1"], programs=release)
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT")
     labels = []
@@ -32,12 +34,8 @@ def test_archive_with_rows_of_both_releases(release, cluster):
 
     load_and_archive()
     before = history()
-    for node in (*c.participants, *c.coordinators):
-        node.stop()
-        node.programs = tide.BIN
-        node.start()
-        c.wait_healthy()
-    tide.wait_until("the level rises", lambda: c.leader().metric("tidegate_feature_level") > 1)
+    raise_level(c)
+    upgrade_at_once(c)
     c.wait_load_state(labels[0], "VISIBLE")
     load_and_archive()
 

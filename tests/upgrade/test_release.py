@@ -20,11 +20,13 @@ import kafka_mock
 import routine_load
 import tide
 from features import MODELS, Features
-from object_server import ObjectServer, with_s3
+from lake_features import LakeFeatures
+from mysql_client import connect, query
+from object_server import with_s3
 
-LEVEL = 2
+LEVEL = 3
 READER = tide.basic_auth("reader", "secret")
-NOW = datetime.datetime.now(datetime.timezone(datetime.timedelta(hours=8)))  # 0.1.0's time zone
+NOW = datetime.datetime.now(datetime.UTC)
 TYPES = {
     "BOOLEAN": "1",
     "TINYINT": "-128",
@@ -76,15 +78,16 @@ def call(c, method, path):
     return response["data"]
 
 
-def populate(c, db, s3):
-    """Creates a database with data of every kind."""
+def populate(c, db, s3, utc_offset=0):
+    """Creates a database with data of every kind that feature level 1 has."""
+    now = NOW + datetime.timedelta(hours=utc_offset)
 
     def load(table, *rows, **headers):
         body = "".join("\t".join(map(str, row)) + "\n" for row in rows)
         c.load_ok(table, body.encode(), headers, db=db)
 
     def hours_ago(hours):
-        return f"{NOW - datetime.timedelta(hours=hours):%Y-%m-%d %H:%M:%S}"
+        return f"{now - datetime.timedelta(hours=hours):%Y-%m-%d %H:%M:%S}"
 
     c.sql(f"CREATE DATABASE {db}")
     for name, definition in TABLES.items():
@@ -113,8 +116,8 @@ def populate(c, db, s3):
     call(c, "POST", f"/api/{db}/altered/_restore?version=5")
     load("listed", (1, 1), (2, 2))
     load("listed", (3, 3), overwrite="true")
-    load("daily", (1, NOW.date()))
-    # Read as UTC, neither row would have expired.
+    load("daily", (1, now.date()))
+    # Read in another zone, both rows or neither would have expired.
     load("expiring", (1, hours_ago(0)), (2, hours_ago(4)))
     c.sql(
         f"LOAD LABEL {db}.{db} (DATA INFILE ('s3://b/*.tsv') INTO TABLE fetched) {with_s3(s3.url)}"
@@ -124,6 +127,46 @@ def populate(c, db, s3):
     for table in ("updated", "sums", "indexed"):
         call(c, "POST", f"/api/{db}/{table}/_compact")
     load("sums", (1, 1, "unflushed"))
+
+
+LEVEL_2_STATEMENTS = """
+    CREATE TABLE mine (v VARCHAR(5), id INT UNSIGNED PRIMARY KEY, b BLOB, f BIT(3))
+    INSERT INTO mine VALUES ('Grüße', 1, X'00FF', 5), ('b', 2, NULL, 0), ('c', 3, '', 1)
+    UPDATE mine SET v = 'wrong' WHERE id = 2
+    REVERT TABLE mine VERSION 2
+    CREATE TABLE journal (k INT) DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 4
+    INSERT INTO journal VALUES (1), (2), (3)
+    INSERT INTO journal VALUES (4), (5)
+    REVERT TABLE journal VERSION 1
+    BEGIN
+    INSERT INTO journal VALUES (6), (7)
+    DELETE FROM mine WHERE id = 3
+    COMMIT
+    CREATE VIEW named AS SELECT id, v, hex(b) h FROM mine
+    CREATE TABLE dropped AS SELECT k FROM journal
+    DROP TABLE dropped
+    CREATE TABLE sparse (k INT, a INT, b INT) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1 \
+        PROPERTIES ('enable_unique_key_merge_on_write' = 'true')
+    INSERT INTO sparse VALUES (1, 1, 1), (2, 2, 2)
+""".strip().splitlines()
+
+
+def populate_level_2(c, db):
+    """Adds what only level 2 can store, except exports, which table_features has."""
+    with connect(c.leader(), database=db, autocommit=True) as session:
+        for statement in LEVEL_2_STATEMENTS:
+            query(session, statement)
+    headers = {"format": "json", "read_json_by_line": "true", "partial_columns": "true"}
+    c.load_ok("sparse", '{"k":1,"a":7}\n{"k":2,"b":8}', {**headers, "columns": "k,a,b"}, db=db)
+
+
+def check_level_2(c, db):
+    def rows(table):
+        return c.sql(f"SELECT * FROM {table} ORDER BY 1", db)["data"]
+
+    assert rows("named") == [[1, "Grüße", "00FF"], [2, "b", None]]
+    assert rows("journal") == [[4], [5], [6], [7]]
+    assert rows("sparse") == [[1, 7, 1], [2, 2, 8]]
 
 
 def read(node, db, table, route, **options):
@@ -164,12 +207,15 @@ def observe(c, node, db):
 
 
 @contextlib.contextmanager
-def table_features(c):
-    """Changes and checks one table of each key model meanwhile."""
-    workloads = [Features(c, "d", {}, (), number) for number in range(len(MODELS))]
+def table_features(c, exports):
+    """Changes and checks one table of each key model meanwhile, with SQL writes and exports."""
+    kinds = [LakeFeatures] + [Features] * (len(MODELS) - 1)
+    workloads = [kind(c, "d", {}, (), number) for number, kind in enumerate(kinds)]
+    workloads[0].folder = exports
+    workloads[1].replication = True
     stop = threading.Event()
     for workload in workloads:
-        c.sql(workload.model.ddl, "d")
+        workload.prepare()
         workload.start(stop)
     try:
         yield
@@ -181,26 +227,21 @@ def table_features(c):
 
 
 @pytest.fixture
-def s3():
-    with ObjectServer() as server:
-        server.objects.update({"a.tsv": b"1\ta\n", "b.tsv": b"2\tb\n"})
-        yield server
-
-
-@pytest.fixture
 def broker():
     with contextlib.closing(kafka_mock.Broker()) as mock:
         mock.create_topic("streamed")
         yield mock
 
 
-def test_rolling_upgrade(release, cluster, s3, broker):
+def test_rolling_upgrade(release, cluster, s3, broker, tmp_path):
     old, new = release, tide.BIN
-    c = cluster(3, 3, coordinator=["snapshot_bytes=64k"], programs=old)
+    c = cluster(3, 3, ["snapshot_bytes=64k"], [f"export_folders={tmp_path}"], programs=old)
     c1, c2, c3 = c.coordinators
     p1, p2, p3 = c.participants
-    c.sql("CREATE USER reader IDENTIFIED BY 'secret'")
+    c.sql("CREATE USER reader IDENTIFIED WITH caching_sha2_password BY 'secret'")
     populate(c, "before", s3)
+    populate_level_2(c, "before")
+    audit = c.sql("SHOW AUDIT LIMIT 1000")["data"]
     expected = observe(c, p1, "before")
     assert (len(expected["expiring"]), expected["grants"]) == (1, [200, 403])
 
@@ -220,10 +261,13 @@ def test_rolling_upgrade(release, cluster, s3, broker):
         c.wait_healthy()
         broker.produce("streamed", routine_load.messages([next(steps)]))
         assert observe(c, node, "before") == expected, f"after restarting {node}"
+        check_level_2(c, "before")
 
     def check_new_database(db, leader):
         c.make_leader(leader)
         populate(c, db, s3)
+        populate_level_2(c, db)
+        check_level_2(c, db)
         for node in (p1, p3):
             assert observe(c, node, db) == expected, f"{db} on {node}"
         assert all(node.alive() for node in c.nodes())
@@ -231,7 +275,7 @@ def test_rolling_upgrade(release, cluster, s3, broker):
     def levels():
         return {node.metric("tidegate_feature_level") for node in c.coordinators}
 
-    with background.Loads(c, "t") as loads, table_features(c):
+    with background.Loads(c, "t") as loads, table_features(c, tmp_path):
         c1.set_option("hold_feature_level", "true")
         for node in (p1, c1):
             restart(node, new)
@@ -240,7 +284,7 @@ def test_rolling_upgrade(release, cluster, s3, broker):
         for node in (p2, c2, c3, p3):
             restart(node, new)
         check_new_database("held", c2)
-        assert levels() == {1}
+        assert levels() == {LEVEL - 1}
 
         for node in (c2, p1):  # they must be able to read what the new build wrote
             restart(node, old)
@@ -255,9 +299,7 @@ def test_rolling_upgrade(release, cluster, s3, broker):
         check_new_database("raised", c3)
 
         for node in (p2, c2):
-            assert re.search(
-                "at feature level|incompatible version|store format", node.refuses(old)
-            )
+            assert re.search("at feature level|incompatible version", node.refuses(old))
             restart(node, new)
 
     # A participant that stops aborts the loads that it is receiving.
@@ -270,15 +312,11 @@ def test_rolling_upgrade(release, cluster, s3, broker):
     assert sorted(int(v) for _, v in c.scan("numbered")) == [-2, -1, 3]
     c.wait_equal_states()
     c.wait_equal_tablets()
-
-    # The release must not open a store in which it would take new blocks for corrupt ones. Only p2 has
-    # registered since the level rose.
-    for node in (p1, p2):
-        assert "store format 6 is not supported" in node.refuses(old)
+    assert c.sql("SHOW AUDIT LIMIT 10000")["data"][-len(audit) :] == audit
 
 
 def test_jobs_on_a_new_participant_report_to_an_old_leader(release, cluster, s3, broker):
-    """The loads round a key, and the old leader cannot decode the count of changed values."""
+    """The loads round a key, so their reports count a changed value."""
     c = cluster(1, 1, programs=release)
     (participant,) = c.participants
     participant.stop()
@@ -298,36 +336,33 @@ def test_jobs_on_a_new_participant_report_to_an_old_leader(release, cluster, s3,
     assert sorted(k for k, _ in c.scan("fetched")) == ["1", "2", "3"]
 
 
-def test_backup_restores_into_a_new_cluster(release, cluster, s3, tmp_path):
-    old, new = cluster(programs=release), cluster()
-    old.sql("CREATE USER reader IDENTIFIED BY 'secret'")
-    populate(old, "d", s3)
-    tide.run(f"{release}/tidegate", "backup", "create", "--url", old.address(), "-D", "d", tmp_path)
-    tide.run("tidegate", "backup", "restore", "--url", new.address(), tmp_path)
-    assert latest_rows(new.participants[0], "d") == latest_rows(old.participants[0], "d")
-    assert new.load("types", b"", {"label": "used"})["ExistingJobStatus"] == "FINISHED"
-    assert "+08:00" in new.sql("SHOW CREATE TABLE d.daily")["data"][0][1]
-
-
-def test_delete_signs_other_than_1(release, cluster, tmp_path):
-    """0.1.0 stored a delete sign as it was loaded."""
-    c = cluster(programs=release)
-    c.sql("CREATE DATABASE d")
-    c.sql(f"CREATE TABLE d.t {TABLES['updated']}")
-    signs = [0, 2, 0, 3, -1, 0, 4, 127, -128] * 8
-    rows = "".join(f"{k}\t9\t{sign}\n" for k, sign in enumerate(signs))
-    c.load_ok("t", rows, {"columns": "k,s,__DORIS_DELETE_SIGN__"})
-    expected = c.scan("t")
+def upgrade_at_once(c):
     for node in c.nodes():
-        node.stop()
+        node.kill()
         node.programs = tide.BIN
     c.start_stopped()
     c.wait_healthy()
-    for verb, db in ("create", "d"), ("restore", "e"):
-        tide.run("tidegate", "backup", verb, "--url", c.address(), "-D", db, tmp_path)
-    for db in "de":
-        c.load_ok("t", "".join(f"{k}\t1\n" for k in range(len(signs))), {"columns": "k,s"}, db=db)
-        assert sorted(c.scan("t", db=db)) == sorted(expected)
+    tide.wait_until("the level rises", lambda: c.leader().metric("tidegate_feature_level") == LEVEL)
+
+
+def test_backup_and_recycle_bin(release, cluster, s3, tmp_path):
+    old, new = cluster(programs=release), cluster()
+    old.sql("CREATE USER reader IDENTIFIED BY 'secret'")
+    populate(old, "d", s3)
+    populate_level_2(old, "d")
+    old.sql("SET GLOBAL time_zone = 'Europe/Berlin'")
+    expected = latest_rows(old.participants[0], "d")
+    tide.run(f"{release}/tidegate", "backup", "create", "--url", old.address(), "--all", tmp_path)
+    tide.run("tidegate", "backup", "restore", "--url", new.address(), "--all", tmp_path)
+    upgrade_at_once(old)
+    for c in old, new:
+        assert latest_rows(c.participants[0], "d") == expected
+        check_level_2(c, "d")
+        read(c.participants[0], "d", "types", "_scan", auth=READER)
+        assert c.load("types", b"", {"label": "used"})["ExistingJobStatus"] == "FINISHED"
+        assert c.sql("SELECT @@global.time_zone")["data"] == [["Europe/Berlin"]]
+    old.sql("RECOVER TABLE d.dropped")
+    assert old.scan("dropped") == old.scan("journal")
 
 
 # These leave the cluster as they found it, apart from its timeline.
@@ -349,7 +384,6 @@ STATEMENTS = """
     DROP HOLD h ON t
     SHOW HOLDS FROM t
 """.strip().splitlines()
-# A new leader responds to these in the form of its version; see in_common_form.
 DESCRIPTIONS = [
     "SHOW CREATE TABLE t",
     "SHOW CREATE TABLE keyed",
@@ -383,18 +417,13 @@ ROUTES = [
 ]
 
 
-def connect(node):
-    host, port = tide.split_address(node.mysql)
-    return pymysql.connect(host=host, port=port, user="root", database="d")
-
-
 def responses(node):
-    """What a coordinator responds over HTTP and MySQL, without times and newer fields."""
+    """What a coordinator responds over HTTP and MySQL, without times."""
     seen = []
     for statement in STATEMENTS:
         body = json.dumps({"stmt": statement})
         seen.append(tide.request(node.http, "POST", "/api/query/internal/d", body).text())
-    with connect(node) as db:
+    with connect(node, database="d") as db:
         for statement in STATEMENTS:
             with db.cursor() as rows:
                 rows.execute(statement)
@@ -403,14 +432,13 @@ def responses(node):
         seen.append(tide.request(node.http, method, f"/api/{route}").text())
     seen.append(str(node.get("/rest/v2/manager/node/frontends").json()["data"]["columnNames"][:10]))
     times = r'"(time|closed|closed_us)":[^,}]+|(?<=900, )\d+|(?<=900,)[^],]+'
-    added = r'"db":"d",(?="table":"t","bucket")'
-    return [re.sub(f"{times}|{added}", "", r) for r in seen]
+    return [re.sub(times, "", r) for r in seen]
 
 
 def descriptions(node):
     """The rows of each description as dictionaries, over HTTP and MySQL."""
     seen = {}
-    with connect(node) as db:
+    with connect(node, database="d") as db:
         for statement in DESCRIPTIONS:
             body = json.dumps({"stmt": statement})
             data = tide.request(node.http, "POST", "/api/query/internal/d", body).json()["data"]
@@ -420,34 +448,6 @@ def descriptions(node):
                 rows.execute(statement)
                 seen[statement, "mysql"] = list(rows.fetchall())
     return seen
-
-
-def in_common_form(seen, reference):
-    """Leaves out the columns that the reference lacks, and what 0.2 writes as MySQL does."""
-
-    def cell(statement, name, value):
-        if name == "Create Table":
-            value = re.sub(r",\n  PRIMARY KEY \(`k`\)|/\* NOT PARTITIONED \*/|;$", "", value)
-            value = re.sub(r"(?<=` )(INT|STRING|DECIMAL)\b", lambda m: m[0].lower(), value)
-            value = value.replace('\\"', '"').replace("'", '"').replace("INDEX `", "KEY `")
-            return re.sub(r"\s+", "", value).replace("`text", "`string")
-        if name == "Type":
-            return value.lower().replace("text", "string")
-        if name in ("Key", "COLUMN_KEY"):  # the sort key of a DUPLICATE table is no key in MySQL
-            return value in ("true", "YES", "UNI", "PRI") and not statement.endswith(" t")
-        if name == "Extra":
-            return re.sub("REPLACE|NONE", "", value)
-        return value.upper() if name == "Null" else value
-
-    def names(key):
-        if key == ("SHOW INDEX FROM t", "mysql"):  # the others were Doris's
-            return "Table", "Key_name", "Column_name"
-        return reference[key][0]
-
-    return {
-        key: [{name: cell(key[0], name, row[name]) for name in names(key)} for row in rows]
-        for key, rows in seen.items()
-    }
 
 
 def test_statements_and_operations_between_versions(release, cluster):
@@ -469,9 +469,7 @@ def test_statements_and_operations_between_versions(release, cluster):
         c.make_leader(leader)
         for node in old, new:
             assert responses(node) == expected, f"{node} with leader {leader}"
-            seen = descriptions(node)
-            assert leader is new or seen == described
-            assert in_common_form(seen, described) == in_common_form(described, described)
+            assert descriptions(node) == described
 
     def members_seen_by(node):
         listing = tide.request(node.http, "GET", "/api/coordinators").json()
@@ -488,12 +486,11 @@ def test_statements_and_operations_between_versions(release, cluster):
 
 
 def test_sql_means_the_same_on_both_versions(release, cluster):
-    """A statement gives the same rows wherever it runs, or fails if it reaches an old node."""
+    """A statement gives the same rows wherever it runs."""
     c = cluster(3, 2, programs=release)
     new, _, old = c.coordinators
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT, s STRING", buckets=4, replicas=1)
-    c.create_table("numbered", "k BIGINT NOT NULL AUTO_INCREMENT, v INT", key="UNIQUE")
     c.load_ok("t", "".join(f"{k}\ta%{k}\n" for k in range(8)))
     refused = "ALTER TABLE d.t ADD COLUMN c STRUCT<p:INT> DEFAULT '{\"col1\":1}'"
     c.sql(refused, fails=True)  # by the state machine, so the new version replays it
@@ -505,14 +502,10 @@ def test_sql_means_the_same_on_both_versions(release, cluster):
 
     def outcomes(node, statement):
         seen = set()
-        with connect(node) as db, db.cursor() as rows:
+        with connect(node, database="d") as db, db.cursor() as rows:
             for _ in 2 * c.participants:
-                try:
-                    rows.execute(statement)
-                    seen.add(tuple(rows.fetchall()))
-                except pymysql.Error as error:
-                    assert "corrupt" not in str(error)
-                    seen.add("error")
+                rows.execute(statement)
+                seen.add(tuple(rows.fetchall()))
         return seen
 
     for leader in old, new:
@@ -521,14 +514,12 @@ def test_sql_means_the_same_on_both_versions(release, cluster):
             ("SELECT /*!40001 SQL_NO_CACHE */ count(*) FROM t", ((8,),)),
             (f"SELECT k FROM t WHERE s != '{'x' * 70000}' /*!50000 AND k = 1*/", ((1,),)),
             ("SHOW /*!50002 FULL*/ TABLES LIKE 't'", (("t", "BASE TABLE"),)),
-            ("INSERT INTO numbered VALUES (0, 1)", ()),
-            ("SELECT * FROM numbered", ((0, 1),)),
         ):
             assert outcomes(new, statement) == {rows}, statement[:80]
         for node in old, new:
             for condition in "s LIKE 'a!%1' ESCAPE '!'", "k = 0x01", "[k][1] = 1", "hex(k) = '1'":
-                assert outcomes(node, f"SELECT k FROM t WHERE {condition}") <= {((1,),), "error"}
-        assert outcomes(old, "SELECT X'61' FROM t LIMIT 1") == {"error"}
+                assert outcomes(node, f"SELECT k FROM t WHERE {condition}") == {((1,),)}
+        assert outcomes(old, "SELECT X'61' FROM t LIMIT 1") == {((b"a",),)}
     c.wait_equal_states()
 
     # Jobs store the same text as this header.
@@ -536,28 +527,3 @@ def test_sql_means_the_same_on_both_versions(release, cluster):
     for node in c.participants:
         c.load_ok("t", b"5\t x \n", {"columns": columns}, node=node.http)
     assert c.scan("t").count(["15", "x"]) == 2
-
-
-def test_cluster_stopped_by_an_unreadable_command_starts(release, cluster):
-    c = cluster(3, 1, programs=release)
-    c.sql("CREATE DATABASE d")
-    c.create_table("t", "k INT")
-    c.load_ok("t", b"1\n")
-    statement = "ALTER TABLE d.t ADD COLUMN c DECIMAL(20,10) DEFAULT CURRENT_TIMESTAMP(7)"
-    leader = c.leader()
-    with contextlib.suppress(*tide.NETWORK_ERRORS):
-        body = json.dumps({"stmt": statement})
-        tide.request(leader.http, "POST", "/api/query/default_cluster", body)
-    leader.wait_exit()
-    assert "could not decode command" in leader.log()
-
-    for node in c.nodes():
-        node.kill()
-    for node in c.nodes():
-        node.programs = tide.BIN
-        node.start(wait=False)
-    c.wait_healthy()
-    c.sql(statement, fails=True)
-    c.load_eventually("t", b"2\n", {"label": "after"})
-    assert c.scan("t") == [["1"], ["2"]]
-    c.wait_equal_states()

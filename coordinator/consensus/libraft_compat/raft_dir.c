@@ -5,7 +5,9 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <raft.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -165,6 +167,48 @@ int raft_dir_inspect(const char *path, struct raft_dir *dir, struct tg_errmsg *m
     else
         dir->kind = dir->term <= 1 && vote == 0 ? RAFT_DIR_PARTIAL : RAFT_DIR_LOST;
     return 0;
+}
+
+/* A segment is its format and then groups of entries: two checksums, a count, a header for each entry (term,
+ * type, three unused bytes, size), and their data, each padded to 8 bytes. Returns 0 or an errno. */
+static int raft_dir_visit_segment(int dir, const char *name, raft_dir_visitor *visit, void *data)
+{
+    enum { HEADER_BYTES = 16, TYPE_AT = 8, SIZE_AT = 12 };
+    struct stat file;
+    struct cursor in;
+    ssize_t n = 0;
+    uint8_t *bytes = fstatat(dir, name, &file, 0) == 0 ? malloc((size_t)file.st_size + 1) : NULL;
+    int code = bytes != NULL ? raft_dir_read(dir, name, bytes, (size_t)file.st_size, &n) : errno;
+
+    cursor_init(&in, bytes, code == 0 ? (size_t)n : 0);
+    for (uint64_t count = cursor_u64le(&in) == RAFT_DIR_SEGMENT_FORMAT; count > 0;) {
+        cursor_u64le(&in);
+        count = cursor_u64le(&in);
+        const struct slice headers = cursor_bytes(&in, count * HEADER_BYTES);
+        for (size_t at = 0; at < headers.len; at += HEADER_BYTES) {
+            const size_t size = load_u32le(headers.data + at + SIZE_AT);
+            const struct slice entry = cursor_bytes(&in, (size + 7) / 8 * 8);
+            if (headers.data[at + TYPE_AT] == RAFT_COMMAND)
+                visit(data, entry);
+        }
+    }
+    free(bytes);
+    return code;
+}
+
+int raft_dir_visit_log(const char *path, raft_dir_visitor *visit, void *data, struct tg_errmsg *msg)
+{
+    DIR *open_dir = opendir(path);
+    struct dirent *entry;
+    int code = 0;
+
+    if (open_dir == NULL)
+        return tg_fail(msg, TG_IO, "%s", strerror(errno));
+    while (code == 0 && (code = raft_dir_next(open_dir, &entry)) == 0 && entry != NULL)
+        if (raft_dir_is_digits(entry->d_name, 1) || strncmp(entry->d_name, "open-", 5) == 0)
+            code = raft_dir_visit_segment(dirfd(open_dir), entry->d_name, visit, data);
+    closedir(open_dir);
+    return code == 0 ? 0 : tg_fail(msg, TG_IO, "%s", strerror(code));
 }
 
 static int raft_dir_remove_metadata(const char *path, struct tg_errmsg *msg)

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/buf.h"
 #include "common/base/err.h"
 
 enum raft_dir_kind {
@@ -25,6 +26,11 @@ struct raft_dir {
 /* Creates the directory if needed and syncs its contents. Errors: TG_IO, TG_TOO_LARGE (path). */
 int raft_dir_prepare(const char *path, struct tg_errmsg *msg);
 int raft_dir_inspect(const char *path, struct raft_dir *dir, struct tg_errmsg *msg);
+/* Calls `visit` with each batch of commands in the log, committed or not, in no particular order. Unlike
+ * libraft's loader it writes nothing, and verifies no checksums. Errors: TG_IO. */
+typedef void raft_dir_visitor(void *data, struct slice entry);
+int raft_dir_visit_log(const char *path, raft_dir_visitor *visit, void *data,
+                       struct tg_errmsg *msg);
 /* Fails with TG_REFUSED if the server must not start. Otherwise sets *bootstrap if the initial
  * configuration must be written, removing the remains of an interrupted bootstrap. */
 int raft_dir_admit(const char *path, bool may_bootstrap, bool *bootstrap, struct tg_errmsg *msg);

@@ -11,8 +11,10 @@
 
 #include <cmocka.h>
 
+#include "coordinator/consensus/raft_fsm.h"
 #include "coordinator/data_dir.h"
 #include "coordinator/join.h"
+#include "tests/lib/state_builder.h"
 #include "tests/lib/test_dir.h"
 
 /* Opens the directory as coordinator `id` and returns the result of data_dir_claim. */
@@ -83,6 +85,62 @@ static void test_other_format_is_refused_untouched(void **state)
     }
 }
 
+/* Moves the builder's log, which has one entry, into a segment that lacks its last `torn` bytes. */
+static void write_segment(struct test_dir *dir, const char *name, struct state_builder *b,
+                          size_t torn)
+{
+    const size_t size = b->log.len - 8;
+    /* The format, checksums, count, term, and type with size. */
+    const uint64_t header[] = {1, 0, 1, 1, RAFT_COMMAND | (uint64_t)size << 32};
+    struct buf segment = BUF_INIT;
+
+    for (size_t i = 0; i < sizeof header / sizeof *header; i++)
+        buf_append_u64le(&segment, header[i]);
+    buf_append(&segment, b->log.data + 8, size);
+    test_dir_write(dir, name, segment.data, segment.len - torn);
+    buf_close(&segment);
+    buf_clear(&b->log);
+}
+
+static bool is_refused(const struct test_dir *dir)
+{
+    char raft_dir[DATA_DIR_RAFT_BYTES];
+    struct tg_errmsg msg;
+    int lock;
+    const int err = data_dir_open(dir->path, &lock, raft_dir, &msg);
+
+    close(lock);
+    assert_true(err == 0 || strstr(msg.text, "run release 0.2.0") != NULL);
+    return err != 0;
+}
+
+static void test_level_1_is_refused_until_the_log_raises_it(void **state)
+{
+    const struct command raise = {.type = COMMAND_RAISE_FEATURE_LEVEL, .feature_level.level = 2};
+    struct test_dir *dir = *state;
+    struct buf snapshot = BUF_INIT;
+    struct state_builder b;
+
+    assert_int_equal(claim(dir->path, 1, true, NULL), 0);
+    state_builder_init_at(&b, 1);
+    write_segment(dir, "raft/1-1", &b, 0);
+    assert_false(is_refused(dir)); /* a new node that is still receiving the log */
+    test_dir_write(dir, "lock", "1 9\n", 4);
+    assert_true(is_refused(dir));
+
+    assert_int_equal(raft_fsm_encode_snapshot(&b.state, 1, &snapshot), 0);
+    test_dir_write(dir, "raft/snapshot-1-1-1", snapshot.data, snapshot.len);
+    test_dir_write(dir, "raft/1-1", "", 0);
+    for (size_t torn = 60; torn-- > 0;) {
+        assert_true(is_refused(dir));
+        assert_int_equal(state_builder_apply(&b, &raise), 0);
+        write_segment(dir, "raft/open-1", &b, torn);
+    }
+    assert_false(is_refused(dir));
+    buf_close(&snapshot);
+    state_builder_close(&b);
+}
+
 static void test_unreadable_lock_fails(void **state)
 {
     char path[TEST_PATH_SIZE];
@@ -150,6 +208,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_missing_owner_is_recorded, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_other_format_is_refused_untouched, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_unreadable_lock_fails, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_level_1_is_refused_until_the_log_raises_it, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(test_join_nonce_is_stable, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_lock_is_exclusive, set_up, tear_down),
     };

@@ -70,8 +70,7 @@ static void create_table(void)
 
 static int setup(void **state)
 {
-    (void)state;
-    state_builder_init(&b);
+    state_builder_init_at(&b, *state != NULL ? *(uint32_t *)*state : FEATURE_LEVEL_MAX);
     state_builder_participants(&b, 1, 3);
     state_builder_db(&b, "d");
     create_table();
@@ -138,7 +137,6 @@ static void test_origin_is_set_only_at_level_2(void **state)
     const partition_id source = partition_by_name(&table()->partitions, "p")->id;
 
     (void)state;
-    b.state.feature_level = 1;
     start_copy();
     assert_int_equal(finish(copy, STAGED), 0);
     assert_int_equal(partition_by_name(&table()->partitions, "p")->origin, 0);
@@ -236,7 +234,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_load_with_partial_plan_continues_in_new_tablets, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(test_origin_is_set_only_at_level_2, setup, teardown),
+        cmocka_unit_test_prestate_setup_teardown(test_origin_is_set_only_at_level_2, setup,
+                                                 teardown, &(uint32_t){1}),
         cmocka_unit_test_setup_teardown(test_loses_to_a_commit, setup, teardown),
         cmocka_unit_test_setup_teardown(test_loses_to_an_open_load, setup, teardown),
         cmocka_unit_test_setup_teardown(test_loses_to_a_conditional_load, setup, teardown),

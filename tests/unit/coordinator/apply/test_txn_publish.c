@@ -16,7 +16,6 @@ static int setup(void **state)
 {
     static struct state_builder builder;
     state_builder_init(&builder);
-    builder.reachability.known = level >= 2;
     state_builder_participants(&builder, 1, 3);
     assert_int_equal(state_builder_db(&builder, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 4, .replication = 3};
@@ -24,6 +23,14 @@ static int setup(void **state)
     table.table = "u";
     assert_int_equal(state_builder_table(&builder, &table), 0);
     *state = &builder;
+    return 0;
+}
+
+/* The leader logs with each commit that all participants are reachable. */
+static int setup_reachable(void **state)
+{
+    setup(state);
+    ((struct state_builder *)*state)->reachability.known = true;
     return 0;
 }
 
@@ -520,7 +527,8 @@ static void test_dropped_table_leaves_others_unpublished(void **state)
     assert_int_equal(b->state.txns.publishing.count, 0);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST(name)           cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST_REACHABLE(name) cmocka_unit_test_setup_teardown(name, setup_reachable, teardown)
 
 int main(void)
 {
@@ -538,15 +546,15 @@ int main(void)
         TEST(test_dropped_table_does_not_block),
         TEST(test_low_water_stops_at_unfinished),
         TEST(test_publishing_list_is_in_commit_order),
-        TEST(test_commit_is_visible_before_it_is_published),
-        TEST(test_commit_needs_reachable_healthy_majority),
-        TEST(test_archive_is_visible_only_when_published),
-        TEST(test_replacement_is_visible_only_when_published),
-        TEST(test_unbound_commit_outlives_lagging_replicas),
-        TEST(test_unbound_rowsets_are_not_garbage),
-        TEST(test_declare_lost_keeps_sealed_visible_version),
-        TEST(test_unpublished_versions_are_bounded),
-        TEST(test_dropped_table_leaves_others_unpublished),
+        TEST_REACHABLE(test_commit_is_visible_before_it_is_published),
+        TEST_REACHABLE(test_commit_needs_reachable_healthy_majority),
+        TEST_REACHABLE(test_archive_is_visible_only_when_published),
+        TEST_REACHABLE(test_replacement_is_visible_only_when_published),
+        TEST_REACHABLE(test_unbound_commit_outlives_lagging_replicas),
+        TEST_REACHABLE(test_unbound_rowsets_are_not_garbage),
+        TEST_REACHABLE(test_declare_lost_keeps_sealed_visible_version),
+        TEST_REACHABLE(test_unpublished_versions_are_bounded),
+        TEST_REACHABLE(test_dropped_table_leaves_others_unpublished),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -56,7 +56,7 @@ static int setup(void **state)
 static int setup_level_1(void **state)
 {
     setup(state);
-    ((struct fixture *)*state)->state->feature_level = 1;
+    ((struct fixture *)*state)->archive.stores_level_1 = true;
     return 0;
 }
 
@@ -373,7 +373,7 @@ static void test_rows_of_both_levels(void **state)
     ask_uuids(f);
     struct buf before = f->all;
     buf_init(&f->all);
-    f->state->feature_level = 2;
+    f->archive.stores_level_1 = false;
     archive_all(f);
     ask_uuids(f);
     assert_true(slice_equal(buf_slice(&f->all), buf_slice(&before)));
@@ -801,7 +801,7 @@ static void test_size_reaches_a_plateau(void **state)
 
     keep_for_days(f, KEEP_DAYS);
     for (unsigned day = 1; day <= 6 * KEEP_DAYS; day++) {
-        f->state->feature_level = day == 2 ? 1 : 2; /* for rows in the format of 0.1.0 */
+        f->archive.stores_level_1 = day == 2;
         load_many(f, 150);
         end_day(f);
         if (day == 2 * KEEP_DAYS) {

@@ -539,7 +539,7 @@ static void archive_txn(void)
     const struct txn *txn = coordinator_scene_state(&f.scene)->txns.finished.first;
     struct buf rows = BUF_INIT;
 
-    txn_rows_encode(&txn, 1, FEATURE_LEVEL_MAX, &rows);
+    txn_rows_encode(&txn, 1, &rows);
     f.archive.store.ops->put(&f.archive.store, buf_slice(&rows), on_archived, NULL);
     memory_archive_run(&f.archive, 0);
     buf_close(&rows);
@@ -582,6 +582,7 @@ static void test_clauses_become_headers(void **state)
                                              {"delete", "a = 1"},
                                              {"function_column.sequence_col", "a"},
                                              {"skip_lines", "1"},
+                                             {"timezone", "UTC"},
                                              {"strict_mode", "true"}};
     sql("LOAD LABEL d.l (MERGE DATA INFILE ('http://h/a', 'http://h/b') INTO TABLE t PARTITION "
         "(p1, p2) COLUMNS TERMINATED BY '\\x01' LINES TERMINATED BY '\\r\\n' FORMAT AS CSV "

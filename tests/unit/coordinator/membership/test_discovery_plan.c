@@ -112,7 +112,7 @@ static void test_initial_member_is_known_by_its_nonce(void **state)
     expect(DISCOVERY_ASK, "");
     assert_int_equal(plan.peer, 1);
     view.peers[1].status.program_version[0] = '\0';
-    expect(DISCOVERY_WAIT, "upgrade it");
+    expect(DISCOVERY_WAIT, "run release 0.2.0");
 }
 
 int main(void)

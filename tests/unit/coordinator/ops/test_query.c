@@ -650,8 +650,6 @@ static void test_replace_gains_no_access(void **state)
     assert_int_equal(run_as(*state, "root", "CREATE USER ann IDENTIFIED BY ''"), 0);
     assert_int_equal(run_as(*state, "root", "GRANT ALTER_PRIV, CREATE_PRIV ON d.* TO ann"), 0);
     assert_int_equal(run_as(*state, "ann", "CREATE TABLE mine LIKE t"), 0);
-    assert_int_equal(run_as(*state, "ann", "ALTER TABLE mine REPLACE WITH TABLE t"),
-                     TG_UNSUPPORTED);
     assert_int_equal(run_as(*state, "ann", "ALTER TABLE mine REPLACE WITH TABLE t"), 0);
     assert_int_equal(run_as(*state, "root", "GRANT SELECT_PRIV ON d.mine TO ann"), 0);
     assert_int_equal(run_as(*state, "ann", "ALTER TABLE mine REPLACE WITH TABLE t"), TG_REFUSED);

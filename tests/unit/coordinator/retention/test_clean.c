@@ -336,22 +336,16 @@ static version_t trim_mark(struct fixture *f)
 static void test_trim_mark(void **state)
 {
     struct fixture *f = *state;
-    struct state *replicated = fake_consensus_state(f->scene.fake);
     struct tablet *tablet = f->table->tablets[1];
-    uint32_t level = replicated->feature_level;
 
     assert_int_equal(f->table->schema.key_model, KEY_DUPLICATE);
     f->trim_us = table_version_time(f->table, 4);
-    replicated->feature_level = 1;
-    assert_int_equal(trim_mark(f), 0);
-    replicated->feature_level = 2;
     tablet->disputed = true;
     assert_int_equal(trim_mark(f), 0);
     tablet->disputed = false;
     assert_int_equal(trim_mark(f), 4);
     OK(f, QUERY_COMPACT, "");
     assert_int_equal(trim_mark(f), 10);
-    replicated->feature_level = level;
 }
 
 /* The least CPU time for a full heartbeat whose reports change tables after every `run` of them. */
@@ -413,8 +407,6 @@ static void test_invalid_requests(void **state)
         {QUERY_STATEMENT, TG_INVALID, "ALTER TABLE t SET ('retention_seconds' = '7d')"},
         {QUERY_STATEMENT, TG_INVALID,
          "ALTER TABLE t SET ('retention_seconds' = '18446744073709551616')"},
-        {QUERY_STATEMENT, TG_UNSUPPORTED,
-         "ALTER TABLE t SET ('retention_seconds' = '0', 'replication_num' = '1')"},
         {QUERY_STATEMENT, TG_UNSUPPORTED, "ALTER TABLE t ADD ROLLUP r(k)"},
         {QUERY_STATEMENT, TG_NOT_FOUND, "ALTER TABLE x SET ('retention_seconds' = '1')"},
         {QUERY_CLEAN, TG_INVALID, "keep=0"},

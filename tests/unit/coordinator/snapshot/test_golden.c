@@ -14,6 +14,7 @@
 #include "coordinator/archive/timeline_rows.h"
 #include "coordinator/archive/txn_rows.h"
 #include "tests/lib/golden.h"
+#include "tests/lib/memory_archive.h"
 #include "tests/lib/state_builder.h"
 
 static void run_transactions(struct state_builder *b)
@@ -857,7 +858,8 @@ static void test_golden_archive_rows(void **unused)
     state_builder_load(&b, "d", "t", "ab");
     const struct txn *txns[] = {b.state.txns.finished.first, b.state.txns.finished.last};
     struct buf rows = BUF_INIT;
-    txn_rows_encode(txns, 2, 1, &rows);
+    txn_rows_encode(txns, 2, &rows);
+    memory_archive_make_level_1(&rows);
     assert_true(slice_equal(golden_read("archive-txns-v1.bin", &rows, bytes),
                             slice_of(rows.data, rows.len)));
     buf_close(&rows);
@@ -912,8 +914,7 @@ static void test_golden_packed_archive_rows(void **unused)
         state_builder_load(&b, "d", "t", label);
         txns[i] = b.state.txns.finished.last;
     }
-    b.state.feature_level = 2;
-    txn_rows_encode(txns, TXNS, 2, &rows);
+    txn_rows_encode(txns, TXNS, &rows);
     assert_true(timeline_rows_encode(&b.state, &rows) >= 4);
     decode_archive_rows(buf_slice(&rows), &fresh);
     decode_archive_rows(golden_read("archive-v2.bin", &rows, bytes), &golden);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The archive table in the replicated state. */
+/* The archive table in the replay of feature level 1; test_replication.c has the later levels. */
 #include "coordinator/state/archive_table.h"
 
 #include <setjmp.h>
@@ -17,7 +17,7 @@ static void build(struct state_builder *b, uint32_t replicas)
     struct command create = {.type = COMMAND_ARCHIVE_CREATE,
                              .archive_create = {.count = replicas, .nodes = {1, 2, 3}}};
 
-    state_builder_init(b);
+    state_builder_init_at(b, 1);
     assert_int_equal(state_builder_apply(b, &create), TG_REFUSED);
     state_builder_participants(b, 1, 3);
     assert_int_equal(state_builder_apply(b, &create), 0);

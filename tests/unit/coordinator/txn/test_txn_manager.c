@@ -121,6 +121,12 @@ static struct msg_txn_reply reply_of(const struct response *response)
     return reply;
 }
 
+/* A commit whose replicas are unreachable becomes visible only when it is published. */
+static void expire_leases(struct fixture *f)
+{
+    fake_clock_advance_ms(&f->scene.clock, 60001);
+}
+
 static void make_visible(struct fixture *f, txn_id txn)
 {
     struct command command = {.type = COMMAND_TXN_VISIBLE};
@@ -228,6 +234,7 @@ static void test_commit_waits_for_visible(void **state)
 
     begin(f, 1, "l", false, &response, &begun);
     response.count = 0;
+    expire_leases(f);
     report(f, 1, &begun, LOAD_FINISH_COMMIT, 1000, &response);
     assert_int_equal(response.count, 0);
     make_visible(f, begun.txn);
@@ -248,6 +255,7 @@ static void test_wait_timeout_returns_committed(void **state)
 
     begin(f, 1, "l", false, &response, &begun);
     response.count = 0;
+    expire_leases(f);
     report(f, 1, &begun, LOAD_FINISH_COMMIT, 1000, &response);
     fake_clock_advance_ms(&f->scene.clock, 999);
     txn_manager_run(f->txns);
@@ -269,6 +277,7 @@ static void test_leadership_loss_ends_wait(void **state)
 
     begin(f, 1, "l", false, &response, &begun);
     response.count = 0;
+    expire_leases(f);
     report(f, 1, &begun, LOAD_FINISH_COMMIT, 1000, &response);
     fake_consensus_set_leader(f->scene.fake, false);
     assert_int_equal(response.count, 1);
@@ -323,6 +332,7 @@ static void test_two_phase_commit_messages(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_PRECOMMIT);
+    expire_leases(f);
     struct msg_txn_2pc message = two_phase("commit", txn, 1);
     struct msg_txn_2pc_reply reply = call_2pc(f, &message);
 
@@ -350,6 +360,7 @@ static void test_two_phase_commit_waits_for_visible(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_PRECOMMIT);
+    expire_leases(f);
     struct msg_txn_2pc message = two_phase("commit", txn, 1);
     struct msg_txn_2pc_reply reply;
     struct response response = {0};
@@ -426,6 +437,7 @@ static void test_close_completes_all_calls(void **state)
 
     begin(f, 1, "l", false, &waits, &begun);
     waits.count = 0;
+    expire_leases(f);
     report(f, 1, &begun, LOAD_FINISH_COMMIT, 1000, &waits);
     coordinator_scene_begin(&f->scene, 1, 2, "m", false, &message);
     txn_manager_begin(f->txns, &message, on_done, &in_flight);
@@ -501,7 +513,7 @@ static void test_backlog_delays_then_refuses(void **state)
     begin(f, 1, "running", false, &running, &plan);
     begin_delayed(f, 2, &refused);
     report(f, 1, &plan, LOAD_FINISH_COMMIT, 0, &running);
-    assert_int_equal(reply_of(&running).state, TXN_COMMITTED);
+    assert_int_equal(reply_of(&running).state, TXN_VISIBLE);
     elapse(f, TXN_BEGIN_DELAY_MS_MAX / 2);
     assert_int_equal(refused.err, TG_LIMIT);
     snprintf(cause, sizeof cause, "compaction of tablet %lu of table t", plan.tablets[0].tablet);

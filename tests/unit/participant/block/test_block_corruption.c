@@ -35,7 +35,6 @@ static uint8_t *make_block(uint32_t rows, uint64_t seed, size_t *len)
     }
     struct block_encoder *encoder = block_encoder_open();
     struct buf out = BUF_INIT;
-    block_encoder_set_level(encoder, seed % 2 == 1 ? 2 : 1);
     assert_int_equal(block_encode(encoder, columns, ids, COLUMNS, 0, rows, &out), 0);
     block_encoder_close(encoder);
     for (int i = 0; i < COLUMNS; i++)

@@ -166,8 +166,7 @@ static void make_columns(const struct golden_column *columns, uint32_t count,
     }
 }
 
-static void encode_columns(const struct vector *vectors, uint32_t count, uint32_t level,
-                           struct buf *out)
+static void encode_columns(const struct vector *vectors, uint32_t count, struct buf *out)
 {
     const struct vector *columns[COLUMNS_MOST];
     uint32_t ids[COLUMNS_MOST];
@@ -176,7 +175,6 @@ static void encode_columns(const struct vector *vectors, uint32_t count, uint32_
         ids[i] = i + 1;
     }
     struct block_encoder *encoder = block_encoder_open();
-    block_encoder_set_level(encoder, level);
     TG_CHECK(encoder != NULL && block_encode(encoder, columns, ids, count, 0, ROWS, out) == 0);
     block_encoder_close(encoder);
 }
@@ -186,7 +184,7 @@ static void check_file(const char *name, const struct golden_column *columns, ui
     struct vector vectors[COLUMNS_MOST];
     make_columns(columns, count, vectors);
     struct buf fresh = BUF_INIT;
-    encode_columns(vectors, count, columns == level2_file ? 2 : 1, &fresh);
+    encode_columns(vectors, count, &fresh);
     static uint8_t bytes[GOLDEN_BYTES_MAX];
     size_t len = golden_read(name, &fresh, bytes).len;
 

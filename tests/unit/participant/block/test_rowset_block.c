@@ -133,16 +133,6 @@ static struct block_column round_trip(struct fixture *f, const struct vector *ve
     return column;
 }
 
-static struct block_column round_trip_at(struct fixture *f, uint32_t level,
-                                         const struct vector *vector, uint32_t begin,
-                                         uint32_t count)
-{
-    block_encoder_set_level(f->encoder, level);
-    struct block_column column = round_trip(f, vector, begin, count);
-    block_encoder_set_level(f->encoder, 1);
-    return column;
-}
-
 static void test_round_trip(void **state)
 {
     static const uint32_t row_counts[] = {1, 2, 100, 255, 256, 257, 1000, 8192};
@@ -153,8 +143,7 @@ static void test_round_trip(void **state)
                 vector_init(&vector, sample_types[t]);
                 sample_column(&vector, shape, nulls, 8192 + 3, (uint64_t)(t * 100 + shape));
                 for (size_t r = 0; r < sizeof row_counts / sizeof row_counts[0]; r++)
-                    round_trip_at(*state, 1 + (uint32_t)(r + (size_t)nulls) % 2, &vector,
-                                  r % 2 == 0 ? 3 : 0, row_counts[r]);
+                    round_trip(*state, &vector, r % 2 == 0 ? 3 : 0, row_counts[r]);
                 vector_close(&vector);
             }
         }
@@ -552,7 +541,36 @@ static void make_drifting(struct vector *vector, uint32_t rows, uint64_t unit_us
     }
 }
 
-static void test_level_2_encodings(void **state)
+static __int128 integer_at(const void *bytes, unsigned width)
+{
+    __int128 value = ((const int8_t *)bytes)[width - 1] < 0 ? -1 : 0;
+
+    memcpy(&value, bytes, width);
+    return value;
+}
+
+static void assert_range(struct fixture *f, const struct vector *vector)
+{
+    union type_value min, max;
+    struct block block;
+    uint8_t *bytes = encode_one(f, vector, 0, vector->rows, &block);
+    bool has_min = false, has_max = false;
+
+    assert_true(block_column_range(&block, 0, &min, &max));
+    const __int128 low = integer_at(&min, vector->width), high = integer_at(&max, vector->width);
+    for (uint32_t row = 0; row < vector->rows; row++) {
+        if (vector_is_null(vector, row))
+            continue;
+        const __int128 value = integer_at(vector_fixed(vector, row), vector->width);
+        assert_true(low <= value && value <= high);
+        has_min |= value == low;
+        has_max |= value == high;
+    }
+    assert_true(has_min && has_max);
+    free(bytes);
+}
+
+static void test_groups_null_runs_and_time_units(void **state)
 {
     static const struct {
         uint8_t kind;
@@ -566,25 +584,15 @@ static void test_level_2_encodings(void **state)
     struct fixture *f = *state;
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        union type_value range[2][2];
-        struct block_column column[2];
         struct vector vector;
         vector_init(&vector, (struct column_type){.kind = cases[i].kind});
         make_drifting(&vector, cases[i].rows, cases[i].unit_us);
-        for (uint32_t level = 2; level >= 1; level--) {
-            struct block block;
-            block_encoder_set_level(f->encoder, level);
-            column[level - 1] = round_trip(f, &vector, 0, vector.rows);
-            uint8_t *bytes = encode_one(f, &vector, 0, vector.rows, &block);
-            assert_true(block_column_range(&block, 0, &range[level - 1][0], &range[level - 1][1]));
-            free(bytes);
-        }
-        assert_true(column[0].encoding < BLOCK_GROUPS && column[0].flags == BLOCK_HAS_NULLS);
-        assert_int_equal(column[1].encoding, BLOCK_GROUPS);
-        assert_int_equal(column[1].flags, BLOCK_HAS_NULLS | BLOCK_NULL_RUNS |
-                                              (cases[i].unit_us != 0 ? BLOCK_TIME_UNIT : 0));
-        assert_true(column[1].len < column[0].len * 2 / 3);
-        assert_memory_equal(range[0], range[1], sizeof range[0]);
+        const struct block_column column = round_trip(f, &vector, 0, vector.rows);
+        assert_int_equal(column.encoding, BLOCK_GROUPS);
+        assert_int_equal(column.flags, BLOCK_HAS_NULLS | BLOCK_NULL_RUNS |
+                                           (cases[i].unit_us != 0 ? BLOCK_TIME_UNIT : 0));
+        assert_true(column.len < vector.rows * vector.width * 2 / 3);
+        assert_range(f, &vector);
         vector_close(&vector);
     }
 }
@@ -600,9 +608,8 @@ static void test_time_unit_loses_nothing(void **state)
         vector_init(&vector, (struct column_type){.kind = TYPE_DATETIME, .scale = 6});
         make_drifting(&vector, 300, 3600000000);
         assert_int_equal(vector_append_fixed(&vector, &last), 0);
-        assert_int_equal(
-            (round_trip_at(*state, 2, &vector, 0, vector.rows).flags & BLOCK_TIME_UNIT) != 0,
-            last_us[i] % 1000 == 0);
+        assert_int_equal((round_trip(*state, &vector, 0, vector.rows).flags & BLOCK_TIME_UNIT) != 0,
+                         last_us[i] % 1000 == 0);
         vector_close(&vector);
     }
 }
@@ -636,7 +643,7 @@ int main(void)
         cmocka_unit_test(test_append_and_find),
         cmocka_unit_test(test_deterministic_encoding),
         cmocka_unit_test(test_limits),
-        cmocka_unit_test(test_level_2_encodings),
+        cmocka_unit_test(test_groups_null_runs_and_time_units),
         cmocka_unit_test(test_time_unit_loses_nothing),
         cmocka_unit_test(test_many_short_strings_get_a_dictionary),
     };

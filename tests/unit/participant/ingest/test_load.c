@@ -700,21 +700,6 @@ static void test_timeout_with_helpers(void **state)
     teardown(&f);
 }
 
-/* The fake leader is of a release before feature level 2. */
-static void test_absent_field_needs_feature_level(void **state)
-{
-    static const char HEADERS[] = "format: json; partial_columns: true";
-    struct fixture f;
-    (void)state;
-    setup(&f, KEY_UNIQUE, 1, "k INT, a INT, b INT", 1);
-    f.world.schema.merge_on_write = true;
-    assert_int_equal(load(&f, HEADERS, "{\"k\":1,\"a\":1}"), LOAD_FAIL);
-    assert_non_null(strstr(f.result.message, "omits column 'b'"));
-    assert_int_equal(load(&f, HEADERS, "{\"k\":1,\"a\":1,\"b\":null}"), LOAD_SUCCESS);
-    assert_int_equal(load(&f, HEADERS, "{\"k\":1,\"__DORIS_DELETE_SIGN__\":1}"), LOAD_SUCCESS);
-    teardown(&f);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -731,7 +716,6 @@ int main(void)
         cmocka_unit_test(test_json_missing_key_uses_default),
         cmocka_unit_test(test_json_malformed_document),
         cmocka_unit_test(test_column_list),
-        cmocka_unit_test(test_absent_field_needs_feature_level),
         cmocka_unit_test(test_two_phase_and_joined_loads),
         cmocka_unit_test(test_duplicate_label),
         cmocka_unit_test(test_disconnect_aborts),

@@ -75,11 +75,6 @@ static bool compare_with_loop(struct fixture *f, const char *headers, const char
     return on_loop;
 }
 
-static void raise_level(struct msg_txn_begin_reply *plan)
-{
-    plan->feature_level = 2;
-}
-
 static void test_loop_writes_the_same_rows(void **state)
 {
     static const struct parse_case cases[] = {
@@ -113,7 +108,6 @@ static void test_loop_writes_the_same_rows(void **state)
     setup(&f, KEY_UNIQUE, 1, "k INT, v VARCHAR(8), n INT, id BIGINT NOT NULL AUTO_INCREMENT", 3);
     f.world.schema.merge_on_write = true;
     f.world.replicas = 3;
-    f.world.edit_plan = raise_level;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         for (unsigned round = 0; round < 8; round++) {
             make_body(&cases[i], &random.source, round, &body);
@@ -197,6 +191,12 @@ static void test_what_may_block_needs_a_worker(void **state)
     teardown(&f);
 }
 
+/* Only the first load of a transaction shares one block among its tablets. */
+static void make_second_load(struct msg_txn_begin_reply *plan)
+{
+    plan->load_no = 2;
+}
+
 static void test_long_work_needs_a_worker(void **state)
 {
     static const struct {
@@ -226,6 +226,7 @@ static void test_long_work_needs_a_worker(void **state)
         for (unsigned row = 0; row < cases[i].rows; row++)
             buf_printf(&body, "%0*u\n", (int)cases[i].row_bytes - 1, row % 10);
         setup(&f, KEY_DUPLICATE, 1, buf_cstr(&columns), cases[i].buckets);
+        f.world.edit_plan = make_second_load;
         allow_loop(&f);
         if (load(&f, "columns: k", buf_cstr(&body)) != LOAD_SUCCESS ||
             f.result.on_loop != cases[i].on_loop)
@@ -327,7 +328,6 @@ static void setup_leases(struct fixture *f)
     setup(f, KEY_UNIQUE, 1, "k INT, v INT", 1);
     allow_loop(f);
     f->world.schema.merge_on_write = true;
-    f->world.edit_plan = raise_level;
     f->leases = (struct lease_cache){.calls = &f->world.calls,
                                      .clock = &f->clock.clock,
                                      .identity = &f->identity,
@@ -367,10 +367,6 @@ static void test_only_frequent_loads_take_a_lease(void **state)
         assert_false(load_row(&f));
         fake_clock_advance_ms(&f.clock, 600);
     }
-    f.world.edit_plan = NULL; /* below feature level 2 */
-    for (unsigned i = 0; i < 20; i++)
-        assert_false(load_row(&f));
-    f.world.edit_plan = raise_level;
     f.leases.loads_min = 0;
     for (unsigned i = 0; i < 20; i++)
         assert_false(load_row(&f));

@@ -62,7 +62,7 @@ struct fixture {
 static inline void handle_register(struct fixture *f, struct rpc_request *request)
 {
     struct msg_register message;
-    struct msg_register_reply reply = {.node = 4};
+    struct msg_register_reply reply = {.node = 4, .feature_level = FEATURE_LEVEL_MAX};
     struct buf header = BUF_INIT;
 
     assert_int_equal(msg_register_decode(rpc_request_header(request), &message), 0);

@@ -247,7 +247,7 @@ static void test_corrupt_batch_found_and_repaired(void **state)
         struct pair *pair = *state;
         struct record record = {.database = pair->here->store->db_version};
 
-        fixture_raise_level(pair->here);
+        fixture_start_intent_log(pair->here);
         for (version_t v = 1; v <= VERSIONS; v++)
             add_version(pair->there, pair->there_set, v, SMALL);
         assert_int_equal(run(pair, 0, &bound), 0);

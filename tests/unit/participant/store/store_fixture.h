@@ -48,9 +48,9 @@ static inline void fixture_reopen(struct fixture *fixture)
     fixture_open(fixture);
 }
 
-static inline void fixture_raise_level(struct fixture *fixture)
+static inline void fixture_start_intent_log(struct fixture *fixture)
 {
-    struct store_identity identity = {.feature_level = 2};
+    struct store_identity identity = {0};
 
     assert_int_equal(store_identity_save(fixture->store, &identity), 0);
 }

@@ -49,12 +49,6 @@ ssize_t pwrite(int fd, const void *bytes, size_t len, off_t offset)
 
 /* ---- helpers; a rowset has the id of its transaction ---- */
 
-static void reach_level(struct fixture *fixture, uint32_t level)
-{
-    assert_int_equal(
-        store_identity_save(fixture->store, &(struct store_identity){.feature_level = level}), 0);
-}
-
 /* Only other work commits the logged seals. */
 static int setup(void **state)
 {
@@ -63,7 +57,7 @@ static int setup(void **state)
     struct fixture *fixture = *state;
     fixture->options.intent_delay_ms = NEVER_MS;
     fixture_reopen(fixture);
-    reach_level(fixture, 2);
+    fixture_start_intent_log(fixture);
     return 0;
 }
 
@@ -71,7 +65,7 @@ static void use_small_ring(struct fixture *fixture)
 {
     fixture->options.intent_log_bytes = RING_BYTES;
     fixture_reopen(fixture);
-    reach_level(fixture, 2);
+    fixture_start_intent_log(fixture);
 }
 
 /* Sends the content from `offset` on, with the seal. */
@@ -196,7 +190,7 @@ static void test_seal_takes_one_sync_and_shares_a_commit(void **state)
     memory_budget_init_root(memory, 1 << 30, 0);
     fixture->options.memory = memory;
     fixture_reopen(fixture);
-    reach_level(fixture, 2);
+    fixture_start_intent_log(fixture);
     const uint64_t commits = store_commits(fixture->store);
     for (txn_id txn = 1; txn <= 5; txn++)
         log_seal(fixture, txn);
@@ -219,22 +213,12 @@ static void test_seal_is_committed_after_the_delay(void **state)
     struct fixture *fixture = *state;
     fixture->options.intent_delay_ms = 5;
     fixture_reopen(fixture);
-    reach_level(fixture, 2);
+    fixture_start_intent_log(fixture);
     assert_int_equal(load(fixture, 1, SMALL), 0);
     assert_int_equal(store_intent_syncs(fixture->store), 1);
     while (is_logged(fixture, 1))
         usleep(1000);
     assert_true(is_stored(fixture, 1));
-}
-
-static void test_log_needs_level_2(void **state)
-{
-    struct fixture *fixture = *state;
-    char path[TEST_PATH_SIZE];
-    reach_level(fixture, 1);
-    assert_int_equal(load(fixture, 1, SMALL), 0);
-    assert_true(is_stored(fixture, 1));
-    assert_int_not_equal(access(test_dir_path(&fixture->dir, STORE_INTENT_LOG, path), F_OK), 0);
 }
 
 static void test_only_whole_inline_rowsets_are_logged(void **state)
@@ -346,7 +330,7 @@ static void test_log_of_a_copy_is_not_replayed(void **state)
     size_t meta_len, log_len;
     char *meta = test_dir_read(&fixture->dir, META_FILE, &meta_len);
     fixture_reopen(fixture);
-    reach_level(fixture, 2);
+    fixture_start_intent_log(fixture);
     log_seal(fixture, 1);
     char *log = test_dir_read(&fixture->dir, STORE_INTENT_LOG, &log_len);
     fixture_close(fixture);
@@ -443,7 +427,7 @@ static void test_failed_commit_is_repeated(void **state)
         assert_int_equal(bind_first(fixture, txn, SMALL), PUBLISH_FAILED);
         assert_int_not_equal(load(fixture, 9, SMALL), 0); /* nothing more is promised */
         commit_error = 0;
-        reach_level(fixture, 2);
+        fixture_start_intent_log(fixture);
         assert_true(is_stored(fixture, txn));
     }
     log_seal(fixture, 3);
@@ -463,12 +447,12 @@ static void test_starts_although_replay_does_not_fit(void **state)
     struct digest digest;
     fixture->options.intent_log_bytes = 4 << 20; /* a ring that is half full is committed */
     fixture_reopen(fixture);
-    reach_level(fixture, 2);
+    fixture_start_intent_log(fixture);
     for (txn_id txn = 1; txn <= COUNT; txn++)
         assert_int_equal(load(fixture, txn, ROWSET_INLINE_BYTES_MAX), 0);
     fixture->options.meta_map_bytes = 1 << 20;
     crash(fixture);
-    reach_level(fixture, 2);
+    fixture_start_intent_log(fixture);
     assert_int_equal(rowset_drop_tablet(fixture->store, TABLET + 1), 0);
     assert_readable(fixture, COUNT, ROWSET_INLINE_BYTES_MAX);
     /* These must not take the rowsets for missing. */
@@ -548,7 +532,7 @@ static void test_log_is_not_used_near_a_full_map(void **state)
     struct fixture *fixture = *state;
     fixture->options.meta_map_bytes = 2 << 20;
     fixture_reopen(fixture);
-    reach_level(fixture, 2);
+    fixture_start_intent_log(fixture);
     assert_int_equal(load(fixture, 1, SMALL), 0);
     assert_int_equal(store_intent_syncs(fixture->store), 0);
 }
@@ -581,7 +565,7 @@ static void test_failed_sync_exits(void **state)
     const pid_t child = fork();
     if (child == 0) {
         fixture_open(fixture);
-        reach_level(fixture, 2);
+        fixture_start_intent_log(fixture);
         write_error = EIO;
         (void)load(fixture, 1, SMALL);
         _exit(0);
@@ -598,7 +582,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_seal_takes_one_sync_and_shares_a_commit),
         TEST(test_seal_is_committed_after_the_delay),
-        cmocka_unit_test_setup_teardown(test_log_needs_level_2, fixture_setup, fixture_teardown),
         TEST(test_only_whole_inline_rowsets_are_logged),
         TEST(test_repeated_seal_is_compared),
         TEST(test_lookups_and_shutdown_commit_the_seal),

@@ -20,7 +20,6 @@ static void test_identity_survives_restart(void **state)
     identity.node = 3;
     identity.nonce = UINT64_MAX;
     identity.epoch = 12;
-    identity.feature_level = 2; /* the store opens in the raised format too */
     assert_int_equal(store_identity_save(fixture->store, &identity), 0);
     fixture_reopen(fixture);
     struct store_identity again;
@@ -100,6 +99,18 @@ static void test_older_format_refused(void **state)
     assert_format_refused(*state, "\2\0\0\0", "store format 2 is not supported");
 }
 
+static void test_level_1_refused_once_it_has_joined(void **state)
+{
+    struct fixture *fixture = *state;
+    struct meta_change change = {fixture->store, "format", "\5\0\0\0", 4};
+    assert_int_equal(store_writer_run(fixture->store->meta_writer, true, 100, change_meta, &change),
+                     0);
+    fixture_reopen(fixture);
+    assert_int_equal(store_identity_save(fixture->store, &(struct store_identity){.node = 1}), 0);
+    fixture_reopen(fixture);
+    assert_format_refused(fixture, "\5\0\0\0", "run release 0.2.0");
+}
+
 static void test_newer_format_refused(void **state)
 {
     assert_format_refused(*state, "\377\0\0\0", "store format 255 is not supported");
@@ -177,6 +188,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_identity_survives_restart),
         TEST(test_older_format_refused),
+        TEST(test_level_1_refused_once_it_has_joined),
         TEST(test_newer_format_refused),
         TEST(test_missing_identity_is_corrupt),
         TEST(test_missing_format_is_corrupt),

@@ -20,7 +20,6 @@ static struct replica {
     struct tablet_set *set;
 } a, b;
 static struct version_map model;
-static bool batches; /* of version records, at feature level 2 */
 
 static void restart(struct replica *r)
 {
@@ -73,7 +72,7 @@ static int publish(const struct replica *r, version_t version, rowset_id id)
     return wait.status[0];
 }
 
-/* With batches, replica a has records that end at 10, 12, 16, 32 and 40. */
+/* Replica a has records that end at 10, 12, 16, 32 and 40. */
 static void load(const struct replica *r, version_t last)
 {
     struct publish_rowset rowsets[PUBLISH_TEST_BINDS];
@@ -133,13 +132,11 @@ static uint64_t trim(const struct replica *r)
 /* Replica a has the packs (0, 10], (10, 20] and (20, 30]; b is empty. */
 static int setup(void **state)
 {
-    batches = *state != NULL;
+    (void)state;
     fixture_setup((void **)&a.fixture);
     fixture_setup((void **)&b.fixture);
-    if (batches) {
-        fixture_raise_level(a.fixture);
-        fixture_raise_level(b.fixture);
-    }
+    fixture_start_intent_log(a.fixture);
+    fixture_start_intent_log(b.fixture);
     assert_int_equal(tablet_set_open(a.fixture->store, &a.set), 0);
     assert_int_equal(tablet_set_open(b.fixture->store, &b.set), 0);
     load(&a, LAST);
@@ -308,7 +305,7 @@ static void test_crash_after_deleting_corrupt_record(void **state)
                                       .tablet = TABLET,
                                       .before = checkpoint_of(&a),
                                       .checkpoint = checkpoint_of(&a),
-                                      .after = LAST - 2,
+                                      .after = 32, /* the end of the record before it */
                                       .until = UINT64_MAX};
     struct store_key key;
 
@@ -318,7 +315,7 @@ static void test_crash_after_deleting_corrupt_record(void **state)
     assert_int_equal(changelog_store_apply(a.fixture->store, &change), 0);
     changelog_change_close(&change);
     restart(&a); /* before changelog_store_finish */
-    check(&a, 0, LAST - 2, 9);
+    check(&a, 0, 32, 6);
     assert_int_equal(rowset_drop_next_leaked(a.fixture->store, 0), 0);
 }
 
@@ -616,7 +613,7 @@ static void test_versions_share_records(void **state)
 
     (void)state;
     /* Two are resident, and the others are 32 to 40. */
-    assert_int_equal(count_records(&a, a.fixture->store->db_version), batches ? 4 : 7);
+    assert_int_equal(count_records(&a, a.fixture->store->db_version), 4);
     assert_int_equal(put(&a, 42), 0);
     struct publish_bind binds[3] = {bind_of(42, 42, &rowset)};
     binds[1] = binds[2] = binds[0];
@@ -665,11 +662,7 @@ static void test_packing_within_corrupt_batch(void **state)
     check(&a, 0, LAST, 8);
 }
 
-#define BATCHED(name)                                          \
-    {                                                          \
-#name "_with_batches", name, setup, teardown, &batches \
-    }
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown), BATCHED(name)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
@@ -688,9 +681,9 @@ int main(void)
         TEST(test_unfinished_import_leaves_nothing),
         TEST(test_incomplete_tablet_is_not_loaded),
         TEST(test_versions_share_records),
-        BATCHED(test_corrupt_batch_is_bound_again_in_any_order),
-        BATCHED(test_truncation_within_corrupt_batch),
-        BATCHED(test_packing_within_corrupt_batch),
+        TEST(test_corrupt_batch_is_bound_again_in_any_order),
+        TEST(test_truncation_within_corrupt_batch),
+        TEST(test_packing_within_corrupt_batch),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

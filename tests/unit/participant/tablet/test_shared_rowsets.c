@@ -259,7 +259,7 @@ static void test_block_in_the_intent_log(void **state)
     a.fixture->options.intent_delay_ms = 3600 * 1000;
     restart(&a);
     struct store *store = a.fixture->store;
-    assert_int_equal(store_identity_save(store, &(struct store_identity){.feature_level = 2}), 0);
+    assert_int_equal(store_identity_save(store, &(struct store_identity){0}), 0);
     assert_int_equal(seal(&a, 1), 0);
     assert_int_equal(publish(&a, FIRST, 1), PUBLISH_BOUND);
     assert_int_equal(seal_for(&a, 1, 2, (tablet_id[]){FOREIGN}, 1), TG_DIGEST);
