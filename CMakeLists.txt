@@ -49,11 +49,11 @@ set_source_files_properties(common/expr/functions_logic.c common/select/aggregat
                             PROPERTIES COMPILE_OPTIONS -ftree-vectorize)
 tidegate_module(common/format  USES common/expr common/proto FOREIGN dep_zlib dep_zstd dep_archive)
 tidegate_module(common/parquet USES common/format)
-tidegate_module(common/net     USES common/base FOREIGN dep_uv dep_ssl dep_crypto dep_sodium)
+tidegate_module(common/net     USES common/base FOREIGN dep_uv dep_ssl dep_crypto)
 tidegate_module(common/http    USES common/net FOREIGN dep_uv dep_llhttp)
 tidegate_module(common/rpc     USES common/net common/codec FOREIGN dep_uv)
 tidegate_module(common/leader  USES common/proto common/rpc)
-tidegate_module(common/login   USES common/access common/leader common/http FOREIGN dep_sodium)
+tidegate_module(common/login   USES common/access common/leader common/http)
 set(COMMON common/login common/leader common/proto common/http common/rpc)
 
 # ---- coordinator -------------------------------------------------------------------------------

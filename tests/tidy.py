@@ -34,7 +34,6 @@ LIBRARY_HEADERS = {
     "openssl/": "dep_crypto",
     "pcre2.h": "dep_pcre2",
     "raft": "dep_raft",
-    "sodium.h": "dep_sodium",
     "uv.h": "dep_uv",
     "xxh": "dep_xxhash",
     "yyjson.h": "dep_yyjson",

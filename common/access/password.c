@@ -133,6 +133,14 @@ struct password_digest password_digest_of(const char *password)
     return sha256(slice_of(&once, sizeof once), slice_str(""));
 }
 
+uint64_t password_keyed_hash(const struct password_digest *key, struct slice bytes)
+{
+    uint64_t hash;
+
+    memcpy(&hash, sha256(slice_of(key, sizeof *key), bytes).bytes, sizeof hash);
+    return hash;
+}
+
 bool password_digest_equal(const struct password_digest *a, const struct password_digest *b)
 {
     return CRYPTO_memcmp(a, b, sizeof *a) == 0;

@@ -46,6 +46,8 @@ struct password_digest {
 };
 
 struct password_digest password_digest_of(const char *password);
+/* The first 64 bits of SHA256(key, bytes), which cannot be predicted without the key. */
+uint64_t password_keyed_hash(const struct password_digest *key, struct slice bytes);
 bool password_digest_equal(const struct password_digest *a, const struct password_digest *b);
 /* Whether the response is SHA256(password) XOR SHA256(digest, nonce). */
 bool password_digest_proves(const struct password_digest *digest,

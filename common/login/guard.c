@@ -7,7 +7,6 @@
 
 #include <inttypes.h>
 #include <pthread.h>
-#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -30,17 +29,17 @@ struct known_password {
 struct guard {
     struct clock *clock;
     struct user root;
-    uint8_t hash_key[crypto_shorthash_KEYBYTES];
+    struct password_digest hash_key;
     struct metric *failures, *throttled;
     struct process_list processes;
     struct hash_wait *hash_waits;
 
     pthread_mutex_t lock; /* for the following */
     struct users users;
-    uint32_t salted_count;                          /* of the users */
-    struct known_password *known;                   /* parallel to them */
-    uint8_t unknown_key[crypto_shorthash_KEYBYTES]; /* from the oldest one's salted hash */
-    uint64_t misses[MISSES_MAX]; /* a ring of the last wrong passwords; see miss_key */
+    uint32_t salted_count;              /* of the users */
+    struct known_password *known;       /* parallel to them */
+    struct password_digest unknown_key; /* from the oldest one's salted hash */
+    uint64_t misses[MISSES_MAX];        /* a ring of the last wrong passwords; see miss_key */
     uint64_t miss_count;
     uint64_t expires_ms;
     struct throttle throttle;
@@ -60,7 +59,7 @@ struct guard *guard_open(const char *root_password, struct clock *clock)
     guard->clock = clock;
     if (!password_hash_parse(root_password, &guard->root.password))
         guard->root.password = password_hash_of(root_password);
-    random_fill(random_system(), guard->hash_key, sizeof guard->hash_key);
+    random_fill(random_system(), &guard->hash_key, sizeof guard->hash_key);
     guard->failures = metric_counter("tidegate_login_failures_total",
                                      "Logins with an unknown user or a wrong password.", NULL, 0);
     guard->throttled = metric_counter("tidegate_logins_throttled_total",
@@ -97,13 +96,10 @@ static int find_user(const struct guard *guard, const char *name, const struct u
     return 0;
 }
 
-/* SipHash, so that a client cannot construct the throttle key of another. */
+/* Keyed, so that a client cannot construct the throttle key of another. */
 static uint64_t keyed_hash(const struct guard *guard, const void *bytes, size_t len)
 {
-    uint64_t hash;
-
-    crypto_shorthash((uint8_t *)&hash, bytes, len, guard->hash_key);
-    return hash;
+    return password_keyed_hash(&guard->hash_key, slice_of(bytes, len));
 }
 
 static uint64_t throttle_key(const struct guard *guard, const struct attempt *attempt)
@@ -120,9 +116,8 @@ static uint64_t throttle_key(const struct guard *guard, const struct attempt *at
  * asking twice tells nothing. It has a random salt in it, or the results would let a password be guessed offline. */
 static bool is_salted(const struct guard *guard, const char *name, const struct user *user)
 {
-    uint64_t hash;
+    const uint64_t hash = password_keyed_hash(&guard->unknown_key, slice_str(name));
 
-    crypto_shorthash((uint8_t *)&hash, (const uint8_t *)name, strlen(name), guard->unknown_key);
     return user != NULL ? user->salted[0] != '\0'
                         : (hash >> 32) * guard->users.count >> 32 < guard->salted_count;
 }
@@ -247,8 +242,7 @@ static void replace_users(struct guard *guard, struct users *users)
         if (oldest == NULL || user->id < oldest->id)
             oldest = user;
     }
-    crypto_generichash(guard->unknown_key, sizeof guard->unknown_key,
-                       (const uint8_t *)salted_of(oldest), strlen(salted_of(oldest)), NULL, 0);
+    guard->unknown_key = password_digest_of(salted_of(oldest));
     free(guard->known);
     guard->known = known;
     record_close(users_record, &guard->users);

@@ -3,7 +3,6 @@
  * their round, which is one after the last of the same address. */
 #include "common/login/hash_queue.h"
 
-#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,7 +24,7 @@ struct hash_wait {
 
 static void free_wait(struct hash_wait *wait)
 {
-    sodium_memzero(wait->password, sizeof wait->password);
+    explicit_bzero(wait->password, sizeof wait->password);
     free(wait);
 }
 

@@ -5,15 +5,15 @@
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
-#include <sodium.h>
 #include <string.h>
 #include <strings.h>
 
 #include "common/base/address.h"
+#include "common/base/base64.h"
 #include "common/base/check.h"
 
 enum {
-    AUTH_DECODED_BYTES = AUTH_USER_BYTES + AUTH_PASSWORD_BYTES,
+    AUTH_DECODED_BYTES = AUTH_USER_BYTES + AUTH_PASSWORD_BYTES + 2, /* padding counts as bytes */
     AUTH_PROVED_BYTES_MAX = 512 /* role, NUL and the signed bytes */
 };
 
@@ -30,18 +30,15 @@ int auth_parse_basic(const char *header, struct auth_basic *basic, struct tg_err
         return auth_no_basic(msg);
     const char *encoded = header + 6;
     encoded += strspn(encoded, " ");
-    char text[AUTH_DECODED_BYTES];
-    size_t len = 0;
-    if (sodium_base642bin((unsigned char *)text, sizeof text - 1, encoded, strlen(encoded), NULL,
-                          &len, NULL, sodium_base64_VARIANT_ORIGINAL) != 0 ||
-        memchr(text, '\0', len) != NULL) {
-        sodium_memzero(text, sizeof text);
-        return auth_no_basic(msg);
-    }
-    text[len] = '\0';
+    char text[AUTH_DECODED_BYTES] = "";
+    /* The check of the length keeps this buffer from growing, and leaves a NUL at its end. */
+    struct buf decoded = {.data = (uint8_t *)text, .capacity = sizeof text};
+    const bool is_text = strlen(encoded) / 4 * 3 < sizeof text &&
+                         base64_decode(slice_str(encoded), &decoded) == 0 &&
+                         strlen(text) == decoded.len;
     /* The first colon ends the user name; the password may contain more. As in Doris, user
      * "name@cluster" means "name". */
-    char *colon = strchr(text, ':');
+    char *colon = is_text ? strchr(text, ':') : NULL;
     size_t user_len = colon == NULL ? 0 : strcspn(text, "@:");
     size_t password_len = colon == NULL ? 0 : strlen(colon + 1);
     int err = 0;
@@ -52,7 +49,7 @@ int auth_parse_basic(const char *header, struct auth_basic *basic, struct tg_err
         memcpy(basic->user, text, user_len);
         memcpy(basic->password, colon + 1, password_len);
     }
-    sodium_memzero(text, sizeof text);
+    explicit_bzero(text, sizeof text);
     return err;
 }
 
