@@ -68,12 +68,15 @@ class Bundle:
     def __init__(self, root):
         self.root = root
         self.components = {}
+        self.source_packages = set()  # NAME=VERSION
+        self.pinned_sources = []  # NAME VERSION
 
     def add_package(self, package, kind="library"):
         """Records a package and copies its license. Returns its component."""
         if package not in self.components:
             fields = "${Package} ${Version} ${Architecture} ${source:Package} ${source:Version}"
             name, version, arch, *source = output("dpkg-query", "-Wf", fields, package).split()
+            self.source_packages.add("=".join(source))
             license = f"{DOC}/licenses/{name}"
             shutil.copyfile(f"/usr/share/doc/{name}/copyright", self.root / license)
             system = platform.freedesktop_os_release()
@@ -140,6 +143,7 @@ class Bundle:
                 component = self.components[name] = {"type": "library", "name": name}
                 if name in pins:
                     version = stamp.read_text().split()[0]
+                    self.pinned_sources.append(f"{name} {version}")
                     component |= {"version": version, "purl": f"pkg:generic/{name}@{version}"}
             elif file:
                 component = self.add_package(package_of(file))
@@ -158,6 +162,21 @@ class Bundle:
         (share / "ca-certificates.crt").write_text("\n".join(p.read_text() for p in authorities))
         files = [self.file_component("share/tidegate/ca-certificates.crt")]
         self.add_package("ca-certificates", "data")["components"] = files
+
+    def add_source_offer(self, version):
+        """The LGPL requires it. packaging/library-sources reads its list of packages."""
+        contact = "the place from which you got this copy"
+        if repository := os.environ.get("GITHUB_REPOSITORY"):
+            contact = f"{os.environ['GITHUB_SERVER_URL']}/{repository}/issues"
+        template = (SOURCE / "packaging/SOURCES.txt.in").read_text()
+        offer = template.format(
+            version=version,
+            contact=os.environ.get("SOURCE_CONTACT", contact),
+            system=platform.freedesktop_os_release()["PRETTY_NAME"],
+            pinned="\n".join(f"    {source}" for source in self.pinned_sources),
+            packages="\n".join(f"    {source}" for source in sorted(self.source_packages)),
+        )
+        (self.root / DOC / "SOURCES.txt").write_text(offer)
 
     def least_glibc(self):
         files = [*self.root.glob("bin/*"), *self.root.glob("lib/tidegate/*")]
@@ -237,6 +256,7 @@ def main(build):
         bundle.add_libraries(sorted(root.glob("bin/*")))
         bundle.add_compiled_in(Path(cache["TIDEGATE_DEPS"]))
         bundle.add_data()
+        bundle.add_source_offer(version)
         bill = json.dumps(bundle.bill_of_materials(version, epoch), indent=2) + "\n"
         (root / DOC / "sbom.cdx.json").write_text(bill)
         write_checksums(root)

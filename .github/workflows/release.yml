@@ -44,12 +44,8 @@ jobs:
       - run: mkdir release && cp build/*.deb build/dist/tidegate-* release
       - name: Add the sources of the bundled libraries, as the LGPL requires for some
         run: |
-          sed -i 's/^Types: deb$/Types: deb deb-src/' /etc/apt/sources.list.d/debian.sources
-          apt-get update
-          mkdir build/sources && cd build/sources
-          grep -ho 'upstream=[^"]*' ../dist/*.cdx.json | sort -u |
-            sed 's/^upstream=//; s/%40/=/; s/%3A/:/g; s/%2B/+/g' | xargs apt-get source --download-only
-          tar -cf "../../release/tidegate-${GITHUB_REF_NAME#v}-library-sources.tar" .
+          packaging/library-sources build/dist/*.tar.gz \
+            "release/tidegate-${GITHUB_REF_NAME#v}-library-sources.tar"
       - uses: actions/upload-artifact@v4
         with:
           name: programs

@@ -21,6 +21,9 @@ check_contents() {
         grep -F -A 4 "\"$file\"" $bill | grep "$(sha256sum <"$file" | cut -c -64)" >/dev/null
     done
     sed -n 's/.*"see \(.*\)"/\1/p' $bill | xargs ls >/dev/null
+    grep -o 'upstream=[^"]*' $bill | sed 's/^upstream=/    /; s/%40/=/; s/%3A/:/g; s/%2B/+/g' |
+        { ! grep -vxFf share/doc/tidegate/SOURCES.txt; }
+    grep -q '^    raft[ =]' share/doc/tidegate/SOURCES.txt
     # Even a minimal system has some of the libraries. Only those of glibc may be used.
     ldd bin/* | grep ' => ' | grep -vF " => $home/" |
         { ! grep -vE '^\slib(c|dl|m|pthread|resolv|rt)\.so'; }
