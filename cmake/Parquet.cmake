@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # tidegate-parquet, which is optional. It is compiled by a command of its own, not as a CMake target, so
-# that it gets neither sanitizers, which its sandbox would break, nor any other flags of this build. All
-# build directories therefore share one result in ccache.
+# that it gets neither sanitizers, which its sandbox would break, nor the flags of the build type. All
+# build directories therefore share one result in ccache. CXXFLAGS and LDFLAGS apply as to any target.
 option(PARQUET "build tidegate-parquet if a C++ compiler and libparquet are found" ON)
+set(CMAKE_CXX_FLAGS "$ENV{CXXFLAGS}" CACHE STRING "flags for compiling tidegate-parquet")
 set(wheel "${TIDEGATE_DEPS}/parquet")
 if(NOT CMAKE_CXX_COMPILER AND NOT CMAKE_CROSSCOMPILING)
   find_program(CMAKE_CXX_COMPILER NAMES $ENV{CXX} c++ g++ clang++)
@@ -18,6 +19,7 @@ else()
   string(REGEX MATCH "[0-9.]+" least "${least}")
   pkg_check_modules(parquet QUIET "parquet>=${least}")
   list(TRANSFORM parquet_CFLAGS REPLACE "^-I" "-isystem")
+  list(REMOVE_ITEM parquet_LIBRARY_DIRS ${CMAKE_C_IMPLICIT_LINK_DIRECTORIES})
   list(TRANSFORM parquet_LIBRARY_DIRS PREPEND "-Wl,-rpath," OUTPUT_VARIABLE parquet_paths)
   list(APPEND parquet_LDFLAGS ${parquet_paths})
 endif()
@@ -40,19 +42,29 @@ endforeach()
 
 separate_arguments(converter_flags UNIX_COMMAND "-std=c++20 -O1 -fPIE -Wall -Wextra ${hardening}")
 list(FILTER converter_flags EXCLUDE REGEX FORTIFY)
+if(NOT CMAKE_CXX_FLAGS MATCHES FORTIFY)
+  list(APPEND converter_flags -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
+endif()
+separate_arguments(cxxflags UNIX_COMMAND "${CMAKE_CXX_FLAGS}")
+separate_arguments(ldflags UNIX_COMMAND "${CMAKE_EXE_LINKER_FLAGS}")
 set(object "${CMAKE_BINARY_DIR}/tidegate-parquet.o")
 add_custom_command(
   OUTPUT "${converter}" BYPRODUCTS "${object}"
-  COMMAND ${CMAKE_C_COMPILER_LAUNCHER} "${CMAKE_CXX_COMPILER}" ${converter_flags} -U_FORTIFY_SOURCE
-          -D_FORTIFY_SOURCE=2 -I. ${parquet_CFLAGS} -c common/parquet/main.cc -o "${object}"
-  COMMAND "${CMAKE_CXX_COMPILER}" -pie -s -Wl,-z,relro,-z,now,-z,noexecstack "${object}"
-          ${parquet_LDFLAGS} -o "${converter}"
+  COMMAND ${CMAKE_C_COMPILER_LAUNCHER} "${CMAKE_CXX_COMPILER}" ${converter_flags} ${cxxflags}
+          -I. ${parquet_CFLAGS} -c common/parquet/main.cc -o "${object}"
+  COMMAND "${CMAKE_CXX_COMPILER}" -pie -Wl,-z,relro,-z,now,-z,noexecstack ${cxxflags} ${ldflags}
+          "${object}" ${parquet_LDFLAGS} -o "${converter}"
   DEPENDS common/parquet/main.cc common/parquet/protocol.h ${parquet_private}
   WORKING_DIRECTORY "${CMAKE_SOURCE_DIR}" COMMENT "Building tidegate-parquet" VERBATIM)
 add_custom_target(converter ALL DEPENDS "${converter}")
 add_dependencies(programs converter)
 
 install(PROGRAMS "${converter}" TYPE BIN)
+# `cmake --install --strip` and CPack strip only targets.
+install(CODE "if(CMAKE_INSTALL_DO_STRIP)
+  execute_process(COMMAND_ERROR_IS_FATAL ANY COMMAND \"${CMAKE_STRIP}\"
+                  \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/bin/tidegate-parquet\")
+endif()")
 if(parquet_private)
   install(FILES ${parquet_private} DESTINATION lib/tidegate)
   install(DIRECTORY "${wheel}/licenses/" DESTINATION share/doc/tidegate/licenses/arrow)

@@ -307,6 +307,17 @@ def test_only_the_pinned_content_is_built(system, url):
     assert not system.library.exists()
 
 
+def test_second_layout_of_a_release(system, url):
+    system.pin(f"{url}/changed", f"{url}/good")
+    pins = system.home / "scripts/pins.txt"
+    first = f"yyjson files absent\nyyjson sha256 {'0' * 64}\n"
+    pins.write_text(first + pins.read_text().replace(" files ", " files2 "))
+    system.publish("changed", LIBRARY | {"src/yyjson.h": b"#error\n"})
+    system.publish("good", LIBRARY)
+    assert system.run("build-libraries").endswith("/good\n") and system.library.exists()
+    assert system.run("build-libraries") == ""
+
+
 def test_source_package_and_offline_build(system, url):
     (system.home / "www/pool/universe").mkdir(parents=True)
     system.publish("yyjson.orig", LIBRARY)
@@ -383,6 +394,24 @@ def test_system_library_is_used_if_it_fits(system, name, version, static, fits):
 
 
 @pytest.mark.slow
+@pytest.mark.parquet
+def test_build_commands(tmp_path):
+    env = os.environ | {"CXXFLAGS": "-DFROM_PACKAGER", "LDFLAGS": "-Wl,-O1"}
+    command = ["cmake", "-GNinja", "-S", tide.SOURCE, f"-DTIDEGATE_DEPS={tide.DEPS}"]
+    subprocess.run(command, cwd=tmp_path, env=env, check=True)
+
+    def last_command(target):
+        command = ["ninja", "-t", "commands", "-s", target]
+        return subprocess.check_output(command, cwd=tmp_path, text=True)
+
+    compiler, linker = last_command("bin/tidegate-parquet").split("&&")[-2:]
+    assert "-DFROM_PACKAGER" in compiler and "-Wl,-O1" in linker and " -s " not in linker
+    assert "/libraft.a" in last_command("bin/tidegate-coordinator")
+    if (tide.DEPS / "raft.stamp").exists():
+        assert "/libraft_checked.a" in last_command("bin/tests/test_sim_raft")
+
+
+@pytest.mark.slow
 def test_cmake_names_everything_that_is_missing(system):
     system.module("raft", "0.18.0")
     system.module("libuv", "1.44.2")
@@ -390,5 +419,5 @@ def test_cmake_names_everything_that_is_missing(system):
     env = os.environ | {"PKG_CONFIG_LIBDIR": str(system.home / "pc"), "PKG_CONFIG_PATH": ""}
     result = subprocess.run(command, env=env, capture_output=True, text=True)
     assert result.returncode != 0 and "libuv" not in result.stderr
-    for name in ("lmdb", "libsodium", "yyjson>=", 'found "0.18.0"'):
+    for name in ("lmdb", "libzstd", "yyjson>=", 'found "0.18.0"'):
         assert name in result.stderr
