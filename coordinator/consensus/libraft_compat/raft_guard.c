@@ -324,9 +324,13 @@ static void guard_on_put(struct raft_io_snapshot_put *inner, int status)
         return;
     }
     struct raft_io_snapshot_put *outer = put->outer;
+    struct raft *raft = put->guard->raft;
+    const bool abandons = status != 0 && raft->legacy.snapshot_taking && !raft->legacy.closing;
     put->guard->puts--;
     raft_free(put);
+    raft->legacy.closing |= abandons; /* S8 */
     outer->cb(outer, status);
+    raft->legacy.closing &= !abandons;
 }
 
 static int guard_snapshot_put(struct raft_io *io, unsigned trailing,
