@@ -68,16 +68,18 @@ bool cli_take_table(struct cli_args *args, size_t index, struct cli_connect *con
         return has_db && *table != NULL;
     const char *name = args->items[index];
     size_t len = strcspn(name, ".");
+    const bool has_dot = name[len] == '.';
 
     if (len == 0 || len >= sizeof connect->db_storage ||
-        (has_db ? name[len] == '.' : name[len] != '.' || name[len + 1] == '\0'))
+        (has_dot ? name[len + 1] == '\0' : !has_db) ||
+        (has_dot && has_db && !slice_equal_str(slice_of(name, len), connect->db)))
         return false;
     if (!has_db) {
         memcpy(connect->db_storage, name, len);
         connect->db_storage[len] = '\0';
         connect->db = connect->db_storage;
     }
-    *table = has_db ? name : name + len + 1;
+    *table = has_dot ? name + len + 1 : name;
     args->count--;
     memmove(args->items + index, args->items + index + 1,
             (args->count - index) * sizeof args->items[0]);

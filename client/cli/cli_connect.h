@@ -65,7 +65,7 @@ struct cli_condition {
     }
 
 /* Unless --table was given, moves the argument at `index` to connect->db and *table. It is DB.TABLE,
- * or with --db only TABLE. Returns whether both are now known. */
+ * or with --db also TABLE. Returns whether both are now known, and DB agrees with --db. */
 bool cli_take_table(struct cli_args *args, size_t index, struct cli_connect *connect,
                     const char **table);
 

@@ -29,10 +29,10 @@ struct load_flags {
     struct cli_condition condition;
     struct string_list headers;
     const char *columns, *where, *partitions, *txn, *first_line, *filter_ratio;
-    bool overwrite;
+    bool overwrite, raw;
 };
 
-/* ---- with --table: one request, with the server's defaults ---- */
+/* ---- with --raw: one request, with the server's defaults ---- */
 
 struct raw_source {
     int fd;
@@ -159,11 +159,10 @@ static int load_raw(const struct cli_usage *usage, const struct load_flags *f,
     struct buf target = BUF_INIT;
     struct client *client = NULL;
 
-    if (args->count != 1 || f->connect.db[0] == '\0')
-        return cli_usage_error(usage, "--table needs --db and one FILE");
+    if (args->count != 1)
+        return cli_usage_error(usage, "--raw takes one FILE");
     if (flag_of_other_form(f) != NULL)
-        return cli_usage_error(usage, "--%s needs the table as DB.TABLE, not --table",
-                               flag_of_other_form(f));
+        return cli_usage_error(usage, "--%s cannot be used with --raw", flag_of_other_form(f));
     if (f->txn != NULL && o->label != NULL)
         fputs("warning: --label has no effect, because the transaction has its own\n", stderr);
     if (o->survey.separator != NULL && add_separator(usage, o->survey.separator, lines) != CLI_OK)
@@ -189,7 +188,7 @@ static int load_raw(const struct cli_usage *usage, const struct load_flags *f,
     return rc;
 }
 
-/* ---- with DB.TABLE ---- */
+/* ---- without --raw ---- */
 
 /* Returns the index of the -H argument with this name, or -1. */
 static int find_header(const struct string_list *headers, const char *name)
@@ -263,14 +262,13 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
     if (survey->format != NULL && strcmp(survey->format, "csv") != 0 &&
         strcmp(survey->format, "json") != 0 && strcmp(survey->format, "parquet") != 0)
         return cli_usage_error(usage,
-                               "--format must be csv, json or parquet; other formats need --table");
+                               "--format must be csv, json or parquet; other formats need --raw");
     if (survey->quote != NULL && strlen(survey->quote) > 1)
         return cli_usage_error(usage, "--quote must be one character, or '' for none");
     if (reserved != NULL)
-        return cli_usage_error(
-            usage, "-H '%s' cannot be used with DB.TABLE; use its flag, or --table", reserved);
+        return cli_usage_error(usage, "-H '%s' needs --raw; otherwise use its flag", reserved);
     if (f->txn != NULL)
-        return cli_usage_error(usage, "--txn needs --table");
+        return cli_usage_error(usage, "--txn needs --raw");
     if (f->files.create ? f->columns != NULL : f->files.key != NULL)
         return cli_usage_error(usage, "--create is required with --key, and excludes --columns");
     if (f->files.label != NULL && !txn_label_is_valid(f->files.label))
@@ -281,26 +279,13 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
 static int load_detected(const struct cli_usage *usage, struct load_flags *f,
                          const struct cli_args *args, struct buf *lines)
 {
-    const char *dot = args->count > 0 ? strchr(args->items[0], '.') : NULL;
-    struct buf db = BUF_INIT;
-
-    if (args->count < 2 || (dot == NULL && f->connect.db[0] == '\0'))
-        return cli_usage_error(usage, "DB.TABLE and at least one FILE are required");
     int rc = check_flags(usage, f);
     if (rc != CLI_OK || (rc = cli_client_options(&f->connect, &f->files.client)) != CLI_OK)
         return rc;
-    if (dot != NULL)
-        buf_append(&db, args->items[0], (size_t)(dot - args->items[0]));
-    f->files.db = dot != NULL ? buf_cstr(&db) : f->connect.db;
-    f->files.table = dot != NULL ? dot + 1 : args->items[0];
+    f->files.db = f->connect.db;
     f->files.headers = buf_cstr(lines);
-    TG_CHECK_MEMORY(f->files.db != NULL && f->files.headers != NULL);
-    if (f->connect.db[0] != '\0' && strcmp(f->connect.db, f->files.db) != 0)
-        rc = cli_usage_error(usage, "--db %s contradicts %s", f->connect.db, args->items[0]);
-    else
-        rc = load_files(&f->files, args->items + 1, args->count - 1);
-    buf_close(&db);
-    return rc;
+    TG_CHECK_MEMORY(f->files.headers != NULL);
+    return load_files(&f->files, args->items, args->count);
 }
 
 /* ---- both forms ---- */
@@ -381,8 +366,7 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
     cli_header(&lines, "max_filter_ratio", f->filter_ratio);
     cli_condition_headers(&lines, &f->condition);
     if (rc == CLI_OK)
-        rc = f->files.table != NULL ? load_raw(usage, f, args, &lines)
-                                    : load_detected(usage, f, args, &lines);
+        rc = f->raw ? load_raw(usage, f, args, &lines) : load_detected(usage, f, args, &lines);
     buf_close(&lines);
     return rc;
 }
@@ -423,8 +407,9 @@ int cli_load(int argc, char **argv)
         {"parallel", 'j', CLI_UINT, &o->parallel, UPLOAD_THREADS_MAX, "N",
          "files sent at once (default 4)"},
         {"two-phase", 0, CLI_BOOL, &o->two_phase, 0, NULL, "precommit only; commit it with txn"},
-        {"table", 't', CLI_TEXT, &o->table, 0, "NAME", "instead of DB.TABLE: a plain Stream Load"},
-        {"txn", 0, CLI_TEXT, &f.txn, 0, "ID", "with --table: join an open transaction"},
+        {"table", 't', CLI_TEXT, &o->table, 0, "NAME", "with --db, instead of DB.TABLE; see above"},
+        {"raw", 0, CLI_BOOL, &f.raw, 0, NULL, "send a plain Stream Load, and detect nothing"},
+        {"txn", 0, CLI_TEXT, &f.txn, 0, "ID", "with --raw: join an open transaction"},
         {"header", 'H', CLI_LIST, &f.headers, 0, "NAME:VALUE", "additional Stream Load header"},
         {"quiet", 'q', CLI_BOOL, &o->quiet, 0, NULL, "print only warnings and the outcome"}};
     const struct cli_usage usage = {
@@ -433,12 +418,22 @@ int cli_load(int argc, char **argv)
         "compression, byte order mark, separator, quoting and header, and says what it found.\n"
         "If a file is ambiguous, it names the flag to give. It reports values that did not fit.\n"
         "Running the same command again loads nothing twice.\n\n"
-        "With --db and --table instead of DB.TABLE, it streams one FILE as curl would, with\n"
-        "Doris's defaults and any of the server's formats, and prints the response.",
+        "With --raw, it streams one FILE as curl would, with Doris's defaults and any of the\n"
+        "server's formats, and prints the response. Without --label, each run loads it again.\n"
+        "--table implies --raw. That is deprecated: in 0.4, --table will only name the table.",
         flags, sizeof flags / sizeof flags[0]};
     struct cli_args args;
 
     f.connect.timeout_s = LOAD_WAIT_S;
     int rc = cli_flags_parse(&usage, argc, argv, &args);
-    return rc == CLI_OK ? load(&usage, &f, &args) : rc;
+    if (rc != CLI_OK)
+        return rc;
+    if (o->table != NULL && !f.raw)
+        fputs("warning: --table without --raw is deprecated; add --raw to keep sending a plain "
+              "Stream Load, because in 0.4 --table will only name the table\n",
+              stderr);
+    f.raw |= o->table != NULL;
+    if (!cli_take_table(&args, 0, &f.connect, &o->table) || args.count == 0)
+        return cli_usage_error(&usage, "expected DB.TABLE, or --db and a table in it, and a FILE");
+    return load(&usage, &f, &args);
 }

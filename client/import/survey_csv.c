@@ -421,7 +421,7 @@ static int read_rows(struct survey *s, struct csv_format *format, size_t data_at
         if (plain_backslash && format->escape >= 0)
             return tg_fail(s->msg, TG_INVALID,
                            "it escapes quotes with a backslash, but has other backslashes that "
-                           "would be lost; export it with doubled quotes, or use --table");
+                           "would be lost; export it with doubled quotes, or use --raw");
         if (s->table->inferred && (err = infer_types(s, format, data_at)) != 0)
             return err;
         data_at = 0;

@@ -88,7 +88,7 @@ def test_error_page_of_a_proxy(url):
 
 
 def test_large_load(url):
-    result = shell('head -c 200M /dev/zero | "$@"', "load", url, *TABLE, "-")
+    result = shell('head -c 200M /dev/zero | "$@"', "load", "--raw", url, *TABLE, "-")
     assert result.returncode == 0 and str(200 * MIB) in result.stdout, result
 
 
@@ -115,12 +115,12 @@ def test_stdin_load_through_redirect_ignores_proxy(cluster, monkeypatch):
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT")
     flags = ["--url", c.address(), *TABLE]
-    result = shell('seq 100000 | "$@"', "load", *flags, "-")
+    result = shell('seq 100000 | "$@"', "load", "--raw", *flags, "-")
     assert result.returncode == 0, result
     assert shell('"$@" | cmp - <(seq 100000)', "scan", *flags, "-o", "-fcsv").returncode == 0
 
     # The server fails this load while input is still arriving.
-    result = shell('yes | "$@"', "load", *flags, "-H", "compress_type:gz", "-")
+    result = shell('yes | "$@"', "load", "--raw", *flags, "-H", "compress_type:gz", "-")
     assert '"Fail"' in result.stdout, result
-    assert "could not read the input" in shell('"$@"', "load", *flags, "/").stderr
-    assert "could not read the input" in shell('"$@" <&-', "load", *flags, "-").stderr
+    assert "could not read the input" in shell('"$@"', "load", "--raw", *flags, "/").stderr
+    assert "could not read the input" in shell('"$@" <&-', "load", "--raw", *flags, "-").stderr

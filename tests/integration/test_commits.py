@@ -69,7 +69,7 @@ def test_overwrite(cluster):
     assert_load_failed(c.load("t", b"", OVERWRITE | {"partitions": ""}), "is empty")
     assert_load_failed(c.load("u", b"", OVERWRITE | {"merge_type": "DELETE"}), "'overwrite'")
     for flag in ("--partitions", "--where", "--if-version", "--txn"):
-        tool(c, "load", "-t", "t", "--overwrite", flag, "", "/dev/null", status=2)
+        tool(c, "load", "--raw", "-t", "t", "--overwrite", flag, "", "/dev/null", status=2)
     c.end_txn(load(c, "a6", OVERWRITE | PRECOMMIT), "abort")
     assert rows(c) == "a5 c1"
 

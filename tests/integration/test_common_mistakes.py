@@ -125,7 +125,7 @@ def test_flags_that_would_be_ignored(c, tmp_path):
     assert "is not ID=" in tool(c, "coordinator set-address 9=h:4294967297:2:3", status=1)
     c.create_table("spaced", "k INT, v VARCHAR(9)")
     (tmp_path / "rows").write_text("1, a\n")
-    load = "tidegate", "load", "--url", c.address(), "-Dd", "-tspaced", tmp_path / "rows"
+    load = "tidegate", "load", "--url", c.address(), "--raw", "d.spaced", tmp_path / "rows"
     tide.run(*load, "--separator", "", status=2)
     tide.run(*load, "--separator", ", ")
     assert c.scan("spaced") == [["1", "a"]]

@@ -317,7 +317,17 @@ def test_reads(c):
 def test_command_line(c, tmp_path):
     flags = ["--url", c.address(), "--db", "d", "--table", create(c, "k INT")]
     (tmp_path / "rows").write_text("1\n2\n3\n")
-    tide.run("tidegate", "load", *flags, "--columns", "k=k+1", "--where", "k>2", tmp_path / "rows")
+    tide.run(
+        "tidegate",
+        "load",
+        "--raw",
+        *flags,
+        "--columns",
+        "k=k+1",
+        "--where",
+        "k>2",
+        tmp_path / "rows",
+    )
     assert tide.run("tidegate", "scan", *flags, "--where", "k + 1 < 5").strip() == '{"k":3}'
 
 

@@ -363,9 +363,29 @@ def test_no_flag_is_ignored_silently(tool):
     for flags in ["-fjson", "-s,"], ["-Dother"], ["-j0"], ["--header-lines=2", "--first-line=data"]:
         tool.load("t", "id\n2\n", *flags, status=2)
     for flag in "--ignore-unknown", "--parallel=2", "--encoding=latin1", "--skip-lines=1":
-        output = tide.run("tidegate", "load", "-Dd", "-tt", os.devnull, flag, status=2)
-        assert f"{flag.split('=')[0]} needs the table as DB.TABLE" in output
+        output = tide.run("tidegate", "load", "--raw", "d.t", os.devnull, flag, status=2)
+        assert f"{flag.split('=')[0]} cannot be used with --raw" in output
     assert tool.rows("t") == [[1, "a"]]
+
+
+def test_raw_decides_however_the_table_is_named(tool, tmp_path):
+    def load(*args):
+        command = [f"{tide.BIN}/tidegate", "load", *args, "-s,", tmp_path / "rows"]
+        return subprocess.run(command, capture_output=True, text=True, check=True)
+
+    tool.c.sql("CREATE DATABASE d")
+    tool.c.create_table("t", "k INT, v STRING")
+    (tmp_path / "rows").write_text('1,"tea"\n')
+    names = ["d.t"], ["-Dd", "t"], ["-Dd", "d.t"]
+    for name in names:
+        load(*name)
+    assert tool.rows("t") == [[1, "tea"]]
+    for name in *names, ["-Dd", "-tt"]:
+        assert load("--raw", *name).stderr == ""
+    deprecated = load("-Dd", "-tt", "--quiet")
+    assert json.loads(deprecated.stdout)["Status"] == "Success"
+    assert "deprecated; add --raw" in deprecated.stderr
+    assert tool.rows("t") == [[1, "tea"]] + 5 * [[1, '"tea"']]
 
 
 def test_names_that_columns_cannot_have(tool):

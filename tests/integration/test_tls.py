@@ -102,7 +102,7 @@ def test_clients(cluster):
         return tide.run("tidegate", *args, "--url", url, "-D", "d", **kwargs)
 
     Path(c.top, "rows").write_text("1\ta\n")
-    tool(c.address(), "load", "--ca-file", ca, "-t", "t", Path(c.top, "rows"))
+    tool(c.address(), "load", "--raw", "--ca-file", ca, "-t", "t", Path(c.top, "rows"))
     count = "sql", "SELECT count(*) FROM t"
     assert "1001" in tool(c.address(), *count, env={"TIDEGATE_CA_FILE": ca})
     assert "give its CA with --ca-file" in tool(c.address(), *count, status=1)

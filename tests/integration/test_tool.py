@@ -210,7 +210,7 @@ def test_unreachable_nodes_are_skipped(cluster, tmp_path):
     c.participants[0].kill()
     assert "alive" not in c.tool("status", "participant-1", status=1)
     for _ in c.participants:  # redirects go to each in turn
-        tool("load", *flags, file)
+        tool("load", "--raw", *flags, file)
     found = tool("get", *flags, "--timezone", "UTC", "2024-03-01T20:00:00Z")
     assert len(found.splitlines()) == 3
     assert "could not connect" in tool("sql", "--url", f"{unused},{unused}", "x", good=False)

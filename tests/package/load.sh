@@ -8,7 +8,7 @@ tidegate sql "CREATE DATABASE d"
 tidegate sql "CREATE TABLE d.t (k INT, t DATETIME) DUPLICATE KEY(k)
               DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES ('replication_num' = '1')"
 seq -f $'%g\t2024-07-01T12:00:00Z' 1000 |
-    tidegate load -D d -t t --timezone asia/kathmandu -
+    tidegate load --raw d.t --timezone asia/kathmandu -
 tidegate sql "SELECT sum(k), max(t) FROM d.t" | grep -w '500500.*2024-07-01 17:45:00'
-tidegate scan -D d -t t --format parquet | tidegate load -D d -t t --format parquet -
+tidegate scan -D d -t t --format parquet | tidegate load --raw d.t --format parquet -
 tidegate sql "SELECT sum(k) FROM d.t" | grep -w 1001000

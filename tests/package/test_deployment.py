@@ -150,7 +150,7 @@ def test_deployment_guide(machines):
 
     # Now both majorities need the new host.
     machines.kill("tide1")
-    load = "echo 3,milk | tidegate load --url tide3:8040 -D shop -t orders -s , -l last -"
+    load = "echo 3,milk | tidegate load --raw --url tide3:8040 shop.orders -s , -l last -"
     wait_for("Success|FINISHED", load)
     scan = curl.replace("gateway", "tide3:8040") + "/shop/orders/_scan?format=csv"
     wait_for("3,milk", scan)  # after the election, tide3 must renew its lease on the users

@@ -42,12 +42,12 @@ class Sweep:
         at = ["--url", self.cluster.participants[0].http]
         lead = ["--url", self.cluster.coordinators[0].http]
         table = ["-D", DB, "-t", "t", *at]
+        load = ["load", "--raw", *table]
         rows = os.path.join(self.directory, "rows")
         return {
-            "load": ["load", *table, "-s", ",", "-l", "l{}", "-q", rows],
+            "load": [*load, "-s", ",", "-l", "l{}", "-q", rows],
             "load json": [
-                "load",
-                *table,
+                *load,
                 "-f",
                 "json",
                 "-H",
@@ -57,7 +57,7 @@ class Sweep:
                 "-q",
                 rows + ".json",
             ],
-            "two phases": ["load", *table, "-s", ",", "-l", "p{}", "--two-phase", "-q", rows],
+            "two phases": [*load, "-s", ",", "-l", "p{}", "--two-phase", "-q", rows],
             "scan": ["scan", *table, "-o", "-v", "1"],
             "scan csv": ["scan", *table, "-f", "csv", "-o", "-v", "1"],
             "changes": ["changes", *table, "--after", "0", "--until", "1"],
