@@ -25,14 +25,13 @@ struct mysql_transaction {
     struct sql_session *sql;
     struct mysql_transaction_host host;
     bool is_explicit; /* after BEGIN */
-    bool needs_begin; /* to span statements, whatever autocommit says */
+    bool is_dbt;      /* the session has sent dbt's query comment */
     bool follows_ddl; /* DDL or an operation ended the previous transaction */
     bool is_started;  /* after BEGIN, or after using a table with autocommit off */
     /* Of the started transaction. Before that, what SET TRANSACTION has chosen for it. */
     struct transaction_mode mode;
     enum { MYSQL_UNLOCKED, MYSQL_LOCKED_READ, MYSQL_LOCKED_WRITE } lock;
     char label[LABEL_BYTES]; /* from BEGIN WITH LABEL, or "" */
-    bool has_committed_part; /* a statement has committed by itself, with autocommit off */
     struct tg_errmsg loss;   /* why it was rolled back without the client asking; else "" */
     uint32_t savepoint_count;
     struct mysql_savepoint *savepoints; /* oldest first */
@@ -51,8 +50,10 @@ void mysql_transaction_reset(struct mysql_transaction *t);
 /* MYSQL_STATUS_* */
 uint16_t mysql_transaction_flags(const struct mysql_transaction *t);
 
-/* Takes the text of each statement before it is admitted. */
-void mysql_transaction_notice(struct mysql_transaction *t, struct slice text);
+/* Call it before each statement is admitted. Refuses a write that dbt would never commit. */
+struct mysql_verdict mysql_transaction_check_dbt(struct mysql_transaction *t,
+                                                 const struct session_statement *statement,
+                                                 struct slice text);
 /* Also carries out a STATEMENT_TRANSACTION. */
 struct mysql_verdict mysql_transaction_admit(struct mysql_transaction *t,
                                              const struct session_statement *statement);

@@ -59,12 +59,12 @@ def only(*columns):
     return [tuple(record[name] for name in columns) for record in RECORDS]
 
 
-def run(*command, input=None, cwd=None, env=None):
-    """Runs a program that must succeed, and returns its standard output as bytes."""
+def run(*command, input=None, cwd=None, env=None, status=0):
+    """Runs a program that must exit with `status`, and returns its standard output as bytes."""
     env = {**jvm.ENV, "PATH": os.pathsep.join([os.environ["PATH"], *TOOLS]), **(env or {})}
     command = [*jvm.DIE_WITH_PARENT, *map(str, command)]
     result = subprocess.run(command, input=input, cwd=cwd, env=env, capture_output=True)
-    assert result.returncode == 0, (result.stdout + result.stderr).decode(errors="replace")
+    assert result.returncode == status, (result.stdout + result.stderr).decode(errors="replace")
     return result.stdout
 
 

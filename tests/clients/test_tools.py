@@ -96,9 +96,10 @@ def test_streamloader(db, tmp_path, flags):
     assert db.stored() == [row for row in ROWS if "\n" not in (row[1] or "")]
 
 
+# The adapter turns autocommit off and never commits.
+DBT_HOOKS = "seeds: {+pre-hook: SET autocommit = 1}, models: {+pre-hook: SET autocommit = 1}"
 DBT_PROJECT = {
-    # The adapter turns autocommit off and never commits. Its models end with DDL, which does.
-    "dbt_project.yml": "{name: shop, profile: shop}",
+    "dbt_project.yml": f"{{name: shop, profile: shop, {DBT_HOOKS}}}",
     "seeds/cities.csv": "id,city,share\n1,東京 🌊,0.25\n2,Xi'an,\n",
     "models/sources.yml": "sources: [{name: shop, tables: [{name: t}]}]",
     "models/tests.yml": "models: [{name: as_view, columns: [{name: id, tests: [unique, not_null]}]}]",
@@ -123,7 +124,8 @@ def dbt_project(db, folder, files):
         (folder / name).parent.mkdir(exist_ok=True)
         (folder / name).write_text(text)
     program = INSTALLED / "dbt/bin/dbt"
-    return lambda *command: run(program, *command, cwd=folder, env={"DO_NOT_TRACK": "1"})
+    env = {"DO_NOT_TRACK": "1"}
+    return lambda *command, status=0: run(program, *command, cwd=folder, env=env, status=status)
 
 
 def test_dbt(db, tmp_path):
@@ -142,14 +144,35 @@ def test_dbt(db, tmp_path):
     catalog = json.loads((tmp_path / "target/catalog.json").read_text())
     assert tuple(catalog["sources"]["source.shop.shop.t"]["columns"]) == COLUMNS
 
+    dbt_project(db, tmp_path, {"dbt_project.yml": "{name: shop, profile: shop}"})
+    output = dbt("build", status=1)
+    assert b"SET autocommit = 1" in output and b"ERROR=3" in output  # the seed and the increments
+    assert db.stored("cities", ["id", "city", "share"]) == cities
+    assert db.stored("appended") == db.stored("merged") == ROWS
+
+
+def test_dbt_hook_of_a_run(db, tmp_path):
+    db.sql("CREATE TABLE runs (id INT)")
+    for setting, status, rows in ("", 1, []), ("SET autocommit = 1,", 0, [(1,)]):
+        project = (
+            f"{{name: shop, profile: shop, on-run-end: [{setting} INSERT INTO runs SELECT 1]}}"
+        )
+        files = {"dbt_project.yml": project, "models/one.sql": "select 1 as id"}
+        dbt_project(db, tmp_path, files)("run", status=status)
+        assert db.stored("runs", ["id"]) == rows
+
 
 @pytest.mark.parametrize("comment", ["null", "nightly", "{append: true}"])
 def test_dbt_seeds_with_another_query_comment(db, tmp_path, comment):
-    project = f"{{name: shop, profile: shop, query-comment: {comment}}}"
-    for key in 1, 2:  # the first run creates the table, and the second truncates it
-        files = {"dbt_project.yml": project, "seeds/ids.csv": f"id\n{key}\n"}
-        dbt_project(db, tmp_path, files)("seed")
-        assert db.stored("ids", ["id"]) == [(key,)]
+    def seed(hooks, status):
+        project = f"{{name: shop, profile: shop, query-comment: {comment}, {hooks}}}"
+        files = {"dbt_project.yml": project, "seeds/ids.csv": "id\n1\n"}
+        return dbt_project(db, tmp_path, files)("seed", status=status)
+
+    for _ in "creates the table", "truncates it":
+        assert b"SET autocommit = 1" in seed("", 1)
+    seed(DBT_HOOKS, 0)
+    assert db.stored("ids", ["id"]) == [(1,)]
 
 
 @contextlib.contextmanager

@@ -102,21 +102,22 @@ DBT_SEED = "\n          insert into `{}`.`t` (`k`, `v`) values\n          (1,1)\
 @pytest.mark.parametrize(
     "first, write",
     [
-        (f"{DBT_COMMENT}\nTRUNCATE TABLE t", "INSERT INTO t VALUES (1, 1)"),
-        (f"TRUNCATE TABLE t\n{DBT_COMMENT};", "INSERT INTO t VALUES (1, 1)"),
+        (f"{DBT_COMMENT}\nDROP TABLE u", "INSERT INTO t VALUES (1, 1)"),
+        (f"DROP TABLE u\n{DBT_COMMENT};", "INSERT INTO t VALUES (1, 1)"),
         ("TRUNCATE TABLE t", DBT_SEED),
     ],
     ids=["comment", "appended", "seed"],
 )
-def test_dbt_writes_without_commit(d, first, write):
-    s = d.session()
-    s(first, "SELECT @@session.sql_mode", write.format(d.name))
-    assert "already committed" in s.warnings()
-    assert d.other.keys() == s.keys() == [1]
-    assert s.error("ROLLBACK") == 1196
-    s("BEGIN", "INSERT INTO t VALUES (2, 2)", "ROLLBACK")
+def test_dbt_needs_autocommit_or_begin(d, first, write):
+    s, write = d.session(), write.format(d.name)
+    s(first, "SELECT @@session.sql_mode")
+    with pytest.raises(pymysql.Error, match="1235.*SET autocommit = 1"):
+        s(write)
+    s("COMMIT", "BEGIN", write, "ROLLBACK")
+    assert d.other.keys() == []
+    s("SET autocommit = 1", write)
+    assert d.session().error(f"{DBT_COMMENT}\n truncate table t") == REFUSED
     assert d.other.keys() == [1]
-    s("INSERT INTO t VALUES (3, 3)", "COMMIT", "ROLLBACK")
 
 
 def test_writes_that_only_resemble_those_of_dbt_roll_back(d):
