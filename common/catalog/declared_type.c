@@ -76,6 +76,12 @@ struct declared_type declared_type_of(const struct schema_column *column)
     return type;
 }
 
+bool declared_type_is_boolean(const struct schema_column *column)
+{
+    return column != NULL && column->type.kind == TYPE_TINYINT && column->mysql_type != NULL &&
+           strcmp(column->mysql_type, "tinyint(1)") == 0;
+}
+
 bool declared_type_has_members(const struct schema_column *column)
 {
     const char *text = column->mysql_type;

@@ -29,6 +29,8 @@ struct declared_type {
 };
 
 struct declared_type declared_type_of(const struct schema_column *column);
+/* Whether it is a TINYINT(1). The column may be NULL. */
+bool declared_type_is_boolean(const struct schema_column *column);
 /* Whether it is an ENUM or a SET. */
 bool declared_type_has_members(const struct schema_column *column);
 /* `value` is text, or a fixed-width value of the stored type. */

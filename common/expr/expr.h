@@ -122,6 +122,8 @@ struct schema_column;
 struct expr *expr_declare(struct expr *e, const struct schema_column *column);
 /* The TIME, ENUM or SET column whose type `e` has, or NULL. */
 const struct schema_column *expr_declared(const struct expr *e);
+/* Replaces text such as "true" with "1" or "0", and keeps any other value. `e` may be NULL. */
+struct expr *expr_boolean_digit(struct expr_program *p, struct expr *e);
 /* A number that sorts as MySQL sorts these types. For other types, `e` itself. */
 struct expr *expr_sort_key(struct expr_program *p, struct expr *e);
 /* The reverse, for a TIME column. */

@@ -43,6 +43,26 @@ static uint8_t member_number(struct expr *e, const struct expr_value *v, struct 
     return EXPR_VALUE;
 }
 
+static uint8_t boolean_digit(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    union type_value truth;
+    const bool is_word = type_parse(EXPR_TYPE(BOOLEAN), (const char *)v[0].s.data, v[0].s.len, NULL,
+                                    &truth) == TYPE_PARSED;
+
+    (void)e;
+    out->s = is_word ? slice_str(truth.i8 ? "1" : "0") : v[0].s;
+    return EXPR_VALUE;
+}
+
+struct expr *expr_boolean_digit(struct expr_program *p, struct expr *e)
+{
+    static const struct expr_function DIGIT = {"BOOLEAN", .row = boolean_digit};
+
+    return e != NULL && e->family == CLASS_TEXT && !type_is_document(e->type)
+               ? expr_call(p, &DIGIT, e->type, &e, 1)
+               : e;
+}
+
 static const struct expr_function PARSE_TIME = {"TIME", .row = parse_time};
 static const struct expr_function PRINT_TIME = {"TIME", .row = print_time};
 static const struct expr_function MEMBER_NUMBER = {"ENUM", .row = member_number};

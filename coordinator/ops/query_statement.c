@@ -154,6 +154,20 @@ static int change_tables(struct query_call *call, struct tg_errmsg *msg)
     return propose(call, &command, msg);
 }
 
+static int alter_columns(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {.type = COMMAND_ALTER_COLUMNS};
+    struct database *database;
+    struct table *table;
+    int err = catalog_find_db(&query_state(call)->catalog, call->db, &database, msg);
+
+    if (err != 0 || (err = catalog_find_table(database, call->table, &table, msg)) != 0)
+        return err;
+    ddl_alter_choose_dialect(&call->ddl, &table->schema);
+    build_alter_schema(call, &command);
+    return propose(call, &command, msg);
+}
+
 static int create_table(struct query_call *call, struct tg_errmsg *msg)
 {
     struct command command = {.type = COMMAND_CREATE_TABLE};
@@ -292,7 +306,7 @@ static const struct statement_handler {
     [DDL_CREATE_TABLE_LIKE] = {.after_barrier = create_like},
     [DDL_CHANGE_TABLES] = {.after_barrier = change_tables},
     [DDL_ALTER_TABLE] = {.command = COMMAND_ALTER_TABLE, .build = build_alter_table},
-    [DDL_ALTER_COLUMNS] = {.command = COMMAND_ALTER_COLUMNS, .build = build_alter_schema},
+    [DDL_ALTER_COLUMNS] = {.after_barrier = alter_columns},
     [DDL_RENAME_TABLE] = {.command = COMMAND_RENAME_TABLE, .build = build_alter_schema},
     [DDL_DROP_TABLE] = {.command = COMMAND_DROP_TABLE, .build = build_drop},
     [DDL_TRUNCATE_TABLE] = {.command = COMMAND_TRUNCATE_TABLE, .build = build_name},
@@ -388,15 +402,6 @@ static int parse_whole(struct query_call *call, struct tg_errmsg *msg)
     return err;
 }
 
-static void choose_dialect(struct query_call *call)
-{
-    const struct database *db = catalog_database(&query_state(call)->catalog, call->db);
-    const struct table *table = db != NULL ? catalog_table(db, call->table) : NULL;
-
-    if (table != NULL)
-        ddl_alter_choose_dialect(&call->ddl, &table->schema);
-}
-
 static int execute(struct query_call *call, struct tg_errmsg *msg)
 {
     int err = authorize(call, msg);
@@ -407,8 +412,6 @@ static int execute(struct query_call *call, struct tg_errmsg *msg)
         return err;
     if (!call->ddl.is_partial && (err = query_record_time_zone(call, msg)) != 0)
         return err;
-    if (!call->ddl.is_partial && call->ddl.kind == DDL_ALTER_COLUMNS)
-        choose_dialect(call);
     if (call->ddl.is_partial) {
         query_offload(call, parse_whole, execute);
     } else if (handler->run != NULL) {

@@ -29,7 +29,6 @@ void ddl_close(struct ddl *ddl)
     free(ddl->comment);
     ddl->comment = NULL;
     buf_close(&ddl->no_effect);
-    buf_close(&ddl->mysql_types);
     tdestroy(ddl->no_effect_set, free);
     ddl->no_effect_set = NULL;
     record_close(index_list_record, &ddl->indexes);

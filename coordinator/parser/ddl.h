@@ -79,6 +79,13 @@ enum ddl_filter {
     DDL_FILTER_STATUS
 };
 
+/* What a column's definition says beyond its schema_column. */
+struct column_form {
+    bool is_widened; /* its type already holds what MySQL's does */
+    bool is_primary;
+    bool is_marked; /* it has the attribute MYSQL, as SHOW CREATE TABLE prints it */
+};
+
 struct ddl {
     enum ddl_kind kind;
     uint32_t need;       /* as in its row of statement_list.h */
@@ -105,13 +112,11 @@ struct ddl {
     char assumed_db
         [NAME_BYTES]; /* unless "", the request's database must be this, or a table would move */
     struct table_changes tables; /* owned; a db of "" is that of the request */
-    /* For each clause of `change` that both dialects have: its index as a uint32_t, and the mysql_type that
-     * it would have, with a NUL. See ddl_alter_choose_dialect. */
-    struct buf mysql_types;
     struct schema_change change; /* owned */
     char new_name[NAME_BYTES];
     /* CREATE TABLE and ALTER TABLE */
-    struct partition_map partitions; /* owned; only names for DROP and TRUNCATE */
+    struct column_form forms[COLUMNS_MAX]; /* by declared position, or by clause of `change` */
+    struct partition_map partitions;       /* owned; only names for DROP and TRUNCATE */
     struct dynamic_properties dynamic;
     size_t definitions_at; /* ADD PARTITION: offset of the text that is not parsed yet */
     bool has_retention_seconds;

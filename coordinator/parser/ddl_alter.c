@@ -5,8 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
-#include "common/base/endian.h"
+#include "common/catalog/declared_type.h"
 #include "coordinator/parser/ddl_column.h"
 #include "coordinator/parser/ddl_names.h"
 #include "coordinator/parser/ddl_tuning.h"
@@ -27,15 +26,14 @@ static struct column_change *append(struct sql_lexer *lexer, struct schema_chang
     return &list[change->count++];
 }
 
-static void parse_column(struct sql_lexer *lexer, struct column_change start, bool is_mysql,
-                         struct ddl *ddl)
+static void parse_column(struct sql_lexer *lexer, struct column_change start, struct ddl *ddl)
 {
     struct column_change *change = append(lexer, &ddl->change);
 
     if (change == NULL)
         return;
     *change = start;
-    ddl_column_parse_change(lexer, ddl, is_mysql, change);
+    ddl_column_parse_change(lexer, ddl, change);
     if (change->action == COLUMN_DROP && !sql_lexer_take(lexer, "CASCADE"))
         sql_lexer_take(lexer, "RESTRICT"); /* as in MariaDB, neither has an effect */
     if (change->action != COLUMN_ADD && change->action != COLUMN_MODIFY)
@@ -71,27 +69,26 @@ static void parse_drop_default(struct sql_lexer *lexer, struct ddl *ddl)
 static void parse_change(struct sql_lexer *lexer, struct ddl *ddl)
 {
     parse_name(lexer, (struct column_change){.action = COLUMN_RENAME}, ddl);
-    parse_column(lexer, (struct column_change){.action = COLUMN_MODIFY}, true, ddl);
+    parse_column(lexer, (struct column_change){.action = COLUMN_MODIFY}, ddl);
     if (lexer->err != 0)
         return;
     struct column_change *modify = &ddl->change.list[ddl->change.count - 1];
     memcpy(modify[-1].new_name, modify->column.name, NAME_BYTES);
 }
 
-/* Doris requires the keyword COLUMN, so a clause without it is MySQL's. */
 static void parse_clause(struct sql_lexer *lexer, enum alter_clause clause, struct ddl *ddl)
 {
     static const enum column_action actions[] = {[CLAUSE_ADD] = COLUMN_ADD,
                                                  [CLAUSE_DROP] = COLUMN_DROP,
                                                  [CLAUSE_RENAME] = COLUMN_RENAME,
                                                  [CLAUSE_MODIFY] = COLUMN_MODIFY};
-    const bool is_mysql = !sql_lexer_take(lexer, "COLUMN");
+    const bool has_keyword = sql_lexer_take(lexer, "COLUMN");
 
-    if (is_mysql)
+    if (!has_keyword)
         sql_lexer_reject(lexer, "in a list of changes,",
                          (const char *const[]){"INDEX", "KEY", "UNIQUE", "CONSTRAINT",
                                                "PRIMARY KEY", "FOREIGN KEY", NULL});
-    if (is_mysql && clause == CLAUSE_RENAME)
+    if (!has_keyword && clause == CLAUSE_RENAME)
         sql_lexer_fail(lexer, "COLUMN");
     if (clause >= CLAUSE_CHANGE) {
         (clause == CLAUSE_CHANGE ? parse_change : parse_drop_default)(lexer, ddl);
@@ -100,9 +97,8 @@ static void parse_clause(struct sql_lexer *lexer, enum alter_clause clause, stru
     const bool if_exists = clause <= CLAUSE_DROP && ddl_take_if_exists(lexer, clause == CLAUSE_ADD);
     const bool several = clause == CLAUSE_ADD && sql_lexer_take(lexer, "(");
     do
-        parse_column(lexer,
-                     (struct column_change){.action = actions[clause], .if_exists = if_exists},
-                     is_mysql, ddl);
+        parse_column(
+            lexer, (struct column_change){.action = actions[clause], .if_exists = if_exists}, ddl);
     while (several && sql_lexer_take(lexer, ","));
     if (several)
         sql_lexer_expect(lexer, ")");
@@ -162,18 +158,31 @@ int ddl_alter_parse(struct sql_lexer *lexer, enum alter_clause clause, struct dd
     return lexer->err;
 }
 
+/* The dialect is read from the columns, because SHOW CREATE TABLE, LIKE and backups preserve their
+ * mysql_type. The first column that the dialects record differently decides. That is usually a key
+ * column, which cannot be dropped. */
+static bool has_mysql_dialect(const struct schema *schema)
+{
+    bool has_mysql_type = false;
+
+    for (uint32_t i = schema_has_hidden_key(schema); i < schema->column_count; i++) {
+        const struct schema_column *column = &schema->columns[i];
+        const uint8_t kind = column->type.kind;
+
+        if (declared_type_is_time(column) || declared_type_has_members(column))
+            has_mysql_type = true;
+        else if (column->mysql_type != NULL)
+            return true;
+        else if ((kind <= TYPE_VARCHAR && kind != TYPE_LARGEINT) || kind == TYPE_VARBINARY)
+            return false; /* MySQL's dialect would have given it a mysql_type */
+    }
+    return has_mysql_type;
+}
+
 void ddl_alter_choose_dialect(struct ddl *ddl, const struct schema *schema)
 {
-    const struct buf *types = &ddl->mysql_types;
-    const bool is_mysql = schema->columns[schema_has_hidden_key(schema)].mysql_type != NULL;
+    const bool is_mysql = has_mysql_dialect(schema);
 
-    for (size_t at = 0; is_mysql && at < types->len;) {
-        struct schema_column *column = &ddl->change.list[load_u32le(types->data + at)].column;
-        const char *name = (const char *)types->data + at + sizeof(uint32_t);
-
-        column->mysql_type = tg_must_strdup(name);
-        ddl_mysql_widen(column, &(struct column_form){0});
-        at += sizeof(uint32_t) + strlen(name) + 1;
-    }
-    buf_close(&ddl->mysql_types);
+    for (uint32_t i = 0; i < ddl->change.count; i++)
+        ddl_mysql_apply_dialect(&ddl->change.list[i].column, &ddl->forms[i], is_mysql);
 }

@@ -27,8 +27,8 @@ enum alter_clause {
 /* The caller has consumed the first keyword, which `clause` stands for. Returns lexer->err. */
 int ddl_alter_parse(struct sql_lexer *lexer, enum alter_clause clause, struct ddl *ddl);
 
-/* ADD COLUMN and MODIFY COLUMN are parsed in Doris's dialect. Gives them MySQL's meaning if `schema`, that of
- * their table, was declared in MySQL's. */
+/* Completes the types in ddl->change, in the dialect of the table that has `schema`. The change must
+ * not be proposed without this. */
 void ddl_alter_choose_dialect(struct ddl *ddl, const struct schema *schema);
 
 #endif

@@ -285,22 +285,7 @@ int ddl_column_parse(struct sql_lexer *lexer, struct ddl *ddl, struct column_for
     return lexer->err;
 }
 
-static void defer_dialect(struct sql_lexer *lexer, struct ddl *ddl, struct column_change *change)
-{
-    char *name = change->column.mysql_type;
-
-    if (name == NULL)
-        return;
-    buf_append_u32le(&ddl->mysql_types, (uint32_t)(change - ddl->change.list));
-    buf_append(&ddl->mysql_types, name, strlen(name) + 1);
-    if (ddl->mysql_types.err != 0)
-        sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
-    free(name);
-    change->column.mysql_type = NULL;
-}
-
-int ddl_column_parse_change(struct sql_lexer *lexer, struct ddl *ddl, bool is_mysql,
-                            struct column_change *change)
+int ddl_column_parse_change(struct sql_lexer *lexer, struct ddl *ddl, struct column_change *change)
 {
     struct schema_column *column = &change->column;
     struct sql_token start = lexer->token;
@@ -318,15 +303,11 @@ int ddl_column_parse_change(struct sql_lexer *lexer, struct ddl *ddl, bool is_my
         change->action = COLUMN_COMMENT;
         sql_lexer_string(lexer, "a comment in quotes", &column->comment);
     } else if (change->action != COLUMN_DROP) {
-        struct column_form form = {0};
+        struct column_form *form = &ddl->forms[change - ddl->change.list];
 
         column->type.kind = 0;
-        parse_definition(lexer, ddl, column, &form);
-        column->is_key |= form.is_primary;
-        if (is_mysql || form.is_mysql)
-            ddl_mysql_widen(column, &form);
-        else
-            defer_dialect(lexer, ddl, change);
+        parse_definition(lexer, ddl, column, form);
+        column->is_key |= form->is_primary;
     }
     column->is_binary = column->type.kind == TYPE_VARBINARY;
     change->has_rule = column->rule != RULE_UNSPECIFIED;

@@ -16,10 +16,8 @@ enum { RULE_UNSPECIFIED = RULE_END };
 /* Appends the column to ddl->schema, stopping at ',' or ')'. *form starts as zero. Returns lexer->err. */
 int ddl_column_parse(struct sql_lexer *lexer, struct ddl *ddl, struct column_form *form);
 /* Parses what follows COLUMN in ALTER TABLE, up to the position. change->action must be set, and may
- * become COLUMN_COMMENT. The caller closes the change even after an error. With `is_mysql`,
- * types have MySQL's meaning. */
-int ddl_column_parse_change(struct sql_lexer *lexer, struct ddl *ddl, bool is_mysql,
-                            struct column_change *change);
+ * become COLUMN_COMMENT. `change` is in ddl->change, which owns it even after an error. */
+int ddl_column_parse_change(struct sql_lexer *lexer, struct ddl *ddl, struct column_change *change);
 /* For a table without a key clause: if a column has an aggregation type, makes those before it an
  * AGGREGATE key and returns true. */
 bool ddl_column_infer_aggregate(struct schema *schema);

@@ -42,7 +42,7 @@ static struct column_type text_of(size_t bytes)
     return (struct column_type){.kind = TYPE_VARCHAR, .length = (uint32_t)MAX(bytes, 1)};
 }
 
-void ddl_mysql_widen(struct schema_column *column, struct column_form *form)
+static void widen(struct schema_column *column, struct column_form *form)
 {
     struct column_type *type = &column->type;
     const size_t bytes = (size_t)type->length * UTF8_CHAR_BYTES_MAX;
@@ -56,6 +56,17 @@ void ddl_mysql_widen(struct schema_column *column, struct column_form *form)
         type->length = (uint32_t)bytes;
     else if (type->kind == TYPE_CHAR || type->kind == TYPE_VARCHAR)
         *type = text_of(bytes);
+}
+
+void ddl_mysql_apply_dialect(struct schema_column *column, struct column_form *form, bool is_mysql)
+{
+    if (is_mysql) {
+        widen(column, form);
+    } else if (!form->is_marked && !declared_type_is_time(column) &&
+               !declared_type_has_members(column)) {
+        free(column->mysql_type);
+        column->mysql_type = NULL;
+    }
 }
 
 /* [(n)] */
@@ -185,15 +196,13 @@ void ddl_mysql_parse_type(struct sql_lexer *lexer, struct ddl *ddl, struct schem
 
     ddl_type_name_peek(lexer, &written);
     if (take_converted_type(lexer, ddl, column) || take_renamed_type(lexer, &column->type))
-        form->is_mysql = form->is_widened = true;
+        form->is_widened = true;
     else
         sql_type_parse_tree(lexer, &column->type, &column->tree, &column->tree_size);
     const struct column_type parsed = column->type;
-    if (is_national) {
-        form->is_mysql = true;
-        ddl_mysql_widen(column, form);
-    }
-    for (;; form->is_mysql = true) {
+    if (is_national)
+        widen(column, form);
+    for (;;) {
         if (sql_lexer_is(lexer, "ZEROFILL")) {
             ddl_no_effect(ddl, "ZEROFILL");
             is_zerofill = true;
@@ -324,10 +333,10 @@ bool ddl_mysql_take_attribute(struct sql_lexer *lexer, struct ddl *ddl,
     if (take_charset(lexer, ddl, &is_binary) || sql_lexer_take(lexer, "BINARY")) {
         if (is_binary)
             set_binary(lexer, column, form);
-        ddl_mysql_widen(column, form);
+        widen(column, form);
     } else if (sql_lexer_take(lexer, "MYSQL")) {
         form->is_marked = true;
-        ddl_mysql_widen(column, form);
+        widen(column, form);
     } else if (sql_lexer_take(lexer, "PRIMARY")) {
         form->is_primary = sql_lexer_expect(lexer, "KEY") == 0;
     } else if (sql_lexer_take(lexer, "UNIQUE")) {
@@ -342,7 +351,6 @@ bool ddl_mysql_take_attribute(struct sql_lexer *lexer, struct ddl *ddl,
     } else {
         return false;
     }
-    form->is_mysql = true;
     return true;
 }
 

@@ -11,23 +11,14 @@
 #include "common/expr/sql_lexer.h"
 #include "coordinator/parser/ddl.h"
 
-/* What a column's definition says beyond its schema_column. */
-struct column_form {
-    bool is_mysql;   /* it has a type or an attribute that Doris lacks */
-    bool is_widened; /* its type already holds what MySQL's does */
-    bool is_primary;
-    bool is_marked; /* it has the attribute MYSQL, as SHOW CREATE TABLE prints it */
-};
-
-/* Parses the type of a column, in either dialect. Sets column->mysql_type, which the caller removes if the
- * dialect turns out to be Doris's. */
+/* Parses the type of a column, in either dialect. ddl_mysql_apply_dialect completes the type. */
 void ddl_mysql_parse_type(struct sql_lexer *lexer, struct ddl *ddl, struct schema_column *column,
                           struct column_form *form);
 bool ddl_mysql_take_attribute(struct sql_lexer *lexer, struct ddl *ddl,
                               struct schema_column *column, struct column_form *form);
-/* Gives a type that both dialects have its meaning in MySQL, unless the form has that already: the
- * length of text counts characters, and BOOLEAN is TINYINT. */
-void ddl_mysql_widen(struct schema_column *column, struct column_form *form);
+/* In MySQL's dialect, the length of text counts characters and BOOLEAN is TINYINT. In Doris's, only
+ * ENUM, SET, TIME and a marked column keep their mysql_type. */
+void ddl_mysql_apply_dialect(struct schema_column *column, struct column_form *form, bool is_mysql);
 
 /* Consumes [CONSTRAINT [name]] and the keywords that follow. Sets ddl->index to the name, or to "". */
 enum constraint {

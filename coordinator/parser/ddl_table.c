@@ -10,7 +10,6 @@
 #include <sys/param.h>
 
 #include "common/base/ascii.h"
-#include "common/catalog/declared_type.h"
 #include "coordinator/parser/ddl_column.h"
 #include "coordinator/parser/ddl_index.h"
 #include "coordinator/parser/ddl_key.h"
@@ -222,12 +221,11 @@ int ddl_table_parse_distribution(struct sql_lexer *lexer, struct ddl *ddl)
 
 /* What is known only once the whole statement has been read. */
 struct draft {
-    bool has_doris_clause, has_mysql_clause;
+    bool has_doris_clause;  /* otherwise the dialect is MySQL's */
     struct ddl_key key;     /* from the key clause */
     struct ddl_key primary; /* from PRIMARY KEY */
     bool has_auto_start;
     uint64_t auto_start;
-    struct column_form forms[COLUMNS_MAX];
 };
 
 static void check_one_primary(struct sql_lexer *lexer, const struct draft *draft)
@@ -262,8 +260,7 @@ static void parse_column(struct sql_lexer *lexer, struct ddl *ddl, struct draft 
 
     if (ddl_column_parse(lexer, ddl, &form) != 0)
         return;
-    draft->forms[index] = form;
-    draft->has_mysql_clause |= form.is_mysql;
+    ddl->forms[index] = form;
     if (form.is_primary) {
         check_one_primary(lexer, draft);
         draft->primary.count = 1;
@@ -273,10 +270,8 @@ static void parse_column(struct sql_lexer *lexer, struct ddl *ddl, struct draft 
 
 static void parse_element(struct sql_lexer *lexer, struct ddl *ddl, struct draft *draft)
 {
-    const bool is_doris_index = sql_lexer_is(lexer, "INDEX");
     const enum constraint constraint = ddl_mysql_take_constraint(lexer, ddl);
 
-    draft->has_mysql_clause |= constraint != CONSTRAINT_NONE && !is_doris_index;
     if (constraint == CONSTRAINT_NONE)
         parse_column(lexer, ddl, draft);
     else if (constraint == CONSTRAINT_PRIMARY)
@@ -294,9 +289,7 @@ static void parse_engine(struct sql_lexer *lexer, struct draft *draft)
         return;
     if (strcasecmp(engine, "OLAP") == 0)
         draft->has_doris_clause = true;
-    else if (ddl_mysql_is_engine(engine))
-        draft->has_mysql_clause = true;
-    else
+    else if (!ddl_mysql_is_engine(engine))
         sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "ENGINE=%s is not supported; use OLAP", engine);
 }
 
@@ -309,7 +302,6 @@ static bool take_mysql_clause(struct sql_lexer *lexer, struct ddl *ddl, struct d
     } else if (!ddl_mysql_take_option(lexer, ddl)) {
         return false;
     }
-    draft->has_mysql_clause = true;
     sql_lexer_take(lexer, ",");
     return true;
 }
@@ -369,20 +361,14 @@ static bool has_column(const struct ddl_key *key, uint32_t index)
     return false;
 }
 
-static void apply_mysql_clauses(struct schema *schema, struct draft *draft)
+static void apply_mysql_clauses(struct ddl *ddl, const struct draft *draft)
 {
-    for (uint32_t i = 0; i < schema->column_count; i++) {
-        struct schema_column *column = &schema->columns[i];
+    for (uint32_t i = 0; i < ddl->schema.column_count; i++) {
+        struct schema_column *column = &ddl->schema.columns[i];
 
         if (draft->has_auto_start && column->default_kind == DEFAULT_AUTO_INCREMENT)
             column->auto_start = MAX(draft->auto_start, 1);
-        if (draft->has_mysql_clause && !draft->has_doris_clause) {
-            ddl_mysql_widen(column, &draft->forms[i]);
-        } else if (!draft->forms[i].is_marked && !declared_type_is_time(column) &&
-                   !declared_type_has_members(column)) {
-            free(column->mysql_type);
-            column->mysql_type = NULL;
-        }
+        ddl_mysql_apply_dialect(column, &ddl->forms[i], !draft->has_doris_clause);
     }
 }
 
@@ -487,7 +473,7 @@ int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
         sql_lexer_fail_at(lexer, TG_INVALID, "the table has no columns");
     if (lexer->err != 0)
         return lexer->err;
-    apply_mysql_clauses(schema, &draft);
+    apply_mysql_clauses(ddl, &draft);
     if (resolve_key(lexer, ddl, &draft) != 0 ||
         ddl_column_resolve_rules(lexer, schema, ddl->sequence_column) != 0)
         return lexer->err;

@@ -15,7 +15,7 @@ enum shape { PLAIN, INTEGER, YEAR, BITS, EXACT, FLOATING, TIME, SIZED, LARGE, ME
 static const struct type_name {
     const char *name;
     enum shape shape;
-    const char *aliases[4];
+    const char *aliases[6];
     uint32_t size;                 /* INTEGER: digits; LARGE: bytes */
     uint8_t width, unsigned_width; /* INTEGER: the default display widths */
 } NAMES[] = {{.name = "tinyint", INTEGER, {"int1", "bool", "boolean"}, 3, 4, 3},
@@ -25,11 +25,11 @@ static const struct type_name {
              {.name = "bigint", INTEGER, {"int8", "serial"}, 19, 20, 20},
              {.name = "year", YEAR},
              {.name = "bit", BITS},
-             {.name = "decimal", EXACT, {"numeric", "dec", "fixed"}},
+             {.name = "decimal", EXACT, {"numeric", "dec", "fixed", "decimalv2", "decimalv3"}},
              {.name = "float", FLOATING, {"float4"}},
              {.name = "double", FLOATING, {"float8", "real"}},
-             {.name = "date"},
-             {.name = "datetime", TIME},
+             {.name = "date", PLAIN, {"datev1", "datev2"}},
+             {.name = "datetime", TIME, {"datetimev1", "datetimev2"}},
              {.name = "timestamp", TIME},
              {.name = "time", TIME},
              {.name = "char", SIZED, {"character", "nchar"}},

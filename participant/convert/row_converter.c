@@ -538,6 +538,25 @@ static void round_integers(struct row_converter *c, const struct field_rows *row
     }
 }
 
+/* MySQL's BOOLEAN is a TINYINT(1), in which words such as "true" must not become NULL. */
+static void convert_boolean_words(struct row_converter *c, const struct field_rows *rows,
+                                  uint32_t index)
+{
+    struct vector *column = &c->columns[index];
+
+    for (uint32_t r = 0; r < rows->rows; r++) {
+        const struct slice text = field_text(c, rows, r, c->mapping->targets[index].field);
+        union type_value value;
+
+        if (c->bad[r] != CONVERT_BAD_VALUE || !vector_is_null(column, r) ||
+            type_parse((struct column_type){.kind = TYPE_BOOLEAN}, (const char *)text.data,
+                       text.len, NULL, &value) != TYPE_PARSED)
+            continue;
+        column->fixed[r] = (uint8_t)value.i8;
+        c->bad[r] = column->nulls[r] = 0;
+    }
+}
+
 /* Drops the rows whose value the declared type lacks, in any mode. Returns whether there were any. */
 static bool check_declared(struct row_converter *c, uint32_t rows, uint32_t index)
 {
@@ -621,6 +640,8 @@ static int convert_values(struct row_converter *c, const struct field_rows *rows
     if (flags != 0 && c->options->is_sql && target->type.kind >= TYPE_TINYINT &&
         target->type.kind <= TYPE_LARGEINT)
         round_integers(c, rows, index);
+    if ((flags & CONVERT_BAD) && declared_type_is_boolean(target->declared.column))
+        convert_boolean_words(c, rows, index);
     if ((flags & CONVERT_BAD) && allows_empty(c->options, target))
         allow_empty(c, rows, target->field);
     return flags != 0 && filter_column(c, rows->rows, index);

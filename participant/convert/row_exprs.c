@@ -208,6 +208,8 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
         if (value != NULL && expr_type(value).kind == TYPE_JSON && type_is_bytes(target->type) &&
             target->type.kind != TYPE_JSON && target->type.kind != TYPE_VARIANT)
             value = expr_cast(m->program, value, (struct column_type){.kind = TYPE_STRING});
+        if (declared_type_is_boolean(target->declared.column))
+            value = expr_boolean_digit(m->program, value);
         target->expr =
             expr_assign(m->program, value, target->type,
                         target->is_unique_key || target->is_sign || target->rule == RULE_SEQUENCE);

@@ -184,7 +184,9 @@ bool create_as_begin(struct insertion *in, const struct dml_column *columns, uin
     print_columns(in, columns, count, &list);
     print_table("CREATE TABLE ", &insert->target, &text);
     if (dml_check(in->ctx, buf_cstr(&list) != NULL ? 0 : TG_NOMEM)) {
-        buf_printf(&text, " (%s) %s", buf_cstr(&list), insert->clauses);
+        /* The types of a result are stored types, which MySQL's dialect would widen again. */
+        buf_printf(&text, " (%s) %s%s", buf_cstr(&list),
+                   insert->definitions.count == 0 ? "ENGINE=OLAP " : "", insert->clauses);
         const int err = run_on_leader(in->work, &text, in->notes, &msg);
         if (err != 0)
             dml_fail_with(in->ctx, err, &msg);

@@ -339,6 +339,68 @@ def test_catalog_has_the_declared_types(c, db, tmp_path):
         assert c.sql(f"DESCRIBE {table}", "d")["data"] == stored
 
 
+def stored_types(c, table):
+    return {row[0]: row[1].lower() for row in c.sql(f"DESCRIBE {table}", "d")["data"]}
+
+
+def test_alter_follows_the_table_and_its_copies(c, db, tmp_path):
+    tables = {
+        "(k INT)": 20,
+        "(k DATEV2)": 20,
+        "(k LARGEINT, v INT)": 20,
+        "(k STRING, v DOUBLE)": 20,
+        "(k ENUM('a'))": 20,
+        "(k INT UNSIGNED) ENGINE=OLAP": 5,
+        "(k ENUM('a'), v INT) UNIQUE KEY(k)": 5,
+        "(k TEXT) ENGINE=OLAP": 5,
+        "(k INT, v VARCHAR(5) MYSQL) ENGINE=OLAP": 5,  # as ADD without COLUMN made it in 0.2.0
+    }
+    for i, definition in enumerate(tables):
+        query(db, f"CREATE TABLE t{i} {definition}")
+        query(db, f"CREATE TABLE u{i} LIKE t{i}")
+
+    def check(prefix):
+        for i, (definition, length) in enumerate(tables.items()):
+            query(
+                db,
+                f"""ALTER TABLE {prefix}{i} ADD a VARCHAR(5), ADD COLUMN b VARCHAR(5),
+                ADD (c VARCHAR(1), d VARCHAR(1), x VARCHAR(1)), MODIFY c VARCHAR(5),
+                MODIFY COLUMN d VARCHAR(5), CHANGE x e VARCHAR(5), ADD f VARCHAR(5) CHECK (1),
+                ADD marked VARCHAR(5) DEFAULT 'Grüße' MYSQL""",
+            )
+            types = stored_types(c, f"{prefix}{i}")
+            assert {types[name] for name in "abcdef"} == {f"varchar({length})"}, definition
+            assert types["marked"] == "varchar(20)"
+
+    check("t")
+    test_backup.backup(c.address(), "create", tmp_path / "b", "-D", "d")
+    c.sql("DROP DATABASE d FORCE")
+    test_backup.backup(c.address(), "restore", tmp_path / "b")
+    check("u")
+
+
+def test_a_copy_by_select_has_the_stored_types(c, db):
+    query(db, "CREATE TABLE t (s VARCHAR(5), b BOOLEAN) ENGINE=OLAP")
+    query(db, "CREATE TABLE u AS SELECT * FROM t")
+    assert stored_types(c, "u") == stored_types(c, "t")
+    query(db, "CREATE TABLE v (s VARCHAR(5)) AS SELECT 'Grüße' s")
+    assert query(db, "SELECT s FROM v") == [("Grüße",)]
+
+
+@pytest.mark.parametrize("clause", ["", "ENGINE=OLAP"])
+def test_boolean_takes_words_in_both_dialects(c, db, clause, tmp_path):
+    query(db, f"CREATE TABLE t (k INT, b BOOLEAN, n TINYINT) {clause}")
+    c.load_ok("t", "1\ttrue\ttrue\n2\tF\t2\n3\tmaybe\t3\n")
+    c.load_ok("t", '{"k":4,"b":true}', {"format": "json"})
+    c.load_ok("t", "5\ttrue\n", {"columns": "k,x,b=x"})
+    (tmp_path / "rows").write_text("6,true,6\n7,false,7\n")
+    tide.run("tidegate", "load", "--url", c.address(), "d.t", tmp_path / "rows")
+    assert [b for (b,) in query(db, "SELECT b FROM t ORDER BY k")] == [1, 0, None, 1, 1, 1, 0]
+    assert query(db, "SELECT n FROM t WHERE k = 1") == [(None,)]
+    c.load_ok("t", '8\t{"a":true}\n', {"columns": "k,x,b=json_extract(x,'$.a')"})
+    assert query(db, "SELECT b FROM t WHERE k = 8") == [(1,)]
+
+
 def test_declared_int_is_announced_as_int(db):
     query(db, "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, u INT UNSIGNED, b BIGINT)")
     query(db, f"INSERT INTO t VALUES ({2**31 - 1}, {2**32 - 1}, 1)")

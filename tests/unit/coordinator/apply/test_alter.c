@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "common/catalog/column_set.h"
-#include "coordinator/parser/ddl.h"
+#include "coordinator/parser/ddl_alter.h"
 #include "coordinator/state/table_schemas.h"
 #include "tests/lib/state_builder.h"
 
@@ -47,6 +47,7 @@ static int alter(const char *clauses)
     int err = ddl_parse(text, strlen(text), &ddl, &b.last.msg);
     if (err != 0)
         return err;
+    ddl_alter_choose_dialect(&ddl, &table()->schema);
     err = state_builder_apply(
         &b, &(struct command){.type = COMMAND_ALTER_COLUMNS,
                               .alter_schema = {.db = "d", .table = "t", .change = ddl.change}});
