@@ -102,8 +102,8 @@ MESSAGE_DECLARE(msg_sql_open, MSG_SQL_OPEN_FIELDS);
 #define MSG_SQL_CURSOR_FIELDS(F) F(CHARS(UUID_TEXT_SIZE), id)
 MESSAGE_DECLARE(msg_sql_cursor, MSG_SQL_CURSOR_FIELDS);
 
-/* Whether a BIGINT column of a table was declared as a smaller integer, in MySQL's dialect. */
-enum mysql_int { MYSQL_INT_NONE, MYSQL_INT_SIGNED, MYSQL_INT_UNSIGNED };
+/* Whether MySQL's dialect declared a BIGINT as a smaller integer, or a TINYINT as TINYINT(1). */
+enum mysql_int { MYSQL_INT_NONE, MYSQL_INT_SIGNED, MYSQL_INT_UNSIGNED, MYSQL_INT_BOOLEAN };
 
 /* A name and the fields of a struct column_type. */
 #define SQL_COLUMN_FIELDS(F)                   \

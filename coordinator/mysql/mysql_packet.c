@@ -293,7 +293,7 @@ static struct field field_of(struct column_type type)
     case TYPE_BOOLEAN:
         return (struct field){FIELD_TINY, 1, 0};
     case TYPE_TINYINT:
-        return (struct field){FIELD_TINY, 4, 0};
+        return (struct field){FIELD_TINY, type.precision == 1 ? 1 : 4, 0};
     case TYPE_SMALLINT:
         return (struct field){FIELD_SHORT, 6, 0};
     case TYPE_INT:

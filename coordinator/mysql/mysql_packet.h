@@ -137,6 +137,8 @@ void mysql_write_field(struct mysql_writer *out, const char *db, const char *tab
 
 static inline struct column_type mysql_type_of(const struct sql_column *column)
 {
+    if (column->mysql_int == MYSQL_INT_BOOLEAN) /* drivers take a width of 1 for a boolean */
+        return (struct column_type){.kind = column->kind, .precision = 1};
     return (struct column_type){column->kind, column->precision, column->scale, column->length};
 }
 

@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
+#include "common/catalog/declared_type.h"
 #include "common/select/view.h"
 #include "participant/sql/written_table.h"
 
@@ -255,6 +256,8 @@ static bool open_table(struct sql_work *work, const struct dml_table_name *name,
 
         table->columns[i] =
             (struct dml_column){column->name, column->type, column->tree, MYSQL_INT_NONE, column};
+        if (declared_type_is_boolean(column))
+            table->columns[i].mysql_int = MYSQL_INT_BOOLEAN;
         if (is_mysql_int)
             table->columns[i].mysql_int = strstr(column->mysql_type, "unsigned") != NULL
                                               ? MYSQL_INT_UNSIGNED

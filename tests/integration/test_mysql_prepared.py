@@ -211,7 +211,9 @@ def check_what_mariadb_does(db):
         "VARCHAR(5)": (253, 20, 0, False),
         "VARBINARY(7)": (253, 7, 0, True),
     }
-    query(db, f"CREATE TABLE w ({', '.join(f'c{i} {t}' for i, t in enumerate(definitions))})")
+    # MariaDB skips the comment. In MySQL's dialect, text is announced with its wider stored length.
+    listed = ", ".join(f"c{i} {t}" for i, t in enumerate(definitions))
+    query(db, f"CREATE TABLE w ({listed}) /*!50799 ENGINE=OLAP */")
     assert list(definitions.values()) == [
         (c.type_code, c.length, c.scale, c.charsetnr == 63)
         for c in Statement(db, "SELECT * FROM w").prepared
@@ -221,6 +223,11 @@ def check_what_mariadb_does(db):
     for k, value in enumerate(values):
         insert(k, value)
         assert Statement(db, "SELECT c0, c12 FROM w WHERE c12 = ?")(value) == [(k, value)]
+
+    query(db, "CREATE TABLE flags (b BOOLEAN, n TINYINT)")
+    query(db, "INSERT INTO flags VALUES (5, 5)")
+    flags = Statement(db, "SELECT * FROM flags")
+    assert [c.length for c in flags.prepared] == [1, 4] and flags() == [(5, 5)]
 
     count = Statement(db, "SELECT count(*) FROM t")
     db.select_db("information_schema")

@@ -75,7 +75,7 @@ def fill(c, db, count):
 
 def test_select_keeps_values_exact(db):
     columns = "k INT, s STRING, f FLOAT, d DOUBLE, b VARBINARY(9), n ARRAY<STRING>, t DATETIME(6)"
-    run(db, f"CREATE TABLE t ({columns})", f"CREATE TABLE u ({columns})")
+    run(db, f"CREATE TABLE t ({columns}) ENGINE=OLAP", f"CREATE TABLE u ({columns})")
     texts = [None, "", "\\N", "a\0b", '"', ",\r\n", "\ufeff", " x "]
     db.cursor().executemany(
         "INSERT INTO t VALUES (%s, %s, %s, %s, %s, %s, %s)",
