@@ -20,7 +20,6 @@
     X(UNKNOWN_CHARACTER_SET, 1115, "42000")                                                   \
     X(NET_PACKETS_OUT_OF_ORDER, 1156, "08S01")                                                \
     X(ERROR_DURING_COMMIT, 1180, "40003") /* the standard's "statement completion unknown" */ \
-    X(WARNING_NOT_COMPLETE_ROLLBACK, 1196, "HY000")                                           \
     X(WRONG_ARGUMENTS, 1210, "HY000")                                                         \
     X(LOCK_DEADLOCK, 1213, "40001") /* "serialization failure": safe to retry */              \
     X(NOT_SUPPORTED_YET, 1235, "42000")                                                       \

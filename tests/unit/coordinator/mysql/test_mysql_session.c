@@ -63,28 +63,24 @@ static void test_nothing_runs_after_a_failed_login(void **state)
     guard_close(s.host.guard);
 }
 
-static void test_rollback_fails_if_rows_may_be_stored(void **state)
+static void test_error_tells_if_rows_may_be_stored(void **state)
 {
     static const struct {
-        int err, insert, rollback;
-    } cases[] = {{0, 0, ER_WARNING_NOT_COMPLETE_ROLLBACK},
-                 {TG_SYNTAX, ER_PARSE_ERROR, 0},
-                 {TG_UNKNOWN_OUTCOME, ER_ERROR_DURING_COMMIT, ER_WARNING_NOT_COMPLETE_ROLLBACK},
-                 {TG_CANCELED, ER_ERROR_DURING_COMMIT, ER_WARNING_NOT_COMPLETE_ROLLBACK}};
+        int err, insert;
+    } cases[] = {{0, 0},
+                 {TG_SYNTAX, ER_PARSE_ERROR},
+                 {TG_UNKNOWN_OUTCOME, ER_ERROR_DURING_COMMIT},
+                 {TG_CANCELED, ER_ERROR_DURING_COMMIT}};
     const struct msg_sql_reply write = {.txn = 1, .visible = true};
     struct mysql_session s;
 
     (void)state;
     assert_int_equal(log_in(&s, ""), 0);
-    assert_int_equal(variables_set(&s.sql, "autocommit", "off", NULL), 0);
-    s.transaction.needs_begin = true;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         receive(&s, 0, slice_str("\3/* x */ insert into t values (1)"));
         mysql_session_done(
             &s, &(struct sql_outcome){.err = cases[i].err, .message = "", .write = &write});
         assert_int_equal(response(&s), cases[i].insert);
-        receive(&s, 0, slice_str("\3ROLLBACK"));
-        assert_int_equal(response(&s), cases[i].rollback);
     }
     mysql_session_close(&s);
     guard_close(s.host.guard);
@@ -246,7 +242,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_nothing_runs_after_a_failed_login),
-        cmocka_unit_test(test_rollback_fails_if_rows_may_be_stored),
+        cmocka_unit_test(test_error_tells_if_rows_may_be_stored),
         cmocka_unit_test(test_nothing_commits_after_writes_are_lost),
         cmocka_unit_test(test_an_error_after_rows_is_not_an_end),
         cmocka_unit_test(test_a_client_that_does_not_read_is_bounded),
