@@ -45,7 +45,7 @@ static int bind_change(const char *verb, const char *id, struct op_args *args,
 
     if (err != 0 || id == NULL)
         return err;
-    if (strcmp(verb, "add") == 0 || strcmp(verb, "set-address") == 0)
+    if (strcmp(verb, "set-address") == 0)
         return bind_entry(id, args, msg);
     if (coordinator_admin_id(id) == 0 || op_args_put(args, "id", id, msg) != 0)
         return tg_fail(msg, TG_INVALID,
@@ -72,7 +72,7 @@ int coordinator_admin(struct client *client, const char *verb, const char *id,
     return err;
 }
 
-static bool is_done(const struct json_value *data, const char *verb, uint64_t id,
+static bool is_done(const struct json_value *data, const char *verb, uint64_t id, const char *rpc,
                     uint64_t first_leader)
 {
     uint64_t leader = client_json_uint(data, "leader");
@@ -83,8 +83,11 @@ static bool is_done(const struct json_value *data, const char *verb, uint64_t id
         return id != 0 ? leader == id : leader != first_leader;
     json_iter_init(&iter, json_value_get(data, "coordinators"));
     while (json_iter_element(&iter, &coordinator)) {
-        if (client_json_uint(coordinator, "id") == id)
-            return strcmp(verb, "add") == 0 &&
+        if (rpc == NULL && client_json_uint(coordinator, "id") == id)
+            return false;
+        if (rpc != NULL &&
+            slice_equal_str(json_value_text(json_value_get(coordinator, "rpc")), rpc))
+            return json_value_bool(json_value_get(coordinator, "alive")) &&
                    slice_equal_str(json_value_text(json_value_get(coordinator, "role")), "voter");
     }
     return strcmp(verb, "drop") == 0;
@@ -95,23 +98,29 @@ int coordinator_admin_wait(struct client *client, const char *verb, const char *
                            uint64_t timeout_ms, struct tg_errmsg *msg)
 {
     uint64_t until = clock_monotonic_ms(clock_system()) + timeout_ms;
+    const bool adds = strcmp(verb, "add") == 0;
+    struct op_args entry;
 
     if (strcmp(verb, "set-address") == 0)
         return 0;
+    op_args_init(&entry, operation_of_kind(QUERY_COORDINATOR_CHANGE), OP_FLAGS);
+    if (adds && bind_entry(id, &entry, msg) != 0)
+        return TG_INVALID;
     do {
         struct json_doc *doc = NULL;
         const struct json_value *data = NULL;
         bool done = false;
 
         if (coordinator_admin(client, "list", NULL, &doc, &data, msg) == 0)
-            done = is_done(data, verb, coordinator_admin_id(id), leader);
+            done = is_done(data, verb, coordinator_admin_id(id),
+                           adds ? op_arg(&entry, "rpc")->text : NULL, leader);
         json_doc_close(doc);
         if (done)
             return 0;
         usleep(COORDINATOR_ADMIN_STEP_MS * 1000);
     } while (clock_monotonic_ms(clock_system()) < until);
     return tg_fail(msg, TG_TIMEOUT,
-                   "the command was accepted but did not complete within %" PRIu64
+                   "the change did not complete within %" PRIu64
                    " s; see tidegate coordinator list",
                    timeout_ms / 1000);
 }

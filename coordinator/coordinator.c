@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Coordinator startup: lock the data directory, listen for RPC and HTTP, obtain an id or run the
- * preflight check if the directory is empty, open the core on Raft and the network, then serve
- * clients.
+/* Coordinator startup: lock the data directory, listen for RPC and HTTP, obtain an id if the
+ * directory has no log, open the core on Raft and the network, then serve clients.
  *
  * Everything that uses the state runs on one event loop. libuv's thread pool only does Raft's disk I/O. */
 #include "coordinator/coordinator.h"
@@ -57,9 +56,7 @@ static struct daemon_options daemon_options_of(const struct coordinator_options 
                    .label_memory_max = o->label_memory_max,
                    .label_keep_ms = o->label_keep_s * 1000},
         .max_tablets = (uint32_t)o->max_tablets,
-        .state_memory_max = o->state_memory_max,
-        .has_no_ids = coordinator_options_discover(o) ||
-                      (o->coordinators[0] == '\0' && o->advertise_host[0] != '\0')};
+        .state_memory_max = o->state_memory_max};
 }
 
 /* Repeated whenever the id or the members become known, until the core is opened. */
@@ -70,15 +67,13 @@ static int init_core(struct coordinator *c, struct tg_errmsg *msg)
                                                .participant_lease_ms =
                                                    c->options->participant_lease_ms,
                                                .daemons = daemon_options_of(c->options)};
-    int err = coordinator_options_addresses(c->options, options.configured.list,
-                                            &options.configured.count, msg);
+    struct coordinator_info own;
+    int err = coordinator_options_own(c->options, &own, msg);
 
-    if (coordinator_options_discover(c->options)) {
-        struct coordinator_info own = options.configured.list[0];
-
-        own.id = c->id;
-        members_file_merge(&c->members.members, &own, &options.configured);
-    }
+    if (err == 0)
+        err = coordinator_options_peers(c->options, options.listed, &options.listed_count, msg);
+    own.id = c->id;
+    members_file_merge(&c->members.members, &own, &options.configured);
     coordinator_core_init(&c->core, &options);
     c->own = coordinator_core_configured(&c->core, options.self);
     return err;
@@ -136,8 +131,9 @@ static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
     options.server_count = configured->count;
     for (uint32_t i = 0; i < configured->count; i++)
         options.servers[i] = raft_server_of(&configured->list[i]);
-    options.bootstrap =
-        coordinator_options_discover(c->options) ? c->bootstraps : c->options->bootstrap;
+    options.bootstrap = c->bootstraps;
+    /* The last initial member starts after the first, so it finds a voter that is listening. */
+    options.campaigns = c->bootstraps && c->id == configured->count;
     options.join = c->joins;
     /* Clusters with the same ids, addresses and secret must not mix their logs. */
     snprintf(c->raft_secret, sizeof c->raft_secret, "%s %016" PRIx64, c->options->cluster_secret,
@@ -189,9 +185,9 @@ static void on_removed(void *data)
         return;
     log_warn("coordinator", "removed id=%" PRIu64 " reason=%s", c->own->id,
              log_quote("no longer a member of the cluster; shutting down"));
-    c->retires_log = coordinator_options_discover(c->options);
+    c->retires_log = true;
     /* One that was started after its removal is wanted, so its supervisor should start it again. */
-    coordinator_stop(c, c->retires_log && !c->core.was_member ? EX_TEMPFAIL : 0);
+    coordinator_stop(c, c->core.was_member ? 0 : EX_TEMPFAIL);
 }
 
 static int open_core(struct coordinator *c, struct tg_errmsg *msg)
@@ -327,8 +323,6 @@ static void serve(struct coordinator *c)
 {
     struct tg_errmsg msg = {0};
 
-    if (c->stopping) /* the waits for other coordinators go on while the HTTP port closes */
-        return;
     http_probes_serve_in_background(&c->probes, "it is loading its Raft log");
     int err = open_raft(c, &msg);
     if (err == 0)
@@ -341,7 +335,7 @@ static void serve(struct coordinator *c)
         err = raft_node_start(c->raft, &msg);
     http_probes_serve_in_background(&c->probes, NULL);
     if (err == 0) {
-        c->core.dispatch.in_cluster = c->handlers.hide_status || c->joins;
+        c->core.dispatch.in_cluster = !c->bootstraps;
         c->handlers.phase = STATUS_SERVING;
         http_probes_serve(&c->probes, &(struct http_server_handlers){api_handle, c->frontend});
     }
@@ -357,52 +351,12 @@ static void serve(struct coordinator *c)
              c->own->http, c->own->rpc, c->own->raft, c->options->data_dir);
 }
 
-static void preflight_done(void *data, int err, const char *reason)
-{
-    struct coordinator *c = data;
-
-    if (err != 0)
-        fail_start(c, err, reason);
-    else
-        serve(c);
-}
-
-static void join_done(void *data, int err, const char *reason, const struct member_list *members)
-{
-    struct coordinator *c = data;
-
-    if (err != 0) {
-        fail_start(c, err, reason);
-        return;
-    }
-    log_info("join", "admitted id=%" PRIu64, c->core.dispatch.self);
-    c->joins = true;
-    c->members = *members;
-    init_core(c, NULL); /* it has succeeded before */
-    serve(c);
-}
-
-static int start_join(struct coordinator *c, struct tg_errmsg *msg)
-{
-    int err = join_nonce(c->options->data_dir, c->core.dispatch.self, random_system(),
-                         &c->handlers.nonce, msg);
-
-    if (err != 0)
-        return err;
-    log_info("join", "pending id=%" PRIu64 " rpc=%s raft=%s", c->own->id, c->own->rpc,
-             c->own->raft);
-    c->handlers.phase = STATUS_JOINING;
-    http_probes_set_starting(&c->probes, "it is waiting to be added to the cluster");
-    return join_start(c->loop, &c->core.dispatch, c->options->cluster_secret, c->handlers.nonce,
-                      join_done, c, &c->join, msg);
-}
-
 static void discovery_done(void *data, uint64_t id, const struct member_list *members)
 {
     struct coordinator *c = data;
     struct tg_errmsg msg = {0};
 
-    if (c->stopping)
+    if (c->stopping) /* discovery goes on while the HTTP port closes */
         return;
     c->bootstraps = members->count > 0;
     c->joins = !c->bootstraps;
@@ -426,19 +380,25 @@ static int start_discovery(struct coordinator *c, const struct raft_dir *dir, st
 {
     struct discovery_options options = {.options = c->options,
                                         .own = *c->own,
-                                        .was_member = dir->kind == RAFT_DIR_LOST ||
-                                                      c->members.members.count > 0,
+                                        .knows_cluster = c->options->join ||
+                                                         dir->kind == RAFT_DIR_LOST ||
+                                                         c->members.members.count > 0,
                                         .former = &c->members.members,
                                         .done = discovery_done,
                                         .data = c};
-    int err = join_nonce(c->options->data_dir, 0, random_system(), &options.nonce, msg);
 
+    if (c->options->coordinators[0] == '\0' && !c->options->bootstrap)
+        return tg_fail(
+            msg, TG_REFUSED,
+            "\"%s\" holds no log; check data_dir and its mount; set coordinators to join a "
+            "cluster, or bootstrap to form a new, empty one",
+            c->raft_dir);
+    int err = data_dir_nonce(c->options->data_dir, random_system(), &options.nonce, msg);
     if (err == 0)
         err = discovery_start(c->loop, &options, &c->discovery, msg);
     if (err != 0)
         return err;
     c->handlers.phase = STATUS_JOINING;
-    c->handlers.hide_status = false;
     http_probes_set_starting(&c->probes, discovery_reason(c->discovery));
     c->handlers.describe = describe_discovery;
     c->handlers.data = c;
@@ -468,11 +428,8 @@ static int start(struct coordinator *c, struct tg_errmsg *msg)
         err = open_tls(c, msg);
     if (err == 0)
         err = open_http_and_dir(c, &dir, msg);
-    bool fresh = err == 0 && (dir.kind == RAFT_DIR_EMPTY || dir.kind == RAFT_DIR_PARTIAL);
     if (err == 0)
         err = coordinator_id_load(c, dir.kind == RAFT_DIR_COMPLETE, msg);
-    if (err == 0 && c->id != 0)
-        err = data_dir_claim(c->lock, c->id, fresh, msg);
     if (err == 0)
         err = init_core(c, msg);
     if (err == 0)
@@ -481,15 +438,8 @@ static int start(struct coordinator *c, struct tg_errmsg *msg)
         err = loop_on_stop_signal(c->loop, coordinator_stop_on_signal, c);
     if (err != 0)
         return err;
-    c->handlers.hide_status = !fresh;
     if (c->id == 0)
         return start_discovery(c, &dir, msg);
-    if (dir.kind != RAFT_DIR_COMPLETE && c->options->join)
-        return start_join(c, msg);
-    http_probes_set_starting(&c->probes, "it is waiting for the other coordinators");
-    if (fresh && c->options->bootstrap && c->core.dispatch.peer_count > 1)
-        return preflight_start(c->loop, &c->core.dispatch, c->options->cluster_secret,
-                               &c->handlers.phase, preflight_done, c, &c->preflight, msg);
     serve(c);
     return 0;
 }
@@ -501,7 +451,6 @@ int coordinator_run(const struct coordinator_options *options)
     int err;
 
     c.options = options;
-    c.id = options->coordinator_id;
     c.lock = -1;
     c.handlers.phase = STATUS_DISCOVERING;
     init_memory(&c);

@@ -21,37 +21,28 @@
 int coordinator_id_load(struct coordinator *c, bool has_log, struct tg_errmsg *msg)
 {
     const char *dir = c->options->data_dir;
-    const bool discovers = coordinator_options_discover(c->options);
     int err = 0;
 
     if (has_log)
         err = members_file_read(dir, INITIAL_MEMBERS_FILE, &c->handlers.initial_members, msg);
     else
         err = data_dir_remove(dir, INITIAL_MEMBERS_FILE, msg);
-    if (err == 0 && !has_log && !discovers)
-        err = data_dir_remove(dir, MEMBERS_FILE, msg);
     if (err == 0)
         err = members_file_read(dir, MEMBERS_FILE, &c->members, msg);
     if (c->members.members.count == 0)
         c->members = c->handlers.initial_members;
-    c->id = discovers ? 0 : c->options->coordinator_id;
-    return err == 0 && discovers && has_log ? data_dir_owner(c->lock, &c->id, msg) : err;
+    return err == 0 && has_log ? data_dir_owner(c->lock, &c->id, msg) : err;
 }
 
 int coordinator_id_claim(struct coordinator *c, uint64_t id, const struct member_list *members,
                          struct tg_errmsg *msg)
 {
-    uint64_t owner = 0;
     int err = members->count > 0
                   ? members_file_write(c->options->data_dir, INITIAL_MEMBERS_FILE, members, msg)
                   : 0;
 
     if (err == 0)
-        err = data_dir_claim(c->lock, id, true, msg);
-    if (err == 0)
-        err = data_dir_owner(c->lock, &owner, msg);
-    if (err == 0 && owner != id) /* a claim tolerates a full disk */
-        err = tg_fail(msg, TG_NOSPACE, "could not write coordinator id to lock file: disk full");
+        err = data_dir_claim(c->lock, id, msg);
     c->id = id;
     c->members = *members;
     return err;
@@ -59,14 +50,13 @@ int coordinator_id_claim(struct coordinator *c, uint64_t id, const struct member
 
 int coordinator_id_finish(struct coordinator *c, struct tg_errmsg *msg)
 {
-    const bool discovers = coordinator_options_discover(c->options);
     int err = 0;
 
-    if ((c->joins || c->bootstraps) && (discovers || c->members.bootstrap_id != 0))
+    if (c->joins || c->bootstraps)
         err = members_file_write(c->options->data_dir, MEMBERS_FILE, &c->members, msg);
     if (c->bootstraps)
         c->handlers.initial_members = c->members;
-    return err == 0 && discovers ? data_dir_remove(c->options->data_dir, "join", msg) : err;
+    return err == 0 ? data_dir_remove(c->options->data_dir, NONCE_FILE, msg) : err;
 }
 
 static bool is_same_list(const struct coordinator_infos *a, const struct coordinator_infos *b)
@@ -85,7 +75,7 @@ void coordinator_id_save_members(struct coordinator *c, const struct coordinator
     struct tg_errmsg msg;
 
     /* While the log is replayed, the list is older than the stored one. */
-    if (!coordinator_options_discover(c->options) || is_same_list(stored, members) ||
+    if (is_same_list(stored, members) ||
         members->next_id <= (stored->count > 0 ? stored->list[stored->count - 1].id : 0))
         return;
     c->members = (struct member_list){.bootstrap_id = c->members.bootstrap_id, .members = *members};

@@ -13,11 +13,9 @@
 #include "coordinator/core/core.h"
 #include "coordinator/data_dir.h"
 #include "coordinator/discovery.h"
-#include "coordinator/join.h"
 #include "coordinator/link/rpc_network.h"
 #include "coordinator/mysql/mysql_server.h"
 #include "coordinator/options.h"
-#include "coordinator/preflight.h"
 #include "coordinator/rpc/rpc_handlers.h"
 
 enum {
@@ -44,13 +42,11 @@ struct coordinator {
     struct coordinator_core core;
     struct rpc_handlers handlers;
     struct rpc_server *rpc;
-    struct preflight *preflight;
-    struct join *join;
     struct discovery *discovery;
     uint64_t id;                /* 0 until it has one */
     struct member_list members; /* as stored, or as reported on admission; may be empty */
     bool joins;                 /* admitted to a cluster with an empty directory */
-    bool bootstraps;            /* an initial member, empty and without a configured id */
+    bool bootstraps;            /* an initial member with an empty directory */
     bool retires_log;           /* it was removed, and its next start asks for a new id */
     char raft_secret[OPTION_TEXT_BYTES + 20];
     struct raft_node *raft;
@@ -79,8 +75,7 @@ struct coordinator {
     int status;
 };
 
-/* coordinator_id.c: sets id, members and handlers.initial_members from the options and the locked
- * directory. */
+/* coordinator_id.c: sets id, members and handlers.initial_members from the locked directory. */
 int coordinator_id_load(struct coordinator *c, bool has_log, struct tg_errmsg *msg);
 /* Records the result of a discovery. Call it before Raft is opened. */
 int coordinator_id_claim(struct coordinator *c, uint64_t id, const struct member_list *members,

@@ -24,9 +24,6 @@ static void close_rest(void *data)
     rpc_archive_close(c->archive_store);
     frontend_close(c->frontend);
     query_workers_close(c->core.dispatch.workers);
-    preflight_close(c->preflight);
-    join_close(c->join);
-    c->handlers.describe = NULL;
     discovery_close(c->discovery);
     coordinator_core_close(&c->core);
     if (c->rpc != NULL)
@@ -38,7 +35,7 @@ static void close_rest(void *data)
 static void close_raft(struct coordinator *c)
 {
     c->handlers.phase = STATUS_DISCOVERING; /* redirect further requests */
-    c->handlers.hide_status = true;         /* and stop reporting cluster status */
+    c->handlers.describe = NULL;            /* and stop reporting a status */
     loop_timer_close(c->tick);
     loop_timer_close(c->transfer_timer);
     user_sync_stop(&c->user_sync);
@@ -100,9 +97,20 @@ static void on_transfer_timer(void *data)
     finish_transfer(c);
 }
 
+/* The last coordinator to stop would otherwise wait for a transfer to time out. */
+static bool reaches_a_peer(const struct coordinator *c)
+{
+    const struct rpc_pool *pool = &c->network.pools[NETWORK_COORDINATOR];
+
+    for (unsigned i = 0; i < pool->count; i++)
+        if (pool->nodes[i].node != c->id && rpc_client_connected(pool->nodes[i].client))
+            return true;
+    return false;
+}
+
 static void start_transfer(struct coordinator *c)
 {
-    if (c->transferring || c->handlers.phase != STATUS_SERVING || c->core.dispatch.peer_count < 2)
+    if (c->transferring || c->handlers.phase != STATUS_SERVING || !reaches_a_peer(c))
         return;
     if (c->transfer_timer == NULL)
         c->transfer_timer = loop_timer_open(c->loop, on_transfer_timer, c);

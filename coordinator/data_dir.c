@@ -13,7 +13,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/log.h"
 #include "common/base/private_dir.h"
 #include "coordinator/apply/batch.h"
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
@@ -135,34 +134,19 @@ int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_B
     if (err != 0 || (err = check_raft_dir(raft_dir, level, msg)) != 0)
         return err;
     private_dir_tighten(
-        data_dir, (const char *[]){"lock", "join", "initial_members", "members", "raft", NULL});
+        data_dir, (const char *[]){"lock", NONCE_FILE, "initial_members", "members", "raft", NULL});
     return raft_dir_prepare(raft_dir, msg);
 }
 
-int data_dir_claim(int lock, uint64_t id, bool fresh, struct tg_errmsg *msg)
+int data_dir_claim(int lock, uint64_t id, struct tg_errmsg *msg)
 {
-    uint64_t owner;
     char text[OWNER_BYTES];
-    int err = read_owner(lock, &owner, &(uint32_t){0}, msg);
-
-    if (err != 0 || owner == id)
-        return err;
-    if (owner != 0 && !fresh)
-        return tg_fail(msg, TG_REFUSED,
-                       "data directory belongs to coordinator %" PRIu64 ", not to %" PRIu64
-                       "; check coordinator_id and data_dir",
-                       owner, id);
     int len =
         snprintf(text, sizeof text, "%" PRIu64 " %d %d\n", id, SNAPSHOT_FORMAT, FEATURE_LEVEL_MIN);
     if (ftruncate(lock, 0) == 0 && pwrite(lock, text, (size_t)len, 0) == len &&
         fdatasync(lock) == 0)
         return 0;
-    if (errno != ENOSPC)
-        return tg_fail(msg, TG_IO, "could not write coordinator id to lock file: %s",
-                       strerror(errno));
-    /* A coordinator must be able to start on a full disk. */
-    log_warn("coordinator", "could not write coordinator id to lock file: disk full");
-    return 0;
+    return tg_fail(msg, TG_IO, "could not write coordinator id to lock file: %s", strerror(errno));
 }
 
 int data_dir_owner(int lock, uint64_t *id, struct tg_errmsg *msg)
@@ -170,10 +154,34 @@ int data_dir_owner(int lock, uint64_t *id, struct tg_errmsg *msg)
     int err = read_owner(lock, id, &(uint32_t){0}, msg);
 
     if (err == 0 && *id == 0)
-        return tg_fail(msg, TG_REFUSED,
-                       "the lock file in data_dir has no coordinator id; start once with "
-                       "coordinator_id, and with ids in the coordinators option");
+        return tg_fail(
+            msg, TG_REFUSED,
+            "the file \"lock\" in data_dir has no coordinator id; write the line \"ID %d\" "
+            "to it, with the ID that this directory last ran under",
+            SNAPSHOT_FORMAT);
     return err;
+}
+
+/* The line starts with an id. Only 0.2.0 wrote another than 0, and kept that nonce while voting. */
+int data_dir_nonce(const char *data_dir, struct random_source *random, uint64_t *nonce,
+                   struct tg_errmsg *msg)
+{
+    char text[OWNER_BYTES];
+    int code = private_dir_read(data_dir, NONCE_FILE, text, sizeof text);
+
+    /* The stored nonce may already be admitted. */
+    if (code != 0 && code != ENOENT)
+        return tg_fail(msg, TG_IO, "could not read \"%s/" NONCE_FILE "\": %s", data_dir,
+                       strerror(code));
+    if (code == 0 && sscanf(text, "0 %16" SCNx64, nonce) == 1 && *nonce != 0)
+        return 0;
+    *nonce = random_u64(random) | 1;
+    snprintf(text, sizeof text, "0 %016" PRIx64 "\n", *nonce);
+    code = private_dir_write(data_dir, NONCE_FILE, text);
+    if (code != 0)
+        return tg_fail(msg, TG_IO, "could not write \"%s/" NONCE_FILE "\": %s", data_dir,
+                       strerror(code));
+    return 0;
 }
 
 int data_dir_remove(const char *data_dir, const char *name, struct tg_errmsg *msg)

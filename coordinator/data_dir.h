@@ -6,7 +6,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/random.h"
 #include "coordinator/options.h"
+
+#define NONCE_FILE "join"
 
 enum { DATA_DIR_RAFT_BYTES = OPTION_PATH_BYTES + 16 };
 
@@ -16,13 +19,15 @@ enum { DATA_DIR_RAFT_BYTES = OPTION_PATH_BYTES + 16 };
 int data_dir_open(const char *path, int *lock, char raft_dir[DATA_DIR_RAFT_BYTES],
                   struct tg_errmsg *msg);
 
-/* Records id as the directory's owner. Returns TG_REFUSED if it has another owner, because reusing
- * a vote and log under a second id would count them twice. `fresh` means there is no Raft state, so
- * any previous owner is ignored. May return TG_IO. */
-int data_dir_claim(int lock, uint64_t id, bool fresh, struct tg_errmsg *msg);
+/* Records id as the owner of a directory that has no log. Returns TG_IO. */
+int data_dir_claim(int lock, uint64_t id, struct tg_errmsg *msg);
 /* Reads the id of the owner of a directory that has a log. Returns TG_IO, or TG_REFUSED if there is
  * none. */
 int data_dir_owner(int lock, uint64_t *id, struct tg_errmsg *msg);
+/* Reads the nonce that identifies a directory without an id, or creates one durably.
+ * It is never 0. Returns TG_IO. */
+int data_dir_nonce(const char *data_dir, struct random_source *random, uint64_t *nonce,
+                   struct tg_errmsg *msg);
 
 /* Deletes a file durably, if it exists. Returns TG_IO. */
 int data_dir_remove(const char *data_dir, const char *name, struct tg_errmsg *msg);

@@ -14,7 +14,8 @@
 #include "coordinator/membership/discovery_plan.h"
 
 enum {
-    POLL_MS = 100,
+    POLL_MS_MIN = 5, /* grows slowly: nodes that are started together should not wait */
+    POLL_MS_MAX = 100,
     POLL_TIMEOUT_MS = 1000,
     ASK_TIMEOUT_MS = 5000,
     ASK_PAUSE_MS = 2000, /* after a refusal that may have cost the leader a log entry */
@@ -34,6 +35,7 @@ struct discovery {
     struct loop_timer *timer;
     struct discovery_view view;
     struct poll polls[DISCOVERY_PEERS_MAX];
+    uint64_t poll_ms;
     bool ended;
     bool asking;
     uint64_t asked_bootstrap_id; /* of the leader's cluster */
@@ -213,6 +215,8 @@ static void on_timer(void *data)
         d->reason = plan.reason;
     log_reason(d, now_ms);
     poll_peers(d);
+    d->poll_ms += d->poll_ms < POLL_MS_MAX;
+    loop_timer_start(d->timer, d->poll_ms, 0);
 }
 
 const char *discovery_reason(const struct discovery *d)
@@ -239,7 +243,7 @@ int discovery_start(struct loop *loop, const struct discovery_options *options,
     d->view.nonce = options->nonce;
     d->view.list_hash = checksum64(listed, sizeof listed);
     d->view.bootstrap = options->options->bootstrap;
-    d->view.knows_cluster = options->was_member;
+    d->view.knows_cluster = options->knows_cluster;
     for (uint32_t i = 0; i < d->view.listed; i++)
         add_peer(d, listed[i]);
     for (uint32_t i = 0; i < options->former->count; i++)
@@ -247,7 +251,8 @@ int discovery_start(struct loop *loop, const struct discovery_options *options,
     tg_fail(&d->reason, TG_BUSY, "looking for a cluster");
     d->logged_ms = loop_now_ms(loop);
     d->timer = loop_timer_open(loop, on_timer, d);
-    loop_timer_start(d->timer, 0, POLL_MS);
+    d->poll_ms = POLL_MS_MIN;
+    loop_timer_start(d->timer, 0, 0);
     *discovery = d;
     return 0;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Obtains an id for a coordinator that has no log and no configured id. It polls the other
+/* Obtains an id for a coordinator that has no log. It polls the other
  * coordinators, and does what membership/discovery_plan.h decides. It never gives up. Loop thread
  * only. */
 #ifndef TG_COORDINATOR_DISCOVERY_H
@@ -14,8 +14,8 @@ struct discovery_options {
     const struct coordinator_options *options;
     struct coordinator_info own;
     uint64_t nonce;
-    bool was_member;                        /* the data directory has had an id */
-    const struct coordinator_infos *former; /* the members that it knew then */
+    bool knows_cluster;                     /* one has existed, so this node must not form one */
+    const struct coordinator_infos *former; /* the members that the directory lists */
     /* Called once, from the loop. With nonces, `members` are the initial members, and this node has
      * to bootstrap Raft with them. Without, it has been added to them. */
     void (*done)(void *data, uint64_t id, const struct member_list *members);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The lists of coordinators in a data directory. With ids in the options, the list is there
- * instead.
+/* The lists of coordinators in a data directory. One that 0.2.0 ran with configured ids may
+ * have neither; its bootstrap id is then 0.
  *
  *     initial_members   those that formed the cluster, with their nonces; written before Raft's log
  *     members           the latest known, to find the others before the log is applied

@@ -7,17 +7,15 @@
 #include <string.h>
 
 #include "common/base/config_rows.h"
+#include "common/base/log.h"
 #include "common/login/http_login.h"
 #include "common/net/auth.h"
 
 #define OPTIONS struct coordinator_options
 
 const struct config_option coordinator_option_table[] = {
-    NUMBER(coordinator_id, 1, UINT32_MAX, "1",
-           "Id of this coordinator; ignored if coordinators lists addresses without ids. Never "
-           "reuse an id with an empty data directory.",
+    STRING(CONFIG_PATH, data_dir, "", "Data directory; created if its parent exists. Required.",
            "Node"),
-    PATH(data_dir, "Data directory; created if its parent exists. Required."),
     LOG_ROWS,
     BYTES(memory_bytes, 0, 1024 * GIB, "0",
           "Memory limit for all requests, statements and unsent results together. 0 means a "
@@ -28,15 +26,11 @@ const struct config_option coordinator_option_table[] = {
     TEXT(host, "127.0.0.1",
          "IP address or host name to listen on; 0.0.0.0 or :: means all interfaces.", "Network"),
     TEXT(advertise_host, "",
-         "Host name or IP address at which nodes and clients reach this node. Defaults to host. "
-         "Ignored if coordinators has ids.",
+         "Host name or IP address at which nodes and clients reach this node. Defaults to host.",
          NULL),
-    NUMBER(http_port, 1, 65535, "8030", "HTTP port for clients. Ignored if coordinators has ids.",
-           NULL),
-    NUMBER(raft_port, 1, 65535, "9010",
-           "Port for Raft replication. Ignored if coordinators has ids.", NULL),
-    NUMBER(rpc_port, 1, 65535, "9020",
-           "Port for RPC from other nodes. Ignored if coordinators has ids.", NULL),
+    NUMBER(http_port, 1, 65535, "8030", "HTTP port for clients.", NULL),
+    NUMBER(raft_port, 1, 65535, "9010", "Port for Raft replication.", NULL),
+    NUMBER(rpc_port, 1, 65535, "9020", "Port for RPC from other nodes.", NULL),
     NUMBER(
         mysql_port, 0, 65535, "0",
         "Port for MySQL clients. 0 means the HTTP port plus 1000, normally 9030, if that is free.",
@@ -60,22 +54,16 @@ const struct config_option coordinator_option_table[] = {
            NULL),
 
     TEXT(coordinators, "",
-         "Comma-separated host[:rpc_port] entries; the cluster then assigns ids, and adds and "
-         "replaces coordinators by itself. Or id=host:raft_port:rpc_port:http_port entries, "
-         "including this coordinator. List every member of a new cluster; afterwards the cluster "
-         "maintains the "
-         "list itself. Empty means a single coordinator.",
+         "Comma-separated host[:rpc_port] entries. List every member of a new cluster, in the same "
+         "order on all; afterwards the cluster maintains the list itself. Empty means a single "
+         "coordinator.",
          "Cluster"),
     FLAG(bootstrap, "false", "Form a new cluster if all coordinators have empty data directories.",
          NULL),
     NUMBER(bootstrap_wait_s, 0, 3600, "5",
-           "Seconds for which empty coordinators without ids wait for a node of an earlier cluster "
+           "Seconds for which empty coordinators wait for a node of an earlier cluster "
            "before they form a new one.",
            NULL),
-    FLAG(join, "false",
-         "If the data directory is empty, wait to be added to an existing cluster (tidegate "
-         "coordinator add). Requires a coordinator_id that has never been used.",
-         NULL),
     FLAG(hold_feature_level, "false",
          "Keep the cluster at its feature level, so that an upgrade can be rolled back.", NULL),
     LOGIN_ROWS(AUTH_DEFAULT_SECRET),
@@ -163,94 +151,34 @@ const struct config_option coordinator_option_table[] = {
           "Free disk space that a majority of the coordinators needs for new work; 0 means 1/32 of "
           "the disk, from 16m to 256m.",
           NULL),
+
+    NUMBER(coordinator_id, 0, UINT32_MAX, "0",
+           "The cluster assigns ids. If coordinators has id=host:raft_port:rpc_port:http_port "
+           "entries, this one replaces advertise_host and the ports; 0 means 1.",
+           "Deprecated"),
+    FLAG(join, "false",
+         "An empty coordinator joins by itself. If true, it never forms a new cluster.", NULL),
 };
 const size_t coordinator_option_count =
     sizeof coordinator_option_table / sizeof coordinator_option_table[0];
 
 /* ---- the list of coordinators ---- */
 
-static int fail_entry(const char *entry, struct tg_errmsg *msg)
+int coordinator_options_own(const struct coordinator_options *options, struct coordinator_info *own,
+                            struct tg_errmsg *msg)
 {
-    return tg_fail(msg, TG_INVALID,
-                   "coordinators: '%.300s' is not id=host:raft_port:rpc_port:http_port (write "
-                   "an IPv6 host in brackets)",
-                   entry);
-}
+    const char *host = options->advertise_host[0] != '\0' ? options->advertise_host : options->host;
 
-static int take_port(char **at, const char *entry, char end, unsigned *port, struct tg_errmsg *msg)
-{
-    char *stop;
-    unsigned long value = strtoul(*at, &stop, 10);
-
-    if (stop == *at || *stop != end || value == 0 || value > 65535)
-        return fail_entry(entry, msg);
-    *port = (unsigned)value;
-    *at = stop + (end != '\0');
-    return 0;
-}
-
-static int fill_address(uint64_t id, const char *host, unsigned raft, unsigned rpc, unsigned http,
-                        struct coordinator_info *out, struct tg_errmsg *msg)
-{
+    *own = (struct coordinator_info){0};
     if (host_is_wildcard(host))
-        return tg_fail(
-            msg, TG_INVALID,
-            "cannot advertise the wildcard address %s; set advertise_host, or the hosts in "
-            "coordinators, to names or addresses that other nodes can reach",
-            host);
-    out->id = id;
-    address_format(out->raft, host, (uint16_t)raft);
-    address_format(out->rpc, host, (uint16_t)rpc);
-    address_format(out->http, host, (uint16_t)http);
+        return tg_fail(msg, TG_INVALID,
+                       "cannot advertise the wildcard address %s; set advertise_host to a name or "
+                       "address that other nodes can reach",
+                       host);
+    address_format(own->raft, host, (uint16_t)options->raft_port);
+    address_format(own->rpc, host, (uint16_t)options->rpc_port);
+    address_format(own->http, host, (uint16_t)options->http_port);
     return 0;
-}
-
-/* entry: "1=127.0.0.1:9010:9020:8030" or "1=[::1]:9010:9020:8030" */
-static int parse_address(const char *entry, struct coordinator_info *out, struct tg_errmsg *msg)
-{
-    char copy[OPTION_LIST_BYTES];
-    unsigned ports[3] = {0};
-    char *at;
-
-    snprintf(copy, sizeof copy, "%s", entry);
-    unsigned long long id = strtoull(copy, &at, 10);
-    char *bracket = strchr(at, ']');
-    char *colon = strchr(bracket != NULL ? bracket : at, ':');
-    if (at == copy || *at != '=' || id == 0 || colon == NULL || colon == at + 1)
-        return fail_entry(entry, msg);
-    char host[HOST_BYTES];
-    if (address_parse_host(at + 1, (size_t)(colon - at - 1), host, msg) != 0)
-        return tg_wrap(msg, TG_INVALID, "coordinators");
-    at = colon + 1;
-    int err = take_port(&at, entry, ':', &ports[0], msg);
-    if (err == 0)
-        err = take_port(&at, entry, ':', &ports[1], msg);
-    if (err == 0)
-        err = take_port(&at, entry, '\0', &ports[2], msg);
-    return err != 0 ? err : fill_address(id, host, ports[0], ports[1], ports[2], out, msg);
-}
-
-static int check_ids(const struct coordinator_options *options, const struct coordinator_info *list,
-                     uint32_t count, struct tg_errmsg *msg)
-{
-    bool found = false;
-
-    for (uint32_t i = 0; i < count; i++) {
-        found = found || list[i].id == options->coordinator_id;
-        for (uint32_t j = 0; j < i; j++)
-            if (list[i].id == list[j].id)
-                return tg_fail(msg, TG_INVALID, "coordinators: duplicate id %lu",
-                               (unsigned long)list[i].id);
-    }
-    if (!found)
-        return tg_fail(msg, TG_INVALID, "coordinators: no entry for coordinator_id %lu",
-                       (unsigned long)options->coordinator_id);
-    return 0;
-}
-
-bool coordinator_options_discover(const struct coordinator_options *options)
-{
-    return options->coordinators[0] != '\0' && strchr(options->coordinators, '=') == NULL;
 }
 
 /* entry: "host", "host:9020", "[::1]" or "[::1]:9020" */
@@ -277,9 +205,13 @@ int coordinator_options_peers(const struct coordinator_options *options,
 {
     char copy[OPTION_LIST_BYTES];
     char *save = NULL;
+    struct coordinator_info own;
 
     *count = 0;
-    snprintf(copy, sizeof copy, "%s", options->coordinators);
+    if (coordinator_options_own(options, &own, msg) != 0)
+        return TG_INVALID;
+    snprintf(copy, sizeof copy, "%s",
+             options->coordinators[0] != '\0' ? options->coordinators : own.rpc);
     for (const char *item = strtok_r(copy, ", ", &save); item != NULL;
          item = strtok_r(NULL, ", ", &save)) {
         if (*count == COORDINATORS_MAX)
@@ -295,41 +227,86 @@ int coordinator_options_peers(const struct coordinator_options *options,
     return *count > 0 ? 0 : tg_fail(msg, TG_INVALID, "coordinators: no address");
 }
 
-int coordinator_options_addresses(const struct coordinator_options *options,
-                                  struct coordinator_info out[COORDINATORS_MAX], uint32_t *count,
-                                  struct tg_errmsg *msg)
+/* ---- deprecated options ---- */
+
+struct numbered_entry {
+    unsigned long id;
+    char host[HOST_BYTES];
+    unsigned raft, rpc, http;
+};
+
+/* text: "1=127.0.0.1:9010:9020:8030" or "1=[::1]:9010:9020:8030" */
+static int parse_numbered(const char *text, struct numbered_entry *entry, struct tg_errmsg *msg)
 {
-    char copy[OPTION_LIST_BYTES];
+    char *equals, rest;
+
+    entry->id = strtoul(text, &equals, 10);
+    const char *bracket = strchr(equals, ']');
+    const char *ports = strchr(bracket != NULL ? bracket : equals, ':');
+    if (entry->id == 0 || *equals != '=' || ports == NULL || ports == equals + 1 ||
+        sscanf(ports, ":%5u:%5u:%5u%c", &entry->raft, &entry->rpc, &entry->http, &rest) != 3 ||
+        entry->raft - 1 >= 65535 || entry->rpc - 1 >= 65535 || entry->http - 1 >= 65535)
+        return tg_fail(
+            msg, TG_INVALID,
+            "'%.300s' is not id=host:raft_port:rpc_port:http_port (write an IPv6 host in brackets)",
+            text);
+    return address_parse_host(equals + 1, (size_t)(ports - equals - 1), entry->host, msg);
+}
+
+/* Rewrites a list with ids, which was also the only source of this node's own addresses. */
+static int remove_ids(struct coordinator_options *options, struct tg_errmsg *msg)
+{
+    const unsigned long own = options->coordinator_id != 0 ? options->coordinator_id : 1;
+    char copy[OPTION_LIST_BYTES], address[ADDRESS_BYTES];
     char *save = NULL;
-    int err = 0;
+    unsigned matches = 0;
 
-    *count = 0;
-    if (strchr(options->coordinators, '=') == NULL) {
-        const char *host =
-            options->advertise_host[0] != '\0' ? options->advertise_host : options->host;
-
-        *count = 1;
-        return fill_address(options->coordinator_id, host, (unsigned)options->raft_port,
-                            (unsigned)options->rpc_port, (unsigned)options->http_port, &out[0],
-                            msg);
-    }
-    snprintf(copy, sizeof copy, "%s", options->coordinators);
-    for (char *item = strtok_r(copy, ", ", &save); item != NULL && err == 0;
+    memcpy(copy, options->coordinators, sizeof copy);
+    options->coordinators[0] = '\0';
+    options->had_ids = true;
+    for (const char *item = strtok_r(copy, ", ", &save); item != NULL;
          item = strtok_r(NULL, ", ", &save)) {
-        if (*count == COORDINATORS_MAX)
-            return tg_fail(msg, TG_INVALID, "coordinators: too many entries (limit %d)",
-                           COORDINATORS_MAX);
-        err = parse_address(item, &out[*count], msg);
-        ++*count;
+        const size_t len = strlen(options->coordinators);
+        struct numbered_entry entry = {0};
+
+        if (parse_numbered(item, &entry, msg) != 0)
+            return TG_INVALID;
+        snprintf(options->coordinators + len, sizeof options->coordinators - len, "%s%s",
+                 len > 0 ? "," : "", address_format(address, entry.host, (uint16_t)entry.rpc));
+        if (entry.id != own)
+            continue;
+        matches++;
+        snprintf(options->advertise_host, sizeof options->advertise_host, "%s", entry.host);
+        options->raft_port = entry.raft;
+        options->rpc_port = entry.rpc;
+        options->http_port = entry.http;
     }
-    return err != 0 ? err : check_ids(options, out, *count, msg);
+    return matches == 1 ? 0
+                        : tg_fail(msg, TG_INVALID, "%s entry for coordinator_id %lu",
+                                  matches == 0 ? "no" : "more than one", own);
+}
+
+void coordinator_options_warn(const struct coordinator_options *o)
+{
+    if (o->had_ids)
+        log_warn(
+            "options",
+            "deprecated name=coordinators hint=\"its ids are ignored; set advertise_host = %s, "
+            "raft_port = %u, rpc_port = %u, http_port = %u and coordinators = %s\"",
+            o->advertise_host, (unsigned)o->raft_port, (unsigned)o->rpc_port,
+            (unsigned)o->http_port, o->coordinators);
+    if (o->coordinator_id != 0)
+        log_warn("options", "deprecated name=coordinator_id hint=\"the data directory has the id; "
+                            "remove this option once coordinators has no ids\"");
+    if (o->join)
+        log_warn("options", "deprecated name=join hint=\"an empty coordinator joins by itself; "
+                            "remove this option, and bootstrap if it is set\"");
 }
 
 /* ---- validation ---- */
 
 int coordinator_options_check(struct coordinator_options *options, struct tg_errmsg *msg)
 {
-    struct coordinator_info list[COORDINATORS_MAX];
     char peers[COORDINATORS_MAX][ADDRESS_BYTES];
     char *advertised = options->advertise_host;
     uint32_t count;
@@ -341,9 +318,8 @@ int coordinator_options_check(struct coordinator_options *options, struct tg_err
     if (advertised[0] != '\0' &&
         address_parse_host(advertised, strlen(advertised), advertised, msg) != 0)
         return tg_wrap(msg, TG_INVALID, "advertise_host");
-    if (coordinator_options_discover(options) &&
-        coordinator_options_peers(options, peers, &count, msg) != 0)
-        return TG_INVALID;
+    if (strchr(options->coordinators, '=') != NULL && remove_ids(options, msg) != 0)
+        return tg_wrap(msg, TG_INVALID, "coordinators");
     if (options->heartbeat_ms * 3 > options->election_timeout_ms)
         return tg_fail(
             msg, TG_INVALID, "heartbeat_ms %lu is more than a third of election_timeout_ms %lu",
@@ -358,5 +334,5 @@ int coordinator_options_check(struct coordinator_options *options, struct tg_err
                            options->root_password[0] != '\0' || options->allow_empty_password,
                            msg) != 0)
         return TG_INVALID;
-    return coordinator_options_addresses(options, list, &count, msg);
+    return coordinator_options_peers(options, peers, &count, msg);
 }

@@ -13,7 +13,6 @@
 enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 4096 };
 
 struct coordinator_options {
-    uint64_t coordinator_id;
     char data_dir[OPTION_PATH_BYTES];
     char log_level[16];
     char log_format[16];
@@ -36,7 +35,6 @@ struct coordinator_options {
     char coordinators[OPTION_LIST_BYTES];
     bool bootstrap;
     uint64_t bootstrap_wait_s;
-    bool join;
     char cluster_secret[OPTION_TEXT_BYTES];
     char root_password[OPTION_TEXT_BYTES];
     char root_password_file[OPTION_PATH_BYTES];
@@ -76,25 +74,26 @@ struct coordinator_options {
     uint64_t timeline_memory;
     uint64_t timeline_summary_s;
     uint64_t disk_reserve_bytes;
+
+    uint64_t coordinator_id; /* this and the next are deprecated */
+    bool join;
+    bool had_ids; /* not an option: coordinator_options_check removed ids from `coordinators` */
 };
 
 extern const struct config_option coordinator_option_table[];
 extern const size_t coordinator_option_count;
 
-/* True if the coordinators option lists addresses without ids, so that the cluster assigns them. */
-bool coordinator_options_discover(const struct coordinator_options *options);
-/* Parses such a list. Returns TG_INVALID on failure. */
+/* The RPC addresses of the coordinators option; if it is empty, this node's. Returns TG_INVALID. */
 int coordinator_options_peers(const struct coordinator_options *options,
                               char out[COORDINATORS_MAX][ADDRESS_BYTES], uint32_t *count,
                               struct tg_errmsg *msg);
-/* Parses a coordinators option with ids, which must include this node. For any other, returns one
- * entry built from advertise_host, the port options and coordinator_id. Returns TG_INVALID on
- * failure. */
-int coordinator_options_addresses(const struct coordinator_options *options,
-                                  struct coordinator_info out[COORDINATORS_MAX], uint32_t *count,
-                                  struct tg_errmsg *msg);
-/* Validates what the option table cannot express, and removes the brackets from IPv6 hosts.
- * Returns TG_INVALID on failure. */
+/* The addresses that this node advertises, with id 0. Returns TG_INVALID. */
+int coordinator_options_own(const struct coordinator_options *options, struct coordinator_info *own,
+                            struct tg_errmsg *msg);
+/* Validates what the option table cannot express, removes brackets from IPv6 hosts, and rewrites
+ * a list with ids. Call it before the other functions. Returns TG_INVALID. */
 int coordinator_options_check(struct coordinator_options *options, struct tg_errmsg *msg);
+/* Logs each deprecated option that is set. */
+void coordinator_options_warn(const struct coordinator_options *options);
 
 #endif

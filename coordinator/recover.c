@@ -7,17 +7,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/consensus/raft_reject.h"
 #include "coordinator/data_dir.h"
-
-static const struct coordinator_info *own_address(uint64_t id, const struct coordinator_info *list,
-                                                  uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++)
-        if (list[i].id == id)
-            return &list[i];
-    return list; /* the options have no ids */
-}
 
 static void explain(const struct raft_recover *recover)
 {
@@ -25,11 +17,10 @@ static void explain(const struct raft_recover *recover)
            " of term %" PRIu64 "\n",
            recover->id, recover->term, recover->last_index, recover->last_term);
     if (recover->write) {
-        printf(
-            "coordinator %" PRIu64
-            " is the only member now. Start it, then add new coordinators with empty\n"
-            "directories and unused ids. Never restart another coordinator of the old cluster.\n",
-            recover->id);
+        printf("coordinator %" PRIu64
+               " is the only member now. Start it, then start new coordinators with empty\n"
+               "directories. Never restart another coordinator of the old cluster.\n",
+               recover->id);
         return;
     }
     puts("Nothing was changed. With " RECOVER_ACCEPT
@@ -52,25 +43,24 @@ static int fail(int err, const struct tg_errmsg *msg)
 /* Completes `recover` and runs it with the data directory locked. Returns the exit status. */
 static int run(const struct coordinator_options *options, struct raft_recover *recover)
 {
-    static struct coordinator_info list[COORDINATORS_MAX];
+    static struct coordinator_info own;
     static char raft_dir[DATA_DIR_RAFT_BYTES];
     struct tg_errmsg msg = {0};
-    uint32_t count;
+    struct raft_dir dir;
     int lock = -1;
-    int err = coordinator_options_addresses(options, list, &count, &msg);
+    int err = coordinator_options_own(options, &own, &msg);
 
-    recover->id = options->coordinator_id;
+    recover->address = own.raft;
     recover->dir = raft_dir;
     if (err == 0)
         err = data_dir_open(options->data_dir, &lock, raft_dir, &msg);
-    if (err == 0 && coordinator_options_discover(options))
+    if (err == 0)
+        err = raft_dir_inspect(raft_dir, &dir, &msg);
+    if (err == 0 &&
+        dir.kind == RAFT_DIR_COMPLETE) /* otherwise the missing log is the better error */
         err = data_dir_owner(lock, &recover->id, &msg);
     if (err == 0)
-        err = data_dir_claim(lock, recover->id, false, &msg);
-    if (err == 0) {
-        recover->address = own_address(recover->id, list, count)->raft;
         err = raft_recover_alone(recover, &msg);
-    }
     if (lock >= 0)
         close(lock);
     return err != 0 ? fail(err, &msg) : 0;

@@ -126,7 +126,10 @@ static void prune_deleted_nodes(struct cluster *cluster)
 
 static int start_nodes(struct cluster *cluster, unsigned *started, struct tg_errmsg *msg)
 {
-    bool bootstrap = cluster_dir_is_forming(cluster);
+    /* The secret is new, so there is no earlier cluster to wait for. */
+    const struct string_list bootstrap = {.items = {"--bootstrap", "--bootstrap-wait-s=0"},
+                                          .count = 2};
+    const bool is_forming = cluster_dir_is_forming(cluster);
     int err = 0;
 
     for (unsigned i = 0; i < cluster->count && err == 0; i++)
@@ -139,8 +142,9 @@ static int start_nodes(struct cluster *cluster, unsigned *started, struct tg_err
 
         if (cluster_node_is_running(cluster, node))
             continue;
-        err = cluster_node_start(cluster, node,
-                                 bootstrap && node->is_coordinator ? "--bootstrap" : NULL, msg);
+        err = is_forming && node->is_coordinator
+                  ? cluster_node_start_with(cluster, node, &bootstrap, msg)
+                  : cluster_node_start(cluster, node, NULL, msg);
         if (err == 0)
             *started |= 1u << i;
     }
@@ -224,7 +228,8 @@ static void warn_ignored_flags(const struct cluster_call *call)
 static bool is_dropped(const struct cluster *cluster, const struct cluster_node *node,
                        const struct cluster_view *view)
 {
-    return cluster_view_lacks(view, node) && !cluster_node_is_running(cluster, node);
+    return (cluster_view_lacks(view, node) || cluster_dir_is_retired(cluster, node)) &&
+           !cluster_node_is_running(cluster, node);
 }
 
 static void prune(struct cluster *cluster, struct cluster_node *node)
@@ -331,7 +336,7 @@ static void print_status_line(const struct cluster *cluster, unsigned i,
     if (is_dropped(cluster, node, view))
         status = "dropped";
     else if (running && view->leader != 0 && node->is_coordinator)
-        status = view->leader == node->id ? "leader" : "follower";
+        status = view->leader == cluster_view_id(view, node) ? "leader" : "follower";
     else if (view->leader != 0 && !node->is_coordinator)
         status = running && view->alive[node->id] ? "alive" : "dead";
     printf("%-16s %-8s %-8s %-17u %-8s %s\n", node->name, running ? "running" : "stopped", pid,
@@ -420,6 +425,8 @@ static int run_restart(struct cluster_call *call, struct cluster_node *node)
 
     if (rc != CLI_OK)
         return rc;
+    if (node == NULL)
+        prune_dropped_coordinators(cluster);
     int err = node == NULL
                   ? start_nodes(cluster, &started, &msg)
                   : cluster_node_start(cluster, node, call->rejoin ? "--rejoin" : NULL, &msg);
@@ -478,17 +485,10 @@ static int run_drop_coordinator(struct cluster_call *call, struct cluster_node *
 static int find_node(struct cluster_call *call, const char *name, struct cluster_node **node)
 {
     struct cluster *cluster = &call->cluster;
-    char leader[CLUSTER_NAME_BYTES];
 
-    if (strcmp(name, "leader") == 0) {
-        unsigned id = cluster_watch_leader(cluster);
-
-        if (id == 0) {
-            fputs("tidegate: the cluster has no leader\n", stderr);
-            return CLI_FAILED;
-        }
-        snprintf(leader, sizeof leader, "coordinator-%u", id);
-        name = leader;
+    if (strcmp(name, "leader") == 0 && (name = cluster_watch_leader(cluster)) == NULL) {
+        fputs("tidegate: the cluster has no leader\n", stderr);
+        return CLI_FAILED;
     }
     *node = cluster_dir_find(cluster, name);
     if (*node != NULL)

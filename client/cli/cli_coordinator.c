@@ -108,7 +108,8 @@ static int run(struct client *client, const char *verb, const char *id, uint64_t
     struct tg_errmsg msg = {0};
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
-    int err = coordinator_admin(client, verb, id, &doc, &data, &msg);
+    int err =
+        coordinator_admin(client, strcmp(verb, "add") == 0 ? "list" : verb, id, &doc, &data, &msg);
 
     uint64_t leader = err == 0 ? client_json_uint(data, "leader") : 0;
 
@@ -118,7 +119,7 @@ static int run(struct client *client, const char *verb, const char *id, uint64_t
     if (err != 0)
         return cli_failed(&msg);
     if (strcmp(verb, "add") == 0)
-        printf("coordinator %" PRIu64 " is now a voter\n", coordinator_admin_id(id));
+        puts("the coordinator is now a voter");
     else if (strcmp(verb, "set-address") == 0)
         printf("address of coordinator %" PRIu64 " updated\n", coordinator_admin_id(id));
     else if (strcmp(verb, "drop") == 0)
@@ -136,15 +137,14 @@ int cli_coordinator(int argc, char **argv)
         "tidegate coordinator list | add ENTRY | set-address ENTRY | drop ID | transfer [ID]",
         "Manages the coordinators of a cluster.\n\n"
         "  list         show the coordinators\n"
-        "  add          add a coordinator that was started with join = true and an empty data_dir\n"
+        "  add          deprecated: only waits until the coordinator has joined\n"
         "  set-address  record the new address of a coordinator that has moved\n"
         "  drop         remove a coordinator, whether or not it is running\n"
         "  transfer     transfer leadership\n\n"
-        "ENTRY is ID=HOST:RAFT_PORT:RPC_PORT:HTTP_PORT, as in the coordinators option.\n"
+        "ENTRY is ID=HOST:RAFT_PORT:RPC_PORT:HTTP_PORT.\n"
         "Each command waits up to --wait seconds for the change. IDs are never reused.\n\n"
-        "To replace a coordinator, start it under its old address with an empty data_dir: the\n"
-        "leader drops the old ID and assigns a new one. If the coordinators option lists IDs,\n"
-        "this is not automatic: drop the coordinator and add one with a new ID.",
+        "To add a coordinator, start it with an empty data_dir. If it has the address of a lost\n"
+        "one, the leader first drops that one's ID.",
         flags, sizeof flags / sizeof flags[0]};
     struct client *client;
     struct cli_args args;

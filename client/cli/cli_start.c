@@ -212,9 +212,10 @@ static void add_flags(struct start_call *call, struct cluster_foreground *run)
 {
     add_shared_flags(call, 0, &run->coordinator_flags);
     add_shared_flags(call, 1, &run->participant_flags);
-    /* Without a list of ids, the coordinator records a change of its ports by itself. */
+    /* Without a list, a coordinator that has lost its log exits instead of waiting for others. */
     add(&run->coordinator_flags, "--coordinators=");
     add(&run->coordinator_flags, "--advertise-host=127.0.0.1");
+    add(&run->coordinator_flags, "--bootstrap-wait-s=0");
     if (cluster_dir_is_forming(&call->cluster))
         add(&run->coordinator_flags, "--bootstrap");
     if (call->is_public && is_unset(call, 1, "advertise_host"))

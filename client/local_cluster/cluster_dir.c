@@ -150,6 +150,15 @@ bool cluster_dir_has_data(const struct cluster *cluster, const struct cluster_no
     return !is_empty(path);
 }
 
+bool cluster_dir_is_retired(const struct cluster *cluster, const struct cluster_node *node)
+{
+    char log[CLUSTER_PATH_BYTES], retired[CLUSTER_PATH_BYTES];
+
+    cluster_dir_path(cluster, node, "data/raft", log);
+    cluster_dir_path(cluster, node, "data/raft.removed", retired);
+    return access(retired, F_OK) == 0 && access(log, F_OK) != 0;
+}
+
 bool cluster_dir_is_new(const struct cluster *cluster)
 {
     for (unsigned i = 0; i < cluster->count; i++)
@@ -368,20 +377,17 @@ int cluster_dir_parse_offset(const char *text, struct cluster_plan *plan, struct
 
 /* ---- a new cluster ---- */
 
-static void print_coordinators(const struct cluster *cluster, bool all_ports, struct buf *out)
+void cluster_dir_print_ports(const struct cluster *cluster, const struct cluster_node *node,
+                             struct buf *out)
 {
+    buf_printf(out, "http_port = %u\nrpc_port = %u\n", node->http_port, node->rpc_port);
+    if (node->is_coordinator)
+        buf_printf(out, "raft_port = %u\nmysql_port = %u\n", node->raft_port, node->mysql_port);
+    if (node->thrift_port != 0)
+        buf_printf(out, "thrift_port = %u\n", node->thrift_port);
     buf_append_str(out, "coordinators = ");
-    for (unsigned i = 0; i < cluster->count && cluster->nodes[i].is_coordinator; i++) {
-        const struct cluster_node *node = &cluster->nodes[i];
-
-        if (i > 0)
-            buf_append_str(out, ",");
-        if (all_ports)
-            buf_printf(out, "%u=127.0.0.1:%u:%u:%u", node->id, node->raft_port, node->rpc_port,
-                       node->http_port);
-        else
-            buf_printf(out, "127.0.0.1:%u", node->rpc_port);
-    }
+    for (unsigned i = 0; i < cluster->count && cluster->nodes[i].is_coordinator; i++)
+        buf_printf(out, "%s127.0.0.1:%u", i > 0 ? "," : "", cluster->nodes[i].rpc_port);
     buf_append_str(out, "\n");
 }
 
@@ -395,24 +401,16 @@ static void print_extra(const struct string_list *options, struct buf *out)
     }
 }
 
-static void print_ports(const struct cluster *cluster, const struct cluster_node *node,
-                        struct buf *out)
-{
-    buf_printf(out, "http_port = %u\nrpc_port = %u\n", node->http_port, node->rpc_port);
-    if (node->is_coordinator)
-        buf_printf(out, "raft_port = %u\nmysql_port = %u\n", node->raft_port, node->mysql_port);
-    if (node->thrift_port != 0)
-        buf_printf(out, "thrift_port = %u\n", node->thrift_port);
-    print_coordinators(cluster, node->is_coordinator, out);
-}
-
 static void print_conf(const struct cluster *cluster, const struct cluster_node *node,
                        const struct cluster_plan *plan, const char *secret, struct buf *out)
 {
     buf_append_str(out, "# Written by tidegate; read again at every start.\n");
-    buf_printf(out, "%s_id = %u\ndata_dir = data\nhost = 127.0.0.1\n",
-               node->is_coordinator ? "coordinator" : "participant", node->id);
-    print_ports(cluster, node, out);
+    buf_append_str(out, "data_dir = data\nhost = 127.0.0.1\n");
+    if (node->is_coordinator)
+        buf_append_str(out, "advertise_host = 127.0.0.1\n");
+    else /* participants register in any order, but their directories are named after their ids */
+        buf_printf(out, "participant_id = %u\n", node->id);
+    cluster_dir_print_ports(cluster, node, out);
     buf_printf(out, "cluster_secret = %s\n", secret);
     if (plan->tls)
         buf_append_str(out, "tls_ca_file = ../certs/ca.crt\ntls_cert_file = ../certs/node.crt\n"
@@ -525,7 +523,7 @@ static int save_node_ports(const struct cluster *cluster, const struct cluster_n
             buf_printf(&conf, "%.*s\n", (int)len, line);
         line += len + (line[len] == '\n');
     }
-    print_ports(cluster, node, &conf);
+    cluster_dir_print_ports(cluster, node, &conf);
     if (err == 0)
         err = cluster_dir_write_node(cluster, node, &conf, msg);
     buf_close(&old);

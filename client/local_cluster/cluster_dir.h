@@ -44,7 +44,7 @@ enum {
 
 struct cluster_node {
     bool is_coordinator;
-    unsigned id;
+    unsigned id; /* as in the name; a coordinator that loses its data gets another in the cluster */
     char name[CLUSTER_NAME_BYTES]; /* "coordinator-1" */
     long pid;                      /* last known; 0 after a stop */
     uint16_t http_port;
@@ -85,6 +85,9 @@ void cluster_dir_set_foreground(struct cluster *cluster);
 /* Creates the node directories, configuration files with a random secret, and cluster.json. */
 int cluster_dir_make(struct cluster *cluster, const struct cluster_plan *plan,
                      struct tg_errmsg *msg);
+/* Appends the lines of a configuration file for the node's ports and the coordinators. */
+void cluster_dir_print_ports(const struct cluster *cluster, const struct cluster_node *node,
+                             struct buf *out);
 /* Creates one node's directories and configuration file. */
 int cluster_dir_write_node(const struct cluster *cluster, const struct cluster_node *node,
                            const struct buf *conf, struct tg_errmsg *msg);
@@ -116,6 +119,8 @@ struct cluster_node *cluster_dir_find(struct cluster *cluster, const char *name)
 void cluster_dir_remove(struct cluster *cluster, struct cluster_node *node);
 /* Whether the node's data directory is not empty. */
 bool cluster_dir_has_data(const struct cluster *cluster, const struct cluster_node *node);
+/* Whether a coordinator has learned that it was dropped. If started, it would join again. */
+bool cluster_dir_is_retired(const struct cluster *cluster, const struct cluster_node *node);
 /* Whether no coordinator has data yet. */
 bool cluster_dir_is_new(const struct cluster *cluster);
 /* True from cluster_dir_make until cluster_dir_formed: the coordinators may still bootstrap. */

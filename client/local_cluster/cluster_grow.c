@@ -109,7 +109,7 @@ static void roll_back(struct cluster *cluster, struct cluster_node *node, int er
 
     cluster_node_stop(cluster, node, &killed, NULL);
     cluster_watch_poll(cluster, &view);
-    if (err != TG_TIMEOUT && !cluster_view_has(&view, node))
+    if (err != TG_TIMEOUT && cluster_view_id(&view, node) == 0)
         cluster_dir_remove(cluster, node);
     cluster_json_write(cluster, NULL);
 }

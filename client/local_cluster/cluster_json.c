@@ -113,18 +113,17 @@ int cluster_json_write(const struct cluster *cluster, struct tg_errmsg *msg)
 
 /* ---- reading ---- */
 
-static uint16_t parse_port(const struct json_value *object, const char *key)
+uint16_t cluster_json_port(const struct json_value *object, const char *key)
 {
     struct slice text = json_value_text(json_value_get(object, key));
-    char address[64];
-    const char *colon;
+    const uint8_t *colon = text.len > 0 ? memrchr(text.data, ':', text.len) : NULL;
+    char digits[8];
 
-    if (text.len == 0 || text.len >= sizeof address)
+    if (colon == NULL)
         return 0;
-    memcpy(address, text.data, text.len);
-    address[text.len] = '\0';
-    colon = strrchr(address, ':');
-    long port = colon != NULL ? strtol(colon + 1, NULL, 10) : 0;
+    snprintf(digits, sizeof digits, "%.*s", (int)(text.data + text.len - colon - 1),
+             (const char *)colon + 1);
+    const long port = strtol(digits, NULL, 10);
     return port > 0 && port <= UINT16_MAX ? (uint16_t)port : 0;
 }
 
@@ -139,17 +138,18 @@ static int parse_nodes(const struct json_value *root, const char *key, bool coor
         struct cluster_node *node = &cluster->nodes[cluster->count];
         long id = (long)client_json_uint(value, "id");
 
-        if (cluster->count == CLUSTER_NODES_MAX || id < 1 || id > CLUSTER_NODES_MAX)
+        if (cluster->count == CLUSTER_NODES_MAX || id < 1 ||
+            id > (coordinators ? INT32_MAX : CLUSTER_NODES_MAX))
             return TG_CORRUPT;
         *node = (struct cluster_node){
             .is_coordinator = coordinators,
             .id = (unsigned)id,
             .pid = (long)client_json_uint(value, "pid"),
-            .http_port = parse_port(value, "http"),
-            .rpc_port = parse_port(value, "rpc"),
-            .raft_port = coordinators ? parse_port(value, "raft") : 0,
-            .mysql_port = parse_port(value, "mysql"),
-            .thrift_port = parse_port(value, "thrift"),
+            .http_port = cluster_json_port(value, "http"),
+            .rpc_port = cluster_json_port(value, "rpc"),
+            .raft_port = coordinators ? cluster_json_port(value, "raft") : 0,
+            .mysql_port = cluster_json_port(value, "mysql"),
+            .thrift_port = cluster_json_port(value, "thrift"),
         };
         snprintf(node->name, sizeof node->name, "%s-%u",
                  coordinators ? "coordinator" : "participant", node->id);

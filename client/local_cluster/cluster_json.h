@@ -26,4 +26,8 @@ int cluster_file_write(const char *path, struct slice bytes, struct tg_errmsg *m
 /* Appends at most max bytes from the end of a file. TG_NOT_FOUND, TG_IO. */
 int cluster_file_read(const char *path, size_t max, struct buf *out);
 
+struct json_value;
+/* The port of a member whose value is host:port, or 0. */
+uint16_t cluster_json_port(const struct json_value *object, const char *key);
+
 #endif

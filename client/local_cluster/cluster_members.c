@@ -12,6 +12,7 @@
 #include "client/coordinator_admin.h"
 #include "client/local_cluster/cluster_json.h"
 #include "client/local_cluster/cluster_node.h"
+#include "client/local_cluster/cluster_watch.h"
 
 enum { MEMBER_SLOTS = 10 /* consecutive ports reserved for coordinators */ };
 
@@ -71,9 +72,9 @@ static int choose_ports(const struct cluster *cluster, struct cluster_node *node
 
 static bool is_per_node_option(const char *line)
 {
-    static const char *const keys[] = {"coordinator_id", "data_dir",  "http_port",
-                                       "rpc_port",       "raft_port", "mysql_port",
-                                       "join",           "bootstrap", "coordinators"};
+    static const char *const keys[] = {
+        "coordinator_id", "advertise_host", "data_dir", "http_port", "rpc_port",
+        "raft_port",      "mysql_port",     "join",     "bootstrap", "coordinators"};
     size_t len = strcspn(line, " \t=\n");
 
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
@@ -92,20 +93,8 @@ static void print_conf(const struct cluster *cluster, const struct cluster_node 
             buf_printf(out, "%.*s\n", (int)len, line);
         line += len + (line[len] == '\n');
     }
-    buf_printf(out, "coordinator_id = %u\ndata_dir = data\nhttp_port = %u\nrpc_port = %u\n",
-               node->id, node->http_port, node->rpc_port);
-    buf_printf(out,
-               "raft_port = %u\nmysql_port = %u\njoin = true\ncoordinators = ", node->raft_port,
-               node->mysql_port);
-    for (unsigned i = 0; i < cluster->count; i++) {
-        const struct cluster_node *other = &cluster->nodes[i];
-
-        if (other->is_coordinator)
-            buf_printf(out, "%u=127.0.0.1:%u:%u:%u,", other->id, other->raft_port, other->rpc_port,
-                       other->http_port);
-    }
-    buf_printf(out, "%u=127.0.0.1:%u:%u:%u\n", node->id, node->raft_port, node->rpc_port,
-               node->http_port);
+    buf_append_str(out, "data_dir = data\nadvertise_host = 127.0.0.1\n");
+    cluster_dir_print_ports(cluster, node, out);
 }
 
 static int create_files(const struct cluster *cluster, const struct cluster_node *node,
@@ -163,25 +152,14 @@ static int next_id(struct client *client, unsigned *id, struct tg_errmsg *msg)
     return err;
 }
 
-/* Retries the add command until the new process is listening. */
-static int request_add(struct client *client, const struct cluster_node *node,
-                       struct tg_errmsg *msg)
+static int wait_until_voter(struct client *client, const struct cluster_node *node,
+                            struct tg_errmsg *msg)
 {
     char text[96];
-    int err = TG_UNREACHABLE;
 
     snprintf(text, sizeof text, "%u=127.0.0.1:%u:%u:%u", node->id, node->raft_port, node->rpc_port,
              node->http_port);
-    for (int i = 0; i < COORDINATOR_ADMIN_RETRY_MS / COORDINATOR_ADMIN_STEP_MS && err != 0; i++) {
-        struct json_doc *doc = NULL;
-        const struct json_value *data = NULL;
-
-        err = coordinator_admin(client, "add", text, &doc, &data, msg);
-        json_doc_close(doc);
-        if (err != 0)
-            usleep(COORDINATOR_ADMIN_STEP_MS * 1000);
-    }
-    return err != 0 ? err : coordinator_admin_wait(client, "add", text, 0, CLUSTER_MEMBER_MS, msg);
+    return coordinator_admin_wait(client, "add", text, 0, CLUSTER_MEMBER_MS, msg);
 }
 
 int cluster_members_add(struct cluster *cluster, struct cluster_node **node, struct tg_errmsg *msg)
@@ -198,11 +176,6 @@ int cluster_members_add(struct cluster *cluster, struct cluster_node **node, str
     int err = open_client(cluster, NULL, &client, msg);
     if (err == 0)
         err = next_id(client, &fresh.id, msg);
-    if (err == 0 && fresh.id > CLUSTER_NODES_MAX)
-        err = tg_fail(msg, TG_LIMIT,
-                      "a local cluster has coordinator IDs up to %d, and the next free ID is %u; "
-                      "start the coordinator yourself and use tidegate coordinator add",
-                      CLUSTER_NODES_MAX, fresh.id);
     if (err == 0) {
         snprintf(fresh.name, sizeof fresh.name, "coordinator-%u", fresh.id);
         err = choose_ports(cluster, &fresh, msg);
@@ -216,7 +189,7 @@ int cluster_members_add(struct cluster *cluster, struct cluster_node **node, str
         err = cluster_json_write(cluster, msg);
     }
     if (err == 0)
-        err = request_add(client, &fresh, msg);
+        err = wait_until_voter(client, &fresh, msg);
     client_close(client);
     return err;
 }
@@ -228,11 +201,14 @@ int cluster_members_drop(struct cluster *cluster, struct cluster_node *node, str
     struct client *client = NULL;
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
+    struct cluster_view view;
     char id[16];
     bool killed;
     int err = open_client(cluster, node, &client, msg);
 
-    snprintf(id, sizeof id, "%u", node->id);
+    cluster_watch_poll(cluster, &view);
+    const unsigned member = cluster_view_id(&view, node);
+    snprintf(id, sizeof id, "%u", member != 0 ? member : node->id);
     if (err == 0)
         err = coordinator_admin(client, "drop", id, &doc, &data, msg);
     json_doc_close(doc);

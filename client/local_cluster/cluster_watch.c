@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "client/client.h"
+#include "client/local_cluster/cluster_json.h"
 #include "client/local_cluster/cluster_node.h"
 #include "common/base/clock.h"
 
@@ -57,8 +58,20 @@ bool cluster_watch_serves(const struct cluster *cluster, const struct cluster_no
     return node->is_coordinator ? responds(cluster, node) : is_ok(cluster, node, "/api/ready");
 }
 
-/* Marks the listed ids in `has`, and their liveness in `alive` unless it is NULL. */
-static void parse_nodes(const struct json_value *list, bool *has, bool *alive)
+static void parse_coordinators(const struct json_value *list, struct cluster_view *view)
+{
+    const struct json_value *node;
+    struct json_iter iter;
+
+    json_iter_init(&iter, list);
+    for (unsigned i = 0; i < CLUSTER_COORDINATORS_MAX && json_iter_element(&iter, &node); i++) {
+        view->coordinators[i].id = (unsigned)client_json_uint(node, "id");
+        view->coordinators[i].http_port = cluster_json_port(node, "http");
+        view->lists_leader |= view->coordinators[i].id == view->leader;
+    }
+}
+
+static void parse_participants(const struct json_value *list, struct cluster_view *view)
 {
     const struct json_value *node;
     struct json_iter iter;
@@ -69,9 +82,8 @@ static void parse_nodes(const struct json_value *list, bool *has, bool *alive)
 
         if (id > CLUSTER_NODES_MAX)
             continue;
-        has[id] = true;
-        if (alive != NULL)
-            alive[id] = json_value_bool(json_value_get(node, "alive"));
+        view->participant[id] = true;
+        view->alive[id] = json_value_bool(json_value_get(node, "alive"));
     }
 }
 
@@ -85,20 +97,24 @@ static bool parse_view(const struct json_value *data, struct cluster_view *view)
     view->publishing = client_json_uint(transactions, "publishing");
     view->finished = client_json_uint(transactions, "finished");
     view->replicas_behind = client_json_uint(cluster, "replicas_behind");
-    parse_nodes(json_value_get(data, "coordinators"), view->coordinator, NULL);
-    parse_nodes(json_value_get(cluster, "participants"), view->participant, view->alive);
+    parse_coordinators(json_value_get(data, "coordinators"), view);
+    parse_participants(json_value_get(cluster, "participants"), view);
     return view->leader != 0;
 }
 
-bool cluster_view_has(const struct cluster_view *view, const struct cluster_node *node)
+unsigned cluster_view_id(const struct cluster_view *view, const struct cluster_node *node)
 {
-    return node->is_coordinator ? view->coordinator[node->id] : view->participant[node->id];
+    if (!node->is_coordinator)
+        return view->participant[node->id] ? node->id : 0;
+    for (unsigned i = 0; i < CLUSTER_COORDINATORS_MAX; i++)
+        if (view->coordinators[i].http_port == node->http_port)
+            return view->coordinators[i].id;
+    return 0;
 }
 
 bool cluster_view_lacks(const struct cluster_view *view, const struct cluster_node *node)
 {
-    return view->leader != 0 && view->leader <= CLUSTER_NODES_MAX &&
-           view->coordinator[view->leader] && !cluster_view_has(view, node);
+    return view->lists_leader && cluster_view_id(view, node) == 0;
 }
 
 /* Fills the view from one coordinator. Returns false unless it knows the leader. */
@@ -133,12 +149,15 @@ void cluster_watch_poll(const struct cluster *cluster, struct cluster_view *view
     }
 }
 
-unsigned cluster_watch_leader(const struct cluster *cluster)
+const char *cluster_watch_leader(const struct cluster *cluster)
 {
     struct cluster_view view;
 
     cluster_watch_poll(cluster, &view);
-    return view.leader;
+    for (unsigned i = 0; i < cluster->count && cluster->nodes[i].is_coordinator; i++)
+        if (view.leader != 0 && cluster_view_id(&view, &cluster->nodes[i]) == view.leader)
+            return cluster->nodes[i].name;
+    return NULL;
 }
 
 /* ---- waiting ---- */
@@ -148,14 +167,15 @@ static bool is_selected(const struct cluster *cluster, unsigned i, const struct 
     return only == NULL || only == &cluster->nodes[i];
 }
 
-/* Whether the exit status is that of a dropped node: fenced for a participant, 0 for a coordinator.
- * This works only for our own children. */
-static bool was_refused(const struct cluster_node *node)
+/* Whether the node has exited as a dropped one does. A participant must be our own child. */
+static bool was_refused(const struct cluster *cluster, const struct cluster_node *node)
 {
     int status = 0;
 
+    if (node->is_coordinator)
+        return cluster_dir_is_retired(cluster, node);
     return node->pid > 1 && waitpid((pid_t)node->pid, &status, WNOHANG) > 0 && WIFEXITED(status) &&
-           WEXITSTATUS(status) == (node->is_coordinator ? 0 : STATUS_FENCED);
+           WEXITSTATUS(status) == STATUS_FENCED;
 }
 
 static int find_exited(const struct cluster *cluster, const struct cluster_node *only)
@@ -164,6 +184,26 @@ static int find_exited(const struct cluster *cluster, const struct cluster_node 
         if (is_selected(cluster, i, only) && !cluster_node_is_running(cluster, &cluster->nodes[i]))
             return (int)i;
     return -1;
+}
+
+/* The coordinators that the leader has recorded as members, and has heard from. */
+static unsigned count_members(const struct cluster *cluster)
+{
+    struct http_reply reply;
+    struct json_doc *doc = NULL;
+    const struct json_value *data, *member;
+    struct json_iter iter;
+    unsigned count = 0;
+
+    if (http_get(cluster, &cluster->nodes[0], "/api/coordinators", &reply) == 0 &&
+        client_envelope(&reply, &doc, &data, NULL) == 0) {
+        json_iter_init(&iter, json_value_get(data, "coordinators"));
+        while (json_iter_element(&iter, &member))
+            count += json_value_bool(json_value_get(member, "alive"));
+    }
+    json_doc_close(doc);
+    http_reply_close(&reply);
+    return count;
 }
 
 /* Returns the index of the first node that is not ready, or -1. */
@@ -187,7 +227,10 @@ static int find_unready(const struct cluster *cluster, const struct cluster_node
         if (!cluster->nodes[i].is_coordinator && is_selected(cluster, i, only) &&
             !view.alive[cluster->nodes[i].id])
             return (int)i;
-    return -1;
+    if (only != NULL || !cluster_dir_is_forming(cluster))
+        return -1;
+    const unsigned members = count_members(cluster);
+    return members < cluster->count && cluster->nodes[members].is_coordinator ? (int)members : -1;
 }
 
 int cluster_watch_wait(const struct cluster *cluster, const struct cluster_node *only, int *culprit,
@@ -198,7 +241,8 @@ int cluster_watch_wait(const struct cluster *cluster, const struct cluster_node 
     for (;;) {
         *culprit = find_exited(cluster, only);
         if (*culprit >= 0)
-            return tg_fail(msg, was_refused(&cluster->nodes[*culprit]) ? TG_REFUSED : TG_CLOSED,
+            return tg_fail(msg,
+                           was_refused(cluster, &cluster->nodes[*culprit]) ? TG_REFUSED : TG_CLOSED,
                            "%s exited unexpectedly", cluster->nodes[*culprit].name);
         *culprit = find_unready(cluster, only);
         if (*culprit < 0)

@@ -10,10 +10,10 @@
 
 enum coordinator_admin {
     COORDINATOR_ADMIN_LIST = 1,
-    COORDINATOR_ADMIN_ADD = 2,         /* id and addresses; the node must be waiting to join */
+    COORDINATOR_ADMIN_ADD = 2,         /* deprecated: confirms an id and its address */
     COORDINATOR_ADMIN_DROP = 3,        /* id */
     COORDINATOR_ADMIN_TRANSFER = 4,    /* id, or 0 for the best candidate; replies once started */
-    COORDINATOR_ADMIN_JOIN = 5,        /* id and nonce; a joining node polls for its admission */
+    COORDINATOR_ADMIN_JOIN = 5,        /* sent by 0.2.0 with a configured id; refused */
     COORDINATOR_ADMIN_SET_ADDRESS = 6, /* id and addresses */
     /* Nonce and addresses; a node polls for a new id. TG_BUSY says why it has none yet. */
     COORDINATOR_ADMIN_ASSIGN_ID = 7
@@ -39,15 +39,15 @@ MESSAGE_DECLARE(msg_coordinator, MSG_COORDINATOR_FIELDS);
     F(UINT(uint64_t), disk_free_bytes)
 RECORD_DECLARE(coordinator_health, COORDINATOR_HEALTH_FIELDS);
 
-/* Errors: TG_REFUSED (another change is in flight, the quorum would be lost, the node to add is not
- * waiting, or its data directory may not rejoin), TG_EXISTS (id or address taken), TG_NOT_FOUND. */
-#define MSG_COORDINATOR_REPLY_FIELDS(F)                              \
-    F(BOOL, admitted) /* JOIN, ASSIGN_ID: the node may start Raft */ \
-    F(UINT(uint64_t), leader)                                        \
-    F(UINT(uint64_t), last_index) /* of the leader's log */          \
-    F(CHARS(UUID_BYTES), cluster_uuid)                               \
-    F(RECORD(coordinator_infos), coordinators)                       \
-    /* Parallel to coordinators.list. */                             \
+/* Errors: TG_REFUSED (another change is in flight, the quorum would be lost, or an id was chosen),
+ * TG_EXISTS (address taken), TG_NOT_FOUND. */
+#define MSG_COORDINATOR_REPLY_FIELDS(F)                        \
+    F(BOOL, admitted) /* ASSIGN_ID: the node may start Raft */ \
+    F(UINT(uint64_t), leader)                                  \
+    F(UINT(uint64_t), last_index) /* of the leader's log */    \
+    F(CHARS(UUID_BYTES), cluster_uuid)                         \
+    F(RECORD(coordinator_infos), coordinators)                 \
+    /* Parallel to coordinators.list. */                       \
     F(ARRAY(RECORD(coordinator_health), health_count, COORDINATORS_MAX), health)
 MESSAGE_DECLARE(msg_coordinator_reply, MSG_COORDINATOR_REPLY_FIELDS);
 

@@ -6,12 +6,12 @@
 #include "common/proto/msg_register.h"
 #include "common/types/ids.h"
 
-/* Startup phase. All but STATUS_SERVING imply an empty data directory. */
+/* Startup phase. In a response, all but STATUS_SERVING imply an empty data directory. */
 enum status_phase {
     STATUS_SERVING = 0,     /* running Raft */
-    STATUS_DISCOVERING = 1, /* asking its peers whether a cluster exists */
-    STATUS_READY = 2,       /* every peer has confirmed that none does */
-    STATUS_JOINING = 3      /* waiting to be added to an existing cluster */
+    STATUS_DISCOVERING = 1, /* starting or stopping; only 0.2.0 sends this and the next */
+    STATUS_READY = 2,       /* about to bootstrap with configured ids */
+    STATUS_JOINING = 3      /* waiting for an id */
 };
 
 /* Free space on the disk that holds the Raft log. */
@@ -77,7 +77,8 @@ MESSAGE_DECLARE(msg_status, MSG_STATUS_FIELDS);
     F(ADDED(UINT(uint64_t)), gaps_hash) /* of the log's gaps up to that point */                   \
     F(ADDED(BOOL), is_stopping)                                                                    \
     /* From a leader: itself and the voters that it reaches. */                                    \
-    F(ADDED(ARRAY(UINT(uint64_t), voter_count, COORDINATORS_MAX)), voters)
+    F(ADDED(ARRAY(UINT(uint64_t), voter_count, COORDINATORS_MAX)), voters)                         \
+    F(ADDED(RECORD(coordinator_info)), own) /* the addresses that a member advertises */
 MESSAGE_DECLARE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);
 
 /* Whether a leader's status shows feature level 1. Release 0.1.0 sends no version. 0.2.0 lists voters once it

@@ -193,6 +193,13 @@ static void node_turn(struct loop_turn_hook *hook)
             node_shutdown(node);
         return;
     }
+    /* Only the pre-vote is hurried. The vote itself needs time for disk writes. */
+    struct raft *raft = &node->core.raft;
+    if (node->options.campaigns &&
+        (raft_current_term(raft) > 1 || raft_state(raft) == RAFT_LEADER)) {
+        node->options.campaigns = false;
+        raft_set_election_timeout(raft, node->options.election_timeout_ms);
+    }
     raft_core_turn(&node->core);
     if (!node->closing)
         node_set_due(node);
@@ -581,6 +588,8 @@ int raft_node_open(struct loop *loop, const struct raft_node_options *options, s
 int raft_node_start(struct raft_node *node, struct tg_errmsg *msg)
 {
     node_watch_disk(node);
+    if (node->options.campaigns)
+        raft_set_election_timeout(&node->core.raft, node->options.heartbeat_ms / 2 + 1);
     int err = raft_core_start(&node->core, msg);
     if (err != 0)
         return err;

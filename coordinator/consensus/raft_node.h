@@ -28,6 +28,7 @@ struct raft_node_options {
     uint32_t server_count;
     struct raft_node_server servers[RAFT_NODE_SERVERS_MAX]; /* including this one */
     bool bootstrap;             /* form a new cluster if the directory is empty */
+    bool campaigns;             /* start the first election without waiting; for one server only */
     bool join;                  /* allow an empty directory: the leader has admitted this server */
     const char *cluster_secret; /* must outlive the node */
     unsigned election_timeout_ms;

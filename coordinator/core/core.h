@@ -25,8 +25,10 @@ enum { COORDINATOR_TICK_MS = 50, COORDINATOR_DAEMONS_MAX = 24 };
 struct coordinator_core_options {
     uint64_t self;
     uint64_t bootstrap_id; /* see struct member_list */
-    struct coordinator_infos
-        configured; /* the coordinators option or the stored members, including this node */
+    /* This node and the stored members. The core corrects those that it finds in `listed`. */
+    struct coordinator_infos configured;
+    char listed[COORDINATORS_MAX][ADDRESS_BYTES]; /* the coordinators option */
+    uint32_t listed_count;
     uint64_t participant_lease_ms;
     struct daemon_options daemons;
 };

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Maintains the list of peer coordinators. It comes from the options at first and from the
- * replicated membership later.
+/* Maintains the list of peer coordinators. It comes from the data directory at first and from
+ * the replicated membership later.
  *
  * When a coordinator moves, its configured and replicated addresses differ, and either may be the
- * stale one: the options after set-address, the membership before it. Both are therefore tried. */
+ * stale one: the former after set-address, the latter before it. Both are therefore tried. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -94,11 +94,78 @@ static void warn_mismatch(const struct coordinator_info *option,
 {
     log_warn("coordinator",
              "address_mismatch id=%" PRIu64
-             " reason=\"the coordinators option differs from the replicated address; correct the "
-             "option, or run: tidegate coordinator set-address %" PRIu64
+             " reason=\"advertise_host or a port differs from the replicated address; correct "
+             "the option, or run: tidegate coordinator set-address %" PRIu64
              "=%s:%u:%u\" replicated=%s:%u:%u",
              record->id, record->id, option->raft, port_of(option->rpc), port_of(option->http),
              record->raft, port_of(record->rpc), port_of(record->http));
+}
+
+static bool is_in_option(const struct coordinator_core *core, const char *rpc)
+{
+    for (uint32_t i = 0; i < core->options.listed_count; i++)
+        if (strcmp(core->options.listed[i], rpc) == 0)
+            return true;
+    return false;
+}
+
+/* A member has moved only if the operator has replaced its address in the coordinators option.
+ * Otherwise the process may run on a copy of the member's directory, and must not vote. */
+static bool accepts_address(const struct coordinator_core *core,
+                            const struct coordinator_info *member)
+{
+    const struct dispatch_peer *known = dispatch_peer_find(&core->dispatch, member->id);
+
+    if (member->id == core->options.self || !is_in_option(core, member->rpc))
+        return false;
+    return known == NULL || strcmp(known->rpc, member->rpc) == 0 ||
+           (!is_in_option(core, known->rpc) &&
+            !peer_table_is_alive(&core->peers.table, member->id,
+                                 clock_monotonic_us(core->env.clock)));
+}
+
+static void on_listed_status(void *data, const struct rpc_reply *reply)
+{
+    struct coordinator_core *core = data;
+    struct coordinator_infos *configured = &core->options.configured;
+    struct msg_status_reply status;
+
+    if (!core->running || reply->err != 0 || msg_status_reply_decode(reply->header, &status) != 0 ||
+        status.phase != STATUS_SERVING || peer_watch_is_other_cluster(&core->peers, &status))
+        return;
+    const struct coordinator_info *old = find(configured, status.coordinator);
+    const struct coordinator_info *member = /* 0.2.0 does not send `own` */
+        status.own.id != 0 ? &status.own : find(&status.coordinators, status.coordinator);
+    const uint32_t at = old != NULL ? (uint32_t)(old - configured->list) : configured->count;
+    if (member == NULL || at == COORDINATORS_MAX || !accepts_address(core, member) ||
+        (old != NULL && strcmp(old->raft, member->raft) == 0 && strcmp(old->rpc, member->rpc) == 0))
+        return;
+    log_info("coordinator", "member_found id=%" PRIu64 " rpc=%s", member->id, member->rpc);
+    configured->count += old == NULL;
+    configured->list[at] = *member;
+    core->use_replicated[at] = false;
+    set_peers(core);
+}
+
+/* While a member is missing, asks who is at the addresses of the coordinators option. Members that
+ * have moved together could not otherwise elect the leader that set-address needs. */
+static void poll_listed(struct coordinator_core *core, uint64_t now_us)
+{
+    const struct peer_table *peers = &core->peers.table;
+    bool is_complete = core->env.consensus->ops->leader(core->env.consensus) != 0;
+
+    for (uint32_t i = 0; i < peers->count; i++)
+        is_complete = is_complete && peer_table_is_alive(peers, peers->list[i].id, now_us);
+    for (uint32_t i = 0; i < core->options.listed_count && !is_complete; i++) {
+        const struct network_node to = {NETWORK_CANDIDATE, i, core->options.listed[i]};
+        struct buf header = BUF_INIT;
+
+        if (strcmp(to.address, core->dispatch.own.rpc) == 0)
+            continue;
+        msg_status_encode(&core->peers.message, &header);
+        core->env.network->call(core->env.network, to, MSG_STATUS, &header, PEER_TIMEOUT_MS,
+                                on_listed_status, core);
+    }
 }
 
 static void check_addresses(struct coordinator_core *core)
@@ -112,13 +179,14 @@ static void check_addresses(struct coordinator_core *core)
     if (now_ms < core->address_check_ms)
         return;
     core->address_check_ms = now_ms + PEER_ALIVE_MS;
+    poll_listed(core, now_us);
     for (uint32_t i = 0; i < core->options.configured.count; i++) {
         const struct coordinator_info *option = &core->options.configured.list[i];
         const struct coordinator_record *record = coordinators_find(replicated(core), option->id);
 
         if (record == NULL || coordinator_is_at(record, option->raft, option->rpc, option->http))
             continue;
-        if (warn && (option->id == core->options.self || !core->options.daemons.has_no_ids)) {
+        if (warn && option->id == core->options.self) {
             warn_mismatch(option, record);
             core->address_warning_ms = now_ms + ADDRESS_WARNING_INTERVAL_MS;
         }
@@ -177,7 +245,8 @@ void core_peers_open(struct coordinator_core *core)
                                       .on_update = on_peer_status,
                                       .data = core};
     if (own != NULL)
-        memcpy(core->peers.message.rpc, own->rpc, sizeof own->rpc);
+        core->dispatch.own = *own;
+    memcpy(core->peers.message.rpc, core->dispatch.own.rpc, ADDRESS_BYTES);
     set_peers(core);
 }
 

@@ -38,7 +38,6 @@ struct daemon_options {
     struct limits limits;           /* without state_full */
     uint32_t max_tablets;
     uint64_t state_memory_max;
-    bool has_no_ids; /* the options name no coordinator by its id */
 };
 
 /* Totals since the process started. */

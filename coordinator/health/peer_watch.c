@@ -10,7 +10,8 @@
 #include "common/proto/message.h"
 
 /* A cluster that was formed while this node's directory was away has the same ids and addresses. */
-static bool is_other_cluster(const struct peer_watch *watch, const struct msg_status_reply *status)
+bool peer_watch_is_other_cluster(const struct peer_watch *watch,
+                                 const struct msg_status_reply *status)
 {
     const char *own = watch->message.cluster_uuid, *theirs = status->cluster_uuid;
 
@@ -29,7 +30,7 @@ static void on_status(void *data, const struct rpc_reply *reply)
     request->id = 0;
     if (reply->err != 0 || msg_status_reply_decode(reply->header, &status) != 0)
         return;
-    const bool is_foreign = is_other_cluster(watch, &status);
+    const bool is_foreign = peer_watch_is_other_cluster(watch, &status);
     if (status.coordinator == expected && !is_foreign)
         peer_table_update(&watch->table, &status, request->sent_us);
     else if (watch->network->reresolve != NULL)

@@ -31,6 +31,9 @@ struct peer_watch {
 
 /* Replaces the set of peers. The next tick polls them. */
 void peer_watch_set(struct peer_watch *watch, const struct coordinator_infos *infos);
+/* Whether the sender of the status serves another cluster. */
+bool peer_watch_is_other_cluster(const struct peer_watch *watch,
+                                 const struct msg_status_reply *status);
 /* Polls the peers every PEER_POLL_MS. */
 void peer_watch_tick(struct peer_watch *watch);
 

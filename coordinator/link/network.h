@@ -13,7 +13,7 @@
 enum network_kind {
     NETWORK_PARTICIPANT,
     NETWORK_COORDINATOR,
-    NETWORK_CANDIDATE, /* a coordinator that an operator wants to add */
+    NETWORK_CANDIDATE, /* a coordinator whose id is not known */
     NETWORK_KINDS
 };
 

@@ -112,7 +112,9 @@ static int check_bootstrap(const struct discovery_view *view, struct tg_errmsg *
             return TG_BUSY;
     }
     if (!view->bootstrap)
-        return tg_fail(msg, TG_BUSY, "found no cluster; to form a new one, set bootstrap");
+        return tg_fail(
+            msg, TG_BUSY,
+            "found no cluster; check data_dir and its mount, or set bootstrap to form a new one");
     if (!is_listed)
         return tg_fail(msg, TG_BUSY,
                        "found no cluster, and the coordinators option lacks this node, %.100s; "

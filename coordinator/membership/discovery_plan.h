@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides what a coordinator does that has neither a log nor a configured id (rule 30). Pure.
+/* Decides what a coordinator does that has no log (rule 30). Pure.
  *
  * It gets an id in one of two ways, and each gives an id to one data directory only:
  *

@@ -178,73 +178,7 @@ static void propose(struct call *call, enum command_type type)
     submit(call, &command);
 }
 
-/* ---- add ---- */
-
-/* The candidate must be waiting with an empty directory. Its nonce is recorded in the log, so that
- * no other process can join under this id. */
-static void on_candidate_status(void *data, const struct rpc_reply *reply)
-{
-    struct call *call = data;
-    struct msg_status_reply status = {0};
-    struct tg_errmsg msg = {0};
-    int err = reply->err;
-
-    if (err == 0)
-        err = msg_status_reply_decode(reply->header, &status);
-    if (err != 0)
-        err = tg_fail(
-            &msg, TG_REFUSED,
-            "could not contact coordinator %lu, which must be running with the join option: %s",
-            (unsigned long)call->message.id, reply->err != 0 ? reply->message : tg_strerror(err));
-    else if (status.coordinator != call->message.id)
-        err = tg_fail(&msg, TG_REFUSED, "the coordinator at %s has id %lu, not %lu",
-                      call->message.rpc, (unsigned long)status.coordinator,
-                      (unsigned long)call->message.id);
-    else if (status.phase != STATUS_JOINING || status.nonce == 0)
-        err = tg_fail(&msg, TG_REFUSED,
-                      "coordinator %lu is not waiting to join; start it with an empty data "
-                      "directory and the join option",
-                      (unsigned long)call->message.id);
-    else if (!consensus_is_leader(call->calls->consensus))
-        err = TG_NOT_LEADER;
-    if (err != 0) {
-        refuse(call, err, &msg);
-        return;
-    }
-    call->feature_level = status.feature_level;
-    call->message.nonce = status.nonce;
-    propose(call, COMMAND_COORDINATOR_ADD);
-}
-
-static int probe_candidate(struct call *call, struct tg_errmsg *msg)
-{
-    const struct coordinators *coordinators =
-        &consensus_state(call->calls->consensus)->coordinators;
-    const struct coordinator_record *busy = coordinators_changing(coordinators);
-    const struct coordinator_record *known = coordinators_find(coordinators, call->message.id);
-
-    if (known != NULL && known->status != COORDINATOR_LEAVING &&
-        strcmp(known->rpc, call->message.rpc) == 0) {
-        respond(call, false); /* a retry after a lost response */
-        return 0;
-    }
-    if (busy != NULL && busy->id != call->message.id)
-        return tg_fail(
-            msg, TG_REFUSED, "coordinator %lu is still %s; only one change at a time is allowed",
-            (unsigned long)busy->id, busy->status == COORDINATOR_JOINING ? "joining" : "leaving");
-    if (busy == NULL && call->message.id < coordinators->next_id)
-        return tg_fail(
-            msg, TG_EXISTS,
-            "coordinator id %lu has been used before and cannot be reused; the next free id is %lu",
-            (unsigned long)call->message.id, (unsigned long)coordinators->next_id);
-    const struct network_node to = {NETWORK_CANDIDATE, call->message.id, call->message.rpc};
-    struct buf header = BUF_INIT;
-    call->calls->network->call(call->calls->network, to, MSG_STATUS, &header,
-                               MEMBERS_PROBE_TIMEOUT_MS, on_candidate_status, call);
-    return 0;
-}
-
-/* ---- drop, transfer, join ---- */
+/* ---- drop, transfer ---- */
 
 static struct members_alive list_alive(const struct members_calls *calls,
                                        const struct consensus_servers *servers)
@@ -342,27 +276,7 @@ static void record_and_transfer(struct call *call)
         transfer(&call->request, 0, NULL);
 }
 
-/* The barrier ensures that a deposed leader does not admit a node based on stale state. */
-static void on_join_barrier(struct consensus_request *request, int err,
-                            const struct apply_result *result)
-{
-    struct call *call = request->data;
-    struct tg_errmsg msg = {0};
-    enum members_admission entry = MEMBERS_JOIN_WAIT;
-
-    (void)result;
-    if (err == 0)
-        entry = members_check_join(&consensus_state(call->calls->consensus)->coordinators,
-                                   call->message.id, call->message.nonce, &msg);
-    if (err == 0 && entry == MEMBERS_JOIN_REFUSED)
-        err = TG_REFUSED;
-    if (err != 0)
-        refuse(call, err, &msg);
-    else
-        respond(call, entry == MEMBERS_JOIN_ADMITTED);
-}
-
-/* ---- coordinators without a configured id ---- */
+/* ---- assigning ids ---- */
 
 static bool joiner_is_gone(struct members_calls *calls, const struct coordinators *coordinators)
 {
@@ -480,10 +394,26 @@ static int check_addresses(const struct msg_coordinator *message, struct tg_errm
     return 0;
 }
 
+/* The deprecated requests to add a chosen id succeed only if discovery has had the same result. */
+static int confirm_member(struct call *call, struct tg_errmsg *msg)
+{
+    const struct coordinator_record *known =
+        coordinators_find(&consensus_state(call->calls->consensus)->coordinators, call->message.id);
+
+    if (known == NULL || known->status == COORDINATOR_LEAVING ||
+        strcmp(known->rpc, call->message.rpc) != 0)
+        return tg_fail(
+            msg, TG_REFUSED,
+            "cannot add coordinator %lu: the cluster assigns ids; start it with an empty "
+            "data_dir and no ids in the coordinators option, and it joins by itself",
+            (unsigned long)call->message.id);
+    respond(call, false);
+    return 0;
+}
+
 static void describe(struct call *call)
 {
-    static const char *const actions[] = {[COORDINATOR_ADMIN_ADD] = "add_node",
-                                          [COORDINATOR_ADMIN_DROP] = "drop_node",
+    static const char *const actions[] = {[COORDINATOR_ADMIN_DROP] = "drop_node",
                                           [COORDINATOR_ADMIN_TRANSFER] = "request_transfer",
                                           [COORDINATOR_ADMIN_SET_ADDRESS] = "set_address"};
     const struct msg_coordinator *message = &call->message;
@@ -522,9 +452,8 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
             propose(call, COMMAND_COORDINATOR_SET_ADDRESS);
         break;
     case COORDINATOR_ADMIN_ADD:
-        err = check_addresses(&call->message, &msg);
-        if (err == 0)
-            err = probe_candidate(call, &msg);
+    case COORDINATOR_ADMIN_JOIN:
+        err = confirm_member(call, &msg);
         break;
     case COORDINATOR_ADMIN_ASSIGN_ID:
         err = check_addresses(&call->message, &msg);
@@ -533,11 +462,6 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
         break;
     case COORDINATOR_ADMIN_DROP:
         call->request.done = on_drop_barrier;
-        call->request.data = call;
-        consensus_barrier(calls->consensus, 0, &call->request);
-        break;
-    case COORDINATOR_ADMIN_JOIN:
-        call->request.done = on_join_barrier;
         call->request.data = call;
         consensus_barrier(calls->consensus, 0, &call->request);
         break;

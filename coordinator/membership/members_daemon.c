@@ -30,7 +30,7 @@ static void on_applied(struct daemon *daemon, const void *arg, int err,
     }
 }
 
-/* Copies an initial member's addresses from the options. They stay empty if it is not listed. */
+/* Copies an initial member's addresses. They stay empty if it is not listed. */
 static void copy_initial_addresses(const struct coordinator_infos *configured,
                                    struct command_coordinator *command)
 {
@@ -65,7 +65,7 @@ static void record_own_address(struct daemon *daemon)
     const struct daemon_context *context = daemon->context;
     struct command command = {.type = COMMAND_COORDINATOR_SET_ADDRESS};
 
-    for (uint32_t i = 0; context->options.has_no_ids && i < context->configured->count; i++) {
+    for (uint32_t i = 0; i < context->configured->count; i++) {
         const struct coordinator_info *own = &context->configured->list[i];
 
         if (own->id != context->self ||

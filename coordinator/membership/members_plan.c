@@ -123,26 +123,7 @@ int members_check_drop(const struct consensus_servers *servers, const struct mem
                    (unsigned long)id, remaining_alive, remaining);
 }
 
-enum members_admission members_check_join(const struct coordinators *coordinators, uint64_t id,
-                                          uint64_t nonce, struct tg_errmsg *msg)
-{
-    const struct coordinator_record *record = coordinators_find(coordinators, id);
-
-    if (record == NULL && id >= coordinators->next_id)
-        return MEMBERS_JOIN_WAIT;
-    if (record != NULL && record->nonce == nonce && nonce != 0 &&
-        record->status == COORDINATOR_JOINING)
-        return MEMBERS_JOIN_ADMITTED;
-    tg_fail(msg, TG_REFUSED,
-            "coordinator id %lu has been used before with a different data directory; %sjoin under "
-            "a new id (the next free id is %lu)",
-            (unsigned long)id,
-            record != NULL ? "drop it from the cluster (tidegate coordinator drop) and " : "",
-            (unsigned long)coordinators->next_id);
-    return MEMBERS_JOIN_REFUSED;
-}
-
-/* ---- coordinators without a configured id ---- */
+/* ---- assigning ids ---- */
 
 bool members_sole_has_moved(const struct coordinators *coordinators,
                             const struct coordinator_info *own)
@@ -189,9 +170,7 @@ static int check_assign(const struct members_view *view, const struct coordinato
     if (view->servers.changing || !lists_all_servers(view))
         return tg_fail(msg, TG_BUSY, "another membership change is in progress");
     if (members_sole_has_moved(view->coordinators, view->own))
-        return tg_fail(msg, TG_BUSY,
-                       "the leader is still listed at its old address; if its coordinators option "
-                       "has ids, run tidegate coordinator set-address");
+        return tg_fail(msg, TG_BUSY, "the leader is still listed at its old address");
     if (old != NULL)
         return members_check_drop(&view->servers, &view->alive, old->id, msg);
     if (view->coordinators->count == COORDINATORS_MAX)

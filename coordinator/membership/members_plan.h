@@ -51,15 +51,6 @@ struct members_alive {
 int members_check_drop(const struct consensus_servers *servers, const struct members_alive *alive,
                        uint64_t id, struct tg_errmsg *msg);
 
-/* The response to a join request from a coordinator with an empty directory. */
-enum members_admission {
-    MEMBERS_JOIN_WAIT = 0, /* the id has not been added yet */
-    MEMBERS_JOIN_ADMITTED, /* admitted */
-    MEMBERS_JOIN_REFUSED   /* the id was used before (docs/internals/transactions.md, rule 12) */
-};
-enum members_admission members_check_join(const struct coordinators *coordinators, uint64_t id,
-                                          uint64_t nonce, struct tg_errmsg *msg);
-
 /* True if `own` is the only member and is listed at other addresses, as when a single node is about
  * to grow. With other members only an operator may move it, or a copy of its directory could take
  * its place. */

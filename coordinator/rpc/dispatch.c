@@ -68,6 +68,7 @@ static void handle_status(struct dispatch_request *request)
     struct msg_status_reply *reply = request->reply;
 
     reply->coordinator = dispatch->self;
+    reply->own = dispatch->own;
     reply->bootstrap_id = dispatch->bootstrap_id;
     reply->leader = ops->leader(dispatch->consensus);
     const struct dispatch_peer *leader = dispatch_peer_find(dispatch, reply->leader);

@@ -61,6 +61,7 @@ struct dispatch {
     uint32_t alarms;              /* see common/base/alarms.h */
     struct status_source *status; /* NULL disables the status */
     uint64_t self;
+    struct coordinator_info own;
     uint64_t bootstrap_id;       /* see struct member_list */
     uint64_t changelog_keep_ms;  /* see struct daemon_options */
     uint32_t recycle_bin_keep_s; /* likewise */

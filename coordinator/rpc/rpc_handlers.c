@@ -20,7 +20,7 @@ static void respond_startup_status(const struct rpc_handlers *handlers,
 {
     struct msg_status_reply reply = {.coordinator = handlers->dispatch->self,
                                      .phase = handlers->phase,
-                                     .nonce = handlers->nonce,
+
                                      .feature_level = FEATURE_LEVEL_MAX};
     struct buf header = BUF_INIT;
 
@@ -56,7 +56,7 @@ void rpc_handlers_call(void *ctx, struct rpc_request *request)
         (void)msg_status_decode(rpc_request_header(request), &sender);
     if (handlers->phase == STATUS_SERVING)
         warn_of_other_cluster(handlers, &sender);
-    if (handlers->phase != STATUS_SERVING && (!status || handlers->hide_status))
+    if (handlers->phase != STATUS_SERVING && (!status || handlers->describe == NULL))
         rpc_request_fail(request, TG_NOT_LEADER, "this coordinator is starting");
     else if (handlers->phase != STATUS_SERVING ||
              initial_member_id(&handlers->initial_members, sender.nonce) != 0)

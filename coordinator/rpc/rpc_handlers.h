@@ -11,13 +11,10 @@
  * starting at the same time can learn that it has not seen one. */
 struct rpc_handlers {
     struct dispatch *dispatch;
-    enum status_phase phase; /* until startup completes, only MSG_STATUS is served */
-    uint64_t nonce;          /* identifies the data directory while joining */
-    bool
-        hide_status; /* member of a cluster: a status during startup would look like "no cluster" */
+    enum status_phase phase;            /* until startup completes, only MSG_STATUS is served */
     struct member_list initial_members; /* of this node's cluster, if it is one of them */
     uint64_t other_cluster_requests;    /* from nodes that named another cluster */
-    /* Optional. Completes the status during startup. */
+    /* Completes the status during discovery. Without it, only a serving node reports a status. */
     void (*describe)(void *data, const struct msg_status *request, struct msg_status_reply *reply);
     void *data;
 };

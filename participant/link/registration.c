@@ -17,7 +17,7 @@
 enum {
     REGISTER_TIMEOUT_MS = 3000, /* each timeout logs a warning and is retried */
     REGISTER_RETRY_MS = 500,
-    NOT_FORMED_RETRY_MS = 200,
+    NOT_FORMED_RETRY_MS = 20,
     HEARTBEAT_TIMEOUT_MS = 10000,
     HEARTBEAT_ATTEMPT_MS = 1000,
     STOPPING_HEARTBEAT_MS = 100,

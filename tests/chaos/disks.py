@@ -4,8 +4,8 @@
 from nemesis import Nemesis
 
 SYNC_ERROR_S = 30  # a process must exit within this time of a failed sync
-# Files that need not be durable: discarded preallocations and the cached coordinator list.
-NOT_DURABLE = ("(deleted)", "/coordinators.new")
+# Files that need not be durable: discarded preallocations and the cached coordinator lists.
+NOT_DURABLE = ("(deleted)", "/coordinators.new", "/members.new")
 
 
 class Disk(Nemesis):

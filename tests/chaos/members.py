@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Membership changes, concurrent with the other faults."""
 
+import os
 import random
 import time
 
@@ -79,9 +80,8 @@ class Members(MembershipChange):
         if members is None:
             return False
         node = self.cluster.new_coordinator(data["next_id"])
-        command = f"add?id={node.id}&raft={node.raft}&rpc={node.rpc}&http={node.http}"
         members, _ = self.change(
-            f"adding {node.name}", command, lambda m: m.get(node.id, {}).get("standing") == "votes"
+            f"adding {node.name}", None, lambda m: m.get(node.id, {}).get("standing") == "votes"
         )
         self.history.count("coordinators added")
         self.cluster.add(node)
@@ -103,7 +103,7 @@ class Members(MembershipChange):
                 f="violation",
                 text=f"{node} was dropped but does not exit\n{node.log_tail()}",
             )
-        elif node.up and node.child.returncode != 0:
+        elif node.up and node.child.returncode not in (0, os.EX_TEMPFAIL):
             self.record_exit(node)
         node.kill()
 

@@ -22,6 +22,7 @@ STOP_S = 30
 DEFAULTS = {
     "coordinator": {
         "bootstrap": "true",
+        "bootstrap_wait_s": 0,
         "drain_s": 1,
         "snapshot_bytes": "1m",
         "participant_lease_ms": 3000,
@@ -49,6 +50,9 @@ class Node(tide.Node):
         self.options = {**DEFAULTS[role], **cluster.options[role]}  # written at every start
         if role == "participant":
             self.options["export_folders"] = os.path.join(cluster.folder, "exports")
+            self.options["participant_id"] = number
+        else:
+            self.options.update(raft_port=self.ports["raft"], mysql_port=self.ports["mysql"])
         if cluster.tls:
             cluster.cert("create-node", "--name", self.name, "--overwrite", self.host)
             self.options["tls_ca_file"] = cluster.certs / "ca.crt"
@@ -90,7 +94,6 @@ class Node(tide.Node):
     def start(self):
         cluster = self.cluster
         options = {
-            f"{self.role}_id": self.id,
             "data_dir": self.data,
             "host": self.host,
             "http_port": self.ports["http"],
@@ -108,13 +111,6 @@ class Node(tide.Node):
         self.frozen = False
         self.started = time.monotonic()
         self.up = True
-
-    def set_peers(self, coordinators):
-        self.options["raft_port"] = self.ports["raft"]
-        self.options["mysql_port"] = self.ports["mysql"]
-        self.options["coordinators"] = ",".join(
-            f"{c.id}={c.raft}:{c.ports['rpc']}:{c.ports['http']}" for c in coordinators
-        )
 
     def exits_within(self, seconds):
         try:
@@ -175,8 +171,6 @@ class Cluster(tide.Cluster):
 
         self.coordinators = create("coordinator", coordinators)
         self.participants = create("participant", participants)
-        for node in self.coordinators:
-            node.set_peers(self.coordinators)
         for node in self.nodes():
             node.start()
         self.wait_ready()
@@ -190,10 +184,8 @@ class Cluster(tide.Cluster):
         return self.port_blocks[-1].spare.pop()
 
     def new_coordinator(self, number):
-        """Starts a coordinator that waits to be added. See add()."""
+        """Starts a coordinator, which joins by itself. `number` is the next free id. See add()."""
         node = Node(self, "coordinator", number)
-        node.options.update(join="true", bootstrap="false")
-        node.set_peers([*self.coordinators, node])
         node.start()
         return node
 

@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void check_list(const char *text, size_t len)
 {
     static struct coordinator_options options; /* large */
-    struct coordinator_info list[COORDINATORS_MAX];
+    struct coordinator_info own;
     struct tg_errmsg msg = {0};
     char host[HOST_BYTES];
     uint32_t count = 0;
@@ -22,25 +22,23 @@ static void check_list(const char *text, size_t len)
 
     if (len >= sizeof options.coordinators)
         return;
-    options.coordinator_id = 1;
-    options.raft_port = options.rpc_port = options.http_port = 9000;
-    memcpy(options.host, "127.0.0.1", sizeof "127.0.0.1");
+    TG_CHECK(config_defaults(coordinator_option_table, coordinator_option_count, &options, &msg) ==
+             0);
+    strcpy(options.data_dir, "d");
     memcpy(options.coordinators, text, len + 1);
-    char peers[COORDINATORS_MAX][ADDRESS_BYTES];
-    if (coordinator_options_peers(&options, peers, &count, NULL) == 0)
-        for (uint32_t i = 0; i < count; i++)
-            TG_CHECK(address_split(peers[i], host, &port, &msg) == 0 && port != 0);
-    if (coordinator_options_addresses(&options, list, &count, &msg) != 0) {
+    if (coordinator_options_check(&options, &msg) != 0) {
         TG_CHECK(msg.text[0] != '\0');
         return;
     }
+    char peers[COORDINATORS_MAX][ADDRESS_BYTES];
+    TG_CHECK(coordinator_options_peers(&options, peers, &count, &msg) == 0);
     TG_CHECK(count >= 1 && count <= COORDINATORS_MAX);
-    for (uint32_t i = 0; i < count; i++) {
-        TG_CHECK(list[i].id != 0);
-        TG_CHECK(address_split(list[i].raft, host, &port, &msg) == 0 && port != 0);
-        TG_CHECK(address_split(list[i].rpc, host, &port, &msg) == 0 && port != 0);
-        TG_CHECK(address_split(list[i].http, host, &port, &msg) == 0 && port != 0);
-    }
+    for (uint32_t i = 0; i < count; i++)
+        TG_CHECK(address_split(peers[i], host, &port, &msg) == 0 && port != 0);
+    TG_CHECK(coordinator_options_own(&options, &own, &msg) == 0);
+    TG_CHECK(address_split(own.raft, host, &port, &msg) == 0 && port != 0);
+    TG_CHECK(address_split(own.rpc, host, &port, &msg) == 0 && port != 0);
+    TG_CHECK(address_split(own.http, host, &port, &msg) == 0 && port != 0);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

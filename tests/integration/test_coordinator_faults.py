@@ -102,7 +102,8 @@ def test_snapshot_install_survives_kills(cluster):
                 fresh.start(wait=False)
                 time.sleep(rng.uniform(0.02, 0.5))
             print(adding.result())
-        wait_until("it is a voter", lambda: c.members()[4]["role"] == "voter")
+        # Killed before it has a log, it gets another id.
+        wait_until("it votes", lambda: [m["role"] for m in c.members().values()] == ["voter"] * 3)
         loads.wait_progress(20)
     loads.verify(allow_failed=True)
     c.wait_ready()

@@ -5,7 +5,7 @@
 import http.client
 import json
 import os
-import signal
+import socket
 import subprocess
 
 import pytest
@@ -48,18 +48,15 @@ def test_add_replace_and_drop_under_load(cluster):
         lost.kill()
         loads.wait_progress()
         lost.wipe()
-        for join in ("false", "true"):
-            lost.set_option("join", join)
-            lost.start(wait=False)
-            assert lost.wait_exit() == 1
-        assert "has been used before" in lost.log_tail(), lost.log_tail()
-        c.tool("drop-coordinator", "coordinator-2")
-        c.tool("add-coordinator")
+        c.tool("restart", lost.name)
+        wait_until("it votes", lambda: c.members().get(6, {}).get("role") == "voter")
         loads.wait_progress()
         assert sorted(c.members()) == [1, 3, 4, 5, 6]
 
-        # Shrink to three, dropping the leader first.
-        first = c.leader().name
+        # Shrink to three, dropping the leader first. The tool knows it by its old name.
+        lost.id = 6
+        c.make_leader(lost)
+        first = lost.name
         for name in (first, next(n.name for n in c.coordinators if n.name != first)):
             gone = next(node for node in c.coordinators if node.name == name)
             c.tool("drop-coordinator", name)
@@ -92,7 +89,7 @@ def test_participant_persists_new_coordinators(cluster):
         "it is a voter that is alive",
         lambda: c.members()[3]["alive"] and c.members()[3]["role"] == "voter",
     )
-    assert by_id(c, 3).log().count("join pending") == 1
+    assert by_id(c, 3).log().count("discovery admitted") == 1
     stored = os.path.join(c.participants[0].data, "coordinators")
     wait_until(
         "the participant has stored three coordinators",
@@ -130,66 +127,37 @@ def test_unsafe_changes_are_rejected(cluster):
     admin(c, "drop", error="has no coordinator 9", id=9)
     admin(c, "transfer", error="is not responding", id=dead.id)
     admin(c, "transfer", error="has no coordinator 9", id=9)
-    admin(
-        c,
-        "add",
-        error="could not contact",
-        id=9,
-        raft="127.0.0.1:1",
-        rpc="127.0.0.1:2",
-        http="127.0.0.1:3",
-    )
-    admin(
-        c,
-        "add",
-        error="cannot be reused",
-        id=2,
-        raft="127.0.0.1:1",
-        rpc="127.0.0.1:2",
-        http="127.0.0.1:3",
-    )
-    admin(c, "add", error="not 4", id=4, raft="127.0.0.1:1", rpc=other.rpc, http="127.0.0.1:3")
+    addresses = dict(raft=other.raft, rpc=other.rpc, http=other.http)
+    admin(c, "add", id=other.id, **addresses)
+    for number in (dead.id, 4):
+        admin(c, "add", error="the cluster assigns ids", id=number, **addresses)
     admin(c, "dance", error="expected one of add, set-address, drop, transfer")
     admin(c, "drop", id=dead.id)
     wait_until("it is removed", lambda: len(c.members()) == 2)
     # A coordinator that was dropped while down finds out and exits.
     dead.start(wait=False)
-    assert dead.wait_exit() == 0
+    assert dead.wait_exit() == os.EX_TEMPFAIL
     assert "removed" in dead.log_tail(), dead.log_tail()
 
 
 def test_concurrent_changes_are_rejected(cluster):
     c = cluster(1, 1)
     c.tool("add-coordinator")
-    # Admit a node under an unreachable Raft address, so that the change stays pending.
     joiner = by_id(c, 2)
-    conf = joiner.conf
-    c.tool("drop-coordinator", "coordinator-2")
-    with open(conf, encoding="utf-8") as file:
-        text = file.read()
-    joiner.set_option("coordinator_id", "3")
-    joiner.set_option(
-        "coordinators", text.split("coordinators = ")[1].splitlines()[0].replace("2=", "3=")
-    )
+    c.tool("drop-coordinator", joiner.name)
     joiner.wipe()
+    # It is admitted but cannot open its Raft port, so that the change stays pending.
+    with socket.create_server(tide.split_address(joiner.raft)):
+        joiner.start(wait=False)
+        assert joiner.wait_exit() == 1
+    assert c.members()[3]["standing"] == "joins"
+    joiner.wipe()
+    joiner.raft, joiner.rpc, joiner.http = (f"127.0.0.1:{port}" for port in c.ports.spare[:3])
+    joiner.set_ports()
     joiner.start(wait=False)
-    wait_until("it waits to be added", lambda: "join waiting" in joiner.log())
-    joiner.signal(signal.SIGSTOP)
-    add = dict(id=3, raft=f"127.0.0.1:{c.ports.spare[0]}", rpc=joiner.rpc, http=joiner.http)
-    admin(c, "add", error="could not contact", **add)
-    joiner.signal(signal.SIGCONT)
-    admin(c, "add", **add)
-    admin(
-        c,
-        "add",
-        error="one change at a time",
-        id=4,
-        raft="127.0.0.1:1",
-        rpc="127.0.0.1:2",
-        http="127.0.0.1:3",
-    )
+    joiner.wait_log("coordinator 3 is still joining")
     admin(c, "drop", id=3)
-    wait_until("it is removed", lambda: 3 not in c.members())
+    wait_until("the next one joins", lambda: sorted(c.members()) == [1, 4])
 
 
 @pytest.mark.slow

@@ -22,10 +22,6 @@ def port(address):
     return tide.split_address(address)[1]
 
 
-def entry(node, host):
-    return f"{node.id}={host}:{port(node.raft)}:{port(node.rpc)}:{port(node.http)}"
-
-
 def reconfigure(c, host_of):
     """Stops and empties all nodes, so that they form a new cluster advertising host_of(node)."""
     for node in c.nodes():
@@ -33,8 +29,8 @@ def reconfigure(c, host_of):
         node.wipe()
     for node in c.coordinators:
         node.set_option("bootstrap", "true")
-        node.set_option("coordinators", ",".join(entry(n, host_of(n)) for n in c.coordinators))
-    for node in c.participants:
+        node.set_option("bootstrap_wait_s", 0)
+    for node in c.nodes():
         node.set_option("advertise_host", host_of(node))
         node.set_option(
             "coordinators", ",".join(f"{host_of(n)}:{port(n.rpc)}" for n in c.coordinators)
@@ -284,29 +280,16 @@ def test_join_by_name_with_wrong_then_right_secret(named):
     os.mkdir(node.folder)
     shutil.copy(member.conf, node.conf)
     set_dns(node, "127.0.0.1")
-    node.set_option("coordinator_id", node.id)
-    node.set_option("data_dir", node.data)
-    node.set_option("coordinators", ",".join(entry(n, name(n)) for n in (member, node)))
-    node.set_option("join", "true")
+    node.set_option("advertise_host", name(node))
+    node.set_ports()
     node.set_option("mysql_port", c.ports.spare.pop())
     correct = Path(node.conf).read_text()
     node.set_option("cluster_secret", "wrong")
     node.start(wait=False)
     node.wait_log(WRONG_SECRET)
-
-    def add(host, status=1):
-        return run(
-            "tidegate", "coordinator", "add", "--url", member.http, entry(node, host), status=status
-        )
-
-    wait_until("the tool reports the cause", lambda: WRONG_SECRET in add(name(node)))
-    assert "wildcard" in add("0.0.0.0")
-    assert "wildcard" in add("[::]")
     node.stop()
     Path(node.conf).write_text(correct)
-    node.start(wait=False)
-    node.wait_log("join waiting")
-    add(name(node), status=0)
+    node.start()
     assert c.members()[2]["http"] == f"{name(node)}:{port(node.http)}"
 
 

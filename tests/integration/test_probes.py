@@ -74,10 +74,8 @@ def test_live_while_waiting_for_peers(cluster):
         node.kill()
     empty, alone = c.coordinators[:2]
     empty.wipe()
-    empty.set_option("join", "true")
-    empty.set_option("bootstrap", "false")
     empty.start(wait=False)
-    wait_unready(empty, "waiting")
+    wait_unready(empty, "found no cluster")
     alone.start(wait=False)
     wait_unready(alone, "no leader")
     # The command passes over the one that is starting, and needs none that is ready.
@@ -94,11 +92,12 @@ def test_stopping_coordinator_does_not_begin_to_serve(cluster):
     for node in c.coordinators:
         node.wipe()
         node.set_option("bootstrap", "true")
+        node.set_option("bootstrap_wait_s", 0)
     stopping, *others = c.coordinators
     offset = stopping.log_size()
     stopping.start(wait=False)
-    wait_unready(stopping, "waiting for the other coordinators")
-    # The unsent body delays its exit, while the others complete its preflight check.
+    wait_unready(stopping, "needs all listed coordinators")
+    # The unsent body delays its exit, while the others complete its discovery.
     with tide.send(stopping.http, "PUT", LOAD, {"Content-Length": "9"}) as sock:
         assert read_response(sock).status == 503
         stopping.signal(signal.SIGTERM)

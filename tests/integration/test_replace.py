@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Nodes without configured ids: forming a cluster, growing it, and returning with an empty disk."""
+"""Forming a cluster, growing it, and returning with an empty disk."""
 
 import os
 import shutil
@@ -33,7 +33,7 @@ def set_dns(node, ip):
 
 @pytest.fixture
 def unnumbered(cluster):
-    """A factory for stopped, empty clusters without ids. dns_shim.c resolves the coordinators."""
+    """Makes stopped, empty clusters with no participant_id. dns_shim.c resolves the coordinators."""
 
     def create(coordinators, participants):
         # The invalid option leaves the directories without waiting for a cluster to form.
@@ -54,8 +54,6 @@ def unnumbered(cluster):
             node.set_option("log_level", "info")
             node.set_option("bootstrap", "true")
             node.set_option("advertise_host", f"{node.name}.test")
-            for name in ("raft", "rpc", "http"):
-                node.set_option(f"{name}_port", port(getattr(node, name)))
         for node in c.participants:
             node.set_option("participant_id", 0)
         return c
@@ -261,7 +259,7 @@ def test_interrupted_bootstrap(unnumbered):
 
 
 @pytest.mark.slow
-def test_configured_ids_and_recovery(unnumbered):
+def test_growth_after_recovery(unnumbered):
     c = unnumbered(3, 1)
     first, second, third = c.coordinators
     start_with_table(c)
@@ -276,26 +274,59 @@ def test_configured_ids_and_recovery(unnumbered):
     first.start(wait=False)
     second.start()
 
-    def entry(number, node):
-        return f"{number}={node.name}.test:{port(node.raft)}:{port(node.rpc)}:{port(node.http)}"
-
     c.coordinators = [first, second]
     assert wait_voters(c, above=3) == [4, 2]
 
-    # One with a configured id joins, and later does without it.
-    third.set_option("coordinators", ",".join(map(entry, (4, 2, 9), (first, second, third))))
-    for name, value in (("coordinator_id", 9), ("join", "true"), ("bootstrap", "false")):
-        third.set_option(name, value)
-    start_and_wait_for(third, "join waiting")
-    tide.run("tidegate", "coordinator", "add", entry(9, third), "--url", c.address())
+    third.start()
     c.coordinators.append(third)
     wait_voters(c)
     for node in (first, third):
         node.kill()
-    set_list([third], c.coordinators)
     third.start()
     c.load_eventually("t", b"2\n", {"label": "after"})
     assert c.scan("t") == [["1"], ["2"]]
+
+
+def configure_ids(c):
+    """Kills the nodes, and gives the coordinators the options and files of configured ids."""
+    entries = [f"{n.id}={n.raft}:{port(n.rpc)}:{port(n.http)}" for n in c.coordinators]
+    for node in c.nodes():
+        node.kill()
+    for node in c.coordinators:
+        node.set_option("coordinator_id", node.id)
+        node.set_option("coordinators", ",".join(entries))
+        node.set_option("bootstrap", "true")
+        for name in ("raft_port", "rpc_port", "http_port"):
+            node.set_option(name, 1)  # the list overrides them
+        for name in ("members", "initial_members"):
+            Path(node.data, name).unlink()
+
+
+def test_list_with_ids(cluster):
+    c = cluster(3, 1, OPTIONS)
+    first = c.coordinators[0]
+    start_with_table(c)
+    c.load_ok("t", b"1\n")
+    c.wait_equal_states()
+    configure_ids(c)
+    first.wipe()
+    c.start_stopped()
+    c.wait_ready()
+    assert sorted(c.members()) == [2, 3, 4]
+    assert "deprecated name=coordinator_id" in first.log()
+    assert f"coordinators = {first.rpc}," in first.log()
+    c.load_eventually("t", b"2\n", {"label": "after"})
+    assert c.scan("t", node=first.http) == [["1"], ["2"]]
+
+
+def test_join_option_forms_no_cluster(cluster):
+    c = cluster(1, 1, OPTIONS)
+    (node,) = c.coordinators
+    configure_ids(c)
+    node.wipe()
+    node.set_option("join", "true")
+    start_and_wait_for(node, "deprecated name=join")
+    wait_until("it waits", lambda: "a cluster has existed" in node.why_unready())
 
 
 @pytest.mark.slow

@@ -79,8 +79,12 @@ def test_wiped_coordinator_refused(c):
     node.stop()
     kept = shutil.move(node.data, c.top)
     os.mkdir(node.data)
-    c.tool("restart", node.name, status=1)
-    assert "cannot_start error=REFUSED" in node.log()
+    alone = tide.run("tidegate-coordinator", "--config", node.conf, "--coordinators=", status=1)
+    assert "holds no log" in alone
+    node.start(wait=False)
+    node.wait_log("a cluster has existed here")
+    assert not node.ready()
+    node.stop()
     shutil.rmtree(node.data)
     shutil.move(kept, node.data)
     c.tool("start")
@@ -104,7 +108,6 @@ def test_coordinator_with_peers_exits_cleanly_if_it_cannot_start(cluster):
     c = cluster(3, 1)
     node = c.coordinators[0]
     node.kill()
-    lock = Path(node.data, "lock")
-    lock.write_text("9 " + lock.read_text().partition(" ")[2])
+    Path(node.data, "lock").write_text("")
     output = tide.run("tidegate-coordinator", "--config", node.conf, status=1)
-    assert "belongs to coordinator 9, not to 1" in output
+    assert "has no coordinator id" in output

@@ -18,13 +18,18 @@ def addresses(node):
     return {"raft": node.raft, "rpc": node.rpc, "http": node.http}
 
 
+def update_list(c, node):
+    node.set_option("coordinators", ",".join(other.rpc for other in c.coordinators))
+
+
 def move(c, nodes):
     """Restarts the coordinators on new ports. Only their own options are updated."""
     for node in nodes:
         node.kill()
         node.raft, node.rpc, node.http = (f"127.0.0.1:{c.ports.spare.pop()}" for _ in range(3))
     for node in nodes:
-        node.set_option("coordinators", ",".join(map(entry, c.coordinators)))
+        node.set_ports()
+        update_list(c, node)
         node.start(wait=False)
 
 
@@ -51,12 +56,11 @@ def start_with_table(cluster):
 
 def test_move_one_coordinator(cluster):
     c = start_with_table(cluster)
-    first, second, moved = c.coordinators
+    first, _, moved = c.coordinators
     move(c, [moved])
 
     # The others keep their stale options.
     assert "updated" in admin(c, "set-address", entry(moved))
-    second.wait_log("address_mismatch id=3")
     c.make_leader(moved)
     wait_addresses_known(c)
     first.kill()
@@ -82,9 +86,29 @@ def test_unlisted_address_gets_no_vote(cluster):
     assert c.find_leader() is None
 
     second.kill()
-    second.set_option("coordinators", ",".join(map(entry, c.coordinators)))
+    update_list(c, second)
     second.start()
     moved.wait_log(f"tidegate coordinator set-address {entry(moved)}")
+
+
+def test_copy_at_another_members_address_gets_no_vote(cluster):
+    c = start_with_table(cluster)
+    first, second, third = c.coordinators
+    for node in c.coordinators:
+        node.kill()
+    shutil.rmtree(third.data)
+    shutil.copytree(first.data, third.data)
+    offset = third.log_size()
+    third.start(wait=False)
+    third.wait_log("started id=1", offset)
+    offset = second.log_size()
+    second.set_option("log_level", "debug")
+    second.start(wait=False)
+    wait_until(
+        "only the member's own address is tried",
+        lambda: second.log(offset).count("raft connection failed to=1") >= 12,
+    )
+    assert "member_found" not in second.log(offset) and c.find_leader() is None
 
 
 def test_move_all_coordinators(cluster):
@@ -114,22 +138,16 @@ def test_add_coordinator_at_vacated_address(cluster):
 
     os.mkdir(added.folder)
     shutil.copy(moved.conf, added.conf)
-    added.set_option("coordinator_id", 2)
-    added.set_option("coordinators", f"{entry(moved)},{entry(added)}")
-    added.set_option("data_dir", added.data)
-    added.set_option("bootstrap", "false")
-    added.set_option("join", "true")
+    added.set_ports()
     added.set_option("mysql_port", c.ports.spare.pop())
     added.start(wait=False)
-    added.wait_log("join waiting")
     assert "is now a voter" in admin(c, "add", entry(added))
 
 
 def test_invalid_addresses_are_refused(cluster):
     c = cluster(1, 1)
     assert "coordinator 9" in admin(c, "set-address", "9=host:1:2:3", status=1)
-    for verb, number in (("set-address", 1), ("add", 2)):
-        assert "wildcard" in admin(c, verb, f"{number}=0.0.0.0:1:2:3", status=1)
-        assert "wildcard" in admin(c, verb, f"{number}=[::]:1:2:3", status=1)
-        assert "port" in admin(c, verb, f"{number}=host:1:0:3", status=1)
+    assert "wildcard" in admin(c, "set-address", "1=0.0.0.0:1:2:3", status=1)
+    assert "wildcard" in admin(c, "set-address", "1=[::]:1:2:3", status=1)
+    assert "port" in admin(c, "set-address", "1=host:1:0:3", status=1)
     assert addresses(c.coordinators[0]).items() <= c.members()[1].items()

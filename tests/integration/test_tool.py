@@ -107,22 +107,6 @@ def test_start_skips_dropped_coordinators(cluster):
     assert listed(c, "coordinators") == [1, 4]
 
 
-def test_add_coordinator_runs_out_of_ids(cluster):
-    c = cluster(1, 1)
-    c.tool("stop")
-    # Recreate the cluster as if 28 coordinators had come and gone.
-    node = c.coordinators[0]
-    node.wipe()
-    node.set_option("coordinator_id", 29)
-    ports = ":".join(address.split(":")[1] for address in (node.raft, node.rpc, node.http))
-    node.set_option("coordinators", f"29=127.0.0.1:{ports}")
-    node.set_option("bootstrap", "true")
-    node.start()
-    c.leader()
-    assert "the next free ID is 30" in c.tool("add-coordinator", status=1)
-    c.tool("stop")
-
-
 def test_start_skips_removed_directory(cluster):
     c = cluster(1, 2)
     drop(c, 2)

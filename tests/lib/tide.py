@@ -70,11 +70,11 @@ for _name in OPTION_NAMES | {"url", "user", "password", "ca_file"}:
 CLEANUP = r"""
 cat >/dev/null
 for disk in "$DIR"/mounts/*; do mountpoint -q "$disk" && fsfreeze -u "$disk"; done
-for try in $(seq 600); do
+for try in $(seq 3000); do
     pids=$(echo "$DIR/" | grep -lasFf - /proc/[0-9]*/cmdline | cut -d / -f 3)
     [ -n "$pids" ] || break
     kill -KILL $pids
-    sleep 0.05
+    sleep 0.01
 done
 for disk in "$DIR"/mounts/*; do mountpoint -q "$disk" && umount --lazy "$disk"; done
 [ -e "$DIR/keep" ] || rm -rf --one-file-system "$DIR"
@@ -404,6 +404,11 @@ class Node:
         lines = Path(self.conf).read_text(encoding="utf-8").splitlines()
         lines = [line for line in lines if line.split("=")[0].strip() != name]
         write_atomically(self.conf, "\n".join([*lines, f"{name} = {value}\n"]))
+
+    def set_ports(self):
+        """Writes the ports of a coordinator's `raft`, `rpc` and `http` to its options."""
+        for name in ("raft", "rpc", "http"):
+            self.set_option(f"{name}_port", split_address(getattr(self, name))[1])
 
     def wipe(self):
         """Empties the data directory, which may be a mount point."""

@@ -25,8 +25,7 @@ tidegate cert create-node --dir /tmp/certs --name node 127.0.0.1
 install -g tidegate -m 640 /tmp/certs/{ca.crt,node.crt,node.key} .
 echo password >root-password
 head -c 32 /dev/urandom | base64 >cluster-secret
-printf '%s\n' coordinator_id=1 coordinators=1=127.0.0.1:9010:9020:8030 bootstrap=true \
-    >>coordinator.conf
+printf '%s\n' advertise_host=127.0.0.1 bootstrap=true bootstrap_wait_s=0 >>coordinator.conf
 echo advertise_host=127.0.0.1 >>participant.conf
 dpkg --install "$package" # an upgrade keeps the configuration
 

@@ -476,6 +476,7 @@ def test_statements_and_operations_between_versions(release, cluster):
         return listing["code"] == 0 and [one["id"] for one in listing["data"]["coordinators"]]
 
     # Coordinators can be replaced through either version, whichever leads.
+    c.programs = tide.BIN  # the tool of 0.2.0 chooses an id, which a new leader refuses
     for leader, node in (old, new), (new, old):
         c.make_leader(leader)
         c.tool("add-coordinator")

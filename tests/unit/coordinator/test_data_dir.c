@@ -13,58 +13,27 @@
 
 #include "coordinator/consensus/raft_fsm.h"
 #include "coordinator/data_dir.h"
-#include "coordinator/join.h"
 #include "tests/lib/state_builder.h"
 #include "tests/lib/test_dir.h"
 
-/* Opens the directory as coordinator `id` and returns the result of data_dir_claim. */
-static int claim(const char *path, uint64_t id, bool fresh, struct tg_errmsg *msg)
+static void test_owner(void **state)
 {
+    static const char *const TORN[] = {"", "7", "seven\n", "99999999999999999999999"};
     char raft_dir[DATA_DIR_RAFT_BYTES];
+    struct tg_errmsg msg = {0};
+    uint64_t id;
     int lock;
 
-    assert_int_equal(data_dir_open(path, &lock, raft_dir, msg), 0);
-    int err = data_dir_claim(lock, id, fresh, msg);
-    close(lock);
-    return err;
-}
-
-static void test_other_owner_is_rejected(void **state)
-{
-    const char *path = ((struct test_dir *)*state)->path;
-    struct tg_errmsg msg = {0};
-
-    assert_int_equal(claim(path, 1, true, &msg), 0);
-    assert_int_equal(claim(path, 1, false, &msg), 0);
-    assert_int_equal(claim(path, 12, false, &msg), TG_REFUSED);
-    assert_string_equal(
-        msg.text,
-        "data directory belongs to coordinator 1, not to 12; check coordinator_id and data_dir");
-    assert_int_equal(claim(path, 1, false, &msg), 0);
-}
-
-static void test_empty_directory_can_change_owner(void **state)
-{
-    const char *path = ((struct test_dir *)*state)->path;
-    struct tg_errmsg msg = {0};
-
-    assert_int_equal(claim(path, 12, true, &msg), 0);
-    assert_int_equal(claim(path, 1, true, &msg), 0);
-    assert_int_equal(claim(path, 12, false, &msg), TG_REFUSED);
-}
-
-static void test_missing_owner_is_recorded(void **state)
-{
-    static const char *const LEFT[] = {"", "7", "seven\n", "99999999999999999999999"};
-    const char *path = ((struct test_dir *)*state)->path;
-    struct tg_errmsg msg = {0};
-
-    for (size_t i = 0; i < sizeof LEFT / sizeof LEFT[0]; i++) {
-        assert_int_equal(claim(path, 3, true, &msg), 0);
-        test_dir_write(*state, "lock", LEFT[i], strlen(LEFT[i]));
-        assert_int_equal(claim(path, 5, false, &msg), 0);
-        assert_int_equal(claim(path, 3, false, &msg), TG_REFUSED);
+    assert_int_equal(data_dir_open(((struct test_dir *)*state)->path, &lock, raft_dir, &msg), 0);
+    for (size_t i = 0; i < sizeof TORN / sizeof TORN[0]; i++) {
+        test_dir_write(*state, "lock", TORN[i], strlen(TORN[i]));
+        assert_int_equal(data_dir_owner(lock, &id, &msg), TG_REFUSED);
+        assert_int_equal(data_dir_claim(lock, 12, &msg), 0);
+        assert_int_equal(data_dir_claim(lock, 5, &msg), 0);
+        assert_int_equal(data_dir_owner(lock, &id, &msg), 0);
+        assert_int_equal(id, 5);
     }
+    close(lock);
 }
 
 static void test_other_format_is_refused_untouched(void **state)
@@ -121,7 +90,11 @@ static void test_level_1_is_refused_until_the_log_raises_it(void **state)
     struct buf snapshot = BUF_INIT;
     struct state_builder b;
 
-    assert_int_equal(claim(dir->path, 1, true, NULL), 0);
+    char created[DATA_DIR_RAFT_BYTES];
+    int owner;
+    assert_int_equal(data_dir_open(dir->path, &owner, created, NULL), 0);
+    assert_int_equal(data_dir_claim(owner, 1, NULL), 0);
+    close(owner);
     state_builder_init_at(&b, 1);
     write_segment(dir, "raft/1-1", &b, 0);
     assert_false(is_refused(dir)); /* a new node that is still receiving the log */
@@ -145,13 +118,13 @@ static void test_unreadable_lock_fails(void **state)
 {
     char path[TEST_PATH_SIZE];
     struct tg_errmsg msg = {0};
+    uint64_t id;
 
-    assert_int_equal(claim(((struct test_dir *)*state)->path, 3, true, &msg), 0);
+    test_dir_write(*state, "lock", "", 0);
     int lock = open(test_dir_path(*state, "lock", path), O_WRONLY | O_CLOEXEC);
     assert_true(lock >= 0);
-    assert_int_equal(data_dir_claim(lock, 5, false, &msg), TG_IO);
+    assert_int_equal(data_dir_owner(lock, &id, &msg), TG_IO);
     close(lock);
-    assert_int_equal(claim(((struct test_dir *)*state)->path, 3, false, &msg), 0);
 }
 
 static void test_join_nonce_is_stable(void **state)
@@ -161,15 +134,17 @@ static void test_join_nonce_is_stable(void **state)
     struct tg_errmsg msg = {0};
     uint64_t first, again;
 
-    assert_int_equal(join_nonce(path, 4, random_system(), &first, &msg), 0);
-    assert_int_equal(join_nonce(path, 4, random_system(), &again, &msg), 0);
+    assert_int_equal(data_dir_nonce(path, random_system(), &first, &msg), 0);
+    assert_int_equal(data_dir_nonce(path, random_system(), &again, &msg), 0);
     assert_int_equal(again, first);
-    assert_int_equal(join_nonce(path, 5, random_system(), &again, &msg), 0);
-    assert_int_not_equal(again, first);
+    /* 0.2.0 kept the nonce of a configured id, with which the directory may have voted. */
+    test_dir_write(*state, "join", "4 0000000000000007\n", 19);
+    assert_int_equal(data_dir_nonce(path, random_system(), &again, &msg), 0);
+    assert_int_not_equal(again, 7);
     /* A symlink loop exists but cannot be read, even by root. */
     assert_int_equal(unlink(test_dir_path(*state, "join", file)), 0);
     assert_int_equal(symlink("join", file), 0);
-    assert_int_equal(join_nonce(path, 5, random_system(), &again, &msg), TG_IO);
+    assert_int_equal(data_dir_nonce(path, random_system(), &again, &msg), TG_IO);
 }
 
 static void test_lock_is_exclusive(void **state)
@@ -203,9 +178,7 @@ static int tear_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_other_owner_is_rejected, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_empty_directory_can_change_owner, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_missing_owner_is_recorded, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_owner, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_other_format_is_refused_untouched, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_unreadable_lock_fails, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_level_1_is_refused_until_the_log_raises_it, set_up,

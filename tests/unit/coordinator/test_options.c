@@ -24,38 +24,43 @@ static void set_defaults(struct coordinator_options *options)
 static void test_defaults(void **state)
 {
     struct coordinator_options options;
-    struct coordinator_info list[COORDINATORS_MAX];
+    struct coordinator_info own;
+    char list[COORDINATORS_MAX][ADDRESS_BYTES];
     struct tg_errmsg msg;
     uint32_t count;
 
     (void)state;
     set_defaults(&options);
     assert_int_equal(coordinator_options_check(&options, &msg), 0);
-    assert_int_equal(coordinator_options_addresses(&options, list, &count, &msg), 0);
+    assert_int_equal(coordinator_options_peers(&options, list, &count, &msg), 0);
     assert_int_equal(count, 1);
-    assert_int_equal(list[0].id, 1);
-    assert_string_equal(list[0].raft, "127.0.0.1:9010");
-    assert_string_equal(list[0].rpc, "127.0.0.1:9020");
-    assert_string_equal(list[0].http, "127.0.0.1:8030");
+    assert_string_equal(list[0], "127.0.0.1:9020");
+    assert_int_equal(coordinator_options_own(&options, &own, &msg), 0);
+    assert_string_equal(own.raft, "127.0.0.1:9010");
+    assert_string_equal(own.rpc, "127.0.0.1:9020");
+    assert_string_equal(own.http, "127.0.0.1:8030");
 }
 
-static void test_coordinator_list(void **state)
+static void test_list_with_ids(void **state)
 {
     struct coordinator_options options;
-    struct coordinator_info list[COORDINATORS_MAX];
+    struct coordinator_info own;
+    char list[COORDINATORS_MAX][ADDRESS_BYTES];
     struct tg_errmsg msg;
     uint32_t count;
 
     (void)state;
     set_defaults(&options);
     options.coordinator_id = 7;
-    strcpy(options.coordinators, "1=a.example:1:2:3, 7=10.0.0.7:4:5:6");
-    assert_int_equal(coordinator_options_addresses(&options, list, &count, &msg), 0);
+    strcpy(options.coordinators, "1=a.example:1:2:3, 7=[::7]:4:5:6");
+    assert_int_equal(coordinator_options_check(&options, &msg), 0);
+    assert_int_equal(coordinator_options_peers(&options, list, &count, &msg), 0);
     assert_int_equal(count, 2);
-    assert_string_equal(list[0].rpc, "a.example:2");
-    assert_int_equal(list[1].id, 7);
-    assert_string_equal(list[1].raft, "10.0.0.7:4");
-    assert_string_equal(list[1].http, "10.0.0.7:6");
+    assert_string_equal(list[0], "a.example:2");
+    assert_string_equal(list[1], "[::7]:5");
+    assert_int_equal(coordinator_options_own(&options, &own, &msg), 0);
+    assert_string_equal(own.raft, "[::7]:4");
+    assert_string_equal(own.http, "[::7]:6");
 }
 
 static void assert_rejected(const char *coordinators, const char *reason)
@@ -83,14 +88,14 @@ static void test_invalid_coordinator_list(void **state)
     assert_rejected("1=h:1:2:99999", "is not id=host");
     assert_rejected("0=h:1:2:3", "is not id=host");
     assert_rejected("1=:1:2:3", "is not id=host");
-    assert_rejected("1=h:1:2:3,1=h:4:5:6", "duplicate id");
+    assert_rejected("1=h:1:2:3,1=h:4:5:6", "more than one entry");
     assert_rejected("1=::1:1:2:3", "brackets");
     assert_rejected("1=[h]:1:2:3", "not a host name");
     assert_rejected("1=h:1:2:3,2=[::]:1:2:3", "wildcard");
     assert_rejected("2=h:1:2:3", "no entry for");
     assert_rejected(
-        "1=h:1:2:3,2=h:1:2:3,3=h:1:2:3,4=h:1:2:3,5=h:1:2:3,6=h:1:2:3,7=h:1:2:3,8=h:1:2:3,"
-        "9=h:1:2:3,10=h:1:2:3",
+        "1=a:1:2:3,2=b:1:2:3,3=c:1:2:3,4=d:1:2:3,5=e:1:2:3,6=f:1:2:3,7=g:1:2:3,8=h:1:2:3,"
+        "9=i:1:2:3,10=j:1:2:3",
         "limit 9");
 }
 
@@ -157,7 +162,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_defaults),
-        cmocka_unit_test(test_coordinator_list),
+        cmocka_unit_test(test_list_with_ids),
         cmocka_unit_test(test_invalid_coordinator_list),
         cmocka_unit_test(test_empty_password_needs_loopback),
         cmocka_unit_test(test_heartbeat_limit),

@@ -86,8 +86,7 @@ static void test_generated_configuration(void **state)
     (void)state;
     make("c", &cluster);
     cluster_dir_option(&cluster, &cluster.nodes[0], "coordinators", value);
-    assert_string_equal(value, "1=127.0.0.1:9210:9220:8230,2=127.0.0.1:9211:9221:8231,"
-                               "3=127.0.0.1:9212:9222:8232");
+    assert_string_equal(value, "127.0.0.1:9220,127.0.0.1:9221,127.0.0.1:9222");
     cluster_dir_option(&cluster, &cluster.nodes[3], "coordinators", value);
     assert_string_equal(value, "127.0.0.1:9220,127.0.0.1:9221,127.0.0.1:9222");
     cluster_dir_option(&cluster, &cluster.nodes[0], "precommit_timeout_s", value);

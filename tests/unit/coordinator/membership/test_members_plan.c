@@ -167,27 +167,7 @@ static void test_drop_that_loses_quorum_is_refused(void **state)
     assert_int_equal(members_check_drop(&servers, &two, 3, &msg), 0);
 }
 
-static void test_join_requires_admission(void **state)
-{
-    struct coordinators list = list_of(3);
-    struct tg_errmsg msg = {0};
-
-    (void)state;
-    assert_int_equal(members_check_join(&list, 4, 7, &msg), MEMBERS_JOIN_WAIT);
-    assert_int_equal(members_check_join(&list, 3, 7, &msg), MEMBERS_JOIN_REFUSED);
-    assert_non_null(strstr(msg.text, "the next free id is 4"));
-    list = list_of(4);
-    list.list[3].status = COORDINATOR_JOINING;
-    list.list[3].nonce = 7;
-    assert_int_equal(members_check_join(&list, 4, 7, &msg), MEMBERS_JOIN_ADMITTED);
-    assert_int_equal(members_check_join(&list, 4, 8, &msg), MEMBERS_JOIN_REFUSED);
-    list.list[3].status = COORDINATOR_VOTING; /* it lost its log and may have voted */
-    assert_int_equal(members_check_join(&list, 4, 7, &msg), MEMBERS_JOIN_REFUSED);
-    list.count = 3; /* dropped */
-    assert_int_equal(members_check_join(&list, 4, 7, &msg), MEMBERS_JOIN_REFUSED);
-}
-
-/* ---- coordinators without a configured id ---- */
+/* ---- assigning ids ---- */
 
 struct assign_scene {
     struct coordinators list;
@@ -284,7 +264,6 @@ int main(void)
         cmocka_unit_test(test_waits_for_pending_change),
         cmocka_unit_test(test_member_excluded_by_recovery_is_removed),
         cmocka_unit_test(test_drop_that_loses_quorum_is_refused),
-        cmocka_unit_test(test_join_requires_admission),
         cmocka_unit_test(test_empty_directory_gets_a_new_id),
         cmocka_unit_test(test_running_member_is_not_evicted),
         cmocka_unit_test(test_assign_waits_for_other_changes),
