@@ -221,6 +221,11 @@ def table_features(c, exports):
         yield
     finally:
         stop.set()
+    # The first to finish purges the recycle bin, where another may have left its table.
+    for workload in workloads:
+        for thread in workload.threads:
+            thread.join(tide.DEADLINE_S)
+        workload.model.recover()
     for workload in workloads:
         assert workload.finish(tide.DEADLINE_S) == []
         assert len(workload.model.versions) > 10, workload.counts
