@@ -105,6 +105,8 @@ __attribute__((format(printf, 4, 5))) static void give_up(const struct job_view 
     va_start(args, format);
     vsnprintf(step.reason, sizeof step.reason, format, args);
     va_end(args);
+    if (type == COMMAND_LOAD_JOB_FAIL)
+        snprintf(planner->failure, sizeof planner->failure, "%s", step.reason);
     propose(view, planner, type, step);
 }
 
@@ -393,7 +395,20 @@ static void divide_listing(struct job_planner *planner, uint32_t target, uint32_
     }
 }
 
-/* Proposes to end the attempt, and returns true, if it cannot succeed. */
+/* A task fails the transaction before it reports why. So the leader may first see the transaction, or
+ * the errors that follow in other tasks, and neither tells whether the failure is permanent. The wait
+ * is limited because the other tasks may download for hours. */
+static bool awaits_reports(const struct job_view *view, struct job_planner *planner,
+                           const struct txn *txn)
+{
+    if (txn != NULL && txn->state == TXN_PREPARE && !txn->failed)
+        return false;
+    if (planner->reports_due_ms == 0)
+        planner->reports_due_ms = view->now_ms + TASK_LEASE_MS;
+    return job_planner_task_count(planner) > 0 && view->now_ms < planner->reports_due_ms;
+}
+
+/* Returns true if the attempt cannot succeed. Proposes to end it once the reason is known. */
 static bool end_attempt(const struct job_view *view, struct job_planner *planner)
 {
     const struct load_job *job = job_of(view, planner);
@@ -407,7 +422,9 @@ static bool end_attempt(const struct job_view *view, struct job_planner *planner
     else if (error[0] == '\0' && planner->slot_count == 0 && txn->load_count > 0)
         error = "the leader changed";
 
-    if (view->elapsed_ms >= job->changed_elapsed_ms + job->limits.timeout_seconds * 1000)
+    if (planner->failure[0] != '\0') /* the first proposal was lost */
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", planner->failure);
+    else if (view->elapsed_ms >= job->changed_elapsed_ms + job->limits.timeout_seconds * 1000)
         give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "timed out after %" PRIu64 " s; %s",
                 job->limits.timeout_seconds,
                 job->reason[0] != '\0' ? job->reason : "raise the property 'timeout'");
@@ -415,7 +432,7 @@ static bool end_attempt(const struct job_view *view, struct job_planner *planner
         return false;
     else if (txn != NULL && !request_key_is_zero(&txn->finish_key))
         give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "a client aborted its transaction");
-    else
+    else if (!awaits_reports(view, planner, txn))
         give_up(view, planner,
                 job->generation < JOB_ATTEMPTS_MAX ? COMMAND_LOAD_JOB_RETRY : COMMAND_LOAD_JOB_FAIL,
                 "attempt %" PRIu64 " of %d failed: %s", job->generation, JOB_ATTEMPTS_MAX, error);

@@ -47,6 +47,8 @@ struct job_planner {
     uint64_t bytes; /* of all objects */
     struct job_counts counts;
     char error_url[JOB_ERROR_URL_BYTES];
+    char failure[TG_ERRMSG_MAX]; /* why the job must not be retried, or "" */
+    uint64_t reports_due_ms;     /* until when a failed attempt waits for its tasks, or 0 */
     /* Export. It uses the first slot. */
     struct {
         bool is_done;        /* the last round succeeded, and the log has its progress */

@@ -270,3 +270,8 @@ void fake_consensus_set_other_leader(struct fake_consensus *fake, uint64_t id)
 {
     fake->other_leader = id;
 }
+
+void fake_consensus_set_disk_full(struct fake_consensus *fake, bool full)
+{
+    proposer_set_disk(&fake->proposer, full ? PROPOSER_DISK_FULL : PROPOSER_DISK_OK);
+}

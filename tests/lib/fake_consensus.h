@@ -37,6 +37,8 @@ void fake_consensus_set_leader(struct fake_consensus *fake, bool leads);
 void fake_consensus_lose(struct fake_consensus *fake, bool applied);
 /* Sets the leader that this node reports while it is a follower. */
 void fake_consensus_set_other_leader(struct fake_consensus *fake, uint64_t id);
+/* While set, commands that free no space fail with TG_NOSPACE. */
+void fake_consensus_set_disk_full(struct fake_consensus *fake, bool full);
 
 enum { FAKE_CONSENSUS_ID = 1 }; /* this node's raft id */
 

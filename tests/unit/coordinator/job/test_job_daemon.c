@@ -493,6 +493,66 @@ static void expect_last_cancelled(const char *part)
     assert_non_null(strstr(row, part));
 }
 
+/* Starts two tasks. The load of one fails, and the other reports the consequence first. Returns the
+ * task that has not reported yet. */
+static struct call *fail_one_of_two_tasks(void)
+{
+    sql(LOAD);
+    list(2);
+    struct call *failed = take(TASK_LOAD), *other = take(TASK_LOAD);
+    assert_int_not_equal(load(failed, 0, 0, 0), 0); /* no replica sealed, so the load stays open */
+    const struct txn *txn =
+        txn_table_find(&coordinator_scene_state(&f.scene)->txns, failed->order.txn);
+    const struct command fail = {.type = COMMAND_LOAD_FAILED,
+                                 .load_failed = {txn->loads[0].key, txn->id, txn->loads[0].rowset}};
+    assert_int_equal(fake_consensus_do(f.scene.fake, &fail).err, TG_TXN_ABORTED);
+    assert_int_equal(load(other, 0, 0, 7), TG_TXN_STATE);
+    answer(other, (struct msg_task_reply){.outcome = TASK_RETRY, .error = "a load has failed"});
+    return failed;
+}
+
+static const struct msg_task_reply CHANGED = {.outcome = TASK_FAILED, .error = "object changed"};
+
+static void test_permanent_failure_reported_after_another_task(void **state)
+{
+    (void)state;
+    answer(fail_one_of_two_tasks(), CHANGED);
+    expect("SHOW LOAD", "l,CANCELLED");
+    expect("SHOW LOAD", "object changed");
+}
+
+static void test_permanent_failure_reported_after_the_abort(void **state)
+{
+    (void)state;
+    sql(LOAD);
+    list(1);
+    struct call *task = take(TASK_LOAD);
+    const struct command abort = {.type = COMMAND_TXN_ABORT, .finish.txn = task->order.txn};
+    assert_int_equal(fake_consensus_do(f.scene.fake, &abort).err, 0);
+    run();
+    answer(task, CHANGED);
+    expect("SHOW LOAD", "l,CANCELLED");
+}
+
+static void test_permanent_failure_is_proposed_again(void **state)
+{
+    (void)state;
+    struct call *task = fail_one_of_two_tasks();
+    fake_consensus_set_disk_full(f.scene.fake, true);
+    coordinator_scene_reply(MSG_TASK, task->done, task->data, 0, &CHANGED);
+    task->done = NULL;
+    fake_consensus_set_disk_full(f.scene.fake, false);
+    run();
+    expect("SHOW LOAD", "l,CANCELLED");
+}
+
+static void test_silent_task_does_not_prevent_a_retry(void **state)
+{
+    (void)state;
+    fail_one_of_two_tasks();
+    assert_int_equal(take(TASK_PROBE)->order.generation, 2);
+}
+
 static void test_broker_load_fails_clearly(void **state)
 {
     (void)state;
@@ -995,6 +1055,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_broker_load_commits_once_all_tasks_are_done, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_late_task_spoils_the_attempt, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_permanent_failure_reported_after_another_task, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_permanent_failure_reported_after_the_abort, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_permanent_failure_is_proposed_again, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_silent_task_does_not_prevent_a_retry, setup, teardown),
         cmocka_unit_test_setup_teardown(test_broker_load_fails_clearly, setup, teardown),
         cmocka_unit_test_setup_teardown(test_archived_labels, setup, teardown),
         cmocka_unit_test_setup_teardown(test_clauses_become_headers, setup, teardown),
