@@ -14,6 +14,7 @@ set(TIDEGATE_DEPS "${CMAKE_SOURCE_DIR}/build/deps"
     CACHE PATH "where scripts/build-libraries put its libraries")
 set(SANITIZE "" CACHE STRING "sanitizers: address,undefined or thread")
 option(FUZZ "build the libFuzzer targets (clang only)" OFF)
+option(COVERAGE "count the executed lines, for gcov (gcc only)" OFF)
 option(BENCH "build the benchmarks" OFF)
 # Each new compiler brings new warnings, which must not stop a user's build.
 set(compiler_of_ci OFF)

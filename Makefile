@@ -1,50 +1,34 @@
 # SPDX-License-Identifier: Apache-2.0
-# A front end for scripts/setup, CMake and tests/run.py. Every target installs what it needs.
+# A front end for scripts/setup, CMake and tests/run.py. `make help` prints the lines with ##.
 #
-#   make               build the programs into build/bin
-#   make install       install them with services and man pages: PREFIX=/usr/local DESTDIR=
-#   make deb           a Debian package, in build
-#   make dist          an archive that needs only glibc, in build/dist
-#   make image         a container image: IMAGE=tidegate:latest BASE_IMAGE=debian:12-slim
-#                      ENGINE=docker, podman or buildah; ARCHIVE=FILE uses that instead of compiling
-#   make demo          start a local cluster and run a guided tour
-#   make playground    leave a cluster with the demo data running, for the web console
-#   make check         C unit tests only
-#   make test          one build and the fast tests; needs no privileges
-#   make ci            the rest of CI (root); STAGES="lint asan" selects stages
-#   make test-engines  Flink, Spark, Kafka Connect and client recipes; ARGS="-k spark" selects
-#   make test-clients  released drivers, ORMs and tools with their defaults; ARGS="-k dbt" selects
-#   make test-lake     pyiceberg, DuckDB, ClickHouse and Spark read exports, with kills; the Parquet corpus
-#   make test-sources  load jobs against a real Kafka broker and S3 server, with kills
-#   make test-upgrade  build the previous release, and upgrade a cluster from it under load
-#   make docs          build the documentation as a site, in build/docs/site; fails on a broken link
-#   make reference     regenerate the pages of options, commands and metrics from the programs
-#   make format        format the C and Python sources
-#   make bench         benchmarks
-#   make clean         remove the builds, keeping dependencies; distclean removes those too
-#
-# Longer runs (ARGS=--help lists the options of chaos, failover, powercut and mutants):
-#
-#   make bench-peers   compare with other systems, update docs/operate/performance.md; ARGS=--help
-#   make bench-growth  CPU and memory as the cluster and its work grow; likewise
-#   make bench-aging   a cluster as it ages: LOADS=100000 CLEAN_LOADS=200000 TRANSACTIONS=1000000
-#   make tsan          tests under ThreadSanitizer
-#   make simulate      deterministic cluster simulation: SEEDS=1000, or SEEDS=7-7 for one seed
-#   make chaos         random faults under load (root): MINUTES=10 SEED=1
-#   make failover      commit latency after a leader crash: KILLS=200
-#   make powercut      power cuts on loop devices (root): CUTS=20
-#   make failpoints    a kill at each failpoint: FAILPOINT_KILLS=200
-#   make sweep         fail the n-th allocation, write or sync: POINTS=30, sites or all
-#   make fuzz          all parsers and decoders: EXECS=1000000 ONLY=csv
-#   make mutants       check that the tests catch deliberately injected bugs
-#   make test-bare     setup and demo in a minimal Debian chroot (root)
-#   make test-package  install the package and load into it in Debian 12 and 13 chroots (root)
-#   make test-dist     the same for the archive
-#   make test-containers  run the image and the Helm chart under podman (root)
+## make               build the programs into build/bin
+## make demo          start a local cluster and run a guided tour
+## make playground    leave a cluster with the demo data running
+## make install       install the programs: PREFIX=/usr/local DESTDIR=
+## make deb | dist    build a Debian package, or an archive that needs only glibc
+## make image         build a container image: IMAGE=tidegate:latest
+##
+## make test          the fast tests; `make check` runs only the C unit tests
+## make test SUITE=x  engines, clients, lake, sources or upgrade; ARGS="-k spark"
+##                    as root also bare, package, dist or containers
+## make ci            what else a change must pass (root): STAGES="lint asan"
+## make nightly       slow tests, faults, fuzzing and random seeds (root)
+## make coverage      write build/coverage/index.html
+##
+## make format        format the C and Python sources
+## make docs          build the documentation site in build/docs/site
+## make reference     regenerate the pages of options, commands and metrics
+## make bench         benchmarks; also bench-peers, bench-growth and bench-aging
+## make clean         remove the builds; distclean also removes the dependencies
+##
+## Every target installs what it needs. For the long runs (simulate, chaos, fuzz
+## and others), see "Running the tests" in docs/internals/reliability.md.
 
 JOBS ?= $(shell nproc)
 # Stages that mostly wait come first, while the later ones are built. Chaos needs an idle machine.
-STAGES ?= slow browser privileged flink failpoints lint clang fuzz asan chaos
+CI_STAGES = long privileged lint asan
+NIGHTLY_STAGES = slow models browser flink failpoints clang fuzz chaos
+SUITES = engines clients lake sources upgrade bare package dist containers
 PREFIX ?= /usr/local
 MINUTES ?= 2
 KILLS ?= 200
@@ -52,21 +36,26 @@ CUTS ?= 20
 POINTS ?= 30
 EXECS ?= 100000000
 export JOBS
+# Otherwise every test worker compiles all test modules again.
+unexport PYTHONDONTWRITEBYTECODE
 
 CONFIGURE = cmake -S . -B build -G Ninja $(CMAKE_FLAGS)
 NINJA = ninja -C build -j $(JOBS)
 VENV = build/venv/bin
 PYTHON = $(VENV)/python
 
-.PHONY: all setup setup-test setup-ci rigs demo playground check test ci test-engines format bench clean \
-	bench-aging distclean tsan simulate chaos failover powercut failpoints sweep fuzz mutants test-bare
-.PHONY: install deb dist image test-package test-dist test-sources test-upgrade bench-peers bench-growth
+.PHONY: all help install deb dist image setup setup-test setup-ci rigs demo playground check test ci \
+	nightly coverage docs reference format bench bench-aging bench-peers bench-growth tsan \
+	failpoints simulate chaos failover powercut sweep fuzz mutants clean distclean $(SUITES:%=suite-%)
 .NOTPARALLEL:
 .SILENT:
 
 all: setup
 	$(CONFIGURE)
 	$(NINJA) programs
+
+help:
+	sed -n 's/^## \?//p' Makefile
 
 install: all
 	scripts/setup install
@@ -109,35 +98,67 @@ playground: all
 check: setup-test
 	$(PYTHON) tests/run.py unit
 
+ifeq ($(SUITE),)
 test: setup-test
 	$(PYTHON) tests/run.py test
+else ifeq ($(filter-out $(SUITES),$(SUITE)),)
+test: $(SUITE:%=suite-%)
+else
+test:
+	$(error unknown suite "$(SUITE)"; choose from: $(SUITES))
+endif
 
 ci: setup-ci
-	scripts/setup java lint
-	$(PYTHON) tests/run.py --strict $(STAGES)
+	scripts/setup lint
+	$(PYTHON) tests/run.py --strict $(or $(STAGES),$(CI_STAGES))
 
-test-engines: setup-test all
+nightly: setup-ci
+	scripts/setup java nightly
+	SEED=$(or $(SEED),random) $(PYTHON) tests/run.py --strict $(or $(STAGES),$(NIGHTLY_STAGES))
+
+coverage: setup-test
+	scripts/setup coverage
+	$(PYTHON) tests/run.py coverage
+
+suite-engines: setup-test all
 	scripts/setup java engines
 	$(PYTHON) -m pytest tests/engines $(ARGS)
 
-.PHONY: test-clients
-test-clients: all
+suite-clients: all
 	scripts/setup java clients
 	$${TIDEGATE_DEPS:-build/deps}/clients/libraries/bin/python -m pytest tests/clients $(ARGS)
 
-test-sources: setup-test all
+suite-sources: setup-test all
 	scripts/setup java sources
 	$(PYTHON) -m pytest tests/sources $(ARGS)
 
-.PHONY: test-lake
-test-lake: all
+suite-lake: all
 	scripts/setup java lake
 	$${TIDEGATE_DEPS:-build/deps}/lake/venv/bin/python -m pytest tests/lake $(ARGS)
 
-test-upgrade: setup-test all
+suite-upgrade: setup-test all
 	$(PYTHON) -m pytest tests/upgrade $(ARGS)
 
-.PHONY: docs reference
+suite-bare:
+	scripts/setup bare
+	scripts/test-bare
+
+suite-package: deb
+	scripts/setup bare
+	for suite in bookworm trixie; do \
+	    scripts/test-bare 'tests/package/install.sh /tmp/*.deb' $$suite build/tidegate_*.deb || exit; \
+	done
+
+suite-dist: dist
+	scripts/setup bare
+	for suite in bookworm trixie; do \
+	    scripts/test-bare 'tests/package/archive.sh /tmp/*.tar.gz' $$suite build/dist/* || exit; \
+	done
+
+suite-containers: setup-test dist
+	scripts/setup bare image containers
+	$(PYTHON) tests/containers/run.py $(ARGS)
+
 docs:
 	scripts/setup docs
 	build/docs/venv/bin/mkdocs build
@@ -190,32 +211,12 @@ sweep: rigs
 	$(PYTHON) tests/sweep/tool_sweep.py
 	$(PYTHON) tests/sweep/kill_at_write.py --points $(patsubst sites,all,$(POINTS))
 
-fuzz: setup-ci
+fuzz: setup-test
+	scripts/setup nightly
 	FUZZ_EXECS=$(EXECS) FUZZ_ONLY=$(ONLY) $(PYTHON) tests/run.py fuzz
 
 mutants: setup-test
 	$(PYTHON) tests/mutants/mutants.py $(ARGS)
-
-test-bare:
-	scripts/setup bare
-	scripts/test-bare
-
-test-package: deb
-	scripts/setup bare
-	for suite in bookworm trixie; do \
-	    scripts/test-bare 'tests/package/install.sh /tmp/*.deb' $$suite build/tidegate_*.deb || exit; \
-	done
-
-test-dist: dist
-	scripts/setup bare
-	for suite in bookworm trixie; do \
-	    scripts/test-bare 'tests/package/archive.sh /tmp/*.tar.gz' $$suite build/dist/* || exit; \
-	done
-
-.PHONY: test-containers
-test-containers: setup-test dist
-	scripts/setup bare image containers
-	$(PYTHON) tests/containers/run.py $(ARGS)
 
 clean:
 	rm -rf build-*

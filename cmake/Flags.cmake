@@ -22,7 +22,7 @@ add_link_options(-Wl,-z,relro -Wl,-z,now -Wl,-z,noexecstack)
 # No NDEBUG: continuing after a broken invariant could lose data silently.
 if(SANITIZE OR FUZZ)
   # Fortified calls would bypass the sanitizers' interceptors.
-  set(CMAKE_C_FLAGS_RELEASE "-O2 -g1 -U_FORTIFY_SOURCE")
+  set(CMAKE_C_FLAGS_RELEASE "-O1 -g1 -U_FORTIFY_SOURCE")
   set(CMAKE_C_FLAGS_DEBUG "-Og -g -U_FORTIFY_SOURCE")
 else()
   string(APPEND hardening " -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2")
@@ -62,7 +62,17 @@ elseif(SANITIZE)
   add_link_options(-fsanitize=${SANITIZE})
 endif()
 
+if(COVERAGE)
+  add_compile_options(--coverage -fprofile-abs-path -O1 -g0)
+  add_link_options(--coverage)
+endif()
+
+# A build directory that began without ccache stays so. Otherwise installing it, as `make test` does,
+# would change every command and compile everything again.
 find_program(TIDEGATE_CCACHE ccache)
 if(TIDEGATE_CCACHE)
-  set(CMAKE_C_COMPILER_LAUNCHER "${TIDEGATE_CCACHE}")
+  # In this mode, a cache miss does not run the preprocessor twice.
+  set(CMAKE_C_COMPILER_LAUNCHER env CCACHE_DEPEND=1 "${TIDEGATE_CCACHE}")
+else()
+  set(TIDEGATE_CCACHE OFF CACHE FILEPATH "the compiler cache, or OFF" FORCE)
 endif()

@@ -8,6 +8,13 @@ if(NOT pc_cmocka_FOUND)
   return()
 endif()
 
+# There are 300 programs to link, which takes the default linker longer than compiling them.
+include(CheckLinkerFlag)
+check_linker_flag(C -fuse-ld=gold HAVE_GOLD)
+if(HAVE_GOLD)
+  add_link_options(-fuse-ld=gold)
+endif()
+
 # Each helper is its own library, tg_tests_<name>, so a test builds only the helpers it uses.
 file(GLOB helpers CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/lib/*.c"
      "${CMAKE_CURRENT_SOURCE_DIR}/sim/*.c")
@@ -67,9 +74,7 @@ foreach(source IN LISTS sources)
   string(REGEX REPLACE "^_" "" name "${flat}_${stem}")
   tidegate_test(test_${name} "${source}" unit 300)
   # Optimizing a test's own code takes longer than it saves. The product and helpers stay optimized.
-  if(NOT SANITIZE)
-    target_compile_options(test_${name} PRIVATE $<$<CONFIG:Release>:-O0>)
-  endif()
+  target_compile_options(test_${name} PRIVATE $<$<CONFIG:Release>:-O0>)
   # A test may call its module's third-party libraries directly.
   get_property(foreign GLOBAL PROPERTY "TIDEGATE_FOREIGN_tg_${flat}")
   target_link_libraries(test_${name} PRIVATE ${foreign})
@@ -163,7 +168,8 @@ endforeach()
 
 # Too long for `make test`, but unlike the slow ones also run under the sanitizers. They start first,
 # so that none is left running alone at the end.
-foreach(name sim_cluster memory_participant participant_compact_compaction)
+foreach(name sim_cluster memory_participant participant_compact_compaction common_proto_message
+             participant_repair_repair participant_repair_corrupt_records)
   if(TEST test_${name})
     set_tests_properties(test_${name} PROPERTIES COST 30)
     set_property(TEST test_${name} APPEND PROPERTY LABELS long)

@@ -17,20 +17,13 @@ import mariadb_server
 import tide
 
 CLONE_NEWNET = 0x40000000
-CLUSTERS = pytest.StashKey[list]()
 
 
 @pytest.fixture
-def cluster(request):
+def cluster():
     """A factory with the arguments of tide.Cluster. Clusters are removed after the test."""
-    started = request.node.stash.setdefault(CLUSTERS, [])
     with contextlib.ExitStack() as stack:
-
-        def start(*args, **kwargs):
-            started.append(stack.enter_context(tide.Cluster(*args, **kwargs)))
-            return started[-1]
-
-        yield start
+        yield lambda *args, **kwargs: stack.enter_context(tide.Cluster(*args, **kwargs))
 
 
 @pytest.fixture(scope="module")
@@ -92,6 +85,6 @@ def pytest_runtest_call(item):
     except tide.Unsupported as reason:
         pytest.skip(str(reason))
     except (Exception, pytest.fail.Exception):
-        for started in item.stash.get(CLUSTERS, []):
+        for started in list(tide.Cluster.open_clusters):
             item.add_report_section("call", "stderr", started.log_tails())
         raise

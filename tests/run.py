@@ -6,8 +6,8 @@
 A failed step does not stop later ones, but nothing is tested if its build failed. Each step logs
 to build/log. With --strict, or if CI is set in the environment, an unexpected skip is a failure.
 
-Tests of real processes mostly wait. To use that time, the C tests run beside them, and the builds
-and linters of later stages start at once, at the lowest priority.
+Tests of real processes mostly wait. To use that time, the C tests are built and run beside them, and
+the builds and linters of later stages start at once, at the lowest priority.
 """
 
 import argparse
@@ -27,6 +27,7 @@ JOBS = int(os.environ.get("JOBS") or len(os.sched_getaffinity(0)))
 TEST_JOBS = int(os.environ.get("TEST_JOBS") or min(2 * JOBS, 16))  # most tests mainly wait
 ENVIRONMENT = {
     "CCACHE_NOHASHDIR": "1",  # lets build directories share objects
+    "PYTHONHASHSEED": "0",  # the order of a set must not change what a seed chooses
     "ASAN_OPTIONS": "detect_leaks=1:abort_on_error=1",
     "UBSAN_OPTIONS": "print_stacktrace=1:halt_on_error=1",
     "TSAN_OPTIONS": f"halt_on_error=1:second_deadlock_stack=1:suppressions={SOURCE}/cmake/tsan.supp",
@@ -40,6 +41,7 @@ BUILDS = {
     "fuzz": ("-DCMAKE_C_COMPILER=clang -DFUZZ=ON", ["check_fuzz"]),
     "asan": ("-DSANITIZE=address,undefined", []),
     "asan_full": ("-DSANITIZE=address,undefined", []),
+    "coverage": ("-DCOVERAGE=ON", []),
     "tsan": ("-DSANITIZE=thread", []),
 }
 # Longer inputs only slow these fuzz targets down. The default is 4096 bytes.
@@ -148,10 +150,14 @@ class Report:
         return 1 if self.failed else 0
 
 
+def ninja(report, name, directory, *targets):
+    return report.step(name, ["ninja", "-C", directory, "-j", JOBS, *targets])
+
+
 def build(report, directory, *options, targets=()):
     configure = ["cmake", "-S", ".", "-B", directory, "-G", "Ninja", *options]
-    return report.step(f"{directory}-configure", configure) and report.step(
-        directory, ["ninja", "-C", directory, "-j", JOBS, *targets]
+    return report.step(f"{directory}-configure", configure) and ninja(
+        report, directory, directory, *targets
     )
 
 
@@ -176,11 +182,16 @@ def pytest(report, name, directory, *args, env=None, jobs=TEST_JOBS):
 
 
 def ctest_and_pytest(report, prefix, directory, labels, marks, env=None, jobs=TEST_JOBS):
+    """The target python_test_deps must be built."""
+
+    def c_tests():
+        if ninja(report, f"{prefix}c-tests-build", directory):
+            ctest(report, f"{prefix}c-tests", directory, *labels, env=env)
+
     with ThreadPoolExecutor() as pool:
-        name = f"{prefix}c-tests"
-        c_tests = pool.submit(ctest, report, name, directory, *labels, env=env, jobs=JOBS)
+        running = pool.submit(c_tests)
         pytest(report, f"{prefix}python-tests", directory, "-m", marks, env=env, jobs=jobs)
-        c_tests.result()
+        running.result()
 
 
 def files(directories, pattern):
@@ -194,7 +205,7 @@ BASIC = "not (slow or privileged or failpoints or chaos or browser)"
 
 def test(report):
     """the Release build and the fast, unprivileged tests"""
-    if build(report, "build"):
+    if build(report, "build", targets=["python_test_deps"]):
         # Without sanitizers, a fast Python test uses about a quarter of a core.
         labels, marks = ["-LE", "slow|long"], f"{BASIC} and not long"
         ctest_and_pytest(report, "", "build", labels, marks, jobs=TEST_JOBS * 3 // 2)
@@ -235,11 +246,24 @@ def clang(report):
     """everything compiles without warnings under clang"""
 
 
+def long(report):
+    """the tests that take several seconds each, and the simulator's seeds"""
+    if build(report, "build", targets=["python_test_deps"]):
+        labels, marks = ["-L", "slow|long"], f"{BASIC} and long"
+        ctest_and_pytest(report, "long-", "build", labels, marks, jobs=TEST_JOBS * 3 // 2)
+
+
 def slow(report):
-    """long unprivileged tests, simulations and fault sweeps"""
-    if build(report, "build"):
-        marks = "(slow or long) and not privileged"
-        ctest_and_pytest(report, "slow-", "build", ["-L", "slow|long"], marks)
+    """the slowest unprivileged tests, and fault sweeps"""
+    if build(report, "build", targets=["python_test_deps"]):
+        pytest(report, "slow-tests", "build", "-m", "slow and not privileged")
+
+
+def models(report):
+    """the test files that compare random histories with a model, for use with another SEED"""
+    seeded = [f for f in files(["tests/integration"], "*.py") if "seeded_random" in f.read_text()]
+    if build(report, "build", targets=["python_test_deps"]):
+        pytest(report, "model-tests", "build", "-m", BASIC, *seeded)
 
 
 def browser(report):
@@ -277,7 +301,7 @@ def failpoints(report):
 def write_fuzz_dictionary(program):
     """Lists the keywords that a target contains, so that it reaches those that its corpus lacks."""
     word = rb"[\w.-]{2,40}"
-    sources = files(["common", "coordinator", "participant", "client"], "*.c")
+    sources = files(PRODUCT, "*.c")
     literals = {w for s in sources for w in re.findall(b'"(%s)"' % word, s.read_bytes())}
     linked = re.findall(b"\0(%s)(?=\0)" % word, program.read_bytes())
     path = program.with_suffix(".dict")
@@ -339,6 +363,22 @@ def tsan(report):
     sanitize(report, "tsan", "not (failpoints or chaos)")
 
 
+def coverage(report):
+    """the lines that the fast and the long tests reach; a node that is killed records nothing"""
+    directory, output = "build-coverage", "build/coverage/index.html"
+    for counters in files([directory], "*.gcda"):
+        counters.unlink()
+    env = {"TIDEGATE_TEST_SHORT": "1", "TIDEGATE_TEST_STOP": "1"}
+    marks = f"{BASIC} and not unsanitized"
+    ctest_and_pytest(report, "coverage-", directory, ["-LE", "slow|sweep"], marks, env)
+    os.makedirs(os.path.dirname(output), exist_ok=True)
+    gcovr = [VENV_BIN / "gcovr", "-j", JOBS, *(f"--filter={folder}/" for folder in PRODUCT)]
+    gcovr += ["--gcov-suspicious-hits-threshold=0", "--gcov-ignore-parse-errors=negative_hits.warn"]
+    gcovr += ["--print-summary", "--html-nested", output, f"{directory}/CMakeFiles"]
+    if report.step("gcovr", gcovr):
+        print(f"{tail((report.logs / 'gcovr.log').read_text(), 3)}\nreport: {output}")
+
+
 STAGES = {
     stage.__name__: stage
     for stage in (
@@ -346,7 +386,9 @@ STAGES = {
         unit,
         lint,
         clang,
+        long,
         slow,
+        models,
         browser,
         privileged,
         chaos,
@@ -356,6 +398,7 @@ STAGES = {
         asan,
         asan_full,
         tsan,
+        coverage,
     )
 }
 

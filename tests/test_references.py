@@ -2,7 +2,6 @@
 """Names that the documentation and the fault rigs refer to must exist."""
 
 import re
-import subprocess
 
 import ledger
 import next_version
@@ -28,11 +27,9 @@ def test_corruption_events_are_logged():
 
 
 def test_source_patches_apply():
-    """The upgrade test and the mutants edit the source, but are too slow to run on every change."""
+    """The upgrade test edits the source, but is too slow to run on every change."""
     for name in next_version.INSERTIONS:
         next_version.changed_source(name)
-    for patch in (tide.SOURCE / "tests/mutants").glob("*.patch"):
-        subprocess.check_call(["patch", "-p1", "-sfF0", "--dry-run", "-i", patch], cwd=tide.SOURCE)
 
 
 def test_chart_has_the_version_of_the_programs():

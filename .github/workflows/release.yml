@@ -19,6 +19,9 @@ env:
   IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY }}
 
 jobs:
+  nightly:
+    uses: ./.github/workflows/nightly.yml
+
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
@@ -40,7 +43,7 @@ jobs:
       - name: Check that the tag names this version
         run: grep -F "project(tidegate VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt
       - run: make test
-      - run: make test-package test-dist
+      - run: make test SUITE="package dist"
       - run: mkdir release && cp build/*.deb build/dist/tidegate-* release
       - name: Add the sources of the bundled libraries, as the LGPL requires for some
         run: |
@@ -97,7 +100,7 @@ jobs:
           path: release
 
   publish:
-    needs: containers
+    needs: [nightly, containers]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:

@@ -224,6 +224,7 @@ def test_labels_match_the_rows(cluster):
     assert sorted(row[1] for row in found) == sorted(old)
 
 
+@pytest.mark.long
 def test_changes_during_a_backup(cluster):
     c, folder = start(cluster, coordinator=tide.AGGRESSIVE_EXPIRY)
     c.create_table("a", "k INT, v INT")

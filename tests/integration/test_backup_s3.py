@@ -24,6 +24,7 @@ def c(cluster):
     return c
 
 
+@pytest.mark.long
 def test_multipart_upload_and_restore_survive_faults(c, s3):
     values = [base64.b64encode(random.randbytes(90_000)) for _ in range(100)]
     c.load_ok("t", b"".join(b"%d\t%s\n" % row for row in enumerate(values)))

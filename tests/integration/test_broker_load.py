@@ -92,6 +92,7 @@ def test_wildcards_skip_working_files(c, s3):
     assert keys(c) == [1, 2, 9]
 
 
+@pytest.mark.long
 def test_more_objects_than_a_transaction_has_loads(c, s3):
     # Each has a byte order mark and a header, and no final line break.
     s3.objects = {f"a +%é/{n}.csv": f"\ufeffk\tv\n{n}\tv".encode() for n in range(1100)}

@@ -5,6 +5,8 @@ import json
 import re
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 import tide
 from tide import assert_load_failed
 
@@ -222,6 +224,7 @@ def test_metadata_outlives_data_and_memory(cluster):
     assert re.search(r"^t +1 .* deltacommit +3 .* first$", tool(c, "timeline"), re.M)
 
 
+@pytest.mark.long
 def test_every_action_appears_in_the_timeline(cluster):
     c = start(
         cluster,

@@ -136,6 +136,7 @@ def test_all_versions_match_model(cluster, key_model):
             wait_until(f"{gauge} is 0 on {node}", lambda: node.metric(gauge) == 0)
 
 
+@pytest.mark.long
 def test_files_level_off_and_shrink(cluster):
     c = cluster(1, 1, participant=["heartbeat_ms=50", "compaction_flush_rowsets=0"])
     node = c.participants[0]

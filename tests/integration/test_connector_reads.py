@@ -95,6 +95,7 @@ def call(c, method, route):
     return response.json()["data"]
 
 
+@pytest.mark.long
 def test_push_down_and_routes(cluster):
     c = cluster(1, 3)
     c.sql("CREATE DATABASE d")

@@ -81,11 +81,11 @@ PAGES = {
     "docs/operate/tls.md": [],
     "docs/reference/mysql.md": [],
 }
-SLOW_PAGES = ["docs/operate/single-node.md"]
+MARKS = {"README.md": (), "docs/operate/single-node.md": pytest.mark.slow}
 
 
 @pytest.mark.parametrize(
-    "page", [pytest.param(p, marks=[pytest.mark.slow] * (p in SLOW_PAGES)) for p in PAGES]
+    "page", [pytest.param(page, marks=MARKS.get(page, pytest.mark.long)) for page in PAGES]
 )
 def test_examples(cluster, page):
     script = commands(page)

@@ -81,6 +81,7 @@ def test_outcomes_survive_failover(cluster):
     assert c.read("t") == list("1345")
 
 
+@pytest.mark.long
 def test_graceful_stop_under_load(c):
     """The participant stops while seals and binds from other nodes are in flight."""
     *others, node = c.participants

@@ -122,6 +122,7 @@ def make_history(t, model, random):
 
 
 @pytest.mark.parametrize("model", MODELS)
+@pytest.mark.long
 def test_changes_match_the_versions(cluster, model):
     c = cluster(1, 3, participant=[*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"])
     c.participants[0].stop()

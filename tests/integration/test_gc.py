@@ -32,6 +32,7 @@ def paused(nodes):
             node.signal(signal.SIGCONT)
 
 
+@pytest.mark.long
 def test_gc_under_load(c):
     def load(k):
         """Alternates between plain loads, delayed commits and aborts."""
@@ -54,6 +55,7 @@ def test_gc_under_load(c):
     assert c.read("t") == committed
 
 
+@pytest.mark.long
 def test_coordinator_outage_drops_nothing(c):
     """The coordinators are unreachable for longer than the transaction's timeout."""
     txn = c.precommit("t", "\n".join(ROWS), {"timeout": 8})
@@ -65,6 +67,7 @@ def test_coordinator_outage_drops_nothing(c):
     assert c.read("t") == ROWS
 
 
+@pytest.mark.long
 def test_unseen_commit_kept(c):
     """Transactions commit while all participants are unreachable. The first usually does before the
     leader notices, and is then visible although no replica has bound it."""
@@ -89,6 +92,7 @@ def test_unseen_commit_kept(c):
         assert c.read("t", node=node.http) == ROWS
 
 
+@pytest.mark.long
 def test_unknown_outcome_resolved(c):
     """After a failover, every replica follows the Raft log."""
     for label in "012":

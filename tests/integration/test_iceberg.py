@@ -32,8 +32,9 @@ def start(cluster, folder, **kwargs):
     return c
 
 
+@pytest.mark.long
 def test_random_history(shared):
-    histories = start_histories(functools.partial(Export, shared), tide.seeded_random(fixed=1))
+    histories = start_histories(functools.partial(Export, shared), tide.seeded_random())
     for left in reversed(range(tide.scale(3, 4, 60))):
         for history in histories:
             history.step()

@@ -112,6 +112,7 @@ def check_conditions(c, version):
 
 
 @pytest.mark.parametrize("model", ["DUPLICATE", "UNIQUE", "AGGREGATE"])
+@pytest.mark.long
 def test_indexes_do_not_change_results(cluster, model):
     c = cluster(1, 2)
     c.sql("CREATE DATABASE d")

@@ -4,6 +4,8 @@
 import json
 from pathlib import Path
 
+import pytest
+
 import tide
 from mysql_client import connect, error_of, query
 from tide import assert_load_failed
@@ -340,6 +342,7 @@ def run_insert(table, images, random):
     return [(k, *images[k]) for k in sorted(images)]
 
 
+@pytest.mark.long
 def test_retained_versions_match_model(cluster):
     c = cluster(1, 3, tide.WAIT_VISIBLE, [*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"])
     random = tide.seeded_random()

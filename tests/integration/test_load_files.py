@@ -589,6 +589,7 @@ def test_file_that_changes(tool):
     assert process.returncode == 1 and tool.rows("t") == []
 
 
+@pytest.mark.long
 def test_read_moves_on_from_a_frozen_coordinator(cluster):
     c = cluster(3, 1)
     frozen = c.follower()

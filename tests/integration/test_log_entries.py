@@ -6,6 +6,8 @@ import struct
 import time
 from pathlib import Path
 
+import pytest
+
 import tide
 
 # ALTER TABLE d.t ADD COLUMN c DECIMAL(20,10) DEFAULT CURRENT_TIMESTAMP(7), unchecked and padded.
@@ -53,6 +55,7 @@ def start_with_row(cluster, coordinators, options=()):
     return c
 
 
+@pytest.mark.long
 def test_operator_rejects_an_entry(cluster):
     c = start_with_row(cluster, 3)
     late = c.follower()

@@ -287,6 +287,7 @@ def test_conditions_on_a_peer_are_shared_and_canceled(cluster):
 
 
 @pytest.mark.unsanitized
+@pytest.mark.long
 def test_many_tablets_are_created_and_counted_in_steps(cluster):
     c = cluster(1, 1, coordinator=["max_tablets=170000"])
     c.sql("CREATE DATABASE d")

@@ -76,6 +76,7 @@ def test_add_replace_and_drop_under_load(cluster):
     c.wait_equal_states()
 
 
+@pytest.mark.long
 def test_participant_persists_new_coordinators(cluster):
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")
@@ -111,6 +112,7 @@ def test_cli_rejects_participant_url(cluster):
         )
 
 
+@pytest.mark.long
 def test_unsafe_changes_are_rejected(cluster):
     # A new leader has not yet heard from anyone, so avoid spurious elections.
     c = cluster(3, 1, coordinator=["election_timeout_ms=3000"])

@@ -111,6 +111,7 @@ def test_status_follows_the_cluster(cluster):
     )
 
 
+@pytest.mark.long
 def test_metrics_follow_the_cluster(cluster):
     c = cluster(1, 3)
     leader, (first, second, third) = c.leader(), c.participants

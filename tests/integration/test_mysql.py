@@ -281,6 +281,7 @@ def test_nodes_and_failover(cluster):
         query(db, "CREATE DATABASE d")
 
 
+@pytest.mark.long
 def test_slow_and_departing_clients(c, db):
     node = c.coordinators[0]
     c.load_ok("t", "".join(f"{k}\t{'x' * 100}\n" for k in range(20000)))
@@ -314,6 +315,7 @@ def test_slow_and_departing_clients(c, db):
     assert "stopped status=0" in node.log()
 
 
+@pytest.mark.long
 def test_bad_clients_lose_only_their_connection(cluster):
     node = cluster(1, 1, coordinator=["mysql_connections_max=3"]).coordinators[0]
 

@@ -117,6 +117,7 @@ def test_long_names_in_urls(named):
         assert expected in run("tidegate", command, "list", "--url", url, env=c.env)
 
 
+@pytest.mark.long
 def test_rolling_restart_on_new_ips(named):
     c = named(3, 3)
     check_replication(c, "before")
@@ -142,6 +143,7 @@ def test_links_to_vanished_ip_time_out(private_network, named):
         subprocess.run(["nft", f"table ip t {{ chain c {{ {rules} }}; }}"], check=True)
 
 
+@pytest.mark.long
 def test_stale_dns_leads_to_another_node(named):
     c = named(1, 2)
     other, node = c.participants
@@ -155,6 +157,7 @@ def test_stale_dns_leads_to_another_node(named):
 
 
 @pytest.mark.parametrize("failure", ["unknown", "silent"])
+@pytest.mark.long
 def test_unresolvable_name_is_a_peer_that_is_down(named, failure):
     c = named(3, 1)
     down, *others = c.nodes()

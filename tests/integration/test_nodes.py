@@ -432,6 +432,7 @@ def test_replicas_spread_and_survive_a_host(cluster):
     work.verify_once()
 
 
+@pytest.mark.long
 def test_unsafe_drop_is_rejected(cluster):
     c = start(cluster)
     c.load_ok("t", b"1,a\n", {"column_separator": ","})

@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 
 import jsonschema
 import openapi_spec_validator
+import pytest
 import yaml
 
 import routes
@@ -151,6 +152,7 @@ def drop_example(c, path):
         c.sql("DROP TABLE old.visits" if "{table}" in path else "DROP DATABASE old FORCE")
 
 
+@pytest.mark.long
 def test_examples(cluster, subtests):
     c = cluster()
     c.sql("CREATE DATABASE shop")

@@ -5,6 +5,8 @@ import datetime
 import json
 import urllib.parse
 
+import pytest
+
 import tide
 from tide import assert_load_failed, wait_until
 
@@ -200,6 +202,7 @@ def test_more_tablets_than_a_plan_or_a_merge_holds(cluster):
     assert keys(c, "_changes?after=0") == first + second
 
 
+@pytest.mark.long
 def test_pruning_by_the_leader_keeps_the_result(cluster):
     c = start(cluster)
     days = [f"2024-01-0{day} {time}" for day in (1, 2, 3) for time in ("00:00:00", "23:59:59")]

@@ -89,6 +89,7 @@ def test_ids_are_not_reused_and_lost_versions_take_no_loads(cluster):
     c.wait_repaired()
 
 
+@pytest.mark.long
 def test_committed_transaction_is_published_after_recovery(cluster):
     c = start(cluster, 3, ["t"])
     put(c, "t", 1)

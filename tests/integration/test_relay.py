@@ -192,6 +192,7 @@ def test_dead_participants_are_skipped(cluster):
     assert c.load("t", b"1\ta\n")["msg"].startswith("No backend load available.")
 
 
+@pytest.mark.long
 def test_a_frozen_participant_ends_its_relays(cluster):
     c = start(cluster)
     with begin_load(c, "frozen") as load:

@@ -101,6 +101,7 @@ def corrupt(node, text):
     assert found
 
 
+@pytest.mark.long
 def test_repair_and_decommission_under_load(cluster):
     table = Table(cluster, "UNIQUE")
     c = table.cluster

@@ -155,6 +155,7 @@ def test_catch_up_without_new_load(c):
     assert_no_leaks(c)
 
 
+@pytest.mark.long
 def test_loads_survive_rolling_kills(c):
     create(c, "t", "UNIQUE", 3)
     for i, node in enumerate(c.participants):
@@ -178,6 +179,7 @@ def test_cloned_replica_readable_alone(c):
 
 
 @pytest.mark.parametrize("wiped", [False, True])
+@pytest.mark.long
 def test_repair_under_load(c, wiped):
     """A replica becomes healthy even though new versions keep arriving."""
     first, node, third = c.participants
@@ -207,6 +209,7 @@ def test_repair_survives_failover(cluster):
     assert_no_leaks(c)
 
 
+@pytest.mark.long
 def test_write_quorum_all(c):
     """A load needs every replica, while publishing needs only a majority."""
     create(c, "t", write_quorum="all")
@@ -257,6 +260,7 @@ def fill(c):
     return check
 
 
+@pytest.mark.long
 def test_wiped_participant_restored(c):
     node = c.participants[1]
     check = fill(c)
@@ -272,6 +276,7 @@ def test_wiped_participant_restored(c):
         assert count(c, "empty") == 4
 
 
+@pytest.mark.long
 def test_wiped_or_outdated_directory_needs_rejoin(c):
     node = c.participants[2]
     check = fill(c)
@@ -297,6 +302,7 @@ def test_wiped_or_outdated_directory_needs_rejoin(c):
         assert count(c, "later") == 20
 
 
+@pytest.mark.long
 def test_wipe_while_another_is_down(c):
     """Both are restored from the third."""
     down, _, wiped = c.participants
@@ -371,6 +377,7 @@ def test_corruption_found_by_scrubbing(cluster, damage):
         assert c.read("t", node=node.http) == body.decode().replace("\t", ",").splitlines()
 
 
+@pytest.mark.long
 def test_unusable_store_prints_advice(cluster):
     c = start(cluster, *SCRUB)
     node = c.participants[1]
@@ -449,6 +456,7 @@ def test_declare_lost_refused_with_healthy_replica(c):
     assert count(c, "t") == 1
 
 
+@pytest.mark.long
 def test_declare_lost_unblocks_table(cluster):
     c = start(cluster, *SCRUB)
     node = create_single(c)
@@ -473,6 +481,7 @@ def test_declare_lost_unblocks_table(cluster):
     assert_no_leaks(c)
 
 
+@pytest.mark.long
 def test_lost_tablet_in_recycle_bin(cluster):
     c = start(cluster, *SCRUB)
     node = create_single(c)

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Restore on real processes. Layouts and retention are in unit/participant/compact."""
 
+import pytest
+
 import tide
 from tide import wait_until
 
@@ -154,6 +156,7 @@ def test_indexed_reads_fall_through(cluster):
         clean(c)
 
 
+@pytest.mark.long
 def test_replica_misses_a_restore_and_its_clean(cluster):
     c = start(cluster, 3)
     c.create_table("t", "k INT, v INT", "UNIQUE")

@@ -93,6 +93,7 @@ def test_changed_values_are_counted(cluster, broker):
     assert start(c, broker.address, "t").wait_keys([1, 2])["Statistic"]["changedValues"] == 1
 
 
+@pytest.mark.long
 def test_tasks_take_turns(cluster, broker):
     c = cluster(participant=["job_tasks_max=1"])
     broker.produce("t", messages([1]))
@@ -163,6 +164,7 @@ def test_offset_out_of_range_pauses_the_job(cluster, broker):
     job.wait_keys([3, 4])
 
 
+@pytest.mark.long
 def test_start_with_a_slow_broker_and_another_partition_offline(cluster, broker):
     broker.produce("t", messages([1]))
     broker.remove_leader("t", 1)

@@ -45,6 +45,7 @@ class Table:
         tide.wait_until(route, lambda: "COMPLETED" in self.call(route, method="POST"))
 
 
+@pytest.mark.long
 def test_column_added_under_an_open_load(cluster):
     c = cluster(1, 1)
     for name, definition, rule, headers, expected in [
@@ -329,6 +330,7 @@ class Model:
 
 
 @pytest.mark.parametrize("kind", ["DUPLICATE", "UNIQUE", "AGGREGATE"])
+@pytest.mark.long
 def test_retained_versions_match_model(cluster, kind):
     c = cluster(1, 3, participant=[*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"])
     lazy, wiped, _ = c.participants

@@ -5,6 +5,8 @@ import os
 import shutil
 from pathlib import Path
 
+import pytest
+
 import tide
 from tide import run, wait_until
 
@@ -54,6 +56,7 @@ def start_with_table(cluster):
     return c
 
 
+@pytest.mark.long
 def test_move_one_coordinator(cluster):
     c = start_with_table(cluster)
     first, _, moved = c.coordinators
@@ -68,6 +71,7 @@ def test_move_one_coordinator(cluster):
     c.wait_equal_states()
 
 
+@pytest.mark.long
 def test_unlisted_address_gets_no_vote(cluster):
     """The process at that address could be running on a stale copy of the data directory."""
     c = start_with_table(cluster)

@@ -3,6 +3,8 @@
 
 import json
 
+import pytest
+
 import tide
 
 ARCHIVE_EVERY_PAGE = ["timeline_memory=1"]
@@ -47,6 +49,7 @@ def wait_replication(c, count):
     tide.wait_until(f"the archive has replication {count}", reached)
 
 
+@pytest.mark.long
 def test_archived_instants_survive_failures(cluster):
     c, labels = start(cluster, 3, 3)
     assert listed_labels(c) == listed_labels(c, "d") == labels
@@ -102,6 +105,7 @@ def test_users_cannot_change_the_archive(cluster):
     assert listed_labels(c) == labels
 
 
+@pytest.mark.long
 def test_background_work_is_summarized(cluster):
     options = [*ARCHIVE_EVERY_PAGE, "timeline_summary_s=1", "clean_interval_ms=100"]
     eager = ["compaction_flush_rowsets=2", "compaction_pack_versions=8", "compaction_idle_ms=100"]

@@ -178,6 +178,7 @@ def test_a_truncated_load_is_aborted(cluster):
                 assert c.wait_load_state(label, "ABORTED", "VISIBLE") == "ABORTED"
 
 
+@pytest.mark.long
 def test_node_ports_need_a_certificate(cluster):
     c = cluster(tls=True)
     coordinator, participant = c.nodes()

@@ -77,6 +77,7 @@ def test_timeline_prints_json_lines(cluster):
     assert output == "tidegate: Unknown database 'nobody'\n"
 
 
+@pytest.mark.long
 def test_start_skips_dropped_coordinators(cluster):
     c = cluster(3, 1)
     # After a recovery, the two lost coordinators must not re-form the old cluster.
@@ -154,6 +155,7 @@ def test_start_immediately_after_kill(cluster, role):
         assert node.pid != killed and node.ready()
 
 
+@pytest.mark.long
 def test_copied_cluster_is_independent(cluster):
     c = cluster(1, 1)
     c.add_participant()

@@ -22,6 +22,7 @@ def precommit(c, label):
     return c.load_ok("t", b"1\n", {"label": label, "two_phase_commit": "true"})["TxnId"]
 
 
+@pytest.mark.long
 def test_outcomes_survive_archiving_failover_and_restart(cluster):
     c = cluster(3, 3, coordinator=["label_memory_max=256k", "snapshot_bytes=64k"])
     c.sql("CREATE DATABASE d")

@@ -418,6 +418,7 @@ def test_mysql_sessions(c):
     tide.wait_until("guesses are throttled", lambda: mysql_error(bob.mysql, "x") == 1129, every=0)
 
 
+@pytest.mark.long
 def test_changes_reach_every_node(cluster):
     c = create_tables(cluster(3, 2))
     ann = User(c, "ann")

@@ -16,7 +16,8 @@ Environment:
     TIDEGATE_TEST_SHORT  fewer iterations, for sanitizer builds
     TIDEGATE_TEST_FULL   many more iterations
     TIDEGATE_TEST_TLS    tls=True by default; tests with clients of their own then fail
-    SEED                 seed for seeded_random()
+    TIDEGATE_TEST_STOP   stop the nodes after a test instead of killing them, so that gcov records
+    SEED                 seed for seeded_random(): a number, or "random"
 """
 
 import base64
@@ -109,9 +110,10 @@ def scale(short, default, full):
     return full if FULL else short if SHORT else default
 
 
-def seeded_random(fixed=None):
-    """A `fixed` seed applies unless SEED or TIDEGATE_TEST_FULL is set."""
-    seed = int(os.environ.get("SEED", random.randrange(1 << 31) if FULL or not fixed else fixed))
+def seeded_random(fixed=1):
+    """The `fixed` seed applies unless SEED or TIDEGATE_TEST_FULL is set."""
+    seed = os.environ.get("SEED") or ("random" if FULL else fixed)
+    seed = random.randrange(1 << 31) if seed == "random" else int(seed)
     print(f"SEED={seed}", flush=True)
     return random.Random(seed)
 
@@ -473,6 +475,7 @@ class Cluster:
     build to start."""
 
     source_ip = None  # local address for the harness's own status requests
+    open_clusters = set()  # of this process; the report of a failed test shows their logs
 
     def __init__(
         self,
@@ -511,6 +514,7 @@ class Cluster:
         self.coordinators = []
         self.participants = []
         self.by_name = {}  # includes nodes that have left the cluster
+        self.open_clusters.add(self)
         if os.environ.get("TIDEGATE_KEEP"):
             self.keep()
         try:
@@ -529,8 +533,12 @@ class Cluster:
         assert not reports, "\n".join(reports)
 
     def close(self):
-        for node in self.by_name.values():
+        self.open_clusters.discard(self)
+        for node in reversed(self.by_name.values()):
             TLS_CONTEXTS.pop(node.http, None)
+            if os.environ.get("TIDEGATE_TEST_STOP"):
+                with contextlib.suppress(Timeout):  # a test may have left the node frozen
+                    node.stop(5)
         self.cleanup.stdin.close()
         self.cleanup.wait(DEADLINE_S)
         self.ports.close()

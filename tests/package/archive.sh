@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # Checks the archive of `make dist`, and runs it with and without the system's time zones and OpenSSL
-# files. It deletes those, so `make test-dist` runs it in throwaway chroots.
+# files. It deletes those, so `make test SUITE=dist` runs it in throwaway chroots.
 set -euxo pipefail
 tests=$(cd "$(dirname "$0")" && pwd)
 archive=$1

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # Installs a package, takes a load with its configuration, and purges it. It changes the system, so
-# `make test-package` runs it in throwaway chroots.
+# `make test SUITE=package` runs it in throwaway chroots.
 set -euxo pipefail
 export DEBIAN_FRONTEND=noninteractive
 tests=$(cd "$(dirname "$0")" && pwd)
