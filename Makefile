@@ -168,8 +168,8 @@ reference: setup-test all
 	$(PYTHON) tests/lib/reference_pages.py
 
 format: setup-test
-	find common coordinator participant client tests bench cmake \( -name '*.[ch]' -o -name '*.cc' \) \
-	    -exec $(VENV)/clang-format -i {} +
+	find common sql formats coordinator participant client tests bench cmake \
+	    \( -name '*.[ch]' -o -name '*.cc' \) -exec $(VENV)/clang-format -i {} +
 	$(VENV)/ruff check --quiet --select I --fix
 	$(VENV)/ruff format --quiet
 

@@ -11,7 +11,7 @@
 
 #include "common/base/check.h"
 #include "common/types/vector.h"
-#include "participant/block/rowset_block.h"
+#include "participant/storage/block/rowset_block.h"
 
 enum { ROWS = 512 * 1024, ROUNDS = 5, STRING_MAX = 64 };
 

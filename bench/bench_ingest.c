@@ -76,7 +76,7 @@ static long produce(void *data, void *bytes, size_t cap)
     return (long)len;
 }
 
-struct job {
+struct bench_job {
     const char *name;
     const struct buf *body;
     const char *format;
@@ -87,7 +87,7 @@ struct job {
     const char *headers;
 };
 
-static void load(const struct bench_cluster *cluster, const struct job *job, unsigned round)
+static void load(const struct bench_cluster *cluster, const struct bench_job *job, unsigned round)
 {
     char table[32], target[64], headers[512], status[64], loaded[32], costs[512] = "";
     struct client *coordinator = bench_connect(cluster->coordinators[0].http);
@@ -154,7 +154,7 @@ int main(int argc, char **argv)
         bench_rows(csv_rows, 10000, &csv);
     for (; wanted(list, "json1") && json.len < bytes; json_rows += 10000)
         bench_rows_json(json_rows, 10000, &json);
-    const struct job jobs[] = {
+    const struct bench_job jobs[] = {
         {"csv1", &csv, "csv", csv_rows, 1, 1, BUCKETS, ""},
         {"expr1", &csv, "csv", csv_rows, 1, 1, BUCKETS,
          "columns: custkey = custkey + 1, revenue = revenue * 2, shipmode = lower(shipmode)\r\n"},

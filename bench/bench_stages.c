@@ -12,9 +12,9 @@
 
 #include "bench/support.h"
 #include "common/base/log.h"
-#include "common/format/csv_splitter.h"
-#include "participant/convert/error_log.h"
-#include "participant/convert/json_parser.h"
+#include "formats/convert/error_log.h"
+#include "formats/convert/json_parser.h"
+#include "formats/text/csv_splitter.h"
 #include "participant/ingest/tablet_router.h"
 #include "participant/read/result_writer.h"
 

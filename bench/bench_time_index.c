@@ -13,7 +13,7 @@
 #include "bench/support.h"
 #include "common/base/check.h"
 #include "common/base/random.h"
-#include "coordinator/state/time_index.h"
+#include "coordinator/machine/state/time_index.h"
 
 enum { DAY_S = 86400, START_S = 1800000000, QUERIES = 200000, ROUNDS = 15, SLOT_BITS = 18 };
 

@@ -13,7 +13,7 @@ function(tidegate_faults source)
   endif()
 endfunction()
 
-file(GLOB_RECURSE sources common/*.c coordinator/*.c participant/*.c client/*.c)
+file(GLOB_RECURSE sources common/*.c sql/*.c formats/*.c coordinator/*.c participant/*.c client/*.c)
 foreach(source IN LISTS sources)
   tidegate_faults("${source}")
 endforeach()

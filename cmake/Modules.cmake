@@ -4,7 +4,7 @@ set(CMAKE_RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/bin")
 add_custom_target(programs COMMENT "the programs")
 set_property(GLOBAL PROPERTY TIDEGATE_MODULES "")
 
-# "coordinator/state" -> tg_coordinator_state
+# "coordinator/machine/state" -> tg_coordinator_machine_state
 function(tidegate_module_target module out)
   string(REPLACE "/" "_" flat "${module}")
   set(${out} "tg_${flat}" PARENT_SCOPE)

@@ -51,10 +51,10 @@ set(object "${CMAKE_BINARY_DIR}/tidegate-parquet.o")
 add_custom_command(
   OUTPUT "${converter}" BYPRODUCTS "${object}"
   COMMAND ${CMAKE_C_COMPILER_LAUNCHER} "${CMAKE_CXX_COMPILER}" ${converter_flags} ${cxxflags}
-          -I. ${parquet_CFLAGS} -c common/parquet/main.cc -o "${object}"
+          -I. ${parquet_CFLAGS} -c formats/parquet/main.cc -o "${object}"
   COMMAND "${CMAKE_CXX_COMPILER}" -pie -Wl,-z,relro,-z,now,-z,noexecstack ${cxxflags} ${ldflags}
           "${object}" ${parquet_LDFLAGS} -o "${converter}"
-  DEPENDS common/parquet/main.cc common/parquet/protocol.h ${parquet_private}
+  DEPENDS formats/parquet/main.cc formats/parquet/protocol.h ${parquet_private}
   WORKING_DIRECTORY "${CMAKE_SOURCE_DIR}" COMMENT "Building tidegate-parquet" VERBATIM)
 add_custom_target(converter ALL DEPENDS "${converter}")
 add_dependencies(programs converter)

@@ -80,7 +80,7 @@ foreach(source IN LISTS sources)
   target_link_libraries(test_${name} PRIVATE ${foreign})
 endforeach()
 
-target_link_options(test_participant_lake_lake_location PRIVATE
+target_link_options(test_participant_export_lake_location PRIVATE
                     -Wl,--wrap=object_store_list,--wrap=object_store_delete)
 target_link_options(test_coordinator_consensus_libraft_compat_raft_sync PRIVATE ${RAFT_SYNC_WRAP})
 
@@ -168,8 +168,9 @@ endforeach()
 
 # Too long for `make test`, but unlike the slow ones also run under the sanitizers. They start first,
 # so that none is left running alone at the end.
-foreach(name sim_cluster memory_participant participant_compact_compaction common_proto_message
-             participant_repair_repair participant_repair_corrupt_records)
+foreach(name sim_cluster memory_participant common_proto_message
+             participant_storage_compact_compaction participant_storage_repair_repair
+             participant_storage_repair_corrupt_records)
   if(TEST test_${name})
     set_tests_properties(test_${name} PROPERTIES COST 30)
     set_property(TEST test_${name} APPEND PROPERTY LABELS long)

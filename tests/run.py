@@ -22,7 +22,7 @@ from xml.etree import ElementTree
 
 SOURCE = Path(__file__).resolve().parents[1]
 VENV_BIN = Path(sys.executable).parent
-PRODUCT = ["common", "coordinator", "participant", "client"]
+PRODUCT = ["common", "sql", "formats", "coordinator", "participant", "client"]
 JOBS = int(os.environ.get("JOBS") or len(os.sched_getaffinity(0)))
 TEST_JOBS = int(os.environ.get("TEST_JOBS") or min(2 * JOBS, 16))  # most tests mainly wait
 ENVIRONMENT = {
@@ -33,7 +33,7 @@ ENVIRONMENT = {
     "TSAN_OPTIONS": f"halt_on_error=1:second_deadlock_stack=1:suppressions={SOURCE}/cmake/tsan.supp",
 }
 # One of its cases needs failpoints. It may skip everywhere except in the failpoints stage.
-FAILPOINT_TEST = "test_participant_store_rowset_drop"
+FAILPOINT_TEST = "test_participant_storage_store_rowset_drop"
 # Stages with their own build, in build-STAGE: its CMake options, and its targets if not all.
 BUILDS = {
     "clang": ("-DCMAKE_C_COMPILER=clang -DCMAKE_BUILD_TYPE=None -DBENCH=ON", []),

@@ -10,7 +10,7 @@ from failpoints import EXPORT_POINTS, POINTS
 
 
 def product_source():
-    modules = ("common", "coordinator", "participant", "client")
+    modules = ("common", "sql", "formats", "coordinator", "participant", "client")
     return "".join(path.read_text() for m in modules for path in (tide.SOURCE / m).rglob("*.c"))
 
 

@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[1]
-PRODUCT = ("common/", "coordinator/", "participant/", "client/")
+PRODUCT = ("common/", "sql/", "formats/", "coordinator/", "participant/", "client/")
 FILE_LINES_MAX = 1500
 FUNCTION_LINES_MAX = 120
 

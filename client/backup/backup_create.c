@@ -7,11 +7,11 @@
 
 #include "client/backup/backup.h"
 #include "client/backup/backup_session.h"
-#include "common/arrow/arrow_reader.h"
-#include "common/arrow/arrow_writer.h"
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/random.h"
+#include "formats/arrow/arrow_reader.h"
+#include "formats/arrow/arrow_writer.h"
 
 enum { HOLD_TTL_S = 3600, RENEW_MS = 300 * 1000, SNAPSHOT_ATTEMPTS = 5 };
 

@@ -15,9 +15,9 @@
 #include "client/import/upload.h"
 #include "common/base/check.h"
 #include "common/base/random.h"
-#include "common/format/load_options.h"
-#include "common/format/load_text.h"
 #include "common/proto/txn_2pc_response.h"
+#include "formats/text/load_options.h"
+#include "formats/text/load_text.h"
 
 enum { LOAD_WAIT_S = 3600 /* the response follows the commit */, PARALLEL_DEFAULT = 4 };
 

@@ -13,9 +13,9 @@
 #include "client/cli/sql_script.h"
 #include "client/cli/table_print.h"
 #include "common/base/check.h"
-#include "common/expr/sql_lexer.h"
 #include "common/operation/result.h"
 #include "common/types/ids.h"
+#include "sql/expr/sql_lexer.h"
 
 enum { STATEMENT_BYTES_MAX = 16 * 1024 * 1024, HISTORY_ENTRIES = 1000 };
 

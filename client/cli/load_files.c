@@ -21,7 +21,7 @@
 
 enum { CONTROL_TIMEOUT_MS = 60000 }; /* for requests other than the loads */
 
-struct job {
+struct file_load {
     const struct load_files_options *options;
     struct destination destination;
     struct survey_options survey;
@@ -43,7 +43,7 @@ static void on_signal(int number)
 }
 
 /* Writers of partitioned datasets move a column's values from the files to directories NAME=VALUE. */
-static int check_path_fields(struct job *job, const char *path, const struct detection *found)
+static int check_path_fields(struct file_load *job, const char *path, const struct detection *found)
 {
     struct tg_errmsg *msg = &job->destination.msg;
 
@@ -74,7 +74,7 @@ static bool is_named_parquet(const char *path)
     return extension != NULL && ascii_equal_nocase(slice_str(extension), ".parquet");
 }
 
-static int examine(struct job *job, const char *path)
+static int examine(struct file_load *job, const char *path)
 {
     struct upload *upload = &job->uploads[job->count++];
     struct tg_errmsg *msg = &job->destination.msg;
@@ -119,7 +119,7 @@ static int examine(struct job *job, const char *path)
 }
 
 /* Scripts may pass these flags for files of several kinds, so they are not errors. */
-static void warn_of_unused_flags(const struct job *job)
+static void warn_of_unused_flags(const struct file_load *job)
 {
     const struct survey_options *given = &job->survey;
     const char *no_csv = job->has_csv ? NULL : "no file is CSV";
@@ -147,7 +147,7 @@ static void warn_of_unused_flags(const struct job *job)
 
 /* Whether DATETIME holds a time with an offset depends on the zone, which may repeat an hour. A zone
  * that only the server knows is taken for UTC; the load then reports any value that it changes. */
-static int prepare_new_table(struct job *job)
+static int prepare_new_table(struct file_load *job)
 {
     struct destination *d = &job->destination;
     const char *given = job->options->zone;
@@ -163,7 +163,7 @@ static int prepare_new_table(struct job *job)
     return err;
 }
 
-static int prepare_existing_table(struct job *job)
+static int prepare_existing_table(struct file_load *job)
 {
     const struct load_files_options *options = job->options;
     struct destination *d = &job->destination;
@@ -197,7 +197,7 @@ static void keep_grouped_numbers(struct column_list *columns)
                     columns->names[i]);
 }
 
-static int create_table(struct job *job)
+static int create_table(struct file_load *job)
 {
     const struct load_files_options *options = job->options;
     struct tg_errmsg *msg = &job->destination.msg;
@@ -231,7 +231,7 @@ static int create_table(struct job *job)
 /* Covers the name of each file, because two days' files may be equal, but not its directory or its
  * position, because the order of a shell pattern depends on the locale. It starts with the first of the
  * names, so that people can find the load in a timeline. */
-static int derive_label(struct job *job)
+static int derive_label(struct file_load *job)
 {
     uint64_t created_us, files = 0;
     const char *first = "";
@@ -261,7 +261,7 @@ static bool on_progress(void *data, uint64_t sent)
     return !interrupted;
 }
 
-static bool send_files(struct job *job)
+static bool send_files(struct file_load *job)
 {
     const struct load_files_options *options = job->options;
     const char *zone = options->zone != NULL        ? options->zone
@@ -334,7 +334,7 @@ static bool report(const struct upload *upload, const struct json_value *respons
 
 /* A new table holds only this load, so the server's count shows repeated keys exactly, and the client
  * need not remember any. The load has committed, so a failure is only a warning. */
-static void warn_of_shared_keys(struct job *job, uint64_t loaded)
+static void warn_of_shared_keys(struct file_load *job, uint64_t loaded)
 {
     const struct load_files_options *options = job->options;
     uint64_t kept = 0;
@@ -352,7 +352,7 @@ static void warn_of_shared_keys(struct job *job, uint64_t loaded)
                 options->key, kept, loaded);
 }
 
-static int run_transaction(struct job *job)
+static int run_transaction(struct file_load *job)
 {
     const struct sigaction action = {.sa_handler = on_signal,
                                      .sa_flags = (int)SA_RESETHAND | SA_RESTART};
@@ -400,7 +400,7 @@ static int run_transaction(struct job *job)
     return 0;
 }
 
-static int run_job(struct job *job, const char *const *paths, size_t count)
+static int run_job(struct file_load *job, const char *const *paths, size_t count)
 {
     const struct load_files_options *options = job->options;
     struct destination *d = &job->destination;
@@ -436,7 +436,7 @@ static int run_job(struct job *job, const char *const *paths, size_t count)
 
 int load_files(const struct load_files_options *options, const char *const *paths, size_t count)
 {
-    struct job job = {
+    struct file_load job = {
         .options = options,
         .survey = options->survey,
         .destination = {.db = options->db, .table = options->table, .label = options->label},

@@ -10,7 +10,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/json.h"
-#include "common/format/body_signature.h"
+#include "formats/text/body_signature.h"
 
 enum { MISSING_NAMES_MAX = 5 };
 

@@ -4,7 +4,7 @@
 #define TG_CLIENT_IMPORT_INPUT_FILE_H
 
 #include "common/base/checksum.h"
-#include "common/format/load_source.h"
+#include "formats/text/load_source.h"
 
 struct input_file {
     const char *path; /* borrowed; "-" is standard input */

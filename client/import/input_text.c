@@ -12,7 +12,7 @@
 
 #include "common/base/check.h"
 #include "common/base/utf8.h"
-#include "common/format/decompressor.h"
+#include "formats/text/decompressor.h"
 
 enum { CHUNK_BYTES = 64 * 1024, ENCODING_BYTES = 64, MARK_BYTES_MAX = 4 };
 

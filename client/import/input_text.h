@@ -3,7 +3,7 @@
 #ifndef TG_CLIENT_IMPORT_INPUT_TEXT_H
 #define TG_CLIENT_IMPORT_INPUT_TEXT_H
 
-#include "common/format/load_source.h"
+#include "formats/text/load_source.h"
 
 /* How to get the text out of a file. All zero gives its bytes. */
 struct input_form {

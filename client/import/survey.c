@@ -10,7 +10,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/utf8.h"
-#include "common/format/csv_splitter.h"
+#include "formats/text/csv_splitter.h"
 
 enum { READ_BYTES = 1024 * 1024, UTF8_BYTES_MAX = 4, NAME_SHOWN_MAX = 200 };
 /* All names must fit into the 32 KiB of a request's headers, each with quotes and perhaps a number. */

@@ -4,7 +4,7 @@
 #define TG_CLIENT_IMPORT_SURVEY_H
 
 #include "client/import/column_list.h"
-#include "common/format/load_source.h"
+#include "formats/text/load_source.h"
 
 enum first_line { FIRST_LINE_DETECT, FIRST_LINE_NAMES, FIRST_LINE_DATA, FIRST_LINE_SKIP };
 

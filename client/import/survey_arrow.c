@@ -7,10 +7,10 @@
 #include <sys/param.h>
 
 #include "client/import/input_file.h"
-#include "common/arrow/arrow_reader.h"
 #include "common/base/ascii.h"
 #include "common/base/check.h"
-#include "common/parquet/parquet_source.h"
+#include "formats/arrow/arrow_reader.h"
+#include "formats/parquet/parquet_source.h"
 
 static struct column_type number_type(const struct arrow_type *from)
 {

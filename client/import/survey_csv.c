@@ -9,7 +9,7 @@
 #include <sys/param.h>
 
 #include "client/import/first_line.h"
-#include "common/format/csv_row.h"
+#include "formats/text/csv_row.h"
 
 struct row {
     struct csv_row split;

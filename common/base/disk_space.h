@@ -9,7 +9,7 @@
 uint64_t disk_total_bytes(const char *dir);
 
 /* A participant's reserve is four times a coordinator's, so on a shared disk it stops writing first, and
- * not even its deletions take the last quarter of the coordinator's (see participant/store/disk_reserve.h). */
+ * not even its deletions take the last quarter of the coordinator's (see participant/storage/store/disk_reserve.h). */
 uint64_t disk_coordinator_reserve(uint64_t total_bytes);
 uint64_t disk_participant_reserve(uint64_t total_bytes);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The AUTO_INCREMENT values of one load: those that its rows supply, and those that it generates around
- * them, from the range that the leader lent it (coordinator/state/auto_increment.h). Pure. */
+ * them, from the range that the leader lent it (coordinator/machine/state/auto_increment.h). Pure. */
 #ifndef TG_COMMON_CATALOG_AUTO_VALUES_H
 #define TG_COMMON_CATALOG_AUTO_VALUES_H
 

@@ -52,7 +52,7 @@ RECORD_DECLARE(lost_tablet, LOST_TABLET_FIELDS);
     F(LIST(RECORD(lost_tablet), count, TABLE_TABLETS_MAX), tablets)
 MESSAGE_DECLARE(msg_declare_lost_reply, MSG_DECLARE_LOST_REPLY_FIELDS);
 
-/* ---- MSG_BACKENDS: the participants that clients may use; draining ones are omitted ---- */
+/* ---- MSG_BACKENDS: the participants that clients may use; decommissioning ones are omitted ---- */
 
 #define BACKEND_FIELDS(F)                                         \
     F(CHARS(ADDRESS_BYTES), http)                                 \

@@ -72,7 +72,7 @@ RECORD_DECLARE(tablet_backlog, TABLET_BACKLOG_FIELDS);
 /* A backlog below both is normal and is not reported. */
 enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64 };
 
-/* What a heartbeat asks the leader to check; see coordinator/health/ready_check.h. */
+/* What a heartbeat asks the leader to check; see coordinator/leader/health/ready_check.h. */
 enum heartbeat_phase {
     PHASE_UNKNOWN = 0,  /* from a release without these checks */
     PHASE_STARTING = 1, /* the node has not been ready yet */

@@ -4,7 +4,7 @@
 #ifndef TG_COMMON_PROTO_MSG_REVERT_H
 #define TG_COMMON_PROTO_MSG_REVERT_H
 
-#include "common/catalog/load_intent.h"
+#include "common/catalog/commit_options.h"
 #include "common/proto/message.h"
 
 enum { REVERT_KEYS_MAX = 10000, REVERT_KEYS_BYTES_MAX = 1024 * 1024, REVERT_PASSED_MAX = 8193 };
@@ -40,8 +40,8 @@ MESSAGE_DECLARE(msg_revert, MSG_REVERT_FIELDS);
 /* The rest is zero unless `done` is set. */
 #define MSG_REVERT_REPLY_FIELDS(F)                                                       \
     F(BOOL, done)                                                                        \
-    F(RECORD(revert_intent), plan) /* without partitions if nothing changes */           \
-    F(UINT(uint64_t), reverted)    /* rows or keys, as of plan.read */                   \
+    F(RECORD(revert_options), plan) /* without partitions if nothing changes */          \
+    F(UINT(uint64_t), reverted)     /* rows or keys, as of plan.read */                  \
     F(UINT(uint64_t), skipped)                                                           \
     F(UINT(uint64_t), inexact) /* of those, the keys that concurrent loads left wrong */ \
     F(BUF(2 * REVERT_KEYS_BYTES_MAX), keys) /* JSON objects, separated by commas */

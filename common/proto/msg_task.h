@@ -4,7 +4,7 @@
 #ifndef TG_COMMON_PROTO_MSG_TASK_H
 #define TG_COMMON_PROTO_MSG_TASK_H
 
-#include "common/catalog/load_job.h"
+#include "common/catalog/job.h"
 #include "common/proto/message.h"
 
 enum {
@@ -36,7 +36,7 @@ RECORD_DECLARE(export_tag, EXPORT_TAG_FIELDS);
     /* The rest is only for TASK_PROBE and TASK_LOAD. */                               \
     F(UINT(uint64_t), job)                                                             \
     F(UINT(uint64_t), generation) /* `source` is constant within one */                \
-    F(RANGE(enum load_job_kind, 0, EXPORT_JOB), kind)                                  \
+    F(RANGE(enum job_kind, 0, EXPORT_JOB), kind)                                       \
     F(CHARS(LABEL_BYTES), name)                                                        \
     F(CHARS(NAME_BYTES), owner)                                                        \
     F(CHARS(NAME_BYTES), db)                                                           \

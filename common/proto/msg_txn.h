@@ -6,8 +6,8 @@
 
 #include "common/base/checksum.h"
 #include "common/catalog/auto_values.h"
-#include "common/catalog/load_intent.h"
-#include "common/catalog/load_job.h"
+#include "common/catalog/commit_options.h"
+#include "common/catalog/job.h"
 #include "common/catalog/partition.h"
 #include "common/catalog/schema.h"
 #include "common/catalog/table_zones.h"
@@ -38,7 +38,7 @@ enum { TXN_BEGIN_DELAY_MS_MAX = 1000 };
     F(ADDED(BOOL), all_partitions)                                                           \
     F(ADDED(UINT(table_id)), planned_table)                                                  \
     F(ADDED(RECORD(partition_map)), create) /* AUTO partitions to add to that table first */ \
-    F(ADDED(RECORD(load_intent)), intent)
+    F(ADDED(RECORD(commit_options)), commit_options)
 MESSAGE_DECLARE(msg_txn_begin, MSG_TXN_BEGIN_FIELDS);
 
 #define LOAD_PLAN_TABLET_FIELDS(F)                                                             \

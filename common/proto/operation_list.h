@@ -5,8 +5,8 @@
  *     OPERATION(NAME, number, type, handler, members of struct operation...)
  *
  * QUERY_<NAME> = number identifies the operation in a MSG_QUERY, so a released number never changes.
- * A new one is higher than all here and in msg_query.h. The handler is a query_<type> in
- * coordinator/ops, which runs on the leader once its state is current. The other members are
+ * A new one is higher than all here and in msg_query.h. The handler is a op_<type> in
+ * coordinator/serve/ops, which runs on the leader once its state is current. The other members are
  * described in common/operation/operation.h. Each user of this list defines OPERATION and includes
  * the file, which therefore has no guard. Unless its method is GET, an operation is recorded in the
  * audit trail with its name and parameters, so a secret must go in the body.
@@ -14,7 +14,7 @@
  *     RPC_OPERATION(NAME, number, sender, members of struct operation...)
  *
  * is for the operations that 0.2.0 coordinators send and expect as RPCs of their own. The coordinator
- * that has the connection binds the parameters, and the sender in coordinator/api/api_admin.c makes
+ * that has the connection binds the parameters, and the sender in coordinator/serve/api/api_admin.c makes
  * the RPC from them. They have no statement. A new operation never needs this form. */
 #ifndef OPERATION
 #define OPERATION(...)

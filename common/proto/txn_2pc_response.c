@@ -76,8 +76,8 @@ static bool parse_timeout(const char *value, struct msg_txn_2pc *message,
     return true;
 }
 
-static bool parse_intent(const char *const *values, struct msg_txn_2pc *message,
-                         struct msg_txn_2pc_reply *reply)
+static bool parse_commit_options(const char *const *values, struct msg_txn_2pc *message,
+                                 struct msg_txn_2pc_reply *reply)
 {
     const char *overwrite = values[TXN_HEADER_OVERWRITE];
     struct tg_errmsg msg;
@@ -124,7 +124,7 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
     copy(message->operation, sizeof message->operation, operation);
     copy(message->txn_text, sizeof message->txn_text, id);
     copy(message->label, sizeof message->label, label);
-    return parse_intent(values, message, reply) &&
+    return parse_commit_options(values, message, reply) &&
            (!is_begin || parse_timeout(nonempty(values[TXN_HEADER_TIMEOUT]), message, reply));
 }
 

@@ -131,7 +131,7 @@ static int check_path(const struct job_target *target, const char *text, struct 
     return broker_check_format(target, text, msg);
 }
 
-int broker_job_prepare(struct load_job *job, struct tg_errmsg *msg)
+int broker_job_prepare(struct job *job, struct tg_errmsg *msg)
 {
     struct object_settings settings;
     int err = broker_settings_parse(&job->source, &settings, msg);

@@ -3,7 +3,7 @@
 #ifndef TG_COMMON_SOURCE_EXPORT_LOCATION_H
 #define TG_COMMON_SOURCE_EXPORT_LOCATION_H
 
-#include "common/catalog/load_job.h"
+#include "common/catalog/job.h"
 
 /* Writes the one spelling that all forms of a location have: s3://bucket/prefix or file:///path, without a
  * final slash. Returns 0 or TG_INVALID, with a message that does not quote the text. */

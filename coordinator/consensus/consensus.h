@@ -10,9 +10,9 @@
 
 #include "common/proto/msg_read.h"
 #include "common/types/ids.h"
-#include "coordinator/apply/apply.h"
-#include "coordinator/apply/command.h"
-#include "coordinator/state/state.h"
+#include "coordinator/machine/apply/apply.h"
+#include "coordinator/machine/apply/command.h"
+#include "coordinator/machine/state/state.h"
 
 /* A proposal or barrier. Owned by the caller; must stay valid until done is called. */
 struct consensus_request {

@@ -7,7 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "coordinator/apply/batch.h"
+#include "coordinator/machine/apply/batch.h"
 
 enum {
     /* Upper bound on a batch's header and padding. */

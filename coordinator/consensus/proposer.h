@@ -13,9 +13,9 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
-#include "coordinator/apply/command.h"
 #include "coordinator/consensus/consensus.h"
-#include "coordinator/state/state.h"
+#include "coordinator/machine/apply/command.h"
+#include "coordinator/machine/state/state.h"
 
 enum {
     PROPOSER_WINDOW_MAX = 4,          /* entries in flight */

@@ -21,7 +21,7 @@
 #include "coordinator/consensus/proposer.h"
 #include "coordinator/consensus/raft_fsm.h"
 #include "coordinator/consensus/read_index.h"
-#include "coordinator/state/state.h"
+#include "coordinator/machine/state/state.h"
 
 struct raft_core_options {
     uint64_t id;

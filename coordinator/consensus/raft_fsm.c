@@ -13,9 +13,9 @@
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "common/base/log_line.h"
-#include "coordinator/apply/batch.h"
 #include "coordinator/consensus/libraft_compat/raft_guard.h"
-#include "coordinator/snapshot/snapshot.h"
+#include "coordinator/machine/apply/batch.h"
+#include "coordinator/machine/snapshot/snapshot.h"
 
 enum {
     SNAPSHOT_MAGIC = 0x4e534754,            /* "TGSN" */
@@ -210,7 +210,7 @@ static int raft_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, v
     int err = 0;
     raft_fsm_watch_replay(shell, index);
     applying_index = index;
-    if (raft_marks_reject(&shell->marks, index, entry))
+    if (rejected_entries_match(&shell->marks, index, entry))
         log_warn("raft", "skipped rejected entry index=%lu", (unsigned long)index);
     else
         err = batch_apply(shell->state, entry, results, results_max, &count, &msg);

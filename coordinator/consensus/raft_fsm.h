@@ -19,8 +19,8 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
-#include "coordinator/consensus/raft_marks.h"
-#include "coordinator/state/state.h"
+#include "coordinator/consensus/rejected_entries.h"
+#include "coordinator/machine/state/state.h"
 
 enum {
     RAFT_FSM_SNAPSHOT_FORMAT = 1,
@@ -34,8 +34,8 @@ struct raft_fsm_shell {
     struct raft_fsm fsm; /* for raft_init */
     struct state *state;
     struct raft *raft;
-    struct raft_marks marks; /* entries to skip */
-    uint64_t snapshot_bytes; /* log bytes between snapshots */
+    struct rejected_entries marks; /* entries to skip */
+    uint64_t snapshot_bytes;       /* log bytes between snapshots */
     uint32_t snapshot_entries;
     uint64_t bytes_since_snapshot;
     uint64_t snapshot_size;  /* bytes of the last one taken or restored */

@@ -112,7 +112,7 @@ static void raft_link_send(struct raft_link *link, struct buf *out)
 static void raft_link_prove(const struct raft_link *link, uint64_t from, uint64_t to,
                             const void *address, unsigned char proof[AUTH_PROOF_BYTES])
 {
-    uint8_t proved[RAFT_LINK_PROVED_BYTES + RAFT_MARKS_TEXT_BYTES];
+    uint8_t proved[RAFT_LINK_PROVED_BYTES + REJECTED_ENTRIES_TEXT_BYTES];
     size_t marks_len = strlen(link->marks);
     memcpy(proved, link->hello.nonces, 2 * AUTH_NONCE_BYTES);
     store_u64le(proved + 2 * AUTH_NONCE_BYTES, from);

@@ -11,7 +11,7 @@
 #include "common/net/stream.h"
 #include "common/rpc/rpc_hello.h"
 #include "common/types/ids.h"
-#include "coordinator/consensus/raft_marks.h"
+#include "coordinator/consensus/rejected_entries.h"
 
 enum {
     RAFT_LINK_IDENTITY_BYTES = 24 + ADDRESS_BYTES + AUTH_PROOF_BYTES,
@@ -31,7 +31,7 @@ struct raft_link {
     struct raft_uv_connect *request;
     uint64_t from, to;           /* set by the owner when connecting, by the peer when accepting */
     char address[ADDRESS_BYTES]; /* likewise: the Raft address of `from` */
-    char marks[RAFT_MARKS_TEXT_BYTES]; /* likewise: its marks, from raft_marks_print */
+    char marks[REJECTED_ENTRIES_TEXT_BYTES]; /* likewise: its marks, from rejected_entries_print */
 
     /* Set on failure. */
     int err;
@@ -47,7 +47,7 @@ struct raft_link {
     uint64_t timeout_ms; /* for the handshake */
     struct rpc_hello hello;
     uint8_t message[RAFT_LINK_IDENTITY_BYTES +
-                    RAFT_MARKS_TEXT_BYTES]; /* partial identity or acknowledgement */
+                    REJECTED_ENTRIES_TEXT_BYTES]; /* partial identity or acknowledgement */
     size_t message_len;
 };
 

@@ -368,13 +368,13 @@ static const char *node_own_address(const struct raft_node_options *options)
 
 /* A joining server has applied nothing, so it can take the marks of the cluster. They must be durable
  * before it receives the first entry. */
-static void node_on_other_marks(void *data, const struct raft_marks *marks)
+static void node_on_other_marks(void *data, const struct rejected_entries *marks)
 {
     struct raft_node *node = data;
     struct tg_errmsg msg;
     if (!node->options.join || raft_last_index(&node->core.raft) != 0 || marks->count == 0)
         return;
-    if (raft_marks_store(node->dir, marks, &msg) != 0) {
+    if (rejected_entries_store(node->dir, marks, &msg) != 0) {
         node_fatal(node, msg.text);
         return;
     }
@@ -563,7 +563,7 @@ int raft_node_open(struct loop *loop, const struct raft_node_options *options, s
     if (err == 0)
         err = options->join ? 0 : raft_dir_admit(dir, options->bootstrap, &bootstrap, msg);
     if (err == 0)
-        err = raft_marks_load(dir, &node->core.shell.marks, msg);
+        err = rejected_entries_load(dir, &node->core.shell.marks, msg);
     if (err == 0) {
         node->checker =
             thread_pool_open(&(struct thread_pool_options){.threads_max = 1, .queue_max = 1});

@@ -9,10 +9,10 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/net/loop.h"
-#include "coordinator/apply/batch.h"
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/consensus/libraft_compat/raft_err.h"
 #include "coordinator/consensus/raft_node.h"
+#include "coordinator/machine/apply/batch.h"
 
 /* ---- no-op transport and state machine, required by raft_init ---- */
 

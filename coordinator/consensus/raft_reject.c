@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "coordinator/apply/batch.h"
 #include "coordinator/consensus/raft_fsm.h"
+#include "coordinator/machine/apply/batch.h"
 
 enum { REPLAY_ENTRY_SECONDS_MAX = 60 /* an entry that takes longer counts as failed */ };
 
@@ -37,7 +37,7 @@ static int read_header(const struct raft_entry *entry, struct cursor *cursor,
     return batch_decode_header(cursor, header);
 }
 
-int raft_reject_show(const struct raft_stored_log *log, uint64_t index, struct raft_mark *mark,
+int raft_reject_show(const struct raft_stored_log *log, uint64_t index, struct rejected_entry *mark,
                      struct buf *out, struct tg_errmsg *msg)
 {
     const struct raft_entry *entry = batch_at(log, index);
@@ -49,7 +49,7 @@ int raft_reject_show(const struct raft_stored_log *log, uint64_t index, struct r
                        "this log has no commands at index %" PRIu64 "; it holds entries %" PRIu64
                        " to %" PRIu64,
                        index, log->first_index, log->first_index + log->count - 1);
-    *mark = raft_mark_of(index, bytes_of(entry));
+    *mark = rejected_entry_of(index, bytes_of(entry));
     buf_printf(out, "entry %" PRIu64 ": term %" PRIu64 ", %zu bytes\n", index,
                (uint64_t)entry->term, entry->buf.len);
     if (read_header(entry, &cursor, &header) != 0)
@@ -100,7 +100,7 @@ struct replay {
     struct tg_errmsg msg;
 };
 
-static void run_replay(const struct raft_stored_log *log, const struct raft_marks *marks,
+static void run_replay(const struct raft_stored_log *log, const struct rejected_entries *marks,
                        uint64_t until, struct replay *replay)
 {
     struct state state;
@@ -115,13 +115,13 @@ static void run_replay(const struct raft_stored_log *log, const struct raft_mark
 
         replay->index = applied;
         alarm(REPLAY_ENTRY_SECONDS_MAX);
-        if (entry != NULL && !raft_marks_reject(marks, applied, bytes_of(entry)))
+        if (entry != NULL && !rejected_entries_match(marks, applied, bytes_of(entry)))
             replay->err = batch_apply(&state, bytes_of(entry), NULL, 0, &count, &replay->msg);
     }
     replay->finished = true;
 }
 
-static int replay_in_child(const struct raft_stored_log *log, const struct raft_marks *marks,
+static int replay_in_child(const struct raft_stored_log *log, const struct rejected_entries *marks,
                            uint64_t until, struct replay *replay, struct tg_errmsg *msg)
 {
     const int flags = MAP_SHARED | MAP_ANONYMOUS;
@@ -151,7 +151,7 @@ static int replay_in_child(const struct raft_stored_log *log, const struct raft_
     return 0;
 }
 
-static int check_replay(const struct raft_stored_log *log, const struct raft_marks *marks,
+static int check_replay(const struct raft_stored_log *log, const struct rejected_entries *marks,
                         uint64_t index, struct tg_errmsg *msg)
 {
     struct replay replay = {0};
@@ -174,18 +174,18 @@ static int check_replay(const struct raft_stored_log *log, const struct raft_mar
     return tg_fail(msg, 0, "applying it fails: %s", replay.msg.text);
 }
 
-int raft_reject_check(const struct raft_stored_log *log, const struct raft_marks *marks,
-                      struct raft_mark mark, struct tg_errmsg *msg)
+int raft_reject_check(const struct raft_stored_log *log, const struct rejected_entries *marks,
+                      struct rejected_entry mark, struct tg_errmsg *msg)
 {
     const struct raft_entry *entry = batch_at(log, mark.index);
 
-    if (raft_marks_have(marks, mark))
+    if (rejected_entries_have(marks, mark))
         return tg_fail(msg, 0, "it is already marked");
     if (mark.index <= log->snapshot_index)
         return tg_fail(msg, TG_REFUSED,
                        "this coordinator has applied it, since its snapshot is at index %" PRIu64,
                        log->snapshot_index);
-    if (entry == NULL || raft_mark_of(mark.index, bytes_of(entry)).checksum != mark.checksum)
+    if (entry == NULL || rejected_entry_of(mark.index, bytes_of(entry)).checksum != mark.checksum)
         return tg_fail(msg, 0, "this coordinator has not received it yet");
     uint64_t successor = find_successor(log, mark.index);
     if (successor != 0)

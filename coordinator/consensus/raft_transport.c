@@ -133,21 +133,21 @@ void raft_transport_set_servers(struct raft_transport *transport,
 }
 
 static const char *raft_transport_marks(const struct raft_transport *transport,
-                                        char text[RAFT_MARKS_TEXT_BYTES])
+                                        char text[REJECTED_ENTRIES_TEXT_BYTES])
 {
-    static const struct raft_marks none;
-    return raft_marks_print(transport->options.marks != NULL ? transport->options.marks : &none,
-                            text);
+    static const struct rejected_entries none;
+    return rejected_entries_print(
+        transport->options.marks != NULL ? transport->options.marks : &none, text);
 }
 
 static int raft_transport_check_marks(const struct raft_transport *transport,
                                       const struct raft_link *link)
 {
     const struct raft_transport_options *options = &transport->options;
-    char own[RAFT_MARKS_TEXT_BYTES];
-    struct raft_marks theirs;
+    char own[REJECTED_ENTRIES_TEXT_BYTES];
+    struct rejected_entries theirs;
     if (strcmp(raft_transport_marks(transport, own), link->marks) != 0 &&
-        options->on_other_marks != NULL && raft_marks_parse(link->marks, &theirs, NULL) == 0)
+        options->on_other_marks != NULL && rejected_entries_parse(link->marks, &theirs, NULL) == 0)
         options->on_other_marks(options->data, &theirs);
     if (strcmp(raft_transport_marks(transport, own), link->marks) == 0)
         return 0;

@@ -12,8 +12,8 @@
  *   identity (little-endian): magic "TGRI" u32, version 2 u32, from u64, to u64, the sender's Raft
  *   address (NUL-padded to ADDRESS_BYTES), and the 32 bytes of HMAC-SHA256(secret,
  *   "raft identity", handshake nonces, from, to, address).
- *   A sender with marks (raft_marks.h) uses version 3: their text is also the last input of the HMAC,
- *   and follows it, NUL-padded to RAFT_MARKS_TEXT_BYTES.
+ *   A sender with marks (rejected_entries.h) uses version 3: their text is also the last input of the HMAC,
+ *   and follows it, NUL-padded to REJECTED_ENTRIES_TEXT_BYTES.
  *   acknowledgement: magic "TGRV" u32, then 0 or an enum tg_err as u32.
  *
  * An authenticated server with an unknown id is accepted as a newer member, at the address it
@@ -29,7 +29,7 @@
 #include "common/base/err.h"
 #include "common/net/loop.h"
 #include "common/types/ids.h"
-#include "coordinator/consensus/raft_marks.h"
+#include "coordinator/consensus/rejected_entries.h"
 
 enum {
     RAFT_TRANSPORT_CONNECT_MS_MAX = 2000, /* outbound: each of resolve, connect, handshake */
@@ -44,12 +44,12 @@ struct raft_transport_server {
 };
 
 struct raft_transport_options {
-    const char *secret;             /* must outlive the transport */
-    const char *listen_address;     /* host:port; port 0 is for tests */
-    const char *own_address;        /* advertised to peers; copied */
-    const struct raft_marks *marks; /* must outlive the transport; NULL for none */
+    const char *secret;                   /* must outlive the transport */
+    const char *listen_address;           /* host:port; port 0 is for tests */
+    const char *own_address;              /* advertised to peers; copied */
+    const struct rejected_entries *marks; /* must outlive the transport; NULL for none */
     /* Optional. Called for a peer with other marks, which is accepted if this makes them equal. */
-    void (*on_other_marks)(void *data, const struct raft_marks *marks);
+    void (*on_other_marks)(void *data, const struct rejected_entries *marks);
     void *data;
 };
 

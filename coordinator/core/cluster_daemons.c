@@ -7,7 +7,7 @@
 #include "common/base/log.h"
 #include "common/base/uuid.h"
 #include "coordinator/core/core_parts.h"
-#include "coordinator/health/feature_level.h"
+#include "coordinator/leader/health/feature_level.h"
 
 enum { PERIOD_MS = 250 };
 

@@ -8,19 +8,19 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "coordinator/archive/expiry_daemon.h"
-#include "coordinator/archive/timeline_daemon.h"
-#include "coordinator/archive/txn_archiver.h"
 #include "coordinator/core/core_parts.h"
-#include "coordinator/job/job_daemon.h"
-#include "coordinator/membership/members_daemon.h"
-#include "coordinator/replica/compare_daemon.h"
-#include "coordinator/replica/move_daemon.h"
-#include "coordinator/replica/repair_daemon.h"
-#include "coordinator/retention/clean_daemon.h"
-#include "coordinator/retention/recycle_daemon.h"
-#include "coordinator/txn/publish_daemon.h"
-#include "coordinator/txn/sweep_daemon.h"
+#include "coordinator/leader/archive/expiry_daemon.h"
+#include "coordinator/leader/archive/timeline_daemon.h"
+#include "coordinator/leader/archive/txn_archiver.h"
+#include "coordinator/leader/job/job_daemon.h"
+#include "coordinator/leader/membership/members_daemon.h"
+#include "coordinator/leader/replica/compare_daemon.h"
+#include "coordinator/leader/replica/move_daemon.h"
+#include "coordinator/leader/replica/repair_daemon.h"
+#include "coordinator/leader/retention/clean_daemon.h"
+#include "coordinator/leader/retention/recycle_daemon.h"
+#include "coordinator/leader/txn/publish_daemon.h"
+#include "coordinator/leader/txn/sweep_daemon.h"
 
 /* In the order in which they run. */
 static const struct daemon_type *const daemon_types[] = {
@@ -125,7 +125,7 @@ void coordinator_core_stop(struct coordinator_core *core)
 {
     core->running = false;
     core->dispatch.status = NULL;
-    query_waits_end(&core->waits);
+    op_waits_end(&core->waits);
     each_daemon(core, daemon_close);
     memset(core->daemons, 0, sizeof core->daemons);
     connect_daemons(core);
@@ -160,7 +160,7 @@ void coordinator_core_on_leadership(void *data, bool leads)
         each_daemon(core, daemon_tick);
     } else {
         txn_manager_leadership_lost(core->dispatch.txns);
-        query_waits_end(&core->waits);
+        op_waits_end(&core->waits);
     }
 }
 
@@ -168,7 +168,7 @@ void coordinator_core_on_leadership(void *data, bool leads)
 static void run_waits(struct coordinator_core *core)
 {
     txn_manager_run(core->dispatch.txns);
-    query_waits_run(&core->waits, clock_monotonic_ms(core->env.clock));
+    op_waits_run(&core->waits, clock_monotonic_ms(core->env.clock));
 }
 
 void coordinator_core_on_applied(void *data)

@@ -15,10 +15,10 @@
 
 #include "common/base/address.h"
 #include "common/base/clock_watch.h"
-#include "coordinator/daemon/daemon.h"
-#include "coordinator/health/peer_watch.h"
-#include "coordinator/rpc/dispatch.h"
-#include "coordinator/status/status_source.h"
+#include "coordinator/leader/daemon/daemon.h"
+#include "coordinator/leader/health/peer_watch.h"
+#include "coordinator/leader/status/status_source.h"
+#include "coordinator/serve/rpc/dispatch.h"
 
 enum { COORDINATOR_TICK_MS = 50, COORDINATOR_DAEMONS_MAX = 24 };
 
@@ -57,8 +57,8 @@ struct coordinator_core {
     bool running; /* between open and stop */
     struct dispatch dispatch;
     struct health health;
-    struct query_waits waits;
-    struct query_growth growth;
+    struct op_waits waits;
+    struct op_growth growth;
     struct daemon_context context;
     struct daemon *daemons[COORDINATOR_DAEMONS_MAX]; /* ends with NULL */
     struct status_source status;

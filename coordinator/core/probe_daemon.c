@@ -7,7 +7,7 @@
 #include "common/base/log.h"
 #include "common/proto/message.h"
 #include "coordinator/core/core_parts.h"
-#include "coordinator/daemon/log_check.h"
+#include "coordinator/leader/daemon/log_check.h"
 
 enum { PERIOD_MS = 250 };
 

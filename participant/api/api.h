@@ -12,7 +12,7 @@
 #include "participant/api/api_plan.h"
 #include "participant/api/api_read.h"
 #include "participant/api/api_rowsets.h"
-#include "participant/tablet/tablet_set.h"
+#include "participant/storage/tablet/tablet_set.h"
 
 struct api {
     struct loop *loop;

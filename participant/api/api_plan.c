@@ -42,15 +42,15 @@ static void find_sql(struct slice body, struct buf *sql)
 static void run(struct sql_cursor *cursor)
 {
     struct plan_request *r = (struct plan_request *)cursor;
-    struct dml_context *ctx = &cursor->work.ctx;
+    struct sql_context *ctx = &cursor->work.ctx;
     struct buf sql = BUF_INIT;
 
     find_sql(buf_slice(&r->body), &sql);
-    if (dml_check(ctx, r->body.err) && dml_check(ctx, sql.err) && sql.len > 0)
+    if (sql_check(ctx, r->body.err) && sql_check(ctx, sql.err) && sql.len > 0)
         query_plan_create(&cursor->work, &r->session, r->node->plan_ttl_s, r->table, &sql,
                           &r->data);
     else
-        dml_fail(ctx, TG_INVALID, "invalid body; expected {\"sql\": \"SELECT ...\"}");
+        sql_fail(ctx, TG_INVALID, "invalid body; expected {\"sql\": \"SELECT ...\"}");
     buf_close(&sql);
 }
 
@@ -58,7 +58,7 @@ static void run(struct sql_cursor *cursor)
 static bool respond(struct sql_cursor *cursor, bool is_last)
 {
     struct plan_request *r = (struct plan_request *)cursor;
-    const struct dml_context *ctx = &cursor->work.ctx;
+    const struct sql_context *ctx = &cursor->work.ctx;
     struct buf out = BUF_INIT;
 
     TG_CHECK(is_last);

@@ -9,7 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "participant/api/api_read.h"
-#include "participant/store/rowset_list.h"
+#include "participant/storage/store/rowset_list.h"
 
 struct api_rowsets {
     struct loop *loop;

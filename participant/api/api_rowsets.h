@@ -5,8 +5,8 @@
 
 #include "common/http/http_server.h"
 #include "common/net/loop.h"
-#include "participant/repair/scrubber.h"
-#include "participant/store/store.h"
+#include "participant/storage/repair/scrubber.h"
+#include "participant/storage/store/store.h"
 
 enum { API_ROWSETS_MAX = 10000 /* rowsets listed per response; the counts cover all */ };
 

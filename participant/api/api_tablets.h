@@ -4,7 +4,7 @@
 #define TG_PARTICIPANT_API_API_TABLETS_H
 
 #include "common/base/buf.h"
-#include "participant/tablet/tablet_set.h"
+#include "participant/storage/tablet/tablet_set.h"
 
 enum {
     API_TABLETS_MAX = 1024,           /* tablets per response */

@@ -29,7 +29,7 @@ static int failure_status(const struct load_options *options, int err)
     const int status = tg_err_http_status(err);
 
     /* Without a condition of its own, the load only met a concurrent change of its table. */
-    if (err == TG_CONFLICT && !commit_condition_is_set(&options->intent.condition))
+    if (err == TG_CONFLICT && !commit_condition_is_set(&options->commit_options.condition))
         return 503;
     if (status != 200)
         return status;

@@ -12,8 +12,8 @@
 #include "common/proto/msg_read.h"
 #include "common/proto/msg_replicate.h"
 #include "participant/ingest/load_history.h"
-#include "participant/store/rowset_store.h"
-#include "participant/tablet/publish.h"
+#include "participant/storage/store/rowset_store.h"
+#include "participant/storage/tablet/publish.h"
 
 struct response {
     struct loop_call post;

@@ -9,13 +9,13 @@
 #include "common/rpc/rpc.h"
 #include "participant/link/node_identity.h"
 #include "participant/read/tablet_reader.h"
-#include "participant/repair/clone_source.h"
-#include "participant/repair/cloner.h"
-#include "participant/repair/gc.h"
 #include "participant/sql/archive_calls.h"
 #include "participant/sql/sql_service.h"
-#include "participant/store/store.h"
-#include "participant/tablet/tablet_set.h"
+#include "participant/storage/repair/clone_source.h"
+#include "participant/storage/repair/cloner.h"
+#include "participant/storage/repair/gc.h"
+#include "participant/storage/store/store.h"
+#include "participant/storage/tablet/tablet_set.h"
 #include "participant/task/task_service.h"
 
 struct rpc_handlers {

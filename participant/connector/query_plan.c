@@ -33,7 +33,7 @@ int query_plan_decode(struct slice text, struct query_plan *plan, struct tg_errm
 
 /* Holds the point's version, or the latest if it is NULL. A failure is not the read's: the version
  * is usually retained anyway, and a scanner fails if it is not. */
-static void hold(const struct sql_work *work, uint64_t ttl_s, const struct dml_table_name *name,
+static void hold(const struct sql_work *work, uint64_t ttl_s, const struct sql_table_name *name,
                  const struct msg_read_point_reply *point)
 {
     const uint64_t now_s = clock_wall_us(clock_system()) / 1000000;
@@ -58,20 +58,20 @@ static void hold(const struct sql_work *work, uint64_t ttl_s, const struct dml_t
     msg_query_close(&request);
 }
 
-static bool refuse(struct dml_context *ctx)
+static bool refuse(struct sql_context *ctx)
 {
-    return dml_fail(
+    return sql_fail(
         ctx, TG_UNSUPPORTED,
         "a plan is a SELECT of one table without aggregates, DISTINCT, ORDER BY, LIMIT, "
         "subqueries or UNION; apply those in the engine");
 }
 
-static bool parse(struct sql_work *work, struct slice sql, struct dml_statement *s)
+static bool parse(struct sql_work *work, struct slice sql, struct sql_statement *s)
 {
     if (!sql_work_parse(work, sql, s))
         return false;
-    if (s->kind != DML_SELECT || s->table_count != 1 || s->selects->source != DML_FROM_TABLE ||
-        s->selects->tablets != NULL || s->selects->order.limit != DML_NO_LIMIT ||
+    if (s->kind != SQL_SELECT || s->table_count != 1 || s->selects->source != SQL_FROM_TABLE ||
+        s->selects->tablets != NULL || s->selects->order.limit != SQL_NO_LIMIT ||
         s->selects->order.offset > 0)
         return refuse(&work->ctx);
     return true;
@@ -82,18 +82,18 @@ static bool parse(struct sql_work *work, struct slice sql, struct dml_statement 
 bool planned_query_open(struct sql_work *work, uint64_t plan_ttl_s, const struct query_plan *plan,
                         struct planned_query *query)
 {
-    struct dml_table_name *name = &query->statement.tables[0];
-    struct msg_read_point_reply *point = &query->table.snapshot.point;
+    struct sql_table_name *name = &query->statement.tables[0];
+    struct msg_read_point_reply *point = &query->table.pinned.point;
 
     work->ctx.env.now_us = plan->now_us;
-    if (!dml_context_default_zone(&work->ctx, plan->time_zone) ||
+    if (!sql_context_default_zone(&work->ctx, plan->time_zone) ||
         !parse(work, buf_slice(&plan->sql), &query->statement))
         return false;
     name->bound = (struct read_bound){.at = READ_VERSION, .value = plan->version};
     if (!sql_table_open(work, name, &query->table, &query->description))
         return false;
     if (point->table != plan->table || point->time_us != plan->version_us)
-        return dml_fail(&work->ctx, TG_CONFLICT,
+        return sql_fail(&work->ctx, TG_CONFLICT,
                         "table %s was replaced after the plan was made; start the read again",
                         name->table);
     point->ttl_us = plan->ttl_us;
@@ -104,7 +104,7 @@ bool planned_query_open(struct sql_work *work, uint64_t plan_ttl_s, const struct
 void planned_query_close(struct planned_query *query)
 {
     sql_table_close(&query->table);
-    dml_statement_close(&query->statement);
+    sql_statement_close(&query->statement);
 }
 
 /* ---- Making a plan ---- */
@@ -122,16 +122,16 @@ static bool list_backends(struct planner *p, struct sql_session *session)
     struct buf header = BUF_INIT;
     struct tg_errmsg msg = {0};
 
-    p->backends = dml_calloc(&p->work->ctx, 1, sizeof *p->backends);
+    p->backends = sql_calloc(&p->work->ctx, 1, sizeof *p->backends);
     if (p->backends == NULL)
         return false;
     int err = sql_work_ask_leader(p->work, MSG_BACKENDS, &header, msg_backends_reply_record,
                                   p->backends, &msg);
     if (err != 0)
-        return dml_fail(&p->work->ctx, tg_cause(err, &msg), "could not list the participants: %s",
+        return sql_fail(&p->work->ctx, tg_cause(err, &msg), "could not list the participants: %s",
                         msg.text);
     memcpy(session->cluster_zone, p->backends->time_zone, sizeof session->cluster_zone);
-    return dml_context_default_zone(&p->work->ctx, session->cluster_zone);
+    return sql_context_default_zone(&p->work->ctx, session->cluster_zone);
 }
 
 static bool keep_usable_backends(struct planner *p)
@@ -143,7 +143,7 @@ static bool keep_usable_backends(struct planner *p)
             p->backends->list[usable++] = p->backends->list[i];
     p->backends->count = usable;
     return usable > 0 ||
-           dml_fail(&p->work->ctx, TG_REFUSED,
+           sql_fail(&p->work->ctx, TG_REFUSED,
                     "no live participant has a Thrift port; set thrift_port on the participants");
 }
 
@@ -171,16 +171,16 @@ static void print_tablet(struct planner *p, const struct read_point_tablet *tabl
         json_writer_str(&p->out, backends->list[tablet->tablet % backends->count].thrift);
     json_writer_array_end(&p->out);
     /* Connectors parse it into 32 bits, and ignore it. */
-    json_member_uint(&p->out, "version", MIN(p->query.table.snapshot.point.version, INT32_MAX));
+    json_member_uint(&p->out, "version", MIN(p->query.table.pinned.point.version, INT32_MAX));
     json_writer_object_end(&p->out);
 }
 
 /* Takes the place of the table's scan, so the statement has been checked. */
-static void print_tablets(void *data, const struct dml_scan *scan)
+static void print_tablets(void *data, const struct sql_scan *scan)
 {
     struct planner *p = data;
-    struct dml_context *ctx = &p->work->ctx;
-    const struct msg_read_point_reply *point = &p->query.table.snapshot.point;
+    struct sql_context *ctx = &p->work->ctx;
+    const struct msg_read_point_reply *point = &p->query.table.pinned.point;
     const struct read_request request = {.kind = READ_SCAN,
                                          .partitions = (char *)scan->select->partitions,
                                          .where.root = scan->select->where,
@@ -192,7 +192,7 @@ static void print_tablets(void *data, const struct dml_scan *scan)
     int err = read_terms_resolve(&request, point, &terms, &msg);
 
     if (err != 0)
-        dml_fail_with(ctx, err, &msg);
+        sql_fail_with(ctx, err, &msg);
     if (scan->combines_rows)
         refuse(ctx);
     for (uint32_t i = 0; ctx->err == 0 && i < terms.tablet_count; i++)
@@ -202,8 +202,8 @@ static void print_tablets(void *data, const struct dml_scan *scan)
 
 static void print_plan(struct planner *p, const struct buf *sql)
 {
-    struct dml_context *ctx = &p->work->ctx;
-    const struct msg_read_point_reply *point = &p->query.table.snapshot.point;
+    struct sql_context *ctx = &p->work->ctx;
+    const struct msg_read_point_reply *point = &p->query.table.pinned.point;
     struct query_plan plan = {.sql = *sql,
                               .table = point->table,
                               .version = point->version,
@@ -216,7 +216,7 @@ static void print_plan(struct planner *p, const struct buf *sql)
     strcpy(plan.time_zone, table_zones_for_requests(&point->zones));
     record_encode(query_plan_record, &plan, &bytes);
     base64_encode(buf_slice(&bytes), &text);
-    dml_check(ctx, bytes.err != 0 ? bytes.err : text.err);
+    sql_check(ctx, bytes.err != 0 ? bytes.err : text.err);
     json_writer_object(&p->out);
     json_member_uint(&p->out, "status", 200);
     json_writer_key(&p->out, "opaqued_query_plan");
@@ -225,7 +225,7 @@ static void print_plan(struct planner *p, const struct buf *sql)
     json_writer_object(&p->out);
     p->query.description.scan = print_tablets;
     p->query.description.data = p;
-    dml_run_select(ctx, p->query.statement.selects, &p->query.description, &(struct dml_output){0});
+    sql_run_select(ctx, p->query.statement.selects, &p->query.description, &(struct sql_output){0});
     json_writer_object_end(&p->out);
     json_writer_object_end(&p->out);
     buf_close(&bytes);
@@ -234,7 +234,7 @@ static void print_plan(struct planner *p, const struct buf *sql)
 
 static bool open_table(struct planner *p, uint64_t ttl_s, const char *table)
 {
-    struct dml_table_name *name = &p->query.statement.tables[0];
+    struct sql_table_name *name = &p->query.statement.tables[0];
     const char *db = p->work->ctx.session->db;
     struct read_bound bound;
     char expected[NAME_BYTES];
@@ -243,7 +243,7 @@ static bool open_table(struct planner *p, uint64_t ttl_s, const char *table)
     if (read_bound_take_suffix(expected, &bound) && name->bound.at == READ_LATEST)
         name->bound = bound;
     if (strcmp(name->db, db) != 0 || strcmp(name->table, expected) != 0)
-        return dml_fail(&p->work->ctx, TG_INVALID,
+        return sql_fail(&p->work->ctx, TG_INVALID,
                         "the statement reads %s.%s, but the URL names %s.%s", name->db, name->table,
                         db, expected);
     /* Held first, the latest version cannot expire in between. */
@@ -252,7 +252,7 @@ static bool open_table(struct planner *p, uint64_t ttl_s, const char *table)
     if (!sql_table_open(p->work, name, &p->query.table, &p->query.description))
         return false;
     if (name->bound.at != READ_LATEST)
-        hold(p->work, ttl_s, name, &p->query.table.snapshot.point);
+        hold(p->work, ttl_s, name, &p->query.table.pinned.point);
     return true;
 }
 
@@ -266,7 +266,7 @@ void query_plan_create(struct sql_work *work, struct sql_session *session, uint6
         keep_usable_backends(&p) && open_table(&p, plan_ttl_s, table) &&
         sql_work_choose_zone(work, &p.query.table, 1))
         print_plan(&p, sql);
-    dml_check(&work->ctx, json->err);
+    sql_check(&work->ctx, json->err);
     planned_query_close(&p.query);
     free(p.backends);
 }

@@ -39,9 +39,9 @@ void query_plan_create(struct sql_work *work, struct sql_session *session, uint6
 
 /* It starts zeroed and must not move. */
 struct planned_query {
-    struct dml_statement statement; /* one SELECT of one table */
+    struct sql_statement statement; /* one SELECT of one table */
     struct sql_table table;
-    struct dml_table description;
+    struct sql_source_table description;
 };
 
 /* Pins exactly the version of the plan. Close the query even on failure. */

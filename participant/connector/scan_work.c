@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/arrow/arrow_writer.h"
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "formats/arrow/arrow_writer.h"
 
 enum { BATCH_BYTES = 4 * 1024 * 1024 /* of strings, unless one row has more */ };
 
@@ -33,8 +33,8 @@ struct scan_work {
 /* Only columns of the table have element types. */
 static void find_element_types(const struct planned_query *query, struct result_column *out)
 {
-    const struct schema *schema = &query->table.snapshot.point.schema;
-    const struct dml_terms *items = &query->statement.selects->items;
+    const struct schema *schema = &query->table.pinned.point.schema;
+    const struct sql_terms *items = &query->statement.selects->items;
 
     for (uint32_t i = 0; i < items->count; i++) {
         const struct sql_node *node = items->list[i].node;
@@ -51,7 +51,7 @@ static void find_element_types(const struct planned_query *query, struct result_
     }
 }
 
-static void on_columns(void *data, const struct dml_column *columns, uint32_t count)
+static void on_columns(void *data, const struct sql_source_column *columns, uint32_t count)
 {
     struct scan_work *s = data;
     struct result_column *fields = tg_must_calloc(count, sizeof *fields);
@@ -70,7 +70,7 @@ static void on_columns(void *data, const struct dml_column *columns, uint32_t co
                                             type.scale, type.length, MYSQL_INT_NONE};
         snprintf(s->columns[i].name, sizeof s->columns[i].name, "%s", columns[i].name);
     }
-    if (dml_check(&s->cursor.work.ctx,
+    if (sql_check(&s->cursor.work.ctx,
                   arrow_writer_open(fields, count, ARROW_CONNECTOR, &s->writer)))
         sql_cursor_yield(&s->cursor);
     free(fields);
@@ -90,7 +90,7 @@ static size_t string_bytes(const struct scan_output *output, const struct vector
 static bool on_rows(void *data, const struct vector *columns, uint32_t count)
 {
     struct scan_work *s = data;
-    struct dml_context *ctx = &s->cursor.work.ctx;
+    struct sql_context *ctx = &s->cursor.work.ctx;
     struct scan_output *out = &s->output;
 
     for (uint32_t begin = 0; begin < count && ctx->err == 0; begin += out->rows) {
@@ -102,8 +102,8 @@ static bool on_rows(void *data, const struct vector *columns, uint32_t count)
         arrow_writer_batch(s->writer, columns, begin, out->rows, &out->stream);
         arrow_writer_end(&out->stream);
         if (out->stream.err == TG_TOO_LARGE)
-            dml_fail(ctx, TG_TOO_LARGE, ARROW_WRITER_TOO_LARGE);
-        if (dml_check(ctx, out->stream.err))
+            sql_fail(ctx, TG_TOO_LARGE, ARROW_WRITER_TOO_LARGE);
+        if (sql_check(ctx, out->stream.err))
             sql_cursor_yield(&s->cursor);
     }
     return ctx->err == 0;
@@ -112,11 +112,11 @@ static bool on_rows(void *data, const struct vector *columns, uint32_t count)
 /* Returns a flag for each tablet of the version. */
 static bool *select_tablets(struct scan_work *s)
 {
-    const struct msg_read_point_reply *point = &s->query.table.snapshot.point;
-    struct dml_context *ctx = &s->cursor.work.ctx;
-    bool *selected = dml_calloc(ctx, point->tablet_count, sizeof *selected);
+    const struct msg_read_point_reply *point = &s->query.table.pinned.point;
+    struct sql_context *ctx = &s->cursor.work.ctx;
+    bool *selected = sql_calloc(ctx, point->tablet_count, sizeof *selected);
 
-    for (size_t i = 0; i < s->tablet_count && dml_check(ctx, 0); i++) {
+    for (size_t i = 0; i < s->tablet_count && sql_check(ctx, 0); i++) {
         uint32_t at = 0;
 
         while (at < point->tablet_count && point->tablets[at].tablet != s->tablets[i])
@@ -124,7 +124,7 @@ static bool *select_tablets(struct scan_work *s)
         if (at < point->tablet_count)
             selected[at] = true;
         else
-            dml_fail(ctx, TG_NOT_FOUND, "version %" PRIu64 " of table %s has no tablet %" PRIu64,
+            sql_fail(ctx, TG_NOT_FOUND, "version %" PRIu64 " of table %s has no tablet %" PRIu64,
                      point->version, s->query.statement.tables[0].table, s->tablets[i]);
     }
     return selected;
@@ -141,8 +141,8 @@ static void run(struct sql_cursor *cursor)
         query->table.only_tablets = selected;
         query->statement.selects->order.limit = s->limit;
         if (cursor->work.ctx.err == 0)
-            dml_run_select(&cursor->work.ctx, query->statement.selects, &query->description,
-                           &(struct dml_output){on_columns, on_rows, s});
+            sql_run_select(&cursor->work.ctx, query->statement.selects, &query->description,
+                           &(struct sql_output){on_columns, on_rows, s});
         free(selected);
     }
     planned_query_close(query);
@@ -191,8 +191,8 @@ int scan_work_start(const struct connector_resources *node, const struct thrift_
     s->node = node;
     s->take = take;
     s->data = data;
-    s->batch_rows = request->batch_rows > 0 ? (uint32_t)request->batch_rows : DML_BATCH_ROWS;
-    s->limit = request->limit > 0 ? (uint64_t)request->limit : DML_NO_LIMIT;
+    s->batch_rows = request->batch_rows > 0 ? (uint32_t)request->batch_rows : SQL_BATCH_ROWS;
+    s->limit = request->limit > 0 ? (uint64_t)request->limit : SQL_NO_LIMIT;
     s->tablet_count = count;
     s->tablets = tg_must_calloc(count, sizeof *s->tablets);
     for (size_t i = 0; i < count; i++)

@@ -11,9 +11,9 @@
 
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
-#include "common/format/csv_splitter.h"
-#include "participant/convert/arrow_rows.h"
-#include "participant/convert/json_parser.h"
+#include "formats/convert/arrow_rows.h"
+#include "formats/convert/json_parser.h"
+#include "formats/text/csv_splitter.h"
 #include "participant/ingest/load_task.h"
 
 enum {

@@ -10,8 +10,8 @@
 #define TG_PARTICIPANT_INGEST_CHUNK_PARSER_H
 
 #include "common/base/thread_pool.h"
-#include "common/format/load_source.h"
-#include "participant/convert/row_converter.h"
+#include "formats/convert/row_converter.h"
+#include "formats/text/load_source.h"
 
 /* The pointers are borrowed. */
 struct chunk_parser_options {

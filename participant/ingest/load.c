@@ -20,8 +20,8 @@
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_archive.h"
-#include "participant/ingest/lease_cache.h"
 #include "participant/ingest/load_history.h"
+#include "participant/ingest/load_lease_cache.h"
 #include "participant/ingest/load_pipeline.h"
 #include "participant/ingest/small_load.h"
 
@@ -68,7 +68,7 @@ struct load {
     bool report_may_have_applied;
     bool is_small; /* it may be written on the loop */
     bool prefetched;
-    struct lease_claim claim; /* while it has a lease, pipeline.plan is borrowed from that */
+    struct load_lease_claim claim; /* while it has a lease, pipeline.plan is borrowed from that */
     int worker_err;
     struct plan_fetch *fetch; /* while EXTENDING */
     struct loop_call fetch_post;
@@ -116,8 +116,8 @@ static void start_over(struct load *load)
     struct load_pipeline *pipeline = &load->pipeline;
 
     if (load->result.on_loop)
-        lease_cache_forget(pipeline->context->leases, load->request.db, load->request.table);
-    lease_claim_release(&load->claim, &pipeline->plan);
+        load_lease_cache_forget(pipeline->context->leases, load->request.db, load->request.table);
+    load_lease_claim_release(&load->claim, &pipeline->plan);
     msg_load_done_close(&pipeline->report);
     pipeline->msg.text[0] = 0;
     pipeline->deadline_ms = load->state_deadline_ms =
@@ -390,7 +390,7 @@ static bool may_use_lease(const struct load *load)
 
     return load->pipeline.context->leases != NULL && request->peek != NULL &&
            request->expected_table == 0 && request->options->join == 0 &&
-           load_intent_is_plain(&request->options->intent);
+           commit_options_is_plain(&request->options->commit_options);
 }
 
 static void on_leased(struct loop_call *post)
@@ -404,8 +404,9 @@ static void begin(struct load *load)
     const struct load_request *request = &load->request;
 
     if (may_use_lease(load) &&
-        lease_cache_claim(pipeline->context->leases, request->db, request->table, request->options,
-                          request->size_hint, &load->claim, &pipeline->plan)) {
+        load_lease_cache_claim(pipeline->context->leases, request->db, request->table,
+                               request->options, request->size_hint, &load->claim,
+                               &pipeline->plan)) {
         pipeline->deadline_ms = MIN(pipeline->deadline_ms, load->claim.ends_ms);
         load->post = (struct loop_call){.run = on_leased, .data = load};
         loop_post(pipeline->context->loop, &load->post); /* prefetch may need the load's handle */
@@ -493,7 +494,7 @@ static struct msg_txn_begin make_begin(const struct load *load)
                                     .epoch = load->pipeline.epoch,
                                     .request_id = load->pipeline.live.id,
                                     .join = options->join,
-                                    .intent = options->intent,
+                                    .commit_options = options->commit_options,
                                     .two_phase = options->two_phase_commit,
                                     .timeout_ms = options->timeout_ms};
 
@@ -502,7 +503,7 @@ static struct msg_txn_begin make_begin(const struct load *load)
     copy_text(message.label, sizeof message.label, options->label);
     copy_text(message.user, sizeof message.user, load->request.user);
     message.all_partitions = load->state == EXTENDING || options->partitions != NULL ||
-                             options->intent.revert.version != 0;
+                             options->commit_options.revert.version != 0;
     if (load->state == EXTENDING) {
         message.planned_table = load->pipeline.plan.table;
         message.create = *load->fetch->create;
@@ -759,14 +760,14 @@ static void complete(struct load *load)
         load_history_add(context->history, load->pipeline.node, clock_wall_us(context->clock),
                          request, r);
     if (r->status == LOAD_SUCCESS && r->on_loop && may_use_lease(load))
-        lease_cache_count(context->leases, request->db, request->table);
+        load_lease_cache_count(context->leases, request->db, request->table);
     request->done(request->data, r);
 
     if (load->timer != NULL)
         loop_timer_close(load->timer);
     msg_load_done_close(&load->pipeline.report);
     if (is_leased(load))
-        lease_claim_release(&load->claim, &load->pipeline.plan);
+        load_lease_claim_release(&load->claim, &load->pipeline.plan);
     msg_txn_begin_reply_close(&load->pipeline.plan);
     free(load);
     pthread_mutex_lock(&context->lock);

@@ -30,16 +30,16 @@
 #include "common/base/clock.h"
 #include "common/base/memory_account.h"
 #include "common/catalog/auto_values.h"
-#include "common/catalog/load_job.h"
+#include "common/catalog/job.h"
 #include "common/catalog/schema.h"
 #include "common/catalog/txn.h"
-#include "common/format/load_options.h"
-#include "common/format/load_source.h"
 #include "common/login/process_list.h"
-#include "common/parquet/parquet_source.h"
 #include "common/types/vector.h"
-#include "participant/convert/conversion_report.h"
-#include "participant/convert/error_log.h"
+#include "formats/convert/conversion_report.h"
+#include "formats/convert/error_log.h"
+#include "formats/parquet/parquet_source.h"
+#include "formats/text/load_options.h"
+#include "formats/text/load_source.h"
 #include "participant/ingest/load_calls.h"
 #include "participant/link/live_requests.h"
 #include "participant/link/node_identity.h"
@@ -63,15 +63,15 @@ struct load_context {
     struct clock *clock;
     struct live_requests *live;
     const struct node_identity *identity;
-    struct process_list *processes; /* may be NULL */
-    struct error_logs *errors;      /* may be NULL */
-    struct load_history *history;   /* may be NULL; used on the loop */
-    struct lease_cache *leases;     /* may be NULL; likewise */
-    struct thread_pool *helpers;    /* may be NULL; runs the load_tasks of large loads */
-    unsigned loads_max;             /* concurrent loads, shared as in fair_share.h */
-    uint64_t memory_bytes;          /* memtable limit of one load */
-    uint64_t memory_total_bytes;    /* memtable limit, divided evenly among active loads */
-    struct memory_budget *memory;   /* of all loads; may be NULL */
+    struct process_list *processes;  /* may be NULL */
+    struct error_logs *errors;       /* may be NULL */
+    struct load_history *history;    /* may be NULL; used on the loop */
+    struct load_lease_cache *leases; /* may be NULL; likewise */
+    struct thread_pool *helpers;     /* may be NULL; runs the load_tasks of large loads */
+    unsigned loads_max;              /* concurrent loads, shared as in fair_share.h */
+    uint64_t memory_bytes;           /* memtable limit of one load */
+    uint64_t memory_total_bytes;     /* memtable limit, divided evenly among active loads */
+    struct memory_budget *memory;    /* of all loads; may be NULL */
     uint64_t body_bytes_max;
     uint64_t json_body_bytes_max; /* for JSON bodies that must be parsed whole */
     uint64_t publish_wait_ms;     /* how long a committed load waits to become visible */

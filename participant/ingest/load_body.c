@@ -14,9 +14,9 @@
 #include "common/base/doris_status.h"
 #include "common/base/failpoint.h"
 #include "common/base/fair_share.h"
-#include "common/format/decompressor.h"
 #include "common/types/type_widen.h"
-#include "participant/convert/row_rules.h"
+#include "formats/convert/row_rules.h"
+#include "formats/text/decompressor.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load_pipeline.h"
 #include "participant/ingest/small_load.h"
@@ -473,7 +473,7 @@ static int write_rows(struct load_pipeline *pipeline)
     err = pipeline->source->next_file != NULL ? read_files(pipeline) : read_file(pipeline, &whole);
     if (err == 0)
         err = check_quality(pipeline, true);
-    if (err != 0 && request->withdrawn != NULL && !pipeline->options->intent.overwrite) {
+    if (err != 0 && request->withdrawn != NULL && !pipeline->options->commit_options.overwrite) {
         TG_CHECK(pipeline->options->join != 0 && !pipeline->on_loop);
         pipeline->is_withdrawing = true;
         /* The leader takes any report for proof that the table's keys were read. */
@@ -516,7 +516,7 @@ static int copy_rows(struct load_pipeline *pipeline)
     pipeline->msg.text[0] = 0;
     int err = open_output(pipeline);
 
-    pipeline->router.unless_after = pipeline->options->intent.revert.read;
+    pipeline->router.unless_after = pipeline->options->commit_options.revert.read;
     if (err == 0)
         err = replicator_follow_plan(pipeline->replicator);
     if (err == 0)

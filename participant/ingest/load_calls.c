@@ -3,7 +3,7 @@
 #include "participant/ingest/load_calls.h"
 
 #include "common/leader/leader_client.h"
-#include "participant/store/rowset_store.h"
+#include "participant/storage/store/rowset_store.h"
 
 static void call_leader(void *ctx, uint16_t type, struct buf *header, uint64_t timeout_ms,
                         rpc_done *done, void *data)

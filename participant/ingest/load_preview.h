@@ -4,7 +4,7 @@
 #define TG_PARTICIPANT_INGEST_LOAD_PREVIEW_H
 
 #include "common/proto/msg_read.h"
-#include "participant/convert/row_converter.h"
+#include "formats/convert/row_converter.h"
 #include "participant/ingest/load.h"
 
 /* The pointers are borrowed. */

@@ -5,7 +5,7 @@
 #define TG_PARTICIPANT_INGEST_PARTITIONER_H
 
 #include "common/proto/msg_txn.h"
-#include "participant/convert/row_converter.h"
+#include "formats/convert/row_converter.h"
 
 /* Has the leader create these partitions, and decodes a plan with all of the table's into *plan. Blocks. */
 typedef int partitioner_fetch(void *ctx, const struct partition_map *create,

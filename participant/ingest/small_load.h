@@ -4,8 +4,8 @@
 #ifndef TG_PARTICIPANT_INGEST_SMALL_LOAD_H
 #define TG_PARTICIPANT_INGEST_SMALL_LOAD_H
 
-#include "common/format/load_options.h"
 #include "common/proto/msg_txn.h"
+#include "formats/text/load_options.h"
 
 enum {
     SMALL_LOAD_BODY_BYTES = 16 * 1024,

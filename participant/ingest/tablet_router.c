@@ -8,7 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
-#include "participant/store/rowset_store.h"
+#include "participant/storage/store/rowset_store.h"
 
 enum {
     SEGMENT_BYTES_MIN = 2 * 1024 * 1024,

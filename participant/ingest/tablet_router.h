@@ -12,10 +12,10 @@
 #include <stdint.h>
 
 #include "common/proto/msg_txn.h"
-#include "participant/convert/row_converter.h"
+#include "formats/convert/row_converter.h"
 #include "participant/ingest/load_task.h"
-#include "participant/rowset/memtable.h"
-#include "participant/rowset/rowset_writer.h"
+#include "participant/storage/rowset/memtable.h"
+#include "participant/storage/rowset/rowset_writer.h"
 
 /* Receives the next bytes of a tablet's rowset, valid during the call. An error ends the load. */
 typedef int tablet_router_emit(void *ctx, uint32_t bucket, uint64_t offset, struct slice content);

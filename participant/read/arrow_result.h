@@ -4,7 +4,7 @@
 #ifndef TG_PARTICIPANT_READ_ARROW_RESULT_H
 #define TG_PARTICIPANT_READ_ARROW_RESULT_H
 
-#include "common/arrow/arrow_writer.h"
+#include "formats/arrow/arrow_writer.h"
 
 /* All zero is closed. */
 struct arrow_result {

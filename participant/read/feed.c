@@ -3,7 +3,7 @@
  * transaction share and no other has. */
 #include "participant/read/feed.h"
 
-#include "common/arrow/arrow_writer.h"
+#include "formats/arrow/arrow_writer.h"
 #include "participant/read/table_feed.h"
 
 int feed_run_table(const struct table_reader_context *reader, const struct read_request *request,

@@ -4,7 +4,7 @@
 #ifndef TG_PARTICIPANT_READ_PARQUET_SINK_H
 #define TG_PARTICIPANT_READ_PARQUET_SINK_H
 
-#include "common/parquet/converter.h"
+#include "formats/parquet/converter.h"
 #include "participant/read/read_output.h"
 
 /* Must not move. */

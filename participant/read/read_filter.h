@@ -3,8 +3,8 @@
 #ifndef TG_PARTICIPANT_READ_READ_FILTER_H
 #define TG_PARTICIPANT_READ_READ_FILTER_H
 
-#include "common/expr/expr.h"
 #include "participant/read/read_request.h"
+#include "sql/expr/expr.h"
 
 struct read_filter;
 

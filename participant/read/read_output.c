@@ -9,7 +9,7 @@
 #include "common/base/json.h"
 #include "participant/read/arrow_result.h"
 #include "participant/read/parallel_read.h"
-#include "participant/rowset/apply_row.h"
+#include "participant/storage/rowset/apply_row.h"
 
 enum { SMALL_READ_ROWS = 65536 };
 

@@ -8,12 +8,12 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
-#include "common/expr/sql_parse.h"
 #include "common/proto/msg_read.h"
 #include "common/types/ids.h"
 #include "common/types/time_zone.h"
 #include "participant/read/feed_token.h"
 #include "participant/read/result_writer.h"
+#include "sql/expr/sql_parse.h"
 
 /* Once parsed, the last two are forms of READ_CHANGES. */
 enum read_kind { READ_SCAN, READ_GET, READ_RANGE, READ_CHANGES, READ_HISTORY, READ_DB_CHANGES };

@@ -92,7 +92,7 @@ struct read_work {
     struct read_pins_entry pin;
     struct msg_read_database_reply database; /* replaces the point in the feed of a database */
     struct read_pins_entry *table_pins;      /* parallel to its tables; owned */
-    struct read_snapshot *snapshot;          /* if set, takes the point and the pin */
+    struct pinned_read *pinned;              /* if set, takes the point and the pin */
     unsigned stale_points;
     struct loop_timer *poll_timer; /* exists only between polls */
     uint64_t poll_deadline_ms;
@@ -510,7 +510,7 @@ static bool pin(struct read_work *work)
 
     if (!work->request->of_database)
         return read_pins_acquire(pins, &work->point, with_history,
-                                 work->snapshot != NULL ? &work->snapshot->pin : &work->pin);
+                                 work->pinned != NULL ? &work->pinned->pin : &work->pin);
     if (work->database.table_count > 0)
         work->table_pins = tg_must_calloc(work->database.table_count, sizeof *work->table_pins);
     for (uint32_t i = 0; i < work->database.table_count; i++)
@@ -523,8 +523,8 @@ static bool pin(struct read_work *work)
 static void pin_and_schedule(struct read_work *work)
 {
     if (pin(work)) {
-        if (work->snapshot != NULL) {
-            work->snapshot->point = work->point;
+        if (work->pinned != NULL) {
+            work->pinned->point = work->point;
             msg_read_point_reply_init(&work->point);
             finish(work, 0, TG_ERRMSG(""));
             return;
@@ -627,7 +627,7 @@ static void on_database(void *data, const struct rpc_reply *reply)
 static void resolve(struct read_work *work)
 {
     struct point_resolver *resolver = work->service->resolver;
-    const bool may_share = work->snapshot == NULL; /* a snapshot owns its point */
+    const bool may_share = work->pinned == NULL; /* a snapshot owns its point */
     struct msg_read_point message;
 
     TG_CHECK(loop_is_current_thread(work->service->loop));
@@ -651,7 +651,7 @@ static void resolve(struct read_work *work)
 }
 
 static struct read_work *start(struct read_service *service, const struct read_request *request,
-                               const struct read_sink *sink, struct read_snapshot *snapshot,
+                               const struct read_sink *sink, struct pinned_read *pinned,
                                read_done *done)
 {
     struct read_work *work = tg_must_malloc(sizeof *work);
@@ -661,7 +661,7 @@ static struct read_work *start(struct read_service *service, const struct read_r
                                .request = request,
                                .sink = *sink,
                                .done = done,
-                               .snapshot = snapshot,
+                               .pinned = pinned,
                                .poll_deadline_ms = loop_now_ms(service->loop) + request->wait_ms,
                                .item = {.run = execute, .data = work, .user = sink->user}};
     msg_read_point_reply_init(&work->point);
@@ -679,7 +679,7 @@ struct pinning {
     struct read_service *service;
     const struct read_request *request;
     struct read_sink sink;
-    struct read_snapshot *snapshot;
+    struct pinned_read *pinned;
     struct tg_errmsg *msg;
     struct completion done;
 };
@@ -698,14 +698,14 @@ static void start_pinning(struct loop_call *call)
 {
     struct pinning *p = call->data;
 
-    start(p->service, p->request, &p->sink, p->snapshot, end_pinning);
+    start(p->service, p->request, &p->sink, p->pinned, end_pinning);
 }
 
 int read_pin_snapshot(struct read_service *service, const struct read_request *request,
-                      const struct read_sink *sink, struct read_snapshot *snapshot,
+                      const struct read_sink *sink, struct pinned_read *pinned,
                       struct tg_errmsg *msg)
 {
-    struct pinning p = {service, request, *sink, snapshot, msg, COMPLETION_INIT};
+    struct pinning p = {service, request, *sink, pinned, msg, COMPLETION_INIT};
     struct loop_call call = {.run = start_pinning, .data = &p};
 
     p.sink.data = &p;
@@ -713,10 +713,10 @@ int read_pin_snapshot(struct read_service *service, const struct read_request *r
     return completion_wait(&p.done);
 }
 
-void read_snapshot_close(struct read_snapshot *snapshot)
+void pinned_read_close(struct pinned_read *pinned)
 {
-    read_pins_release(&snapshot->pin);
-    msg_read_point_reply_close(&snapshot->point);
+    read_pins_release(&pinned->pin);
+    msg_read_point_reply_close(&pinned->point);
 }
 
 /* ---- Lifecycle ---- */

@@ -38,7 +38,7 @@ void read_withdraw(struct read_service *service, const atomic_bool *stop);
 
 /* A pinned version, for callers that run read_output_run() themselves. It starts zeroed and must not
  * move. */
-struct read_snapshot {
+struct pinned_read {
     struct msg_read_point_reply point;
     struct read_pins_entry pin;
 };
@@ -46,10 +46,10 @@ struct read_snapshot {
  * user and stop. If the request has a condition, the snapshot serves only reads with that condition or a
  * narrower one. Errors are those of read_start(). */
 int read_pin_snapshot(struct read_service *service, const struct read_request *request,
-                      const struct read_sink *sink, struct read_snapshot *snapshot,
+                      const struct read_sink *sink, struct pinned_read *pinned,
                       struct tg_errmsg *msg);
 /* Any thread. */
-void read_snapshot_close(struct read_snapshot *snapshot);
+void pinned_read_close(struct pinned_read *pinned);
 
 /* A sink's write calls this periodically with true while it waits for a slow consumer, then once
  * with false. Returns true if other reads are waiting for the thread or its memory. */

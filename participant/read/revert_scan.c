@@ -25,9 +25,9 @@
 #include "common/base/endian.h"
 #include "common/base/search.h"
 #include "common/catalog/rowset.h"
-#include "participant/block/rowset_block.h"
 #include "participant/read/result_writer.h"
-#include "participant/rowset/apply_row.h"
+#include "participant/storage/block/rowset_block.h"
+#include "participant/storage/rowset/apply_row.h"
 
 enum { BATCH_BYTES = 4 * 1024 * 1024, END_READ = 1 };
 
@@ -445,7 +445,7 @@ static int add_image(struct walk *w, const struct entry *entry, const struct vec
 
 static void count_rows(struct walk *w, uint64_t rows)
 {
-    struct revert_intent *plan = &w->reply->plan;
+    struct revert_options *plan = &w->reply->plan;
 
     if (plan->partition_count == 0 ||
         plan->partitions[plan->partition_count - 1].id != w->partition)
@@ -671,10 +671,10 @@ int revert_scan_count(const struct revert_scan *scan, struct msg_revert_reply *r
     for (uint32_t i = 0; i < schema->key_count; i++)
         keys[i] = (struct result_column){schema->columns[i].name, schema->columns[i].type, NULL};
     reply->plan =
-        (struct revert_intent){.version = scan->request->version,
-                               .read = scan->point->version,
-                               .partitions = tg_must_calloc(scan->point->partitions.count + 1,
-                                                            sizeof *reply->plan.partitions)};
+        (struct revert_options){.version = scan->request->version,
+                                .read = scan->point->version,
+                                .partitions = tg_must_calloc(scan->point->partitions.count + 1,
+                                                             sizeof *reply->plan.partitions)};
     int err = result_writer_open(&w.keys, RESULT_JSON_LINES, keys, schema->key_count);
     if (err == 0)
         err = visit_tablets(&w);

@@ -9,8 +9,8 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
-#include "participant/block/rowset_block.h"
 #include "participant/read/diff_tally.h"
+#include "participant/storage/block/rowset_block.h"
 
 enum {
     FIRST_BATCH_ROWS = 128, /* batches grow, so that a small page reads little ahead */

@@ -9,8 +9,8 @@
 #include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/catalog/row_key.h"
-#include "participant/block/rowset_block.h"
 #include "participant/read/tablet_source.h"
+#include "participant/storage/block/rowset_block.h"
 
 enum {
     READ_SMALL_BYTES = 1024 * 1024,

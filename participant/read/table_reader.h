@@ -16,8 +16,8 @@
 #include "common/types/vector.h"
 #include "participant/link/node_identity.h"
 #include "participant/link/peer_client.h"
-#include "participant/store/store.h"
-#include "participant/tablet/tablet_set.h"
+#include "participant/storage/store/store.h"
+#include "participant/storage/tablet/tablet_set.h"
 
 enum {
     TABLE_READER_PEER_MS = 10000, /* timeout for one block from a peer, before failing over */

@@ -14,8 +14,8 @@
 #include "common/base/fair_share.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
-#include "participant/block/rowset_block.h"
-#include "participant/index/tablet_scan.h"
+#include "participant/storage/block/rowset_block.h"
+#include "participant/storage/index/tablet_scan.h"
 
 enum { SMALL_BYTES = 1024 * 1024, MEMORY_WAIT_MS = 2000 /* well below the peer's timeout */ };
 

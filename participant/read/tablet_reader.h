@@ -5,8 +5,8 @@
 
 #include "common/base/memory_account.h"
 #include "common/proto/msg_read.h"
-#include "participant/store/store.h"
-#include "participant/tablet/tablet_set.h"
+#include "participant/storage/store/store.h"
+#include "participant/storage/tablet/tablet_set.h"
 
 /* Serves peers on a bounded thread pool, which users share by the rule of fair_share.h. Cursors of
  * unfinished reads are cached, so that the next request does not reopen every rowset. */

@@ -10,9 +10,9 @@
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
-#include "participant/block/rowset_block.h"
-#include "participant/index/tablet_scan.h"
 #include "participant/read/tablet_reader.h"
+#include "participant/storage/block/rowset_block.h"
+#include "participant/storage/index/tablet_scan.h"
 
 enum { BIND_PAUSE_MS_MAX = 100, BIND_CONTENDED_MS = 2000 };
 

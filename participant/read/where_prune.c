@@ -6,8 +6,8 @@
 
 #include "common/base/check.h"
 #include "common/catalog/row_ttl.h"
-#include "common/expr/schema_program.h"
-#include "common/expr/sql_print.h"
+#include "sql/expr/schema_program.h"
+#include "sql/expr/sql_print.h"
 
 enum { RANGES_BYTES_MAX = 16 * 1024 };
 

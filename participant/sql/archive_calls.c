@@ -8,7 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/random.h"
 #include "common/base/uuid.h"
-#include "participant/convert/archive_text.h"
+#include "formats/convert/archive_text.h"
 
 /* ---- Put ---- */
 

@@ -55,7 +55,7 @@ static int run_on_leader(const struct sql_work *work, struct buf *text, char *no
     return err;
 }
 
-static void print_table(const char *prefix, const struct dml_table_name *name, struct buf *out)
+static void print_table(const char *prefix, const struct sql_table_name *name, struct buf *out)
 {
     buf_append_str(out, prefix);
     ascii_backquote(name->db, out);
@@ -79,7 +79,7 @@ static bool mentions(const char *text, const char *name)
 }
 
 /* Whether it may be a key, or distribute or partition the rows. */
-static bool is_in_clause(const struct dml_insert *insert, const char *name)
+static bool is_in_clause(const struct sql_insert_statement *insert, const char *name)
 {
     for (uint32_t i = 0; i < insert->definitions.count; i++)
         if (insert->definitions.list[i].name == NULL &&
@@ -89,7 +89,7 @@ static bool is_in_clause(const struct dml_insert *insert, const char *name)
 }
 
 /* The elements of a computed nested value have no declared types. JSON holds the same values. */
-static void print_type(const struct insertion *in, const struct dml_column *column,
+static void print_type(const struct insertion *in, const struct sql_source_column *column,
                        const char *name, struct buf *out)
 {
     if (column->declared != NULL)
@@ -105,8 +105,9 @@ static void print_type(const struct insertion *in, const struct dml_column *colu
 }
 
 /* As in Doris, an expression whose text is not a valid name is called by its position. */
-static const char *name_of(const struct dml_insert *insert, const struct dml_column *columns,
-                           uint32_t index, char scratch[NAME_BYTES])
+static const char *name_of(const struct sql_insert_statement *insert,
+                           const struct sql_source_column *columns, uint32_t index,
+                           char scratch[NAME_BYTES])
 {
     if (index < insert->columns.count)
         return insert->columns.list[index].name;
@@ -117,10 +118,10 @@ static const char *name_of(const struct dml_insert *insert, const struct dml_col
     return scratch;
 }
 
-static const char *definition_of(const struct dml_insert *insert, const char *name)
+static const char *definition_of(const struct sql_insert_statement *insert, const char *name)
 {
     for (uint32_t i = 0; i < insert->definitions.count; i++) {
-        const struct dml_term *term = &insert->definitions.list[i];
+        const struct sql_term *term = &insert->definitions.list[i];
 
         if (term->name != NULL && strcasecmp(term->name, name) == 0)
             return term->node->text;
@@ -136,14 +137,14 @@ static void print_name(const char *name, struct buf *out)
 }
 
 /* As in MySQL, the columns that only the statement defines come first. */
-static void print_columns(const struct insertion *in, const struct dml_column *columns,
+static void print_columns(const struct insertion *in, const struct sql_source_column *columns,
                           uint32_t count, struct buf *out)
 {
-    const struct dml_terms *definitions = &in->insert->definitions;
+    const struct sql_terms *definitions = &in->insert->definitions;
     char scratch[NAME_BYTES];
 
     for (uint32_t d = 0; d < definitions->count; d++) {
-        const struct dml_term *term = &definitions->list[d];
+        const struct sql_term *term = &definitions->list[d];
         bool is_own = term->name != NULL;
 
         for (uint32_t i = 0; i < count && is_own; i++)
@@ -170,26 +171,26 @@ static void print_columns(const struct insertion *in, const struct dml_column *c
 
 /* ---- The table ---- */
 
-bool create_as_begin(struct insertion *in, const struct dml_column *columns, uint32_t count)
+bool create_as_begin(struct insertion *in, const struct sql_source_column *columns, uint32_t count)
 {
-    const struct dml_insert *insert = in->insert;
+    const struct sql_insert_statement *insert = in->insert;
     struct buf text = BUF_INIT, list = BUF_INIT;
     char scratch[NAME_BYTES];
     struct tg_errmsg msg;
 
     if (insert->columns.count > 0 && insert->columns.count != count)
-        return dml_fail(in->ctx, TG_INVALID,
+        return sql_fail(in->ctx, TG_INVALID,
                         "the statement names %u columns, but its SELECT has %u",
                         insert->columns.count, count);
     print_columns(in, columns, count, &list);
     print_table("CREATE TABLE ", &insert->target, &text);
-    if (dml_check(in->ctx, buf_cstr(&list) != NULL ? 0 : TG_NOMEM)) {
+    if (sql_check(in->ctx, buf_cstr(&list) != NULL ? 0 : TG_NOMEM)) {
         /* The types of a result are stored types, which MySQL's dialect would widen again. */
         buf_printf(&text, " (%s) %s%s", buf_cstr(&list),
                    insert->definitions.count == 0 ? "ENGINE=OLAP " : "", insert->clauses);
         const int err = run_on_leader(in->work, &text, in->notes, &msg);
         if (err != 0)
-            dml_fail_with(in->ctx, err, &msg);
+            sql_fail_with(in->ctx, err, &msg);
         else if (!insertion_open_table(in))
             tg_wrap(&in->ctx->msg, in->ctx->err, "table '%s' was created and remains empty",
                     insert->target.table);
@@ -204,19 +205,18 @@ bool create_as_begin(struct insertion *in, const struct dml_column *columns, uin
 /* Without FORCE, so that rows that arrive after the check can be recovered. */
 void create_as_undo(struct insertion *in)
 {
-    const struct msg_read_point_reply *created = &in->table.snapshot.point;
+    const struct msg_read_point_reply *created = &in->table.pinned.point;
     /* The statement's own work has an error, and may be stopped. */
     struct sql_work work = {.node = in->work->node, .ctx.session = in->ctx->session};
     struct sql_table table;
-    struct dml_table unused;
+    struct sql_source_table unused;
     struct buf text = BUF_INIT;
 
     if (created->table == 0 || in->ctx->err == TG_UNKNOWN_OUTCOME)
         return;
     memcpy(work.client, in->work->client, sizeof work.client);
     bool is_gone = sql_table_open(&work, &in->insert->target, &table, &unused) &&
-                   table.snapshot.point.table == created->table &&
-                   table.snapshot.point.version == 0;
+                   table.pinned.point.table == created->table && table.pinned.point.version == 0;
     sql_table_close(&table);
     if (is_gone) {
         print_table("DROP TABLE ", &in->insert->target, &text);

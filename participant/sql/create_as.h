@@ -8,7 +8,7 @@
 
 /* Creates and opens the table for the columns of a query, and adds them to the insertion.
  * TG_EXISTS if there is one already. */
-bool create_as_begin(struct insertion *in, const struct dml_column *columns, uint32_t count);
+bool create_as_begin(struct insertion *in, const struct sql_source_column *columns, uint32_t count);
 /* After the insertion has failed. Drops the table unless something was written to it; otherwise extends
  * the error's message. */
 void create_as_undo(struct insertion *in);

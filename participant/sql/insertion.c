@@ -5,9 +5,9 @@
 
 #include <stdlib.h>
 
-#include "common/select/session_values.h"
+#include "sql/select/session_values.h"
 
-static const char *setting(const struct dml_context *ctx, const char *name, const char *initial)
+static const char *setting(const struct sql_context *ctx, const char *name, const char *initial)
 {
     const struct sql_variable *variable = session_variable(ctx->session, name);
 
@@ -15,16 +15,16 @@ static const char *setting(const struct dml_context *ctx, const char *name, cons
 }
 
 void insertion_init(struct insertion *in, struct sql_work *work,
-                    const struct dml_statement *statement, const char *label)
+                    const struct sql_statement *statement, const char *label)
 {
-    struct dml_context *ctx = &work->ctx;
+    struct sql_context *ctx = &work->ctx;
     const bool lenient = strcmp(setting(ctx, "enable_insert_strict", "1"), "0") == 0;
 
     *in = (struct insertion){.work = work,
                              .ctx = ctx,
                              .statement = statement,
                              .insert = &statement->insert,
-                             .schema = &in->table.snapshot.point.schema};
+                             .schema = &in->table.pinned.point.schema};
     in->options = (struct row_sink_options){
         .table = &in->table,
         .label = label,
@@ -42,7 +42,7 @@ void insertion_init(struct insertion *in, struct sql_work *work,
 
 bool insertion_open_table(struct insertion *in)
 {
-    struct dml_table unused;
+    struct sql_source_table unused;
 
     return sql_table_open(in->work, &in->insert->target, &in->table, &unused) &&
            (in->statement->table_count > 0 || in->insert->creates ||
@@ -54,7 +54,7 @@ int insertion_find(struct insertion *in, const char *name)
     const int index = schema_find(in->schema, name, strlen(name));
 
     if (index < 0)
-        dml_fail(in->ctx, CAUSE_UNKNOWN_COLUMN, "unknown column '%s'", name);
+        sql_fail(in->ctx, CAUSE_UNKNOWN_COLUMN, "unknown column '%s'", name);
     return index;
 }
 
@@ -71,7 +71,7 @@ bool insertion_add_column(struct insertion *in, const char *name)
     const int index = insertion_find(in, name);
 
     if (index >= 0 && writes(in, (uint32_t)index))
-        dml_fail(in->ctx, CAUSE_NAMED_TWICE, "column '%s' is named twice", name);
+        sql_fail(in->ctx, CAUSE_NAMED_TWICE, "column '%s' is named twice", name);
     if (in->ctx->err == 0)
         in->indexes[in->count++] = (uint32_t)index;
     return in->ctx->err == 0;
@@ -79,7 +79,7 @@ bool insertion_add_column(struct insertion *in, const char *name)
 
 bool insertion_add_columns(struct insertion *in)
 {
-    const struct dml_terms *named = &in->insert->columns;
+    const struct sql_terms *named = &in->insert->columns;
 
     for (uint32_t i = 0; named->count == 0 && i < schema_visible_count(in->schema); i++)
         in->indexes[in->count++] = schema_declared(in->schema, i);
@@ -119,11 +119,11 @@ static void check_update(struct insertion *in)
         const struct schema_column *column = &in->schema->columns[i];
 
         if (column->updates_now && column->default_kind != DEFAULT_NOW && !writes(in, i))
-            dml_fail(in->ctx, TG_UNSUPPORTED,
+            sql_fail(in->ctx, TG_UNSUPPORTED,
                      "column '%s' has ON UPDATE but another default; insert and assign it",
                      column->name);
         if (is_updated[i] != writes(in, i))
-            dml_fail(
+            sql_fail(
                 in->ctx, TG_UNSUPPORTED,
                 "ON DUPLICATE KEY UPDATE must assign exactly the inserted columns outside the key, "
                 "but '%s' is only %s; list it in both places, or use UPDATE",
@@ -133,43 +133,42 @@ static void check_update(struct insertion *in)
 
 bool insertion_start(struct insertion *in)
 {
-    const enum dml_duplicates duplicates = in->insert->duplicates;
+    const enum sql_duplicates duplicates = in->insert->duplicates;
     const uint8_t model = in->schema->key_model;
     struct row_sink_options *o = &in->options;
 
-    if (duplicates != DML_DUPLICATES_AS_TABLE && (model == KEY_DUPLICATE || generates_keys(in)) &&
-        in->table.snapshot.point.indexes.count >
-            0) /* that is what remains of a UNIQUE constraint */
-        dml_fail(in->ctx, TG_UNSUPPORTED,
+    if (duplicates != SQL_DUPLICATES_AS_TABLE && (model == KEY_DUPLICATE || generates_keys(in)) &&
+        in->table.pinned.point.indexes.count > 0) /* that is what remains of a UNIQUE constraint */
+        sql_fail(in->ctx, TG_UNSUPPORTED,
                  "the statement handles duplicates, but no key of table '%s' can repeat in it, and "
                  "its indexes are not unique; make the unique columns the PRIMARY KEY, or use a "
                  "plain INSERT",
                  in->table.name);
-    else if (duplicates == DML_DUPLICATES_IGNORE && model != KEY_DUPLICATE && !generates_keys(in))
-        dml_fail(in->ctx, TG_UNSUPPORTED,
+    else if (duplicates == SQL_DUPLICATES_IGNORE && model != KEY_DUPLICATE && !generates_keys(in))
+        sql_fail(in->ctx, TG_UNSUPPORTED,
                  "IGNORE is not supported for table '%s', in which a repeated key always changes "
                  "the row; omit it",
                  in->table.name);
-    else if (duplicates != DML_DUPLICATES_AS_TABLE && duplicates != DML_DUPLICATES_IGNORE &&
+    else if (duplicates != SQL_DUPLICATES_AS_TABLE && duplicates != SQL_DUPLICATES_IGNORE &&
              model != KEY_UNIQUE)
-        dml_fail(in->ctx, TG_UNSUPPORTED,
+        sql_fail(in->ctx, TG_UNSUPPORTED,
                  "%s needs a UNIQUE KEY table, but '%s' is not one; use a plain INSERT",
-                 duplicates == DML_DUPLICATES_REPLACE ? "REPLACE" : "ON DUPLICATE KEY UPDATE",
+                 duplicates == SQL_DUPLICATES_REPLACE ? "REPLACE" : "ON DUPLICATE KEY UPDATE",
                  in->table.name);
-    else if (duplicates == DML_DUPLICATES_UPDATE)
+    else if (duplicates == SQL_DUPLICATES_UPDATE)
         check_update(in);
-    o->partial = (duplicates == DML_DUPLICATES_UPDATE ||
-                  (o->partial && duplicates != DML_DUPLICATES_REPLACE)) &&
+    o->partial = (duplicates == SQL_DUPLICATES_UPDATE ||
+                  (o->partial && duplicates != SQL_DUPLICATES_REPLACE)) &&
                  model == KEY_UNIQUE && !o->overwrite && !in->insert->creates &&
                  omits_columns(in) && !generates_keys(in);
     if (o->partial && !in->schema->merge_on_write)
-        dml_fail(
+        sql_fail(
             in->ctx, TG_UNSUPPORTED,
             "the columns that the statement omits cannot keep their values, because table '%s' was "
             "created without enable_unique_key_merge_on_write; supply all columns, or use UPDATE",
             in->table.name);
     if (in->count == 0)
-        dml_fail(in->ctx, TG_INVALID, "the statement writes no column of table '%s'",
+        sql_fail(in->ctx, TG_INVALID, "the statement writes no column of table '%s'",
                  in->table.name);
     o->column_count = in->count;
     if (in->ctx->err == 0)

@@ -9,9 +9,9 @@
 /* It must not move. */
 struct insertion {
     struct sql_work *work;
-    struct dml_context *ctx;
-    const struct dml_statement *statement;
-    const struct dml_insert *insert;
+    struct sql_context *ctx;
+    const struct sql_statement *statement;
+    const struct sql_insert_statement *insert;
     struct sql_table table;
     const struct schema *schema; /* once the table is open */
     uint32_t count;
@@ -23,7 +23,7 @@ struct insertion {
 
 /* Takes the options from the statement and the session. */
 void insertion_init(struct insertion *in, struct sql_work *work,
-                    const struct dml_statement *statement, const char *label);
+                    const struct sql_statement *statement, const char *label);
 bool insertion_open_table(struct insertion *in);
 /* The index of a column of the table, or -1 after an error. */
 int insertion_find(struct insertion *in, const char *name);

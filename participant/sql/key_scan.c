@@ -44,13 +44,13 @@ int key_scan_run(void *resources, const struct key_scan *scan, struct tg_errmsg 
     const struct sql_resources *node = resources;
     const struct read_sink sink = {.stop = scan->stop};
     struct read_request request = {.kind = READ_SCAN};
-    struct read_snapshot snapshot = {0};
+    struct pinned_read pinned = {0};
 
     snprintf(request.db, sizeof request.db, "%s", scan->db);
     snprintf(request.table, sizeof request.table, "%s", scan->table);
-    int err = read_pin_snapshot(node->reads, &request, &sink, &snapshot, msg);
+    int err = read_pin_snapshot(node->reads, &request, &sink, &pinned, msg);
     if (err == 0)
-        err = read_keys(node, &snapshot.point, scan, msg);
-    read_snapshot_close(&snapshot);
+        err = read_keys(node, &pinned.point, scan, msg);
+    pinned_read_close(&pinned);
     return err;
 }

@@ -7,14 +7,14 @@
 #include <sys/param.h>
 
 #include "common/base/utf8.h"
-#include "common/select/projection.h"
+#include "sql/select/projection.h"
 
 static const struct column_type TEXT = {.kind = TYPE_STRING};
 static const struct column_type WHOLE = {.kind = TYPE_DECIMAL, .precision = DECIMAL_PRECISION_MAX};
 
 struct mapping {
     struct insertion *in;
-    const struct dml_terms *assignments;
+    const struct sql_terms *assignments;
     uint32_t field_count;
     uint32_t bound;      /* assignments so far, which are the first columns and outputs */
     uint32_t read_count; /* the first inputs are those of the assignments */
@@ -65,13 +65,13 @@ static bool set_property(struct insertion *in, const char *name, const char *val
 
 static void set_properties(struct insertion *in)
 {
-    const struct dml_terms *properties = &in->insert->properties;
+    const struct sql_terms *properties = &in->insert->properties;
 
     for (uint32_t i = 0; i < properties->count; i++) {
-        const struct dml_term *property = &properties->list[i];
+        const struct sql_term *property = &properties->list[i];
 
         if (!set_property(in, property->name, property->node->text))
-            dml_fail(in->ctx, TG_INVALID,
+            sql_fail(in->ctx, TG_INVALID,
                      "'%.64s' = '%.64s' is not valid; LOAD DATA takes max_filter_ratio (0 to 1), "
                      "strict_mode and partial_columns (true or false), timeout (seconds) and "
                      "timezone",
@@ -83,7 +83,7 @@ static void set_properties(struct insertion *in)
 
 static const char *field_name(const struct mapping *m, uint32_t field)
 {
-    const struct dml_terms *named = &m->in->insert->columns;
+    const struct sql_terms *named = &m->in->insert->columns;
 
     return named->count > 0 ? named->list[field].name
                             : m->in->schema->columns[schema_declared(m->in->schema, field)].name;
@@ -132,7 +132,7 @@ static bool bind_columns(struct mapping *m)
 
     projection_open(in->ctx, p);
     for (; m->bound < m->assignments->count && in->ctx->err == 0; m->bound++) {
-        const struct dml_term *term = &m->assignments->list[m->bound];
+        const struct sql_term *term = &m->assignments->list[m->bound];
 
         if (insertion_add_column(in, term->name))
             projection_add_output(in->ctx, p, expr_bind(p->program, term->node, resolve, m));
@@ -154,7 +154,7 @@ static bool bind_columns(struct mapping *m)
 /* An expression makes NULL of what it cannot read. Only a lenient load accepts that. */
 static void check_losses(struct mapping *m, uint32_t output, uint32_t rows)
 {
-    struct dml_context *ctx = m->in->ctx;
+    struct sql_context *ctx = m->in->ctx;
     struct expr *e = projection_output(&m->projection, output);
 
     for (uint32_t row = 0; row < rows && ctx->err == 0 && expr_has_losses(e); row++) {
@@ -165,8 +165,8 @@ static void check_losses(struct mapping *m, uint32_t output, uint32_t rows)
         if (loss.kind != EXPR_LOSS_VALUE || m->in->options.lenient)
             continue;
         expr_loss_print(loss, &reason);
-        if (dml_check(ctx, buf_cstr(&reason) != NULL ? 0 : TG_NOMEM))
-            dml_fail(ctx, TG_DATA_QUALITY, "nothing was written: could not compute column '%s': %s",
+        if (sql_check(ctx, buf_cstr(&reason) != NULL ? 0 : TG_NOMEM))
+            sql_fail(ctx, TG_DATA_QUALITY, "nothing was written: could not compute column '%s': %s",
                      m->assignments->list[output].name, buf_cstr(&reason));
         buf_close(&reason);
     }
@@ -182,7 +182,7 @@ static void check_text(const struct mapping *m, const struct vector *fields, uin
             const struct slice text = vector_bytes(&fields[sources[i]], row);
 
             if (!utf8_valid(text.data, text.len))
-                dml_fail(m->in->ctx, TG_DATA_QUALITY,
+                sql_fail(m->in->ctx, TG_DATA_QUALITY,
                          "nothing was written: SET reads field '%s', which is not UTF-8",
                          field_name(m, sources[i]));
         }
@@ -193,7 +193,7 @@ static bool add_rows(void *data, const struct vector *fields, uint32_t rows)
 {
     struct mapping *m = data;
     struct projection *p = &m->projection;
-    struct dml_context *ctx = m->in->ctx;
+    struct sql_context *ctx = m->in->ctx;
 
     check_text(m, fields, rows);
     for (uint32_t begin = 0, count; begin < rows && ctx->err == 0; begin += count) {
@@ -216,7 +216,7 @@ static bool reject(void *data, const char *reason)
 
 void load_data_run(struct insertion *in)
 {
-    const struct dml_insert *insert = in->insert;
+    const struct sql_insert_statement *insert = in->insert;
     struct mapping m = {.in = in,
                         .assignments = &insert->updated,
                         .field_count = insert->columns.count > 0

@@ -13,17 +13,17 @@
 
 #include "common/base/check.h"
 #include "common/proto/txn_2pc_response.h"
-#include "common/select/projection.h"
 #include "participant/read/where_prune.h"
 #include "participant/sql/row_sink.h"
 #include "participant/sql/sql_txn.h"
+#include "sql/select/projection.h"
 
 struct rewrite {
-    struct dml_context *ctx;
+    struct sql_context *ctx;
     struct sql_table *table;
-    const struct dml_table *description;
+    const struct sql_source_table *description;
     const struct msg_read_point_reply *point;
-    const struct dml_select *select;
+    const struct sql_select *select;
     bool has_limit;
     const struct sql_node *unexpired; /* true for all rows if there is no TTL */
     bool *tablets;                    /* those being read */
@@ -33,7 +33,7 @@ struct rewrite {
 
     /* The second pass, on the load's worker. */
     struct projection tests;  /* the condition, and `unexpired` */
-    struct dml_terms columns; /* all, in their stored order */
+    struct sql_terms columns; /* all, in their stored order */
     struct row_buffer kept;
     uint64_t removed; /* from the current partition */
     load_add_rows *add;
@@ -72,13 +72,13 @@ static bool count_rows(void *data, const struct vector *columns, uint32_t rows)
 /* Without LIMIT, expired rows match too, because a longer TTL would bring them back. */
 static bool count_matches(struct rewrite *r)
 {
-    struct dml_term item = {.node = r->unexpired, .name = ""};
-    struct dml_select select = *r->select;
+    struct sql_term item = {.node = r->unexpired, .name = ""};
+    struct sql_select select = *r->select;
     bool candidates[PARTITIONS_MAX] = {0};
 
     r->ctx->err = sql_table_candidates(r->table, r->select, candidates, &r->ctx->msg);
     r->table->include_expired = !r->has_limit;
-    select.items = (struct dml_terms){1, &item};
+    select.items = (struct sql_terms){1, &item};
     select.order.by.count = 0;
     for (uint32_t i = 0; i < r->point->partitions.count && r->ctx->err == 0; i++) {
         if (!candidates[i])
@@ -86,8 +86,8 @@ static bool count_matches(struct rewrite *r)
         if (r->has_limit)
             select.order.limit = r->select->order.limit - r->counted;
         choose_partition(r, i);
-        dml_run_select(r->ctx, &select, r->description,
-                       &(struct dml_output){.rows = count_rows, .data = r});
+        sql_run_select(r->ctx, &select, r->description,
+                       &(struct sql_output){.rows = count_rows, .data = r});
     }
     return r->ctx->err == 0;
 }
@@ -117,15 +117,15 @@ static bool prepare_copy(struct rewrite *r, struct sql_builder *b)
     for (size_t i = 0; i < sizeof nodes / sizeof nodes[0] && r->ctx->err == 0; i++)
         projection_add_output(r->ctx, &r->tests,
                               expr_bind_predicate(r->tests.program, nodes[i], resolve, r));
-    r->columns.list = dml_calloc(r->ctx, schema->column_count, sizeof *r->columns.list);
+    r->columns.list = sql_calloc(r->ctx, schema->column_count, sizeof *r->columns.list);
     for (uint32_t i = 0; i < schema->column_count && r->ctx->err == 0; i++) {
         const char *name = schema->columns[i].name;
 
         r->columns.list[r->columns.count++] =
-            (struct dml_term){.node = sql_node_new(b, SQL_NODE_COLUMN, name), .name = name};
+            (struct sql_term){.node = sql_node_new(b, SQL_NODE_COLUMN, name), .name = name};
         row_buffer_add_column(r->ctx, &r->kept, schema->columns[i].type);
     }
-    return dml_check(r->ctx, b->lexer.err);
+    return sql_check(r->ctx, b->lexer.err);
 }
 
 /* A condition that is NULL has the byte 0, so its row stays. */
@@ -140,7 +140,7 @@ static bool is_removed(const struct rewrite *r, uint32_t row)
 static bool copy_batch(struct rewrite *r, const struct vector *columns, uint32_t begin,
                        uint32_t count)
 {
-    uint32_t kept[DML_BATCH_ROWS];
+    uint32_t kept[SQL_BATCH_ROWS];
     uint32_t kept_count = 0;
 
     if (!projection_run(r->ctx, &r->tests, columns, begin, count))
@@ -167,7 +167,7 @@ static bool copy_rows(void *data, const struct vector *columns, uint32_t rows)
     bool more = true;
 
     for (uint32_t begin = 0, n; more && begin < rows; begin += n) {
-        n = expr_batch_rows(r->tests.program, MIN(rows - begin, DML_BATCH_ROWS));
+        n = expr_batch_rows(r->tests.program, MIN(rows - begin, SQL_BATCH_ROWS));
         more = copy_batch(r, columns, begin, n);
     }
     return more;
@@ -178,22 +178,22 @@ static int copy_partitions(void *data, const struct schema *schema, load_add_row
 {
     struct rewrite *r = data;
     const struct partition_map *map = &r->point->partitions;
-    const struct dml_select all = {.items = r->columns, .order.limit = DML_NO_LIMIT};
+    const struct sql_select all = {.items = r->columns, .order.limit = SQL_NO_LIMIT};
 
     TG_CHECK(schema->id == r->point->schema.id && schema->key_model == KEY_DUPLICATE);
     r->add = add;
     r->load = load;
-    r->load_account = dml_enter(r->ctx);
+    r->load_account = sql_enter(r->ctx);
     r->table->include_expired = true;
     for (uint32_t i = 0; i < map->count && r->ctx->err == 0 && r->load_err == 0; i++) {
         if (r->matches[i] == 0 || empties_partitions(r))
             continue;
         choose_partition(r, i);
         r->removed = 0;
-        dml_run_select(r->ctx, &all, r->description,
-                       &(struct dml_output){.rows = copy_rows, .data = r});
+        sql_run_select(r->ctx, &all, r->description,
+                       &(struct sql_output){.rows = copy_rows, .data = r});
         if (r->load_err == 0 && r->removed != r->matches[i])
-            dml_fail(r->ctx, TG_CORRUPT,
+            sql_fail(r->ctx, TG_CORRUPT,
                      "nothing was deleted: the condition matched %" PRIu64 " rows of table '%s', "
                      "and then %" PRIu64 "; report this as a bug",
                      r->matches[i], r->table->name, r->removed);
@@ -212,19 +212,19 @@ static void choose_overwritten(struct rewrite *r, struct buf *names, struct load
     for (uint32_t i = 0; i < map->count; i++) {
         if (r->matches[i] == 0)
             continue;
-        buf_printf(names, "%s%s", options->intent.overwrite ? "," : "", map->list[i].name);
-        options->intent.overwrite = true;
+        buf_printf(names, "%s%s", options->commit_options.overwrite ? "," : "", map->list[i].name);
+        options->commit_options.overwrite = true;
     }
-    if (!options->intent.overwrite || map->kind == PARTITION_NONE ||
+    if (!options->commit_options.overwrite || map->kind == PARTITION_NONE ||
         (empties_partitions(r) && r->select->partitions == NULL))
         return;
-    if (names->len >= INTENT_PARTITIONS_BYTES_MAX)
-        dml_fail(r->ctx, TG_INVALID,
+    if (names->len >= OVERWRITE_PARTITIONS_BYTES_MAX)
+        sql_fail(r->ctx, TG_INVALID,
                  "the names of the partitions of table '%s' with matching rows have over %d bytes; "
                  "delete from fewer partitions at a time",
-                 r->table->name, INTENT_PARTITIONS_BYTES_MAX);
-    options->partitions = options->intent.partitions = (char *)buf_cstr(names);
-    dml_check(r->ctx, names->err);
+                 r->table->name, OVERWRITE_PARTITIONS_BYTES_MAX);
+    options->partitions = options->commit_options.partitions = (char *)buf_cstr(names);
+    sql_check(r->ctx, names->err);
 }
 
 static void commit(struct rewrite *r, const char *label, bool even_if_empty,
@@ -234,7 +234,7 @@ static void commit(struct rewrite *r, const char *label, bool even_if_empty,
     /* It borrows the names, and is not closed. */
     struct load_options options = {
         .timeout_ms = ROW_SINK_TIMEOUT_MS,
-        .intent.condition = {.since = r->point->version, .has_since = true}};
+        .commit_options.condition = {.since = r->point->version, .has_since = true}};
     struct load_request request = {.db = r->table->db,
                                    .table = r->table->name,
                                    .user = r->ctx->session->user,
@@ -247,10 +247,10 @@ static void commit(struct rewrite *r, const char *label, bool even_if_empty,
 
     snprintf(options.label, sizeof options.label, "%s", label);
     if (!txn_label_is_valid(label))
-        dml_fail(r->ctx, TG_INVALID, "invalid label '%s'", label);
+        sql_fail(r->ctx, TG_INVALID, "invalid label '%s'", label);
     choose_overwritten(r, &names, &options);
     reply->visible = true;
-    if ((options.intent.overwrite || even_if_empty) && r->ctx->err == 0 &&
+    if ((options.commit_options.overwrite || even_if_empty) && r->ctx->err == 0 &&
         (r->table->work->txn == NULL || sql_txn_join(r->table->work, r->table, &request)) &&
         sql_work_load(r->table->work, request, &result) &&
         row_sink_check_load(r->ctx, &(struct row_sink_options){.label = label}, &result)) {
@@ -262,12 +262,12 @@ static void commit(struct rewrite *r, const char *label, bool even_if_empty,
     buf_close(&names);
 }
 
-void partition_rewrite(struct sql_table *table, const struct dml_table *description,
-                       const struct dml_statement *statement, const char *label,
+void partition_rewrite(struct sql_table *table, const struct sql_source_table *description,
+                       const struct sql_statement *statement, const char *label,
                        struct msg_sql_reply *reply)
 {
-    struct dml_context *ctx = &table->work->ctx;
-    const struct msg_read_point_reply *point = &table->snapshot.point;
+    struct sql_context *ctx = &table->work->ctx;
+    const struct msg_read_point_reply *point = &table->pinned.point;
     struct sql_tree tree = {0};
     struct sql_builder b = {.tree = &tree};
     struct rewrite r = {.ctx = ctx,
@@ -275,20 +275,20 @@ void partition_rewrite(struct sql_table *table, const struct dml_table *descript
                         .description = description,
                         .point = point,
                         .select = &statement->selects[0],
-                        .has_limit = statement->selects[0].order.limit != DML_NO_LIMIT,
+                        .has_limit = statement->selects[0].order.limit != SQL_NO_LIMIT,
                         .unexpired = where_unexpired(&b, point),
-                        .tablets = dml_calloc(ctx, point->tablet_count, sizeof *r.tablets),
-                        .matches = dml_calloc(ctx, point->partitions.count, sizeof *r.matches)};
+                        .tablets = sql_calloc(ctx, point->tablet_count, sizeof *r.tablets),
+                        .matches = sql_calloc(ctx, point->partitions.count, sizeof *r.matches)};
 
     if (r.unexpired == NULL)
         r.unexpired = sql_node_call(&b, "isnull", sql_node_new(&b, SQL_NODE_NULL, ""), NULL);
     if (r.has_limit && r.select->order.by.count > 0)
-        dml_fail(ctx, TG_UNSUPPORTED,
+        sql_fail(ctx, TG_UNSUPPORTED,
                  "DELETE with ORDER BY and LIMIT needs a UNIQUE KEY table, but '%s' is not one; "
                  "select the rows by a condition",
                  table->name);
     table->only_tablets = r.tablets;
-    if (dml_check(ctx, b.lexer.err) && prepare_copy(&r, &b) && count_matches(&r))
+    if (sql_check(ctx, b.lexer.err) && prepare_copy(&r, &b) && count_matches(&r))
         commit(&r, label, statement->label[0] != 0, reply);
     table->only_tablets = NULL;
     projection_close(&r.tests);

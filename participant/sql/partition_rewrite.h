@@ -7,8 +7,8 @@
 
 /* Overwrites the partitions that have a matching row with their other rows, unless one of them has changed
  * since the version of `table`, which is TG_CONFLICT. Blocks, and reports errors in the statement's context. */
-void partition_rewrite(struct sql_table *table, const struct dml_table *description,
-                       const struct dml_statement *statement, const char *label,
+void partition_rewrite(struct sql_table *table, const struct sql_source_table *description,
+                       const struct sql_statement *statement, const char *label,
                        struct msg_sql_reply *reply);
 
 #endif

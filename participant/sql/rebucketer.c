@@ -105,7 +105,7 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
         return;
     }
     copy->options.timeout_ms = COPY_MS;
-    copy->options.intent.staged = copy->order.staged;
+    copy->options.commit_options.staged = copy->order.staged;
     /* The labels of clients cannot contain a dot. */
     snprintf(copy->options.label, sizeof copy->options.label, "rebucket.%" PRIu64,
              copy->order.staged);

@@ -28,7 +28,7 @@ struct revert_call {
     struct msg_revert message;
     struct sql_session session;
     /* The worker's, until it has finished. */
-    struct read_snapshot snapshot;
+    struct pinned_read pinned;
     struct revert_scan scan;
     struct msg_revert_reply reply;
     /* The loop's. */
@@ -49,13 +49,13 @@ static int copy_images(void *data, const struct schema *schema, load_add_rows *a
 
 static void commit(struct revert_call *c)
 {
-    struct load_options options = {.timeout_ms = LOAD_MS, .intent.revert = c->reply.plan};
+    struct load_options options = {.timeout_ms = LOAD_MS, .commit_options.revert = c->reply.plan};
     const struct load_request request = {.db = c->message.db,
                                          .table = c->message.table,
                                          .user = c->message.user,
                                          .options = &options,
                                          .expected_table = c->message.id,
-                                         .expected_schema = c->snapshot.point.schema.id,
+                                         .expected_schema = c->pinned.point.schema.id,
                                          .copy = copy_images,
                                          .data = c};
     struct load_result result = {0};
@@ -63,13 +63,13 @@ static void commit(struct revert_call *c)
     memcpy(options.label, c->message.label, sizeof options.label);
     /* After any other status, the leader looks up the outcome. */
     if (sql_work_load(&c->base.work, request, &result) && result.status == LOAD_FAIL)
-        dml_fail(&c->base.work.ctx, result.err != 0 ? result.cause : TG_TXN_ABORTED, "%s",
+        sql_fail(&c->base.work.ctx, result.err != 0 ? result.cause : TG_TXN_ABORTED, "%s",
                  doris_reason(result.message));
 }
 
 static void count(struct revert_call *c)
 {
-    struct dml_context *ctx = &c->base.work.ctx;
+    struct sql_context *ctx = &c->base.work.ctx;
     struct tg_errmsg msg = {0};
     struct read_memory memory =
         read_memory_begin(c->scan.reader, fair_share_user(c->message.user), ctx->stop, true);
@@ -77,10 +77,10 @@ static void count(struct revert_call *c)
 
     read_memory_end(memory, err, &msg);
     if (err == TG_TOO_LARGE)
-        dml_fail(ctx, err, "could not revert version %" PRIu64 " of table %s: %s",
+        sql_fail(ctx, err, "could not revert version %" PRIu64 " of table %s: %s",
                  c->message.version, c->message.table, msg.text);
     else if (err != 0)
-        dml_fail(ctx, tg_cause(err, &msg), "could not read table %s: %s", c->message.table,
+        sql_fail(ctx, tg_cause(err, &msg), "could not read table %s: %s", c->message.table,
                  msg.text[0] != 0 ? msg.text : tg_strerror(err));
 }
 
@@ -93,17 +93,17 @@ static void run(struct sql_cursor *base)
                                    .mode = FEED_NET,
                                    .after = {.at = READ_VERSION, .value = message->base},
                                    .bound = {.at = READ_VERSION, .value = until}};
-    const struct msg_read_point_reply *point = &c->snapshot.point;
-    struct dml_context *ctx = &base->work.ctx;
+    const struct msg_read_point_reply *point = &c->pinned.point;
+    struct sql_context *ctx = &base->work.ctx;
 
     memcpy(request.db, message->db, sizeof request.db);
     memcpy(request.table, message->table, sizeof request.table);
     c->scan = (struct revert_scan){&base->work.node->reader, point, message, &base->work.stop,
                                    CHUNK_BYTES};
-    if (sql_work_pin(&base->work, &request, &c->snapshot) && point->table != message->id)
-        dml_fail(ctx, TG_CONFLICT, "table %s was replaced meanwhile", message->table);
+    if (sql_work_pin(&base->work, &request, &c->pinned) && point->table != message->id)
+        sql_fail(ctx, TG_CONFLICT, "table %s was replaced meanwhile", message->table);
     if (ctx->err == 0 && point->changes_after > message->base)
-        dml_fail(ctx, TG_EXPIRED,
+        sql_fail(ctx, TG_EXPIRED,
                  "the changes of version %" PRIu64
                  " of table %s have expired; the earliest version "
                  "is %" PRIu64,
@@ -112,7 +112,7 @@ static void run(struct sql_cursor *base)
         count(c);
     if (ctx->err == 0 && message->label[0] != '\0')
         commit(c);
-    read_snapshot_close(&c->snapshot);
+    pinned_read_close(&c->pinned);
     c->reply.done = true;
 }
 

@@ -14,9 +14,9 @@
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
 #include "common/base/thread_pool.h"
-#include "common/select/row_buffer.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/sql/sql_txn.h"
+#include "sql/select/row_buffer.h"
 
 enum {
     FIRST_BYTES = 1024 * 1024 /* a smaller write takes a slot for loads only once it is complete */
@@ -24,7 +24,7 @@ enum {
 
 struct row_sink {
     struct sql_work *work;
-    struct dml_context *ctx;
+    struct sql_context *ctx;
     struct row_sink_options options;
     struct row_buffer times; /* of the columns that follow the statement's; see add_times() */
     struct vector *all;      /* borrows the vectors of both */
@@ -157,8 +157,8 @@ static bool set_options(struct row_sink *s)
     const int err = load_options_parse(header, s, o->label, load, &msg);
 
     if (err != 0)
-        return dml_fail(s->ctx, tg_cause(err, &msg), "%s", doris_reason(msg.text));
-    load->intent.condition = o->condition;
+        return sql_fail(s->ctx, tg_cause(err, &msg), "%s", doris_reason(msg.text));
+    load->commit_options.condition = o->condition;
     load->zero_is_auto = o->generates_for_zero;
     load->is_sql = !o->has_stored_keys; /* stored text may exceed its declared length */
     load->max_filter_ratio = o->max_filter_ratio;
@@ -175,7 +175,7 @@ static bool collect(struct row_sink *s)
     buf_printf(&form, "%d %d %d %d %d %a %s %s\n%s", o->has_stored_keys, o->partial, o->deletes,
                o->lenient, o->generates_for_zero, o->max_filter_ratio, s->ctx->zone.name,
                o->partitions != NULL ? o->partitions : "", (const char *)s->names.data);
-    const bool has_result = dml_check(s->ctx, form.err) &&
+    const bool has_result = sql_check(s->ctx, form.err) &&
                             sql_txn_collect(s->work, o->table, buf_slice(&form), &s->load_options,
                                             buf_slice(&s->csv), &s->result);
     buf_close(&form);
@@ -193,8 +193,8 @@ static bool start(struct row_sink *s, uint64_t size_hint)
                               .options = &s->load_options,
                               .source = &s->source,
                               .size_hint = size_hint,
-                              .expected_table = table->snapshot.point.table,
-                              .expected_schema = table->snapshot.point.schema.id,
+                              .expected_table = table->pinned.point.table,
+                              .expected_schema = table->pinned.point.schema.id,
                               .has_stored_keys = s->options.has_stored_keys,
                               .interrupt = interrupt,
                               .attach = s->options.max_filter_ratio > 0 ? check_rejected : NULL,
@@ -224,7 +224,7 @@ static bool wait_for_load(struct row_sink *s, bool or_space)
     return has_ended;
 }
 
-bool row_sink_check_load(struct dml_context *ctx, const struct row_sink_options *options,
+bool row_sink_check_load(struct sql_context *ctx, const struct row_sink_options *options,
                          const struct load_result *result)
 {
     const char *reason = doris_reason(result->message);
@@ -232,18 +232,18 @@ bool row_sink_check_load(struct dml_context *ctx, const struct row_sink_options 
     if (result->status == LOAD_SUCCESS || result->status == LOAD_PUBLISH_TIMEOUT)
         return true;
     if (result->status == LOAD_LABEL_EXISTS)
-        return dml_fail(ctx, TG_LABEL_EXISTS, "%s", reason);
+        return sql_fail(ctx, TG_LABEL_EXISTS, "%s", reason);
     if (result->status == LOAD_UNKNOWN)
-        return dml_fail(
+        return sql_fail(
             ctx, TG_UNKNOWN_OUTCOME,
             "the statement may have committed; check the state of label %s before repeating it",
             options->label);
     if (result->err == TG_CONFLICT)
-        return dml_fail(ctx, TG_CONFLICT, "nothing was written: %s", reason);
+        return sql_fail(ctx, TG_CONFLICT, "nothing was written: %s", reason);
     if (result->first_error[0] != 0 &&
         (options->max_filter_ratio == 0 || result->err == TG_DATA_QUALITY))
-        return dml_fail(ctx, TG_DATA_QUALITY, "nothing was written: %s", result->first_error);
-    return dml_fail(ctx, TG_TXN_ABORTED, "nothing was written: %s", reason);
+        return sql_fail(ctx, TG_DATA_QUALITY, "nothing was written: %s", result->first_error);
+    return sql_fail(ctx, TG_TXN_ABORTED, "nothing was written: %s", reason);
 }
 
 static bool send_rows(struct row_sink *s, bool is_last)
@@ -255,19 +255,19 @@ static bool send_rows(struct row_sink *s, bool is_last)
 
         if (body_queue_push(&s->queue, s->csv.data + at, len) && wait_for_load(s, true)) {
             const bool has_committed_early =
-                dml_check(s->ctx, 0) && row_sink_check_load(s->ctx, &s->options, &s->result);
+                sql_check(s->ctx, 0) && row_sink_check_load(s->ctx, &s->options, &s->result);
 
             TG_CHECK(!has_committed_early);
             return false;
         }
     }
     buf_clear(&s->csv);
-    return dml_check(s->ctx, 0);
+    return sql_check(s->ctx, 0);
 }
 
 static void open_writer(struct row_sink *s, const struct vector *columns)
 {
-    const struct schema *schema = &s->options.table->snapshot.point.schema;
+    const struct schema *schema = &s->options.table->pinned.point.schema;
     struct result_column types[COLUMNS_MAX] = {{0}};
 
     /* Text and binary values keep their bytes, so the target decides in which form they are written. */
@@ -280,7 +280,7 @@ static void open_writer(struct row_sink *s, const struct vector *columns)
     }
     for (uint32_t i = 0; i < s->times.column_count; i++)
         types[s->options.column_count + i].type = s->times.columns[i].type;
-    dml_check(s->ctx, result_writer_open(&s->writer, RESULT_CSV, types,
+    sql_check(s->ctx, result_writer_open(&s->writer, RESULT_CSV, types,
                                          s->options.column_count + s->times.column_count));
     /* A byte order mark, so that the first value is not taken for a file signature. */
     buf_append_str(&s->csv, "\xef\xbb\xbf");
@@ -298,7 +298,7 @@ static const struct vector *with_times(struct row_sink *s, const struct vector *
 
         memcpy(text, first.data, first.len);
         while (column->rows < rows && s->ctx->err == 0)
-            dml_check(s->ctx, vector_append_bytes(column, text, first.len));
+            sql_check(s->ctx, vector_append_bytes(column, text, first.len));
         s->all[s->options.column_count + i] = *column;
     }
     memcpy(s->all, columns, s->options.column_count * sizeof *columns);
@@ -313,7 +313,7 @@ bool row_sink_push(struct row_sink *s, const struct vector *columns, uint32_t ro
         open_writer(s, columns);
     for (uint32_t row = 0; row < rows && s->ctx->err == 0;) {
         row += result_writer_rows(&s->writer, columns, row, rows, NULL, &s->csv);
-        if (dml_check(s->ctx, s->csv.err) &&
+        if (sql_check(s->ctx, s->csv.err) &&
             s->csv.len >= (s->has_started ? BODY_CHUNK_BYTES : FIRST_BYTES))
             send_rows(s, false);
     }
@@ -323,7 +323,7 @@ bool row_sink_push(struct row_sink *s, const struct vector *columns, uint32_t ro
 bool row_sink_reject(struct row_sink *s, const char *reason)
 {
     if (s->options.max_filter_ratio == 0)
-        return dml_fail(s->ctx, TG_DATA_QUALITY, "nothing was written: %s", reason);
+        return sql_fail(s->ctx, TG_DATA_QUALITY, "nothing was written: %s", reason);
     if (s->rejected++ == 0)
         snprintf(s->first_rejection, sizeof s->first_rejection, "%s", reason);
     return true;
@@ -336,7 +336,7 @@ bool row_sink_finish(struct row_sink *s, struct msg_sql_reply *reply)
     reply->visible = true;
     if (!s->has_rows && s->rejected == 0 && !s->options.even_if_empty && !s->options.overwrite)
         return s->ctx->err == 0;
-    if (!dml_check(s->ctx, 0))
+    if (!sql_check(s->ctx, 0))
         return false;
     if (s->has_started || s->work->txn == NULL || s->needs_own_load || s->rejected > 0 ||
         !set_options(s) || !collect(s)) {
@@ -369,9 +369,9 @@ bool row_sink_finish(struct row_sink *s, struct msg_sql_reply *reply)
 
 static void add_time(struct row_sink *s, const struct schema_column *column)
 {
-    const struct table_zones *zones = &s->options.table->snapshot.point.zones;
+    const struct table_zones *zones = &s->options.table->pinned.point.zones;
     const struct column_type type = {.kind = column->type.kind, .scale = column->default_scale};
-    struct dml_context *ctx = s->ctx;
+    struct sql_context *ctx = s->ctx;
     struct time_zone zone = {0};
     char text[TYPE_TEXT_MAX];
     union type_value now;
@@ -379,7 +379,7 @@ static void add_time(struct row_sink *s, const struct schema_column *column)
     ctx->err = time_zone_open_recorded(table_zones_for_timestamps(zones), &zone, &ctx->msg);
     if (ctx->err == 0 && type_from_instant(type, (int64_t)ctx->env.now_us, &zone, &now) &&
         row_buffer_add_column(ctx, &s->times, (struct column_type){.kind = TYPE_STRING})) {
-        dml_check(ctx, vector_append_bytes(&s->times.columns[s->times.column_count - 1], text,
+        sql_check(ctx, vector_append_bytes(&s->times.columns[s->times.column_count - 1], text,
                                            type_print(column->type, &now, text)));
         buf_append_u8(&s->names, ',');
         ascii_backquote(column->name, &s->names);
@@ -392,7 +392,7 @@ static void add_time(struct row_sink *s, const struct schema_column *column)
 static void add_times(struct row_sink *s)
 {
     const struct row_sink_options *o = &s->options;
-    const struct schema *schema = &o->table->snapshot.point.schema;
+    const struct schema *schema = &o->table->pinned.point.schema;
     bool is_written[COLUMNS_MAX] = {false};
 
     for (uint32_t i = 0; i < o->column_count; i++)
@@ -408,12 +408,12 @@ static void add_times(struct row_sink *s)
             s->needs_own_load |= column->rule == RULE_SEQUENCE;
     }
     if (s->times.column_count > 0)
-        s->all = dml_calloc(s->ctx, o->column_count + s->times.column_count, sizeof *s->all);
+        s->all = sql_calloc(s->ctx, o->column_count + s->times.column_count, sizeof *s->all);
 }
 
 struct row_sink *row_sink_open(struct sql_work *work, const struct row_sink_options *options)
 {
-    const struct schema *schema = &options->table->snapshot.point.schema;
+    const struct schema *schema = &options->table->pinned.point.schema;
     struct row_sink *s = tg_must_calloc(1, sizeof *s);
 
     TG_CHECK(options->column_count > 0 && options->column_count <= COLUMNS_MAX);
@@ -429,7 +429,7 @@ struct row_sink *row_sink_open(struct sql_work *work, const struct row_sink_opti
     if (work->txn != NULL && !options->deletes)
         add_times(s);
     buf_cstr(&s->names);
-    dml_check(s->ctx, s->names.err);
+    sql_check(s->ctx, s->names.err);
     return s;
 }
 

@@ -46,7 +46,7 @@ bool row_sink_finish(struct row_sink *sink, struct msg_sql_reply *reply);
 void row_sink_close(struct row_sink *sink);
 
 /* Returns whether a statement's load has succeeded, and otherwise sets the error as row_sink_finish() does. */
-bool row_sink_check_load(struct dml_context *ctx, const struct row_sink_options *options,
+bool row_sink_check_load(struct sql_context *ctx, const struct row_sink_options *options,
                          const struct load_result *result);
 
 #endif

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "common/select/session_values.h"
+#include "sql/select/session_values.h"
 
 static bool is_key(const struct sql_node *node, const struct schema *schema)
 {
@@ -34,16 +34,16 @@ static bool restricts_key(const struct sql_node *node, const struct schema *sche
     return false;
 }
 
-bool safe_updates_check(struct dml_context *ctx, const struct dml_statement *statement,
+bool safe_updates_check(struct sql_context *ctx, const struct sql_statement *statement,
                         const struct schema *schema)
 {
     const struct sql_variable *setting = session_variable(ctx->session, "sql_safe_updates");
 
     if (setting == NULL || setting->value == NULL || setting->value[0] != '1' ||
-        statement->selects->order.limit != DML_NO_LIMIT ||
+        statement->selects->order.limit != SQL_NO_LIMIT ||
         restricts_key(statement->selects->where, schema))
         return true;
-    return dml_fail(ctx, CAUSE_UNSAFE_UPDATE,
+    return sql_fail(ctx, CAUSE_UNSAFE_UPDATE,
                     "safe update mode is on, and the statement has no condition on a key column of "
                     "'%s'; add one, or SET sql_safe_updates = 0",
                     statement->tables[0].table);

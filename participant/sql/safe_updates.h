@@ -4,11 +4,11 @@
 #define TG_PARTICIPANT_SQL_SAFE_UPDATES_H
 
 #include "common/catalog/schema.h"
-#include "common/select/statement.h"
+#include "sql/select/statement.h"
 
 /* If the session has it on, fails an UPDATE or DELETE that has neither a condition on a key column
  * nor a LIMIT, and returns false. */
-bool safe_updates_check(struct dml_context *ctx, const struct dml_statement *statement,
+bool safe_updates_check(struct sql_context *ctx, const struct sql_statement *statement,
                         const struct schema *schema);
 
 #endif

@@ -7,23 +7,23 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
-#include "common/select/assigner.h"
 #include "participant/read/where_prune.h"
 #include "participant/sql/partition_rewrite.h"
 #include "participant/sql/row_sink.h"
 #include "participant/sql/safe_updates.h"
+#include "sql/select/assigner.h"
 
 struct change {
-    struct dml_context *ctx;
-    struct dml_statement *statement;
+    struct sql_context *ctx;
+    struct sql_statement *statement;
     const char *label;
     struct sql_table table;
-    struct dml_table description;
+    struct sql_source_table description;
     struct sql_tree tree;
     struct sql_builder builder;
     uint32_t count;
     uint32_t indexes[COLUMNS_MAX];          /* of the columns that are loaded */
-    struct dml_term items[COLUMNS_MAX + 1]; /* the same, and one for a DELETE with a row TTL */
+    struct sql_term items[COLUMNS_MAX + 1]; /* the same, and one for a DELETE with a row TTL */
     struct row_sink *sink;
     struct assigner assigner;
     uint64_t matched; /* without the expired rows that a DELETE removes */
@@ -31,10 +31,10 @@ struct change {
 
 static void add_column(struct change *c, uint32_t index)
 {
-    const char *name = c->table.snapshot.point.schema.columns[index].name;
+    const char *name = c->table.pinned.point.schema.columns[index].name;
 
     c->items[c->count] =
-        (struct dml_term){.node = sql_node_new(&c->builder, SQL_NODE_COLUMN, name), .name = name};
+        (struct sql_term){.node = sql_node_new(&c->builder, SQL_NODE_COLUMN, name), .name = name};
     c->indexes[c->count++] = index;
 }
 
@@ -54,7 +54,7 @@ static bool add_images(void *data, const struct vector *columns, uint32_t rows)
 
     c->matched += rows;
     for (uint32_t begin = 0, n; begin < rows && c->ctx->err == 0; begin += n) {
-        n = expr_batch_rows(c->assigner.projection.program, MIN(rows - begin, DML_BATCH_ROWS));
+        n = expr_batch_rows(c->assigner.projection.program, MIN(rows - begin, SQL_BATCH_ROWS));
         if (assigner_run(&c->assigner, columns, begin, n))
             row_sink_push(c->sink, changed->columns, changed->rows);
     }
@@ -62,50 +62,50 @@ static bool add_images(void *data, const struct vector *columns, uint32_t rows)
 }
 
 /* Selects the items, and commits what the output makes of them. */
-static bool load_rows(struct change *c, const struct dml_output *output,
+static bool load_rows(struct change *c, const struct sql_output *output,
                       struct msg_sql_reply *reply)
 {
-    struct dml_select select = c->statement->selects[0];
+    struct sql_select select = c->statement->selects[0];
     const struct row_sink_options options = {
         .table = &c->table,
         .label = c->label,
         .columns = c->indexes,
         .column_count = c->count,
         .partitions = select.partitions,
-        .condition = {.since = c->table.snapshot.point.version, .has_since = true},
-        .deletes = c->statement->kind == DML_DELETE,
+        .condition = {.since = c->table.pinned.point.version, .has_since = true},
+        .deletes = c->statement->kind == SQL_DELETE,
         .has_stored_keys = true,
         /* Otherwise a retry with the client's label could change newer rows. */
         .even_if_empty = c->statement->label[0] != 0};
 
-    select.items = (struct dml_terms){c->count + c->table.include_expired, c->items};
-    if (select.order.limit == DML_NO_LIMIT)
+    select.items = (struct sql_terms){c->count + c->table.include_expired, c->items};
+    if (select.order.limit == SQL_NO_LIMIT)
         select.order.by.count = 0;
-    if (!dml_check(c->ctx, c->builder.lexer.err))
+    if (!sql_check(c->ctx, c->builder.lexer.err))
         return false;
     c->sink = row_sink_open(c->table.work, &options);
-    return dml_run_select(c->ctx, &select, &c->description, output) &&
+    return sql_run_select(c->ctx, &select, &c->description, output) &&
            row_sink_finish(c->sink, reply);
 }
 
 /* Without LIMIT, it also removes expired rows, which a longer TTL would bring back. */
 static void delete_keys(struct change *c, struct msg_sql_reply *reply)
 {
-    const struct msg_read_point_reply *point = &c->table.snapshot.point;
+    const struct msg_read_point_reply *point = &c->table.pinned.point;
 
     for (uint32_t i = 0; i < point->schema.column_count; i++)
         if (i < point->schema.key_count || point->schema.columns[i].rule == RULE_SEQUENCE)
             add_column(c, i);
-    c->items[c->count] = (struct dml_term){.node = where_unexpired(&c->builder, point), .name = ""};
+    c->items[c->count] = (struct sql_term){.node = where_unexpired(&c->builder, point), .name = ""};
     c->table.include_expired =
-        c->items[c->count].node != NULL && c->statement->selects[0].order.limit == DML_NO_LIMIT;
-    if (load_rows(c, &(struct dml_output){.rows = add_keys, .data = c}, reply))
+        c->items[c->count].node != NULL && c->statement->selects[0].order.limit == SQL_NO_LIMIT;
+    if (load_rows(c, &(struct sql_output){.rows = add_keys, .data = c}, reply))
         reply->affected_rows = c->matched;
 }
 
 static void update_rows(struct change *c, struct msg_sql_reply *reply)
 {
-    const struct msg_read_point_reply *point = &c->table.snapshot.point;
+    const struct msg_read_point_reply *point = &c->table.pinned.point;
     struct time_zone zone = {0};
 
     for (uint32_t i = 0; i < point->schema.column_count; i++)
@@ -114,7 +114,7 @@ static void update_rows(struct change *c, struct msg_sql_reply *reply)
         time_zone_open_recorded(table_zones_for_timestamps(&point->zones), &zone, &c->ctx->msg);
     c->ctx->env.random = random_system();
     if (assigner_open(c->ctx, &c->assigner, &point->schema, &c->statement->assignments, &zone) &&
-        load_rows(c, &(struct dml_output){.rows = add_images, .data = c}, reply)) {
+        load_rows(c, &(struct sql_output){.rows = add_images, .data = c}, reply)) {
         reply->is_update = true;
         reply->matched_rows = c->matched;
         reply->changed_values += c->assigner.rounded;
@@ -126,22 +126,22 @@ static void update_rows(struct change *c, struct msg_sql_reply *reply)
 /* Reports the errors of WHERE and ORDER BY, whichever rows are read. */
 static bool check_clauses(struct change *c)
 {
-    struct dml_select select = c->statement->selects[0];
-    struct dml_term all = {0};
+    struct sql_select select = c->statement->selects[0];
+    struct sql_term all = {0};
 
-    select.items = (struct dml_terms){1, &all};
+    select.items = (struct sql_terms){1, &all};
     select.order.limit = 0;
-    return dml_run_select(c->ctx, &select, &c->description, &(struct dml_output){0});
+    return sql_run_select(c->ctx, &select, &c->description, &(struct sql_output){0});
 }
 
 static void change_table(struct change *c, struct msg_sql_reply *reply)
 {
-    const struct msg_read_point_reply *point = &c->table.snapshot.point;
+    const struct msg_read_point_reply *point = &c->table.pinned.point;
     const enum key_model model = point->schema.key_model;
-    const bool updates = c->statement->kind == DML_UPDATE;
+    const bool updates = c->statement->kind == SQL_UPDATE;
 
     if (model == KEY_AGGREGATE || (updates && model != KEY_UNIQUE))
-        dml_fail(c->ctx, TG_UNSUPPORTED,
+        sql_fail(c->ctx, TG_UNSUPPORTED,
                  "%s KEY table, but '%s' is not one; use INSERT OVERWRITE instead",
                  updates ? "UPDATE needs a UNIQUE" : "DELETE needs a UNIQUE or DUPLICATE",
                  c->table.name);
@@ -155,8 +155,8 @@ static void change_table(struct change *c, struct msg_sql_reply *reply)
 
 static void describe_need(const struct change *c, struct msg_reserve *needed)
 {
-    const struct msg_read_point_reply *point = &c->table.snapshot.point;
-    const struct dml_select *select = &c->statement->selects[0];
+    const struct msg_read_point_reply *point = &c->table.pinned.point;
+    const struct sql_select *select = &c->statement->selects[0];
     bool candidates[PARTITIONS_MAX] = {0};
 
     needed->table = point->table;
@@ -170,14 +170,14 @@ static void describe_need(const struct change *c, struct msg_reserve *needed)
             needed->partitions[needed->partition_count++] = point->partitions.list[i].id;
 }
 
-void sql_change(struct sql_work *work, struct dml_statement *statement, const char *label,
+void sql_change(struct sql_work *work, struct sql_statement *statement, const char *label,
                 struct msg_sql_reply *reply, struct msg_reserve *needed)
 {
     struct change c = {
         .ctx = &work->ctx, .statement = statement, .label = label, .builder.tree = &c.tree};
 
     if (sql_tables_open(work, statement, &c.table, &c.description) && check_clauses(&c) &&
-        safe_updates_check(c.ctx, statement, &c.table.snapshot.point.schema))
+        safe_updates_check(c.ctx, statement, &c.table.pinned.point.schema))
         change_table(&c, reply);
     row_sink_close(c.sink);
     if (work->ctx.err == TG_CONFLICT)

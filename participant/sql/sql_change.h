@@ -9,7 +9,7 @@
 
 /* Blocks, and reports errors in work->ctx. After a conflict, `needed` has the table and partitions that the
  * next attempt should reserve; its table is 0 if it cannot. The caller closes it. */
-void sql_change(struct sql_work *work, struct dml_statement *statement, const char *label,
+void sql_change(struct sql_work *work, struct sql_statement *statement, const char *label,
                 struct msg_sql_reply *reply, struct msg_reserve *needed);
 
 #endif

@@ -28,7 +28,7 @@ void sql_cursor_poll(struct sql_cursor *c)
     if (c->worker == WORKER_RUNNING || (is_wanted && !c->ops->take(c, is_last)))
         return;
     if (is_last) {
-        dml_context_close(&c->work.ctx); /* the last output is charged until now */
+        sql_context_close(&c->work.ctx); /* the last output is charged until now */
         c->ops->destroy(c);
     } else {
         c->worker = WORKER_RUNNING;
@@ -63,7 +63,7 @@ static void stop_work(struct sql_cursor *c)
     if (c->worker == WORKER_RUNNING && !atomic_load(&c->has_started) &&
         thread_pool_withdraw(c->work.pool, &c->item)) {
         atomic_store(&c->has_started, true);
-        dml_check(&c->work.ctx, 0);
+        sql_check(&c->work.ctx, 0);
         post_finished(c);
     }
     sql_cursor_poll(c);
@@ -131,18 +131,18 @@ void sql_cursor_yield(struct sql_cursor *c)
     thread_pool_set_blocked(c->work.pool, true);
     completion_wait(&c->taken);
     thread_pool_set_blocked(c->work.pool, false);
-    dml_check(&c->work.ctx, 0);
+    sql_check(&c->work.ctx, 0);
 }
 
 static void run(void *data)
 {
     struct sql_cursor *c = data;
-    struct dml_context *ctx = &c->work.ctx;
+    struct sql_context *ctx = &c->work.ctx;
 
     atomic_store(&c->has_started, true);
     ctx->env.now_us = clock_wall_us(clock_system());
-    dml_enter(ctx);
-    if (dml_check(ctx, 0) && dml_context_open(ctx))
+    sql_enter(ctx);
+    if (sql_check(ctx, 0) && sql_context_open(ctx))
         c->ops->run(c);
     memory_account_enter(NULL);
     post_finished(c);

@@ -5,15 +5,15 @@
 #include <inttypes.h>
 
 #include "common/catalog/row_ttl.h"
-#include "common/select/row_buffer.h"
 #include "common/types/type_binary.h"
 #include "participant/sql/create_as.h"
 #include "participant/sql/load_data.h"
+#include "sql/select/row_buffer.h"
 
 static bool check_width(struct insertion *in, uint32_t width, uint64_t row)
 {
     return width == in->count ||
-           dml_fail(in->ctx, CAUSE_VALUE_COUNT,
+           sql_fail(in->ctx, CAUSE_VALUE_COUNT,
                     "expected %u values, one per column, found %u in row %" PRIu64, in->count,
                     width, row);
 }
@@ -46,7 +46,7 @@ static int append_default(const struct values *v, const struct schema_column *co
 }
 
 /* VALUES () gives every column its default. */
-static bool add_values(void *data, const struct dml_terms *values)
+static bool add_values(void *data, const struct sql_terms *values)
 {
     struct values *v = data;
     struct insertion *in = v->in;
@@ -62,8 +62,8 @@ static bool add_values(void *data, const struct dml_terms *values)
         vector_clear(cell);
         in->ctx->now_zone = row_ttl_needs_table_zone(in->schema, column) ? &v->now_zone : NULL;
         if (node == NULL)
-            dml_check(in->ctx, append_default(v, column, cell));
-        else if (!dml_column_constant(in->ctx, node, column, cell))
+            sql_check(in->ctx, append_default(v, column, cell));
+        else if (!sql_column_constant(in->ctx, node, column, cell))
             tg_wrap(&in->ctx->msg, in->ctx->err, "row %" PRIu64 ", column '%s'", v->rows,
                     column->name);
     }
@@ -77,11 +77,11 @@ static void insert_values(struct insertion *in)
     if (!insertion_add_columns(in) || !insertion_start(in))
         return;
     in->ctx->err = time_zone_open_recorded(
-        table_zones_for_timestamps(&in->table.snapshot.point.zones), &v.now_zone, &in->ctx->msg);
+        table_zones_for_timestamps(&in->table.pinned.point.zones), &v.now_zone, &in->ctx->msg);
     for (uint32_t i = 0; i < in->count; i++)
         row_buffer_add_column(in->ctx, &v.row, (struct column_type){.kind = TYPE_STRING});
     if (in->ctx->err == 0)
-        dml_insert_values(in->ctx, in->statement, add_values, &v);
+        sql_insert_values(in->ctx, in->statement, add_values, &v);
     row_buffer_close(&v.row);
     in->ctx->now_zone = NULL;
     time_zone_close(&v.now_zone);
@@ -91,7 +91,7 @@ static void insert_values(struct insertion *in)
 
 struct query {
     struct insertion *in;
-    struct sql_table tables[DML_TABLES_MAX];
+    struct sql_table tables[SQL_TABLES_MAX];
 };
 
 /* An overwrite with the table's own rows must not remove those that were committed since it read them. */
@@ -100,9 +100,9 @@ static void guard_overwrite(const struct query *q)
     struct insertion *in = q->in;
 
     for (uint32_t i = 0; in->options.overwrite && i < in->statement->table_count; i++) {
-        const struct msg_read_point_reply *source = &q->tables[i].snapshot.point;
+        const struct msg_read_point_reply *source = &q->tables[i].pinned.point;
 
-        if (source->table == in->table.snapshot.point.table &&
+        if (source->table == in->table.pinned.point.table &&
             in->statement->tables[i].bound.at == READ_LATEST)
             in->options.condition =
                 (struct commit_condition){.since = source->version, .has_since = true};
@@ -110,21 +110,21 @@ static void guard_overwrite(const struct query *q)
 }
 
 /* The load would read the bytes as digits, and so store 1 for 0x31, where VALUES stores 49. */
-static void refuse_bytes_as_numbers(struct insertion *in, const struct dml_column *columns)
+static void refuse_bytes_as_numbers(struct insertion *in, const struct sql_source_column *columns)
 {
     for (uint32_t i = 0; i < in->count; i++) {
         const struct schema_column *target = &in->schema->columns[in->indexes[i]];
 
         if ((target->bits != 0 && type_is_bytes(columns[i].type)) ||
             (target->type.kind <= TYPE_DECIMAL && columns[i].type.kind == TYPE_VARBINARY))
-            dml_fail(in->ctx, TG_UNSUPPORTED,
+            sql_fail(in->ctx, TG_UNSUPPORTED,
                      "the SELECT gives column '%s' a string, which could mean bits or digits; "
                      "CAST it to a number",
                      target->name);
     }
 }
 
-static void on_columns(void *data, const struct dml_column *columns, uint32_t count)
+static void on_columns(void *data, const struct sql_source_column *columns, uint32_t count)
 {
     struct query *q = data;
     struct insertion *in = q->in;
@@ -146,7 +146,7 @@ static void check_members(const struct insertion *in, const struct vector *colum
         while (row < rows && vector_is_null(&columns[i], row))
             row++;
         if (row < rows)
-            dml_check_member(in->ctx, &in->schema->columns[in->indexes[i]], columns[i].type);
+            sql_check_member(in->ctx, &in->schema->columns[in->indexes[i]], columns[i].type);
     }
 }
 
@@ -158,38 +158,38 @@ static bool on_rows(void *data, const struct vector *columns, uint32_t rows)
     return q->in->ctx->err == 0 && row_sink_push(q->in->sink, columns, rows);
 }
 
-static void insert_query(struct insertion *in, struct dml_statement *statement)
+static void insert_query(struct insertion *in, struct sql_statement *statement)
 {
     struct query q = {.in = in};
-    struct dml_table descriptions[DML_TABLES_MAX] = {{0}};
+    struct sql_source_table descriptions[SQL_TABLES_MAX] = {{0}};
 
     in->ctx->refuses_losses = !in->options.lenient;
     if (sql_tables_open(in->work, statement, q.tables, descriptions) &&
         (in->insert->creates || insertion_open_table(in)))
-        dml_run_query(in->ctx, statement, descriptions,
-                      &(struct dml_output){.columns = on_columns, .rows = on_rows, .data = &q});
+        sql_run_query(in->ctx, statement, descriptions,
+                      &(struct sql_output){.columns = on_columns, .rows = on_rows, .data = &q});
     for (uint32_t i = 0; i < statement->table_count; i++)
         sql_table_close(&q.tables[i]);
 }
 
-void sql_insert(struct sql_work *work, struct dml_statement *statement, const char *label,
+void sql_insert(struct sql_work *work, struct sql_statement *statement, const char *label,
                 struct msg_sql_reply *reply)
 {
-    const struct dml_insert *insert = &statement->insert;
-    struct dml_context *ctx = &work->ctx;
+    const struct sql_insert_statement *insert = &statement->insert;
+    struct sql_context *ctx = &work->ctx;
     struct insertion in;
 
     insertion_init(&in, work, statement, label);
-    if (insert->source == DML_INSERT_QUERY)
+    if (insert->source == SQL_INSERT_QUERY)
         insert_query(&in, statement);
     else if (insertion_open_table(&in))
-        (insert->source == DML_INSERT_FILE ? load_data_run : insert_values)(&in);
+        (insert->source == SQL_INSERT_FILE ? load_data_run : insert_values)(&in);
     /* The error may also be about a partition or an index. */
     if (insert->if_not_exists && ctx->err == TG_EXISTS && sql_name_is_taken(work, &insert->target))
         ctx->err = 0;
     if (!insertion_finish(&in, reply) && insert->creates)
         create_as_undo(&in);
-    if (ctx->err == TG_CONFLICT && (insert->creates || insert->source == DML_INSERT_FILE))
+    if (ctx->err == TG_CONFLICT && (insert->creates || insert->source == SQL_INSERT_FILE))
         ctx->err = TG_TXN_ABORTED; /* it cannot be repeated here */
     sql_table_close(&in.table);
 }

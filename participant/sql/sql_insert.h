@@ -6,7 +6,7 @@
 #include "participant/sql/sql_work.h"
 
 /* One attempt, with the outcome of row_sink_finish(). Blocks. */
-void sql_insert(struct sql_work *work, struct dml_statement *statement, const char *label,
+void sql_insert(struct sql_work *work, struct sql_statement *statement, const char *label,
                 struct msg_sql_reply *reply);
 
 #endif

@@ -10,12 +10,12 @@
 #include "common/base/fair_share.h"
 #include "common/base/machine.h"
 #include "common/base/metrics.h"
-#include "common/select/result_encoder.h"
 #include "participant/ingest/load_history.h"
 #include "participant/sql/revert_call.h"
 #include "participant/sql/sql_cursor.h"
 #include "participant/sql/sql_txn.h"
 #include "participant/sql/sql_write.h"
+#include "sql/select/result_encoder.h"
 
 enum { WAITING_THREADS_MAX = 128 };
 
@@ -179,7 +179,7 @@ static bool read_input(struct sql_work *work, const char *file_name, struct slic
     c->wanted_file = file_name;
     buf_clear(&c->input);
     /* Here, so that the statement is charged for it. */
-    if (dml_check(&work->ctx, buf_reserve(&c->input, SQL_INPUT_BYTES_MAX)))
+    if (sql_check(&work->ctx, buf_reserve(&c->input, SQL_INPUT_BYTES_MAX)))
         sql_cursor_yield(&c->base);
     c->wanted_file = NULL;
     *piece = buf_slice(&c->input);
@@ -189,7 +189,7 @@ static bool read_input(struct sql_work *work, const char *file_name, struct slic
 /* *whole is set only for a long statement; free it with memory_free(). */
 static bool read_text(struct rpc_cursor *c, uint8_t **whole, struct slice *text)
 {
-    struct dml_context *ctx = &c->base.work.ctx;
+    struct sql_context *ctx = &c->base.work.ctx;
     const size_t total = c->open.text.len + c->open.more_text;
     struct slice piece = buf_slice(&c->open.text);
 
@@ -197,33 +197,33 @@ static bool read_text(struct rpc_cursor *c, uint8_t **whole, struct slice *text)
     if (c->open.more_text == 0)
         return true;
     if ((*whole = memory_alloc(total)) == NULL)
-        return dml_check(ctx, TG_NOMEM);
+        return sql_check(ctx, TG_NOMEM);
     *text = slice_of(*whole, 0);
     do {
         if (piece.len == 0 || piece.len > total - text->len)
-            return dml_fail(ctx, TG_CORRUPT, "the statement does not have the announced length");
+            return sql_fail(ctx, TG_CORRUPT, "the statement does not have the announced length");
         memcpy(*whole + text->len, piece.data, piece.len);
         text->len += piece.len;
     } while (text->len < total && read_input(&c->base.work, "", &piece));
     return ctx->err == 0;
 }
 
-static void run_query(struct rpc_cursor *c, struct dml_statement *statement)
+static void run_query(struct rpc_cursor *c, struct sql_statement *statement)
 {
-    const struct dml_output output = result_encoder_output(&c->encoder);
-    struct sql_table tables[DML_TABLES_MAX];
-    struct dml_table descriptions[DML_TABLES_MAX] = {{0}};
+    const struct sql_output output = result_encoder_output(&c->encoder);
+    struct sql_table tables[SQL_TABLES_MAX];
+    struct sql_source_table descriptions[SQL_TABLES_MAX] = {{0}};
 
     if (sql_tables_open(&c->base.work, statement, tables, descriptions))
-        dml_run_query(&c->base.work.ctx, statement, descriptions, &output);
+        sql_run_query(&c->base.work.ctx, statement, descriptions, &output);
     for (uint32_t i = 0; i < statement->table_count; i++)
         sql_table_close(&tables[i]);
 }
 
 static void run_text(struct rpc_cursor *c)
 {
-    struct dml_context *ctx = &c->base.work.ctx;
-    struct dml_statement statement = {0};
+    struct sql_context *ctx = &c->base.work.ctx;
+    struct sql_statement statement = {0};
     struct memory_charge text = {0};
     const size_t text_bytes = c->open_bytes;
     uint8_t *long_text = NULL;
@@ -233,17 +233,17 @@ static void run_text(struct rpc_cursor *c)
     memcpy(c->base.work.client, c->open.client, sizeof c->open.client);
     /* Only within their accounts does it show that statements wait for each other's memory. */
     (void)charge_text(c, c->base.work.node->memory, 0);
-    if (dml_charge(ctx, &text, text_bytes) && read_text(c, &long_text, &sql) &&
+    if (sql_charge(ctx, &text, text_bytes) && read_text(c, &long_text, &sql) &&
         sql_work_parse(&c->base.work, sql, &statement)) {
-        if (statement.kind == DML_INSERT || statement.kind == DML_SELECT)
+        if (statement.kind == SQL_INSERT || statement.kind == SQL_SELECT)
             ctx->env.random = random_system();
-        c->is_query = statement.kind == DML_SELECT;
+        c->is_query = statement.kind == SQL_SELECT;
         if (c->is_query)
             run_query(c, &statement);
         else
             sql_write(&c->base.work, &statement, c->open.id, &c->last);
     }
-    dml_statement_close(&statement);
+    sql_statement_close(&statement);
     memory_free(long_text);
     (void)memory_charge_set(&text, 0);
 }

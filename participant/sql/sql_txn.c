@@ -211,14 +211,14 @@ static bool begin(struct sql_work *work)
     struct msg_txn_2pc_reply reply;
     struct tg_errmsg msg;
 
-    if (shared->txn != 0 || !dml_check(&work->ctx, 0))
+    if (shared->txn != 0 || !sql_check(&work->ctx, 0))
         return work->ctx.err == 0;
     const int err = ask_leader(work, "begin", &reply, &msg);
     if (err != 0)
-        return dml_fail(&work->ctx, tg_cause(err, &msg), "could not begin the transaction: %s",
+        return sql_fail(&work->ctx, tg_cause(err, &msg), "could not begin the transaction: %s",
                         msg.text);
     if (strcmp(reply.status, "Success") != 0)
-        return dml_fail(&work->ctx,
+        return sql_fail(&work->ctx,
                         strcmp(reply.status, "Label Already Exists") == 0 ? TG_LABEL_EXISTS
                                                                           : TG_LIMIT,
                         "%s", doris_reason(reply.msg));
@@ -248,7 +248,7 @@ static bool load(struct sql_work *work, const struct written_table *table,
     request.expected_schema = table->schema_id;
     if (join(work, request.options) && sql_work_load_body(work, request, body, result) &&
         result->status != LOAD_SUCCESS)
-        dml_fail(&work->ctx, result->conflict ? TG_CONFLICT : TG_TXN_ABORTED,
+        sql_fail(&work->ctx, result->conflict ? TG_CONFLICT : TG_TXN_ABORTED,
                  "could not write to table '%s': %s", table->name,
                  result->first_error[0] != 0 && result->err == TG_DATA_QUALITY
                      ? result->first_error
@@ -271,7 +271,7 @@ static bool flush(struct sql_work *work, struct written_table *table)
             return false;
         if (result.loaded_rows != batch->rows) {
             work->txn->is_lost = true;
-            return dml_fail(
+            return sql_fail(
                 &work->ctx, TG_CONFLICT,
                 "the partitions of table '%s' have changed since rows were written to it",
                 table->name);
@@ -309,7 +309,7 @@ static bool preallocate(struct sql_work *work, struct written_table *table,
 /* Returns NULL after an error. */
 static struct written_table *open_target(struct sql_work *work, const struct sql_table *opened)
 {
-    const struct msg_read_point_reply *point = &opened->snapshot.point;
+    const struct msg_read_point_reply *point = &opened->pinned.point;
     struct sql_txn *txn = work->txn;
     struct written_table *table = txn->tables;
 
@@ -319,17 +319,17 @@ static struct written_table *open_target(struct sql_work *work, const struct sql
     if (txn->shared.db[0] == '\0')
         memcpy(txn->shared.db, opened->db, sizeof txn->shared.db);
     if (strcmp(txn->shared.db, opened->db) != 0)
-        dml_fail(&work->ctx, TG_UNSUPPORTED,
+        sql_fail(&work->ctx, TG_UNSUPPORTED,
                  "could not write to %s.%s: the transaction has written to database %s, and cannot "
                  "span two; commit first",
                  opened->db, opened->name, txn->shared.db);
     else if (table == NULL && txn->table_count == TABLES_PER_TXN_MAX)
-        dml_fail(&work->ctx, TG_LIMIT,
+        sql_fail(&work->ctx, TG_LIMIT,
                  "could not write to table '%s': the transaction already writes %d tables; commit "
                  "first",
                  opened->name, TABLES_PER_TXN_MAX);
     else if (table != NULL && table->schema_id != point->schema.id)
-        dml_fail(&work->ctx, TG_CONFLICT, "table '%s' was altered during the transaction",
+        sql_fail(&work->ctx, TG_CONFLICT, "table '%s' was altered during the transaction",
                  opened->name);
     /* A client's label must be refused by the first statement, as it would be with autocommit. */
     if (work->ctx.err != 0 || (strcmp(txn->shared.label, txn->id) != 0 && !begin(work)))
@@ -354,7 +354,7 @@ bool sql_txn_set_label(struct sql_work *work, const char *label)
     if (shared->statements == 0 && strcmp(shared->label, shared->id) == 0)
         snprintf(shared->label, sizeof shared->label, "%s", label);
     else if (strcmp(shared->label, label) != 0)
-        dml_fail(&work->ctx, TG_UNSUPPORTED,
+        sql_fail(&work->ctx, TG_UNSUPPORTED,
                  "could not use label %s: a transaction has one label, and this one has %s; commit "
                  "first, or turn autocommit on",
                  label, shared->label);
@@ -363,7 +363,7 @@ bool sql_txn_set_label(struct sql_work *work, const char *label)
 
 struct statement_rows {
     struct load_preview preview;
-    struct dml_context *ctx;
+    struct sql_context *ctx;
     uint32_t key_count; /* 0 unless the table is keyed */
     struct row_buffer keys;
 };
@@ -445,7 +445,7 @@ static bool collect(struct sql_work *work, struct written_table *table, struct s
     rows->count = s->preview.result.loaded_rows;
     rows->generated = (struct auto_span){values->first, values->next};
     if (s->preview.lacks_partition ||
-        must_load_supplied_keys(work->txn, &s->preview, &rows->options->intent.condition) ||
+        must_load_supplied_keys(work->txn, &s->preview, &rows->options->commit_options.condition) ||
         !keep(work, table, rows)) {
         /* The statement's own load generates other values. */
         if (generated == 0 && flush(work, table)) {
@@ -468,10 +468,10 @@ static bool collect(struct sql_work *work, struct written_table *table, struct s
 bool sql_txn_collect(struct sql_work *work, const struct sql_table *opened, struct slice form,
                      struct load_options *options, struct slice body, struct load_result *result)
 {
-    const struct msg_read_point_reply *point = &opened->snapshot.point;
+    const struct msg_read_point_reply *point = &opened->pinned.point;
     struct written_table *table = open_target(work, opened);
 
-    if (table == NULL || options->intent.overwrite)
+    if (table == NULL || options->commit_options.overwrite)
         return false;
     options->own_keys = &table->own;
     struct statement_rows s = {.preview = {.table = point,
@@ -499,8 +499,8 @@ bool sql_txn_join(struct sql_work *work, const struct sql_table *opened,
     if (table == NULL)
         return false;
     /* An overwrite replaces only the rows of earlier transactions. */
-    if (request->options->intent.overwrite && table->is_written)
-        return dml_fail(
+    if (request->options->commit_options.overwrite && table->is_written)
+        return sql_fail(
             &work->ctx, TG_UNSUPPORTED,
             "could not replace rows of table '%s', because this transaction has written "
             "to it; commit first",
@@ -528,7 +528,7 @@ void sql_txn_enter(struct sql_work *work, struct sql_txn *txn)
 static void fail_statement(struct sql_work *work)
 {
     struct sql_txn *txn = work->txn;
-    struct dml_context *ctx = &work->ctx;
+    struct sql_context *ctx = &work->ctx;
     struct msg_txn_2pc_reply reply;
     struct tg_errmsg msg;
 

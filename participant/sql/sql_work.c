@@ -8,24 +8,24 @@
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
 #include "common/catalog/declared_type.h"
-#include "common/select/view.h"
 #include "participant/sql/written_table.h"
+#include "sql/select/view.h"
 
 enum { LEADER_TIMEOUT_MS = 10000 };
 
-bool sql_work_parse(struct sql_work *work, struct slice text, struct dml_statement *statement)
+bool sql_work_parse(struct sql_work *work, struct slice text, struct sql_statement *statement)
 {
     /* The row count of an UPDATE or DELETE tells what its condition matched. */
-    static const uint32_t needs[] = {[DML_SELECT] = PRIV_SELECT,
-                                     [DML_INSERT] = PRIV_SELECT,
-                                     [DML_UPDATE] = PRIV_SELECT | PRIV_LOAD,
-                                     [DML_DELETE] = PRIV_SELECT | PRIV_LOAD};
-    struct dml_context *ctx = &work->ctx;
+    static const uint32_t needs[] = {[SQL_SELECT] = PRIV_SELECT,
+                                     [SQL_INSERT] = PRIV_SELECT,
+                                     [SQL_UPDATE] = PRIV_SELECT | PRIV_LOAD,
+                                     [SQL_DELETE] = PRIV_SELECT | PRIV_LOAD};
+    struct sql_context *ctx = &work->ctx;
 
-    if (!dml_parse(ctx, text, statement))
+    if (!sql_statement_parse(ctx, text, statement))
         return false;
     TG_CHECK(statement->kind < sizeof needs / sizeof needs[0]);
-    if (statement->kind == DML_INSERT)
+    if (statement->kind == SQL_INSERT)
         ctx->err =
             guard_check(work->node->guard, ctx->session->user, PRIV_LOAD,
                         statement->insert.target.db, statement->insert.target.table, &ctx->msg);
@@ -54,7 +54,7 @@ static void run_on_loop(const struct sql_work *work, void (*start)(struct loop_c
 /* ---- Scans ---- */
 
 struct scan {
-    const struct dml_scan *scan;
+    const struct sql_scan *scan;
     struct vector *view; /* the batch's vectors, at the indexes of their columns */
     struct memory_account *statement;
     bool has_enough;
@@ -82,11 +82,11 @@ static uint32_t cheapest_column(const struct schema *schema, const struct sql_no
     return found >= 0 ? (uint32_t)found : 0;
 }
 
-static void read_table(const struct sql_table *table, const struct dml_scan *scan,
+static void read_table(const struct sql_table *table, const struct sql_scan *scan,
                        const bool *only_tablets)
 {
-    const struct msg_read_point_reply *point = &table->snapshot.point;
-    struct dml_context *ctx = &table->work->ctx;
+    const struct msg_read_point_reply *point = &table->pinned.point;
+    struct sql_context *ctx = &table->work->ctx;
     uint32_t positions[COLUMNS_MAX];
 
     positions[0] = cheapest_column(&point->schema, scan->select->where);
@@ -105,7 +105,7 @@ static void read_table(const struct sql_table *table, const struct dml_scan *sca
                                          .parallel = scan->any_order,
                                          .format = RESULT_CSV,
                                          .zone = ctx->zone};
-    struct scan s = {scan, dml_calloc(ctx, point->schema.column_count, sizeof *s.view),
+    struct scan s = {scan, sql_calloc(ctx, point->schema.column_count, sizeof *s.view),
                      ctx->account, false};
     const struct read_sink sink = {.rows = on_rows, .stop = ctx->stop, .data = &s};
     struct tg_errmsg msg = {0};
@@ -121,15 +121,15 @@ static void read_table(const struct sql_table *table, const struct dml_scan *sca
     if (err == TG_UNREACHABLE)
         tg_wrap(&msg, err, "could not read table %s.%s", table->db, table->name);
     if (err != 0 && !s.has_enough)
-        dml_fail_with(ctx, err, &msg);
+        sql_fail_with(ctx, err, &msg);
     buf_close(&no_text);
     free(s.view);
 }
 
-int sql_table_candidates(const struct sql_table *table, const struct dml_select *select,
+int sql_table_candidates(const struct sql_table *table, const struct sql_select *select,
                          bool *candidates, struct tg_errmsg *msg)
 {
-    const struct msg_read_point_reply *point = &table->snapshot.point;
+    const struct msg_read_point_reply *point = &table->pinned.point;
     const struct partition *partitions = point->partitions.list;
     const struct read_request request = {.kind = READ_SCAN,
                                          .partitions = (char *)select->partitions,
@@ -153,11 +153,11 @@ int sql_table_candidates(const struct sql_table *table, const struct dml_select 
 /* Returns a flag for each tablet of the version: whether TABLET (...) names it. */
 static bool *find_tablets(const struct sql_table *table, const struct sql_node *ids)
 {
-    const struct msg_read_point_reply *point = &table->snapshot.point;
-    struct dml_context *ctx = &table->work->ctx;
-    bool *named = dml_calloc(ctx, point->tablet_count, sizeof *named);
+    const struct msg_read_point_reply *point = &table->pinned.point;
+    struct sql_context *ctx = &table->work->ctx;
+    bool *named = sql_calloc(ctx, point->tablet_count, sizeof *named);
 
-    for (uint32_t i = 0; i < ids->count && dml_check(ctx, 0); i++) {
+    for (uint32_t i = 0; i < ids->count && sql_check(ctx, 0); i++) {
         const tablet_id id = strtoull(ids->args[i]->text, NULL, 10);
         uint32_t at = 0;
 
@@ -166,13 +166,13 @@ static bool *find_tablets(const struct sql_table *table, const struct sql_node *
         if (at < point->tablet_count)
             named[at] = true;
         else
-            dml_fail(ctx, TG_NOT_FOUND, "table %s.%s has no tablet %s; request a new plan",
+            sql_fail(ctx, TG_NOT_FOUND, "table %s.%s has no tablet %s; request a new plan",
                      table->db, table->name, ids->args[i]->text);
     }
     return named;
 }
 
-static void scan_table(void *data, const struct dml_scan *scan)
+static void scan_table(void *data, const struct sql_scan *scan)
 {
     const struct sql_table *table = data;
     const struct sql_node *ids = scan->select->tablets;
@@ -186,17 +186,17 @@ static void scan_table(void *data, const struct dml_scan *scan)
 /* ---- Pinning ---- */
 
 bool sql_work_pin(struct sql_work *work, const struct read_request *request,
-                  struct read_snapshot *snapshot)
+                  struct pinned_read *pinned)
 {
     const struct read_sink sink = {.user = fair_share_user(work->ctx.session->user),
                                    .stop = &work->stop};
     struct tg_errmsg msg;
 
-    if (!dml_check(&work->ctx, 0))
+    if (!sql_check(&work->ctx, 0))
         return false;
-    const int err = read_pin_snapshot(work->node->reads, request, &sink, snapshot, &msg);
+    const int err = read_pin_snapshot(work->node->reads, request, &sink, pinned, &msg);
     if (err != 0)
-        dml_fail_with(&work->ctx, err, &msg);
+        sql_fail_with(&work->ctx, err, &msg);
     return work->ctx.err == 0;
 }
 
@@ -210,12 +210,12 @@ static size_t text_bytes(const struct sql_node *node)
 }
 
 /* With `where`, the table may lack the partitions in which no row matches. */
-static bool open_table(struct sql_work *work, const struct dml_table_name *name,
+static bool open_table(struct sql_work *work, const struct sql_table_name *name,
                        const struct sql_node *where, struct sql_table *table,
-                       struct dml_table *description)
+                       struct sql_source_table *description)
 {
     struct read_request request = {.kind = READ_SCAN, .bound = name->bound};
-    const struct schema *schema = &table->snapshot.point.schema;
+    const struct schema *schema = &table->pinned.point.schema;
     const struct sql_session *session = work->ctx.session;
     const struct sql_transaction *transaction = &session->transaction;
 
@@ -232,20 +232,20 @@ static bool open_table(struct sql_work *work, const struct dml_table_name *name,
     /* As in MySQL, a write reads the latest rows at any isolation level. */
     if (work->txn == NULL && name->bound.at == READ_LATEST && transaction->snapshot_us != 0)
         request.bound = (struct read_bound){.at = READ_TIME, .value = transaction->snapshot_us};
-    sql_work_pin(work, &request, &table->snapshot);
+    sql_work_pin(work, &request, &table->pinned);
     /* A 0.2.0 coordinator that has just started may not have applied the entry that raised the level. */
     if (transaction->assumes_level_1)
-        dml_fail(&work->ctx, TG_STALE,
+        sql_fail(&work->ctx, TG_STALE,
                  "nothing was written: the coordinator does not know yet that the cluster supports "
                  "transactions; retry");
     for (uint32_t i = 0; i < transaction->table_count && name->bound.at == READ_LATEST; i++)
-        if (transaction->tables[i] == table->snapshot.point.table)
+        if (transaction->tables[i] == table->pinned.point.table)
             memcpy(work->unseen_table, name->table, sizeof work->unseen_table);
     /* The time was converted before the table was known, in the zone that the coordinator had. */
     if (work->ctx.err == 0 && name->bound.at == READ_TIME && session->time_zone[0] == '\0' &&
-        strcmp(session->cluster_zone, table->snapshot.point.zones.cluster) != 0)
-        dml_fail(&work->ctx, TG_STALE, "the cluster's time zone has just changed; retry");
-    table->columns = dml_calloc(&work->ctx, schema->column_count, sizeof *table->columns);
+        strcmp(session->cluster_zone, table->pinned.point.zones.cluster) != 0)
+        sql_fail(&work->ctx, TG_STALE, "the cluster's time zone has just changed; retry");
+    table->columns = sql_calloc(&work->ctx, schema->column_count, sizeof *table->columns);
     if (table->columns == NULL)
         return false;
     for (uint32_t i = 0; i < schema->column_count; i++) {
@@ -254,8 +254,8 @@ static bool open_table(struct sql_work *work, const struct dml_table_name *name,
             column->type.kind == TYPE_BIGINT && column->mysql_type != NULL &&
             strncmp(column->mysql_type, "bi", 2) != 0; /* neither bigint nor bit */
 
-        table->columns[i] =
-            (struct dml_column){column->name, column->type, column->tree, MYSQL_INT_NONE, column};
+        table->columns[i] = (struct sql_source_column){column->name, column->type, column->tree,
+                                                       MYSQL_INT_NONE, column};
         if (declared_type_is_boolean(column))
             table->columns[i].mysql_int = MYSQL_INT_BOOLEAN;
         if (is_mysql_int)
@@ -263,17 +263,17 @@ static bool open_table(struct sql_work *work, const struct dml_table_name *name,
                                               ? MYSQL_INT_UNSIGNED
                                               : MYSQL_INT_SIGNED;
     }
-    *description =
-        (struct dml_table){.column_count = schema->column_count,
-                           .hidden_count = schema->column_count - schema_visible_count(schema),
-                           .columns = table->columns,
-                           .scan = scan_table,
-                           .data = table};
+    *description = (struct sql_source_table){.column_count = schema->column_count,
+                                             .hidden_count = schema->column_count -
+                                                             schema_visible_count(schema),
+                                             .columns = table->columns,
+                                             .scan = scan_table,
+                                             .data = table};
     return true;
 }
 
-bool sql_table_open(struct sql_work *work, const struct dml_table_name *name,
-                    struct sql_table *table, struct dml_table *description)
+bool sql_table_open(struct sql_work *work, const struct sql_table_name *name,
+                    struct sql_table *table, struct sql_source_table *description)
 {
     return open_table(work, name, NULL, table, description);
 }
@@ -283,24 +283,24 @@ bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables,
     const char *zone = NULL;
 
     for (uint32_t i = 0; i < count && work->ctx.err == 0; i++) {
-        const struct table_zones *zones = &tables[i].snapshot.point.zones;
+        const struct table_zones *zones = &tables[i].pinned.point.zones;
 
         if (tables[i].columns == NULL) /* a view */
             continue;
         if (zone != NULL && strcmp(table_zones_for_requests(zones), zone) != 0)
-            return dml_context_default_zone(&work->ctx, zones->cluster);
+            return sql_context_default_zone(&work->ctx, zones->cluster);
         zone = table_zones_for_requests(zones);
     }
-    return zone != NULL ? dml_context_default_zone(&work->ctx, zone) : work->ctx.err == 0;
+    return zone != NULL ? sql_context_default_zone(&work->ctx, zone) : work->ctx.err == 0;
 }
 
 /* A condition that all rows match that the statement reads from a table, or NULL. */
 static const struct sql_node *condition_of(struct sql_builder *b,
-                                           const struct dml_statement *statement, uint32_t table)
+                                           const struct sql_statement *statement, uint32_t table)
 {
     struct sql_node *any = NULL;
 
-    for (const struct dml_select *select = statement->newest_select; select != NULL;
+    for (const struct sql_select *select = statement->newest_select; select != NULL;
          select = select->older) {
         struct sql_node *where = (struct sql_node *)select->where; /* not modified */
 
@@ -313,7 +313,7 @@ static const struct sql_node *condition_of(struct sql_builder *b,
     return b->lexer.err == 0 ? any : NULL;
 }
 
-static int fetch_view(const struct sql_work *work, const struct dml_table_name *name,
+static int fetch_view(const struct sql_work *work, const struct sql_table_name *name,
                       struct view_def *view, struct tg_errmsg *msg)
 {
     struct msg_query request = {.kind = QUERY_VIEW};
@@ -325,12 +325,12 @@ static int fetch_view(const struct sql_work *work, const struct dml_table_name *
     return sql_work_ask_leader(work, MSG_QUERY, &header, view_def_record, view, msg);
 }
 
-bool sql_name_is_taken(const struct sql_work *work, const struct dml_table_name *name)
+bool sql_name_is_taken(const struct sql_work *work, const struct sql_table_name *name)
 {
     struct sql_work probe = {.node = work->node, .ctx.session = work->ctx.session};
     struct view_def view = {.name = ""};
     struct sql_table table;
-    struct dml_table unused;
+    struct sql_source_table unused;
     const bool is_taken =
         sql_table_open(&probe, name, &table, &unused) || fetch_view(work, name, &view, NULL) == 0;
 
@@ -341,9 +341,9 @@ bool sql_name_is_taken(const struct sql_work *work, const struct dml_table_name 
 
 /* Called when there is no such table, so that tables do not cost this request. Returns false, and keeps that
  * error, if there is no such view either. The user needs the privilege on all that the view reads. */
-static bool open_view(struct sql_work *work, struct dml_statement *statement, uint32_t table)
+static bool open_view(struct sql_work *work, struct sql_statement *statement, uint32_t table)
 {
-    struct dml_context *ctx = &work->ctx;
+    struct sql_context *ctx = &work->ctx;
     const uint32_t known = statement->table_count;
     struct view_def view = {.name = ""};
     struct tg_errmsg msg = {0};
@@ -355,7 +355,7 @@ static bool open_view(struct sql_work *work, struct dml_statement *statement, ui
         ctx->msg = msg;
     }
     if (ctx->err == 0)
-        dml_expand_view(ctx, statement, table, &view);
+        sql_expand_view(ctx, statement, table, &view);
     for (uint32_t i = known; i < statement->table_count && ctx->err == 0; i++)
         ctx->err = guard_check(work->node->guard, ctx->session->user, PRIV_SELECT,
                                statement->tables[i].db, statement->tables[i].table, &ctx->msg);
@@ -363,14 +363,14 @@ static bool open_view(struct sql_work *work, struct dml_statement *statement, ui
     return may_exist;
 }
 
-bool sql_tables_open(struct sql_work *work, struct dml_statement *statement,
-                     struct sql_table *tables, struct dml_table *descriptions)
+bool sql_tables_open(struct sql_work *work, struct sql_statement *statement,
+                     struct sql_table *tables, struct sql_source_table *descriptions)
 {
-    struct dml_context *ctx = &work->ctx;
+    struct sql_context *ctx = &work->ctx;
     uint32_t last_view = 0;
 
     for (uint32_t i = 0; i < statement->table_count; i++) {
-        const struct dml_table_name *name = &statement->tables[i];
+        const struct sql_table_name *name = &statement->tables[i];
         const bool was_ok = ctx->err == 0;
         struct sql_tree tree = {0};
         struct sql_builder builder = {.tree = &tree};
@@ -386,13 +386,13 @@ bool sql_tables_open(struct sql_work *work, struct dml_statement *statement,
         if (name->may_be_view && open_view(work, statement, i))
             last_view = i;
         else if (name->read_by != NULL)
-            dml_blame_view(ctx, name->read_by);
+            sql_blame_view(ctx, name->read_by);
     }
     sql_work_choose_zone(work, tables, statement->table_count);
     /* Each table was pruned in its own zone, but the statement has only one. And a view that was
      * expanded later may read other partitions. */
     for (uint32_t i = 0; i < statement->table_count && work->ctx.err == 0; i++) {
-        const struct msg_read_point_reply *point = &tables[i].snapshot.point;
+        const struct msg_read_point_reply *point = &tables[i].pinned.point;
         const bool has_zone = ctx->session->time_zone[0] != '\0' || statement->table_count == 1 ||
                               strcmp(table_zones_for_requests(&point->zones), ctx->zone.name) == 0;
 
@@ -406,7 +406,7 @@ bool sql_tables_open(struct sql_work *work, struct dml_statement *statement,
         struct sql_builder builder = {.tree = &tree};
 
         if (statement->tables[i].bound.at == READ_LATEST)
-            written_tables_check_read(&work->ctx, work->written, &tables[i].snapshot.point,
+            written_tables_check_read(&work->ctx, work->written, &tables[i].pinned.point,
                                       condition_of(&builder, statement, i));
         sql_tree_close(&tree);
     }
@@ -415,7 +415,7 @@ bool sql_tables_open(struct sql_work *work, struct dml_statement *statement,
 
 void sql_table_close(struct sql_table *table)
 {
-    read_snapshot_close(&table->snapshot);
+    pinned_read_close(&table->pinned);
     free(table->columns);
 }
 
@@ -503,7 +503,7 @@ static void start_load(struct loop_call *call)
 {
     struct blocking_load *load = call->data;
 
-    if (dml_check(&load->work->ctx, 0))
+    if (sql_check(&load->work->ctx, 0))
         load->work->load = load_start(load->work->node->loads, load->request);
     else
         completion_signal(&load->done, 0);
@@ -530,7 +530,7 @@ bool sql_work_load_body(struct sql_work *work, struct load_request request, stru
     struct load_source source = {.read = read_body, .ctx = &body};
 
     if (work->txn != NULL && request.options->join == 0) /* it would commit by itself */
-        return dml_fail(&work->ctx, TG_UNSUPPORTED,
+        return sql_fail(&work->ctx, TG_UNSUPPORTED,
                         "the statement cannot be part of a transaction; turn autocommit on");
     request.source = &source;
     request.size_hint = body.len;

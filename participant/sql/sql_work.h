@@ -6,9 +6,9 @@
 
 #include "common/base/completion.h"
 #include "common/login/guard.h"
-#include "common/select/query.h"
 #include "participant/ingest/load.h"
 #include "participant/read/read_service.h"
+#include "sql/select/query.h"
 
 /* The pointers are borrowed. */
 struct sql_resources {
@@ -23,7 +23,7 @@ struct sql_resources {
 
 struct sql_work {
     const struct sql_resources *node;
-    struct dml_context ctx;
+    struct sql_context ctx;
     atomic_bool stop;
     struct load *load;           /* in flight; loop only */
     struct thread_pool *pool;    /* of its worker */
@@ -41,40 +41,40 @@ struct sql_work {
 /* Loop only, and does not block. A load whose rows are written still commits. */
 void sql_work_cancel(struct sql_work *work);
 
-/* dml_parse(), and a check of the user's privileges on every table of the statement. */
-bool sql_work_parse(struct sql_work *work, struct slice text, struct dml_statement *statement);
+/* sql_statement_parse(), and a check of the user's privileges on every table of the statement. */
+bool sql_work_parse(struct sql_work *work, struct slice text, struct sql_statement *statement);
 
 /* read_pin_snapshot(). Close the snapshot even on failure. */
 bool sql_work_pin(struct sql_work *work, const struct read_request *request,
-                  struct read_snapshot *snapshot);
+                  struct pinned_read *pinned);
 
 /* One version of a table. It must not move, and may be closed while all zero. */
 struct sql_table {
     struct sql_work *work;
     char db[NAME_BYTES], name[NAME_BYTES];
-    struct read_snapshot snapshot;
-    struct dml_column *columns;
+    struct pinned_read pinned;
+    struct sql_source_column *columns;
     const bool *only_tablets; /* as in a read_request */
     bool include_expired;     /* likewise */
 };
 
 /* Pins the version and describes it to the executor. Close the table even on failure. */
-bool sql_table_open(struct sql_work *work, const struct dml_table_name *name,
-                    struct sql_table *table, struct dml_table *description);
+bool sql_table_open(struct sql_work *work, const struct sql_table_name *name,
+                    struct sql_table *table, struct sql_source_table *description);
 /* Gives a statement without a zone that of its open tables, or the cluster's if theirs differ. */
 bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables, uint32_t count);
 /* Opens the statement's tables, with only the partitions that its conditions need, and chooses its zone.
- * Expands views, which adds tables to the statement; the arrays need DML_TABLES_MAX elements. Close all of the
+ * Expands views, which adds tables to the statement; the arrays need SQL_TABLES_MAX elements. Close all of the
  * statement's tables even on failure. */
-bool sql_tables_open(struct sql_work *work, struct dml_statement *statement,
-                     struct sql_table *tables, struct dml_table *descriptions);
+bool sql_tables_open(struct sql_work *work, struct sql_statement *statement,
+                     struct sql_table *tables, struct sql_source_table *descriptions);
 /* Sets candidates[i] for each partition of the point that may have a row which the SELECT reads. Unlike the
  * others, this returns its error. */
-int sql_table_candidates(const struct sql_table *table, const struct dml_select *select,
+int sql_table_candidates(const struct sql_table *table, const struct sql_select *select,
                          bool *candidates, struct tg_errmsg *msg);
 void sql_table_close(struct sql_table *table);
 /* Whether a table or a view is known to have the name. Ignores and keeps the error of the work. */
-bool sql_name_is_taken(const struct sql_work *work, const struct dml_table_name *name);
+bool sql_name_is_taken(const struct sql_work *work, const struct sql_table_name *name);
 
 /* Sends the leader a request, taking ownership of `header`, and decodes the response into `reply`.
  * Unlike the others, this returns its error. */

@@ -57,7 +57,7 @@ static uint64_t reserve(struct sql_work *work, struct msg_reserve *message, cons
     snprintf(message->label, sizeof message->label, "%s", label);
     atomic_store(&work->state, "waiting to reserve");
     thread_pool_set_blocked(work->pool, true);
-    while (err == 0 && !granted && dml_check(&work->ctx, 0))
+    while (err == 0 && !granted && sql_check(&work->ctx, 0))
         err = ask(work, message, &granted);
     thread_pool_set_blocked(work->pool, false);
     atomic_store(&work->state, granted ? "holding commits" : NULL);
@@ -79,7 +79,7 @@ static void give_up(struct sql_work *work, unsigned attempts, bool is_too_slow)
                 attempts, last.text);
 }
 
-void sql_write(struct sql_work *work, struct dml_statement *statement, const char *default_label,
+void sql_write(struct sql_work *work, struct sql_statement *statement, const char *default_label,
                struct msg_sql_reply *reply)
 {
     const char *label = statement->label[0] != 0 ? statement->label : default_label;
@@ -91,7 +91,7 @@ void sql_write(struct sql_work *work, struct dml_statement *statement, const cha
         const uint64_t started_ms = now_ms(work);
         struct msg_reserve needed = {0};
 
-        if (statement->kind == DML_INSERT)
+        if (statement->kind == SQL_INSERT)
             sql_insert(work, statement, label, reply);
         else
             sql_change(work, statement, label, reply, &needed);

@@ -7,7 +7,7 @@
 
 /* Blocks, and reports errors in work->ctx. On success, fills in the reply's members for writes.
  * Nothing was written after a failure, unless the error is TG_UNKNOWN_OUTCOME. */
-void sql_write(struct sql_work *work, struct dml_statement *statement, const char *default_label,
+void sql_write(struct sql_work *work, struct sql_statement *statement, const char *default_label,
                struct msg_sql_reply *reply);
 
 #endif

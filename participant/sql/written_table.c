@@ -21,7 +21,7 @@ static uint32_t *serials_of(const struct written_table *table)
 
 static void forget_keys(struct written_table *table)
 {
-    struct dml_context ctx = {.account = table->account};
+    struct sql_context ctx = {.account = table->account};
 
     row_set_close(&ctx, &table->keys);
     table->keys = (struct row_set){0};
@@ -32,19 +32,19 @@ static void forget_keys(struct written_table *table)
 /* Adds the keys, and returns their numbers for the caller to free. NULL if keys are not kept. */
 static uint32_t *add_keys(struct written_table *table, const struct row_buffer *keys)
 {
-    struct dml_context ctx = {.account = table->account};
+    struct sql_context ctx = {.account = table->account};
     struct row_buffer part = {0};
 
     if (keys == NULL || !table->is_keyed || table->keys.keys.rows + keys->rows > TXN_KEYS_MAX)
         forget_keys(table);
     if (keys == NULL || table->has_unknown_keys || keys->rows == 0)
         return NULL;
-    uint32_t *numbers = dml_calloc(&ctx, keys->rows, sizeof *numbers);
+    uint32_t *numbers = sql_calloc(&ctx, keys->rows, sizeof *numbers);
     if (table->keys.keys.column_count == 0)
         row_buffer_add_columns(&ctx, &table->keys.keys, keys->columns, keys->column_count);
     row_buffer_add_columns(&ctx, &part, keys->columns, keys->column_count);
-    for (uint32_t at = 0; at < keys->rows && ctx.err == 0; at += DML_BATCH_ROWS)
-        if (row_buffer_set(&ctx, &part, keys->columns, at, MIN(keys->rows - at, DML_BATCH_ROWS)))
+    for (uint32_t at = 0; at < keys->rows && ctx.err == 0; at += SQL_BATCH_ROWS)
+        if (row_buffer_set(&ctx, &part, keys->columns, at, MIN(keys->rows - at, SQL_BATCH_ROWS)))
             row_set_add(&ctx, &table->keys, part.columns, part.rows, numbers + at);
     row_buffer_close(&part);
     while (table->serials.len < table->keys.keys.rows * sizeof *numbers && table->serials.err == 0)
@@ -160,7 +160,8 @@ bool written_table_add(struct written_table *table, const struct txn_rows *rows)
     if (batch == NULL)
         batch = add_batch(table, rows);
     else if (append(batch, rows))
-        add_condition(&batch->options.intent.condition, &rows->options->intent.condition);
+        add_condition(&batch->options.commit_options.condition,
+                      &rows->options->commit_options.condition);
     else
         batch = NULL;
     for (uint32_t i = 0; batch != NULL && numbers != NULL && i < rows->keys->rows; i++)
@@ -257,39 +258,39 @@ static bool note_match(void *data, const struct vector *columns, uint32_t rows)
     return rows == 0;
 }
 
-static bool may_match(struct dml_context *ctx, const struct written_table *table,
+static bool may_match(struct sql_context *ctx, const struct written_table *table,
                       const struct schema *schema, const struct sql_node *where)
 {
     const struct row_buffer *keys = &table->keys.keys;
-    struct dml_column *columns = dml_calloc(ctx, keys->column_count, sizeof *columns);
+    struct sql_source_column *columns = sql_calloc(ctx, keys->column_count, sizeof *columns);
     struct sql_tree tree = {0};
     struct tg_errmsg msg;
     struct sql_builder builder = {.tree = &tree, .lexer.msg = &msg};
-    struct dml_term item = {.node = sql_node_new(&builder, SQL_NODE_NUMBER, "1"), .name = "1"};
-    const struct dml_select select = {
+    struct sql_term item = {.node = sql_node_new(&builder, SQL_NODE_NUMBER, "1"), .name = "1"};
+    const struct sql_select select = {
         .items = {1, &item},
         .where = key_condition(&builder, schema, (struct sql_node *)where), /* not modified */
         .order.limit = 1};
-    const struct dml_table written = {.column_count = keys->column_count,
-                                      .columns = columns,
-                                      .vectors = keys->columns,
-                                      .rows = keys->rows};
+    const struct sql_source_table written = {.column_count = keys->column_count,
+                                             .columns = columns,
+                                             .vectors = keys->columns,
+                                             .rows = keys->rows};
     bool matches = select.where == NULL;
 
     /* The keys are in the stored order of the columns, which may not be the declared one. */
     for (uint32_t i = 0; columns != NULL && i < keys->column_count; i++)
-        columns[i] = (struct dml_column){.name = schema->columns[i].name,
-                                         .type = schema->columns[i].type,
-                                         .declared = &schema->columns[i]};
+        columns[i] = (struct sql_source_column){.name = schema->columns[i].name,
+                                                .type = schema->columns[i].type,
+                                                .declared = &schema->columns[i]};
     if (!matches && keys->rows > 0 && ctx->err == 0)
-        dml_run_select(ctx, &select, &written,
-                       &(struct dml_output){.rows = note_match, .data = &matches});
+        sql_run_select(ctx, &select, &written,
+                       &(struct sql_output){.rows = note_match, .data = &matches});
     sql_tree_close(&tree);
     free(columns);
     return matches;
 }
 
-bool written_tables_check_read(struct dml_context *ctx, const struct written_table *tables,
+bool written_tables_check_read(struct sql_context *ctx, const struct written_table *tables,
                                const struct msg_read_point_reply *point,
                                const struct sql_node *where)
 {
@@ -300,7 +301,7 @@ bool written_tables_check_read(struct dml_context *ctx, const struct written_tab
     if (ctx->err == 0 && table != NULL && table->is_written &&
         (where == NULL || table->has_unknown_keys || table->schema_id != point->schema.id ||
          may_match(ctx, table, &point->schema, where)))
-        dml_fail(ctx, TG_UNSUPPORTED,
+        sql_fail(ctx, TG_UNSUPPORTED,
                  "the statement may need rows that this transaction has written to table '%s', "
                  "which cannot be read before COMMIT; commit first%s",
                  table->name, table->has_unknown_keys ? "" : ", or select other rows by their key");

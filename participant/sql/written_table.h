@@ -5,9 +5,9 @@
 #define TG_PARTICIPANT_SQL_WRITTEN_TABLE_H
 
 #include "common/catalog/auto_values.h"
-#include "common/format/load_options.h"
-#include "common/select/row_set.h"
-#include "common/select/select.h"
+#include "formats/text/load_options.h"
+#include "sql/select/row_set.h"
+#include "sql/select/select.h"
 
 enum { TXN_BATCHES_MAX = 64, TXN_KEYS_MAX = 100000 };
 
@@ -63,7 +63,7 @@ void written_table_close(struct written_table *table);
 
 /* Fails with TG_UNSUPPORTED unless it is certain that the rows which match `where` (NULL for all) are the same
  * with and without the transaction's writes. `tables` is a list; `point` is what a statement has opened. */
-bool written_tables_check_read(struct dml_context *ctx, const struct written_table *tables,
+bool written_tables_check_read(struct sql_context *ctx, const struct written_table *tables,
                                const struct msg_read_point_reply *point,
                                const struct sql_node *where);
 

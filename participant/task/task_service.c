@@ -60,7 +60,7 @@ static void respond(struct entry *entry)
 
     msg_task_reply_encode(entry->ended ? &entry->task.reply : &progress, &header);
     /* A listing must also fit in an order. */
-    if (header.len > RPC_HEADER_BYTES_MAX - 2 * LOAD_JOB_BYTES_MAX) {
+    if (header.len > RPC_HEADER_BYTES_MAX - 2 * JOB_BYTES_MAX) {
         header.len = 0;
         msg_task_reply_encode(
             &(struct msg_task_reply){.outcome = TASK_FAILED,

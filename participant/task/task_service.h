@@ -8,7 +8,7 @@
 
 struct task_service;
 
-/* Copies the sources, which are indexed by enum load_job_kind. Tasks beyond `running_max` wait in order
+/* Copies the sources, which are indexed by enum job_kind. Tasks beyond `running_max` wait in order
  * of arrival. */
 struct task_service *task_service_open(struct load_context *loads,
                                        const struct task_source sources[JOB_KINDS],

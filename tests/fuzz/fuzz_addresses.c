@@ -7,7 +7,7 @@
 #include "common/base/address.h"
 #include "common/base/check.h"
 #include "common/base/uuid.h"
-#include "coordinator/options.h"
+#include "coordinator/process/options.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decodes arbitrary bytes as archive rows, as their text form, as packed records and as the row of
  * a timeline page. */
-#include "coordinator/archive/record_pack.h"
-#include "coordinator/archive/timeline_rows.h"
-#include "participant/convert/archive_text.h"
+#include "coordinator/leader/archive/record_pack.h"
+#include "coordinator/leader/archive/timeline_rows.h"
+#include "formats/convert/archive_text.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

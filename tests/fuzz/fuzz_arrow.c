@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes Arrow loads. Each record batch is also decoded from a copy of its exact size, so that a
  * sanitizer sees any read beyond it. */
-#include "common/arrow/arrow_reader.h"
 #include "common/base/check.h"
 #include "common/base/utf8.h"
-#include "participant/convert/arrow_rows.h"
+#include "formats/arrow/arrow_reader.h"
+#include "formats/convert/arrow_rows.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,8 +9,8 @@
 #include "common/base/checksum.h"
 #include "common/base/endian.h"
 #include "common/types/vector.h"
-#include "participant/block/block_format.h"
-#include "participant/block/rowset_block.h"
+#include "participant/storage/block/block_format.h"
+#include "participant/storage/block/rowset_block.h"
 
 /* A small valid block can decode to a huge column, so limit the output. */
 enum { DECODED_MAX = 1024 * 1024, FUZZ_COLUMNS_MAX = 64 };

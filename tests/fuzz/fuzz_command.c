@@ -5,9 +5,9 @@
 #include <stdint.h>
 
 #include "common/base/check.h"
-#include "coordinator/apply/batch.h"
-#include "coordinator/apply/command.h"
-#include "coordinator/state/state.h"
+#include "coordinator/machine/apply/batch.h"
+#include "coordinator/machine/apply/command.h"
+#include "coordinator/machine/state/state.h"
 #include "tests/lib/state_builder.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -7,7 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/utf8.h"
-#include "common/format/csv_splitter.h"
+#include "formats/text/csv_splitter.h"
 #include "tests/lib/test_frames.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

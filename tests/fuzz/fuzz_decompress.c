@@ -6,7 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/checksum.h"
-#include "common/format/decompressor.h"
+#include "formats/text/decompressor.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,18 +3,19 @@
  * must have a message, and all memory must be returned. */
 #include "common/base/check.h"
 #include "common/base/json.h"
-#include "common/select/assigner.h"
-#include "common/select/result_encoder.h"
-#include "common/select/view.h"
+#include "sql/select/assigner.h"
+#include "sql/select/result_encoder.h"
+#include "sql/select/view.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { COLUMNS = 5, ROWS = 6 };
-static const struct dml_column TYPES[COLUMNS] = {{.name = "i", .type = {.kind = TYPE_INT}},
-                                                 {.name = "n", .type = {TYPE_DECIMAL, 38, 2, 0}},
-                                                 {.name = "f", .type = {.kind = TYPE_DOUBLE}},
-                                                 {.name = "s", .type = {.kind = TYPE_STRING}},
-                                                 {.name = "d", .type = {.kind = TYPE_DATE}}};
+static const struct sql_source_column TYPES[COLUMNS] = {
+    {.name = "i", .type = {.kind = TYPE_INT}},
+    {.name = "n", .type = {TYPE_DECIMAL, 38, 2, 0}},
+    {.name = "f", .type = {.kind = TYPE_DOUBLE}},
+    {.name = "s", .type = {.kind = TYPE_STRING}},
+    {.name = "d", .type = {.kind = TYPE_DATE}}};
 
 static void fill(struct vector *column)
 {
@@ -32,11 +33,11 @@ static void fill(struct vector *column)
     }
 }
 
-static void run_query(struct dml_context *ctx, const struct dml_statement *statement)
+static void run_query(struct sql_context *ctx, const struct sql_statement *statement)
 {
     struct result_encoder encoder = {.ctx = ctx};
-    const struct dml_output output = result_encoder_output(&encoder);
-    struct dml_table tables[DML_TABLES_MAX];
+    const struct sql_output output = result_encoder_output(&encoder);
+    struct sql_source_table tables[SQL_TABLES_MAX];
     struct vector vectors[COLUMNS];
     struct json_doc *doc = NULL;
 
@@ -44,11 +45,11 @@ static void run_query(struct dml_context *ctx, const struct dml_statement *state
         vector_init(&vectors[i], TYPES[i].type);
         fill(&vectors[i]);
     }
-    for (int i = 0; i < DML_TABLES_MAX; i++)
-        tables[i] = (struct dml_table){
+    for (int i = 0; i < SQL_TABLES_MAX; i++)
+        tables[i] = (struct sql_source_table){
             .column_count = COLUMNS, .columns = TYPES, .vectors = vectors, .rows = ROWS};
     buf_append_str(&encoder.rows, "[0");
-    if (dml_run_query(ctx, statement, tables, &output)) {
+    if (sql_run_query(ctx, statement, tables, &output)) {
         buf_append_u8(&encoder.rows, ']');
         TG_CHECK(json_doc_parse(encoder.rows.data, encoder.rows.len, NULL, &doc, NULL) == 0);
     }
@@ -59,29 +60,29 @@ static void run_query(struct dml_context *ctx, const struct dml_statement *state
 }
 
 /* Defines a view with the query, and reads it. */
-static void run_as_view(struct dml_context *ctx, struct slice query)
+static void run_as_view(struct sql_context *ctx, struct slice query)
 {
-    struct dml_table tables[DML_TABLES_MAX];
+    struct sql_source_table tables[SQL_TABLES_MAX];
     struct view_def view = {.name = "view"};
-    struct dml_statement statement;
+    struct sql_statement statement;
 
-    for (int i = 0; i < DML_TABLES_MAX; i++)
-        tables[i] = (struct dml_table){.column_count = COLUMNS, .columns = TYPES};
+    for (int i = 0; i < SQL_TABLES_MAX; i++)
+        tables[i] = (struct sql_source_table){.column_count = COLUMNS, .columns = TYPES};
     buf_append(&view.query, query.data, query.len);
-    const bool is_defined = dml_parse_view(ctx, buf_slice(&view.query), &statement) &&
-                            dml_define_view(ctx, &statement, tables, "e", &view);
-    dml_statement_close(&statement);
+    const bool is_defined = sql_parse_view(ctx, buf_slice(&view.query), &statement) &&
+                            sql_define_view(ctx, &statement, tables, "e", &view);
+    sql_statement_close(&statement);
     if (is_defined) {
-        if (dml_parse(ctx, slice_str("select * from e.view where 1"), &statement) &&
-            dml_expand_view(ctx, &statement, 0, &view))
+        if (sql_statement_parse(ctx, slice_str("select * from e.view where 1"), &statement) &&
+            sql_expand_view(ctx, &statement, 0, &view))
             run_query(ctx, &statement);
-        dml_statement_close(&statement);
+        sql_statement_close(&statement);
     }
     record_close(view_def_record, &view);
 }
 
 /* The first column is the key, and the last the sequence column. */
-static void run_update(struct dml_context *ctx, const struct dml_statement *statement)
+static void run_update(struct sql_context *ctx, const struct sql_statement *statement)
 {
     struct schema_column columns[COLUMNS] = {{.is_key = true}, [COLUMNS - 1].rule = RULE_SEQUENCE};
     const struct schema schema = {.column_count = COLUMNS, .key_count = 1, .columns = columns};
@@ -105,14 +106,14 @@ static void run_update(struct dml_context *ctx, const struct dml_statement *stat
         vector_close(&vectors[i]);
 }
 
-static bool evaluate(void *ctx, const struct dml_terms *values)
+static bool evaluate(void *ctx, const struct sql_terms *values)
 {
     struct vector text;
 
     vector_init(&text, (struct column_type){.kind = TYPE_STRING});
     for (uint32_t i = 0; i < values->count; i++)
         if (values->list[i].node != NULL)
-            dml_constant(ctx, values->list[i].node, &text);
+            sql_constant(ctx, values->list[i].node, &text);
     vector_close(&text);
     return true;
 }
@@ -138,7 +139,7 @@ static bool count_rejected(void *data, const char *reason)
 }
 
 /* The statement is also its file. Returns a hash of the result. */
-static uint64_t split_file(struct dml_context *ctx, const struct dml_statement *statement,
+static uint64_t split_file(struct sql_context *ctx, const struct sql_statement *statement,
                            struct slice text, size_t step)
 {
     uint64_t hash[2] = {0};
@@ -161,28 +162,28 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct sql_session session = {
         .db = "d", .variable_count = 1, .variables = &(struct sql_variable){"v", "1", true}};
     struct memory_budget memory = {.limit = 1 << 20, .holders = "", .advice = ""};
-    struct dml_context ctx = {.session = &session, .memory = &memory};
-    struct dml_statement statement;
+    struct sql_context ctx = {.session = &session, .memory = &memory};
+    struct sql_statement statement;
 
-    dml_enter(&ctx);
-    if (dml_parse(&ctx, slice_of(data, size), &statement)) {
-        if (statement.kind == DML_SELECT || statement.insert.source == DML_INSERT_QUERY)
+    sql_enter(&ctx);
+    if (sql_statement_parse(&ctx, slice_of(data, size), &statement)) {
+        if (statement.kind == SQL_SELECT || statement.insert.source == SQL_INSERT_QUERY)
             run_query(&ctx, &statement);
-        else if (statement.insert.source == DML_INSERT_FILE)
+        else if (statement.insert.source == SQL_INSERT_FILE)
             TG_CHECK(split_file(&ctx, &statement, slice_of(data, size), size) ==
                          split_file(&ctx, &statement, slice_of(data, size), 1) ||
                      ctx.err != 0);
-        else if (statement.kind == DML_UPDATE)
+        else if (statement.kind == SQL_UPDATE)
             run_update(&ctx, &statement);
-        else if (statement.kind == DML_INSERT)
-            dml_insert_values(&ctx, &statement, evaluate, &ctx);
+        else if (statement.kind == SQL_INSERT)
+            sql_insert_values(&ctx, &statement, evaluate, &ctx);
     }
-    if (ctx.err == 0 && statement.kind == DML_SELECT)
+    if (ctx.err == 0 && statement.kind == SQL_SELECT)
         run_as_view(&ctx, slice_of(data, size));
-    TG_CHECK(ctx.err != 0 ? ctx.msg.text[0] != 0 : statement.kind != DML_NONE);
+    TG_CHECK(ctx.err != 0 ? ctx.msg.text[0] != 0 : statement.kind != SQL_NONE);
     memory_account_enter(NULL);
-    dml_context_close(&ctx);
+    sql_context_close(&ctx);
     TG_CHECK(atomic_load(&memory.used) == 0);
-    dml_statement_close(&statement);
+    sql_statement_close(&statement);
     return 0;
 }

@@ -5,10 +5,10 @@
 #include "common/base/check.h"
 #include "common/base/utf8.h"
 #include "common/catalog/schema.h"
-#include "common/expr/expr.h"
-#include "common/expr/sql_parse.h"
-#include "common/expr/sql_print.h"
-#include "participant/index/block_summary.h"
+#include "participant/storage/index/block_summary.h"
+#include "sql/expr/expr.h"
+#include "sql/expr/sql_parse.h"
+#include "sql/expr/sql_print.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes what an export reads from its location: a state, a metadata file and a name. */
 #include "common/base/check.h"
-#include "participant/iceberg/iceberg_metadata.h"
-#include "participant/iceberg/iceberg_stats.h"
+#include "formats/iceberg/iceberg_metadata.h"
+#include "formats/iceberg/iceberg_stats.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "participant/convert/json_parser.h"
+#include "formats/convert/json_parser.h"
 #include "tests/lib/test_frames.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/format/load_options.h"
 #include "common/net/auth.h"
+#include "formats/text/load_options.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

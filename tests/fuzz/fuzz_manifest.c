@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes manifests. One that decodes must survive planning, cleaning and a round trip. */
 #include "common/base/check.h"
-#include "participant/compact/merge_plan.h"
+#include "participant/storage/compact/merge_plan.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,10 +4,10 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
-#include "coordinator/mysql/mysql_parameter.h"
-#include "coordinator/mysql/mysql_session.h"
-#include "coordinator/parser/op_statement.h"
-#include "coordinator/parser/variables.h"
+#include "coordinator/serve/mysql/mysql_parameter.h"
+#include "coordinator/serve/mysql/mysql_session.h"
+#include "sql/parser/op_statement.h"
+#include "sql/parser/variables.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -36,7 +36,7 @@ static void finish(struct mysql_session *session, struct slice text)
     struct buf row = BUF_INIT, rows = BUF_INIT;
     size_t from = 0;
 
-    if (session->statement.kind == STATEMENT_DML_WRITE && text.len > 0 &&
+    if (session->statement.kind == STATEMENT_WRITE && text.len > 0 &&
         (text.data[0] == 'L' || text.data[0] == 'l')) { /* fails after its request */
         mysql_session_read_file(session, "f");
         mysql_session_done(session, &(struct sql_outcome){.err = TG_INVALID, .message = "bad"});

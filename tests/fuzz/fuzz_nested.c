@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/expr/sql_type.h"
+#include "sql/expr/sql_type.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,7 +6,7 @@
 #include "common/s3/s3_xml.h"
 #include "common/source/glob.h"
 #include "common/source/object_url.h"
-#include "participant/convert/path_row.h"
+#include "formats/convert/path_row.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

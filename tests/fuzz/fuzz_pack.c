@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes the decoders of packs, with and without their zstd frame, and of checkpoints. */
 #include "common/base/check.h"
-#include "participant/store/pack_store.h"
+#include "participant/storage/store/pack_store.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,8 +5,8 @@
 
 #include "common/base/check.h"
 #include "coordinator/consensus/raft_fsm.h"
-#include "coordinator/snapshot/snapshot.h"
-#include "coordinator/state/state.h"
+#include "coordinator/machine/snapshot/snapshot.h"
+#include "coordinator/machine/state/state.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

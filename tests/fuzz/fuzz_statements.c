@@ -11,9 +11,9 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "coordinator/ops/query.h"
-#include "coordinator/state/read_point.h"
-#include "coordinator/txn/txn_plan.h"
+#include "coordinator/leader/txn/txn_plan.h"
+#include "coordinator/machine/state/read_point.h"
+#include "coordinator/serve/ops/op.h"
 #include "tests/lib/coordinator_scene.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -187,17 +187,17 @@ static void on_done(void *data, int err, const struct tg_errmsg *error, struct s
 static void run_statement(struct coordinator_scene *scene, const struct health *health,
                           struct cursor *input)
 {
-    const struct query_context context = {.consensus = scene->consensus,
-                                          .health = health,
-                                          .clock = &scene->clock.clock,
-                                          .self = FAKE_CONSENSUS_ID};
+    const struct op_context context = {.consensus = scene->consensus,
+                                       .health = health,
+                                       .clock = &scene->clock.clock,
+                                       .self = FAKE_CONSENSUS_ID};
     struct msg_query message = {.kind = QUERY_STATEMENT, .user = ROOT_USER, .db = "d"};
     bool done = false;
 
     expand(input, slice_str("$statement;"), 0, 0, &message.text);
     if (getenv("FUZZ_PRINT") != NULL)
         fprintf(stderr, "%.300s\n", buf_cstr(&message.text));
-    query_run(&context, &message, on_done, &done);
+    op_run(&context, &message, on_done, &done);
     msg_query_close(&message);
     fake_consensus_run(scene->fake);
     TG_CHECK(done);

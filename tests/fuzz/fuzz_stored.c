@@ -9,9 +9,9 @@
 #include "common/catalog/column_set.h"
 #include "common/catalog/rowset.h"
 #include "common/catalog/schema.h"
-#include "participant/index/block_summary.h"
-#include "participant/store/intent_record.h"
-#include "participant/store/store_keys.h"
+#include "participant/storage/index/block_summary.h"
+#include "participant/storage/store/intent_record.h"
+#include "participant/storage/store/store_keys.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

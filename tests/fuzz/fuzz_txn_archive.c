@@ -3,8 +3,8 @@
 #include <stdint.h>
 
 #include "common/base/check.h"
-#include "coordinator/apply/apply.h"
-#include "coordinator/archive/txn_search.h"
+#include "coordinator/leader/archive/txn_search.h"
+#include "coordinator/machine/apply/apply.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Clustering. Conflicts are in unit/coordinator/apply, and layouts in unit/participant/compact."""
+"""Clustering. Conflicts are in unit/coordinator/machine/apply, and layouts in unit/participant/storage/compact."""
 
 import json
 import signal

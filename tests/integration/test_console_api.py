@@ -9,7 +9,7 @@ def test_files(cluster):
     assert tide.request(address, "GET", "/ui", auth=None).status == 401
     assert tide.request(address, "GET", "/ui/..%2Fconsole.c").status == 404
     response = tide.request(address, "GET", "/ui/main.js")
-    assert response.text() == (tide.SOURCE / "coordinator/console/web/main.js").read_text()
+    assert response.text() == (tide.SOURCE / "coordinator/serve/console/web/main.js").read_text()
     assert "default-src 'none'" in response.headers["content-security-policy"]
     cached = {"If-None-Match": response.headers["etag"]}
     assert tide.request(address, "GET", "/ui/main.js", headers=cached).status == 304

@@ -26,7 +26,7 @@ def test_alerts_have_tests_and_runbook_entries():
 
 
 def test_every_alert_has_a_problem_in_the_status():
-    source = (tide.SOURCE / "coordinator/status/problem_list.h").read_text()
+    source = (tide.SOURCE / "coordinator/leader/status/problem_list.h").read_text()
     alerts = set(re.findall(r'^PROBLEM\(.*"(\w+)",$', source, re.M))
     assert alerts == set(re.findall(r"alert: (\w+)", ALERTS))
     for page, anchor in re.findall(r'"(\w+\.md)#?([\w-]*)"\)$', source, re.M):

@@ -88,11 +88,11 @@ def test_parameters_and_columns_of_operations():
 def test_handlers_read_exactly_their_parameters():
     """Reading a parameter that the row lacks stops the leader. One that is not read is ignored."""
     bodies = {}  # by (file, name); the file is None unless the function is static
-    senders = tide.SOURCE / "coordinator/api/api_admin.c"
-    for path in senders, *(tide.SOURCE / "coordinator/ops").glob("*.c"):
+    senders = tide.SOURCE / "coordinator/serve/api/api_admin.c"
+    for path in senders, *(tide.SOURCE / "coordinator/serve/ops").glob("*.c"):
         text = re.sub(r"/\*.*?\*/", "", path.read_text(), flags=re.S)
-        text = text.replace("op_arg(args,", "query_arg(call,") if path == senders else text
-        assert not re.search(r'query_arg\((?!call, "\w+"\))|\bop_arg\(', text), path
+        text = text.replace("op_arg(args,", "op_call_arg(call,") if path == senders else text
+        assert not re.search(r'op_call_arg\((?!call, "\w+"\))|\bop_arg\(', text), path
         found = re.findall(r"^(\w[^(;\n]*?)(\w+)\([^{;]*\)\n\{(.*?)^\}", text, re.S | re.M)
         for start, name, body in found:
             bodies[path if "static" in start else None, name] = path, body
@@ -100,7 +100,7 @@ def test_handlers_read_exactly_their_parameters():
     def reads(key, seen):
         seen.add(key)
         path, body = bodies[key]
-        names = set(re.findall(r'query_arg\(call, "(\w+)"', body))
+        names = set(re.findall(r'op_call_arg\(call, "(\w+)"', body))
         for word in re.findall(r'(?<![".>\w])\w+', body):
             for callee in (path, word), (None, word):
                 if callee in bodies and callee not in seen:

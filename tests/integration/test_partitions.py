@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Partitioned tables. State transitions and dynamic windows are in unit/coordinator/retention."""
+"""Partitioned tables. State transitions and dynamic windows are in unit/coordinator/leader/retention."""
 
 import datetime
 import json

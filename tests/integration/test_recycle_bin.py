@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""RECOVER and PURGE on real processes. The rules are in unit/coordinator/apply/test_recycle_bin.c."""
+"""RECOVER and PURGE on real processes. The rules are in unit/coordinator/machine/apply/test_recycle_bin.c."""
 
 import json
 

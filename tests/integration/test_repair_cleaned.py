@@ -17,7 +17,7 @@ import tide
 from tide import wait_until
 
 KEYS = 600
-BLOCK_AT_LENGTH = 8  # see participant/block/block_format.h
+BLOCK_AT_LENGTH = 8  # see participant/storage/block/block_format.h
 
 
 def value(k, version):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Restore on real processes. Layouts and retention are in unit/participant/compact."""
+"""Restore on real processes. Layouts and retention are in unit/participant/storage/compact."""
 
 import pytest
 

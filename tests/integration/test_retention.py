@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The retention routes and commands. Policy details are in unit/coordinator/retention."""
+"""The retention routes and commands. Policy details are in unit/coordinator/leader/retention."""
 
 import json
 

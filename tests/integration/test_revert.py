@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Reverts on real processes. Layouts and retention are in unit/participant/compact."""
+"""Reverts on real processes. Layouts and retention are in unit/participant/storage/compact."""
 
 import itertools
 import json

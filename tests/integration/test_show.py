@@ -55,7 +55,7 @@ def db(c):
 
 
 def test_no_show_is_missing():
-    text = (routes.ROOT / "coordinator/parser/statement_list.h").read_text()
+    text = (routes.ROOT / "sql/parser/statement_list.h").read_text()
     text = text.replace('SHOW_SCOPE "', '"SHOW ').replace('CATALOG("', 'LEADER("SHOW ')
     rows = re.findall(r'^(?!UNSUPPORTED)\w+\("(SHOW [^"]*)', text, re.M)
     rows += re.findall(r'"(SHOW [^"]*)', "".join(routes.operations().values()))

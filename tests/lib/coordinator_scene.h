@@ -5,7 +5,7 @@
 #define TG_TESTS_LIB_COORDINATOR_SCENE_H
 
 #include "common/proto/msg_txn.h"
-#include "coordinator/daemon/daemon.h"
+#include "coordinator/leader/daemon/daemon.h"
 #include "tests/lib/fake_clock.h"
 #include "tests/lib/fake_consensus.h"
 #include "tests/lib/state_builder.h"

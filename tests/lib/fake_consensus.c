@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "coordinator/apply/batch.h"
 #include "coordinator/consensus/read_index.h"
+#include "coordinator/machine/apply/batch.h"
 
 enum { FAKE_CONSENSUS_STEPS_MAX = 10000 };
 

@@ -9,7 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/proto/message.h"
-#include "participant/block/rowset_block.h"
+#include "participant/storage/block/rowset_block.h"
 
 static void encode_state(const struct fake_load_world *w, struct buf *out)
 {

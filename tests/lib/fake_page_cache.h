@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-#include "participant/store/page_cache.h"
+#include "participant/storage/store/page_cache.h"
 
 enum { FAKE_PAGE_BYTES = 4096 };
 

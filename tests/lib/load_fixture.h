@@ -14,8 +14,8 @@
 
 #include <cmocka.h>
 
-#include "participant/ingest/lease_cache.h"
 #include "participant/ingest/load.h"
+#include "participant/ingest/load_lease_cache.h"
 #include "tests/lib/fake_clock.h"
 #include "tests/lib/fake_load_world.h"
 #include "tests/lib/test_dir.h"
@@ -29,7 +29,7 @@ struct fixture {
     struct error_logs *errors;
     struct memory_budget memory;
     struct load_context context;
-    struct lease_cache leases;
+    struct load_lease_cache leases;
     struct load *load;
     void (*prefetch)(void *data);
     bool (*peek)(void *data, struct slice *body);
@@ -89,7 +89,7 @@ static inline void teardown(struct fixture *f)
 {
     load_context_close(&f->context);
     loop_close(f->context.loop);
-    lease_cache_close(&f->leases);
+    load_lease_cache_close(&f->leases);
     fake_load_world_close(&f->world);
     live_requests_close(f->live);
     error_logs_close(f->errors);

@@ -9,7 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/err.h"
-#include "coordinator/archive/txn_rows.h"
+#include "coordinator/leader/archive/txn_rows.h"
 
 struct memory_row {
     uint8_t *bytes; /* the key, then the value */

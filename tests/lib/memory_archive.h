@@ -3,7 +3,7 @@
 #ifndef TG_TESTS_LIB_MEMORY_ARCHIVE_H
 #define TG_TESTS_LIB_MEMORY_ARCHIVE_H
 
-#include "coordinator/archive/archive_store.h"
+#include "coordinator/leader/archive/archive_store.h"
 
 struct memory_archive {
     struct archive_store store; /* must be first */

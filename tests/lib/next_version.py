@@ -65,21 +65,23 @@ INSERTIONS = {
     "participant/link/registration.c": {
         r"(?=msg_heartbeat_encode\()": "m->heartbeat.next = true, "
     },
-    "coordinator/apply/command.h": {
+    "coordinator/machine/apply/command.h": {
         macro("COMMAND_CLUSTER_INIT_FIELDS"): " F(SINCE(FEATURE_LEVEL_MAX, BOOL), next)",
         macro("COMMANDS"): " X(NEXT, 999, recover, apply_next, FEATURE_LEVEL_MAX)",
     },
-    "coordinator/apply/cluster.c": {
+    "coordinator/machine/apply/cluster.c": {
         r"int apply_cluster_init[^{]*\{": "state->next |= command->next;",
         r"\Z": APPLY,
     },
-    "coordinator/state/state.h": {r"uint32_t feature_level;": "uint32_t next;"},
-    "coordinator/snapshot/snapshot.c": {macro("HEADER_FIELDS"): " F(ADDED(UINT(uint32_t)), next)"},
+    "coordinator/machine/state/state.h": {r"uint32_t feature_level;": "uint32_t next;"},
+    "coordinator/machine/snapshot/snapshot.c": {
+        macro("HEADER_FIELDS"): " F(ADDED(UINT(uint32_t)), next)"
+    },
     "coordinator/core/cluster_daemons.c": {
         r"(?=static void raise_feature_level)": PROPOSE,
         r"void raise_feature_level[^{]*\{": "next_propose(daemon);",
     },
-    "coordinator/coordinator_metrics.c": {
+    "coordinator/process/coordinator_metrics.c": {
         r"set_raft_metrics\(&raft\);": 'metrics_set_gauge("tidegate_next", "", state->next);',
     },
 }
@@ -114,7 +116,9 @@ def compile_changed():
     for entry in json.loads((BUILD / "compile_commands.json").read_text()):
         compiler, *flags, _, output, _, source = shlex.split(entry["command"])
         name = os.path.relpath(source, tide.SOURCE)
-        if output in changed and name.startswith(("common/", "coordinator/", "participant/")):
+        if output in changed and name.startswith(
+            ("common/", "sql/", "formats/", "coordinator/", "participant/")
+        ):
             target = NEXT / (name.replace("/", "-") + ".o")
             flags += ["-O0", "-g0", "-Wno-error", "-Werror=implicit-function-declaration"]
             flags += ["-c", NEXT / name if name in INSERTIONS else source]
@@ -131,9 +135,13 @@ def build():
     objects = compile_changed()
     for role in ("coordinator", "participant"):
         program = f"tidegate-{role}"
-        own = [str(path) for path in objects if path.name.startswith(("common", role))]
+        own = [
+            str(path)
+            for path in objects
+            if path.name.startswith(("common", "sql", "formats", role))
+        ]
         link = ninja_tool("commands", "-s", f"bin/{program}")
-        if str(NEXT / f"{role}-main.c.o") in own:
+        if str(NEXT / f"{role}-process-main.c.o") in own:
             link = re.sub(r"\S+/main\.c\.o", "", link)
         before, after = link.split(f"-o bin/{program}")
         link = before + shlex.join(["-o", str(NEXT / program), *own]) + after

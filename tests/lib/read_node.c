@@ -9,7 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
-#include "participant/tablet/publish.h"
+#include "participant/storage/tablet/publish.h"
 #include "tests/lib/fake_page_cache.h"
 #include "tests/lib/test_ports.h"
 

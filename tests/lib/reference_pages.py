@@ -123,7 +123,7 @@ def metrics():
             labels = ", ".join(f"`{label}`" for label in sorted({*re.findall(r'(\w+)="', series)}))
             kind += f" by {labels}" if labels else ""
             roles[f"`{name}`", kind, sentence(meaning)].append(role)
-    for module in ("common", *ROLES):
+    for module in ("common", "sql", "formats", *ROLES):
         for path in (tide.SOURCE / module).rglob("*.c"):
             for name in re.findall(r'"(tidegate_\w+)",', path.read_text()):
                 exported = any(f"# HELP {name} " in text for text in scraped.values())

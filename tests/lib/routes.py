@@ -40,7 +40,8 @@ def of_operation(row):
 
 def of(role):
     """The routes of "coordinator" or "participant"."""
-    table = c_table(f"{role}/api/api.c", "routes")
+    folder = {"coordinator": "coordinator/serve", "participant": "participant"}[role]
+    table = c_table(f"{folder}/api/api.c", "routes")
     rows = re.findall(ROW, table)
     assert len(rows) == re.sub(r'"[^"]*"', "", table).count("{"), "could not parse every row"
     declared = operations().values() if role == "coordinator" else []

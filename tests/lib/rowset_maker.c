@@ -8,8 +8,8 @@
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
 #include "common/proto/msg_replicate.h"
-#include "participant/block/rowset_block.h"
-#include "participant/store/rowset_store.h"
+#include "participant/storage/block/rowset_block.h"
+#include "participant/storage/store/rowset_store.h"
 
 static void make_schema(struct schema *schema, bool unique, struct column_type key)
 {

@@ -9,7 +9,7 @@
 #include "common/base/checksum.h"
 #include "common/catalog/schema.h"
 #include "common/types/vector.h"
-#include "participant/store/store.h"
+#include "participant/storage/store/store.h"
 
 struct made_row {
     int32_t k;

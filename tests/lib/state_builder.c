@@ -8,8 +8,8 @@
 
 #include "common/base/invariant.h"
 #include "common/catalog/partition_key.h"
-#include "coordinator/apply/batch.h"
-#include "coordinator/state/invariants.h"
+#include "coordinator/machine/apply/batch.h"
+#include "coordinator/machine/state/invariants.h"
 
 #define BUILDER_START_US UINT64_C(1700000000000000)
 
@@ -250,7 +250,7 @@ int state_builder_begin(struct state_builder *builder, node_id node, const char 
     SET(command.begin.label, label);
     SET(command.begin.user, "root");
     command.begin.two_phase = two_phase;
-    command.begin.intent = builder->intent;
+    command.begin.commit_options = builder->commit_options;
     command.begin.timeout_ms = 600000;
     return state_builder_apply(builder, &command);
 }
@@ -261,7 +261,7 @@ int state_builder_load_start(struct state_builder *builder, node_id node, txn_id
     struct command command = {.type = COMMAND_LOAD_START};
     command.load_start.key = fresh_key(builder, node);
     command.load_start.txn = txn;
-    command.load_start.intent = builder->intent;
+    command.load_start.commit_options = builder->commit_options;
     SET(command.load_start.db, db);
     SET(command.load_start.table, table);
     return state_builder_apply(builder, &command);

@@ -8,10 +8,10 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
-#include "coordinator/apply/apply.h"
-#include "coordinator/apply/command.h"
-#include "coordinator/snapshot/snapshot.h"
-#include "coordinator/state/state.h"
+#include "coordinator/machine/apply/apply.h"
+#include "coordinator/machine/apply/command.h"
+#include "coordinator/machine/snapshot/snapshot.h"
+#include "coordinator/machine/state/state.h"
 
 struct state_builder {
     struct state state;
@@ -19,9 +19,9 @@ struct state_builder {
     uint64_t now_us;          /* source of timestamps; advances 1 ms per batch */
     uint64_t next_request;
     uint64_t next_nonce;
-    struct load_intent intent;        /* of the loads that begin from now on; borrowed */
-    struct reachability reachability; /* of the commits from now on */
-    struct buf log;                   /* batches: length (u64le), bytes */
+    struct commit_options commit_options; /* of the loads that begin from now on; borrowed */
+    struct reachability reachability;     /* of the commits from now on */
+    struct buf log;                       /* batches: length (u64le), bytes */
 };
 
 /* An initialised cluster without participants, at FEATURE_LEVEL_MAX. */

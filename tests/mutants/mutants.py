@@ -38,7 +38,17 @@ def apply(patch, tree, *options):
 
 def prepare_copy():
     shutil.rmtree(COPY, ignore_errors=True)
-    for folder in ("cmake", "scripts", "common", "coordinator", "participant", "client", "tests"):
+    for folder in (
+        "cmake",
+        "scripts",
+        "common",
+        "sql",
+        "formats",
+        "coordinator",
+        "participant",
+        "client",
+        "tests",
+    ):
         shutil.copytree(SOURCE / folder, COPY / folder)
     shutil.copy(SOURCE / "CMakeLists.txt", COPY)
     options = ["-DFAILPOINTS=ON", "-DTIDEGATE_WERROR=OFF", "-DCMAKE_BUILD_TYPE=None"]

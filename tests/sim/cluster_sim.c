@@ -183,7 +183,7 @@ static void cluster_work(struct cluster *cluster)
     sim_world_after(world, 1, on_read_timer, cluster, NULL);
     sim_world_after(world, STATEMENT_US_MAX / 4, on_statement_timer, cluster, NULL);
     sim_retention_start(&cluster->retention, &cluster->net, cluster->coordinators, cluster->check);
-    if (options->load_jobs)
+    if (options->jobs)
         sim_jobs_start(&cluster->net, cluster->coordinators);
     if (options->exports)
         sim_exports_start(&cluster->net, cluster->coordinators);

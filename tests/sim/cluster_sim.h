@@ -2,7 +2,7 @@
 /* Deterministic simulation of a whole cluster in one process, in virtual time.
  *
  * Coordinators run the real Raft library, state machine and core on in-memory disks.
- * Participants run the real core (participant/core.h) on disks that lose unsynced writes. Clients load,
+ * Participants run the real core (participant/process/core.h) on disks that lose unsynced writes. Clients load,
  * read, follow changes and run DDL while faults are injected.
  *
  * The product has no hooks for this. These files take the place of others when the simulator is linked:
@@ -29,7 +29,7 @@ struct cluster_sim_options {
     unsigned operations; /* maximum number of client operations */
     bool inject_faults;
     bool pause_leaders; /* regularly; inject_faults also does, but seldom with a successor */
-    bool load_jobs;
+    bool jobs;
     bool exports;
     bool reservations;
     bool read_leases;

@@ -6,11 +6,11 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
-#include "coordinator/archive/timeline_scan.h"
-#include "coordinator/archive/txn_rows.h"
-#include "coordinator/archive/txn_search.h"
-#include "coordinator/state/archive_expiry.h"
-#include "coordinator/state/horizon.h"
+#include "coordinator/leader/archive/timeline_scan.h"
+#include "coordinator/leader/archive/txn_rows.h"
+#include "coordinator/leader/archive/txn_search.h"
+#include "coordinator/machine/state/archive_expiry.h"
+#include "coordinator/machine/state/horizon.h"
 
 enum { SLOTS = 16, STEP_US_MAX = 30000, FAULT_PERMILLE = 50, TXNS_MAX = 4 * SIM_LOADS_MAX };
 

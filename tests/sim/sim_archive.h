@@ -4,7 +4,7 @@
 #ifndef TG_TESTS_SIM_SIM_ARCHIVE_H
 #define TG_TESTS_SIM_SIM_ARCHIVE_H
 
-#include "coordinator/state/state.h"
+#include "coordinator/machine/state/state.h"
 #include "tests/lib/memory_archive.h"
 #include "tests/sim/sim_net.h"
 

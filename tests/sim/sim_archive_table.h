@@ -5,7 +5,7 @@
 #ifndef TG_TESTS_SIM_SIM_ARCHIVE_TABLE_H
 #define TG_TESTS_SIM_SIM_ARCHIVE_TABLE_H
 
-#include "coordinator/archive/rpc_archive.h"
+#include "coordinator/leader/archive/rpc_archive.h"
 #include "tests/lib/memory_archive.h"
 #include "tests/sim/sim_net.h"
 

@@ -9,9 +9,9 @@
 
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
-#include "coordinator/snapshot/snapshot.h"
-#include "coordinator/state/invariants.h"
-#include "coordinator/state/table_schemas.h"
+#include "coordinator/machine/snapshot/snapshot.h"
+#include "coordinator/machine/state/invariants.h"
+#include "coordinator/machine/state/table_schemas.h"
 #include "tests/sim/sim_archive.h"
 #include "tests/sim/sim_check_leases.h"
 #include "tests/sim/sim_check_lost.h"
@@ -162,7 +162,7 @@ static void add_row(const struct check_table *model, struct check_load *load, st
 
 unsigned sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan,
                         const struct sim_row *rows, uint32_t count,
-                        const struct load_intent *intent)
+                        const struct commit_options *commit_options)
 {
     const struct check_table *model = sim_check_table(check, plan->table);
     struct check_load *load = tg_must_malloc(sizeof *load + count * sizeof *load->rows);
@@ -172,10 +172,10 @@ unsigned sim_check_load(struct sim_check *check, const struct msg_txn_begin_repl
                                 .txn = plan->txn,
                                 .table = plan->table,
                                 .rowset = plan->rowset,
-                                .intent = *intent};
+                                .commit_options = *commit_options};
     for (uint32_t i = 0; i < count; i++) {
         struct sim_row row = rows[i];
-        row.tablet = sim_tablet_bit(model, tablet_of(plan, intent->partitions, row.key));
+        row.tablet = sim_tablet_bit(model, tablet_of(plan, commit_options->partitions, row.key));
         /* The column may be narrower than the client believed. That filters the row, unless it is a
          * deletion, which needs only its key. */
         const bool fits = load->extra.id == 0 ||
@@ -193,12 +193,13 @@ unsigned sim_check_load(struct sim_check *check, const struct msg_txn_begin_repl
 }
 
 /* Applies an overwrite to the model, and checks that the load's condition held. */
-static void record_intent(struct sim_check *check, const struct check_load *load, version_t number)
+static void record_commit_options(struct sim_check *check, const struct check_load *load,
+                                  version_t number)
 {
-    const struct commit_condition *condition = &load->intent.condition;
+    const struct commit_condition *condition = &load->commit_options.condition;
     struct check_version *versions = sim_check_table(check, load->table)->versions;
     uint64_t changed = 0;
-    if (load->intent.overwrite && load->intent.partitions == NULL) {
+    if (load->commit_options.overwrite && load->commit_options.partitions == NULL) {
         versions[number - 1].truncate = true;
         versions[number - 1].emptied = ~versions[number - 1].dropped;
     }
@@ -223,7 +224,7 @@ static void note_copy(struct sim_check *check, const struct check_load *load, ve
 static void note_revert(struct sim_check *check, const struct check_load *load, version_t number)
 {
     struct check_table *model = sim_check_table(check, load->table);
-    const version_t target = load->intent.revert.version;
+    const version_t target = load->commit_options.revert.version;
     const version_t first = model->versions[target - 1].toggles;
 
     model->versions[number - 1].reverts = target;
@@ -232,7 +233,7 @@ static void note_revert(struct sim_check *check, const struct check_load *load, 
     sim_check_revert(check, load->table, number);
     check->net->result->reverts++;
     check->net->result->overtaken_reverts +=
-        load->row_count > 0 && load->intent.revert.read + 1 < number;
+        load->row_count > 0 && load->commit_options.revert.read + 1 < number;
 }
 
 static void record_loads(struct sim_check *check, const struct txn *txn, table_id table,
@@ -247,10 +248,10 @@ static void record_loads(struct sim_check *check, const struct txn *txn, table_i
         version->written |= load->tablets;
         for (uint32_t i = 0; i < load->row_count; i++)
             version->bulk |= sim_content_is_bulk(&load->rows[i]) ? load->rows[i].tablet : 0;
-        record_intent(check, load, txn_table_version(txn, table));
-        if (load->intent.staged != 0)
+        record_commit_options(check, load, txn_table_version(txn, table));
+        if (load->commit_options.staged != 0)
             note_copy(check, load, txn_table_version(txn, table));
-        if (load->intent.revert.version != 0)
+        if (load->commit_options.revert.version != 0)
             note_revert(check, load, txn_table_version(txn, table));
         check->net->result->partial_updates += load->row_count > 0 && load->rows[0].omitted != 0;
     }

@@ -40,7 +40,7 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator);
  * tablets that must get some. */
 unsigned sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan,
                         const struct sim_row *rows, uint32_t count,
-                        const struct load_intent *intent);
+                        const struct commit_options *commit_options);
 /* A read point must list each tablet that has rows for it, and none of a partition dropped before. */
 void sim_check_point_tablets(struct sim_check *check, const struct msg_read_point_reply *point,
                              bool changes);

@@ -5,16 +5,16 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "coordinator/snapshot/snapshot.h"
-#include "coordinator/state/move.h"
-#include "coordinator/state/rebucket.h"
-#include "coordinator/state/recycle_bin.h"
-#include "coordinator/state/replication.h"
-#include "participant/store/lmdb_txn.h"
-#include "participant/store/rowset_drop.h"
-#include "participant/store/store_internal.h"
-#include "participant/store/store_keys.h"
-#include "participant/tablet/changelog.h"
+#include "coordinator/machine/snapshot/snapshot.h"
+#include "coordinator/machine/state/move.h"
+#include "coordinator/machine/state/rebucket.h"
+#include "coordinator/machine/state/recycle_bin.h"
+#include "coordinator/machine/state/replication.h"
+#include "participant/storage/store/lmdb_txn.h"
+#include "participant/storage/store/rowset_drop.h"
+#include "participant/storage/store/store_internal.h"
+#include "participant/storage/store/store_keys.h"
+#include "participant/storage/tablet/changelog.h"
 #include "tests/sim/sim_archive.h"
 #include "tests/sim/sim_check_end.h"
 #include "tests/sim/sim_check_model.h"
@@ -41,12 +41,12 @@ static bool have_applied_all(const struct sim_check *check, const struct state *
     return list->count > 0;
 }
 
-/* Whether draining participants are empty and every tablet has its target replica count. */
+/* Whether decommissioning participants are empty and every tablet has its target replica count. */
 static bool have_moved_all(const struct state *state)
 {
     const struct participants *participants = &state->participants;
     for (uint32_t i = 0; i < participants->count; i++)
-        if (participants->list[i].draining &&
+        if (participants->list[i].decommissioning &&
             move_replica_count(state, participants->list[i].node) > 0)
             return false;
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
@@ -133,7 +133,7 @@ static void report_unsettled(struct sim_check *check)
                                    tablet_catching_up(tablet));
     trace_lagging(check, state);
     for (uint32_t i = 0; i < state->participants.count && at + 64 < sizeof text; i++)
-        if (state->participants.list[i].draining)
+        if (state->participants.list[i].decommissioning)
             at += (size_t)snprintf(text + at, sizeof text - at,
                                    "; draining participant %u has %u replicas",
                                    state->participants.list[i].node,

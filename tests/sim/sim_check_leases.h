@@ -3,7 +3,7 @@
 #ifndef TG_TESTS_SIM_SIM_CHECK_LEASES_H
 #define TG_TESTS_SIM_SIM_CHECK_LEASES_H
 
-#include "coordinator/state/state.h"
+#include "coordinator/machine/state/state.h"
 #include "tests/sim/sim_check.h"
 
 /* Call it with every new state. */

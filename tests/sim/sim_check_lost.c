@@ -2,7 +2,7 @@
 /* Validates declare-lost decisions. */
 #include "tests/sim/sim_check_lost.h"
 
-#include "coordinator/state/replica.h"
+#include "coordinator/machine/state/replica.h"
 #include "tests/sim/sim_archive.h"
 
 static const struct state *newest_state(const struct sim_check *check)

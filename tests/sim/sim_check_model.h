@@ -63,7 +63,7 @@ struct check_load {
     table_id table;
     rowset_id rowset;
     uint64_t tablets;
-    struct load_intent intent; /* its text is static */
+    struct commit_options commit_options; /* its text is static */
     struct check_load *next;
     uint32_t row_count;
     struct sim_row rows[]; /* that were not filtered, in the order of the input */

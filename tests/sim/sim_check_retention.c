@@ -3,7 +3,7 @@
 #include "tests/sim/sim_check_retention.h"
 
 #include "common/base/check.h"
-#include "participant/tablet/changelog.h"
+#include "participant/storage/tablet/changelog.h"
 
 enum { ROUNDING_US = 2000 }; /* elapsed time is kept in milliseconds */
 
@@ -103,7 +103,8 @@ static bool keeps_too_much(const struct check_table *model)
         retention_add(&needed, model->readable.kept[i]);
     for (version_t v = model->count; v > needed.horizon; v--)
         if (model->key_model == KEY_UNIQUE && model->versions[v - 1].reverts != 0)
-            retention_add_onward(&needed, model->versions[v - 1].loads[0]->intent.revert.read);
+            retention_add_onward(&needed,
+                                 model->versions[v - 1].loads[0]->commit_options.revert.read);
     for (version_t v = needed.horizon; v < model->count; v++)
         if (model->versions[v].restore)
             retention_add(&needed, model->versions[v].parent);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Computes the expected result of a tablet read. */
 #include "tests/sim/sim_check_rows.h"
-#include "participant/rowset/apply_row.h"
+#include "participant/storage/rowset/apply_row.h"
 
 #include <sys/param.h>
 
@@ -50,7 +50,7 @@ static void append_version(const struct check_table *model, const struct sim_que
                 continue;
             struct sim_row row = *at;
             row.version = number;
-            row.unless_after = load->intent.revert.read;
+            row.unless_after = load->commit_options.revert.read;
             row.has_extra &= load->extra.id == extra;
             row.extra = extra == 0      ? 0
                         : row.has_extra ? sim_sign_extend((uint64_t)row.extra, width)
@@ -458,7 +458,7 @@ static bool is_reverted_well(struct check_table *model, const struct sim_query *
                              version_t load, version_t version)
 {
     struct check_version *revert = &model->versions[version - 1];
-    const version_t read = revert->loads[0]->intent.revert.read;
+    const version_t read = revert->loads[0]->commit_options.revert.read;
     const struct sim_row after = image_of(model, *query, version);
 
     if (after.version == version && !is_loaded(model, *query, load - 1, load))

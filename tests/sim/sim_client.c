@@ -39,7 +39,7 @@ struct sim_load {
     uint64_t epoch;
     unsigned table;   /* being loaded */
     unsigned repeats; /* earlier loads of the transaction into that table */
-    struct load_intent intent;
+    struct commit_options commit_options;
     uint64_t request_hi, request_lo; /* the client's request key */
     bool renamed;                    /* MUTANT_DUPLICATE_LABEL: sends a different label */
     bool follows;                    /* another load, and so is small and plain */
@@ -164,7 +164,7 @@ static void on_written(void *data, const struct msg_txn_begin_reply *plan)
     struct sim_load *load = data;
     load_set_txn(load, plan->txn);
     load->tablets = sim_check_load(load->clients->check, plan, load->input.content.rows,
-                                   load->input.content.count, &load->intent);
+                                   load->input.content.count, &load->commit_options);
     if (load_is_plain(load))
         load_note_commit(load);
 }
@@ -260,7 +260,7 @@ static const char *find_header(void *ctx, const char *name)
     if (strcmp(name, "columns") == 0)
         return buf_cstr(&load->columns);
     if (strcmp(name, "partitions") == 0)
-        return load->intent.partitions;
+        return load->commit_options.partitions;
     if (strcmp(name, "partial_columns") == 0)
         return load->input.content.omitted != 0 ? "true" : NULL;
     if (strcmp(name, "strict_mode") == 0)
@@ -279,7 +279,7 @@ static void make_input(struct sim_load *load)
     *content = sim_setup_content(net, load->table);
     if (table != NULL && !sim_world_chance(world, SIM_NO_EXTRA_PERMILLE))
         content->extra_width = sim_content_extra(&table->schema).width;
-    if (content->merge_on_write && !load->intent.overwrite &&
+    if (content->merge_on_write && !load->commit_options.overwrite &&
         sim_world_chance(world, SIM_PARTIAL_PERMILLE))
         content->omitted = sim_world_below(world, 2) == 0 ? SIM_ID : SIM_FILLER;
     do
@@ -307,7 +307,7 @@ static void start_load(struct loop_call *call)
     options->join = load->history->kind == SIM_MULTI ? load->history->txn : 0;
     options->two_phase_commit = !load_is_plain(load);
     options->timeout_ms = load_timeout_ms(load);
-    options->intent = load->intent;
+    options->commit_options = load->commit_options;
     if (options->join == 0)
         snprintf(options->label, sizeof options->label, "%s%s", load->history->label,
                  load->renamed ? "_twin" : "");
@@ -336,25 +336,26 @@ static void start_load(struct loop_call *call)
 
 /* ---- starting a load ---- */
 
-static struct load_intent choose_intent(const struct sim_load *load)
+static struct commit_options choose_commit_options(const struct sim_load *load)
 {
     static char partition[] = "p0";
     struct sim_world *world = &load->clients->net->world;
     const struct table *table = sim_check_find_table(load->clients->check, load->table);
-    struct load_intent intent = {.overwrite = sim_world_chance(world, SIM_OVERWRITE_PERMILLE)};
+    struct commit_options commit_options = {.overwrite =
+                                                sim_world_chance(world, SIM_OVERWRITE_PERMILLE)};
     if (load->follows)
-        return (struct load_intent){0};
+        return (struct commit_options){0};
     if (table == NULL)
-        return intent;
-    if (intent.overwrite && table->partitions.kind != PARTITION_NONE &&
+        return commit_options;
+    if (commit_options.overwrite && table->partitions.kind != PARTITION_NONE &&
         sim_world_below(world, 2) == 0)
-        intent.partitions = partition;
+        commit_options.partitions = partition;
     if (sim_world_chance(world, SIM_CONDITION_PERMILLE)) {
-        intent.condition.version = intent.condition.since = table->visible;
-        intent.condition.has_version = sim_world_below(world, 2) == 0;
-        intent.condition.has_since = !intent.condition.has_version;
+        commit_options.condition.version = commit_options.condition.since = table->visible;
+        commit_options.condition.has_version = sim_world_below(world, 2) == 0;
+        commit_options.condition.has_since = !commit_options.condition.has_version;
     }
-    return intent;
+    return commit_options;
 }
 
 static void load_begin(struct sim_load *load)
@@ -364,7 +365,7 @@ static void load_begin(struct sim_load *load)
         load_end(load);
         return;
     }
-    load->intent = choose_intent(load);
+    load->commit_options = choose_commit_options(load);
     load->running = true;
     load->start = (struct loop_call){.run = start_load, .data = load};
     loop_post(participant->core.env.loop, &load->start);

@@ -6,7 +6,7 @@
 #include <time.h>
 
 #include "common/base/check.h"
-#include "participant/block/rowset_block.h"
+#include "participant/storage/block/rowset_block.h"
 
 enum {
     SMALL_SPREAD = 24,

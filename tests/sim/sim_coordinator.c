@@ -13,7 +13,7 @@
 #include "common/proto/msg_txn.h"
 #include "coordinator/consensus/raft_core.h"
 #include "coordinator/core/core.h"
-#include "coordinator/replica/move_daemon.h"
+#include "coordinator/leader/replica/move_daemon.h"
 #include "tests/sim/sim_archive.h"
 #include "tests/sim/sim_archive_table.h"
 #include "tests/sim/sim_call.h"

@@ -10,8 +10,8 @@
 #include "common/proto/msg_read.h"
 #include "common/proto/msg_status.h"
 #include "coordinator/consensus/consensus.h"
-#include "coordinator/rpc/dispatch.h"
-#include "coordinator/state/state.h"
+#include "coordinator/machine/state/state.h"
+#include "coordinator/serve/rpc/dispatch.h"
 #include "tests/sim/sim_net.h"
 #include "tests/sim/sim_participant.h"
 

@@ -9,7 +9,7 @@
 #include "tests/sim/sim_check_rows.h"
 #include "tests/sim/sim_content.h"
 
-struct job {
+struct diff_job {
     struct sim_participant *host;
     struct sim_check *check;
     struct msg_read_point_reply point;
@@ -28,14 +28,14 @@ static void add_row(const struct schema *schema, struct diff_row row, struct buf
 
 static int on_change(void *data, struct slice key, struct diff_row before, struct diff_row after)
 {
-    struct job *job = data;
+    struct diff_job *job = data;
     (void)key;
     add_row(&job->point.schema, before, &job->found.removed);
     add_row(&job->point.schema, after, &job->found.added);
     return 0;
 }
 
-static void compare_tablet(struct sim_participant *host, struct job *job, uint32_t tablet)
+static void compare_tablet(struct sim_participant *host, struct diff_job *job, uint32_t tablet)
 {
     const struct msg_read_point_reply *point = &job->point;
     struct sim_world *world = &host->net->world;
@@ -63,7 +63,7 @@ static void compare_tablet(struct sim_participant *host, struct job *job, uint32
 
 static void *run(void *data)
 {
-    struct job *job = data;
+    struct diff_job *job = data;
     for (uint32_t i = 0; i < job->point.tablet_count && job->point.after < job->point.version; i++)
         compare_tablet(job->host, job, i);
     msg_read_point_reply_close(&job->point);
@@ -75,7 +75,7 @@ void sim_diff_start(struct sim_check *check, struct sim_participant *host, struc
 {
     if (!host->up)
         return;
-    struct job *job = tg_must_calloc(1, sizeof *job);
+    struct diff_job *job = tg_must_calloc(1, sizeof *job);
     job->host = host;
     job->check = check;
     TG_CHECK(msg_read_point_reply_decode(point, &job->point) == 0);

@@ -6,7 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
-#include "coordinator/apply/exports.h"
+#include "coordinator/machine/apply/exports.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_setup.h"
 
@@ -132,7 +132,7 @@ struct task_source sim_exports_source(struct sim_net *net)
 
 /* ---- checks ---- */
 
-static const char *check_job(const struct location *location, const struct load_job *job,
+static const char *check_job(const struct location *location, const struct job *job,
                              const struct table *table)
 {
     const struct export_progress *progress = &job->lake.progress;
@@ -157,10 +157,10 @@ static const char *check_job(const struct location *location, const struct load_
 
 void sim_exports_check(struct sim_exports *exports, const struct state *state)
 {
-    const struct load_jobs *jobs = &state->load_jobs;
+    const struct jobs *jobs = &state->jobs;
 
     for (uint32_t i = 0; i < jobs->count; i++) {
-        const struct load_job *job = &jobs->list[i];
+        const struct job *job = &jobs->list[i];
         const struct table *table = catalog_stored_table(&state->catalog, job->targets[0].table);
 
         if (job->kind != EXPORT_JOB || table == NULL)
@@ -174,13 +174,13 @@ void sim_exports_check(struct sim_exports *exports, const struct state *state)
         location->job = job->id;
         location->generation = job->generation;
         location->recorded = job->lake.progress.number;
-        location->was_paused = job->state == LOAD_JOB_PAUSED;
+        location->was_paused = job->state == JOB_PAUSED;
         location->held = export_held_version(table, job);
     }
     for (uint32_t i = 0; i < jobs->ended_count; i++) {
-        const struct load_job *job = &jobs->ended[i];
+        const struct job *job = &jobs->ended[i];
 
-        if (job->kind == EXPORT_JOB && job->state != LOAD_JOB_STOPPED &&
+        if (job->kind == EXPORT_JOB && job->state != JOB_STOPPED &&
             catalog_stored_table(&state->catalog, job->targets[0].table) != NULL)
             sim_net_fail(exports->net, "export %s ended before its table was purged", job->name);
     }
@@ -193,8 +193,8 @@ bool sim_exports_settle(struct sim_exports *exports)
 
     if (state == NULL || exports->statements > 0)
         return false;
-    for (uint32_t i = 0; i < state->load_jobs.count; i++) {
-        const struct load_job *job = &state->load_jobs.list[i];
+    for (uint32_t i = 0; i < state->jobs.count; i++) {
+        const struct job *job = &state->jobs.list[i];
         const struct table *table = catalog_live_table(&state->catalog, job->targets[0].table);
 
         if (job->kind != EXPORT_JOB)
@@ -203,7 +203,7 @@ bool sim_exports_settle(struct sim_exports *exports)
         if (table == NULL ||
             (job->lake.progress.number > 0 && job->lake.progress.version == table->visible))
             send_statement(exports, "STOP", job->name);
-        else if (job->state == LOAD_JOB_PAUSED)
+        else if (job->state == JOB_PAUSED)
             send_statement(exports, "RESUME", job->name);
     }
     return is_settled;

@@ -118,7 +118,7 @@ static int run_copy(struct load_pipeline *pipeline)
     if (err == 0)
         sim_check_load(participant->net->check, &pipeline->plan, (const void *)copy.rows.data,
                        (uint32_t)(copy.rows.len / sizeof(struct sim_row)),
-                       &pipeline->options->intent);
+                       &pipeline->options->commit_options);
     buf_close(&copy.rows);
     return err;
 }

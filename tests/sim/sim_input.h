@@ -7,8 +7,8 @@
 #ifndef TG_TESTS_SIM_SIM_INPUT_H
 #define TG_TESTS_SIM_SIM_INPUT_H
 
-#include "common/format/load_source.h"
 #include "common/proto/msg_txn.h"
+#include "formats/text/load_source.h"
 #include "tests/sim/sim_content.h"
 
 enum { SIM_FILES_MAX = 4 };

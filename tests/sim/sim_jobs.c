@@ -150,7 +150,7 @@ static void on_written(void *data, const struct msg_txn_begin_reply *plan)
 
     delivery->txn = plan->txn;
     sim_check_load(delivery->jobs->net->check, plan, delivery->content->rows,
-                   delivery->content->count, &(struct load_intent){0});
+                   delivery->content->count, &(struct commit_options){0});
 }
 
 /* With `rows` 0, their number is random. */
@@ -249,14 +249,14 @@ static const struct state *newest_state(const struct sim_jobs *jobs)
 bool sim_jobs_settle(struct sim_jobs *jobs)
 {
     const struct state *state = newest_state(jobs);
-    if (state == NULL || jobs->statements > 0 || state->load_jobs.count > 1)
+    if (state == NULL || jobs->statements > 0 || state->jobs.count > 1)
         return false;
-    const struct load_job *job = state->load_jobs.list;
-    if (state->load_jobs.count == 0) {
+    const struct job *job = state->jobs.list;
+    if (state->jobs.count == 0) {
         create_routine_load(jobs);
         return false;
     }
-    if (job->state == LOAD_JOB_PAUSED) {
+    if (job->state == JOB_PAUSED) {
         send_statement(jobs, "RESUME ALL ROUTINE LOAD");
         return false;
     }
@@ -288,9 +288,9 @@ static void check_message(struct sim_jobs *jobs, int32_t partition, int64_t offs
     jobs->net->result->job_messages++;
 }
 
-static void check_broker_load(struct sim_jobs *jobs, const struct load_job *job)
+static void check_broker_load(struct sim_jobs *jobs, const struct job *job)
 {
-    const bool finished = job->state == LOAD_JOB_FINISHED;
+    const bool finished = job->state == JOB_FINISHED;
     unsigned seen = 0, twice = 0;
 
     for (const struct delivery *d = jobs->deliveries; d < jobs->deliveries + jobs->delivery_count;
@@ -302,8 +302,8 @@ static void check_broker_load(struct sim_jobs *jobs, const struct load_job *job)
     if (twice != 0 || seen != (finished ? (1u << OBJECTS * BROKER_TABLES) - 1 : 0))
         sim_net_fail(jobs->net, "job %s in state %d has loaded the objects %x, and %x twice",
                      job->name, job->state, seen, twice);
-    for (const struct load_job *old = newest_state(jobs)->load_jobs.ended; old < job; old++)
-        if (old->state == LOAD_JOB_FINISHED && strcmp(old->name, job->name) == 0)
+    for (const struct job *old = newest_state(jobs)->jobs.ended; old < job; old++)
+        if (old->state == JOB_FINISHED && strcmp(old->name, job->name) == 0)
             sim_net_fail(jobs->net, "label %s was used again", job->name);
     jobs->net->result->jobs_retried += finished && job->generation > 1;
 }
@@ -318,10 +318,10 @@ void sim_jobs_check(struct sim_jobs *jobs)
         for (int64_t offset = 0; offset < jobs->end; offset++)
             if (has_row(offset))
                 check_message(jobs, (int32_t)partition, offset);
-    const uint64_t loaded = newest_state(jobs)->load_jobs.list->counts.loaded;
+    const uint64_t loaded = newest_state(jobs)->jobs.list->counts.loaded;
     if (loaded != jobs->net->result->job_messages)
         sim_net_fail(jobs->net, "the Routine Load counts %lu rows, but its topic has %lu", loaded,
                      jobs->net->result->job_messages);
-    for (uint32_t i = 0; i < newest_state(jobs)->load_jobs.ended_count; i++)
-        check_broker_load(jobs, &newest_state(jobs)->load_jobs.ended[i]);
+    for (uint32_t i = 0; i < newest_state(jobs)->jobs.ended_count; i++)
+        check_broker_load(jobs, &newest_state(jobs)->jobs.ended[i]);
 }

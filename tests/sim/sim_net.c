@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "coordinator/state/table_retention.h"
+#include "coordinator/machine/state/table_retention.h"
 
 enum { SIM_NET_DELAY_US_MIN = 100 };
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/proto/msg_admin.h"
-#include "coordinator/state/move.h"
+#include "coordinator/machine/state/move.h"
 #include "tests/sim/sim_setup.h"
 
 enum { STEP_US_MAX = 600 * 1000 };
@@ -77,17 +77,17 @@ static void drop_unchecked(struct sim_nodes *nodes, const struct participant_inf
         }
 }
 
-/* The draining participant, or NULL. */
-static const struct participant_info *draining(const struct state *state)
+/* The decommissioning participant, or NULL. */
+static const struct participant_info *decommissioning(const struct state *state)
 {
     for (uint32_t i = 0; i < state->participants.count; i++)
-        if (state->participants.list[i].draining)
+        if (state->participants.list[i].decommissioning)
             return &state->participants.list[i];
     return NULL;
 }
 
 /* Whether a drained participant is finally dropped or stays as an empty participant. */
-static bool drops_drained_nodes(const struct sim_nodes *nodes)
+static bool drops_decommissioned_nodes(const struct sim_nodes *nodes)
 {
     return nodes->net->options->seed % 2 == 1;
 }
@@ -117,9 +117,9 @@ static void step(struct sim_nodes *nodes)
             nodes->dropping = 0;
         return;
     }
-    const struct participant_info *leaving = draining(state);
+    const struct participant_info *leaving = decommissioning(state);
     if (settling) {
-        if (leaving != NULL && drops_drained_nodes(nodes) &&
+        if (leaving != NULL && drops_decommissioned_nodes(nodes) &&
             move_replica_count(state, leaving->node) == 0)
             drop(nodes, leaving->node);
         return;
@@ -203,5 +203,5 @@ bool sim_nodes_are_settled(const struct sim_nodes *nodes)
 {
     const struct state *state = newest(nodes);
     return !nodes->busy && nodes->dropping == 0 && state != NULL &&
-           !(drops_drained_nodes(nodes) && draining(state) != NULL);
+           !(drops_decommissioned_nodes(nodes) && decommissioning(state) != NULL);
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A process that runs a participant's core (participant/core.h) on fibers, over a simulated disk. */
+/* A process that runs a participant's core (participant/process/core.h) on fibers, over a simulated disk. */
 #ifndef TG_TESTS_SIM_SIM_PARTICIPANT_H
 #define TG_TESTS_SIM_SIM_PARTICIPANT_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "participant/core.h"
+#include "participant/process/core.h"
 #include "participant/read/point_resolver.h"
 #include "participant/sql/rebucketer.h"
 #include "tests/sim/fiber.h"

@@ -12,8 +12,8 @@
 #include "common/base/check.h"
 #include "common/catalog/row_ttl.h"
 #include "common/proto/message.h"
-#include "coordinator/state/read_point.h"
-#include "coordinator/state/table_schemas.h"
+#include "coordinator/machine/state/read_point.h"
+#include "coordinator/machine/state/table_schemas.h"
 #include "participant/read/point_resolver.h"
 #include "participant/read/table_reader.h"
 #include "tests/sim/sim_call.h"
@@ -779,7 +779,7 @@ void sim_readers_read(struct sim_readers *readers)
 
 enum { RECYCLED_US_MAX = 2500 * 1000 /* exceeds the shortest period of the recycle bin */ };
 
-struct statement {
+struct sim_statement {
     struct sim_readers *readers;
     bool create;    /* follows a DROP */
     bool recycled;  /* a RECOVER or PURGE comes before that */
@@ -788,7 +788,7 @@ struct statement {
 
 static void on_statement(void *data, int err, struct slice header);
 
-static void create_again(struct statement *statement)
+static void create_again(struct sim_statement *statement)
 {
     struct sim_readers *readers = statement->readers;
     struct buf text = BUF_INIT;
@@ -803,7 +803,7 @@ static void create_again(struct statement *statement)
 
 static void recover_or_purge(void *data)
 {
-    struct statement *statement = data;
+    struct sim_statement *statement = data;
     struct sim_net *net = statement->readers->net;
     struct buf text = BUF_INIT;
     buf_append_str(&text,
@@ -817,7 +817,7 @@ static void recover_or_purge(void *data)
 
 static void on_statement(void *data, int err, struct slice header)
 {
-    struct statement *statement = data;
+    struct sim_statement *statement = data;
     struct sim_world *world = &statement->readers->net->world;
     (void)header;
     sim_world_trace(world, "statement ended err=%d", err);
@@ -838,7 +838,7 @@ static void on_statement(void *data, int err, struct slice header)
 void sim_readers_statement(struct sim_readers *readers)
 {
     struct sim_world *world = &readers->net->world;
-    struct statement *statement = calloc(1, sizeof *statement);
+    struct sim_statement *statement = calloc(1, sizeof *statement);
     struct buf text = BUF_INIT;
     TG_CHECK(statement != NULL);
     statement->readers = readers;
@@ -878,7 +878,7 @@ void sim_readers_alter(struct sim_readers *readers)
         buf_append_str(&text, "DROP COLUMN extra");
     else
         buf_printf(&text, "MODIFY COLUMN extra %s", width == sizeof(int16_t) ? "INT" : "BIGINT");
-    struct statement *statement = tg_must_calloc(1, sizeof *statement);
+    struct sim_statement *statement = tg_must_calloc(1, sizeof *statement);
     statement->readers = readers;
     readers->in_flight++;
     sim_setup_statement(readers->net, readers->coordinators, &text, on_statement, statement);

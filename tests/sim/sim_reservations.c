@@ -3,7 +3,7 @@
 #include "tests/sim/sim_reservations.h"
 
 #include "common/base/check.h"
-#include "coordinator/txn/reservations.h"
+#include "coordinator/leader/txn/reservations.h"
 #include "tests/sim/sim_call.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_check_lost.h"

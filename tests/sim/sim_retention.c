@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "coordinator/state/rebucket.h"
+#include "coordinator/machine/state/rebucket.h"
 #include "tests/sim/sim_check_rows.h"
 #include "tests/sim/sim_setup.h"
 

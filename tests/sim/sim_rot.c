@@ -4,11 +4,11 @@
 #include "tests/sim/sim_rot.h"
 
 #include "common/base/check.h"
-#include "participant/store/rowset_cache.h"
-#include "participant/store/rowset_reader.h"
-#include "participant/store/store_internal.h"
-#include "participant/store/store_keys.h"
-#include "participant/store/version_store.h"
+#include "participant/storage/store/rowset_cache.h"
+#include "participant/storage/store/rowset_reader.h"
+#include "participant/storage/store/store_internal.h"
+#include "participant/storage/store/store_keys.h"
+#include "participant/storage/store/version_store.h"
 
 enum {
     CONTENT_BYTES = 256,

@@ -6,7 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/proto/msg_publish.h"
-#include "participant/tablet/changelog.h"
+#include "participant/storage/tablet/changelog.h"
 #include "tests/sim/sim_coordinator.h"
 
 enum {

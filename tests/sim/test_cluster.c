@@ -198,7 +198,7 @@ static void test_load_jobs_and_read_leases(void **state)
                                               .span_us = SPAN_US,
                                               .operations = OPERATIONS,
                                               .inject_faults = true,
-                                              .load_jobs = true,
+                                              .jobs = true,
                                               .read_leases = true};
         struct cluster_sim_result result;
         cluster_sim_run(&options, &result);

@@ -14,7 +14,7 @@
 
 #include "common/base/check.h"
 #include "common/base/completion.h"
-#include "participant/store/rowset_store.h"
+#include "participant/storage/store/rowset_store.h"
 #include "tests/sim/fiber.h"
 #include "tests/sim/fiber_pthread.h"
 #include "tests/sim/sim_disk.h"

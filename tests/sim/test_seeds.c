@@ -53,7 +53,7 @@ _Noreturn static void run_batch(uint64_t first, uint64_t last, int out)
                                               .span_us = SPAN_US,
                                               .operations = operations(),
                                               .inject_faults = true,
-                                              .load_jobs = seed % 17 >= 12,
+                                              .jobs = seed % 17 >= 12,
                                               .exports = seed % 31 >= 23,
                                               .reservations = seed % 37 >= 28,
                                               .read_leases = seed % 19 >= 10,

@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <uv.h>
 
-#include "coordinator/apply/batch.h"
-#include "coordinator/snapshot/snapshot.h"
-#include "coordinator/state/state.h"
+#include "coordinator/machine/apply/batch.h"
+#include "coordinator/machine/snapshot/snapshot.h"
+#include "coordinator/machine/state/state.h"
 
 /* A node may apply a committed entry before writing it to its own disk. */
 enum { LOG_IS_SHORT = 3 };

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/apply/batch.h"
-#include "coordinator/parser/ddl.h"
+#include "coordinator/machine/apply/batch.h"
+#include "sql/parser/statement.h"
 #include "tests/lib/state_builder.h"
 #include "tests/sweep/memory_sweep.h"
 
@@ -90,12 +90,12 @@ static int run_ddl(void *data)
         "CREATE TABLE IF NOT EXISTS d.t (k INT NOT NULL, v VARCHAR(20) DEFAULT \"x\", w "
         "DECIMAL(9,2)) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 3 "
         "PROPERTIES (\"replication_num\" = \"2\")";
-    struct ddl ddl;
+    struct statement stmt;
     struct tg_errmsg msg;
     (void)data;
-    int err = ddl_parse(text, sizeof text - 1, &ddl, &msg);
+    int err = statement_parse(text, sizeof text - 1, &stmt, &msg);
     if (err == 0)
-        ddl_close(&ddl);
+        statement_close(&stmt);
     return err;
 }
 

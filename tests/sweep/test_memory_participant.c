@@ -12,16 +12,16 @@
 #include <sys/mman.h>
 
 #include "common/base/json.h"
-#include "common/format/csv_splitter.h"
-#include "participant/convert/json_parser.h"
+#include "formats/convert/json_parser.h"
+#include "formats/text/csv_splitter.h"
 #include "participant/ingest/chunk_parser.h"
 #include "participant/ingest/tablet_router.h"
-#include "participant/store/rowset_drop.h"
-#include "participant/tablet/publish.h"
+#include "participant/storage/store/rowset_drop.h"
+#include "participant/storage/tablet/publish.h"
 #include "tests/lib/fake_load_world.h"
 #include "tests/sweep/memory_sweep.h"
-#include "tests/unit/participant/store/store_fixture.h"
-#include "tests/unit/participant/tablet/publish_fixture.h"
+#include "tests/unit/participant/storage/store/store_fixture.h"
+#include "tests/unit/participant/storage/tablet/publish_fixture.h"
 
 static int run_document(void *data)
 {

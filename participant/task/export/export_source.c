@@ -8,7 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
 #include "common/source/broker_settings.h"
-#include "participant/lake/lake_round.h"
+#include "participant/export/lake_round.h"
 
 enum {
     FETCH_RETRY_MS = 3000, /* a client waits */

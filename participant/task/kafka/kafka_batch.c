@@ -8,7 +8,7 @@
 
 #include "common/base/checksum.h"
 #include "common/base/fair_share.h"
-#include "common/format/frame.h"
+#include "formats/text/frame.h"
 #include "participant/task/kafka/kafka_fetch.h"
 
 #define REPOSITION "set kafka_partitions and kafka_offsets with ALTER ROUTINE LOAD, then resume"

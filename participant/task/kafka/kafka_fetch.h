@@ -3,7 +3,7 @@
 #ifndef TG_PARTICIPANT_TASK_KAFKA_KAFKA_FETCH_H
 #define TG_PARTICIPANT_TASK_KAFKA_KAFKA_FETCH_H
 
-#include "common/catalog/load_job.h"
+#include "common/catalog/job.h"
 #include "participant/task/kafka/kafka_client.h"
 
 enum { KAFKA_FETCH_MESSAGES = 256 };

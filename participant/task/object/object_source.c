@@ -6,10 +6,10 @@
 
 #include "common/base/check.h"
 #include "common/base/percent.h"
-#include "common/format/body_signature.h"
 #include "common/s3/object_client.h"
 #include "common/source/broker_settings.h"
 #include "common/source/glob.h"
+#include "formats/text/body_signature.h"
 
 enum {
     PROBE_RETRY_MS = 3000, /* short, so that SHOW LOAD soon reports a wrong endpoint */

@@ -13,7 +13,7 @@
 
 #include "common/base/err.h"
 #include "common/codec/msgpack.h"
-#include "participant/block/rowset_block.h"
+#include "participant/storage/block/rowset_block.h"
 
 /* `blocks` blocks of 100 + i bytes and 10 + i rows, four to a segment. */
 static void fill(struct rowset_meta *meta, uint32_t blocks)

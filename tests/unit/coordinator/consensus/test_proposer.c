@@ -10,9 +10,9 @@
 
 #include <cmocka.h>
 
-#include "coordinator/apply/batch.h"
 #include "coordinator/consensus/proposer.h"
-#include "coordinator/snapshot/snapshot.h"
+#include "coordinator/machine/apply/batch.h"
+#include "coordinator/machine/snapshot/snapshot.h"
 #include "tests/lib/state_builder.h"
 
 struct outcome {
@@ -520,7 +520,7 @@ static void test_expensive_command_ends_its_batch(void **state)
     assert_int_equal(state_builder_table(&b, &table), 0);
     assert_int_equal(state_builder_begin(&b, 0, "d", "", "large", true), 0);
     const struct command large = {.type = COMMAND_TXN_COMMIT, .finish.txn = b.last.txn};
-    b.intent.overwrite = true;
+    b.commit_options.overwrite = true;
     for (int work = 0; work < BATCH_WORK_MAX / 2; work += BUCKETS_MAX)
         assert_int_equal(state_builder_load_start(&b, 1, large.finish.txn, "d", "t"), 0);
     const struct command small = {.type = COMMAND_TXN_COMMIT};

@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "common/base/endian.h"
-#include "coordinator/apply/batch.h"
 #include "coordinator/consensus/raft_fsm.h"
+#include "coordinator/machine/apply/batch.h"
 #include "tests/lib/state_builder.h"
 
 static void build(struct state_builder *builder)

@@ -17,7 +17,7 @@
 #include <uv.h>
 
 #include "coordinator/consensus/raft_core.h"
-#include "coordinator/snapshot/snapshot.h"
+#include "coordinator/machine/snapshot/snapshot.h"
 #include "tests/lib/raft_cluster.h"
 
 enum { COMMANDS = 1000, HANGING = 16 /* at least libuv's pool size */ };

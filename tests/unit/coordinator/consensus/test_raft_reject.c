@@ -15,9 +15,9 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "coordinator/apply/batch.h"
 #include "coordinator/consensus/raft_fsm.h"
 #include "coordinator/consensus/raft_reject.h"
+#include "coordinator/machine/apply/batch.h"
 
 enum { ENTRIES_MAX = 4 };
 
@@ -72,12 +72,12 @@ static struct raft_stored_log make_log(const char *letters)
         .first_index = 1, .entries = entries, .count = count, .window = 2};
 }
 
-static struct raft_mark mark_at(uint64_t index)
+static struct rejected_entry mark_at(uint64_t index)
 {
-    return raft_mark_of(index, buf_slice(&batches[index - 1]));
+    return rejected_entry_of(index, buf_slice(&batches[index - 1]));
 }
 
-static void expect(const struct raft_stored_log *log, const struct raft_marks *marks,
+static void expect(const struct raft_stored_log *log, const struct rejected_entries *marks,
                    uint64_t index, int err, const char *text)
 {
     struct tg_errmsg msg;
@@ -109,7 +109,7 @@ static void test_only_an_entry_that_nobody_applied_may_be_rejected(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct raft_stored_log log = make_log(cases[i].log);
-        expect(&log, &(struct raft_marks){0}, 2, cases[i].err, cases[i].text);
+        expect(&log, &(struct rejected_entries){0}, 2, cases[i].err, cases[i].text);
     }
 }
 
@@ -118,7 +118,7 @@ static void test_replay_starts_from_the_snapshot_and_skips_marked_entries(void *
     static struct state empty;
     struct raft_stored_log log = make_log("ccd");
     struct buf snapshot = BUF_INIT;
-    struct raft_marks marks = {0};
+    struct rejected_entries marks = {0};
 
     (void)state;
     state_init(&empty);
@@ -127,29 +127,30 @@ static void test_replay_starts_from_the_snapshot_and_skips_marked_entries(void *
     log.snapshot = buf_slice(&snapshot);
     expect(&log, &marks, 1, TG_REFUSED, "its snapshot is at index 1");
     expect(&log, &marks, 3, TG_REFUSED, "entry 2 fails before it");
-    assert_int_equal(raft_marks_add(&marks, mark_at(2), 1, NULL), 0);
+    assert_int_equal(rejected_entries_add(&marks, mark_at(2), 1, NULL), 0);
     expect(&log, &marks, 3, 0, "could not decode");
-    assert_false(raft_marks_reject(&marks, 2, buf_slice(&batches[2]))); /* it was replaced */
+    assert_false(rejected_entries_match(&marks, 2, buf_slice(&batches[2]))); /* it was replaced */
     buf_close(&snapshot);
     state_close(&empty);
 }
 
 static void test_oldest_mark_goes_only_once_the_log_has_passed_it(void **state)
 {
-    struct raft_marks marks = {0}, parsed;
-    char text[RAFT_MARKS_TEXT_BYTES];
+    struct rejected_entries marks = {0}, parsed;
+    char text[REJECTED_ENTRIES_TEXT_BYTES];
     const struct slice entry = slice_str("entry");
-    const uint64_t oldest = UINT64_MAX - RAFT_MARKS_MAX;
+    const uint64_t oldest = UINT64_MAX - REJECTED_ENTRIES_MAX;
 
     (void)state;
     for (uint64_t index = UINT64_MAX - 1; index >= oldest; index--)
-        assert_int_equal(raft_marks_add(&marks, raft_mark_of(index, entry), 1, NULL), 0);
-    struct raft_mark next = raft_mark_of(UINT64_MAX, entry);
-    assert_int_equal(raft_marks_add(&marks, next, oldest, NULL), TG_LIMIT);
-    assert_int_equal(raft_marks_add(&marks, next, oldest + 1, NULL), 0);
-    assert_int_equal(raft_marks_parse(raft_marks_print(&marks, text), &parsed, NULL), 0);
-    assert_int_equal(parsed.count, RAFT_MARKS_MAX);
-    assert_true(parsed.list[0].index == oldest + 1 && raft_marks_have(&parsed, next));
+        assert_int_equal(rejected_entries_add(&marks, rejected_entry_of(index, entry), 1, NULL), 0);
+    struct rejected_entry next = rejected_entry_of(UINT64_MAX, entry);
+    assert_int_equal(rejected_entries_add(&marks, next, oldest, NULL), TG_LIMIT);
+    assert_int_equal(rejected_entries_add(&marks, next, oldest + 1, NULL), 0);
+    assert_int_equal(rejected_entries_parse(rejected_entries_print(&marks, text), &parsed, NULL),
+                     0);
+    assert_int_equal(parsed.count, REJECTED_ENTRIES_MAX);
+    assert_true(parsed.list[0].index == oldest + 1 && rejected_entries_have(&parsed, next));
 }
 
 static struct apply_result *no_results(void *data, uint64_t index, uint32_t *results_max)

@@ -11,8 +11,8 @@
 
 #include "common/proto/msg_publish.h"
 #include "common/proto/msg_read.h"
-#include "coordinator/daemon/log_check.h"
-#include "coordinator/txn/publish_daemon.h"
+#include "coordinator/leader/daemon/log_check.h"
+#include "coordinator/leader/txn/publish_daemon.h"
 #include "tests/lib/coordinator_scene.h"
 
 enum { LEASE_MS = 1000, CALLS_MAX = 32 };

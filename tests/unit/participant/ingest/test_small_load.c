@@ -328,10 +328,10 @@ static void setup_leases(struct fixture *f)
     setup(f, KEY_UNIQUE, 1, "k INT, v INT", 1);
     allow_loop(f);
     f->world.schema.merge_on_write = true;
-    f->leases = (struct lease_cache){.calls = &f->world.calls,
-                                     .clock = &f->clock.clock,
-                                     .identity = &f->identity,
-                                     .loads_min = LOADS_MIN};
+    f->leases = (struct load_lease_cache){.calls = &f->world.calls,
+                                          .clock = &f->clock.clock,
+                                          .identity = &f->identity,
+                                          .loads_min = LOADS_MIN};
     f->context.leases = &f->leases;
 }
 
@@ -384,7 +384,7 @@ static void test_only_frequent_loads_take_a_lease(void **state)
     assert_string_equal(f.result.label, "made-up-label");
     assert_string_equal(f.world.begin.label, "made-up-label");
 
-    lease_cache_trim(&f.leases, FAKE_LEASED_TXN + f.world.leased_ids);
+    load_lease_cache_trim(&f.leases, FAKE_LEASED_TXN + f.world.leased_ids);
     assert_false(load_row(&f));
     assert_true(load_row(&f));
     fake_clock_advance_ms(&f.clock, LOAD_LEASE_MS);

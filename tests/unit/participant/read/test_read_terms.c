@@ -11,8 +11,8 @@
 
 #include "common/catalog/period.h"
 #include "common/catalog/row_key.h"
-#include "common/expr/sql_parse.h"
 #include "participant/read/where_prune.h"
+#include "sql/expr/sql_parse.h"
 
 enum { BUCKETS = 16 };
 

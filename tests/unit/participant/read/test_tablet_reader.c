@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "common/catalog/row_key.h"
-#include "participant/block/rowset_block.h"
 #include "participant/read/tablet_reader.h"
+#include "participant/storage/block/rowset_block.h"
 #include "tests/lib/read_node.h"
 
 struct fixture {

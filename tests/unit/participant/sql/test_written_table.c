@@ -8,15 +8,16 @@
 #include <cmocka.h>
 
 #include "common/base/random.h"
-#include "common/expr/sql_parse.h"
 #include "participant/sql/written_table.h"
+#include "sql/expr/sql_parse.h"
 
 /* The body of a statement is its key and its value, a byte each. */
 static bool add(struct written_table *table, char form, uint8_t key, uint8_t value, version_t since)
 {
-    struct dml_context ctx = {0};
+    struct sql_context ctx = {0};
     struct row_buffer keys = {0};
-    struct load_options options = {.intent.condition = {.since = since, .has_since = since != 0}};
+    struct load_options options = {
+        .commit_options.condition = {.since = since, .has_since = since != 0}};
     const uint8_t body[] = {key, value};
 
     row_buffer_add_column(&ctx, &keys, (struct column_type){.kind = TYPE_TINYINT});
@@ -80,8 +81,8 @@ static void test_a_batch_has_the_conditions_of_all_its_statements(void **state)
     for (uint8_t i = 0; i < 4; i++)
         assert_true(add(&table, 'a', i, 0, versions[i]));
     assert_int_equal(table.batch_count, 1);
-    assert_true(table.batches[0]->options.intent.condition.has_since);
-    assert_int_equal(table.batches[0]->options.intent.condition.since, 5);
+    assert_true(table.batches[0]->options.commit_options.condition.has_since);
+    assert_int_equal(table.batches[0]->options.commit_options.condition.since, 5);
     written_table_close(&table);
 }
 
@@ -114,13 +115,13 @@ static int check_read(const struct written_table *table, const char *condition)
     const struct msg_read_point_reply point = {
         .schema = {.columns = columns, .column_count = 2, .key_count = 1}};
     const struct sql_session session = {0};
-    struct dml_context ctx = {.session = &session};
+    struct sql_context ctx = {.session = &session};
     struct sql_tree tree;
 
     assert_int_equal(sql_parse_expression(condition, NULL, &tree, &ctx.msg), 0);
     written_tables_check_read(&ctx, table, &point, tree.root);
     sql_tree_close(&tree);
-    dml_context_close(&ctx);
+    sql_context_close(&ctx);
     return ctx.err;
 }
 

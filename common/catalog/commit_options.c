@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Parsing and encoding of commit conditions and overwrites. */
+#include "common/catalog/commit_options.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/ascii.h"
+#include "common/base/check.h"
+#include "common/catalog/partition.h"
+
+_Static_assert((int)REVERT_PARTITIONS_MAX == PARTITIONS_MAX, "a revert may list every partition");
+
+RECORD_DEFINE(commit_condition, COMMIT_CONDITION_FIELDS, );
+RECORD_DEFINE(revert_partition, REVERT_PARTITION_FIELDS, );
+RECORD_DEFINE(revert_options, REVERT_OPTIONS_FIELDS, );
+RECORD_DEFINE(commit_options, COMMIT_OPTIONS_FIELDS, );
+
+static int parse_version(const char *name, const char *text, version_t *version,
+                         struct tg_errmsg *msg)
+{
+    if (text != NULL && !ascii_parse_uint(text, 0, UINT64_MAX, version))
+        return tg_fail(msg, TG_INVALID, "header '%s' must be a version number, not '%.64s'", name,
+                       text);
+    return 0;
+}
+
+int commit_condition_parse(const char *if_version, const char *if_unchanged_since,
+                           struct commit_condition *condition, struct tg_errmsg *msg)
+{
+    *condition = (struct commit_condition){.has_version = if_version != NULL,
+                                           .has_since = if_unchanged_since != NULL};
+    int err = parse_version("if_version", if_version, &condition->version, msg);
+
+    return err != 0
+               ? err
+               : parse_version("if_unchanged_since", if_unchanged_since, &condition->since, msg);
+}
+
+struct commit_options commit_options_copy(const struct commit_options *commit_options)
+{
+    struct commit_options copy = *commit_options;
+
+    if (commit_options->partitions != NULL)
+        copy.partitions = tg_must_strdup(commit_options->partitions);
+    if (commit_options->revert.partitions != NULL)
+        record_copy(revert_options_record, &commit_options->revert, &copy.revert);
+    return copy;
+}

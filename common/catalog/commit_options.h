@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a load asks of its commit besides adding rows. See docs/guide/commits.md. All functions are pure. */
+#ifndef TG_COMMON_CATALOG_COMMIT_OPTIONS_H
+#define TG_COMMON_CATALOG_COMMIT_OPTIONS_H
+
+#include "common/base/err.h"
+#include "common/codec/record.h"
+#include "common/types/ids.h"
+
+enum { OVERWRITE_PARTITIONS_BYTES_MAX = 32 * 1024 };
+
+/* The zero value always holds. */
+#define COMMIT_CONDITION_FIELDS(F)                                                             \
+    F(UINT(version_t), version) /* must be the table's last committed version */               \
+    F(UINT(version_t), since)   /* no later version may have changed the partitions written */ \
+    F(BOOL, has_version)                                                                       \
+    F(BOOL, has_since)
+RECORD_DECLARE(commit_condition, COMMIT_CONDITION_FIELDS);
+
+enum { REVERT_PARTITIONS_MAX = 4096 };
+
+#define REVERT_PARTITION_FIELDS(F) \
+    F(UINT(partition_id), id)      \
+    F(UINT(uint64_t), rows) /* that the revert changes */
+RECORD_DECLARE(revert_partition, REVERT_PARTITION_FIELDS);
+
+/* All zero unless the load is a revert. `partitions` are those that the reverted version wrote. */
+#define REVERT_OPTIONS_FIELDS(F)                                         \
+    F(UINT(version_t), version) /* to revert */                          \
+    F(UINT(version_t), read)    /* the latest one when it was planned */ \
+    F(LIST(RECORD(revert_partition), partition_count, REVERT_PARTITIONS_MAX), partitions)
+RECORD_DECLARE(revert_options, REVERT_OPTIONS_FIELDS);
+
+#define COMMIT_OPTIONS_FIELDS(F)                                                                   \
+    F(RECORD(commit_condition), condition)                                                         \
+    F(BOOL, overwrite)                                                                             \
+    F(BOOL, full_plan) /* set by the leader: it has asked for all partitions */                    \
+    F(TEXT(OVERWRITE_PARTITIONS_BYTES_MAX), partitions) /* names to overwrite; NULL for all */     \
+    F(ADDED(UINT(partition_id)), staged) /* the partition that it fills for a rebucketing, or 0 */ \
+    F(SINCE(2, RECORD(revert_options)), revert)
+RECORD_DECLARE(commit_options, COMMIT_OPTIONS_FIELDS);
+
+static inline bool commit_condition_is_set(const struct commit_condition *condition)
+{
+    return condition->has_version || condition->has_since;
+}
+
+/* Whether the load only adds rows, unconditionally. */
+static inline bool commit_options_is_plain(const struct commit_options *commit_options)
+{
+    return !commit_condition_is_set(&commit_options->condition) && !commit_options->overwrite &&
+           commit_options->staged == 0 && commit_options->revert.version == 0;
+}
+
+/* Parses the values of the two headers; NULL means absent. Returns 0 or TG_INVALID. */
+int commit_condition_parse(const char *if_version, const char *if_unchanged_since,
+                           struct commit_condition *condition, struct tg_errmsg *msg);
+/* A deep copy. Terminates the process if out of memory. */
+struct commit_options commit_options_copy(const struct commit_options *commit_options);
+
+#endif

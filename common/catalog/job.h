@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The replicated record of a Routine Load, Broker Load or export. See docs/guide/jobs.md. All functions are pure. */
+#ifndef TG_COMMON_CATALOG_JOB_H
+#define TG_COMMON_CATALOG_JOB_H
+
+#include "common/base/err.h"
+#include "common/catalog/properties.h"
+
+enum {
+    JOB_BYTES_MAX = 128 * 1024, /* encoded, when it is created or altered */
+    JOB_CURSORS_MAX = 1024,
+    JOB_PATHS_MAX = 2048,
+    JOB_URL_BYTES_MAX = 4096,
+    JOB_ERROR_URL_BYTES = 512,
+    JOB_TASKS_MAX = 64, /* of one job at a time */
+    EXPORT_LOCATION_BYTES = 512,
+    JOB_RATIO_ONE = 1000000000
+};
+
+enum job_kind { ROUTINE_LOAD, BROKER_LOAD, EXPORT_JOB /* since feature level 2 */ };
+enum { JOB_KINDS = EXPORT_JOB + 1 };
+
+/* The last three are final. */
+enum job_state { JOB_RUNNING, JOB_PAUSED, JOB_STOPPED, JOB_CANCELLED, JOB_FINISHED };
+
+/* Offsets that a probe has yet to resolve. */
+enum { JOB_OFFSET_END = -1, JOB_OFFSET_BEGINNING = -2, JOB_OFFSET_TIME = -3 };
+
+/* Identifies a Kafka message, in order to notice that its topic was recreated. */
+#define JOB_FINGERPRINT_FIELDS(F) \
+    F(INT(int64_t), offset)       \
+    F(UINT(uint64_t), hash) /* of its value and timestamp; 0 if there is no message */
+RECORD_DECLARE(job_fingerprint, JOB_FINGERPRINT_FIELDS);
+
+/* A position in a Kafka partition. */
+#define JOB_CURSOR_FIELDS(F)                                                                   \
+    F(INT(int32_t), partition)                                                                 \
+    F(INT(int64_t), offset)                 /* of the next message to load, or JOB_OFFSET_* */ \
+    F(INT(int64_t), time_ms)                /* since the epoch, for JOB_OFFSET_TIME */         \
+    F(ADDED(RECORD(job_fingerprint)), last) /* the last message that the job read */
+RECORD_DECLARE(job_cursor, JOB_CURSOR_FIELDS);
+
+/* The offsets [from, to) of a Kafka partition. */
+#define JOB_RANGE_FIELDS(F)    \
+    F(INT(int32_t), partition) \
+    F(INT(int64_t), from)      \
+    F(INT(int64_t), to)        \
+    F(ADDED(RECORD(job_fingerprint)), last) /* for the cursor at `to` */
+RECORD_DECLARE(job_range, JOB_RANGE_FIELDS);
+
+#define JOB_COUNTS_FIELDS(F)      \
+    F(UINT(uint64_t), loaded)     \
+    F(UINT(uint64_t), filtered)   \
+    F(UINT(uint64_t), unselected) \
+    F(UINT(uint64_t), bytes)      \
+    F(SINCE(2, UINT(uint64_t)), changed) /* values, not rows */
+RECORD_DECLARE(job_counts, JOB_COUNTS_FIELDS);
+
+/* Progress that a log entry adds to a job. */
+#define JOB_BATCH_FIELDS(F)                                          \
+    F(UINT(uint64_t), job)                                           \
+    F(UINT(uint64_t), generation)                                    \
+    F(LIST(RECORD(job_range), range_count, JOB_CURSORS_MAX), ranges) \
+    F(RECORD(job_counts), counts)                                    \
+    F(TEXT(JOB_ERROR_URL_BYTES), error_url) /* NULL unless rows were filtered */
+RECORD_DECLARE(job_batch, JOB_BATCH_FIELDS);
+
+#define JOB_PATH_FIELDS(F) F(TEXT(JOB_URL_BYTES_MAX), url) /* as written; never NULL */
+RECORD_DECLARE(job_path, JOB_PATH_FIELDS);
+
+/* The table of a Routine Load, or one DATA INFILE clause.
+ *
+ * `headers` are those of Stream Load. With COLUMNS FROM PATH there is also "columns_from_path", such as
+ * "`a`,`b`"; those names are not in "columns". "format" and "compress_type" are absent unless given. */
+#define JOB_TARGET_FIELDS(F)                                                    \
+    F(UINT(table_id), table)                                                    \
+    F(CHARS(NAME_BYTES), name) /* of the table; in a job, as of its creation */ \
+    F(RECORD(properties), headers)                                              \
+    F(LIST(RECORD(job_path), path_count, JOB_PATHS_MAX), paths)
+RECORD_DECLARE(job_target, JOB_TARGET_FIELDS);
+
+#define JOB_LIMITS_FIELDS(F)                                                    \
+    F(UINT(uint64_t), tasks)         /* at a time; 0 for one per participant */ \
+    F(UINT(uint64_t), batch_seconds) /* or the interval of an export */         \
+    F(UINT(uint64_t), batch_rows)                                               \
+    F(UINT(uint64_t), batch_bytes)                                              \
+    F(UINT(uint64_t), error_rows)      /* UINT64_MAX for any number */          \
+    F(UINT(uint64_t), error_ratio)     /* up to JOB_RATIO_ONE */                \
+    F(UINT(uint64_t), timeout_seconds) /* of a Broker Load */
+RECORD_DECLARE(job_limits, JOB_LIMITS_FIELDS);
+
+/* What a location holds. The last three count one round, or in a job all of them. */
+#define EXPORT_PROGRESS_FIELDS(F)                                              \
+    F(UINT(uint64_t), number)   /* of the metadata file; 0 if there is none */ \
+    F(UINT(version_t), version) /* of its current snapshot */                  \
+    F(UINT(uint64_t), rows)                                                    \
+    F(UINT(uint64_t), bytes)                                                   \
+    F(UINT(uint64_t), files)                                                   \
+    F(UINT(uint64_t), rows_written)                                            \
+    F(UINT(uint64_t), bytes_written)                                           \
+    F(UINT(uint64_t), bytes_rewritten) /* the part that replaced other files */
+RECORD_DECLARE(export_progress, EXPORT_PROGRESS_FIELDS);
+
+#define JOB_EXPORT_FIELDS(F)                                                              \
+    F(TEXT(EXPORT_LOCATION_BYTES), location) /* see export_location.h; holds no secret */ \
+    F(UINT(uint64_t), keep_seconds)                                                       \
+    F(UINT(uint64_t), file_rows)                                                          \
+    F(BOOL, keep_dropped_partitions)                                                      \
+    F(RECORD(export_progress), progress)
+RECORD_DECLARE(job_export, JOB_EXPORT_FIELDS);
+
+#define JOB_FIELDS(F)                                                                           \
+    F(UINT(uint64_t), id)                                                                       \
+    F(RANGE(enum job_kind, 0, EXPORT_JOB), kind)                                                \
+    F(UINT(db_id), db)                                                                          \
+    F(CHARS(LABEL_BYTES), name) /* or label */                                                  \
+    F(CHARS(NAME_BYTES), owner)                                                                 \
+    F(CHARS(256), comment)                                                                      \
+    F(RECORD(properties), source) /* FROM KAFKA or WITH S3; holds secrets until the job ends */ \
+    F(LIST(RECORD(job_target), target_count, TABLES_PER_TXN_MAX), targets)                      \
+    F(RECORD(job_limits), limits)                                                               \
+    F(RANGE(enum job_state, 0, JOB_FINISHED), state)                                            \
+    F(UINT(uint64_t), generation) /* raised to invalidate all tasks */                          \
+    F(CHARS(TG_ERRMSG_MAX), reason)                                                             \
+    F(BOOL, failed) /* the state was set by an error, not by a user */                          \
+    F(CHARS(JOB_ERROR_URL_BYTES), error_url)                                                    \
+    F(UINT(uint64_t), created_us)                                                               \
+    F(UINT(uint64_t), changed_us)                                                               \
+    F(UINT(uint64_t), changed_elapsed_ms)                                                       \
+    F(RECORD(job_counts), counts)                                                               \
+    /* Routine Load. */                                                                         \
+    F(LIST(RECORD(job_cursor), cursor_count, JOB_CURSORS_MAX), cursors)                         \
+    F(RECORD(job_cursor), start) /* for the partitions that the first probe finds */            \
+    F(BOOL, fixed_partitions)                                                                   \
+    F(UINT(uint64_t), batches)                                                                  \
+    F(UINT(uint64_t), window_rows) /* recent rows, to which the error limits apply */           \
+    F(UINT(uint64_t), window_errors)                                                            \
+    /* Broker Load. Its generation counts the attempts. */                                      \
+    F(UINT(txn_id), txn)                                                                        \
+    F(UINT(uint32_t), objects) /* once it has finished */                                       \
+    /* It may not go on as it is defined; see `reason`. Cleared by altering the job. */         \
+    F(SINCE(2, BOOL), outdated)                                                                 \
+    F(SINCE(2, RECORD(job_export)), lake) /* of an export */
+RECORD_DECLARE(job, JOB_FIELDS);
+
+static inline bool job_has_ended(const struct job *job)
+{
+    return job->state >= JOB_STOPPED;
+}
+
+static inline bool export_is_to_folder(const struct job *job)
+{
+    return job->lake.location[0] == 'f';
+}
+
+/* NULL if the job does not read the partition. */
+struct job_cursor *job_find_cursor(const struct job *job, int32_t partition);
+/* Adds or replaces a cursor. Returns false if there are too many. */
+bool job_set_cursor(struct job *job, struct job_cursor cursor);
+/* True if the job should read the partition, but does not know from where. */
+bool job_lacks_offset(const struct job *job, int32_t partition);
+/* True once a Routine Load knows its partitions and their offsets. */
+bool job_is_positioned(const struct job *job);
+void job_counts_add(struct job_counts *sum, const struct job_counts *counts);
+/* True for every source property that is not known to be harmless. */
+bool job_property_is_secret(const char *name);
+
+#endif

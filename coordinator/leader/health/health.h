@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The leader's view of participants: leases and running loads. This state is not replicated and is
+ * reset on every leadership change. Times are monotonic and passed in by the caller. */
+#ifndef TG_COORDINATOR_LEADER_HEALTH_HEALTH_H
+#define TG_COORDINATOR_LEADER_HEALTH_HEALTH_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/proto/msg_register.h"
+#include "coordinator/leader/health/replica_reports.h"
+#include "coordinator/machine/state/state.h"
+
+enum {
+    HEALTH_PROBE_MS = 1000,      /* interval at which the leader probes each participant */
+    HEALTH_UNREACHABLE_MS = 3000 /* how long heartbeats may arrive without a successful probe */
+};
+
+enum {
+    HEALTH_LIST_CACHE_MS = 1000, /* how long coordinators reuse a list of participants */
+    HEALTH_REDIRECT_MS = 1000    /* the time that a client gets to follow a redirect */
+};
+
+enum {
+    HEALTH_EXCLUDE_MS_MIN = 10000, /* see health_exclude_target */
+    HEALTH_EXCLUDE_MS_MAX = 600000,
+    HEALTH_REASON_BYTES = 256
+};
+
+struct health_node {
+    node_id node;
+    uint64_t epoch;        /* of the last heartbeat; 0 = none yet under this leader */
+    uint64_t heartbeat_ms; /* time of the last heartbeat */
+    uint64_t request_high; /* from that heartbeat */
+    uint64_t *live;        /* ascending; owned */
+    uint32_t live_count;
+    bool starting;            /* the last heartbeat was only its registration */
+    bool stopping;            /* according to the last heartbeat */
+    uint64_t chosen_until_ms; /* if so, until when requests that were sent to it may arrive */
+    bool was_reached;         /* by a probe, in this epoch */
+    bool suspect;             /* an RPC failed since the last heartbeat */
+    bool unreachable;         /* it sends heartbeats, but probes fail */
+    uint64_t reached_ms;      /* last successful probe, or when the node came up */
+    table_id offered;         /* the last table that it was asked to rebucket */
+    uint64_t disk_free_bytes;
+    uint64_t disk_total_bytes;
+    uint64_t disk_reserve_bytes; /* 0 if it does not say */
+    uint32_t alarms;
+    char program_version[PROGRAM_VERSION_BYTES]; /* "" if it does not say */
+    uint64_t excluded_until_ms;                  /* receives no new replicas until then */
+    uint64_t exclusion_ms; /* length of the last exclusion; 0 after a successful repair */
+    char exclusion_reason[HEALTH_REASON_BYTES];
+    struct corrupt_version *corrupt; /* reported corruption, until it is taken; owned */
+    uint32_t corrupt_count;
+    struct tablet_backlog *backlog; /* from the last heartbeat, ascending by tablet; owned */
+    uint32_t backlog_count;
+    /* When the last heartbeat but one arrived. The last one describes a later moment. */
+    uint64_t previous_heartbeat_ms;
+    uint64_t read_epoch;   /* from the last heartbeat, like the pins */
+    struct read_pin *pins; /* owned */
+    uint32_t pin_count;
+};
+
+/* What participants have said about the log; see daemon/log_check.h. */
+struct log_reports {
+    bool is_silent;              /* none has agreed since the election */
+    node_id agreeing[NODES_MAX]; /* the log has their points */
+    uint32_t agreeing_count;
+    uint32_t probes;   /* in flight */
+    struct log_claim { /* a point or a version */
+        struct log_point point;
+        tablet_id tablet;
+        version_t version;
+    } missing;
+    bool has_missing;
+    node_id missing_node;
+    bool is_confirming;
+};
+
+struct health {
+    uint64_t since_ms; /* when this leadership began */
+    uint64_t lease_ms;
+    uint64_t listed_ms; /* when the participants were last listed, to choose one for a client */
+    uint32_t count;
+    struct health_node nodes[NODES_MAX];
+    struct replica_reports reports;
+    struct log_reports log_reports;
+};
+
+void health_init(struct health *health, uint64_t lease_ms, uint64_t now_ms);
+void health_close(struct health *health);
+/* Call on becoming leader. Every participant starts with a full lease. */
+void health_reset(struct health *health, uint64_t now_ms);
+/* Records a heartbeat, taking ownership of its live load, corruption, backlog and pin lists. Returns
+ * TG_LIMIT if the table is full. */
+int health_record_heartbeat(struct health *health, struct msg_heartbeat *message, uint64_t now_ms);
+/* A registration counts as a heartbeat, so that the node can be given replicas immediately. */
+void health_record_registration(struct health *health, node_id node, uint64_t epoch,
+                                uint64_t now_ms);
+/* Evicts nodes that are no longer participants. */
+void health_evict_unregistered(struct health *health, const struct participants *participants);
+/* Removes and returns the corrupt versions a node reported, or NULL. The caller frees them. */
+struct corrupt_version *health_take_corrupt(struct health *health, node_id node, uint32_t *count);
+const struct health_node *health_find(const struct health *health, node_id node);
+/* True while the lease is valid. Before the first heartbeat it runs from the start of
+ * leadership. */
+bool health_is_alive(const struct health *health, node_id node, uint64_t now_ms);
+/* True if any live node reports a compaction backlog. */
+bool health_has_backlog(const struct health *health, uint64_t now_ms);
+/* The backlog that a node reports for a tablet, or NULL. Reports expire with the node's lease. */
+const struct tablet_backlog *health_backlog(const struct health *health, node_id node,
+                                            tablet_id tablet, uint64_t now_ms);
+/* Records the status of an RPC. If its connection failed, clients are not redirected to the node until
+ * its next heartbeat. */
+void health_record_error(struct health *health, node_id node, int err);
+/* Records the outcome of a probe. Returns true if the node became unreachable or recovered. */
+bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms);
+/* Alive and not unreachable. This is the status shown to operators. */
+bool health_is_online(const struct health *health, node_id node, uint64_t now_ms);
+/* True if clients may be redirected to the node. */
+bool health_is_reachable(const struct health *health, node_id node, uint64_t now_ms);
+/* True between the node's registration and its next heartbeat, when it may still refuse requests,
+ * and until a new leader has heard from it. Clients are sent to it only if there is no other. */
+bool health_is_starting(const struct health *health, node_id node);
+/* True from SIGTERM until it registers again. It too gets new work only if there is no other. Loads
+ * still write to its replicas, which is safer than leaving them out. */
+bool health_is_stopping(const struct health *health, node_id node);
+/* Time since the last heartbeat, or since the start of leadership if there was none. */
+uint64_t health_heartbeat_age_ms(const struct health *health, node_id node, uint64_t now_ms);
+/* True if the load cannot still be running: its node's lease expired, its epoch ended, or a
+ * heartbeat sent after the load began does not list it (rule 7 in docs/internals/transactions.md). */
+bool health_load_is_lost(const struct health *health, const struct participants *participants,
+                         const struct request_key *key, uint64_t now_ms);
+/* True if the heartbeat lists tablets that no longer have a replica on the node. */
+bool health_has_retired(const struct state *state, const struct msg_heartbeat *message);
+/* Builds the response to a heartbeat; the caller closes it. Tablets that moved away are reported as
+ * dropped only if after_barrier, meaning that state reflects a Raft barrier passed after the
+ * heartbeat arrived: a tablet can move back, so stale state is not safe for this. For trim_us, see
+ * replica_orders_build. Returns 0 or TG_NOMEM. */
+int health_build_response(const struct state *state, const struct msg_heartbeat *message,
+                          bool after_barrier, uint64_t trim_us, struct msg_heartbeat_reply *reply);
+/* Fills in the next copy for a node to begin, if any. Its heartbeat must have been recorded. */
+void health_offer_rebucketing(struct health *health, const struct state *state, node_id node,
+                              struct rebucket_order *order);
+
+/* ---- targets for new replicas ---- */
+
+/* Whether the node refuses loads for lack of space, according to its last heartbeat. */
+bool health_is_full(const struct health *health, node_id node);
+/* Returns why the node should receive no new replicas (it is excluded, full, or has less than 10% of its
+ * disk free), or NULL. The string is valid until `health` changes. */
+const char *health_target_error(const struct health *health, node_id node, uint64_t now_ms);
+/* Lists the online participants that are not decommissioning, those with a target error last. Full ones are
+ * listed only to reach `needed`. */
+uint32_t health_candidates(const struct health *health, const struct participants *participants,
+                           uint64_t now_ms, uint32_t needed, node_id out[NODES_MAX]);
+/* Excludes a node on which a clone keeps failing, each time for twice as long. No effect if it is
+ * already excluded. A restart of the node lifts the exclusion. */
+void health_exclude_target(struct health *health, node_id node, const char *reason,
+                           uint64_t now_ms);
+bool health_is_excluded(const struct health *health, node_id node, uint64_t now_ms);
+/* Resets the backoff after a replica on the node became healthy. */
+void health_target_succeeded(struct health *health, node_id node);
+
+#endif

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The latest status of each peer coordinator, used to judge liveness, clock skew and free disk
+ * space. Does no I/O. now_us is monotonic time and wall_us is the local wall clock. */
+#ifndef TG_COORDINATOR_LEADER_HEALTH_PEER_STATUS_H
+#define TG_COORDINATOR_LEADER_HEALTH_PEER_STATUS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/proto/msg_status.h"
+#include "common/types/ids.h"
+
+enum {
+    PEER_POLL_MS = 500,               /* polling interval */
+    PEER_TIMEOUT_MS = 1000,           /* request timeout */
+    PEER_ALIVE_MS = 2500,             /* a peer is alive for this long after a response */
+    PEER_FRESH_MS = 10000,            /* its clock and disk status are used for this long */
+    PEER_CLOCK_AHEAD_US_MAX = 500000, /* tolerated skew (docs/internals/transactions.md rule 14) */
+    PEER_TABLE_MAX = COORDINATORS_MAX
+};
+
+enum peer_clock {
+    PEER_CLOCK_OK = 0,
+    PEER_CLOCK_UNKNOWN, /* there are peers, but none has responded recently */
+    PEER_CLOCK_AHEAD    /* this node must not assign timestamps or lead */
+};
+
+struct peer_status {
+    uint64_t id;
+    char rpc[ADDRESS_BYTES];
+    uint64_t sent_us; /* when the last successful request was sent; 0 if none */
+    uint64_t wall_us; /* the peer's clock in that response */
+    uint64_t leader;
+    uint64_t applied_index;
+    uint64_t applied_us; /* the timestamp of its state */
+    struct log_point applied;
+    uint64_t gaps_hash;
+    enum status_disk disk;
+    uint64_t disk_free_bytes;
+    uint32_t alarms;
+    uint16_t mysql_port;
+    uint32_t feature_level;
+    bool is_too_old;   /* see msg_status_is_too_old */
+    uint8_t log_check; /* enum consensus_log */
+    bool is_stopping;
+    bool omits_us; /* it leads, and lists the voters that it reaches without this node */
+};
+
+struct peer_table {
+    uint32_t count;
+    struct peer_status list[PEER_TABLE_MAX]; /* without this node */
+    uint64_t self;
+};
+
+const struct peer_status *peer_table_find(const struct peer_table *peers, uint64_t id);
+/* Sets the membership, keeping the status of remaining peers. infos may include self. */
+void peer_table_set(struct peer_table *peers, uint64_t self, const struct coordinator_infos *infos);
+/* Records the response to a request that was sent at the given monotonic time. */
+void peer_table_update(struct peer_table *peers, const struct msg_status_reply *status,
+                       uint64_t sent_us);
+bool peer_table_is_alive(const struct peer_table *peers, uint64_t id, uint64_t now_us);
+/* Computes a lower bound on how far the local wall clock is ahead of the peer's (negative if
+ * behind). Returns false if the peer has not responded recently. */
+bool peer_status_clock_offset(const struct peer_status *peer, uint64_t wall_us, uint64_t now_us,
+                              int64_t *ahead_us);
+/* Judges the local clock by the median offset to recently seen peers; the lower median if even. */
+enum peer_clock peer_table_check_clock(const struct peer_table *peers, uint64_t wall_us,
+                                       uint64_t now_us);
+/* True if the peer may become leader: it is alive and not stopping, has free disk space, and its
+ * clock is not ahead of most others. */
+bool peer_table_can_lead(const struct peer_table *peers, uint64_t id, uint64_t wall_us,
+                         uint64_t now_us);
+/* Sets the state of a peer's disk. Returns false if the peer has not responded recently. */
+bool peer_table_disk(const struct peer_table *peers, uint64_t id, uint64_t now_us,
+                     enum status_disk *disk);
+
+#endif

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which tablets of a table can be loaded and read, given the state of the participants. No I/O. */
+#ifndef TG_COORDINATOR_LEADER_HEALTH_TABLE_HEALTH_H
+#define TG_COORDINATOR_LEADER_HEALTH_TABLE_HEALTH_H
+
+#include "coordinator/leader/health/health.h"
+
+/* A set of participants has bit i for participants.list[i]. */
+struct participant_sets {
+    const struct participants *participants;
+    uint64_t offline;
+    uint64_t full; /* online, but without space for loads */
+};
+struct participant_sets participant_sets_of(const struct health *health,
+                                            const struct participants *participants,
+                                            uint64_t now_ms);
+
+/* Tablets with some defect, and the participants whose replicas are its cause. */
+struct tablet_defect {
+    uint32_t tablets;
+    uint64_t participants;
+};
+
+struct table_health {
+    struct tablet_defect unreadable;     /* no replica is healthy and online */
+    struct tablet_defect without_quorum; /* too few of those have space */
+    struct tablet_defect
+        under_replicated; /* it has a quorum, but fewer such replicas than it should */
+    struct tablet_defect disputed;
+};
+/* Visits all tablets of the table. Those of dropped partitions are at worst under-replicated, because
+ * neither loads nor reads of the latest version need them. */
+struct table_health table_health_of(const struct table *table, const struct participant_sets *sets);
+
+#endif

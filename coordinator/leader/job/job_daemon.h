@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Carries out what job_planner decides, for all load jobs. */
+#ifndef TG_COORDINATOR_LEADER_JOB_JOB_DAEMON_H
+#define TG_COORDINATOR_LEADER_JOB_JOB_DAEMON_H
+
+#include "coordinator/leader/daemon/daemon.h"
+#include "coordinator/leader/job/job_planner.h"
+
+extern const struct daemon_type job_daemon;
+
+/* These two accept a NULL daemon. Returns an empty run if the job has none. */
+const struct job_planner *job_daemon_find(const struct daemon *daemon, const struct job *job);
+/* Appends Prometheus series. They bypass the registry, because they must end with their jobs. */
+void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out);
+
+/* The messages that a Routine Load has yet to load, as far as is known. */
+uint64_t job_total_lag(const struct job *job, const struct job_planner *planner);
+/* Whether an error cancelled the job in the last hour. */
+bool job_failed_recently(const struct job *ended, uint64_t elapsed_ms);
+
+#endif

@@ -1,0 +1,633 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A Routine Load retries a failed task from the replicated offsets. A Broker Load cannot take rows out
+ * of its transaction, so after any failure it starts again in a new generation. An export retries from
+ * whatever its location holds. */
+#include "coordinator/leader/job/job_planner.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "common/base/fair_share.h"
+#include "coordinator/machine/apply/exports.h"
+#include "coordinator/machine/state/txn_access.h"
+
+enum {
+    BACKOFF_MS = 100,
+    BACKOFF_MS_MAX = 5000,
+    PROBE_SECONDS_MAX = 10,
+    OVERDUE_SECONDS = 600, /* after the batch interval; beyond the timeouts of the task itself */
+    BROKER_LOADS_MAX = 8,  /* at a time; later ones wait */
+    OBJECT_COST_BYTES = 256 * 1024 /* what a request is worth when objects are divided */
+};
+
+static const struct job *job_of(const struct job_view *view, const struct job_planner *planner)
+{
+    const struct job *job = jobs_find(&view->state->jobs, planner->job);
+    TG_CHECK(job != NULL && job->generation == planner->generation);
+    return job;
+}
+
+static uint64_t backoff_ms(uint64_t failures)
+{
+    return MIN((uint64_t)BACKOFF_MS << MIN(failures, 16), BACKOFF_MS_MAX);
+}
+
+void job_planner_init(struct job_planner *planner, const struct job *job, uint64_t now_ms)
+{
+    *planner =
+        (struct job_planner){.job = job->id,
+                             .generation = job->generation,
+                             .kind = job->kind,
+                             .probes = tg_must_calloc(job->target_count, sizeof *planner->probes)};
+    if (job->kind == BROKER_LOAD && job->generation > 1)
+        planner->slots[JOB_PROBE_SLOT].due_ms = now_ms + backoff_ms(job->generation);
+}
+
+void job_planner_close(const struct job_view *view, struct job_planner *planner)
+{
+    for (uint32_t i = 0; view != NULL && i <= JOB_PROBE_SLOT; i++)
+        if (planner->slots[i].task != 0)
+            view->send(view->data, planner, planner->slots[i].node,
+                       &(struct msg_task){.action = TASK_STOP, .id = planner->slots[i].task});
+    for (uint32_t i = 0; i < planner->probe_count; i++)
+        msg_task_reply_close(&planner->probes[i]);
+    free(planner->probes);
+}
+
+uint32_t job_planner_task_count(const struct job_planner *planner)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < JOB_TASKS_MAX; i++)
+        count += planner->slots[i].task != 0;
+    return count;
+}
+
+static const struct job_range *find_range(const struct job_batch *batch, int32_t partition)
+{
+    for (uint32_t i = 0; i < batch->range_count; i++)
+        if (batch->ranges[i].partition == partition)
+            return &batch->ranges[i];
+    return NULL;
+}
+
+int64_t job_planner_lag(const struct job_planner *planner, const struct job_cursor *cursor)
+{
+    const struct job_range *range =
+        planner->probe_count > 0 ? find_range(&planner->probes[0].batch, cursor->partition) : NULL;
+    return range == NULL || cursor->offset < 0 ? -1
+                                               : MAX(range->to, cursor->offset) - cursor->offset;
+}
+
+/* ---- Commands ---- */
+
+static void propose(const struct job_view *view, struct job_planner *planner,
+                    enum command_type type, struct command_job_step step)
+{
+    step.batch.job = planner->job;
+    step.batch.generation = planner->generation;
+    step.batch.error_url = planner->error_url[0] != '\0' ? planner->error_url : NULL;
+    planner->proposals++;
+    view->propose(view->data, &(struct command){.type = type, .job_step = step});
+}
+
+__attribute__((format(printf, 4, 5))) static void give_up(const struct job_view *view,
+                                                          struct job_planner *planner,
+                                                          enum command_type type,
+                                                          const char *format, ...)
+{
+    struct command_job_step step = {0};
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(step.reason, sizeof step.reason, format, args);
+    va_end(args);
+    if (type == COMMAND_LOAD_JOB_FAIL)
+        snprintf(planner->failure, sizeof planner->failure, "%s", step.reason);
+    propose(view, planner, type, step);
+}
+
+/* ---- Outcomes ---- */
+
+static void fail_task(const struct job_view *view, struct job_planner *planner,
+                      struct job_slot *slot, const char *error)
+{
+    slot->task = 0;
+    slot->due_ms = view->now_ms + backoff_ms(slot->failures++);
+    planner->failures++;
+    snprintf(planner->error, sizeof planner->error, "participant %u: %.480s", slot->node, error);
+}
+
+static void take_partitions(const struct job_view *view, struct job_planner *planner,
+                            const struct msg_task_reply *reply)
+{
+    const struct job *job = job_of(view, planner);
+    bool is_new = false;
+
+    msg_task_reply_close(&planner->probes[0]);
+    record_copy(msg_task_reply_record, reply, &planner->probes[0]);
+    planner->probe_count = 1;
+    planner->slots[JOB_PROBE_SLOT].due_ms =
+        view->now_ms + 1000 * MIN(job->limits.batch_seconds, PROBE_SECONDS_MAX);
+    for (uint32_t i = 0; i < job->cursor_count; i++)
+        if (find_range(&reply->batch, job->cursors[i].partition) == NULL) {
+            give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
+                    "the topic has no partition %d; add it, or create a new job",
+                    job->cursors[i].partition);
+            return;
+        }
+    for (uint32_t i = 0; i < reply->batch.range_count; i++)
+        is_new = is_new || job_lacks_offset(job, reply->batch.ranges[i].partition);
+    if (is_new)
+        propose(view, planner, COMMAND_LOAD_JOB_POSITION,
+                (struct command_job_step){.batch = reply->batch});
+}
+
+static void take_listing(const struct job_view *view, struct job_planner *planner,
+                         const struct msg_task_reply *reply)
+{
+    if (reply->object_count == 0 || planner->objects + reply->object_count > TASK_OBJECTS_MAX) {
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
+                "the paths must match between 1 and %d objects", TASK_OBJECTS_MAX);
+        return;
+    }
+    record_copy(msg_task_reply_record, reply, &planner->probes[planner->probe_count++]);
+    planner->objects += reply->object_count;
+    for (uint32_t i = 0; i < reply->object_count; i++)
+        planner->bytes += reply->objects[i].bytes;
+}
+
+static void finish_task(const struct job_view *view, struct job_planner *planner,
+                        struct job_slot *slot, const struct msg_task_reply *reply)
+{
+    const bool is_routine = job_of(view, planner)->kind == ROUTINE_LOAD;
+    bool advances = false;
+
+    slot->task = 0;
+    slot->failures = 0;
+    for (uint32_t i = 0; i < reply->batch.range_count; i++)
+        advances = advances || reply->batch.ranges[i].to > reply->batch.ranges[i].from;
+    if (slot == &planner->slots[JOB_PROBE_SLOT]) {
+        (is_routine ? take_partitions : take_listing)(view, planner, reply);
+    } else if (!is_routine) {
+        slot->done = true;
+        planner->loads += reply->loads;
+        job_counts_add(&planner->counts, &reply->batch.counts);
+    } else if (reply->outcome == TASK_NO_ROWS && advances) {
+        if (reply->error[0] != '\0')
+            memcpy(planner->bad_row, reply->error, sizeof planner->bad_row);
+        propose(view, planner, COMMAND_LOAD_JOB_ADVANCE,
+                (struct command_job_step){.batch = reply->batch});
+    }
+}
+
+/* A round that failed may have committed earlier versions. It is retried sooner, but not at once. */
+static void finish_round(const struct job_view *view, struct job_planner *planner,
+                         const struct msg_task_reply *reply)
+{
+    const struct job *job = job_of(view, planner);
+    struct job_slot *slot = &planner->slots[0];
+    const uint64_t took_ms = view->now_ms - slot->started_ms;
+
+    if (reply->exported.number > job->lake.progress.number)
+        propose(view, planner, COMMAND_EXPORT_ADVANCE,
+                (struct command_job_step){.exported = reply->exported});
+    if (reply->outcome == TASK_FAILED)
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", reply->error);
+    if (reply->outcome != TASK_DONE) {
+        fail_task(view, planner, slot, reply->error);
+        slot->due_ms = MAX(slot->due_ms, view->now_ms + took_ms);
+        return;
+    }
+    slot->task = 0;
+    slot->failures = 0;
+    const uint64_t rested_ms =
+        MAX(planner->round.rested_ms, slot->started_ms) + (1 + EXPORT_REST_FACTOR) * took_ms;
+    planner->round.rested_ms = rested_ms;
+    slot->due_ms = MAX(slot->started_ms + job->limits.batch_seconds * 1000,
+                       rested_ms - MIN(rested_ms, (uint64_t)EXPORT_POSTPONED_REST_MS));
+    planner->error[0] = '\0';
+    planner->round.is_done = true;
+    planner->round.expiry_ms = reply->due_in_ms != 0 ? view->now_ms + reply->due_in_ms : 0;
+}
+
+void job_planner_replied(const struct job_view *view, struct job_planner *planner, uint64_t task,
+                         int err, const struct msg_task_reply *reply)
+{
+    struct job_slot *slot = planner->slots;
+
+    while (slot->task != task)
+        if (slot++ == &planner->slots[JOB_PROBE_SLOT])
+            return;
+    slot->awaits_reply = false;
+    if (err == TG_TIMEOUT || err == TG_CLOSED || err == TG_UNREACHABLE) {
+        slot->due_ms = view->now_ms + BACKOFF_MS; /* the next poll tells whether it runs */
+    } else if (err == TG_BUSY && job_of(view, planner)->kind == BROKER_LOAD) {
+        slot->task = 0; /* not worth an attempt */
+        slot->due_ms = view->now_ms + backoff_ms(slot->failures++);
+    } else if (err != 0) {
+        fail_task(view, planner, slot,
+                  err == TG_NOT_FOUND ? "the task was lost" : tg_strerror(err));
+    } else if (planner->kind == EXPORT_JOB) {
+        if (reply->outcome != TASK_RUNNING)
+            finish_round(view, planner, reply);
+    } else {
+        slot->bytes = reply->batch.counts.bytes;
+        if (reply->batch.error_url != NULL)
+            snprintf(planner->error_url, sizeof planner->error_url, "%s", reply->batch.error_url);
+        if (reply->outcome == TASK_FAILED)
+            give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", reply->error);
+        if (reply->outcome == TASK_FAILED || reply->outcome == TASK_RETRY)
+            fail_task(view, planner, slot, reply->error);
+        else if (reply->outcome != TASK_RUNNING)
+            finish_task(view, planner, slot, reply);
+    }
+}
+
+void job_planner_applied(const struct job_view *view, struct job_planner *planner,
+                         const struct apply_result *result)
+{
+    planner->proposals--;
+    if (result == NULL || result->err != 0)
+        planner->round.is_done = false;
+    if (result != NULL && result->err == TG_DATA_QUALITY)
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s%s%s", result->msg.text,
+                planner->bad_row[0] != '\0' ? "; first error: " : "", planner->bad_row);
+    else if (result != NULL && result->err != 0)
+        memcpy(planner->error, result->msg.text, sizeof planner->error);
+}
+
+/* ---- Tasks ---- */
+
+struct job_nodes job_usable_nodes(const struct job_view *view)
+{
+    struct job_nodes nodes = {0};
+    uint32_t online = health_candidates(view->health, &view->state->participants, view->now_ms,
+                                        NODES_MAX, nodes.list);
+
+    for (uint32_t i = 0; i < online; i++)
+        if (health_is_reachable(view->health, nodes.list[i], view->now_ms) &&
+            !health_is_stopping(view->health, nodes.list[i]))
+            nodes.list[nodes.count++] = nodes.list[i];
+    return nodes;
+}
+
+static bool is_ready(const struct job_view *view, const struct job_slot *slot)
+{
+    return slot->task == 0 && !slot->done && view->now_ms >= slot->due_ms;
+}
+
+/* Completes the order with what all tasks have in common, and sends it. */
+static void start_task(const struct job_view *view, struct job_planner *planner,
+                       const struct job_nodes *nodes, struct msg_task order)
+{
+    const struct job *job = job_of(view, planner);
+    const struct catalog *catalog = &view->state->catalog;
+    struct job_slot *slot = &planner->slots[order.slot];
+    const struct table *table = catalog_table_by_id(catalog, job->targets[slot->target].table);
+
+    slot->task = random_u64(view->random) | 1;
+    slot->node =
+        nodes->list[(job->id + job->generation + order.slot + slot->failures) % nodes->count];
+    slot->started_ms = view->now_ms;
+    slot->awaits_reply = true;
+    order.action = order.slot == JOB_PROBE_SLOT ? TASK_PROBE : TASK_LOAD;
+    order.id = slot->task;
+    order.job = job->id;
+    order.generation = job->generation;
+    order.kind = job->kind;
+    order.source = job->source;
+    order.target = job->targets[slot->target];
+    order.schema = table->schema.id;
+    order.limits = job->limits;
+    order.txn = job->txn;
+    memcpy(order.name, job->name, sizeof order.name);
+    memcpy(order.owner, job->owner, sizeof order.owner);
+    memcpy(order.db, catalog_database_by_id(catalog, job->db)->name, sizeof order.db);
+    memcpy(order.target.name, table->name, sizeof order.target.name);
+    view->send(view->data, planner, slot->node, &order);
+}
+
+static void poll_task(const struct job_view *view, struct job_planner *planner,
+                      struct job_slot *slot)
+{
+    const struct job *job = job_of(view, planner);
+
+    if (participants_find(&view->state->participants, slot->node) == NULL ||
+        !health_is_online(view->health, slot->node, view->now_ms)) {
+        fail_task(view, planner, slot, "the node is down");
+    } else if (job->kind == ROUTINE_LOAD &&
+               view->now_ms - slot->started_ms >
+                   (job->limits.batch_seconds + OVERDUE_SECONDS) * 1000) {
+        /* A node responds to polls even if the task's thread hangs, such as on a disk. */
+        fail_task(view, planner, slot, "the task did not end in time");
+    } else if (!slot->awaits_reply && view->now_ms >= slot->due_ms) {
+        slot->awaits_reply = true;
+        view->send(view->data, planner, slot->node,
+                   &(struct msg_task){.action = TASK_POLL, .id = slot->task});
+    }
+}
+
+/* ---- Routine Load ---- */
+
+/* When the number of tasks changes, two may read the same partition. Only one of them commits. */
+static void plan_routine(const struct job_view *view, struct job_planner *planner,
+                         const struct job_nodes *nodes, uint32_t tasks)
+{
+    const struct job *job = job_of(view, planner);
+    /* A partition that appears later is read whole, or its first messages would be lost. */
+    const struct job_cursor start =
+        job->cursor_count == 0 ? job->start : (struct job_cursor){.offset = JOB_OFFSET_BEGINNING};
+    bool is_failing = planner->slots[JOB_PROBE_SLOT].failures > 0;
+
+    if (is_ready(view, &planner->slots[JOB_PROBE_SLOT]))
+        start_task(view, planner, nodes,
+                   (struct msg_task){.slot = JOB_PROBE_SLOT,
+                                     .cursor_count = job->cursor_count,
+                                     .cursors = job->cursors,
+                                     .start = start,
+                                     .fixed_partitions = job->fixed_partitions});
+    /* Under OCC, a task that keeps committing would make every batch of the others conflict. */
+    if (catalog_table_by_id(&view->state->catalog, job->targets[0].table)->occ)
+        tasks = 1;
+    tasks = job_is_positioned(job) ? MIN(tasks, job->cursor_count) : 0;
+    for (uint32_t slot = 0; slot < tasks; slot++) {
+        struct job_cursor cursors[JOB_CURSORS_MAX];
+        uint32_t count = 0;
+
+        is_failing = is_failing || planner->slots[slot].failures > 0;
+        if (!is_ready(view, &planner->slots[slot]))
+            continue;
+        for (uint32_t i = slot; i < job->cursor_count; i += tasks)
+            cursors[count++] = job->cursors[i];
+        start_task(view, planner, nodes,
+                   (struct msg_task){.slot = slot, .cursor_count = count, .cursors = cursors});
+    }
+    if (!is_failing)
+        planner->error[0] = '\0';
+}
+
+/* ---- Broker Load ---- */
+
+/* Gives consecutive objects of about equal total size to each of at most `parts` new slots. */
+static void divide_listing(struct job_planner *planner, uint32_t target, uint32_t parts)
+{
+    const struct msg_task_reply *listing = &planner->probes[target];
+    uint64_t left = 0;
+
+    for (uint32_t i = 0; i < listing->object_count; i++)
+        left += listing->objects[i].bytes + OBJECT_COST_BYTES;
+    for (uint32_t next = 0; parts > 0 && next < listing->object_count; parts--) {
+        struct job_slot *slot = &planner->slots[planner->slot_count++];
+        uint64_t taken = 0;
+
+        *slot = (struct job_slot){.target = target, .first = next};
+        for (; next < listing->object_count; next++, slot->count++) {
+            const uint64_t cost = listing->objects[next].bytes + OBJECT_COST_BYTES;
+            if (parts > 1 && slot->count > 0 && taken + cost / 2 > left / parts)
+                break;
+            taken += cost;
+        }
+        left -= taken;
+    }
+}
+
+/* A task fails the transaction before it reports why. So the leader may first see the transaction, or
+ * the errors that follow in other tasks, and neither tells whether the failure is permanent. The wait
+ * is limited because the other tasks may download for hours. */
+static bool awaits_reports(const struct job_view *view, struct job_planner *planner,
+                           const struct txn *txn)
+{
+    if (txn != NULL && txn->state == TXN_PREPARE && !txn->failed)
+        return false;
+    if (planner->reports_due_ms == 0)
+        planner->reports_due_ms = view->now_ms + TASK_LEASE_MS;
+    return job_planner_task_count(planner) > 0 && view->now_ms < planner->reports_due_ms;
+}
+
+/* Returns true if the attempt cannot succeed. Proposes to end it once the reason is known. */
+static bool end_attempt(const struct job_view *view, struct job_planner *planner)
+{
+    const struct job *job = job_of(view, planner);
+    const struct txn *txn = txn_table_find(&view->state->txns, job->txn);
+    const char *error = planner->error;
+
+    if (error[0] == '\0' && (txn == NULL || txn->state != TXN_PREPARE))
+        error = txn != NULL && txn->reason != NULL && txn->reason[0] != '\0'
+                    ? txn->reason
+                    : "its transaction was aborted";
+    else if (error[0] == '\0' && planner->slot_count == 0 && txn->load_count > 0)
+        error = "the leader changed";
+
+    if (planner->failure[0] != '\0') /* the first proposal was lost */
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", planner->failure);
+    else if (view->elapsed_ms >= job->changed_elapsed_ms + job->limits.timeout_seconds * 1000)
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "timed out after %" PRIu64 " s; %s",
+                job->limits.timeout_seconds,
+                job->reason[0] != '\0' ? job->reason : "raise the property 'timeout'");
+    else if (error[0] == '\0')
+        return false;
+    else if (txn != NULL && !request_key_is_zero(&txn->finish_key))
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "a client aborted its transaction");
+    else if (!awaits_reports(view, planner, txn))
+        give_up(view, planner,
+                job->generation < JOB_ATTEMPTS_MAX ? COMMAND_LOAD_JOB_RETRY : COMMAND_LOAD_JOB_FAIL,
+                "attempt %" PRIu64 " of %d failed: %s", job->generation, JOB_ATTEMPTS_MAX, error);
+    return true;
+}
+
+/* Admits the Broker Loads in the order of their age, and by fair_share.h between their owners. */
+static bool has_turn(const struct job *list, const struct job *job)
+{
+    const char *owners[JOBS_MAX];
+    uint32_t running = 0;
+
+    for (const struct job *next = list;; next++) {
+        uint32_t held = 0;
+
+        if (next->kind != BROKER_LOAD || next->state == JOB_PAUSED)
+            continue;
+        for (uint32_t i = 0; i < running; i++)
+            held += strcmp(owners[i], next->owner) == 0;
+        const bool fits = fair_share_available(BROKER_LOADS_MAX, running, held) > 0;
+        if (next == job)
+            return fits;
+        if (fits)
+            owners[running++] = next->owner;
+    }
+}
+
+static void plan_broker(const struct job_view *view, struct job_planner *planner,
+                        const struct job_nodes *nodes, uint32_t tasks)
+{
+    const struct job *job = job_of(view, planner);
+    uint32_t done = 0;
+
+    if (planner->probe_count < job->target_count) {
+        planner->slots[JOB_PROBE_SLOT].target = planner->probe_count;
+        if (is_ready(view, &planner->slots[JOB_PROBE_SLOT]) &&
+            has_turn(view->state->jobs.list, job))
+            start_task(view, planner, nodes, (struct msg_task){.slot = JOB_PROBE_SLOT});
+        return;
+    }
+    _Static_assert((int)JOB_TASKS_MAX >= TABLES_PER_TXN_MAX, "each target needs a slot");
+    if (planner->slot_count == 0)
+        for (uint32_t i = 0; i < job->target_count; i++)
+            divide_listing(planner, i, MIN(tasks, JOB_TASKS_MAX / job->target_count));
+    for (uint32_t i = 0; i < planner->slot_count; i++) {
+        const struct job_slot *slot = &planner->slots[i];
+
+        done += slot->done;
+        if (is_ready(view, slot) && job_planner_task_count(planner) < tasks)
+            start_task(
+                view, planner, nodes,
+                (struct msg_task){.slot = i,
+                                  .object_count = slot->count,
+                                  .objects = planner->probes[slot->target].objects + slot->first});
+    }
+    if (done == planner->slot_count)
+        propose(view, planner, COMMAND_LOAD_JOB_COMMIT,
+                (struct command_job_step){.batch.counts = planner->counts,
+                                          .loads = planner->loads,
+                                          .objects = planner->objects});
+}
+
+/* ---- Export ---- */
+
+uint64_t export_lag_seconds(const struct state *state, const struct job *job, uint64_t now_us)
+{
+    const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
+    const struct export_progress *progress = &job->lake.progress;
+    uint64_t since_us = job->created_us;
+
+    if (job_has_ended(job) || !table_is_live(table) ||
+        (progress->number > 0 && progress->version >= table->visible))
+        return 0;
+    if (progress->number > 0 && progress->version + 1 >= table->retention.horizon)
+        since_us = MAX(since_us, table_version_time(table, progress->version + 1));
+    return (now_us - MIN(since_us, now_us)) / 1000000;
+}
+
+/* Changes with any savepoint, because their creation times are unique and rise. */
+static uint64_t sum_savepoints(const struct table_retention *retention)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < retention->savepoint_count; i++)
+        sum = sum * 31 + retention->savepoints[i].created_us;
+    return sum;
+}
+
+/* Rounds start in the order in which they became due. They have no deadline, because a table can have any
+ * size, so other users get the reserve of fair_share.h. */
+static bool round_has_turn(const struct job_view *view, const struct job_planner *planner,
+                           uint32_t limit)
+{
+    uint32_t running = 0, ahead = 0, own_ahead = 0;
+
+    for (uint32_t i = 0; i < view->planner_count; i++) {
+        const struct job_planner *other = view->planners[i];
+        const bool runs = other->kind == EXPORT_JOB && other->slots[0].task != 0;
+
+        if (runs ||
+            (other->round.waits_ms != 0 && other->round.waits_ms < planner->round.waits_ms)) {
+            running += runs;
+            ahead++;
+            own_ahead += other->round.user == planner->round.user;
+        }
+    }
+    return running < limit ? ahead < limit : fair_share_available(limit, running, own_ahead) > 0;
+}
+
+static void plan_export(const struct job_view *view, struct job_planner *planner,
+                        const struct job_nodes *nodes)
+{
+    const struct job *job = job_of(view, planner);
+    const struct table *table = catalog_table_by_id(&view->state->catalog, job->targets[0].table);
+    const struct table_retention *retention = &table->retention;
+
+    if (!is_ready(view, &planner->slots[0]))
+        return;
+    const uint64_t savepoints = sum_savepoints(retention);
+    if (planner->round.is_done && planner->round.version == table->visible &&
+        planner->round.savepoints == savepoints &&
+        (planner->round.expiry_ms == 0 || view->now_ms < planner->round.expiry_ms)) {
+        planner->round.waits_ms = 0;
+        return;
+    }
+    if (planner->round.waits_ms == 0)
+        planner->round.waits_ms = view->now_ms + 1;
+    planner->round.user = fair_share_user(job->owner);
+    if (!round_has_turn(view, planner, EXPORT_ROUNDS_PER_NODE * nodes->count))
+        return;
+
+    _Static_assert((int)TASK_TAGS_MAX >= SAVEPOINTS_MAX, "every savepoint becomes a tag");
+    struct export_tag tags[SAVEPOINTS_MAX];
+    struct msg_task order = {
+        .lake = job->lake, .tag_count = retention->savepoint_count, .tags = tags};
+
+    for (uint32_t i = 0; i < retention->savepoint_count; i++) {
+        memcpy(tags[i].name, retention->savepoints[i].name, sizeof tags[i].name);
+        tags[i].version = retention->savepoints[i].version;
+    }
+    order.lake.progress.version = export_held_version(table, job);
+    snprintf(order.cluster, sizeof order.cluster, "%s", view->state->cluster_uuid);
+    planner->round.is_done = false;
+    planner->round.waits_ms = 0;
+    planner->round.version = table->visible;
+    planner->round.savepoints = savepoints;
+    start_task(view, planner, nodes, order);
+}
+
+/* ---- All kinds ---- */
+
+void job_planner_plan(const struct job_view *view, struct job_planner *planner)
+{
+    const struct job *job = job_of(view, planner);
+
+    for (uint32_t i = 0; i <= JOB_PROBE_SLOT; i++)
+        if (planner->slots[i].task != 0)
+            poll_task(view, planner, &planner->slots[i]);
+    if (planner->proposals > 0)
+        return;
+    for (uint32_t i = 0; i < job->target_count; i++) {
+        const struct table *table =
+            catalog_stored_table(&view->state->catalog, job->targets[i].table);
+        /* A new export could not continue without a gap, so this one waits for RECOVER. */
+        if (job->kind == EXPORT_JOB && table != NULL && !table_is_live(table)) {
+            planner->round.waits_ms = 0;
+            planner->error[0] = '\0';
+            return;
+        }
+        if (!table_is_live(table)) {
+            give_up(view, planner, COMMAND_LOAD_JOB_CANCEL, "table %s was dropped",
+                    job->targets[i].name);
+            return;
+        }
+    }
+    if (job->state != JOB_RUNNING)
+        return;
+    if (job->outdated) {
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", job->reason);
+        return;
+    }
+    const bool is_export = job->kind == EXPORT_JOB;
+    if (!job_allows(view->state, job, job->owner, is_export ? PRIV_SELECT : PRIV_LOAD)) {
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
+                "Access denied; the job's owner '%s' needs %s on its tables", job->owner,
+                is_export ? "SELECT_PRIV" : "LOAD_PRIV");
+        return;
+    }
+    const struct job_nodes nodes = job_usable_nodes(view);
+    if ((job->kind == BROKER_LOAD && end_attempt(view, planner)) || nodes.count == 0)
+        return;
+    const uint32_t tasks =
+        (uint32_t)MIN(job->limits.tasks > 0 ? job->limits.tasks : nodes.count, JOB_TASKS_MAX);
+    if (is_export)
+        plan_export(view, planner, &nodes);
+    else
+        (job->kind == ROUTINE_LOAD ? plan_routine : plan_broker)(view, planner, &nodes, tasks);
+}

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Plans replica moves as a pure function of the replicated state and participant health. Each step
+ * is one command, whose effect the next plan sees in the state:
+ *
+ *   under-replicated or unbalanced                     ADD a replica
+ *   a replica's node is decommissioning, dead or failing      ADD a replica elsewhere
+ *   replicas share a zone or host without need         ADD a replica in another one
+ *   replication_num is higher than the tablet's        ADD a replica; once it is healthy, SET_REPLICATION
+ *   replication_num is lower than the tablet's         SET_REPLICATION, which leaves a surplus replica
+ *   the new replica's node is decommissioning or down         REMOVE the new replica
+ *   the new replica is healthy                         REMOVE the surplus replica
+ *
+ * A move whose clone keeps failing is abandoned by repair_daemon. */
+#ifndef TG_COORDINATOR_LEADER_REPLICA_MOVE_PLAN_H
+#define TG_COORDINATOR_LEADER_REPLICA_MOVE_PLAN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "coordinator/leader/health/health.h"
+#include "coordinator/machine/apply/command.h"
+#include "coordinator/machine/state/state.h"
+
+enum {
+    MOVES_MAX = 16,      /* joining replicas in the cluster */
+    MOVES_PER_NODE = 4,  /* joining replicas per participant */
+    MOVE_STEPS_MAX = 64, /* per plan */
+    /* A table's change of replication pauses while so many tablets have a surplus replica, because each
+     * plan searches the open transactions for every one of them. */
+    MOVE_SURPLUS_MAX = 64,
+    MOVE_GIVE_UP_MS = 60000 /* abandon a move whose target is down this long */
+};
+
+enum move_action { MOVE_ADD = 1, MOVE_REMOVE = 2, MOVE_SET_REPLICATION = 3 };
+enum move_reason {
+    MOVE_MISSING = 1,      /* the tablet is under-replicated */
+    MOVE_DECOMMISSION = 2, /* a replica's node is being decommissioned */
+    MOVE_DEAD = 3,         /* a replica's node has been down for replace_dead_ms */
+    MOVE_BALANCE = 4,
+    MOVE_SURPLUS = 5,      /* REMOVE: completes a move */
+    MOVE_GAVE_UP = 6,      /* REMOVE: abandons a move */
+    MOVE_UNREPAIRABLE = 7, /* a replica lags on a node where cloning keeps failing */
+    MOVE_SPREAD = 8,       /* the replicas can be spread over more zones or hosts */
+    MOVE_REPLICATION = 9   /* replication_num has changed */
+};
+struct move_step {
+    enum move_action action;
+    enum move_reason reason;
+    const struct tablet *tablet;
+    node_id node;        /* ADD and REMOVE */
+    uint8_t replication; /* SET_REPLICATION */
+};
+
+struct move_options {
+    uint64_t replace_dead_ms; /* 0: never */
+    bool balance;
+};
+
+/* Fills in up to MOVE_STEPS_MAX steps and returns their count. */
+uint32_t move_plan(const struct state *state, const struct health *health,
+                   const struct move_options *options, uint64_t now_ms, struct move_step *steps);
+struct command move_step_command(const struct move_step *step);
+const char *move_reason_name(enum move_reason reason);
+
+#endif

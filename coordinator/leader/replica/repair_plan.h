@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Plans repairs as a pure function of the replicated state, participant health and earlier
+ * attempts. */
+#ifndef TG_COORDINATOR_LEADER_REPLICA_REPAIR_PLAN_H
+#define TG_COORDINATOR_LEADER_REPLICA_REPAIR_PLAN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/hash.h"
+#include "common/proto/msg_clone.h"
+#include "coordinator/leader/health/health.h"
+#include "coordinator/machine/state/state.h"
+
+enum {
+    REPAIR_CLONES_MAX = 32,       /* running clones in the cluster */
+    REPAIR_CLONES_PER_NODE = 4,   /* per target */
+    REPAIR_CLONES_PER_SOURCE = 8, /* per source */
+    REPAIR_SHORT_ROUND_MS = 5000, /* a round this short means the replica has nearly caught up */
+    REPAIR_ROUNDS_MAX = 8,        /* after this many rounds, loads write to it regardless */
+    REPAIR_ERRORS_MAX = 8,        /* consecutive errors before giving up on a target */
+    REPAIR_STEPS_MAX = 64         /* per plan */
+};
+
+/* The leader's in-memory state of one repair. */
+struct repair {
+    struct repair_key {
+        tablet_id tablet;
+        uint64_t node;
+    } key;
+    version_t lagging_version; /* the replica's, at the start; a change restarts the repair */
+    uint32_t generation;       /* the tablet's, likewise */
+    bool in_flight;            /* an RPC or a proposal is pending */
+    bool active;               /* a round is running */
+    bool done;                 /* a round has succeeded */
+    bool verified;             /* the replica's existing data has been checked */
+    node_id source;            /* of the current round */
+    bool trusted;
+    uint8_t alive; /* slots whose participants were alive when the round began */
+    uint64_t round;
+    uint64_t round_began_ms;
+    uint64_t round_took_ms;
+    unsigned rounds;
+    unsigned failures; /* consecutive rounds without progress */
+    unsigned errors;   /* failures with a healthy source since the last progress */
+    bool reported;     /* a round has ended and reported the next four fields */
+    version_t bound;   /* the last bound version */
+    version_t intact;  /* the last one before a corrupt entry of the tail */
+    version_t expired; /* the last one that has left the changelog */
+    struct clone_damage damage;
+    version_t chain_version; /* the last version covered by `chain` */
+    struct digest chain;     /* digest of the replica's versions */
+    uint64_t not_before_ms;
+    uint64_t wait_ms;
+    UT_hash_handle hh;
+};
+
+enum repair_action {
+    REPAIR_START = 1,    /* start a round */
+    REPAIR_POLL = 2,     /* poll the running round */
+    REPAIR_CATCH_UP = 3, /* propose that loads write to the replica again */
+    REPAIR_HEAL = 4,     /* propose that the replica is healthy */
+    REPAIR_ABANDON = 5   /* propose removing a joining replica whose clone keeps failing */
+};
+struct repair_step {
+    enum repair_action action;
+    const struct tablet *tablet;
+    node_id node;
+    node_id source; /* REPAIR_START */
+    bool trusted;   /* REPAIR_START: the source is healthy */
+};
+
+struct repair *repair_find(struct repair *repairs, tablet_id tablet, node_id node);
+/* Fills in the versions and the digest that the round must verify against the Raft log. */
+void repair_set_expected(const struct tablet *tablet, const struct replica *replica,
+                         struct msg_clone *message);
+/* Fills in up to REPAIR_STEPS_MAX steps and returns their count. Skips nodes that are down.
+ *
+ * A tablet can have no healthy replica and yet have lost nothing: transactions may have been
+ * precommitted on different majorities, so that each replica misses one. The replicas then clone
+ * from each other until one is complete. */
+uint32_t repair_plan(const struct state *state, const struct health *health, struct repair *repairs,
+                     uint64_t now_ms, struct repair_step *steps);
+
+#endif

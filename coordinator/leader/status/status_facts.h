@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What one coordinator knows about the cluster at one moment. It refers to nothing, so it stays valid when
+ * the state changes. Only the leader knows about participants, tables, transactions and jobs. */
+#ifndef TG_COORDINATOR_LEADER_STATUS_STATUS_FACTS_H
+#define TG_COORDINATOR_LEADER_STATUS_STATUS_FACTS_H
+
+#include "common/proto/msg_status.h"
+#include "coordinator/leader/health/table_health.h"
+
+struct node_facts {
+    uint64_t id;
+    char http[ADDRESS_BYTES];
+    bool is_online; /* if not, the rest is unknown */
+    bool is_full;   /* below its disk reserve */
+    uint64_t disk_free_bytes;
+    uint32_t alarms; /* enum alarm */
+    /* Coordinators only. */
+    bool votes, is_lagging, has_wrong_clock, has_diverged;
+};
+
+/* A table, transaction or job that has some defect. */
+struct object_facts {
+    char db[NAME_BYTES], table[NAME_BYTES];
+    bool is_for_admins; /* it is internal or dropped, or has other tables too */
+    /* Tables only. */
+    struct table_health health;
+    bool has_one_replica, lacks_participants, in_recycle_bin;
+    bool is_overloaded;   /* back-pressure refuses its loads */
+    bool is_at_txn_limit; /* its database admits no further transaction */
+    /* Transactions and jobs only. */
+    char *name; /* owned: an id or a name */
+    uint64_t open_s, unpublished_s;
+    bool is_paused, is_retrying, has_failed;
+    uint64_t lag; /* in messages */
+    bool export_fails;
+    uint64_t export_late_s; /* beyond its interval */
+};
+
+/* Less than this is no defect. */
+enum {
+    STATUS_OPEN_S = 1800,
+    STATUS_UNPUBLISHED_S = 60,
+    STATUS_LAG = 1000000,
+    STATUS_EXPORT_LATE_S = 3600
+};
+
+struct status_facts {
+    uint64_t self, leader; /* 0 if there is none */
+    uint32_t coordinator_count, participant_count;
+    struct node_facts coordinators[2 * COORDINATORS_MAX];
+    struct node_facts participants[NODES_MAX];
+    /* Sets of participants with a replica of a tablet that has no healthy one. Repair is either still at work
+     * on that replica, or has found nothing with which to complete it. */
+    uint64_t verifying, incomplete;
+    bool log_is_old; /* rule 28 */
+    bool is_state_full, is_label_memory_full;
+    uint64_t state_bytes, state_bytes_max;
+    uint64_t tablets, tablets_max;
+    uint64_t user_tables; /* including those without a defect */
+    size_t object_count;
+    struct object_facts *objects; /* owned */
+};
+
+#endif

@@ -1,0 +1,453 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Each kind of problem appears at most once, with the nodes and the first few objects that have it. */
+#include "coordinator/leader/status/status_report.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/alarms.h"
+#include "common/operation/operation.h"
+
+enum severity { FINE, WARNING, CRITICAL, OUTAGE };
+
+enum problem_kind {
+#define PROBLEM(name, ...) PROBLEM_##name,
+#include "coordinator/leader/status/problem_list.h"
+#undef PROBLEM
+    PROBLEM_KINDS
+};
+
+static const struct problem_type {
+    const char *name;
+    enum severity severity;
+    uint32_t alarm;
+    const char *alert, *reason, *action, *page;
+} types[PROBLEM_KINDS] = {
+#define PROBLEM(name, ...) {#name, __VA_ARGS__},
+#include "coordinator/leader/status/problem_list.h"
+#undef PROBLEM
+};
+
+enum { OBJECTS_LISTED = 20 };
+
+struct problem {
+    bool is_present;
+    uint64_t coordinators, participants; /* bit i stands for element i in the facts */
+    uint64_t object_count;
+    const struct object_facts *objects[OBJECTS_LISTED];
+};
+
+enum verdict { WORKING, PARTIAL, FAILING, UNKNOWN };
+
+struct report {
+    const struct status_facts *facts;
+    bool is_admin;
+    enum verdict loads, reads;
+    struct problem problems[PROBLEM_KINDS];
+};
+
+/* ---- Judging ---- */
+
+static void add_if(struct report *report, bool condition, enum problem_kind kind,
+                   uint64_t coordinators, uint64_t participants)
+{
+    struct problem *problem = &report->problems[kind];
+
+    if (!condition || (!report->is_admin && types[kind].severity != OUTAGE &&
+                       kind != PROBLEM_leader_not_responding))
+        return;
+    problem->is_present = true;
+    problem->coordinators |= coordinators;
+    problem->participants |= participants;
+}
+
+static void judge_node(struct report *report, const struct node_facts *node, uint64_t coordinator,
+                       uint64_t participant)
+{
+    const uint32_t alarms = node->alarms & ~(uint32_t)(node->is_full ? ALARM_DISK_FILLING : 0);
+
+    add_if(report, !node->is_online,
+           coordinator != 0 ? PROBLEM_coordinator_down : PROBLEM_participant_down, coordinator,
+           participant);
+    if (!node->is_online)
+        return;
+    add_if(report, node->is_full && (alarms & ALARM_STORE_FULL) == 0, PROBLEM_disk_full,
+           coordinator, participant);
+    /* If the leader's log is the old one, that coordinator must not be replaced. */
+    add_if(report, node->has_diverged && !report->facts->log_is_old, PROBLEM_coordinator_diverged,
+           coordinator, 0);
+    add_if(report, node->is_lagging, PROBLEM_coordinator_lagging, coordinator, 0);
+    add_if(report, node->has_wrong_clock, PROBLEM_clock_skew, coordinator, 0);
+    for (enum problem_kind kind = 0; kind < PROBLEM_KINDS; kind++)
+        add_if(report, (alarms & types[kind].alarm) != 0, kind, coordinator, participant);
+}
+
+static void judge_coordinators(struct report *report)
+{
+    const struct status_facts *facts = report->facts;
+    uint64_t down = 0, full = 0, leader = 0;
+    int voters = 0;
+
+    for (uint32_t i = 0; i < facts->coordinator_count; i++) {
+        const struct node_facts *node = &facts->coordinators[i];
+        const uint64_t bit = UINT64_C(1) << i;
+
+        /* One that is down may hold the only newer log, so do not advise starting or dropping it. */
+        if (node->is_online || !facts->log_is_old)
+            judge_node(report, node, bit, 0);
+        voters += node->votes;
+        down |= node->votes && !node->is_online ? bit : 0;
+        full |= node->votes && node->is_online && node->is_full ? bit : 0;
+        leader |= node->id == facts->leader ? bit : 0;
+    }
+    add_if(report, facts->log_is_old, PROBLEM_log_is_old, down, 0);
+    add_if(report, facts->leader == 0, PROBLEM_no_leader, down, 0);
+    add_if(report, facts->leader != 0 && facts->leader != facts->self,
+           PROBLEM_leader_not_responding, leader, 0);
+    add_if(report, full != 0 && 2 * (voters - __builtin_popcountll(down | full)) <= voters,
+           PROBLEM_coordinators_full, down | full, 0); /* rule 19 */
+}
+
+static void judge_participants(struct report *report)
+{
+    const struct status_facts *facts = report->facts;
+    uint64_t all = 0;
+    bool any_online = false;
+
+    for (uint32_t i = 0; i < facts->participant_count; i++) {
+        judge_node(report, &facts->participants[i], 0, UINT64_C(1) << i);
+        all |= UINT64_C(1) << i;
+        any_online |= facts->participants[i].is_online;
+    }
+    add_if(report, !any_online, PROBLEM_no_participants, 0, all);
+}
+
+static void add_object_if(struct report *report, bool condition, enum problem_kind kind,
+                          const struct object_facts *object, uint64_t participants)
+{
+    struct problem *problem = &report->problems[kind];
+
+    if (!condition)
+        return;
+    problem->is_present = true;
+    problem->participants |= participants;
+    if (problem->object_count < OBJECTS_LISTED)
+        problem->objects[problem->object_count] = object;
+    problem->object_count++;
+}
+
+static void judge_object(struct report *report, const struct object_facts *object)
+{
+    const struct table_health *health = &object->health;
+
+    /* A table is listed under the first of these that applies. */
+    if (object->in_recycle_bin)
+        add_object_if(report, health->without_quorum.tablets + health->under_replicated.tablets > 0,
+                      PROBLEM_recycle_bin_under_replicated, object,
+                      health->without_quorum.participants | health->under_replicated.participants);
+    else if (health->unreadable.tablets > 0)
+        add_object_if(report, true, PROBLEM_tables_unreadable, object,
+                      health->without_quorum.participants);
+    else if (health->without_quorum.tablets > 0)
+        add_object_if(report, true, PROBLEM_tables_without_quorum, object,
+                      health->without_quorum.participants);
+    else
+        add_object_if(report, health->under_replicated.tablets > 0, PROBLEM_tables_under_replicated,
+                      object, health->under_replicated.participants);
+    add_object_if(report, health->disputed.tablets > 0, PROBLEM_replicas_differ, object,
+                  health->disputed.participants);
+    add_object_if(report, object->is_overloaded, PROBLEM_tables_overloaded, object, 0);
+    add_object_if(report, object->is_at_txn_limit, PROBLEM_too_many_transactions, object, 0);
+    add_object_if(report, object->lacks_participants, PROBLEM_too_few_participants, object, 0);
+    /* With one participant, nothing can be done about it. */
+    add_object_if(report, object->has_one_replica && report->facts->participant_count > 1,
+                  PROBLEM_single_replica, object, 0);
+    add_object_if(report, object->unpublished_s > STATUS_UNPUBLISHED_S, PROBLEM_publish_stuck,
+                  object, 0);
+    add_object_if(report, object->open_s > STATUS_OPEN_S, PROBLEM_transaction_stuck, object, 0);
+    add_object_if(report, object->is_paused, PROBLEM_routine_load_paused, object, 0);
+    add_object_if(report, object->is_retrying, PROBLEM_routine_load_retrying, object, 0);
+    add_object_if(report, object->lag > STATUS_LAG, PROBLEM_routine_load_lagging, object, 0);
+    add_object_if(report, object->export_fails, PROBLEM_export_failing, object, 0);
+    add_object_if(report, object->export_late_s > STATUS_EXPORT_LATE_S, PROBLEM_export_lagging,
+                  object, 0);
+    add_object_if(report, object->has_failed, PROBLEM_load_job_failed, object, 0);
+}
+
+/* Of the users' tables that fail: how many there are, and how many of them the user sees. */
+struct failing {
+    uint64_t all, seen;
+};
+
+static enum verdict verdict_of(struct failing failing, uint64_t tables)
+{
+    return failing.seen == 0 ? WORKING : failing.all == tables ? FAILING : PARTIAL;
+}
+
+static void judge_objects(struct report *report, const struct users *users, const char *user)
+{
+    const struct status_facts *facts = report->facts;
+    struct failing loads = {0}, reads = {0};
+
+    for (size_t i = 0; i < facts->object_count; i++) {
+        const struct object_facts *object = &facts->objects[i];
+        const bool is_seen =
+            report->is_admin || (!object->is_for_admins &&
+                                 users_allow(users, user, NEED_ANY, object->db, object->table));
+        const bool no_loads =
+            !object->is_for_admins && (object->health.without_quorum.tablets > 0 ||
+                                       object->is_overloaded || object->is_at_txn_limit);
+        const bool no_reads = !object->is_for_admins && object->health.unreadable.tablets > 0;
+
+        loads.all += no_loads;
+        reads.all += no_reads;
+        if (!is_seen)
+            continue;
+        loads.seen += no_loads;
+        reads.seen += no_reads;
+        judge_object(report, object);
+    }
+    report->loads = verdict_of(loads, facts->user_tables);
+    report->reads = verdict_of(reads, facts->user_tables);
+}
+
+static void judge(struct report *report, const struct status_facts *facts,
+                  const struct users *users, const char *user)
+{
+    *report = (struct report){.facts = facts,
+                              .is_admin = users_allow(users, user, PRIV_ADMIN, "", ""),
+                              .loads = UNKNOWN,
+                              .reads = UNKNOWN};
+    judge_coordinators(report);
+    /* An old log says nothing reliable about participants and tables. */
+    if (facts->leader == facts->self && !facts->log_is_old) {
+        judge_participants(report);
+        judge_objects(report, users, user);
+        add_if(report, facts->is_state_full, PROBLEM_state_full, 0, 0);
+        add_if(report, facts->is_label_memory_full, PROBLEM_label_memory_full, 0, 0);
+        add_if(report, !facts->is_state_full && 5 * facts->state_bytes > 4 * facts->state_bytes_max,
+               PROBLEM_state_near_limit, 0, 0);
+        add_if(report, 5 * facts->tablets > 4 * facts->tablets_max, PROBLEM_tablets_near_limit, 0,
+               0);
+    }
+    const struct problem *problems = report->problems;
+    if (problems[PROBLEM_publish_stuck].is_present && report->reads == WORKING)
+        report->reads = PARTIAL;
+    if (problems[PROBLEM_no_leader].is_present || problems[PROBLEM_no_participants].is_present ||
+        facts->log_is_old)
+        report->loads = report->reads = FAILING;
+    if (problems[PROBLEM_coordinators_full].is_present || problems[PROBLEM_state_full].is_present ||
+        problems[PROBLEM_label_memory_full].is_present)
+        report->loads = FAILING;
+}
+
+/* ---- Printing ---- */
+
+static const char *severity_name(enum severity severity)
+{
+    return severity == FINE ? "ok" : severity == WARNING ? "warning" : "critical";
+}
+
+static void append_action(const struct report *report, enum problem_kind kind, struct buf *out)
+{
+    const struct problem *problem = &report->problems[kind];
+    const struct object_facts *object = problem->objects[0];
+    const char *pattern = types[kind].action;
+
+    for (char name[NAME_BYTES]; op_next_placeholder(&pattern, name, out);) {
+        if (strcmp(name, "participant") == 0 && __builtin_popcountll(problem->participants) > 1)
+            buf_append_str(out, "ID");
+        else if (strcmp(name, "participant") == 0)
+            buf_printf(out, "%" PRIu64,
+                       report->facts->participants[__builtin_ctzll(problem->participants)].id);
+        else if (strcmp(name, "replicas") == 0)
+            buf_printf(out, "%u", MIN(report->facts->participant_count, (unsigned)REPLICATION_MAX));
+        else if (strcmp(name, "table") == 0)
+            buf_append_str(out, object->table);
+        else
+            buf_append_str(out, strcmp(name, "db") == 0 ? object->db : object->name);
+    }
+}
+
+/* Why a node is listed, if the problem does not say. */
+static const char *condition_of(const struct node_facts *node, enum problem_kind kind)
+{
+    const bool is_of_replicas =
+        kind == PROBLEM_tables_unreadable || kind == PROBLEM_tables_without_quorum ||
+        kind == PROBLEM_tables_under_replicated || kind == PROBLEM_recycle_bin_under_replicated;
+
+    return !node->is_online ? "down"
+           : node->is_full  ? "full"
+           : is_of_replicas ? "lagging"
+                            : "running";
+}
+
+/* One that is still being verified may turn out to have everything, so that comes first. */
+static const char *participant_condition(const struct status_facts *facts, uint32_t index,
+                                         enum problem_kind kind)
+{
+    if (kind == PROBLEM_tables_unreadable && facts->participants[index].is_online) {
+        if ((facts->verifying >> index & 1) != 0)
+            return "verifying";
+        if ((facts->incomplete >> index & 1) != 0)
+            return "incomplete";
+    }
+    return condition_of(&facts->participants[index], kind);
+}
+
+typedef void node_printer(const char *role, const struct node_facts *node, const char *condition,
+                          void *out);
+
+static void each_node(const struct report *report, enum problem_kind kind, node_printer *print,
+                      void *out)
+{
+    const struct status_facts *facts = report->facts;
+
+    for (uint32_t i = 0; i < facts->coordinator_count; i++)
+        if ((report->problems[kind].coordinators >> i & 1) != 0)
+            print("coordinator", &facts->coordinators[i],
+                  condition_of(&facts->coordinators[i], kind), out);
+    for (uint32_t i = 0; i < facts->participant_count; i++)
+        if ((report->problems[kind].participants >> i & 1) != 0)
+            print("participant", &facts->participants[i], participant_condition(facts, i, kind),
+                  out);
+}
+
+static void print_node(const char *role, const struct node_facts *node, const char *condition,
+                       void *out)
+{
+    json_writer_object(out);
+    json_member_str(out, "role", role);
+    json_member_uint(out, "id", node->id);
+    json_member_str(out, "http", node->http);
+    json_member_str(out, "condition", condition);
+    json_writer_object_end(out);
+}
+
+static void print_problem(const struct report *report, enum problem_kind kind,
+                          struct json_writer *out)
+{
+    const struct problem_type *type = &types[kind];
+    const struct problem *problem = &report->problems[kind];
+    const uint64_t listed = MIN(problem->object_count, OBJECTS_LISTED);
+    struct buf text = BUF_INIT;
+
+    json_writer_object(out);
+    json_member_str(out, "name", type->name);
+    json_member_str(out, "severity", severity_name(type->severity));
+    json_member_str(out, "reason", type->reason);
+    append_action(report, kind, &text);
+    json_writer_key(out, "action");
+    json_writer_slice(out, buf_slice(&text));
+    if (text.err != 0)
+        out->out->err = text.err;
+    buf_close(&text);
+    json_member_str(out, "documentation", type->page);
+    if (type->alert[0] != '\0')
+        json_member_str(out, "alert", type->alert);
+    json_member_array(out, "nodes");
+    each_node(report, kind, print_node, out);
+    json_writer_array_end(out);
+    json_member_array(out, "tables");
+    for (uint64_t i = 0; i < listed; i++) {
+        json_writer_object(out);
+        json_member_str(out, "db", problem->objects[i]->db);
+        json_member_str(out, "table", problem->objects[i]->table);
+        if (problem->objects[i]->name != NULL)
+            json_member_str(out, "name", problem->objects[i]->name);
+        json_writer_object_end(out);
+    }
+    json_writer_array_end(out);
+    json_member_uint(out, "tables_left_off", problem->object_count - listed);
+    json_writer_object_end(out);
+}
+
+static void print_nodes(const char *name, const struct node_facts *nodes, uint32_t count,
+                        struct json_writer *out)
+{
+    json_member_array(out, name);
+    for (const struct node_facts *node = nodes; node < nodes + count; node++) {
+        json_writer_object(out);
+        json_member_uint(out, "id", node->id);
+        json_member_str(out, "http", node->http);
+        json_member_bool(out, "alive", node->is_online);
+        if (node->is_online) {
+            json_member_bool(out, "disk_full", node->is_full);
+            json_member_uint(out, "disk_free_bytes", node->disk_free_bytes);
+        }
+        json_writer_object_end(out);
+    }
+    json_writer_array_end(out);
+}
+
+void status_print(const struct status_facts *facts, const struct users *users, const char *user,
+                  struct json_writer *out)
+{
+    static const char *const verdicts[] = {"working", "partial", "failing", "unknown"};
+    enum severity worst = FINE;
+    struct report report;
+
+    judge(&report, facts, users, user);
+    for (enum problem_kind kind = 0; kind < PROBLEM_KINDS; kind++)
+        if (report.problems[kind].is_present)
+            worst = MAX(worst, types[kind].severity);
+    json_writer_object(out);
+    json_member_str(out, "status", severity_name(worst));
+    json_member_str(out, "loads", verdicts[report.loads]);
+    json_member_str(out, "reads", verdicts[report.reads]);
+    json_member_uint(out, "answered_by", facts->self);
+    json_member_uint(out, "leader", facts->leader);
+    json_member_array(out, "problems");
+    for (enum problem_kind kind = 0; kind < PROBLEM_KINDS; kind++)
+        if (report.problems[kind].is_present)
+            print_problem(&report, kind, out);
+    json_writer_array_end(out);
+    print_nodes("coordinators", facts->coordinators, facts->coordinator_count, out);
+    print_nodes("participants", facts->participants, facts->participant_count, out);
+    json_writer_object_end(out);
+}
+
+static void append_node(const char *role, const struct node_facts *node, const char *condition,
+                        void *data)
+{
+    struct buf *out = data;
+
+    buf_printf(out, "%s%s %" PRIu64 " (%s, %s)", out->len > 0 ? ", " : "", role, node->id,
+               node->http, condition);
+}
+
+static void append_objects(const struct problem *problem, struct buf *out)
+{
+    for (uint64_t i = 0; i < MIN(problem->object_count, OBJECTS_LISTED); i++) {
+        buf_printf(out, "%s%s.%s", i > 0 ? ", " : "", problem->objects[i]->db,
+                   problem->objects[i]->table);
+        if (problem->objects[i]->name != NULL)
+            buf_printf(out, " (%s)", problem->objects[i]->name);
+    }
+    if (problem->object_count > OBJECTS_LISTED)
+        buf_printf(out, " and %" PRIu64 " more", problem->object_count - OBJECTS_LISTED);
+}
+
+void status_list(const struct status_facts *facts, const struct users *users, const char *user,
+                 struct result *out)
+{
+    struct report report;
+
+    judge(&report, facts, users, user);
+    for (enum problem_kind kind = 0; kind < PROBLEM_KINDS; kind++) {
+        struct buf tables = BUF_INIT, nodes = BUF_INIT, action = BUF_INIT;
+
+        if (!report.problems[kind].is_present)
+            continue;
+        append_objects(&report.problems[kind], &tables);
+        each_node(&report, kind, append_node, &nodes);
+        append_action(&report, kind, &action);
+        result_text(out, types[kind].name);
+        result_text(out, severity_name(types[kind].severity));
+        result_take(out, &tables);
+        result_take(out, &nodes);
+        result_text(out, types[kind].reason);
+        result_take(out, &action);
+    }
+}

@@ -1,0 +1,334 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Nodes are cheap to describe, so they are always current. Tables, transactions and jobs are kept until
+ * they are too old, or a participant's condition changes. */
+#include "coordinator/leader/status/status_source.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "coordinator/leader/job/job_daemon.h"
+#include "coordinator/leader/replica/repair_daemon.h"
+#include "coordinator/leader/txn/backpressure.h"
+
+enum {
+    KEEP_MS_MIN = 200,
+    KEEP_TABLETS_PER_MS = 32, /* a pass takes about 1% of the time for which it is kept */
+    LAG_MS = 5000
+};
+
+static void clear_objects(struct status_source *source)
+{
+    for (size_t i = 0; i < source->facts.object_count; i++)
+        free(source->facts.objects[i].name);
+    free(source->facts.objects);
+    source->facts.objects = NULL;
+    source->facts.object_count = source->capacity = 0;
+    source->facts.user_tables = 0;
+    source->until_ms = 0;
+}
+
+void status_source_close(struct status_source *source)
+{
+    clear_objects(source);
+}
+
+void status_source_tick(struct status_source *source)
+{
+    const struct consensus *consensus = source->context->consensus;
+    const uint64_t now_ms = clock_monotonic_ms(source->context->clock);
+
+    if (source->until_ms != 0 && now_ms >= source->until_ms)
+        clear_objects(source);
+    if (now_ms < source->mark_ms)
+        return;
+    source->mark_ms = now_ms + LAG_MS;
+    source->applied[1] = source->applied[0];
+    source->applied[0] = consensus->ops->applied_index(consensus);
+}
+
+/* ---- Nodes ---- */
+
+static void add_coordinator(struct status_source *source, uint64_t id, const char *http, bool votes)
+{
+    const struct daemon_context *context = source->context;
+    const struct peer_status *peer = peer_table_find(context->peers, id);
+    const uint64_t now_us = clock_monotonic_us(context->clock);
+    struct node_facts *node = &source->facts.coordinators[source->facts.coordinator_count++];
+    int64_t ahead_us = 0;
+
+    *node = (struct node_facts){.id = id, .votes = votes};
+    memcpy(node->http, http, sizeof node->http);
+    if (id == context->self) {
+        node->is_online = true;
+        node->is_full = source->disk != STATUS_DISK_OK;
+        node->disk_free_bytes = source->disk_free_bytes;
+        node->alarms = source->alarms;
+    } else if (peer != NULL && peer_table_is_alive(context->peers, id, now_us)) {
+        node->is_online = true;
+        node->is_full = peer->disk != STATUS_DISK_OK;
+        node->disk_free_bytes = peer->disk_free_bytes;
+        node->alarms = peer->alarms;
+        node->is_lagging =
+            source->facts.leader == context->self && peer->applied_index < source->applied[1];
+        node->has_diverged = source->facts.leader == context->self &&
+                             state_has_diverged(consensus_state(context->consensus), &peer->applied,
+                                                peer->gaps_hash);
+        /* A slow response makes the peer's clock seem ahead, by up to the timeout. */
+        (void)peer_status_clock_offset(peer, clock_wall_us(context->clock), now_us, &ahead_us);
+        node->has_wrong_clock = ahead_us > PEER_CLOCK_AHEAD_US_MAX ||
+                                -ahead_us > PEER_CLOCK_AHEAD_US_MAX + PEER_TIMEOUT_MS * 1000;
+    }
+}
+
+/* The members, or the configured coordinators until the state lists any. */
+static void collect_coordinators(struct status_source *source, const struct coordinators *members)
+{
+    const struct coordinator_infos *configured = source->context->configured;
+
+    source->facts.coordinator_count = 0;
+    for (uint32_t i = 0; i < members->count; i++)
+        add_coordinator(source, members->list[i].id, members->list[i].http,
+                        members->list[i].status == COORDINATOR_VOTING);
+    for (uint32_t i = 0; members->count == 0 && i < configured->count; i++)
+        add_coordinator(source, configured->list[i].id, configured->list[i].http, true);
+}
+
+/* Returns whether the condition of any participant differs from that in the earlier facts. */
+static bool collect_participants(struct status_source *source, const struct participant_sets *sets)
+{
+    struct status_facts *facts = &source->facts;
+    bool changed = facts->participant_count != sets->participants->count;
+
+    facts->participant_count = sets->participants->count;
+    for (uint32_t i = 0; i < facts->participant_count; i++) {
+        const struct participant_info *info = &sets->participants->list[i];
+        const struct health_node *health = health_find(source->context->health, info->node);
+        struct node_facts node = {.id = info->node,
+                                  .is_online = (sets->offline >> i & 1) == 0,
+                                  .is_full = (sets->full >> i & 1) != 0,
+                                  .disk_free_bytes = health != NULL ? health->disk_free_bytes : 0,
+                                  .alarms = health != NULL ? health->alarms : 0};
+        struct node_facts *old = &facts->participants[i];
+
+        memcpy(node.http, info->http, sizeof node.http);
+        changed |=
+            old->id != node.id || old->is_online != node.is_online || old->is_full != node.is_full;
+        *old = node;
+    }
+    return changed;
+}
+
+/* ---- Tables, transactions and jobs ---- */
+
+/* Each is smaller than its object in the state, so state_memory_max bounds their sum. */
+static void add_object(struct status_source *source, const struct catalog *catalog,
+                       db_id db_of_object, const struct table *table, const char *name,
+                       struct object_facts object)
+{
+    const struct database *db = catalog_stored_database(catalog, db_of_object);
+    struct status_facts *facts = &source->facts;
+
+    if (db == NULL)
+        return;
+    if (facts->object_count == source->capacity) {
+        source->capacity = MAX(16, 2 * source->capacity);
+        facts->objects = tg_must_reallocarray(facts->objects, source->capacity, sizeof object);
+    }
+    memcpy(object.db, db->name, sizeof object.db);
+    (void)snprintf(object.table, sizeof object.table, "%s", table != NULL ? table->name : "*");
+    object.is_for_admins |= !table_is_live(table) || db->id == SYSTEM_DB_ID;
+    object.name = name != NULL ? tg_must_strdup(name) : NULL;
+    facts->objects[facts->object_count++] = object;
+}
+
+static bool has_defect(const struct table_health *health)
+{
+    return health->without_quorum.tablets > 0 || health->under_replicated.tablets > 0 ||
+           health->disputed.tablets > 0;
+}
+
+static void collect_tables(struct status_source *source, const struct state *state,
+                           const struct participant_sets *sets, uint64_t now_ms)
+{
+    const struct catalog *catalog = &state->catalog;
+    const struct health *health = source->context->health;
+    const bool has_backlog = health_has_backlog(health, now_ms);
+
+    for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next) {
+        for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
+            struct object_facts object = {.health = table_health_of(table, sets)};
+
+            if (db->id != SYSTEM_DB_ID) {
+                source->facts.user_tables++;
+                object.has_one_replica = table->replication == 1;
+                object.lacks_participants = table->replication > sets->participants->count;
+                object.is_overloaded =
+                    has_backlog && backpressure_of_table(health, table, now_ms).refuse;
+                object.is_at_txn_limit = db->running_txns >= state->limits.running_txns_per_db_max;
+            }
+            if (object.has_one_replica || object.lacks_participants || object.is_overloaded ||
+                object.is_at_txn_limit || has_defect(&object.health))
+                add_object(source, catalog, db->id, table, NULL, object);
+        }
+    }
+    for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
+        if (!table->in_recycle_bin)
+            continue;
+        const struct object_facts object = {.health = table_health_of(table, sets),
+                                            .in_recycle_bin = true};
+
+        if (has_defect(&object.health))
+            add_object(source, catalog, table->db, table, NULL, object);
+    }
+}
+
+static void collect_repairs(struct status_source *source, const struct state *state)
+{
+    struct status_facts *facts = &source->facts;
+
+    facts->verifying = facts->incomplete = 0;
+    for (const struct tablet *t = state->catalog.lagging; t != NULL && *source->repairs != NULL;
+         t = t->lagging_next) {
+        if (tablet_healthy(t) != 0 || !table_is_live(t->table) || tablet_partition(t)->dropped != 0)
+            continue;
+        for (const struct replica *r = t->replicas; r < t->replicas + t->replica_count; r++) {
+            const int index = participants_index(&state->participants, r->node);
+            const uint64_t bit = index >= 0 ? UINT64_C(1) << index : 0;
+
+            if (repair_daemon_is_stalled(*source->repairs, t, r))
+                facts->incomplete |= bit;
+            else
+                facts->verifying |= bit;
+        }
+    }
+}
+
+static void add_txn(struct status_source *source, const struct catalog *catalog,
+                    const struct txn *txn, struct object_facts object)
+{
+    char id[24];
+
+    (void)snprintf(id, sizeof id, "%" PRIu64, txn->id);
+    object.is_for_admins = txn->table_count != 1;
+    add_object(source, catalog, txn->db,
+               txn->table_count > 0 ? catalog_table_by_id(catalog, txn->tables[0].table) : NULL, id,
+               object);
+}
+
+static bool has_live_table(const struct catalog *catalog, const struct txn *txn)
+{
+    for (uint32_t i = 0; i < txn->table_count; i++)
+        if (catalog_live_table(catalog, txn->tables[i].table) != NULL)
+            return true;
+    return false;
+}
+
+static uint64_t seconds_since(uint64_t then_ms, uint64_t now_ms)
+{
+    return now_ms > then_ms ? (now_ms - then_ms) / 1000 : 0;
+}
+
+static void collect_txns(struct status_source *source, const struct state *state,
+                         uint64_t elapsed_ms)
+{
+    for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next) {
+        const uint64_t age_s = seconds_since(txn->begin_elapsed_ms, elapsed_ms);
+
+        if (age_s > STATUS_OPEN_S)
+            add_txn(source, &state->catalog, txn, (struct object_facts){.open_s = age_s});
+    }
+    for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
+        const uint64_t age_s = seconds_since(txn->commit_elapsed_ms, elapsed_ms);
+
+        if (age_s > STATUS_UNPUBLISHED_S && has_live_table(&state->catalog, txn) &&
+            !txn_is_published(txn, &state->catalog))
+            add_txn(source, &state->catalog, txn, (struct object_facts){.unpublished_s = age_s});
+    }
+}
+
+static void add_job(struct status_source *source, const struct catalog *catalog,
+                    const struct job *job, struct object_facts object)
+{
+    object.is_for_admins = job->target_count != 1;
+    add_object(source, catalog, job->db,
+               job->target_count > 0 ? catalog_table_by_id(catalog, job->targets[0].table) : NULL,
+               job->name, object);
+}
+
+static void collect_export(struct status_source *source, const struct state *state,
+                           const struct job *job, bool fails)
+{
+    const uint64_t lag_s = export_lag_seconds(state, job, clock_wall_us(source->context->clock));
+    const uint64_t late_s =
+        lag_s > job->limits.batch_seconds ? lag_s - job->limits.batch_seconds : 0;
+
+    if (fails || late_s > STATUS_EXPORT_LATE_S)
+        add_job(source, &state->catalog, job,
+                (struct object_facts){.export_fails = fails, .export_late_s = late_s});
+}
+
+static void collect_jobs(struct status_source *source, const struct state *state,
+                         uint64_t elapsed_ms)
+{
+    const struct jobs *jobs = &state->jobs;
+
+    for (const struct job *job = jobs->list; job != NULL && job < jobs->list + jobs->count; job++) {
+        const struct job_planner *planner = job_daemon_find(*source->jobs, job);
+        const struct object_facts object = {.is_paused = job->failed,
+                                            .is_retrying = planner->error[0] != '\0',
+                                            .lag = job_total_lag(job, planner)};
+
+        if (job->kind == EXPORT_JOB)
+            collect_export(source, state, job, object.is_paused || object.is_retrying);
+        if (job->kind == ROUTINE_LOAD &&
+            (object.is_paused || object.is_retrying || object.lag > STATUS_LAG))
+            add_job(source, &state->catalog, job, object);
+    }
+    for (uint32_t i = 0; i < jobs->ended_count; i++)
+        if (job_failed_recently(&jobs->ended[i], elapsed_ms))
+            add_job(source, &state->catalog, &jobs->ended[i],
+                    (struct object_facts){.has_failed = true});
+}
+
+const struct status_facts *status_source_facts(struct status_source *source)
+{
+    const struct daemon_context *context = source->context;
+    const struct consensus *consensus = context->consensus;
+    const struct state *state = consensus_state(consensus);
+    const uint64_t now_ms = clock_monotonic_ms(context->clock);
+    struct status_facts *facts = &source->facts;
+
+    facts->self = context->self;
+    facts->leader =
+        consensus_is_leader(consensus) ? context->self : consensus->ops->leader(consensus);
+    if (facts->leader == context->self && !consensus_is_leader(consensus))
+        facts->leader = 0; /* elected, but unable to commit */
+    facts->log_is_old = consensus->log_check == LOG_OLD;
+    collect_coordinators(source, &state->coordinators);
+    if (facts->leader != context->self) {
+        facts->participant_count = 0;
+        clear_objects(source);
+        return facts;
+    }
+    const struct participant_sets sets =
+        participant_sets_of(context->health, &state->participants, now_ms);
+    if (!collect_participants(source, &sets) && now_ms < source->until_ms)
+        return facts;
+    clear_objects(source);
+    facts->is_state_full = state->limits.state_full;
+    facts->is_label_memory_full = backpressure_of_archive(state).refuse;
+    facts->state_bytes = state_bytes(state);
+    facts->state_bytes_max = context->options.state_memory_max;
+    facts->tablets = HASH_CNT(hh, state->catalog.tablets);
+    facts->tablets_max = state_tablets_max(state);
+    collect_tables(source, state, &sets, now_ms);
+    collect_repairs(source, state);
+    collect_txns(source, state, consensus->ops->elapsed_ms(consensus));
+    collect_jobs(source, state, consensus->ops->elapsed_ms(consensus));
+    source->until_ms = now_ms + KEEP_MS_MIN + facts->tablets / KEEP_TABLETS_PER_MS;
+    return facts;
+}

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Selects transactions to abort. */
+#include "coordinator/leader/txn/txn_sweeper.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+
+#define REASON_TIMEOUT    "timeout by txn manager"
+#define REASON_DB_DROPPED "its database was dropped"
+#define REASON_LOAD_LOST  "coordinate BE is down or was restarted: its load did not finish"
+
+/* Returns NULL if the transaction may continue. */
+static const char *reason_to_abort(const struct state *state, const struct health *health,
+                                   const struct txn *txn, uint64_t precommit_timeout_ms,
+                                   uint64_t elapsed_ms, uint64_t now_ms)
+{
+    /* No client can address it any more, and it pins the data of its tables. */
+    if (catalog_database_by_id(&state->catalog, txn->db) == NULL)
+        return REASON_DB_DROPPED;
+    if (txn->state == TXN_PRECOMMITTED)
+        return elapsed_ms - txn->precommit_elapsed_ms >= precommit_timeout_ms ? REASON_TIMEOUT
+                                                                              : NULL;
+    if (elapsed_ms - txn->begin_elapsed_ms >= txn->timeout_ms)
+        return REASON_TIMEOUT;
+    /* An SQL transaction. Its coordinator may have failed too, or not know its id yet. */
+    if (txn->explicit_begin && txn->begin_key.node != 0 &&
+        health_load_is_lost(health, &state->participants, &txn->begin_key, now_ms))
+        return REASON_LOAD_LOST;
+    for (uint32_t i = 0; i < txn->load_count; i++)
+        if (txn->loads[i].state == LOAD_RUNNING &&
+            health_load_is_lost(health, &state->participants, &txn->loads[i].key, now_ms))
+            return REASON_LOAD_LOST;
+    return NULL;
+}
+
+void txn_sweeper_plan(const struct state *state, const struct health *health,
+                      const struct txn_sweeper_options *options, uint64_t elapsed_ms,
+                      uint64_t now_ms, struct txn_sweep *sweep)
+{
+    memset(sweep, 0, sizeof *sweep);
+    for (const struct txn *txn = state->txns.open.first;
+         txn != NULL && sweep->abort_count < SWEEP_ABORTS_MAX; txn = txn->next) {
+        const char *reason =
+            reason_to_abort(state, health, txn, options->precommit_timeout_ms, elapsed_ms, now_ms);
+
+        if (reason == NULL)
+            continue;
+        TG_CHECK(txn_state_can_transition(txn->state, TXN_ABORTED));
+        if (sweep->aborts == NULL)
+            sweep->aborts = tg_must_calloc(SWEEP_ABORTS_MAX, sizeof *sweep->aborts);
+        struct command_finish *abort = &sweep->aborts[sweep->abort_count++];
+        abort->txn = txn->id;
+        abort->expect_state = txn->state;
+        abort->expect_seq = txn->state_seq;
+        snprintf(abort->reason, sizeof abort->reason, "%s", reason);
+    }
+}
+
+void txn_sweep_close(struct txn_sweep *sweep)
+{
+    free(sweep->aborts);
+    memset(sweep, 0, sizeof *sweep);
+}

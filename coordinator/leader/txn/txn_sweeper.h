@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Selects transactions to abort. A pure function; its decisions take effect through the
+ * log, as compare-and-set (rules 8 and 9). */
+#ifndef TG_COORDINATOR_LEADER_TXN_TXN_SWEEPER_H
+#define TG_COORDINATOR_LEADER_TXN_TXN_SWEEPER_H
+
+#include <stdint.h>
+
+#include "coordinator/leader/health/health.h"
+#include "coordinator/machine/apply/command.h"
+#include "coordinator/machine/state/state.h"
+
+enum { SWEEP_MS = 250, SWEEP_ABORTS_MAX = 1024 };
+
+struct txn_sweep {
+    uint32_t abort_count;
+    struct command_finish *aborts; /* SWEEP_ABORTS_MAX of them, owned */
+};
+
+/* The leader's local settings. */
+struct txn_sweeper_options {
+    uint64_t precommit_timeout_ms; /* measured from the precommit */
+};
+
+/* elapsed_ms is the replicated elapsed time; now_ms is the monotonic clock, for leases. */
+void txn_sweeper_plan(const struct state *state, const struct health *health,
+                      const struct txn_sweeper_options *options, uint64_t elapsed_ms,
+                      uint64_t now_ms, struct txn_sweep *sweep);
+void txn_sweep_close(struct txn_sweep *sweep);
+
+#endif

@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Batch ordering and command dispatch. */
+#include "coordinator/machine/apply/apply.h"
+
+#include "common/base/check.h"
+#include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/instants.h"
+#include "coordinator/machine/apply/load_lease.h"
+#include "coordinator/machine/apply/users.h"
+#include "coordinator/machine/state/archive_table.h"
+#include <string.h>
+
+/* Sanity limits for batch headers. Timestamps must fit the upper 52 bits of a clock reading. */
+#define TIMESTAMP_MAX        (UINT64_C(1) << 52)
+#define ELAPSED_DELTA_MAX_MS (UINT64_C(1) << 40)
+
+int state_begin_batch(struct state *state, const struct batch_header *header)
+{
+    if (header->timestamp_us <= state->timestamp_us || header->timestamp_us >= TIMESTAMP_MAX ||
+        header->elapsed_delta_ms > ELAPSED_DELTA_MAX_MS)
+        return TG_INVALID;
+    age_map_advance(&state->ages, (struct age_sample){state->elapsed_ms, state->timestamp_us},
+                    state->elapsed_ms + header->elapsed_delta_ms);
+    if (!state_replays_level_1(state))
+        age_map_advance(&state->txn_ages,
+                        (struct age_sample){state->elapsed_ms, state->next_txn - 1},
+                        state->elapsed_ms + header->elapsed_delta_ms);
+    if (!state_replays_level_1(state))
+        log_gaps_note(&state->gaps, (struct log_gap){state->timestamp_us, header->timestamp_us},
+                      header->elapsed_delta_ms);
+    state->timestamp_us = header->timestamp_us;
+    state->batch_next_us = header->timestamp_us;
+    state->elapsed_ms += header->elapsed_delta_ms;
+    load_leases_expire(&state->load_leases, state->elapsed_ms);
+    state_raise_low_water(state);
+    return 0;
+}
+
+static bool replay_statement(const struct state *state, const struct request_key *key,
+                             struct apply_result *result)
+{
+    const struct applied_statement *done = statements_find(&state->statements, key);
+    if (done == NULL)
+        return false;
+    result->repeated = true;
+    result->table = done->table;
+    result->txn = done->txn;
+    result->time_us = done->time_us;
+    return true;
+}
+
+#define DISPATCH(NAME, id, body, apply, ...) \
+    case COMMAND_##NAME:                     \
+        return apply(state, &command->body, result);
+
+static int dispatch(struct state *state, const struct command *command, struct apply_result *result)
+{
+    switch (command->type) {
+        COMMANDS(COMMAND_IGNORE, DISPATCH)
+    }
+    TG_NOT_REACHED();
+}
+
+void state_apply(struct state *state, const struct command *command, struct apply_result *result)
+{
+    *result = (struct apply_result){0};
+    state->seq++;
+    const struct request_key *key = command_statement_key(command);
+    if (key != NULL && replay_statement(state, key, result))
+        return;
+    uint64_t next_us = state->batch_next_us;
+    rowset_id next_rowset = state->next_rowset;
+    uint32_t lagging = state->catalog.lagging_count;
+    txn_id txn = command_client_txn(command);
+    memcpy(state->acting_user, command->user, sizeof state->acting_user);
+    if (txn != 0)
+        result->err =
+            command_authorize(state, command, txn_table_find(&state->txns, txn), &result->msg);
+    if (result->err == 0)
+        result->err = dispatch(state, command, result);
+    if (result->err != 0 && txn != 0)
+        command_redact_error(state, command, txn_table_find(&state->txns, txn), &result->msg);
+    if (result->err == 0 && !result->repeated && audit_note_is_set(&command->note))
+        instant_add_event(state, &command->note);
+    /* A refused command has no effect. Most effects consume a timestamp or a rowset id. */
+    TG_CHECK(result->err == 0 ||
+             (state->batch_next_us == next_us && state->next_rowset == next_rowset));
+    /* Otherwise the next batch could start at a time already used, and be skipped. */
+    TG_CHECK(state->batch_next_us - next_us <= command_timestamps(command));
+    if (key != NULL && result->err == 0)
+        *statements_add(&state->statements) = (struct applied_statement){
+            .key = *key, .table = result->table, .txn = result->txn, .time_us = result->time_us};
+    /* Loads add partitions without a key. */
+    if (result->err == 0 && !result->repeated &&
+        (key != NULL || command->type == COMMAND_PARTITION_ADD))
+        state->growth_steps++;
+    if (result->err == 0)
+        load_leases_end_after(state, command, state->catalog.lagging_count > lagging);
+    state_raise_low_water(state);
+    archive_table_adjust_replication(state);
+}
+
+static uint64_t txn_work(const struct state *state, txn_id id)
+{
+    const struct txn *txn = txn_table_find(&state->txns, id);
+    uint64_t work = 0;
+
+    for (uint32_t i = 0; txn != NULL && i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        const struct table *replaced = load->commit_options.overwrite
+                                           ? catalog_table_by_id(&state->catalog, load->table)
+                                           : NULL;
+
+        work += load->tablet_count + (replaced != NULL ? replaced->tablet_count : 0);
+    }
+    return work;
+}
+
+uint64_t state_estimate_work(const struct state *state, const struct command *command)
+{
+    uint64_t work = 0;
+
+    switch ((int)command->type) {
+    case COMMAND_LOAD_DONE:
+        if (command->load_done.message.finish != LOAD_FINISH_NONE)
+            work = txn_work(state, command->load_done.message.txn);
+        return work + command->load_done.message.tablet_count;
+    case COMMAND_LOAD:
+        return command->load.done.message.tablet_count;
+    case COMMAND_TXN_PRECOMMIT:
+    case COMMAND_TXN_COMMIT:
+    case COMMAND_TXN_ABORT:
+        return txn_work(state, command->finish.txn);
+    case COMMAND_TXN_VISIBLE:
+    case COMMAND_TXN_CONFIRM:
+        for (uint32_t i = 0; i < command->visible.count; i++)
+            work += command->visible.txns[i].tablet_count;
+        return work;
+    case COMMAND_PARTITION_ADD:
+    case COMMAND_LOAD_JOB_COMMIT:
+    case COMMAND_RECYCLE_EXPIRE:
+        return BATCH_WORK_MAX;
+    default: /* Statements are rare, and many of them visit a whole table. */
+        return command_statement_key(command) != NULL ? BATCH_WORK_MAX : 0;
+    }
+}

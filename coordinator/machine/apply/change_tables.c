@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Drops, renames and replaces several tables or views at once. Every step is checked against the names that
+ * the earlier steps would leave, before the first takes effect.
+ *
+ * Only names change. Transactions, reads, holds and history refer to a table by its id and follow it,
+ * while grants refer to names and stay. */
+#include <string.h>
+
+#include "common/base/check.h"
+#include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/recycle_bin.h"
+#include "coordinator/machine/state/views.h"
+
+/* Whether the step drops the table or view that has this name now. Accepts NULL. */
+static bool drops(const struct table_change *step, const struct database *database,
+                  const char *name)
+{
+    return name != NULL &&
+           step->action == (views_find(database, name) != NULL ? TABLE_DROP_VIEW : TABLE_DROP);
+}
+
+/* The present name of the table or view that has this one after the first `steps` steps, or NULL. */
+static const char *name_before(const struct table_changes *changes, uint32_t steps,
+                               const struct database *database, const char *name)
+{
+    while (steps-- > 0) {
+        const struct table_change *step = &changes->list[steps];
+        const bool is_table = strcmp(name, step->table) == 0;
+        const bool is_other = !table_change_is_drop(step) && strcmp(name, step->other) == 0;
+
+        if (strcmp(step->db, database->name) != 0 || (!is_table && !is_other))
+            continue;
+        if (table_change_is_drop(step)) {
+            name = name_before(changes, steps, database, name);
+            return drops(step, database, name) ? NULL : name;
+        }
+        if (step->action == (is_table ? TABLE_RENAME : TABLE_REPLACE))
+            return NULL;
+        name = is_table ? step->other : step->table;
+    }
+    return catalog_has_name(database, name) ? name : NULL;
+}
+
+/* The job would go on using the old table, where its users no longer look. */
+static int check_no_job(const struct state *state, const struct table *table, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < state->jobs.count; i++) {
+        const struct job *job = &state->jobs.list[i];
+
+        for (uint32_t t = 0; !job_has_ended(job) && t < job->target_count; t++)
+            if (job->targets[t].table == table->id)
+                return tg_fail(
+                    msg, TG_REFUSED, "could not replace table %s: job %s %s it; stop the job first",
+                    table->name, job->name, job->kind == EXPORT_JOB ? "exports" : "loads");
+    }
+    return 0;
+}
+
+static int check_step(const struct state *state, const struct table_changes *changes, uint32_t n,
+                      bool *has_effect, struct tg_errmsg *msg)
+{
+    const struct table_change *step = &changes->list[n];
+    struct database *database;
+    const int err = catalog_find_db(&state->catalog, step->db, &database, msg);
+
+    if (err != 0)
+        return err;
+    const char *name = name_before(changes, n, database, step->table);
+    const struct table *table = name != NULL ? catalog_table(database, name) : NULL;
+    if (table_change_is_drop(step) && changes->if_exists && !drops(step, database, name))
+        return 0;
+    *has_effect = true;
+    if (drops(step, database, name))
+        return 0;
+    if (step->action == TABLE_DROP_VIEW)
+        return views_fail_no_view(step->table, table != NULL, msg);
+    if (name != NULL && table == NULL && step->action != TABLE_RENAME)
+        return views_fail_no_table(step->table, msg);
+    if (name == NULL)
+        return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", step->table);
+    const char *other_name = name_before(changes, n, database, step->other);
+    const struct table *other = other_name != NULL ? catalog_table(database, other_name) : NULL;
+    if (step->other[0] == '\0')
+        return tg_fail(msg, TG_INVALID, "a table must have a name");
+    if (step->action == TABLE_RENAME)
+        return other_name == NULL ? 0
+                                  : tg_fail(msg, CAUSE_TABLE_EXISTS,
+                                            "Table name[%s] is already used", step->other);
+    if (other == NULL)
+        return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", step->other);
+    if (other == table)
+        return tg_fail(msg, TG_INVALID, "table %s cannot replace itself", step->table);
+    return check_no_job(state, table, msg);
+}
+
+static void apply_step(struct state *state, const struct table_change *step, uint64_t time_us,
+                       uint32_t recycle_s)
+{
+    static const char no_name[NAME_BYTES] = "";
+    struct catalog *catalog = &state->catalog;
+    struct database *database = catalog_database(catalog, step->db);
+    struct table *table = catalog_table(database, step->table);
+    struct table *other = catalog_table(database, step->other);
+
+    if (step->action == TABLE_DROP) {
+        if (table != NULL)
+            recycle_table(state, table, time_us, recycle_s);
+        return;
+    }
+    if (step->action == TABLE_DROP_VIEW) {
+        const struct view_def *view = views_find(database, step->table);
+
+        if (view != NULL)
+            views_drop(database, view);
+        return;
+    }
+    if (table == NULL && step->action == TABLE_RENAME) {
+        views_rename(database, step->table, step->other);
+        return;
+    }
+    TG_CHECK(table != NULL && (other == NULL) == (step->action == TABLE_RENAME));
+    if (step->action == TABLE_REPLACE)
+        recycle_table(state, table, time_us, recycle_s);
+    else
+        catalog_rename_table(catalog, table, no_name);
+    if (other != NULL)
+        catalog_rename_table(catalog, other, step->table);
+    if (step->action != TABLE_REPLACE)
+        catalog_rename_table(catalog, table, step->other);
+}
+
+int apply_change_tables(struct state *state, const struct command_change_tables *command,
+                        struct apply_result *result)
+{
+    const struct table_changes *changes = &command->changes;
+    bool has_effect = false;
+
+    for (uint32_t i = 0; i < changes->count; i++) {
+        const int err = check_step(state, changes, i, &has_effect, &result->msg);
+
+        if (err != 0)
+            return err;
+    }
+    result->repeated = !has_effect;
+    if (!has_effect)
+        return 0;
+    result->time_us = state_take_time(state);
+    for (uint32_t i = 0; i < changes->count; i++)
+        apply_step(state, &changes->list[i], result->time_us, command->recycle_s);
+    return 0;
+}

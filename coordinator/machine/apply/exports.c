@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* An export commits in its location, not in the log. The job's progress only follows those commits, so it
+ * may be behind the location, but never ahead of it. Its hold keeps the changes since that progress. */
+#include "coordinator/machine/apply/exports.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/instants.h"
+
+#define TTL_REASON "rows expire without a change that could be exported"
+
+/* Users cannot write a slash in the name of a hold, so they cannot change or drop this one. */
+static void name_hold(const struct job *job, char name[NAME_BYTES])
+{
+    snprintf(name, NAME_BYTES, "export/%" PRIu64, job->id);
+}
+
+static struct hold *find_hold(const struct table *table, const struct job *job)
+{
+    char name[NAME_BYTES];
+
+    name_hold(job, name);
+    return table != NULL ? hold_find(&table->retention, name) : NULL;
+}
+
+version_t export_held_version(const struct table *table, const struct job *job)
+{
+    const struct hold *hold = find_hold(table, job);
+
+    return hold != NULL ? hold->version : table->visible;
+}
+
+void export_add_hold(struct state *state, const struct job *job)
+{
+    struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
+    struct table_retention *retention = &table->retention;
+    struct hold hold = {.version = table->visible,
+                        .ttl_s = UINT32_MAX,
+                        .expires_ms = state->elapsed_ms + (uint64_t)UINT32_MAX * 1000};
+
+    name_hold(job, hold.name);
+    retention->holds =
+        tg_must_reallocarray(retention->holds, retention->hold_count + 1, sizeof hold);
+    retention->holds[retention->hold_count++] = hold;
+}
+
+void export_drop_hold(struct state *state, const struct job *job)
+{
+    struct table *table = catalog_stored_table(&state->catalog, job->targets[0].table);
+    struct hold *hold = find_hold(table, job);
+
+    if (hold == NULL) /* the table was purged */
+        return;
+    const struct hold *last = &table->retention.holds[--table->retention.hold_count];
+    memmove(hold, hold + 1, (size_t)(last - hold) * sizeof *hold);
+}
+
+static bool contains(const char *outer, const char *inner)
+{
+    const size_t len = strlen(outer);
+
+    return strncmp(outer, inner, len) == 0 && (inner[len] == '\0' || inner[len] == '/');
+}
+
+bool export_locations_overlap(const char *a, const char *b)
+{
+    return contains(a, b) || contains(b, a);
+}
+
+/* An outdated job is from a backup. It only shows the original's location, and cannot be resumed. */
+int export_check_location(const struct state *state, const struct job *job, struct tg_errmsg *msg)
+{
+    const char *location = job->lake.location;
+
+    for (uint32_t i = 0; !job->outdated && i < state->jobs.count; i++) {
+        const struct job *other = &state->jobs.list[i];
+
+        if (other->kind == EXPORT_JOB && other->id != job->id &&
+            export_locations_overlap(other->lake.location, location))
+            return tg_fail(msg, TG_EXISTS,
+                           "location \"%.300s\" overlaps that of the export with id %" PRIu64
+                           "; choose another, or stop that export",
+                           location, other->id);
+    }
+    return 0;
+}
+
+int export_check_new(const struct state *state, const struct job *job, struct tg_errmsg *msg)
+{
+    const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
+
+    if (!table_is_live(table))
+        return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", job->targets[0].name);
+    if (table->schema.ttl.seconds > 0 && !job->outdated) /* which must not fail a restore */
+        return tg_fail(msg, TG_UNSUPPORTED,
+                       "could not export table %s: it has a row TTL, and " TTL_REASON
+                       "; drop old partitions instead",
+                       table->name);
+    if (table->retention.hold_count == HOLDS_MAX)
+        return tg_fail(msg, TG_REFUSED, "table %s has too many holds (limit %d); drop one first",
+                       table->name, HOLDS_MAX);
+    return export_check_location(state, job, msg);
+}
+
+int export_check_schema(const struct state *state, const struct table *table,
+                        const struct schema *draft, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; draft->ttl.seconds > 0 && i < state->jobs.count; i++) {
+        const struct job *job = &state->jobs.list[i];
+
+        if (job->kind == EXPORT_JOB && job->targets[0].table == table->id)
+            return tg_fail(msg, TG_REFUSED,
+                           "could not give table %s a row TTL: " TTL_REASON
+                           "; stop export %s first",
+                           table->name, job->name);
+    }
+    return 0;
+}
+
+int apply_export_advance(struct state *state, const struct command_job_step *command,
+                         struct apply_result *result)
+{
+    struct job *job = jobs_find(&state->jobs, command->batch.job);
+    const struct export_progress *round = &command->exported;
+
+    if (job == NULL || job->kind != EXPORT_JOB || job->state != JOB_RUNNING ||
+        job->generation != command->batch.generation)
+        return tg_fail(&result->msg, TG_STALE, "the job has changed or ended meanwhile");
+    const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
+    const struct export_progress old = job->lake.progress;
+    if (!table_is_live(table) || round->number <= old.number || round->version < old.version ||
+        round->version > table->visible)
+        return tg_fail(&result->msg, TG_STALE,
+                       "metadata file %" PRIu64 " with version %" PRIu64
+                       " does not follow the job's progress",
+                       round->number, round->version);
+
+    job->lake.progress = *round;
+    job->lake.progress.rows_written += old.rows_written;
+    job->lake.progress.bytes_written += old.bytes_written;
+    job->lake.progress.bytes_rewritten += old.bytes_rewritten;
+    struct hold *hold = find_hold(table, job);
+    if (hold != NULL) /* The version of a savepoint, or of an earlier job, may have expired. */
+        hold->version = MAX(round->version, table->retention.horizon);
+    /* So a job adds no more instants than its table has versions. */
+    if (round->version > old.version) {
+        struct instant *instant = instant_request(state, table, INSTANT_EXPORT, round->version);
+
+        memcpy(instant->label, job->name, sizeof instant->label);
+        memcpy(instant->user, job->owner, sizeof instant->user);
+        instant->tables[0].rows = round->rows_written;
+        instant->tables[0].bytes = instant->stats.bytes_written = round->bytes_written;
+        instant_complete(state, instant);
+    }
+    return 0;
+}

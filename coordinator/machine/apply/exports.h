@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What an export job adds to the commands that all jobs share. */
+#ifndef TG_COORDINATOR_MACHINE_APPLY_EXPORTS_H
+#define TG_COORDINATOR_MACHINE_APPLY_EXPORTS_H
+
+#include "coordinator/machine/apply/apply.h"
+
+/* Checks the table and the location of a job that is about to be added. */
+int export_check_new(const struct state *state, const struct job *job, struct tg_errmsg *msg);
+/* Whether they are the same, or one is inside the other. */
+bool export_locations_overlap(const char *a, const char *b);
+/* TG_EXISTS if the job's location overlaps that of another. */
+int export_check_location(const struct state *state, const struct job *job, struct tg_errmsg *msg);
+/* A job has a hold from when it is added until it ends. */
+void export_add_hold(struct state *state, const struct job *job);
+void export_drop_hold(struct state *state, const struct job *job);
+/* The version that the hold of a job on a live table keeps. */
+version_t export_held_version(const struct table *table, const struct job *job);
+/* TG_REFUSED if the table is exported and `draft` has a row TTL. */
+int export_check_schema(const struct state *state, const struct table *table,
+                        const struct schema *draft, struct tg_errmsg *msg);
+
+#endif

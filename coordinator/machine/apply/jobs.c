@@ -1,0 +1,507 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Commands on Routine Loads and Broker Loads, and those that exports share with them. */
+#include "coordinator/machine/apply/jobs.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#include "common/base/check.h"
+#include "common/base/doris_status.h"
+#include "common/base/fair_share.h"
+#include "coordinator/machine/apply/exports.h"
+#include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/txn_check.h"
+#include "coordinator/machine/apply/txn_transition.h"
+#include "coordinator/machine/state/txn_access.h"
+
+enum { WINDOW_BATCHES = 10 }; /* of max_batch_rows, as in Doris */
+
+static int fail_stale(struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_STALE, "the job has changed or ended meanwhile");
+}
+
+static struct job *find_running(const struct state *state, const struct job_batch *batch)
+{
+    struct job *job = jobs_find(&state->jobs, batch->job);
+    return job != NULL && job->state == JOB_RUNNING && job->generation == batch->generation ? job
+                                                                                            : NULL;
+}
+
+static void abort_attempt(struct state *state, const struct job *job, const char *reason)
+{
+    struct txn *txn = txn_table_find(&state->txns, job->txn);
+    char text[COMMAND_REASON_BYTES];
+    snprintf(text, sizeof text, "%.*s", COMMAND_REASON_BYTES - 1, reason);
+    if (txn != NULL && txn->state == TXN_PREPARE)
+        txn_set_aborted(state, txn, NULL, text);
+}
+
+/* A final state invalidates the pointer. */
+static void set_state(struct state *state, struct job *job, enum job_state to, const char *reason)
+{
+    abort_attempt(state, job, reason);
+    job->state = to;
+    job->changed_us = state->timestamp_us;
+    job->changed_elapsed_ms = state->elapsed_ms;
+    job->window_rows = job->window_errors = 0;
+    snprintf(job->reason, sizeof job->reason, "%s", reason);
+    if (job_has_ended(job) && job->kind == EXPORT_JOB)
+        export_drop_hold(state, job);
+    if (job_has_ended(job))
+        jobs_retire(&state->jobs, job);
+    else
+        job->generation++;
+}
+
+/* For a command that affects any number of jobs. It has no timestamps for aborting their transactions,
+ * so a Broker Load is only kept from committing, and the leader cancels it. */
+static void suspend(struct state *state, struct job *job, const char *reason)
+{
+    if (job->kind != BROKER_LOAD) {
+        job->failed = true;
+        set_state(state, job, JOB_PAUSED, reason);
+    } else {
+        job->outdated = true;
+        snprintf(job->reason, sizeof job->reason, "%s", reason);
+    }
+}
+
+static void keep_error_url(struct job *job, const struct job_batch *batch)
+{
+    if (batch->error_url != NULL)
+        snprintf(job->error_url, sizeof job->error_url, "%s", batch->error_url);
+}
+
+static int check_quality(const struct job *job, const struct job_counts *counts,
+                         struct tg_errmsg *msg)
+{
+    const uint64_t errors = job->window_errors + counts->filtered;
+    const uint64_t rows = job->window_rows + counts->loaded + counts->filtered;
+    const bool too_many = errors > job->limits.error_rows;
+
+    if (counts->filtered > 0 && (too_many || (__uint128_t)errors * JOB_RATIO_ONE >
+                                                 (__uint128_t)rows * job->limits.error_ratio))
+        return tg_fail(msg, TG_DATA_QUALITY,
+                       DORIS_DATA_QUALITY "too many filtered rows: %" PRIu64 " of %" PRIu64
+                                          "; see the error log, and raise %s to skip them",
+                       errors, rows, too_many ? "max_error_number" : "max_filter_ratio");
+    return 0;
+}
+
+/* ---- Statements ---- */
+
+static int begin_first_attempt(struct state *state, const struct database *db,
+                               const struct command_job *command, struct apply_result *result)
+{
+    struct command_begin begin = {.key = command->key,
+                                  .two_phase = true,
+                                  .timeout_ms = command->job.limits.timeout_seconds * 1000,
+                                  .label_free_until = command->label_free_until};
+    snprintf(begin.db, sizeof begin.db, "%s", db->name);
+    memcpy(begin.label, command->job.name, sizeof begin.label);
+    memcpy(begin.user, command->job.owner, sizeof begin.user);
+    return apply_txn_begin(state, &begin, result);
+}
+
+/* The job has held its label since it was created, so the label needs no check. */
+static void begin_attempt(struct state *state, struct database *db, struct job *job)
+{
+    struct txn *txn = txn_create(state, state->next_txn++, db, job->name, job->owner);
+    txn->two_phase = txn->explicit_begin = true;
+    txn->timeout_ms = job->limits.timeout_seconds * 1000;
+    job->txn = txn->id;
+}
+
+static bool can_add(const struct state *state, const char *owner)
+{
+    const struct jobs *jobs = &state->jobs;
+    uint32_t held = 0;
+
+    for (uint32_t i = 0; i < jobs->count; i++)
+        held += state_replays_level_1(state) || strcmp(jobs->list[i].owner, owner) == 0;
+    return fair_share_available(JOBS_LIMIT, jobs->count, held) > 0;
+}
+
+static int check_new_job(const struct state *state, const struct job *job,
+                         const struct database *db, struct tg_errmsg *msg)
+{
+    if (db == NULL || db->id == SYSTEM_DB_ID)
+        return tg_fail(msg, TG_NOT_FOUND, "the database was dropped or is read-only");
+    if (!can_add(state, job->owner))
+        return tg_fail(msg, TG_LIMIT,
+                       "the cluster already has %u load jobs; stop some or wait for them to finish",
+                       state->jobs.count);
+    return 0;
+}
+
+static int check_name(const struct state *state, const struct job *job, const struct database *db,
+                      struct tg_errmsg *msg)
+{
+    if (jobs_named(&state->jobs, job->kind, db->id, job->name) != NULL)
+        return tg_fail(msg, TG_EXISTS, "Name %s already used in db %s", job->name, db->name);
+    if (txn_check_state_growth(state, msg) != 0)
+        return TG_LIMIT;
+    return job->kind == EXPORT_JOB ? export_check_new(state, job, msg) : 0;
+}
+
+static void add_job(struct state *state, const struct job *given, enum job_state initial,
+                    txn_id txn)
+{
+    struct job *job = jobs_add(&state->jobs, given);
+    job->id = state->seq;
+    job->state = initial;
+    job->generation = 1;
+    job->created_us = job->changed_us = state->timestamp_us;
+    job->changed_elapsed_ms = state->elapsed_ms;
+    job->txn = txn;
+    if (job->kind == EXPORT_JOB)
+        export_add_hold(state, job);
+}
+
+int apply_load_job_create(struct state *state, const struct command_job *command,
+                          struct apply_result *result)
+{
+    const struct database *db = catalog_database_by_id(&state->catalog, command->job.db);
+    int err = check_new_job(state, &command->job, db, &result->msg);
+    if (err == 0)
+        err = command->job.kind == BROKER_LOAD ? begin_first_attempt(state, db, command, result)
+                                               : check_name(state, &command->job, db, &result->msg);
+    if (err != 0 || result->repeated)
+        return err;
+    add_job(state, &command->job, JOB_RUNNING, result->txn);
+    result->txn = 0; /* the statement does not wait for it */
+    return 0;
+}
+
+/* Whether `job` is what importing `given` made, and has not changed since. */
+static bool is_import_of(const struct job *job, struct job given)
+{
+    struct buf have = BUF_INIT, want = BUF_INIT;
+
+    given.id = job->id;
+    given.state = JOB_PAUSED;
+    given.generation = 1;
+    given.created_us = given.changed_us = job->created_us;
+    given.changed_elapsed_ms = job->changed_elapsed_ms;
+    given.txn = 0;
+    record_encode(job_record, job, &have);
+    record_encode(job_record, &given, &want);
+    TG_CHECK_MEMORY(have.err == 0 && want.err == 0);
+    const bool is_equal = slice_equal(buf_slice(&have), buf_slice(&want));
+    buf_close(&have);
+    buf_close(&want);
+    return is_equal;
+}
+
+/* A Broker Load holds its label from now on, but has no transaction until it is resumed. */
+int apply_load_job_import(struct state *state, const struct command_job *command,
+                          struct apply_result *result)
+{
+    const struct job *given = &command->job;
+    const struct database *db = catalog_database_by_id(&state->catalog, given->db);
+    const struct job *old = jobs_named(&state->jobs, given->kind, given->db, given->name);
+
+    result->repeated = old != NULL && is_import_of(old, *given);
+    if (result->repeated)
+        return 0;
+    int err = check_new_job(state, given, db, &result->msg);
+    if (err != 0 || (err = check_name(state, given, db, &result->msg)) != 0)
+        return err;
+    if (given->kind == BROKER_LOAD) {
+        const struct txn *txn = txn_table_find_label(&state->txns, db->id, given->name);
+        if (txn != NULL && txn->state != TXN_ABORTED)
+            return txn_fail_label_used(state, txn, result);
+        if (txn_table_needs_lookup(&state->txns, db->id, given->name, command->label_free_until))
+            return txn_fail_needs_archive(result);
+    }
+    add_job(state, given, JOB_PAUSED, 0);
+    return 0;
+}
+
+/* The offsets in the command are current, because nothing changes within a paused generation. */
+int apply_load_job_alter(struct state *state, const struct command_job *command,
+                         struct apply_result *result)
+{
+    struct job *job = jobs_find(&state->jobs, command->job.id);
+    if (job == NULL || job->generation != command->job.generation)
+        return fail_stale(&result->msg);
+    if (job->state != JOB_PAUSED)
+        return tg_fail(&result->msg, TG_INVALID, "Only supports modification of PAUSED jobs");
+    if (job->kind == EXPORT_JOB && job->outdated &&
+        export_check_location(state, &command->job, &result->msg) != 0)
+        return TG_EXISTS;
+    record_close(job_record, job);
+    record_copy(job_record, &command->job, job);
+    job->generation++;
+    return 0;
+}
+
+int apply_load_job_control(struct state *state, const struct command_job_control *command,
+                           struct apply_result *result)
+{
+    static const char *const verbs[] = {
+        [JOB_PAUSED] = "paused", [JOB_STOPPED] = "stopped", [JOB_CANCELLED] = "cancelled"};
+    char reason[NAME_BYTES + 32] = "";
+    bool found = command->count == 0;
+
+    for (uint32_t i = 0; command->state == JOB_RUNNING && i < command->count; i++) {
+        const struct job *job = jobs_find(&state->jobs, command->jobs[i]);
+        if (job != NULL && job->outdated)
+            return tg_fail(&result->msg, TG_INVALID, "could not resume job %s: %.350s", job->name,
+                           job->reason);
+    }
+    if (command->state != JOB_RUNNING)
+        snprintf(reason, sizeof reason, "%s by user '%s'", verbs[command->state],
+                 state->acting_user);
+    for (uint32_t i = 0; i < command->count; i++) {
+        struct job *job = jobs_find(&state->jobs, command->jobs[i]);
+        found = found || job != NULL;
+        if (job != NULL && job->state != command->state) {
+            struct database *db = catalog_database_by_id(&state->catalog, job->db);
+            const bool begins =
+                job->kind == BROKER_LOAD && command->state == JOB_RUNNING && db != NULL;
+            job->failed = false;
+            set_state(state, job, command->state, reason);
+            if (begins)
+                begin_attempt(state, db, job);
+        }
+    }
+    return found ? 0 : tg_fail(&result->msg, TG_NOT_FOUND, "the job has already ended");
+}
+
+/* ---- Schema changes ---- */
+
+static bool is_name_byte(char c)
+{
+    return (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || c == '_';
+}
+
+/* Whether a header has the name as a word. It is not parsed, so this may also find a literal. */
+static bool mentions(const struct job_target *target, const char *header, const char *name)
+{
+    const char *text = properties_get(&target->headers, header);
+    const size_t len = strlen(name);
+
+    for (const char *at = text; at != NULL && *at != '\0'; at++)
+        if ((at == text || !is_name_byte(at[-1])) && strncasecmp(at, name, len) == 0 &&
+            !is_name_byte(at[len]))
+            return true;
+    return text != NULL && strchr(name, '`') != NULL; /* it would be escaped */
+}
+
+static bool names_column(const struct job_target *target, const char *name)
+{
+    return mentions(target, "columns", name) || mentions(target, "columns_from_path", name);
+}
+
+/* Whether the job reads the same input into the same columns as before. If not, sets `msg`. */
+static bool still_fits(const struct job_target *target, const struct schema *old,
+                       const struct schema *now, struct tg_errmsg *msg)
+{
+    const char *list = properties_get(&target->headers, "columns");
+    const char *format = properties_get(&target->headers, "format");
+    const bool is_csv = format == NULL || strncasecmp(format, "csv", 3) == 0;
+    const bool by_position = is_csv || properties_get(&target->headers, "jsonpaths") != NULL;
+    /* Without a list of fields, they are the table's columns. A list may have only assignments. */
+    const bool implicit = list == NULL || list[strcspn(list, ",=")] == '=';
+    const uint32_t count = schema_visible_count(old);
+    bool moved = is_csv ? schema_visible_count(now) != count : schema_visible_count(now) < count;
+
+    for (uint32_t i = 0; i < old->column_count; i++) {
+        const char *name = old->columns[i].name;
+        const int at = schema_find_id(now, old->columns[i].id);
+        const char *new_name = at >= 0 ? now->columns[at].name : name;
+        const uint32_t position = schema_position(old, i);
+
+        moved = moved ||
+                (position < count && (at < 0 || schema_position(now, (uint32_t)at) != position));
+        if (strcmp(name, new_name) == 0 ||
+            (names_column(target, new_name) && schema_find(old, new_name, strlen(new_name)) < 0))
+            continue;
+        if ((implicit && !by_position) ||
+            (strcasecmp(name, new_name) != 0 && names_column(target, name))) {
+            tg_fail(msg, TG_ALTERED, "column '%s' was renamed to '%s'", name, new_name);
+            return false;
+        }
+    }
+    tg_fail(msg, TG_ALTERED, "its fields are matched by position, and the columns have changed");
+    return !(implicit && by_position && moved);
+}
+
+void jobs_follow_schema(struct state *state, const struct table *table)
+{
+    const struct schema *old = &table->history.list[table->history.count - 1].schema;
+
+    for (uint32_t i = 0; !state_replays_level_1(state) && i < state->jobs.count; i++) {
+        struct job *job = &state->jobs.list[i];
+        const bool is_routine = job->kind == ROUTINE_LOAD;
+        char reason[TG_ERRMSG_MAX];
+        struct tg_errmsg why;
+        bool fits = true;
+
+        if (job->kind == EXPORT_JOB)
+            continue;
+        for (uint32_t t = 0; fits && t < job->target_count; t++)
+            fits = job->targets[t].table != table->id ||
+                   still_fits(&job->targets[t], old, &table->schema, &why);
+        if (fits)
+            continue;
+        snprintf(reason, sizeof reason, "the job would lose values of table %s: %.200s; %s",
+                 table->name, why.text,
+                 is_routine ? "set its COLUMNS with ALTER ROUTINE LOAD, and resume it"
+                            : "submit it again for the new columns");
+        job->outdated = true;
+        suspend(state, job, reason);
+    }
+}
+
+/* ---- Failures ---- */
+
+int apply_load_job_fail(struct state *state, const struct command_job_step *command,
+                        struct apply_result *result)
+{
+    struct job *job = find_running(state, &command->batch);
+    if (job == NULL)
+        return fail_stale(&result->msg);
+    job->failed = true;
+    keep_error_url(job, &command->batch);
+    set_state(state, job, job->kind == BROKER_LOAD ? JOB_CANCELLED : JOB_PAUSED, command->reason);
+    return 0;
+}
+
+int apply_load_job_cancel(struct state *state, const struct command_job_step *command,
+                          struct apply_result *result)
+{
+    struct job *job = jobs_find(&state->jobs, command->batch.job);
+    if (job == NULL)
+        return fail_stale(&result->msg);
+    job->failed = true;
+    set_state(state, job, JOB_CANCELLED, command->reason);
+    return 0;
+}
+
+void jobs_suspend_owner(struct state *state, const char *owner)
+{
+    char reason[NAME_BYTES + 32];
+
+    snprintf(reason, sizeof reason, "its owner '%s' was dropped", owner);
+    for (uint32_t i = 0; i < state->jobs.count; i++) {
+        struct job *job = &state->jobs.list[i];
+
+        if (job->state == JOB_RUNNING && strcmp(job->owner, owner) == 0)
+            suspend(state, job, reason);
+    }
+}
+
+/* ---- Routine Load ---- */
+
+int apply_load_job_position(struct state *state, const struct command_job_step *command,
+                            struct apply_result *result)
+{
+    struct job *job = find_running(state, &command->batch);
+    if (job == NULL)
+        return fail_stale(&result->msg);
+    for (uint32_t i = 0; i < command->batch.range_count; i++) {
+        const struct job_range *range = &command->batch.ranges[i];
+        if (range->from >= 0 && job_lacks_offset(job, range->partition))
+            job_set_cursor(
+                job, (struct job_cursor){.partition = range->partition, .offset = range->from});
+    }
+    return 0;
+}
+
+int job_check_batch(const struct state *state, const struct job_batch *batch, struct tg_errmsg *msg)
+{
+    const struct job *job = find_running(state, batch);
+    bool advances = false;
+
+    if (job == NULL)
+        return fail_stale(msg);
+    for (uint32_t i = 0; i < batch->range_count; i++) {
+        const struct job_range *range = &batch->ranges[i];
+        const struct job_cursor *cursor = job_find_cursor(job, range->partition);
+        if (cursor == NULL || cursor->offset != range->from || range->to < range->from)
+            return tg_fail(msg, TG_STALE,
+                           "another task has loaded partition %d from offset %" PRId64,
+                           range->partition, range->from);
+        advances = advances || range->to > range->from;
+    }
+    if (!advances) /* it could be applied twice */
+        return tg_fail(msg, TG_INVALID, "the batch advances no offset");
+    return check_quality(job, &batch->counts, msg);
+}
+
+void job_add_batch(struct state *state, const struct job_batch *batch)
+{
+    struct job *job = find_running(state, batch);
+
+    for (uint32_t i = 0; i < batch->range_count; i++) {
+        struct job_cursor *cursor = job_find_cursor(job, batch->ranges[i].partition);
+        cursor->offset = batch->ranges[i].to;
+        cursor->last = batch->ranges[i].last;
+    }
+    job->batches++;
+    job_counts_add(&job->counts, &batch->counts);
+    keep_error_url(job, batch);
+    job->window_rows += batch->counts.loaded + batch->counts.filtered;
+    job->window_errors += batch->counts.filtered;
+    /* In an empty window, one bad row would exceed any ratio. */
+    while (job->window_rows > WINDOW_BATCHES * job->limits.batch_rows) {
+        job->window_rows /= 2;
+        job->window_errors /= 2;
+    }
+}
+
+int apply_load_job_advance(struct state *state, const struct command_job_step *command,
+                           struct apply_result *result)
+{
+    int err = job_check_batch(state, &command->batch, &result->msg);
+    if (err == 0)
+        job_add_batch(state, &command->batch);
+    return err;
+}
+
+/* ---- Broker Load ---- */
+
+int apply_load_job_retry(struct state *state, const struct command_job_step *command,
+                         struct apply_result *result)
+{
+    struct job *job = find_running(state, &command->batch);
+    struct database *db = job != NULL ? catalog_database_by_id(&state->catalog, job->db) : NULL;
+    if (db == NULL || job->kind != BROKER_LOAD)
+        return fail_stale(&result->msg);
+    abort_attempt(state, job, command->reason);
+    begin_attempt(state, db, job);
+    job->generation++;
+    memcpy(job->reason, command->reason, sizeof job->reason);
+    return 0;
+}
+
+int apply_load_job_commit(struct state *state, const struct command_job_step *command,
+                          struct apply_result *result)
+{
+    struct job *job = find_running(state, &command->batch);
+    const struct txn *txn = job != NULL ? txn_table_find(&state->txns, job->txn) : NULL;
+    if (txn == NULL || job->outdated || !job_allows(state, job, job->owner, PRIV_LOAD))
+        return fail_stale(&result->msg);
+    if (txn->load_count != command->loads)
+        return tg_fail(&result->msg, TG_STALE,
+                       "a client or a former leader's task joined the transaction");
+    int err = check_quality(job, &command->batch.counts, &result->msg);
+    if (err != 0)
+        return err;
+    job->state = JOB_FINISHED; /* the transaction of a running job cannot commit */
+    err = apply_txn_commit(state, &(struct command_finish){.txn = txn->id}, result);
+    if (err != 0) {
+        job->state = JOB_RUNNING;
+        return err;
+    }
+    job->counts = command->batch.counts;
+    job->objects = command->objects;
+    keep_error_url(job, &command->batch);
+    set_state(state, job, JOB_FINISHED, "");
+    return 0;
+}

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the load of a revert adds to its commit. See "Revert" in docs/internals/maintenance.md. */
+#ifndef TG_COORDINATOR_MACHINE_APPLY_REVERT_H
+#define TG_COORDINATOR_MACHINE_APPLY_REVERT_H
+
+#include "coordinator/machine/state/revert.h"
+
+/* Records the version that the table has just committed. The plan must have passed revert_check_plan. */
+void revert_commit(struct table *table, const struct revert_options *plan);
+/* Forgets what only versions outside the issued retention record need. */
+void revert_forget(struct table *table);
+
+#endif

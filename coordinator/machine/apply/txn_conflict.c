@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Commit conditions and optimistic concurrency control.
+ *
+ * Doris's connectors take "transaction [N] is already ..." and "transaction [N] not found" for
+ * success, so no message here may contain either. */
+#include "coordinator/machine/apply/txn_conflict.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "coordinator/machine/apply/txn_check.h"
+
+static int fail_condition(const struct table *table, const char *header, version_t given,
+                          const char *detail, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_CONFLICT,
+                   "condition failed: %s is %" PRIu64
+                   ", but %sthe current version of table %s is %" PRIu64
+                   "; read the table again and retry in a new transaction",
+                   header, given, detail, table->name, table->committed);
+}
+
+int txn_check_condition_early(const struct table *table, const struct commit_condition *condition,
+                              struct tg_errmsg *msg)
+{
+    if (condition->has_version && condition->version < table->committed)
+        return fail_condition(table, "if_version", condition->version, "", msg);
+    return 0;
+}
+
+static int check_partition(const struct partition *partition, version_t since,
+                           struct tg_errmsg *detail)
+{
+    if (partition->changed > since)
+        return tg_fail(detail, TG_CONFLICT, "version %" PRIu64 " changed partition '%s' and ",
+                       partition->changed, partition->name);
+    return 0;
+}
+
+/* Whether a later partition with newer[i] has any of the values of partition `old`. */
+static bool has_successor(const struct partition_map *map, const struct partition_index *index,
+                          uint32_t old, const bool *newer)
+{
+    for (uint32_t r = 0; r < map->list[old].range_count; r++) {
+        const struct partition_range *range = &map->list[old].ranges[r];
+        for (uint32_t at = partition_index_seek(index, buf_slice(&range->from));
+             at < index->count && slice_compare(index->entries[at].from, buf_slice(&range->to)) < 0;
+             at++)
+            if (index->entries[at].partition > old && newer[index->entries[at].partition])
+                return true;
+    }
+    return false;
+}
+
+/* At version `since`, the values of a newer partition may have been in one that is now dropped. */
+static int check_predecessors(const struct partition_map *map, const bool *newer, version_t since,
+                              struct tg_errmsg *detail)
+{
+    struct partition_index index;
+    int err = 0;
+    TG_CHECK_MEMORY(partition_index_open(&index, map) == 0);
+    for (uint32_t old = 0; err == 0 && old < map->count; old++)
+        if (map->list[old].dropped > since && has_successor(map, &index, old, newer))
+            err = check_partition(&map->list[old], since, detail);
+    partition_index_close(&index);
+    return err;
+}
+
+static int check_unchanged(const struct state *state, const struct txn *txn,
+                           const struct table *table, version_t since, struct tg_errmsg *detail)
+{
+    if (since == table->committed)
+        return 0;
+    if (since > table->committed)
+        return TG_CONFLICT;
+    struct tablet_writes *writes;
+    uint32_t count = txn_summarize_writes(state, txn, table, &writes);
+    bool newer[PARTITIONS_MAX] = {0};
+    bool any_newer = false;
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < count; i++) {
+        if (i > 0 && writes[i].tablet->partition == writes[i - 1].tablet->partition)
+            continue;
+        const struct partition *partition = tablet_partition(writes[i].tablet);
+        err = check_partition(partition, since, detail);
+        if (err != 0 || partition->created <= since)
+            continue;
+        any_newer = newer[partition - table->partitions.list] = true;
+        if (since < table->retention.horizon)
+            err =
+                tg_fail(detail, TG_CONFLICT,
+                        "that version has expired, partition '%s' is newer and ", partition->name);
+    }
+    free(writes);
+    return err == 0 && any_newer ? check_predecessors(&table->partitions, newer, since, detail)
+                                 : err;
+}
+
+static int check_condition(const struct state *state, const struct txn *txn,
+                           const struct table *table, const struct commit_condition *condition,
+                           struct tg_errmsg *msg)
+{
+    if (condition->has_version && condition->version != table->committed)
+        return fail_condition(table, "if_version", condition->version, "", msg);
+    if (!condition->has_since)
+        return 0;
+    struct tg_errmsg detail = {0};
+    if (check_unchanged(state, txn, table, condition->since, &detail) != 0)
+        return fail_condition(table, "if_unchanged_since", condition->since, detail.text, msg);
+    return 0;
+}
+
+int txn_check_commit_condition(const struct state *state, const struct txn *txn,
+                               const struct commit_condition *condition, struct tg_errmsg *msg)
+{
+    if (!commit_condition_is_set(condition))
+        return 0;
+    if (txn->table_count != 1)
+        return tg_fail(msg, TG_INVALID,
+                       "a condition on a commit needs exactly one table, but transaction [%" PRIu64
+                       "] writes %u; put the conditions on its loads",
+                       txn->id, txn->table_count);
+    return check_condition(state, txn, catalog_table_by_id(&state->catalog, txn->tables[0].table),
+                           condition, msg);
+}
+
+static int check_concurrent_writes(const struct state *state, const struct txn *txn,
+                                   const struct table *table, version_t seen, struct tg_errmsg *msg)
+{
+    struct tablet_writes *writes;
+    uint32_t count = txn_summarize_writes(state, txn, table, &writes);
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < count; i++) {
+        const struct tablet *tablet = writes[i].tablet;
+        /* A rebucketing touches tablets without changing their partition. */
+        if (tablet_last_touched(tablet) > seen && tablet_partition(tablet)->changed > seen)
+            err = tg_fail(msg, CAUSE_WRITE_CONFLICT,
+                          "transaction [%" PRIu64 "] conflicts with version %" PRIu64
+                          " of table %s, which wrote tablet %" PRIu64 " after version %" PRIu64
+                          " that this transaction saw",
+                          txn->id, tablet_last_touched(tablet), table->name, tablet->id, seen);
+    }
+    free(writes);
+    return err;
+}
+
+static int check_table(const struct state *state, const struct txn *txn, const struct table *table,
+                       struct tg_errmsg *msg)
+{
+    version_t seen = UINT64_MAX;
+    /* If the partitions are unchanged since the earliest version, they are since all later ones. */
+    struct commit_condition earliest = {.has_since = true, .since = table->committed};
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        if (load->table != table->id)
+            continue;
+        struct commit_condition condition = load->commit_options.condition;
+        if (condition.has_since && condition.since <= table->committed) {
+            earliest.since = condition.since < earliest.since ? condition.since : earliest.since;
+            condition.has_since = false;
+        }
+        if (check_condition(state, txn, table, &condition, msg) != 0)
+            return TG_CONFLICT;
+        if (load->seen_version < seen)
+            seen = load->seen_version;
+    }
+    if (check_condition(state, txn, table, &earliest, msg) != 0)
+        return TG_CONFLICT;
+    /* The rows of a revert give way to concurrent writes by themselves. */
+    if (!table->occ || (txn->load_count > 0 && txn->loads[0].commit_options.revert.version != 0))
+        return 0;
+    return check_concurrent_writes(state, txn, table, seen, msg);
+}
+
+int txn_check_conflicts(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
+{
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < txn->table_count; i++)
+        err = check_table(state, txn, catalog_table_by_id(&state->catalog, txn->tables[i].table),
+                          msg);
+    return err;
+}

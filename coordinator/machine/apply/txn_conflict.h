@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Refuses a commit because of what other transactions have committed, visible or not. None of these
+ * functions modifies the state. A condition that does not hold is TG_CONFLICT. */
+#ifndef TG_COORDINATOR_MACHINE_APPLY_TXN_CONFLICT_H
+#define TG_COORDINATOR_MACHINE_APPLY_TXN_CONFLICT_H
+
+#include "coordinator/machine/state/state.h"
+
+/* Checks the conditions of the transaction's loads, which must be done. TG_REFUSED if a table with
+ * concurrency = occ had a concurrent write to one of the same tablets. */
+int txn_check_conflicts(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
+/* Checks the condition of a commit request, if it has one. TG_INVALID unless there is one table. */
+int txn_check_commit_condition(const struct state *state, const struct txn *txn,
+                               const struct commit_condition *condition, struct tg_errmsg *msg);
+/* Fails if the table is already past if_version, which saves the client the upload. */
+int txn_check_condition_early(const struct table *table, const struct commit_condition *condition,
+                              struct tg_errmsg *msg);
+
+#endif

@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Precommit, commit and abort. Most error messages here are Doris's, which connectors match. */
+#include <inttypes.h>
+
+#include "common/base/log.h"
+#include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/txn_check.h"
+#include "coordinator/machine/apply/txn_conflict.h"
+#include "coordinator/machine/apply/txn_precheck.h"
+#include "coordinator/machine/apply/txn_transition.h"
+
+static int check_target(const struct txn *txn, const struct command_finish *command,
+                        struct apply_result *result)
+{
+    if (txn == NULL || (command->db != 0 && txn->db != command->db))
+        return txn_fail_not_found(command->txn, &result->msg);
+    txn_report(txn, result);
+    /* Compare-and-set (rule 8): the proposer decided on a state that may have changed since. */
+    if (command->expect_state != TXN_UNKNOWN &&
+        (txn->state != command->expect_state || txn->state_seq != command->expect_seq))
+        return tg_fail(&result->msg, TG_TXN_STATE,
+                       "transaction [%" PRIu64 "] changed concurrently and is now %s", command->txn,
+                       txn_state_name(txn->state));
+    return 0;
+}
+
+static bool is_same_request(const struct txn *txn, const struct request_key *key)
+{
+    return !request_key_is_zero(key) && request_key_equal(&txn->finish_key, key);
+}
+
+static int check_tables(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
+{
+    if (catalog_database_by_id(&state->catalog, txn->db) == NULL)
+        return tg_fail(msg, CAUSE_UNKNOWN_DATABASE, "unknown database, database id=%" PRIu64,
+                       txn->db);
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
+        if (!table_is_live(table))
+            return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "table not found, tableName=%s",
+                           table != NULL ? table->name : "");
+    }
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        if (load->tablet_count > 0 &&
+            txn_check_schema(catalog_table_by_id(&state->catalog, load->table), load, msg) != 0)
+            return TG_NOT_FOUND;
+        for (uint32_t j = 0; j < load->tablet_count; j++)
+            if (txn_check_partition(catalog_tablet(&state->catalog, load->tablets[j].tablet),
+                                    msg) != 0)
+                return TG_NOT_FOUND;
+    }
+    return 0;
+}
+
+/* An explicit transaction may leave PREPARE once all its loads are done. A single-load transaction
+ * leaves it only through LOAD_DONE. */
+static int check_loads(const struct txn *txn, struct tg_errmsg *msg)
+{
+    if (!txn->explicit_begin || txn->failed)
+        return txn_fail_state(txn, msg);
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        if (txn->loads[i].state != LOAD_DONE)
+            return tg_fail(msg, TG_TXN_STATE,
+                           "transaction [%" PRIu64
+                           "] is prepare, not pre-committed: load %u is still running",
+                           txn->id, txn->loads[i].load_no);
+    }
+    return 0;
+}
+
+/* Every rowset must still have at least one sealed copy. */
+static int check_copies(const struct txn *txn, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        for (uint32_t j = 0; j < load->tablet_count; j++) {
+            if (load->tablets[j].sealed == 0)
+                return tg_fail(msg, TG_QUORUM,
+                               "every copy of the rows that transaction [%" PRIu64
+                               "] wrote to tablet %" PRIu64 " is lost; it can only be aborted",
+                               txn->id, load->tablets[j].tablet);
+        }
+    }
+    return 0;
+}
+
+/* Only the job knows whether all its objects are loaded. */
+static int check_not_of_job(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
+{
+    const struct job *job = jobs_named(&state->jobs, BROKER_LOAD, txn->db, txn->label);
+    if (job != NULL && job->state == JOB_RUNNING)
+        return tg_fail(msg, TG_TXN_STATE,
+                       "transaction [%" PRIu64
+                       "] belongs to a Broker Load, which commits it; see SHOW LOAD",
+                       txn->id);
+    return 0;
+}
+
+int txn_precheck_precommit(const struct txn *txn, const struct command_finish *command,
+                           struct apply_result *result)
+{
+    int err = check_target(txn, command, result);
+    if (err != 0)
+        return err;
+    if (txn->state == TXN_PRECOMMITTED) {
+        result->repeated = true;
+        return 0;
+    }
+    if (txn->state != TXN_PREPARE)
+        return txn_fail_state(txn, &result->msg);
+    return check_loads(txn, &result->msg);
+}
+
+int apply_txn_precommit(struct state *state, const struct command_finish *command,
+                        struct apply_result *result)
+{
+    struct txn *txn;
+    int err = txn_lookup(state, command->txn, &txn, result);
+    if (err == 0)
+        err = txn_precheck_precommit(txn, command, result);
+    if (err != 0 || result->repeated)
+        return err;
+    err = check_not_of_job(state, txn, &result->msg);
+    if (err == 0)
+        err = check_tables(state, txn, &result->msg);
+    if (err == 0)
+        err = txn_check_quorum(state, txn, &result->msg);
+    if (err == 0)
+        err = txn_check_tablet_count(state, txn, &result->msg);
+    if (err != 0)
+        return err;
+    txn_set_precommitted(state, txn);
+    txn_report(txn, result);
+    result->time_us = txn->precommit_us;
+    return 0;
+}
+
+int txn_precheck_commit(const struct txn *txn, const struct command_finish *command,
+                        struct apply_result *result)
+{
+    int err = check_target(txn, command, result);
+    if (err != 0)
+        return err;
+    if ((txn->state == TXN_COMMITTED || txn->state == TXN_VISIBLE) &&
+        is_same_request(txn, &command->key)) {
+        result->repeated = true;
+        return 0;
+    }
+    if (txn->state == TXN_PREPARE)
+        return check_loads(txn, &result->msg);
+    return txn->state == TXN_PRECOMMITTED ? 0 : txn_fail_state(txn, &result->msg);
+}
+
+int apply_txn_commit(struct state *state, const struct command_finish *command,
+                     struct apply_result *result)
+{
+    struct txn *txn;
+    int err = txn_lookup(state, command->txn, &txn, result);
+    if (err == 0)
+        err = txn_precheck_commit(txn, command, result);
+    if (err != 0 || result->repeated)
+        return err;
+    err = check_not_of_job(state, txn, &result->msg);
+    if (err == 0)
+        err = check_tables(state, txn, &result->msg);
+    /* A precommitted transaction had its quorum, and may commit even if replicas failed since. */
+    if (err == 0 && txn->state == TXN_PREPARE)
+        err = txn_check_quorum(state, txn, &result->msg);
+    if (err == 0)
+        err = check_copies(txn, &result->msg);
+    if (err == 0)
+        err = txn_check_conflicts(state, txn, &result->msg);
+    if (err == 0)
+        err = txn_check_commit_condition(state, txn, &command->condition, &result->msg);
+    if (err == 0) /* an overwritten table may have grown since the precommit */
+        err = txn_check_tablet_count(state, txn, &result->msg);
+    if (err != 0)
+        return err;
+    txn_set_committed(state, txn, &command->key);
+    txn_set_visible_if_sealed(state, txn, &command->reachability);
+    txn_report(txn, result);
+    result->time_us = txn->commit_us;
+    return 0;
+}
+
+int txn_precheck_abort(const struct txn *txn, const struct command_finish *command,
+                       struct apply_result *result)
+{
+    int err = check_target(txn, command, result);
+    if (err != 0)
+        return err;
+    switch ((enum txn_state)txn->state) {
+    case TXN_COMMITTED:
+    case TXN_VISIBLE:
+        return tg_fail(&result->msg, TG_TXN_STATE,
+                       "transaction [%" PRIu64 "] is already %s, could not abort.", txn->id,
+                       txn_state_name(txn->state));
+    case TXN_ABORTED:
+        result->repeated = is_same_request(txn, &command->key);
+        if (result->repeated)
+            return 0;
+        return txn_fail_with_reason(txn, CAUSE_ALREADY_ABORTED,
+                                    "is already aborted, abort reason:", &result->msg);
+    case TXN_PREPARE:
+    case TXN_PRECOMMITTED:
+    case TXN_UNKNOWN:
+        break;
+    }
+    return 0;
+}
+
+int apply_txn_abort(struct state *state, const struct command_finish *command,
+                    struct apply_result *result)
+{
+    struct txn *txn;
+    int err = txn_lookup(state, command->txn, &txn, result);
+    if (err == 0)
+        err = txn_precheck_abort(txn, command, result);
+    if (err != 0 || result->repeated)
+        return err;
+    txn_set_aborted(state, txn, &command->key, command->reason);
+    txn_report(txn, result);
+    result->time_us = txn->visible_us;
+    return 0;
+}

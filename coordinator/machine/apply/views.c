@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Creating and replacing views. Their queries are checked before they are proposed, and whenever they run. */
+#include "coordinator/machine/state/views.h"
+
+#include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/txn_check.h"
+
+int apply_set_view(struct state *state, const struct command_view *command,
+                   struct apply_result *result)
+{
+    const char *name = command->view.name;
+    struct database *db;
+    struct view_def copy;
+    int err = catalog_find_db(&state->catalog, command->db, &db, &result->msg);
+
+    if (err != 0)
+        return err;
+    const struct view_def *old = views_find(db, name);
+    const bool is_table = catalog_table(db, name) != NULL;
+
+    if (command->mode < VIEW_REPLACE && (old != NULL || is_table)) {
+        result->repeated = true;
+        return command->mode == VIEW_CREATE_IF_MISSING
+                   ? 0
+                   : tg_fail(&result->msg, CAUSE_TABLE_EXISTS, "Table '%s' already exists", name);
+    }
+    if (is_table || (old == NULL && command->mode == VIEW_ALTER))
+        return views_fail_no_view(name, is_table, &result->msg);
+    if (name[0] == '\0' || command->view.column_count == 0 || command->view.query.len == 0)
+        return tg_fail(&result->msg, TG_INVALID, "a view must have a name, a query and a column");
+    if (old == NULL && views_count(&state->catalog) >= VIEWS_MAX)
+        return tg_fail(
+            &result->msg, TG_LIMIT,
+            "too many views in the cluster (limit %d); drop some and purge the recycle bin",
+            VIEWS_MAX);
+    if ((err = txn_check_state_size(state, &result->msg)) != 0)
+        return err;
+    if (old != NULL)
+        views_drop(db, old);
+    record_copy(view_def_record, &command->view, &copy);
+    views_add(db, &copy);
+    result->time_us = state_take_time(state);
+    return 0;
+}

@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* All tables are cut at the same two times. The versions of a transaction share one completion time,
+ * so it is either listed whole or not at all. */
+#include "coordinator/machine/state/database_point.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "common/base/time_text.h"
+
+enum { VERSIONS_PER_TABLE_MAX = 1024, DEFINITIONS_BYTES_MAX = 4 * 1024 * 1024 };
+
+/* A table that has a version after the lower bound. */
+struct changed {
+    const struct table *table;
+    version_t after;
+    uint64_t first_us; /* the time of the first such version */
+};
+
+static int by_time(const void *a, const void *b)
+{
+    const struct changed *x = a;
+    const struct changed *y = b;
+
+    return (x->first_us > y->first_us) - (x->first_us < y->first_us);
+}
+
+static int by_id(const void *a, const void *b)
+{
+    const struct changed *x = a;
+    const struct changed *y = b;
+
+    return (x->table->id > y->table->id) - (x->table->id < y->table->id);
+}
+
+/* The time after which no table's changes have expired. */
+static uint64_t earliest_time(const struct database *database, const char **limited_by)
+{
+    uint64_t earliest = 0;
+
+    for (const struct table *table = database->tables; table != NULL; table = table->hh_name.next) {
+        version_t after = table_changes_after(table);
+        uint64_t us = after > 0 ? table_version_time(table, MIN(after, table->visible)) : 0;
+
+        if (us > earliest) {
+            earliest = us;
+            *limited_by = table->name;
+        }
+    }
+    return earliest;
+}
+
+static int resolve(const struct state *state, const struct read_bound *bound, uint64_t earliest,
+                   uint64_t *us, struct tg_errmsg *msg)
+{
+    *us = bound->at == READ_LATEST     ? state->timestamp_us
+          : bound->at == READ_EARLIEST ? earliest
+                                       : bound->value;
+    if (bound->at == READ_SAVEPOINT || (bound->at == READ_VERSION && bound->value != 0))
+        return tg_fail(msg, TG_INVALID,
+                       "a database has no versions; give a time, earliest or a token");
+    if (*us > state->timestamp_us)
+        return tg_fail(msg, TG_NOT_YET, "timestamp %" PRIu64 " us is not closed yet", *us);
+    return 0;
+}
+
+static int resolve_range(const struct state *state, const struct database *database,
+                         const struct msg_read_point *message, uint64_t *after_us,
+                         uint64_t *until_us, struct tg_errmsg *msg)
+{
+    const char *limited_by = "";
+    char text[TIME_TEXT_SIZE];
+    uint64_t earliest = earliest_time(database, &limited_by);
+    int err = resolve(state, &message->after, earliest, after_us, msg);
+
+    if (err == 0)
+        err = resolve(state, &message->bound, earliest, until_us, msg);
+    if (err == 0 && *after_us > *until_us)
+        err = tg_fail(msg, TG_INVALID, "the range of changes is empty: it ends before it starts");
+    if (err != 0 || *after_us >= earliest)
+        return err;
+    time_text_print(earliest, text);
+    return tg_fail(msg, TG_EXPIRED, "changes of table %s have expired; the earliest time is %s",
+                   limited_by, text);
+}
+
+static void lower_end(struct msg_read_database_reply *reply, uint64_t us)
+{
+    reply->more = reply->more || us < reply->until_us;
+    reply->until_us = MIN(reply->until_us, us);
+}
+
+static size_t find_changed(const struct database *database, uint64_t after_us, struct changed *list,
+                           struct msg_read_database_reply *reply)
+{
+    size_t count = 0;
+
+    for (const struct table *table = database->tables; table != NULL; table = table->hh_name.next) {
+        version_t after = table_version_at(table, after_us);
+
+        if (after < table->visible)
+            list[count++] = (struct changed){table, after, table_version_time(table, after + 1)};
+        if (after + VERSIONS_PER_TABLE_MAX < table->visible)
+            lower_end(reply, table_version_time(table, after + VERSIONS_PER_TABLE_MAX));
+    }
+    return count;
+}
+
+/* Keeps the tables of the first transactions, and returns their number. */
+static size_t limit_tables(struct changed *list, size_t count,
+                           struct msg_read_database_reply *reply)
+{
+    size_t kept = 0;
+    size_t tablets = 0;
+    uint64_t bytes = 0; /* the response copies the schemas and indexes */
+
+    qsort(list, count, sizeof *list, by_time);
+    for (; kept < count && list[kept].first_us <= reply->until_us; kept++) {
+        tablets += list[kept].table->tablet_count;
+        bytes += list[kept].table->definition_bytes;
+        if (kept + TABLES_PER_TXN_MAX >= READ_TABLES_MAX || tablets >= TABLE_TABLETS_MAX ||
+            bytes >= DEFINITIONS_BYTES_MAX)
+            lower_end(reply, list[kept].first_us);
+    }
+    TG_CHECK(kept <= READ_TABLES_MAX);
+    qsort(list, kept, sizeof *list, by_id);
+    return kept;
+}
+
+static int add_table(const struct state *state, const struct database *database,
+                     const struct changed *changed, struct msg_read_database_reply *reply,
+                     struct tg_errmsg *msg)
+{
+    struct read_point_table *entry = &reply->tables[reply->table_count++];
+    struct msg_read_point message = {.bound = {.at = READ_TIME, .value = reply->until_us},
+                                     .with_changes = true,
+                                     .after = {.at = READ_VERSION, .value = changed->after}};
+
+    memcpy(message.db, database->name, NAME_BYTES);
+    memcpy(message.table, changed->table->name, NAME_BYTES);
+    memcpy(entry->name, changed->table->name, NAME_BYTES);
+    msg_read_point_reply_init(&entry->point);
+    return catalog_read_point(state, &message, state->timestamp_us, &entry->point, msg);
+}
+
+int catalog_database_point(const struct state *state, const struct msg_read_point *message,
+                           struct msg_read_database_reply *reply, struct tg_errmsg *msg)
+{
+    struct database *database;
+    uint64_t after_us = 0;
+    int err = catalog_find_any_db(&state->catalog, message->db, &database, msg);
+
+    if (err == 0)
+        err = resolve_range(state, database, message, &after_us, &reply->until_us, msg);
+    if (err != 0)
+        return err;
+    struct changed *list = tg_must_calloc(HASH_CNT(hh_name, database->tables) + 1, sizeof *list);
+    size_t count = limit_tables(list, find_changed(database, after_us, list, reply), reply);
+    reply->database = database->id;
+    reply->tables = tg_must_calloc(count + 1, sizeof *reply->tables);
+    for (size_t i = 0; i < count && err == 0; i++)
+        err = add_table(state, database, &list[i], reply, msg);
+    free(list);
+    return err;
+}

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The invariants of the replicated state. See base/invariant.h for the results. */
+#ifndef TG_COORDINATOR_MACHINE_STATE_INVARIANTS_H
+#define TG_COORDINATOR_MACHINE_STATE_INVARIANTS_H
+
+#include "coordinator/machine/state/state.h"
+
+/* The versions, tablets and retention of one table, which need not be in a catalog. A snapshot that
+ * violates these is refused, so a new rule must hold for all that earlier releases have written. */
+const char *table_check(const struct table *table);
+
+/* All tables and transactions, and the indexes and counts that connect them. Takes time proportional to
+ * tables times transactions, so it is for tests and the simulator. */
+const char *state_check(const struct state *state);
+
+#endif

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The replicated Routine Loads, Broker Loads and exports. Pointers are valid until the next command. */
+#ifndef TG_COORDINATOR_MACHINE_STATE_JOBS_H
+#define TG_COORDINATOR_MACHINE_STATE_JOBS_H
+
+#include "common/catalog/job.h"
+
+enum {
+    JOBS_LIMIT = 256,                       /* which one user may take */
+    JOBS_MAX = JOBS_LIMIT + JOBS_LIMIT / 8, /* with the reserve of fair_share.h */
+    JOBS_KEPT = 1000
+};
+
+/* Both lists are oldest first. */
+#define JOBS_FIELDS(F)                          \
+    F(LIST(RECORD(job), count, JOBS_MAX), list) \
+    F(LIST(RECORD(job), ended_count, JOBS_KEPT), ended)
+RECORD_DECLARE(jobs, JOBS_FIELDS);
+
+/* These return a job that has not ended, or NULL. */
+struct job *jobs_find(const struct jobs *jobs, uint64_t id);
+struct job *jobs_named(const struct jobs *jobs, enum job_kind kind, db_id db, const char *name);
+
+/* Estimated memory. */
+uint64_t jobs_bytes(const struct jobs *jobs);
+
+/* Adds a copy. There must be room. */
+struct job *jobs_add(struct jobs *jobs, const struct job *job);
+/* Moves a job to the ended ones, without its secrets, paths and headers. */
+void jobs_retire(struct jobs *jobs, struct job *job);
+
+#endif

@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The end of a partition's life. */
+#include "coordinator/machine/state/partitions.h"
+
+#include "common/base/check.h"
+
+/* A partition's tablets have consecutive ids. */
+static bool load_writes(const struct txn_load *load, tablet_id first, uint32_t count)
+{
+    uint32_t at = txn_load_seek(load, first);
+
+    return at < load->tablet_count && load->tablets[at].tablet - first < count;
+}
+
+const struct txn *partition_open_txn(const struct state *state, const struct table *table,
+                                     const struct partition *partition)
+{
+    tablet_id first = table->tablets[partition->first_tablet]->id;
+
+    for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next) {
+        for (uint32_t i = 0; i < txn->load_count; i++)
+            if (txn->loads[i].table == table->id &&
+                load_writes(&txn->loads[i], first, partition->bucket_count))
+                return txn;
+    }
+    return NULL;
+}
+
+static void note_partitions(const struct state *state, const struct txn *txn,
+                            const struct txn_load *load, const struct txn *txns[PARTITIONS_MAX])
+{
+    for (uint32_t at = 0; at < load->tablet_count;) {
+        const struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[at].tablet);
+
+        TG_CHECK(tablet != NULL);
+        const struct partition *partition = tablet_partition(tablet);
+        const struct txn **first = &txns[partition - tablet->table->partitions.list];
+        *first = *first != NULL ? *first : txn;
+        at = txn_load_seek(load, tablet->id - tablet->bucket + partition->bucket_count);
+    }
+}
+
+void partitions_open_txns(const struct state *state, const struct table *table,
+                          bool precommitted_only, const struct txn *txns[PARTITIONS_MAX])
+{
+    for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next) {
+        if (precommitted_only && txn->state != TXN_PRECOMMITTED)
+            continue;
+        for (uint32_t i = 0; i < txn->load_count; i++)
+            if (txn->loads[i].table == table->id)
+                note_partitions(state, txn, &txn->loads[i], txns);
+    }
+}
+
+void table_mark_recycled(const struct table *table, bool in_bin[PARTITIONS_MAX])
+{
+    const struct partition_map *map = &table->partitions;
+
+    for (uint32_t i = 0; i < table->recycled_partition_count; i++)
+        in_bin[partition_by_id(map, table->recycled_partitions[i].id) - map->list] = true;
+}
+
+static void forget_gaps(struct partition *partition, const struct retention *stored)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < partition->gap_count; i++)
+        if (retention_keeps_any(stored, partition->gaps[i].dropped,
+                                partition->gaps[i].restored - 1))
+            partition->gaps[count++] = partition->gaps[i];
+    partition->gap_count = count;
+}
+
+/* Whether a stored version has the dropped partition. */
+static bool is_stored(const struct partition *partition, const struct retention *stored)
+{
+    version_t from = partition->created;
+
+    for (uint32_t i = 0; i < partition->gap_count; i++) {
+        if (retention_keeps_any(stored, from, partition->gaps[i].dropped - 1))
+            return true;
+        from = partition->gaps[i].restored;
+    }
+    return retention_keeps_any(stored, from, partition->dropped - 1);
+}
+
+/* No transaction can still be publishing to one: the horizon stays below unconfirmed versions. */
+void partitions_remove_unused(struct state *state, struct table *table)
+{
+    bool unused[PARTITIONS_MAX] = {0};
+    bool in_bin[PARTITIONS_MAX] = {0};
+    bool any = false;
+
+    /* The replicas of these keep their latest rows under any retention record. */
+    table_mark_recycled(table, in_bin);
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        struct partition *partition = &table->partitions.list[i];
+
+        forget_gaps(partition, &table->retention.issued);
+        unused[i] = partition->dropped != 0 && partition->dropped != PARTITION_STAGED &&
+                    !in_bin[i] && !is_stored(partition, &table->retention.issued);
+        any = any || unused[i];
+    }
+    if (!any)
+        return;
+    const struct txn *open[PARTITIONS_MAX] = {0};
+    partitions_open_txns(state, table, false, open);
+    for (uint32_t i = 0; i < table->partitions.count; i++)
+        unused[i] = unused[i] && open[i] == NULL;
+    catalog_remove_partitions(&state->catalog, table, unused);
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What keeps a partition from being dropped or removed. */
+#ifndef TG_COORDINATOR_MACHINE_STATE_PARTITIONS_H
+#define TG_COORDINATOR_MACHINE_STATE_PARTITIONS_H
+
+#include "coordinator/machine/state/state.h"
+
+/* An open transaction with a finished load into the partition, or NULL. */
+const struct txn *partition_open_txn(const struct state *state, const struct table *table,
+                                     const struct partition *partition);
+/* The same for all partitions at once, by their index; optionally only PRECOMMITTED ones.
+ * `txns` starts all NULL. */
+void partitions_open_txns(const struct state *state, const struct table *table,
+                          bool precommitted_only, const struct txn *txns[PARTITIONS_MAX]);
+/* Sets in_bin[i] for each partition i that is in the recycle bin. */
+void table_mark_recycled(const struct table *table, bool in_bin[PARTITIONS_MAX]);
+/* Removes the dropped partitions that no stored version, open transaction or entry of the recycle bin
+ * refers to. Their replicas are then deleted like those of a purged table. */
+void partitions_remove_unused(struct state *state, struct table *table);
+
+#endif

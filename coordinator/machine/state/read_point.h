@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A read point: the version that a read sees, and the replicas that can serve it. */
+#ifndef TG_COORDINATOR_MACHINE_STATE_READ_POINT_H
+#define TG_COORDINATOR_MACHINE_STATE_READ_POINT_H
+
+#include "common/proto/msg_read.h"
+#include "coordinator/machine/state/state.h"
+
+/* Fills an initialized reply, except for its node addresses. The caller closes the reply, also on
+ * error; msg_read.h lists the errors. now_us is the later of the wall clock and the last timestamp.
+ * A time above the closed timestamp gives TG_NOT_YET: close it through the log and retry. */
+int catalog_read_point(const struct state *state, const struct msg_read_point *message,
+                       uint64_t now_us, struct msg_read_point_reply *reply, struct tg_errmsg *msg);
+/* Whether the point lists only the partitions that may hold the message's keys or ranges. */
+bool read_point_is_pruned(const struct table *table, const struct msg_read_point *message);
+/* Like catalog_read_point for a pruned point of `table`, but lists no partition. If the bound does not
+ * resolve, it describes the latest version. */
+int catalog_read_outline(const struct state *state, const struct table *table,
+                         const struct msg_read_point *message, struct msg_read_point_reply *reply,
+                         struct tg_errmsg *msg);
+/* The earliest version whose successors are all in the change feed. */
+version_t table_changes_after(const struct table *table);
+
+/* Only finds the version, taking the closed timestamp as the current time. Errors as above. */
+int table_resolve_bound(const struct state *state, const struct table *table,
+                        struct read_bound bound, version_t *version, struct tg_errmsg *msg);
+
+#endif

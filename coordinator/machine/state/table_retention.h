@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What keeps a table's old versions, and which of them have expired (docs/guide/retention.md).
+ *
+ *     0 ...... deleted ...... issued.horizon ...... expired ...... horizon ... readable ... visible
+ *
+ * Savepoints stay readable below the horizon. Expired versions are stored until a retention record
+ * without them is issued, because reads that started earlier may still need them. */
+#ifndef TG_COORDINATOR_MACHINE_STATE_TABLE_RETENTION_H
+#define TG_COORDINATOR_MACHINE_STATE_TABLE_RETENTION_H
+
+#include "common/catalog/hidden_loads.h"
+#include "common/catalog/retention.h"
+
+enum {
+    RETENTION_SECONDS_DEFAULT = 7 * 24 * 3600,
+    HOLD_TTL_S_DEFAULT = 24 * 3600,
+    SAVEPOINTS_MAX = 512, /* this and the following are per table */
+    HOLDS_MAX = 512,
+    RESTORES_MAX = 4096,
+    REVERTS_MAX = 4096,
+    ACTIONS_PER_KIND_MAX = 32
+};
+
+/* The version was the latest during [from_us, until_us). */
+#define SAVEPOINT_FIELDS(F)       \
+    F(CHARS(NAME_BYTES), name)    \
+    F(UINT(version_t), version)   \
+    F(UINT(uint64_t), created_us) \
+    F(UINT(uint64_t), from_us)    \
+    F(UINT(uint64_t), until_us) /* 0 until the horizon passes it */
+RECORD_DECLARE(savepoint, SAVEPOINT_FIELDS);
+
+/* Keeps a version, all later ones and their changes for a consumer of the change feed. */
+#define HOLD_FIELDS(F)                                      \
+    F(CHARS(NAME_BYTES), name)                              \
+    F(UINT(version_t), version)                             \
+    F(UINT(uint32_t), ttl_s)                                \
+    F(UINT(uint64_t), expires_ms)     /* in elapsed time */ \
+    F(ADDED(CHARS(NAME_BYTES)), user) /* who created it; empty if scans share it */
+RECORD_DECLARE(hold, HOLD_FIELDS);
+
+/* `version` has the content of `parent`, which is stored for as long as the version is in changelogs. */
+#define RESTORE_FIELDS(F)       \
+    F(UINT(version_t), version) \
+    F(UINT(version_t), parent)
+RECORD_DECLARE(restore, RESTORE_FIELDS);
+
+/* `version` undoes `target`. */
+#define REVERT_FIELDS(F)                                                                      \
+    F(UINT(version_t), version)                                                               \
+    F(UINT(version_t), target)                                                                \
+    F(UINT(version_t), load) /* DUPLICATE: whose rows it hides or shows again; otherwise 0 */ \
+    F(UINT(version_t), read) /* UNIQUE: its rows depend on the tombstones above this version */
+RECORD_DECLARE(revert, REVERT_FIELDS);
+
+enum action_kind {
+    ACTION_COMPACT,
+    ACTION_CLEAN,
+    ACTION_CLUSTERING,
+    ACTION_REBUCKET,
+    ACTION_INDEX,
+    ACTION_KINDS
+};
+
+/* Values of the property clustering_loads, besides a number of loads. */
+#define CLUSTERING_AUTO 0
+#define CLUSTERING_OFF  UINT64_MAX
+
+/* The partition that a rebucketing is copying (rebucket.h), and how it was at the start. */
+#define REBUCKET_FIELDS(F)                                                                  \
+    F(UINT(partition_id), source)                                                           \
+    F(UINT(partition_id), staged) /* 0 before the first partition and after each commit */  \
+    F(UINT(version_t), changed)                                                             \
+    F(UINT(uint64_t), losses)                                                               \
+    F(UINT(uint32_t), schema)                                                               \
+    F(UINT(rowset_id), hidden_from) /* the plans of this and later loads omit the source */ \
+    F(UINT(uint64_t), staged_ms)    /* in elapsed time */                                   \
+    F(UINT(txn_id), txn)            /* 0 until a participant has begun */
+RECORD_DECLARE(rebucket, REBUCKET_FIELDS);
+
+/* A requested compaction, clean, index build or clustering that has not completed. */
+#define TABLE_ACTION_FIELDS(F)                                                                  \
+    F(UINT(uint64_t), id) /* the requested time of its instant */                               \
+    F(RANGE(enum action_kind, 0, ACTION_KINDS - 1), kind)                                       \
+    F(BOOL, started)                /* replicas are being told to run it */                     \
+    F(UINT(uint64_t), requested_ms) /* in elapsed time */                                       \
+    F(UINT(version_t), horizon)     /* that a clean asks for */                                 \
+    /* Clustering. */                                                                           \
+    F(ADDED(UINT(partition_id)), partition) /* 0 for all */                                     \
+    F(ADDED(UINT(version_t)), version)      /* the last one that it covers */                   \
+    F(ADDED(BOOL), bulk_only)               /* ordinary merges follow, instead of a full one */ \
+    F(ADDED(RANGE(uint32_t, 0, BUCKETS_MAX)), buckets)                                          \
+    F(ADDED(RECORD(rebucket)), copy)
+RECORD_DECLARE(table_action, TABLE_ACTION_FIELDS);
+
+/* The lists are owned, and in order of creation. */
+#define TABLE_RETENTION_FIELDS(F)                                                                            \
+    F(UINT(uint64_t), seconds) /* the table properties */                                                    \
+    F(RANGE(uint64_t, 1, UINT64_MAX), versions)                                                              \
+    F(UINT(version_t), horizon)                                                                              \
+    F(UINT(uint64_t), read_epoch) /* the state's, when a version last expired */                             \
+    F(RECORD(retention), issued)                                                                             \
+    F(LIST(RECORD(savepoint), savepoint_count, SAVEPOINTS_MAX), savepoints)                                  \
+    F(LIST(RECORD(hold), hold_count, HOLDS_MAX), holds)                                                      \
+    F(LIST(RECORD(table_action), action_count, (ACTION_KINDS)*ACTIONS_PER_KIND_MAX), actions)                \
+    /* The restores above issued.horizon. */                                                                 \
+    F(ADDED(LIST(RECORD(restore), restore_count, RESTORES_MAX)), restores)                                   \
+    /* The last restore, or revert with rows, up to it; or 0. A replica must bind that to adopt `issued`. */ \
+    F(ADDED(UINT(version_t)), expired_restore)                                                               \
+    F(ADDED(UINT(uint64_t)), clustering_loads)                         /* the table property */              \
+    F(ADDED(LIST(RECORD(revert), revert_count, REVERTS_MAX)), reverts) /* above issued.horizon */            \
+    F(ADDED(RECORD(hidden_loads)), hidden)
+RECORD_DECLARE(table_retention, TABLE_RETENTION_FIELDS);
+
+/* See base/invariant.h. `visible` is the table's latest version. A snapshot that violates this is refused, so
+ * a new rule must hold for all that earlier releases have written. */
+const char *table_retention_check(const struct table_retention *retention, version_t visible);
+
+/* Lookups return NULL if there is no match. */
+struct savepoint *savepoint_find(const struct table_retention *retention, const char *name);
+const struct savepoint *savepoint_of_version(const struct table_retention *retention,
+                                             version_t version);
+/* Considers only savepoints below the horizon. */
+const struct savepoint *savepoint_at_time(const struct table_retention *retention, uint64_t us);
+const struct restore *restore_find(const struct table_retention *retention, version_t version);
+const struct revert *revert_find(const struct table_retention *retention, version_t version);
+struct hold *hold_find(const struct table_retention *retention, const char *name);
+struct table_action *table_action_find(const struct table_retention *retention, uint64_t id);
+uint32_t table_action_count(const struct table_retention *retention, enum action_kind kind);
+
+static inline bool table_action_covers(const struct table_action *action, partition_id partition)
+{
+    return action->partition == 0 || action->partition == partition;
+}
+
+/* The lowest of `horizon` and the versions of all holds. */
+version_t holds_limit(const struct table_retention *retention, version_t horizon);
+/* Whether a retention record with this horizon would let replicas drop tombstones that the revert's rows
+ * depend on, before they have applied those (rule 27). */
+static inline bool revert_excludes_horizon(const struct revert *revert, version_t horizon)
+{
+    return revert->load == 0 && revert->read < horizon && horizon < revert->version;
+}
+/* Whether the record keeps every version that is still readable, and what restores and reverts need. */
+bool table_retention_allows(const struct table_retention *retention,
+                            const struct retention *record);
+/* Memory of the lists. */
+size_t table_retention_bytes(const struct table_retention *retention);
+
+#endif

@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* With caching_sha2_password, the response to the nonce can be checked only if this node has seen the password
+ * since it started. Otherwise the client must send the password itself, which it may only over TLS. */
+#include "coordinator/serve/mysql/mysql_auth.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* AuthMoreData packets. */
+#define FAST_AUTH_SUCCESS "\1\3"
+#define PERFORM_FULL_AUTH "\1\4"
+
+static enum mysql_auth_step conclude(int err, const struct tg_errmsg *msg, struct mysql_writer *out)
+{
+    if (err == 0)
+        return MYSQL_AUTH_PASSED;
+    mysql_write_error(out, mysql_error_of(err, msg->cause), msg->text);
+    return MYSQL_AUTH_FAILED;
+}
+
+enum mysql_auth_step mysql_auth_hashed(struct mysql_auth *a, struct mysql_writer *out)
+{
+    struct tg_errmsg msg;
+    const int err = guard_login_id(a->guard, a->user, a->password, a->peer, &a->user_id, &msg);
+
+    if (err == TG_INCOMPLETE)
+        return MYSQL_AUTH_HASHES;
+    explicit_bzero(a->password, sizeof a->password);
+    return conclude(err, &msg, out);
+}
+
+/* The password ends with a NUL. */
+static enum mysql_auth_step take_password(struct mysql_auth *a, struct slice payload,
+                                          struct mysql_writer *out)
+{
+    const char *text = payload.len > 0 ? (const char *)payload.data : "";
+    const size_t len = strnlen(text, payload.len);
+
+    if (len > PASSWORD_LENGTH_MAX || len + 1 < payload.len) {
+        mysql_write_error(out, ER_ACCESS_DENIED_ERROR,
+                          "Access denied; a password is at most 255 bytes of text");
+        return MYSQL_AUTH_FAILED;
+    }
+    snprintf(a->password, sizeof a->password, "%.*s", (int)len, text);
+    return mysql_auth_hashed(a, out);
+}
+
+enum mysql_auth_step mysql_auth_receive(struct mysql_auth *a, struct slice payload,
+                                        struct mysql_writer *out)
+{
+    struct tg_errmsg msg;
+
+    if (a->wants_password || (a->is_salted && payload.len == 0))
+        return take_password(a, payload, out);
+    if (!a->is_salted)
+        return conclude(
+            guard_login_mysql(a->guard, a->user, a->nonce, payload, a->peer, &a->user_id, &msg),
+            &msg, out);
+    if (guard_login_cached(a->guard, a->user, a->nonce, payload, a->peer, &a->user_id)) {
+        mysql_write_packet(out, slice_str(FAST_AUTH_SUCCESS));
+        return MYSQL_AUTH_PASSED;
+    }
+    if (!a->secure)
+        return conclude(
+            tg_fail(&msg, TG_DENIED,
+                    "Access denied for user '%s@%s' (using password: YES); the password "
+                    "is wrong, or " PASSWORD_PLUGIN_SALTED " needs TLS to check it",
+                    a->user, a->peer),
+            &msg, out);
+    a->wants_password = true;
+    mysql_write_packet(out, slice_str(PERFORM_FULL_AUTH));
+    return MYSQL_AUTH_READS;
+}
+
+enum mysql_auth_step mysql_auth_begin(struct mysql_auth *a, const char *plugin,
+                                      struct slice response, struct mysql_writer *out)
+{
+    a->is_salted = guard_is_salted(a->guard, a->user);
+    a->wants_password = false;
+    const char *needed = a->is_salted ? PASSWORD_PLUGIN_SALTED : PASSWORD_PLUGIN_NATIVE;
+    if (strcmp(plugin, needed) == 0)
+        return mysql_auth_receive(a, response, out);
+    mysql_write_auth_switch(out, needed, a->nonce);
+    return MYSQL_AUTH_READS;
+}

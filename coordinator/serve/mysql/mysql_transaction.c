@@ -1,0 +1,535 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A transaction must commit all statements that the client saw succeed, and nothing of the others.
+ *
+ * If it is not known whether a participant has taken a statement, or earlier ones are lost, all writes are
+ * discarded. The client may overlook that error, so later writes and the commit fail too, until it ends the
+ * transaction. Nothing here survives a crash; the participant then aborts, because it hears nothing. */
+#include "coordinator/serve/mysql/mysql_transaction.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "coordinator/serve/mysql/mysql_packet.h"
+#include "sql/expr/sql_lexer.h"
+#include "sql/parser/variables.h"
+
+enum { DBT_LINE_BYTES_MAX = 128 * 1024 }; /* to search; a line may name every column */
+
+struct mysql_savepoint {
+    char name[LABEL_BYTES];
+    uint64_t statements; /* that had written before it */
+};
+
+__attribute__((format(printf, 2, 3))) static struct mysql_verdict say(enum mysql_error error,
+                                                                      const char *format, ...)
+{
+    struct mysql_verdict verdict = {.error = error};
+    va_list args;
+
+    va_start(args, format);
+    tg_vfail(&verdict.msg, 0, format, args);
+    va_end(args);
+    return verdict;
+}
+
+static struct mysql_verdict proceed(enum sql_txn_step step)
+{
+    return (struct mysql_verdict){.step = step};
+}
+
+/* ---- State ---- */
+
+static bool has_autocommit(const struct mysql_transaction *t)
+{
+    return variables_number(t->sql, "autocommit") != 0;
+}
+
+static bool spans_statements(const struct mysql_transaction *t)
+{
+    return t->is_explicit || !has_autocommit(t);
+}
+
+static bool has_writes(const struct mysql_transaction *t)
+{
+    return t->sql->transaction.id[0] != '\0';
+}
+
+static bool is_lost(const struct mysql_transaction *t)
+{
+    return t->loss.text[0] != '\0';
+}
+
+static bool is_repeatable(const char *isolation)
+{
+    return strcasecmp(isolation, "REPEATABLE-READ") == 0;
+}
+
+static struct transaction_mode mode_of(const struct mysql_transaction *t)
+{
+    struct transaction_mode mode = t->mode;
+
+    if (mode.read_only == NULL)
+        mode.read_only = variables_number(t->sql, "transaction_read_only") != 0 ? "1" : "0";
+    if (mode.isolation == NULL)
+        mode.isolation = is_repeatable(variables_text(t->sql, "transaction_isolation"))
+                             ? "REPEATABLE-READ"
+                             : "READ-COMMITTED";
+    return mode;
+}
+
+static bool is_read_only(const struct mysql_transaction *t)
+{
+    return mode_of(t).read_only[0] == '1';
+}
+
+static void override_mode(struct transaction_mode *mode, struct transaction_mode with)
+{
+    if (with.isolation != NULL)
+        mode->isolation = with.isolation;
+    if (with.read_only != NULL)
+        mode->read_only = with.read_only;
+}
+
+static void mark_started(struct mysql_transaction *t)
+{
+    t->mode = mode_of(t);
+    t->is_started = true;
+}
+
+static void forget_writes(struct mysql_transaction *t)
+{
+    const uint64_t snapshot_us = t->sql->transaction.snapshot_us;
+
+    t->sql->transaction = (struct sql_transaction){.snapshot_us = snapshot_us};
+}
+
+static void discard_writes(struct mysql_transaction *t)
+{
+    if (has_writes(t))
+        t->host.discard(t->host.data, t->sql);
+    forget_writes(t);
+}
+
+/* As in MySQL, locks outlast a transaction. */
+static void end(struct mysql_transaction *t)
+{
+    const uint64_t snapshot_us = t->lock == MYSQL_LOCKED_READ ? t->sql->transaction.snapshot_us : 0;
+
+    TG_CHECK(!has_writes(t));
+    free(t->savepoints);
+    t->sql->transaction = (struct sql_transaction){.snapshot_us = snapshot_us};
+    *t = (struct mysql_transaction){
+        .sql = t->sql, .host = t->host, .is_dbt = t->is_dbt, .lock = t->lock};
+}
+
+static void unlock_and_end(struct mysql_transaction *t)
+{
+    t->lock = MYSQL_UNLOCKED;
+    end(t);
+}
+
+void mysql_transaction_reset(struct mysql_transaction *t)
+{
+    discard_writes(t);
+    unlock_and_end(t);
+    t->is_dbt = false;
+}
+
+/* Returns whether `part` is at the start of `text`, and if so removes it. */
+static bool take(struct slice *text, const char *part)
+{
+    const size_t len = strlen(part);
+
+    if (text->len < len || memcmp(text->data, part, len) != 0)
+        return false;
+    *text = slice_of(text->data + len, text->len - len);
+    return true;
+}
+
+/* The default comment is the first or the last line. A last line with a quote may start within a string. */
+static bool has_dbt_comment(struct slice text)
+{
+    static const char COMMENT[] = "/* {\"app\": \"dbt\"";
+    const size_t len = MIN(text.len, (size_t)DBT_LINE_BYTES_MAX);
+    const uint8_t *end = text.data + text.len;
+    const uint8_t *newline = memrchr(end - len, '\n', len);
+
+    if (take(&text, COMMENT))
+        return true;
+    if (newline == NULL)
+        return false;
+    struct slice line = slice_of(newline + 1, (size_t)(end - newline - 1));
+    return take(&line, COMMENT) && memchr(line.data, '\'', line.len) == NULL;
+}
+
+/* A seed's INSERT has no comment, but the exact layout of dbt's template, whatever `query-comment` is. */
+static bool is_dbt_seed(struct slice text)
+{
+    static const char VALUES[] = ") values\n          (";
+
+    if (!take(&text, "\n          insert into `"))
+        return false;
+    const uint8_t *values =
+        memmem(text.data, MIN(text.len, (size_t)DBT_LINE_BYTES_MAX), VALUES, strlen(VALUES));
+    return values != NULL && memmem(text.data, (size_t)(values - text.data), "`.`", 3) != NULL;
+}
+
+static bool is_truncate(struct slice text)
+{
+    struct sql_lexer lexer;
+
+    sql_lexer_open(&lexer, (const char *)text.data, MIN(text.len, (size_t)DBT_LINE_BYTES_MAX),
+                   NULL);
+    const bool found = sql_lexer_is(&lexer, "TRUNCATE");
+    sql_lexer_close(&lexer);
+    return found;
+}
+
+/* Doris ignores autocommit, and dbt's adapter relies on that: its driver turns autocommit off, and
+ * it never sends COMMIT. The rollback at the disconnect would lose rows that dbt has reported as
+ * loaded. Only the text identifies dbt, so a match may refuse a statement but never commits one.
+ * A seed starts with TRUNCATE, which is refused too, so that the table keeps its rows. */
+struct mysql_verdict mysql_transaction_check_dbt(struct mysql_transaction *t,
+                                                 const struct session_statement *statement,
+                                                 struct slice text)
+{
+    t->is_dbt |= text.len > 0 && has_dbt_comment(text);
+    if (t->is_explicit || has_autocommit(t) ||
+        !(t->is_dbt || (t->follows_ddl && is_dbt_seed(text))) ||
+        !(statement->commits_first ? is_truncate(text)
+                                   : statement->effect == STATEMENT_WRITES_ROWS))
+        return proceed(SQL_TXN_NONE);
+    return say(ER_NOT_SUPPORTED_YET,
+               "could not write: autocommit is off, and the statement seems to come from dbt, "
+               "which never commits; in dbt_project.yml, give seeds, models and snapshots "
+               "+pre-hook: \"SET autocommit = 1\"; elsewhere, run that statement or BEGIN first");
+}
+
+uint16_t mysql_transaction_flags(const struct mysql_transaction *t)
+{
+    uint16_t flags = 0;
+
+    if (has_autocommit(t))
+        flags |= MYSQL_STATUS_AUTOCOMMIT;
+    if (t->is_started)
+        flags |= MYSQL_STATUS_IN_TRANSACTION;
+    if (t->is_started && is_read_only(t))
+        flags |= MYSQL_STATUS_READ_ONLY;
+    return flags;
+}
+
+static struct mysql_verdict refuse_lost(const struct mysql_transaction *t)
+{
+    return say(ER_ROLLBACK_ONLY,
+               "the transaction was rolled back; use ROLLBACK and repeat it. The cause was: %.400s",
+               t->loss.text);
+}
+
+/* ---- Savepoints ---- */
+
+static struct mysql_savepoint *find_savepoint(const struct mysql_transaction *t, const char *name)
+{
+    for (uint32_t i = 0; i < t->savepoint_count; i++)
+        if (strcasecmp(t->savepoints[i].name, name) == 0)
+            return &t->savepoints[i];
+    return NULL;
+}
+
+static struct mysql_verdict add_savepoint(struct mysql_transaction *t, const char *name)
+{
+    struct mysql_savepoint *old = find_savepoint(t, name);
+
+    if (!spans_statements(t))
+        return proceed(SQL_TXN_NONE);
+    if (old != NULL)
+        memmove(old, old + 1, (size_t)(t->savepoints + --t->savepoint_count - old) * sizeof *old);
+    if (t->savepoint_count == MYSQL_SAVEPOINTS_MAX)
+        return say(ER_OUT_OF_RESOURCES, "the transaction has %d savepoints; release some",
+                   MYSQL_SAVEPOINTS_MAX);
+    t->savepoints = tg_must_reallocarray(t->savepoints, t->savepoint_count + 1u, sizeof *old);
+    struct mysql_savepoint *added = &t->savepoints[t->savepoint_count++];
+    snprintf(added->name, sizeof added->name, "%s", name);
+    added->statements = t->sql->transaction.statements;
+    return proceed(SQL_TXN_NONE);
+}
+
+static struct mysql_verdict return_to_savepoint(struct mysql_transaction *t,
+                                                const struct transaction_statement *statement)
+{
+    const struct mysql_savepoint *found = find_savepoint(t, statement->name);
+    const bool rolls_back = statement->verb == TRANSACTION_ROLLBACK_TO;
+
+    if (found == NULL)
+        return say(ER_SP_DOES_NOT_EXIST, "SAVEPOINT %s does not exist", statement->name);
+    if (rolls_back && found->statements == 0 && has_writes(t))
+        return proceed(SQL_TXN_ROLLBACK);
+    if (rolls_back && found->statements != t->sql->transaction.statements)
+        return say(ER_NOT_SUPPORTED_YET,
+                   "could not roll back to savepoint %s: the transaction has written before and "
+                   "after it, and only all writes can be undone; use ROLLBACK",
+                   statement->name);
+    t->savepoint_count = (uint32_t)(found - t->savepoints) + rolls_back;
+    return proceed(SQL_TXN_NONE);
+}
+
+/* ---- Statements that control the transaction ---- */
+
+static void begin(struct mysql_transaction *t, struct transaction_mode mode)
+{
+    unlock_and_end(t);
+    t->mode = mode;
+    t->is_explicit = true;
+    mark_started(t);
+}
+
+/* BEGIN may end a lost transaction: if it failed, each later statement would commit by itself. */
+static struct mysql_verdict admit_begin(struct mysql_transaction *t,
+                                        const struct transaction_statement *statement)
+{
+    struct transaction_mode mode = {0};
+    struct mysql_verdict verdict = {0};
+
+    if (has_writes(t))
+        return proceed(SQL_TXN_COMMIT);
+    if (is_lost(t))
+        verdict = say(0, "the previous transaction was rolled back: %.400s", t->loss.text);
+    if (!t->is_started)
+        mode = t->mode;
+    override_mode(&mode, statement->mode);
+    begin(t, mode);
+    memcpy(t->label, statement->name, sizeof t->label);
+    if (statement->with_snapshot)
+        verdict.step = SQL_TXN_SNAPSHOT;
+    return verdict;
+}
+
+static struct mysql_verdict admit_end(struct mysql_transaction *t,
+                                      const struct transaction_statement *statement)
+{
+    const bool commits = statement->verb == TRANSACTION_COMMIT;
+    const struct transaction_mode mode = t->mode;
+    struct mysql_verdict verdict = {0};
+
+    if (has_writes(t))
+        return proceed(commits ? SQL_TXN_COMMIT : SQL_TXN_ROLLBACK);
+    if (commits && is_lost(t))
+        verdict =
+            say(ER_ROLLBACK_ONLY,
+                "could not commit, because the transaction was rolled back: %.400s", t->loss.text);
+    if (statement->chain)
+        begin(t, mode);
+    else
+        end(t);
+    return verdict;
+}
+
+/* Unless it has an error or a step, the transaction has ended. */
+static struct mysql_verdict commit_implicitly(struct mysql_transaction *t)
+{
+    if (is_lost(t))
+        return refuse_lost(t);
+    if (has_writes(t))
+        return proceed(SQL_TXN_COMMIT);
+    end(t);
+    return proceed(SQL_TXN_NONE);
+}
+
+static struct mysql_verdict change_lock(struct mysql_transaction *t, enum transaction_verb verb)
+{
+    if (verb == TRANSACTION_UNLOCK && t->lock == MYSQL_UNLOCKED)
+        return proceed(SQL_TXN_NONE);
+    const struct mysql_verdict verdict = commit_implicitly(t);
+    if (verdict.error != 0 || verdict.step != SQL_TXN_NONE)
+        return verdict;
+    unlock_and_end(t);
+    if (verb == TRANSACTION_UNLOCK)
+        return verdict;
+    if (spans_statements(t))
+        mark_started(t);
+    t->lock = verb == TRANSACTION_LOCK_READ ? MYSQL_LOCKED_READ : MYSQL_LOCKED_WRITE;
+    if (t->lock == MYSQL_LOCKED_READ)
+        return proceed(SQL_TXN_SNAPSHOT);
+    return say(0, "LOCK TABLES with WRITE does not keep other sessions or loads from reading and "
+                  "writing the tables");
+}
+
+static struct mysql_verdict control(struct mysql_transaction *t,
+                                    const struct transaction_statement *statement)
+{
+    switch (statement->verb) {
+    case TRANSACTION_BEGIN:
+        return admit_begin(t, statement);
+    case TRANSACTION_COMMIT:
+    case TRANSACTION_ROLLBACK:
+        return admit_end(t, statement);
+    case TRANSACTION_SET_NEXT:
+        if (t->is_started)
+            return say(ER_CANT_CHANGE_TX_CHARACTERISTICS,
+                       "Transaction characteristics can't be changed while a transaction is in "
+                       "progress");
+        override_mode(&t->mode, statement->mode);
+        break;
+    case TRANSACTION_SAVEPOINT:
+        return is_lost(t) ? refuse_lost(t) : add_savepoint(t, statement->name);
+    case TRANSACTION_ROLLBACK_TO:
+    case TRANSACTION_RELEASE:
+        return is_lost(t) ? refuse_lost(t) : return_to_savepoint(t, statement);
+    case TRANSACTION_LOCK_READ:
+    case TRANSACTION_LOCK_WRITE:
+    case TRANSACTION_UNLOCK:
+        return change_lock(t, statement->verb);
+    }
+    return proceed(SQL_TXN_NONE);
+}
+
+/* ---- Other statements ---- */
+
+static struct mysql_verdict admit_write(struct mysql_transaction *t)
+{
+    struct tg_errmsg msg;
+
+    if (is_lost(t))
+        return refuse_lost(t);
+    if (!spans_statements(t))
+        return proceed(SQL_TXN_NONE);
+    if (!has_writes(t) && t->host.open(t->host.data, t->sql->transaction.id, &msg) != 0)
+        return say(ER_TOO_MANY_CONCURRENT_TRXS, "%s", msg.text);
+    if (t->sql->transaction.statements == 0)
+        memcpy(t->sql->transaction.label, t->label, sizeof t->label);
+    mark_started(t);
+    return proceed(SQL_TXN_WRITE);
+}
+
+struct mysql_verdict mysql_transaction_admit(struct mysql_transaction *t,
+                                             const struct session_statement *statement)
+{
+    t->sql->transaction.wants_snapshot = spans_statements(t) && is_repeatable(mode_of(t).isolation);
+    if (statement->kind == STATEMENT_TRANSACTION)
+        return control(t, &statement->transaction);
+    if (statement->effect == STATEMENT_READS)
+        return proceed(SQL_TXN_NONE);
+    /* DDL runs after the transaction, so only the session's mode counts. */
+    if (statement->commits_first ? variables_number(t->sql, "transaction_read_only") != 0
+                                 : is_read_only(t))
+        return say(ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION,
+                   "the transaction or the session is read-only; end the transaction, or use SET "
+                   "SESSION TRANSACTION READ WRITE");
+    if (t->lock == MYSQL_LOCKED_READ)
+        return say(ER_TABLE_NOT_LOCKED_FOR_WRITE,
+                   "the tables are locked for reading and cannot be changed; use UNLOCK TABLES");
+    if (statement->commits_first)
+        return commit_implicitly(t);
+    return statement->effect == STATEMENT_WRITES_ROWS ? admit_write(t) : proceed(SQL_TXN_NONE);
+}
+
+/* ---- Outcomes ---- */
+
+static struct mysql_verdict finish_write(struct mysql_transaction *t,
+                                         const struct sql_outcome *outcome)
+{
+    const int err = outcome->err;
+    const enum mysql_error error = err != 0 ? mysql_error_of(err, outcome->cause) : 0;
+
+    if (err == 0) {
+        t->sql->transaction = *outcome->transaction;
+    } else if (t->sql->transaction.statements == 0) {
+        discard_writes(t); /* there are no others, so it can start again */
+        return say(error, "%s", outcome->message);
+    } else if (sql_txn_is_lost_after(err)) {
+        tg_fail(&t->loss, err, "%s", outcome->message);
+        discard_writes(t);
+        return say(error == ER_UNKNOWN_ERROR ? ER_ROLLBACK_ONLY : error,
+                   "the transaction was rolled back: %.450s", outcome->message);
+    }
+    return proceed(SQL_TXN_NONE);
+}
+
+/* After a failure that a COMMIT reports, the client knows that the transaction has ended. After that of
+ * an implicit commit it may go on, and must not be able to commit only what follows. */
+static struct mysql_verdict finish_commit(struct mysql_transaction *t,
+                                          const struct session_statement *statement,
+                                          const struct sql_outcome *outcome)
+{
+    const struct sql_transaction *shared = &t->sql->transaction;
+    const char *label = shared->label[0] != '\0' ? shared->label : shared->id;
+    const int err = outcome->err;
+    struct mysql_verdict verdict = {0};
+
+    if (tg_err_may_have_applied(err))
+        verdict = say(ER_ERROR_DURING_COMMIT,
+                      "the transaction may have committed; check the state of label %s in database "
+                      "%s before repeating it: %.200s",
+                      label, shared->db, outcome->message);
+    else if (err != 0)
+        verdict =
+            say(err == TG_CONFLICT ? ER_LOCK_DEADLOCK : ER_ROLLBACK_ONLY,
+                "could not commit, and the transaction was rolled back: %.400s", outcome->message);
+    else if (!outcome->write->visible)
+        verdict = say(0, "%s is committed but not visible yet; do not repeat it", label);
+    if (err != 0)
+        discard_writes(t);
+    else
+        forget_writes(t);
+    if (err != 0 && statement->kind == STATEMENT_TRANSACTION &&
+        statement->transaction.verb == TRANSACTION_COMMIT)
+        end(t);
+    else if (err != 0)
+        t->loss = verdict.msg;
+    return verdict;
+}
+
+static struct mysql_verdict finish_other(struct mysql_transaction *t,
+                                         const struct session_statement *statement,
+                                         const struct sql_outcome *outcome)
+{
+    const bool wrote = statement->effect == STATEMENT_WRITES_ROWS && !statement->commits_first &&
+                       (outcome->err == 0 || tg_err_may_have_applied(outcome->err));
+
+    t->follows_ddl |= statement->commits_first;
+    if (outcome->transaction != NULL) /* a SELECT may have taken one */
+        t->sql->transaction.snapshot_us = outcome->transaction->snapshot_us;
+    if (!wrote && !outcome->reads_tables)
+        return proceed(SQL_TXN_NONE);
+    if (!spans_statements(t)) {
+        end(t);
+        return proceed(SQL_TXN_NONE);
+    }
+    mark_started(t);
+    if (outcome->unseen_table != NULL && outcome->unseen_table[0] != '\0')
+        return say(0,
+                   "the result lacks what this transaction has written to table '%s', which "
+                   "becomes readable at COMMIT",
+                   outcome->unseen_table);
+    return proceed(SQL_TXN_NONE);
+}
+
+struct mysql_verdict mysql_transaction_finish(struct mysql_transaction *t,
+                                              const struct session_statement *statement,
+                                              enum sql_txn_step step,
+                                              const struct sql_outcome *outcome)
+{
+    switch (step) {
+    case SQL_TXN_NONE:
+        return finish_other(t, statement, outcome);
+    case SQL_TXN_WRITE:
+        return finish_write(t, outcome);
+    case SQL_TXN_COMMIT:
+        return finish_commit(t, statement, outcome);
+    case SQL_TXN_ROLLBACK:
+        if (outcome->err != 0)
+            discard_writes(t);
+        forget_writes(t);
+        break;
+    case SQL_TXN_SNAPSHOT:
+        if (outcome->err != 0)
+            unlock_and_end(t);
+        else
+            t->sql->transaction.snapshot_us = outcome->transaction->snapshot_us;
+        break;
+    }
+    return proceed(SQL_TXN_NONE);
+}

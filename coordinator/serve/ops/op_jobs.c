@@ -1,0 +1,312 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Statements that create and change jobs. Their commands are built after a barrier. */
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/base64.h"
+#include "common/base/check.h"
+#include "coordinator/machine/apply/exports.h"
+#include "coordinator/machine/apply/txn_check.h"
+#include "coordinator/serve/ops/op_call.h"
+#include "sql/parser/job_settings.h"
+
+static int fail_unknown(const struct statement *stmt, struct tg_errmsg *msg)
+{
+    if (stmt->job.kind == EXPORT_JOB)
+        return tg_fail(msg, TG_NOT_FOUND, "there is no export named %s; see SHOW EXPORT",
+                       stmt->job.name);
+    if (stmt->job.kind == BROKER_LOAD)
+        return tg_fail(msg, TG_NOT_FOUND,
+                       "There is no uncompleted job that matches, on tables with your LOAD_PRIV");
+    return tg_fail(
+        msg, TG_NOT_FOUND,
+        "There is no operable routine load job with name %s, on a table with your LOAD_PRIV",
+        stmt->job.name);
+}
+
+/* A job keeps its zone, so that an instant always becomes the same key. */
+static int record_zone(const struct op_call *call, const struct table *table,
+                       struct properties *headers, struct tg_errmsg *msg)
+{
+    const struct table_zones zones = state_table_zones(op_state(call), table);
+    const char *zone = table_zones_for_requests(&zones);
+
+    if (zone[0] == '\0' || properties_get(headers, "timezone") != NULL ||
+        properties_get(&call->stmt.job_properties, "timezone") != NULL ||
+        properties_set(headers, "timezone", zone))
+        return 0;
+    return tg_fail(msg, TG_INVALID, "a job has at most %d properties", PROPERTIES_MAX);
+}
+
+/* An export sends the rows out of the cluster, and restricts the table. A folder is on a server's disk. */
+static int authorize_export(const struct op_call *call, const struct job *job, const char *table,
+                            struct tg_errmsg *msg)
+{
+    int err = op_authorize(call, PRIV_SELECT, call->db, table, msg);
+
+    if (err == 0)
+        err = op_authorize(call, PRIV_ALTER, call->db, table, msg);
+    return err == 0 && export_is_to_folder(job) ? op_authorize(call, PRIV_ADMIN, "", "", msg) : err;
+}
+
+/* Finds the export that the statement changes. Whoever may alter the table may halt it, but only its owner
+ * and administrators may make it send rows. */
+static int find_export(const struct op_call *call, const struct database *db,
+                       const struct job **found, struct tg_errmsg *msg)
+{
+    const struct state *state = op_state(call);
+    const struct statement *stmt = &call->stmt;
+    const struct job *job = *found = jobs_named(&state->jobs, EXPORT_JOB, db->id, stmt->job.name);
+    const struct table *table =
+        job != NULL ? catalog_table_by_id(&state->catalog, job->targets[0].table) : NULL;
+
+    if (table == NULL || !op_selects_job(call, job, PRIV_ALL))
+        return fail_unknown(stmt, msg);
+    if (stmt->kind == STATEMENT_CONTROL_JOBS && stmt->job.state != JOB_RUNNING)
+        return op_owns_job(call, job) ? 0
+                                      : op_authorize(call, PRIV_ALTER, db->name, table->name, msg);
+    return op_owns_job(call, job) ? authorize_export(call, job, table->name, msg)
+                                  : op_authorize(call, PRIV_ADMIN, "", "", msg);
+}
+
+static int build_create(const struct op_call *call, const struct database *db, struct job *job,
+                        struct tg_errmsg *msg)
+{
+    record_copy(job_record, &call->stmt.job, job);
+    job->db = db->id;
+    for (uint32_t i = 0; i < job->target_count; i++) {
+        struct job_target *target = &job->targets[i];
+        const struct table *table = catalog_table(db, target->name);
+        int err = job->kind == EXPORT_JOB
+                      ? authorize_export(call, job, target->name, msg)
+                      : op_authorize(call, PRIV_LOAD, db->name, target->name, msg);
+
+        if (err != 0)
+            return err;
+        if (table == NULL)
+            return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", target->name);
+        target->table = table->id;
+        if (job->kind != EXPORT_JOB && (err = record_zone(call, table, &target->headers, msg)) != 0)
+            return err;
+    }
+    return 0;
+}
+
+/* An export from a backup has the original's location until it is given another. */
+static int relocate(struct job *job, const struct job *given, struct tg_errmsg *msg)
+{
+    if (!job->outdated)
+        return tg_fail(msg, TG_INVALID,
+                       "export %s was not restored from a backup, or already has its new location; "
+                       "stop it and create another",
+                       job->name);
+    if (export_is_to_folder(job) != export_is_to_folder(given) ||
+        export_locations_overlap(job->lake.location, given->lake.location))
+        return tg_fail(msg, TG_INVALID,
+                       "the new location of export %s must be %s too, and outside that of the "
+                       "original",
+                       job->name, export_is_to_folder(job) ? "a folder" : "on S3");
+    free(job->lake.location);
+    job->lake.location = tg_must_strdup(given->lake.location);
+    job->outdated = false;
+    snprintf(job->reason, sizeof job->reason, "restored from a backup");
+    return 0;
+}
+
+static int build_alter(const struct op_call *call, const struct database *db, struct job *job,
+                       struct tg_errmsg *msg)
+{
+    const struct job *old =
+        jobs_named(&op_state(call)->jobs, ROUTINE_LOAD, db->id, call->stmt.job.name);
+
+    if (call->stmt.job.kind == EXPORT_JOB) {
+        const int err = find_export(call, db, &old, msg);
+
+        if (err != 0)
+            return err;
+        record_copy(job_record, old, job);
+        return call->stmt.job.lake.location != NULL ? relocate(job, &call->stmt.job, msg) : 0;
+    }
+    if (old == NULL || !op_selects_job(call, old, PRIV_LOAD))
+        return fail_unknown(&call->stmt, msg);
+    record_copy(job_record, old, job);
+    job->outdated = false;
+    /* Whoever can alter a job can send its credentials to another broker. */
+    return op_owns_job(call, old) ? 0 : op_authorize(call, PRIV_ADMIN, "", "", msg);
+}
+
+static int build_control(const struct op_call *call, const struct database *db,
+                         struct command_job_control *control, struct tg_errmsg *msg)
+{
+    const struct jobs *jobs = &op_state(call)->jobs;
+    const struct job *named = &call->stmt.job;
+
+    if (named->kind == EXPORT_JOB) {
+        const int err = find_export(call, db, &named, msg);
+
+        if (err == 0)
+            control->jobs[control->count++] = named->id;
+        return err;
+    }
+    for (uint32_t i = 0; i < jobs->count; i++)
+        if (op_selects_job(call, &jobs->list[i], PRIV_LOAD))
+            control->jobs[control->count++] = jobs->list[i].id;
+    return control->count == 0 && (named->kind == BROKER_LOAD || named->name[0] != '\0')
+               ? fail_unknown(&call->stmt, msg)
+               : 0;
+}
+
+static op_step propose_job;
+
+static void on_label_found(void *data, int err, const char *error, const struct txn *txn)
+{
+    struct op_call *call = data;
+    const struct state *state = op_state(call);
+    struct apply_result used;
+
+    if (err != 0)
+        op_fail(call, err, TG_ERRMSG(error));
+    else if (txn != NULL && txn->state != TXN_ABORTED &&
+             !txn_has_expired(txn, state->elapsed_ms, state->limits.label_keep_ms))
+        op_fail(call, txn_fail_label_used(state, txn, &used), &used.msg);
+    else if (call->has_ddl)
+        op_change_jobs(call);
+    else
+        op_after_barrier(call, propose_job);
+}
+
+static void on_applied(struct consensus_request *request, int err,
+                       const struct apply_result *result)
+{
+    struct op_call *call = request->data;
+
+    if (err == 0 && result->needs_archive) {
+        const struct txn_table *txns = &op_state(call)->txns;
+
+        call->label_free_until = txns->evicted + txns->finished.count;
+        call->search = (struct txn_query){.kind = TXN_SEARCH_LABEL, .limit = 1};
+        memcpy(call->search.label, call->draft.job.name, sizeof call->search.label);
+        op_search(call, on_label_found);
+    } else {
+        op_applied(request, err, result);
+    }
+}
+
+static int apply_settings(struct op_call *call, struct tg_errmsg *msg)
+{
+    return job_settings_apply(&call->stmt, &call->draft.job, msg);
+}
+
+static int propose_job(struct op_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {.type = !call->has_ddl ? COMMAND_LOAD_JOB_IMPORT
+                                      : call->stmt.kind == STATEMENT_CREATE_JOB
+                                          ? COMMAND_LOAD_JOB_CREATE
+                                          : COMMAND_LOAD_JOB_ALTER,
+                              .job = {.key = call->key,
+                                      .job = call->draft.job, /* borrowed */
+                                      .label_free_until = call->label_free_until}};
+
+    (void)msg;
+    call->request.done = on_applied;
+    op_submit(call, &command);
+    return 0;
+}
+
+static int propose_control(struct op_call *call, const struct database *db, struct tg_errmsg *msg)
+{
+    struct command command = {.type = COMMAND_LOAD_JOB_CONTROL,
+                              .job_control = {.key = call->key, .state = call->stmt.job.state}};
+    int err = build_control(call, db, &command.job_control, msg);
+
+    if (err == 0)
+        op_submit(call, &command);
+    return err;
+}
+
+static int propose(struct op_call *call, struct tg_errmsg *msg)
+{
+    const struct database *db = NULL;
+    struct job *job = &call->draft.job;
+
+    /* A retried STOP would no longer find its job. */
+    if (statements_find(&op_state(call)->statements, &call->key) != NULL) {
+        op_finish(call);
+        return 0;
+    }
+    call->request.done = on_applied;
+    int err = op_find_db(call, &db, msg);
+    if (err != 0 || call->stmt.kind == STATEMENT_CONTROL_JOBS)
+        return err != 0 ? err : propose_control(call, db, msg);
+    record_close(job_record, job); /* of an attempt that needed the archive */
+    err =
+        (call->stmt.kind == STATEMENT_CREATE_JOB ? build_create : build_alter)(call, db, job, msg);
+    memcpy(job->owner, call->user, sizeof job->owner);
+    if (err == 0)
+        op_offload(call, apply_settings, propose_job);
+    return err;
+}
+
+void op_change_jobs(struct op_call *call)
+{
+    op_after_barrier(call, propose);
+}
+
+/* ---- Jobs from a backup ---- */
+
+static int decode_import(struct op_call *call, struct tg_errmsg *msg)
+{
+    struct buf bytes = BUF_INIT;
+    int err = base64_decode(buf_slice(&call->text), &bytes);
+
+    if (err == 0)
+        err = record_decode(job_record, buf_slice(&bytes), &call->draft.job);
+    buf_close(&bytes);
+    if (err == 0)
+        return job_settings_check(&call->draft.job, msg);
+    return err == TG_NOMEM ? err
+                           : tg_fail(msg, TG_INVALID,
+                                     "invalid body; expected the record of a job from a backup of "
+                                     "this or an earlier release");
+}
+
+/* The location and the version numbers in it belong to the original, which may still run. */
+static void detach_export(struct job *job)
+{
+    job->lake.progress = (struct export_progress){0};
+    properties_remove(&job->targets[0].headers, "skip_to_version");
+    job->outdated = true;
+    job->failed = false;
+    snprintf(job->reason, sizeof job->reason,
+             "it was restored from a backup, and needs a location of its own; set one with ALTER "
+             "EXPORT ... TO");
+}
+
+static int bind_import(struct op_call *call, struct tg_errmsg *msg)
+{
+    struct job *job = &call->draft.job;
+    const struct database *db = NULL;
+    int err = op_find_db(call, &db, msg);
+
+    if (err == 0 && job->kind == EXPORT_JOB)
+        detach_export(job);
+    if (err != 0)
+        return err;
+    job->db = db->id;
+    for (uint32_t i = 0; i < job->target_count; i++) {
+        const struct table *table = catalog_table(db, job->targets[i].name);
+
+        if (table == NULL)
+            return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", job->targets[i].name);
+        job->targets[i].table = table->id;
+    }
+    audit_note_init(&call->note, call->args.op->name, call->client, call->db, job->name);
+    return propose_job(call, msg);
+}
+
+int op_import_job(struct op_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
+    op_offload(call, decode_import, bind_import);
+    return 0;
+}

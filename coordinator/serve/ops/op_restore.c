@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* _restore (docs/guide/restore.md). */
+#include <string.h>
+
+#include "coordinator/serve/ops/op_call.h"
+
+/* A late retry may find the transaction already archived; it then gets no versions. */
+static int list_restore(const struct op_call *call, struct result *out, struct tg_errmsg *msg)
+{
+    const struct txn *txn = txn_table_find(&op_state(call)->txns, call->waits_for);
+    bool publishing = txn != NULL && txn->state == TXN_COMMITTED;
+
+    (void)msg;
+    result_text(out, instant_state_name(publishing ? INSTANT_INFLIGHT : INSTANT_COMPLETED));
+    result_uint(out, call->waits_for);
+    result_uint_if(out, txn != NULL, txn != NULL ? txn->tables[0].version : 0);
+    result_uint_if(out, txn != NULL, txn != NULL ? txn->tables[0].parent : 0);
+    result_uint(out, call->waits_for);
+    return 0;
+}
+
+int op_restore(struct op_call *call, struct tg_errmsg *msg)
+{
+    const struct op_value *version = op_call_arg(call, "version"),
+                          *time = op_call_arg(call, "as_of");
+    const struct op_value *if_version = op_call_arg(call, "if_version");
+    struct command command = {
+        .type = COMMAND_RESTORE,
+        .restore = {.key = call->key,
+                    .to.at = version->given ? READ_VERSION
+                             : time->given  ? READ_TIME
+                                            : READ_SAVEPOINT,
+                    .to.value = version->given ? version->number : time->number,
+                    .conditional = if_version->given,
+                    .if_version = if_version->number,
+                    .force = op_call_arg(call, "force")->number != 0}};
+
+    (void)msg;
+    memcpy(command.restore.to.savepoint, op_call_arg(call, "savepoint")->text, NAME_BYTES);
+    memcpy(command.restore.db, call->db, sizeof call->db);
+    memcpy(command.restore.table, call->table, sizeof call->table);
+    call->list = list_restore;
+    op_propose(call, &command, NULL);
+    return 0;
+}

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The list of waiting queries. */
+#include "coordinator/serve/ops/op_waits.h"
+
+#include <utlist.h>
+
+#include "coordinator/serve/ops/op_call.h"
+
+void op_wait(struct op_call *call, op_condition *is_pending, uint64_t timeout_ms)
+{
+    struct op_waits *waits = call->context.waits;
+
+    if (waits == NULL || timeout_ms == 0 || !is_pending(call)) {
+        op_finish(call);
+        return;
+    }
+    call->is_pending = is_pending;
+    call->until_ms = op_now_ms(call) + timeout_ms;
+    DL_PREPEND(waits->first, call);
+}
+
+void op_waits_run(struct op_waits *waits, uint64_t now_ms)
+{
+    struct op_call *next;
+
+    for (struct op_call *call = waits->first; call != NULL; call = next) {
+        next = call->next;
+        if (call->is_pending(call) && now_ms < call->until_ms)
+            continue;
+        DL_DELETE(waits->first, call);
+        op_finish(call);
+    }
+}
+
+void op_waits_end(struct op_waits *waits)
+{
+    while (waits->first != NULL) {
+        struct op_call *call = waits->first;
+
+        DL_DELETE(waits->first, call);
+        op_finish(call);
+    }
+    *waits = (struct op_waits){0};
+}
+
+static bool is_publishing(const struct op_call *call)
+{
+    const struct txn *txn = txn_table_find(&op_state(call)->txns, call->waits_for);
+
+    return txn != NULL && txn->state == TXN_COMMITTED;
+}
+
+/* txn may be 0. */
+static void wait_visible(struct op_call *call, txn_id txn)
+{
+    call->waits_for = txn;
+    op_wait(call, is_publishing, OP_VISIBLE_WAIT_MS);
+}
+
+void op_applied(struct consensus_request *request, int err, const struct apply_result *result)
+{
+    struct op_call *call = request->data;
+    struct tg_errmsg msg = {0};
+
+    op_end_growth(call);
+    call->applied = result;
+    if (err == TG_TOO_LARGE)
+        op_fail(call, err,
+                TG_ERRMSG("the definitions do not fit in one log entry; "
+                          "add some of the partitions, columns or indexes with ALTER TABLE"));
+    else if (err != 0)
+        op_fail(call, err, TG_ERRMSG(""));
+    else if (result->err != 0)
+        op_fail(call, result->err, &result->msg);
+    else if (call->after_apply == NULL)
+        wait_visible(call, result->txn);
+    else if ((err = call->after_apply(call, &msg)) != 0)
+        op_fail(call, err, &msg);
+}
+
+void op_propose(struct op_call *call, struct command *command, op_step *step)
+{
+    call->after_apply = step;
+    call->request.done = op_applied;
+    op_submit(call, command);
+}

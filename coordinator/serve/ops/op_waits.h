@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Queries whose response waits for their effect, such as TRUNCATE and _clean. */
+#ifndef TG_COORDINATOR_SERVE_OPS_OP_WAITS_H
+#define TG_COORDINATOR_SERVE_OPS_OP_WAITS_H
+
+#include <stdint.h>
+
+#include "common/access/users.h"
+#include "common/proto/msg_query.h"
+
+enum { OP_VISIBLE_WAIT_MS = 10000 }; /* then a committed statement succeeds anyway */
+
+struct op_call;
+
+/* A node's last poll for the table of users. */
+struct users_lease {
+    struct users_poll poll;
+    uint64_t polled_ms;
+};
+
+enum { USERS_LEASES_MAX = NODES_MAX + COORDINATORS_MAX };
+
+struct op_waits {
+    struct op_call *first;
+    /* These cover the current leadership. */
+    uint64_t first_poll_ms;
+    struct users_lease leases[USERS_LEASES_MAX];
+    uint64_t password_due_ms[USERS_MAX]; /* by position in the table of users; see op_users.c */
+};
+
+/* Completes the queries that are done or have timed out. Call after every applied batch and
+ * on a timer. */
+void op_waits_run(struct op_waits *waits, uint64_t now_ms);
+/* Completes all queries, on loss of leadership or shutdown. They succeed: any later leader will
+ * finish what is in the log. */
+void op_waits_end(struct op_waits *waits);
+
+#endif

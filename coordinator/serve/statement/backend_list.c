@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The cached list of participants. */
+#include "coordinator/serve/statement/backend_list.h"
+
+#include <string.h>
+
+enum {
+    REFRESH_TIMEOUT_MS = 2000, /* then the stale list is used */
+    WAITING_MAX = 8192
+};
+
+void backend_list_init(struct backend_list *list, struct leader_link *link)
+{
+    memset(list, 0, sizeof *list);
+    list->link = link;
+}
+
+/* In order of preference. */
+enum rank { SERVING, STARTING, STOPPING, DEAD };
+
+static enum rank rank_of(const struct backend *backend)
+{
+    return !backend->alive     ? DEAD
+           : backend->stopping ? STOPPING
+           : backend->starting ? STARTING
+                               : SERVING;
+}
+
+static const struct backend *next_alive(struct backend_list *list)
+{
+    for (enum rank rank = SERVING; rank != DEAD; rank++)
+        for (uint32_t i = 0; i < list->backends.count; i++) {
+            const struct backend *backend =
+                &list->backends.list[list->next++ % list->backends.count];
+
+            list->next %= list->backends.count;
+            if (rank_of(backend) == rank)
+                return backend;
+        }
+    return NULL;
+}
+
+static void on_refreshed(void *data, const struct rpc_reply *response)
+{
+    struct backend_list *list = data;
+    struct backend_wait *waiting = list->waiting;
+    struct msg_backends_reply reply;
+
+    list->refreshing = false;
+    list->waiting = NULL;
+    list->waiting_count = 0;
+    if (response->err == 0 && msg_backends_reply_decode(response->header, &reply) == 0) {
+        list->backends = reply;
+        list->from_leader = true;
+        list->updated_ms = loop_now_ms(list->link->loop);
+    } else if (!list->from_leader && response->err != TG_CANCELED) { /* canceled: shutting down */
+        dispatch_list_backends(list->link->dispatch, &list->backends);
+    }
+    while (waiting != NULL) {
+        struct backend_wait *next = waiting->next;
+
+        waiting->chosen(waiting, next_alive(list));
+        waiting = next;
+    }
+}
+
+static void refresh(struct backend_list *list)
+{
+    struct buf header = BUF_INIT;
+
+    if (list->refreshing)
+        return;
+    list->refreshing = true;
+    leader_client_call(list->link->client, MSG_BACKENDS, &header, REFRESH_TIMEOUT_MS,
+                       REFRESH_TIMEOUT_MS, on_refreshed, list);
+}
+
+/* Returns whether the list is now recent enough. */
+static bool update_locally(struct backend_list *list)
+{
+    const struct consensus *consensus = list->link->dispatch->consensus;
+    uint64_t now_ms = loop_now_ms(list->link->loop);
+
+    if (consensus_is_leader(consensus) && consensus->log_check != LOG_UNCHECKED) {
+        dispatch_list_backends(list->link->dispatch, &list->backends);
+        list->from_leader = true;
+        list->updated_ms = now_ms;
+    }
+    return list->from_leader && now_ms - list->updated_ms < HEALTH_LIST_CACHE_MS;
+}
+
+void backend_list_choose(struct backend_list *list, struct backend_wait *wait)
+{
+    if (update_locally(list) || list->waiting_count == WAITING_MAX) {
+        wait->chosen(wait, next_alive(list));
+        return;
+    }
+    wait->next = list->waiting;
+    list->waiting = wait;
+    list->waiting_count++;
+    refresh(list);
+}
+
+bool backend_list_is_dead(struct backend_list *list, const char *http)
+{
+    bool dead = false;
+
+    if (!update_locally(list))
+        refresh(list);
+    for (uint32_t i = 0; i < list->backends.count; i++) {
+        const struct backend *backend = &list->backends.list[i];
+
+        if (strcmp(backend->http, http) != 0)
+            continue;
+        if (backend->alive) /* it may have replaced a dead one at the same address */
+            return false;
+        dead = true;
+    }
+    return dead;
+}

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A field of an untrusted Arrow stream, and its values as the text that loads convert. The layouts
+ * are those of "Arrow Columnar Format", version 1.5. */
+#ifndef TG_FORMATS_ARROW_ARROW_FIELD_H
+#define TG_FORMATS_ARROW_ARROW_FIELD_H
+
+#include "common/types/vector.h"
+
+enum {
+    ARROW_SCALE_MAX = 76,
+    ARROW_TEXT_BYTES_MAX = 32 * 1024 * 1024,
+    ARROW_PAIR_BYTES = 16 /* of the structs Buffer and FieldNode */
+};
+
+enum arrow_kind {
+    ARROW_NULL,
+    ARROW_BOOL,
+    ARROW_NUMBER, /* an integer or a decimal */
+    ARROW_FLOAT,
+    ARROW_DATE,
+    ARROW_TIME,
+    ARROW_TIMESTAMP,
+    ARROW_BYTES, /* this and the next two are text or binary */
+    ARROW_FIXED_BYTES,
+    ARROW_VIEW,
+    ARROW_LIST, /* this and the rest have children */
+    ARROW_FIXED_LIST,
+    ARROW_MAP,
+    ARROW_STRUCT
+};
+
+struct arrow_type {
+    enum arrow_kind kind;
+    uint32_t width;    /* bytes of a value or offset; elements of ARROW_FIXED_LIST */
+    int32_t scale;     /* fractional digits of a number, or of seconds */
+    uint8_t precision; /* of a decimal; 0 for an integer */
+    bool is_binary;
+    bool is_unsigned;
+    bool is_utc; /* a timestamp with a time zone */
+};
+
+/* Fields form arrays in preorder, like struct type_node. */
+struct arrow_field {
+    struct slice name;
+    uint32_t size;
+    struct arrow_type type; /* of the indexes, if there is a dictionary */
+
+    bool has_dictionary;
+    uint64_t dictionary_id;
+    struct arrow_type value_type; /* the same as `type` without one */
+    struct vector dictionary;     /* as text */
+
+    /* The current batch. `validity` and `values` are large enough for `length`. */
+    uint64_t length;
+    const uint8_t *validity; /* NULL if all are valid */
+    const uint8_t *values;   /* or offsets */
+    struct slice data;       /* ARROW_BYTES: the bytes; ARROW_VIEW: the body of the message */
+    struct slice buffers;    /* ARROW_VIEW: Buffer structs that lie within `data` */
+};
+
+enum { ARROW_IS_NULL = 1 };
+
+/* Appends a value's text. Nested values are JSON; with as_json, so are all others except strings.
+ * Returns 0, ARROW_IS_NULL (nothing is appended), TG_INVALID (not UTF-8), TG_LIMIT (a date or time
+ * is out of range), TG_CORRUPT (an offset or
+ * index is out of range), TG_TOO_LARGE (`out` would exceed ARROW_TEXT_BYTES_MAX) or TG_NOMEM. */
+int arrow_field_print(const struct arrow_field *field, uint64_t row, bool as_json, struct buf *out);
+/* The same, but a string or a binary value becomes the text form of a VARBINARY with its bytes. */
+int arrow_field_print_binary(const struct arrow_field *field, uint64_t row, struct buf *out);
+
+/* Replaces the rows of `out` with `count` values from `row` on, if it is certain that converting their text
+ * to its type would give the same, with no error or loss. Otherwise, or without memory, returns false and
+ * leaves garbage. Times in UTC go to `zone`. Strings use up *bytes_left, even after a failure. */
+bool arrow_field_copy(const struct arrow_field *field, uint64_t row, uint32_t count,
+                      const struct time_zone *zone, size_t *bytes_left, struct vector *out);
+
+#endif

@@ -1,0 +1,516 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A row's fields are separated by tabs, so that its text is also its line in the error log.
+ *
+ * Printing and parsing would take most of a load's time. So in each batch, the columns whose values all fit
+ * their stored type exactly are copied instead. Lines are then printed on demand. */
+#include "formats/convert/arrow_rows.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/base/ascii.h"
+#include "common/base/check.h"
+#include "formats/arrow/arrow_reader.h"
+#include "formats/text/body_signature.h"
+#include "sql/expr/civil_time.h"
+
+enum { BATCH_ROWS = 1024, BATCH_FIELDS = 16384, BATCH_BYTES = 1024 * 1024, TEXT_SLACK = 64 };
+
+/* Where a field of the mapping gets its values. */
+struct source {
+    const struct arrow_field *column; /* NULL if the stream lacks it */
+    const char *absent;
+    const char *digits_column; /* see row_mapping_digits_column; NULL unless it has booleans */
+    bool as_json;
+    bool as_binary;
+    bool is_instant_for_date;
+    /* False if the converter rejects a time that is out of range, or ignores it. */
+    bool checks_time;
+    bool may_copy;
+    struct vector copied; /* all zero unless may_copy */
+};
+
+struct arrow_rows {
+    const struct row_mapping *mapping;
+    const struct load_options *options;
+    size_t chunk_bytes;
+    uint32_t batch_rows;
+    uint32_t window; /* rows to copy ahead; it shrinks when a bad or long row ends a batch early */
+    uint64_t text_bytes, text_bytes_max;
+
+    struct buf input;
+    size_t input_at; /* of the next message */
+    struct arrow_reader reader;
+    uint64_t row;                 /* the next one of the record batch */
+    uint64_t first_row;           /* of the last batch of fields, likewise */
+    const struct vector **values; /* as in struct field_rows */
+
+    struct buf text;
+    struct buf literals; /* struct field_literal */
+    struct buf changes;  /* struct field_change */
+    uint32_t begins[BATCH_FIELDS], ends[BATCH_FIELDS];
+    struct slice lines[BATCH_ROWS];
+    struct field_bad bad; /* ends the batch */
+    struct buf bad_line;
+    struct tg_errmsg reason;
+    struct name_set ignored;
+    struct source sources[];
+};
+
+struct arrow_rows *arrow_rows_open(const struct row_mapping *mapping,
+                                   const struct load_options *options, size_t chunk_bytes,
+                                   uint64_t text_bytes_max)
+{
+    struct arrow_rows *a = tg_must_calloc(1, sizeof *a + mapping->field_count * sizeof *a->sources);
+
+    TG_CHECK(mapping->field_count <= BATCH_FIELDS);
+    a->values = tg_must_calloc(mapping->field_count, sizeof *a->values);
+    a->mapping = mapping;
+    a->options = options;
+    a->chunk_bytes = chunk_bytes;
+    a->batch_rows = row_mapping_batch_rows(mapping, options);
+    if (a->batch_rows > BATCH_ROWS)
+        a->batch_rows = BATCH_ROWS;
+    a->window = a->batch_rows;
+    a->text_bytes_max = text_bytes_max;
+    return a;
+}
+
+static void close_copies(struct arrow_rows *a)
+{
+    for (uint32_t i = 0; i < a->mapping->field_count; i++)
+        if (a->sources[i].may_copy)
+            vector_close(&a->sources[i].copied);
+}
+
+void arrow_rows_close(struct arrow_rows *a)
+{
+    if (a == NULL)
+        return;
+    close_copies(a);
+    free(a->values);
+    buf_close(&a->bad_line);
+    arrow_reader_close(&a->reader);
+    buf_close(&a->input);
+    buf_close(&a->text);
+    buf_close(&a->literals);
+    buf_close(&a->changes);
+    free(a);
+}
+
+int arrow_rows_buffer(struct arrow_rows *a, uint8_t **at, size_t *len)
+{
+    TG_CHECK(a->row == a->reader.rows); /* a record batch points into the input */
+    if (a->input_at > 0)
+        buf_consume(&a->input, a->input_at);
+    a->input_at = 0;
+    if (buf_reserve(&a->input, a->chunk_bytes) != 0)
+        return TG_NOMEM;
+    *at = a->input.data + a->input.len;
+    *len = a->chunk_bytes;
+    return 0;
+}
+
+void arrow_rows_filled(struct arrow_rows *a, size_t n)
+{
+    a->input.len += n;
+}
+
+size_t arrow_rows_memory(const struct arrow_rows *a)
+{
+    size_t bytes = sizeof *a + a->input.capacity + a->text.capacity + a->bad_line.capacity;
+
+    for (uint32_t i = 0; i < a->mapping->field_count; i++)
+        bytes += vector_memory(&a->sources[i].copied);
+    return bytes + arrow_reader_memory(&a->reader);
+}
+
+/* ---- Matching columns ---- */
+
+static struct source *find_source(struct arrow_rows *a, struct slice name)
+{
+    for (uint32_t i = 0; i < a->mapping->field_count; i++)
+        if (ascii_equal_nocase(name, a->mapping->fields[i].name))
+            return &a->sources[i];
+    return NULL;
+}
+
+/* Decides about a field that the stream lacks. `unused` is a column that matched nothing, or NULL. */
+static int use_default(struct arrow_rows *a, uint32_t index, const struct arrow_field *unused)
+{
+    const struct row_field *field = &a->mapping->fields[index];
+    const struct row_target *target =
+        field->target >= 0 ? &a->mapping->targets[field->target] : NULL;
+    bool is_stored = target != NULL && target->field == (int)index;
+    const char *absent = is_stored && target->absent != NULL ? target->absent : "\\N";
+    bool identifies = is_stored && ((target->is_unique_key && target->absent == NULL) ||
+                                    (target->rule == RULE_SEQUENCE && strcmp(absent, "\\N") == 0));
+
+    a->sources[index].absent = absent;
+    if (field->is_sign)
+        return 0;
+    if (a->options->columns.count > 0 || identifies)
+        return tg_fail(&a->reason, TG_INVALID, "it has no column '%s'; columns are matched by name",
+                       field->name);
+    if (unused != NULL) /* probably a misspelling */
+        return tg_fail(&a->reason, TG_INVALID,
+                       "it has no column '%s', and the table has no column '%.*s'; rename it, or "
+                       "list the columns to load in the header 'columns'",
+                       field->name, (int)unused->name.len, unused->name.data);
+    return 0;
+}
+
+static bool feeds_date(const struct row_mapping *m, const struct row_field *field)
+{
+    return (field->target >= 0 && m->targets[field->target].type.kind == TYPE_DATE) ||
+           (field->input != NULL && expr_program_casts(m->program, field->input, TYPE_DATE));
+}
+
+static bool feeds_binary(const struct row_mapping *m, uint32_t field)
+{
+    for (uint32_t i = 0; i < m->target_count; i++) {
+        const struct row_target *t = &m->targets[i];
+
+        if (t->type.kind == TYPE_VARBINARY &&
+            (t->field == (int)field || (t->is_copy && t->copied == field)))
+            return true;
+    }
+    return false;
+}
+
+/* Bytes reach a VARBINARY column as text such as 0x00FF, which any other reader would take for the value.
+ * Conversely, text that is computed from the bytes would be parsed as that notation. */
+static int check_binary_readers(struct arrow_rows *a, uint32_t field)
+{
+    const struct row_mapping *m = a->mapping;
+    uint32_t others = m->fields[field].mentions + m->fields[field].meets_words;
+
+    if (a->sources[field].column->value_type.kind < ARROW_BYTES)
+        return 0;
+    for (uint32_t i = 0; i < m->target_count; i++) {
+        const struct row_target *t = &m->targets[i];
+
+        if (t->type.kind == TYPE_VARBINARY && !t->is_copy && t->reads != NULL && t->reads[field] &&
+            expr_type(t->expr).kind != TYPE_VARBINARY)
+            return tg_fail(&a->reason, TG_INVALID,
+                           "the VARBINARY column '%s' is assigned text that is computed from '%s'; "
+                           "assign the field itself, or use CAST(... AS BINARY) or unhex(...)",
+                           t->name, m->fields[field].name);
+        if (t->type.kind == TYPE_VARBINARY)
+            others -= t->is_copy && t->copied == field;
+        else
+            others += t->field == (int)field;
+    }
+    if (others == 0 || !a->sources[field].as_binary)
+        return 0;
+    return tg_fail(&a->reason, TG_INVALID,
+                   "'%s' is loaded into a VARBINARY column, so expressions and columns of other "
+                   "types cannot read it; send it again under another name, or name the table's "
+                   "column in a condition",
+                   m->fields[field].name);
+}
+
+/* The only reader of a field's text if that is a stored column other than the delete sign, or NULL. */
+static const struct row_target *only_reader(const struct row_mapping *m, uint32_t field)
+{
+    const struct row_target *found = NULL;
+
+    if (m->program != NULL || m->fields[field].is_sign)
+        return NULL;
+    for (uint32_t i = 0; i < m->target_count; i++) {
+        const struct row_target *t = &m->targets[i];
+
+        if (t->field != (int)field)
+            continue;
+        if (found != NULL || t->is_sign)
+            return NULL;
+        found = t;
+    }
+    return found;
+}
+
+static int match_columns(struct arrow_rows *a)
+{
+    const struct row_mapping *m = a->mapping;
+    const struct arrow_field *unused = NULL;
+    bool any = false;
+
+    close_copies(a);
+    memset(a->sources, 0, m->field_count * sizeof *a->sources);
+    for (uint32_t i = 0; i < a->reader.field_count; i += a->reader.fields[i].size) {
+        const struct arrow_field *column = &a->reader.fields[i];
+        struct slice name = column->name;
+        struct source *source = find_source(a, name);
+
+        if (source != NULL && source->column != NULL)
+            return tg_fail(&a->reason, TG_INVALID, "it has two columns named '%.*s'", (int)name.len,
+                           name.data);
+        if (source != NULL)
+            source->column = column;
+        else if (m->unique && !a->options->delete_rows && load_text_is_sign_name(name))
+            return tg_fail(
+                &a->reason, TG_INVALID,
+                "the delete sign '%.*s' would be ignored; list it in the header 'columns'",
+                (int)name.len, name.data);
+        else if (m->unique && a->options->columns.count == 0 && !a->options->delete_rows &&
+                 (slice_equal_str(name, "_deleted") || slice_equal_str(name, "_op")))
+            return tg_fail(&a->reason, TG_INVALID,
+                           "'%.*s' would be ignored, so deleted rows would be loaded; list it in "
+                           "the header 'columns', and use it in 'where' or 'delete'",
+                           (int)name.len, name.data);
+        else if (!slice_equal_str(name, "__index_level_0__")) /* pandas adds this by itself */
+            unused = column;
+        if (source == NULL)
+            name_set_add(&a->ignored, name_set_slot(name), false);
+    }
+    for (uint32_t i = 0; i < m->field_count; i++) {
+        int target = m->fields[i].target;
+        const struct arrow_field *column = a->sources[i].column;
+        const bool is_boolean = column != NULL && column->value_type.kind == ARROW_BOOL;
+        const struct row_target *reader = column != NULL ? only_reader(m, i) : NULL;
+
+        a->sources[i].may_copy = reader != NULL;
+        if (reader != NULL)
+            vector_init(&a->sources[i].copied, reader->type);
+        a->sources[i].digits_column = is_boolean ? row_mapping_digits_column(m, i) : NULL;
+        a->sources[i].as_json = is_boolean
+                                    ? row_mapping_spells_booleans(m, i)
+                                    : target >= 0 && type_is_document(m->targets[target].type);
+        a->sources[i].as_binary = column != NULL && feeds_binary(m, i);
+        if (column != NULL && check_binary_readers(a, i) != 0)
+            return TG_INVALID;
+        a->sources[i].is_instant_for_date =
+            column != NULL && column->value_type.is_utc && feeds_date(m, &m->fields[i]);
+        a->sources[i].checks_time =
+            m->fields[i].input != NULL || (target >= 0 && type_is_bytes(m->targets[target].type));
+        if (column != NULL)
+            any |= !m->fields[i].is_sign;
+        else if (use_default(a, i, unused) != 0)
+            return TG_INVALID;
+    }
+    return any ? 0 : tg_fail(&a->reason, TG_INVALID, "it has none of the table's columns");
+}
+
+/* ---- Rows ---- */
+
+/* A DATE takes the day as written, but Arrow has no written day, and prints instants in UTC. Rewrites
+ * the one at the end of the text in the load's zone. If expressions read it, it also gets its offset,
+ * because a local time may occur twice. */
+static void localize_instant(struct arrow_rows *a, size_t begin, bool with_offset)
+{
+    const struct column_type type = {.kind = TYPE_DATETIME};
+    const struct type_rules rules = {.zone = &a->options->zone};
+    const size_t len = strlen("2000-01-01 00:00:00"); /* the fraction stays as it is */
+    char text[TYPE_TEXT_MAX];
+    union type_value local, utc;
+
+    if (a->text.len - begin <= len)
+        return;
+    memcpy(text, a->text.data + begin, len);
+    text[len] = 'Z';
+    if (type_parse(type, text, len + 1, &rules, &local) != TYPE_PARSED ||
+        (with_offset && type_parse(type, text, len, NULL, &utc) != TYPE_PARSED))
+        return;
+    type_print(type, &local, text);
+    memcpy(a->text.data + begin, text, len);
+    a->text.len--; /* the Z */
+    if (!with_offset)
+        return;
+    const int64_t offset = (civil_to_us(local.i64) - civil_to_us(utc.i64)) / 1000000;
+    if (offset % 60 == 0) /* local mean times cannot be written */
+        buf_printf(&a->text, "%c%02d:%02d", offset < 0 ? '-' : '+', abs((int)offset) / 3600,
+                   abs((int)offset) / 60 % 60);
+}
+
+/* Fails as arrow_field_print does. */
+static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
+{
+    const struct source *source = &a->sources[field];
+    size_t at = (size_t)row * a->mapping->field_count + field, begin = a->text.len;
+    int result = 0;
+
+    if (source->column == NULL)
+        buf_append_str(&a->text, source->absent);
+    else if ((result = source->as_binary
+                           ? arrow_field_print_binary(source->column, a->row, &a->text)
+                           : arrow_field_print(source->column, a->row, source->as_json, &a->text)) >
+             0)
+        buf_append_str(&a->text, "\\N");
+    else if (result == 0 && source->digits_column != NULL)
+        buf_append(&a->changes, &(struct field_change){row, true, source->digits_column},
+                   sizeof(struct field_change));
+    else if (result == 0 && source->is_instant_for_date)
+        localize_instant(a, begin, a->mapping->fields[field].input != NULL);
+    else if (a->text.len == begin + 2 && memcmp(a->text.data + begin, "\\N", 2) == 0)
+        buf_append(&a->literals, &(struct field_literal){row, field}, sizeof(struct field_literal));
+    if (result == TG_LIMIT) {
+        buf_append_str(&a->text, "out of range");
+        result = source->checks_time ? TG_LIMIT : 0;
+    }
+    a->begins[at] = (uint32_t)begin;
+    a->ends[at] = (uint32_t)a->text.len;
+    buf_append_u8(&a->text, '\t');
+    if (result >= 0)
+        return 0;
+    if (result == TG_LIMIT)
+        return tg_fail(&a->reason, TG_INVALID, "column(%s) has a date or time that is out of range",
+                       a->mapping->fields[field].name);
+    return tg_fail(&a->reason, result, "column(%s) %s", a->mapping->fields[field].name,
+                   result == TG_INVALID
+                       ? "is not valid UTF-8; load binary values into a VARBINARY column"
+                   : result == TG_CORRUPT ? "has an offset or index that is out of range"
+                                          : "makes its row too long");
+}
+
+/* Sets a->values for the next `count` rows, and returns the number of fields that it has. */
+static uint32_t copy_columns(struct arrow_rows *a, uint32_t count)
+{
+    const size_t fields = (size_t)count * a->mapping->field_count;
+    size_t bytes_left = BATCH_BYTES;
+    uint32_t copied = 0;
+
+    for (uint32_t i = 0; i < a->mapping->field_count; i++) {
+        struct source *s = &a->sources[i];
+
+        a->values[i] = s->may_copy && arrow_field_copy(s->column, a->row, count, &a->options->zone,
+                                                       &bytes_left, &s->copied)
+                           ? &s->copied
+                           : NULL;
+        copied += a->values[i] != NULL;
+    }
+    memset(a->begins, 0, fields * sizeof *a->begins);
+    memset(a->ends, 0, fields * sizeof *a->ends);
+    return copied;
+}
+
+/* The least size that the copied values of these rows could have as text. */
+static uint64_t copied_bytes(const struct arrow_rows *a, uint32_t rows)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; rows > 0 && i < a->mapping->field_count; i++)
+        if (a->values[i] != NULL)
+            bytes += rows + (a->values[i]->width > 0 ? rows : a->values[i]->ends[rows - 1]);
+    return bytes;
+}
+
+/* Prints the first `count` fields of a row of the last batch. */
+static void print_fields(const struct arrow_rows *a, uint32_t row, uint32_t count, struct buf *out)
+{
+    for (size_t i = 0, at = (size_t)row * a->mapping->field_count; i < count; i++, at++) {
+        if (i > 0)
+            buf_append_u8(out, '\t');
+        if (a->values[i] == NULL)
+            buf_append(out, a->text.data + a->begins[at], a->ends[at] - a->begins[at]);
+        else if (arrow_field_print(a->sources[i].column, a->first_row + row, false, out) > 0)
+            buf_append_str(out, "\\N");
+    }
+}
+
+static void print_line(const void *reader, uint32_t row, struct buf *out)
+{
+    const struct arrow_rows *a = reader;
+
+    print_fields(a, row, a->mapping->field_count, out);
+}
+
+static int add_rows(struct arrow_rows *a, struct field_rows *batch)
+{
+    const uint32_t columns = batch->columns;
+    const uint32_t count =
+        (uint32_t)MIN(a->reader.rows - a->row, MIN(a->window, BATCH_FIELDS / columns));
+    const uint32_t copied = copy_columns(a, count);
+    uint32_t field = 0;
+    int err = 0;
+
+    batch->ignored = &a->ignored;
+    batch->values = copied > 0 ? a->values : NULL;
+    a->first_row = a->row;
+
+    buf_clear(&a->text);
+    buf_clear(&a->literals);
+    buf_clear(&a->changes);
+    for (; err == 0 && batch->rows < count && a->text.len < BATCH_BYTES; a->row++) {
+        for (field = 0; err == 0 && copied < columns && field < columns; field++)
+            if (a->values[field] == NULL)
+                err = add_field(a, batch->rows, field);
+        if (err == 0) {
+            batch->rows++;
+            batch->literal_count = (uint32_t)(a->literals.len / sizeof(struct field_literal));
+            batch->change_count = (uint32_t)(a->changes.len / sizeof(struct field_change));
+        }
+    }
+    if (buf_reserve(&a->text, TEXT_SLACK) != 0 || a->literals.err != 0 || a->changes.err != 0)
+        return TG_NOMEM;
+    memset(a->text.data + a->text.len, 0, TEXT_SLACK);
+    a->window = MIN(2 * (batch->rows < count ? batch->rows + 1 : a->window), a->batch_rows);
+    batch->text = (const char *)a->text.data;
+    batch->literals = (const void *)a->literals.data;
+    batch->changes = (const void *)a->changes.data;
+    for (size_t row = 0, at = 0; copied == 0 && row < batch->rows; row++, at += columns)
+        a->lines[row] =
+            slice_of(batch->text + a->begins[at], a->ends[at + columns - 1] - a->begins[at]);
+    if ((a->text_bytes += a->text.len + copied_bytes(a, batch->rows)) > a->text_bytes_max)
+        return tg_fail(&a->reason, TG_TOO_LARGE,
+                       "its values exceed %" PRIu64 " bytes as text; split the load",
+                       a->text_bytes_max);
+    if (err != TG_INVALID)
+        return err;
+    buf_clear(&a->bad_line);
+    print_fields(a, batch->rows, field, &a->bad_line);
+    if (a->bad_line.len > 0)
+        a->bad.line = buf_slice(&a->bad_line);
+    batch->bad_count = 1;
+    return a->bad_line.err;
+}
+
+static int next_message(struct arrow_rows *a, bool final, bool *done)
+{
+    struct slice input = slice_of(a->input.data + a->input_at, a->input.len - a->input_at);
+    bool starts_stream = !a->reader.in_stream;
+    size_t used = 0;
+    int err = arrow_reader_next(&a->reader, input, &used, &a->reason);
+
+    a->row = 0;
+    if (err == 0) {
+        a->input_at += used;
+        return starts_stream ? match_columns(a) : 0;
+    }
+    if (err == TG_CORRUPT && starts_stream && input.data[0] != 0xFF) {
+        const char *other_format = body_signature_error(input, false);
+
+        if (other_format != NULL)
+            return tg_fail(&a->reason, err, "%s", other_format);
+    }
+    if (err != TG_INCOMPLETE)
+        return err;
+    *done = true;
+    /* Arrow makes the marker optional, but nothing else shows that a producer has finished. */
+    if (final && (input.len > 0 || a->reader.in_stream))
+        return tg_fail(&a->reason, err,
+                       "it is truncated, or lacks the end-of-stream marker; close the writer");
+    return 0;
+}
+
+int arrow_rows_split(struct arrow_rows *a, bool final, struct field_rows *batch)
+{
+    a->bad =
+        (struct field_bad){.kind = FIELD_BAD_TEXT, .line = slice_str(""), .reason = a->reason.text};
+    *batch = (struct field_rows){.columns = a->mapping->field_count,
+                                 .begins = a->begins,
+                                 .ends = a->ends,
+                                 .lines = a->lines,
+                                 .print_line = print_line,
+                                 .reader = a,
+                                 .bad = &a->bad};
+    int err = a->row < a->reader.rows ? add_rows(a, batch) : next_message(a, final, &batch->done);
+
+    if (err == 0 || err == TG_NOMEM)
+        return err;
+    tg_wrap(&a->reason, err, "could not load the %s",
+            a->options->is_parquet ? "Parquet file" : "Arrow stream");
+    batch->bad_count = 1;
+    batch->done = batch->broken = true;
+    return 0;
+}

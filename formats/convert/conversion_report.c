@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* One entry per column and kind of change. */
+#include "formats/convert/conversion_report.h"
+
+#include <stdio.h>
+#include <string.h>
+
+void conversion_report_add(struct conversion_report *report, const char *column,
+                           enum conversion_change change, struct slice value)
+{
+    report->total++;
+    for (uint32_t i = 0; i < CONVERSION_ENTRIES_MAX; i++) {
+        struct conversion_entry *entry = &report->entries[i];
+
+        if (i == report->entry_count) {
+            report->entry_count++;
+            entry->change = change;
+            snprintf(entry->column, sizeof entry->column, "%s", column);
+            for (size_t at = 0; at < value.len && at + 1 < sizeof entry->example; at++)
+                entry->example[at] = (char)(value.data[at] < ' ' ? ' ' : value.data[at]);
+        }
+        if (entry->change == change && strcmp(entry->column, column) == 0) {
+            entry->count++;
+            return;
+        }
+    }
+}
+
+void conversion_report_print(const struct conversion_report *report, bool details,
+                             struct json_writer *json)
+{
+    static const char *const changes[] = {"became NULL", "truncated", "rounded",
+                                          "ignored for a repeated key", "stored as 1 or 0"};
+
+    json_member_uint(json, "NumberChangedValues", report->total);
+    if (report->expired_rows > 0)
+        json_member_uint(json, "NumberExpiredRows", report->expired_rows);
+    if (!details)
+        return;
+    json_member_array(json, "Conversions");
+    for (uint32_t i = 0; i < report->entry_count; i++) {
+        const struct conversion_entry *entry = &report->entries[i];
+
+        json_writer_object(json);
+        json_member_str(json, "Column", entry->column);
+        json_member_str(json, "Change", changes[entry->change]);
+        json_member_uint(json, "Count", entry->count);
+        json_member_str(json, "Example", entry->example);
+        json_writer_object_end(json);
+    }
+    json_writer_array_end(json);
+}

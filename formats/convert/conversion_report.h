@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Counts the values that a load stored differently from its input. */
+#ifndef TG_FORMATS_CONVERT_CONVERSION_REPORT_H
+#define TG_FORMATS_CONVERT_CONVERSION_REPORT_H
+
+#include "common/base/json.h"
+#include "common/types/ids.h"
+
+enum conversion_change {
+    CONVERSION_NULL,
+    CONVERSION_TRUNCATED,
+    CONVERSION_ROUNDED,
+    CONVERSION_REPEATED,
+    CONVERSION_BOOLEAN
+};
+enum { CONVERSION_ENTRIES_MAX = 16 };
+
+/* Starts zeroed. */
+struct conversion_report {
+    uint64_t total;        /* including values for which no entry was free */
+    uint64_t expired_rows; /* that the table's row TTL hides from the start */
+    uint32_t entry_count;
+    struct conversion_entry {
+        uint64_t count;
+        enum conversion_change change;
+        char column[NAME_BYTES];
+        char example[40]; /* the start of the first value */
+    } entries[CONVERSION_ENTRIES_MAX];
+};
+
+void conversion_report_add(struct conversion_report *report, const char *column,
+                           enum conversion_change change, struct slice value);
+/* Writes the members NumberChangedValues, NumberExpiredRows (unless it is 0) and, with `details`,
+ * Conversions. */
+void conversion_report_print(const struct conversion_report *report, bool details,
+                             struct json_writer *json);
+
+#endif

@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Filtered rows, as served at ErrorURL: one UTF-8 text file per load. Files are limited in age,
+ * number and total size; the oldest are evicted first. */
+#ifndef TG_FORMATS_CONVERT_ERROR_LOG_H
+#define TG_FORMATS_CONVERT_ERROR_LOG_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/buf.h"
+#include "common/base/clock.h"
+#include "common/base/err.h"
+#include "common/base/random.h"
+
+enum {
+    ERROR_LOG_ROWS_MAX = 50,
+    ERROR_LOG_LINE_MAX = 64 * 1024, /* bytes logged per row */
+    ERROR_LOG_FILES_MAX = 1000,
+    ERROR_LOG_NAME_BYTES = 64
+};
+#define ERROR_LOG_KEEP_US         (UINT64_C(48) * 3600 * 1000000)
+#define ERROR_LOG_TOTAL_BYTES_MAX (UINT64_C(256) * 1024 * 1024)
+
+/* The directory of all error logs. Thread-safe. */
+struct error_logs;
+/* Creates `dir` if it is missing. Returns 0 or TG_IO. */
+int error_logs_open(const char *dir, struct clock *clock, struct random_source *random,
+                    struct error_logs **logs, struct tg_errmsg *msg);
+void error_logs_close(struct error_logs *logs);
+/* Appends the file that ErrorURL names to `out`. Returns 0, TG_NOT_FOUND, TG_IO or TG_NOMEM. */
+int error_logs_read(struct error_logs *logs, const char *name, struct buf *out);
+
+/* The log of one load, buffered in memory. Best effort: a write failure does not fail the load. */
+struct error_log {
+    struct error_logs *logs; /* NULL to write no file */
+    char name[ERROR_LOG_NAME_BYTES];
+    const char *input; /* the file that rows now come from, or NULL; borrowed */
+    uint32_t rows;
+    struct buf text;
+    char first[256]; /* the first reason */
+    bool is_probe;   /* only tells whether any row is bad, so it is full after one */
+};
+void error_log_init(struct error_log *log, struct error_logs *logs);
+/* Whether another row would be kept. */
+static inline bool error_log_has_space(const struct error_log *log)
+{
+    return log->rows < (log->is_probe ? 1 : ERROR_LOG_ROWS_MAX);
+}
+void error_log_add(struct error_log *log, const char *reason, struct slice line);
+/* Writes the file if there are rows. Returns its name, NULL if there is none. */
+const char *error_log_finish(struct error_log *log);
+void error_log_close(struct error_log *log);
+
+#endif

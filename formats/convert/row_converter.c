@@ -1,0 +1,1096 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Converts a batch column by column. Rows are examined individually only in columns for which
+ * type_convert_column reports an error or a NULL. */
+#include "formats/convert/row_converter.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/catalog/row_key.h"
+#include "common/types/type_convert.h"
+#include "common/types/type_widen.h"
+#include "formats/convert/row_rules.h"
+
+enum { EXCERPT_BYTES = 32 };
+/* In c->bad, besides type_convert_bad. */
+enum { BAD_EXPR = 0xFF, BAD_LOSS = 0xFE /* an EXPR_LOSS_VALUE that the load accepts */ };
+
+/* Why a row was dropped. */
+enum drop {
+    DROP_NONE = 0,
+    DROP_UNSELECTED, /* by `where`; not an error */
+    DROP_WHERE,      /* a fault in `where` */
+    DROP_EXPR,       /* a fault in the expression of a column */
+    DROP_VALUE,      /* invalid value in strict mode */
+    DROP_LENGTH,     /* too long, in strict mode or for a unique key */
+    DROP_KEY,        /* a unique key that the column cannot hold exactly */
+    DROP_KEY_LENGTH, /* the key columns together are too long */
+    DROP_SEQUENCE, /* an invalid or rounded sequence value, which would change the order of rows */
+    DROP_DECLARED, /* a value that the declared type lacks */
+    DROP_OMITTED,  /* a condition would act on the default of a column that the row omits */
+    DROP_NULL,     /* NULL in a NOT NULL column */
+    DROP_SIGN      /* a delete in a DUPLICATE table */
+};
+
+static uint32_t all_fields(const struct row_mapping *mapping)
+{
+    return mapping->field_count + mapping->path_count;
+}
+
+static struct vector *rules_of(const struct row_converter *c)
+{
+    return &c->columns[c->mapping->target_count];
+}
+
+/* Builds a one-row vector with the default of a column that has no field. */
+static int make_constant(const struct row_target *target, const struct time_zone *zone,
+                         struct vector *constant)
+{
+    if (target->absent == NULL) /* valid only in rows that are deletes */
+        return vector_append_null(constant);
+    const struct type_rules rules = {.zone = zone, .tree = target->tree};
+    size_t len = strlen(target->absent);
+    char *text = calloc(1, len + 64); /* the converter reads ahead */
+    uint32_t begin = 0;
+    uint32_t end = (uint32_t)len;
+    uint8_t bad = 0;
+
+    if (text == NULL)
+        return TG_NOMEM;
+    memcpy(text, target->absent, len);
+    uint64_t flags =
+        type_convert_column(target->type, text, &begin, &end, 1, 1, &rules, constant, &bad);
+    free(text);
+    if (flags & CONVERT_NOMEM)
+        return TG_NOMEM;
+    return bad != 0 || (flags & CONVERT_LIMIT) ? TG_INVALID : 0;
+}
+
+int row_converter_init(struct row_converter *converter, const struct row_mapping *mapping,
+                       const struct load_options *options, struct row_tally *tally)
+{
+    static const struct column_type SIGN = {.kind = TYPE_TINYINT};
+    struct row_converter *c = converter;
+
+    *c = (struct row_converter){.mapping = mapping, .options = options, .tally = tally};
+    vector_init(&c->sign, SIGN);
+    c->columns = tg_must_calloc(mapping->target_count + 1, sizeof *c->columns);
+    c->constants = tg_must_calloc(mapping->target_count, sizeof *c->constants);
+    vector_init(rules_of(c), (struct column_type){.kind = TYPE_STRING});
+    for (uint32_t i = 0; i < mapping->target_count; i++) {
+        vector_init(&c->columns[i], mapping->targets[i].type);
+        vector_init(&c->constants[i], mapping->targets[i].type);
+    }
+    for (uint32_t i = 0; i < mapping->target_count; i++) {
+        if (mapping->targets[i].field >= 0 && !mapping->targets[i].is_sign)
+            continue;
+        int err = make_constant(&mapping->targets[i], &options->zone, &c->constants[i]);
+        if (err != 0)
+            return err;
+    }
+    if (mapping->program == NULL)
+        return 0;
+    c->texts = tg_must_calloc(all_fields(mapping), sizeof *c->texts);
+    for (uint32_t i = 0; i < all_fields(mapping); i++)
+        vector_init(&c->texts[i], (struct column_type){.kind = TYPE_STRING});
+    return 0;
+}
+
+void row_converter_close(struct row_converter *converter)
+{
+    struct row_converter *c = converter;
+
+    if (c->mapping == NULL)
+        return;
+    if (c->columns != NULL)
+        vector_close(rules_of(c));
+    for (uint32_t i = 0; c->columns != NULL && i < c->mapping->target_count; i++) {
+        vector_close(&c->columns[i]);
+        vector_close(&c->constants[i]);
+    }
+    for (uint32_t i = 0; c->texts != NULL && i < all_fields(c->mapping); i++)
+        vector_close(&c->texts[i]);
+    free(c->texts);
+    buf_close(&c->changes);
+    buf_close(&c->path.text);
+    vector_close(&c->sign);
+    free(c->columns);
+    free(c->constants);
+    free(c->bad);
+    free(c->dropped);
+    free(c->dropped_column);
+    free(c->selected);
+    free(c->zeros);
+    *c = (struct row_converter){0};
+}
+
+static int reserve_rows(struct row_converter *c, uint32_t rows)
+{
+    if (rows <= c->capacity)
+        return 0;
+    free(c->bad);
+    free(c->dropped);
+    free(c->dropped_column);
+    free(c->selected);
+    free(c->zeros);
+    c->bad = calloc(rows, 1);
+    c->dropped = calloc(rows, 1);
+    c->dropped_column = calloc(rows, sizeof *c->dropped_column);
+    c->selected = calloc(rows, sizeof *c->selected);
+    c->zeros = calloc(rows, sizeof *c->zeros);
+    c->capacity = rows;
+    if (c->bad != NULL && c->dropped != NULL && c->dropped_column != NULL && c->selected != NULL &&
+        c->zeros != NULL)
+        return 0;
+    c->capacity = 0;
+    return TG_NOMEM;
+}
+
+/* ---- one column ---- */
+
+/* The begin and end of a field in c->path.text, or NULL for a field of the rows. */
+static const uint32_t *path_bounds(const struct row_converter *c, uint32_t field)
+{
+    return field >= c->mapping->field_count ? &c->path.bounds[field - c->mapping->field_count]
+                                            : NULL;
+}
+
+static struct slice field_text(const struct row_converter *c, const struct field_rows *rows,
+                               uint32_t row, int field)
+{
+    const uint32_t *path = path_bounds(c, (uint32_t)field);
+    size_t at = (size_t)row * rows->columns + (uint32_t)field;
+
+    return path != NULL
+               ? slice_of(c->path.text.data + path[0], path[1] - path[0])
+               : slice_of(rows->text + rows->begins[at], rows->ends[at] - rows->begins[at]);
+}
+
+static uint64_t convert_range(struct row_converter *c, const struct field_rows *rows,
+                              uint32_t field, uint32_t begin, uint32_t end,
+                              const struct type_rules *rules, struct vector *out)
+{
+    size_t at = (size_t)begin * rows->columns + field;
+    const uint32_t *path = path_bounds(c, field);
+
+    if (begin == end)
+        return 0;
+    if (path != NULL) /* a stride of 0 repeats the value */
+        return type_convert_column(out->type, (const char *)c->path.text.data, path, path + 1, 0,
+                                   end - begin, rules, out, c->bad + begin);
+    return type_convert_column(out->type, rows->text, rows->begins + at, rows->ends + at,
+                               rows->columns, end - begin, rules, out, c->bad + begin);
+}
+
+/* Appends a literal \N, which is valid only in a string column. */
+static uint64_t push_literal(struct row_converter *c, uint32_t row, struct vector *out)
+{
+    int err;
+
+    if (!type_is_bytes(out->type) || out->type.kind == TYPE_VARBINARY ||
+        type_check_bytes(out->type, "\\N", 2) != TYPE_PARSED) {
+        c->bad[row] = CONVERT_BAD_VALUE;
+        err = vector_append_null(out);
+        return err == 0 ? CONVERT_BAD | CONVERT_NULL : CONVERT_NOMEM;
+    }
+    err = vector_append_bytes(out, "\\N", 2);
+    return err == 0 ? 0 : CONVERT_NOMEM;
+}
+
+static uint64_t convert_field(struct row_converter *c, const struct field_rows *rows,
+                              uint32_t field, bool exact, const struct type_node *tree,
+                              struct vector *out)
+{
+    const struct type_rules rules = {.zone = &c->options->zone,
+                                     .strict = c->options->strict_mode,
+                                     .exact = exact,
+                                     .notes_rounding = true,
+                                     .tree = tree};
+    uint64_t flags = 0;
+    uint32_t done = 0;
+
+    for (uint32_t i = 0; i < rows->literal_count; i++) {
+        if (rows->literals[i].field != field)
+            continue;
+        flags |= convert_range(c, rows, field, done, rows->literals[i].row, &rules, out);
+        flags |= push_literal(c, rows->literals[i].row, out);
+        done = rows->literals[i].row + 1;
+    }
+    return flags | convert_range(c, rows, field, done, rows->rows, &rules, out);
+}
+
+static void drop(struct row_converter *c, uint32_t row, enum drop reason, uint32_t target)
+{
+    if (c->dropped[row] != DROP_NONE)
+        return;
+    c->dropped[row] = (uint8_t)reason;
+    c->dropped_column[row] = (uint16_t)target;
+}
+
+/* Whether the empty field at text[at] was quoted. The splitter leaves the quotes around it. */
+static bool was_quoted(const struct load_options *options, const char *text, uint32_t at)
+{
+    return at > 0 && text[at - 1] == text[at] &&
+           (text[at] == options->enclose || (options->trim_double_quotes && text[at] == '"'));
+}
+
+/* Applies empty_field_as_null. A quoted empty field is an empty string, not NULL. */
+static int null_empty(struct row_converter *c, const struct field_rows *rows, uint32_t field,
+                      struct vector *out, uint64_t *flags)
+{
+    if (path_bounds(c, field) != NULL)
+        return 0;
+    for (uint32_t r = 0; r < rows->rows; r++) {
+        size_t at = (size_t)r * rows->columns + field;
+        if (rows->begins[at] != rows->ends[at] ||
+            was_quoted(c->options, rows->text, rows->begins[at]))
+            continue;
+        if (!out->has_nulls && vector_use_nulls(out) != 0)
+            return TG_NOMEM;
+        out->nulls[r] = 1;
+        c->bad[r] = 0;
+        *flags |= CONVERT_NULL;
+    }
+    return 0;
+}
+
+/* Accepts the empty fields. The conversion has already stored NULL. */
+static void allow_empty(struct row_converter *c, const struct field_rows *rows, int field)
+{
+    for (uint32_t r = 0; r < rows->rows; r++)
+        if (c->bad[r] == CONVERT_BAD_VALUE && field_text(c, rows, r, field).len == 0)
+            c->bad[r] = 0;
+}
+
+/* Columns that decide which row is replaced or deleted tolerate no lossy conversion. */
+static bool is_exact(const struct row_target *target)
+{
+    return target->is_unique_key || target->is_sign || target->rule == RULE_SEQUENCE;
+}
+
+/* A NULL key would merge unrelated rows, unless a generated value takes its place. */
+static bool allows_empty(const struct load_options *options, const struct row_target *target)
+{
+    if (target->is_auto && options->format == LOAD_CSV)
+        return options->strict_allows_empty || !options->strict_mode;
+    return options->strict_allows_empty && !is_exact(target);
+}
+
+static bool has_field(const struct row_converter *c, const struct field_rows *rows, int field)
+{
+    return field >= 0 &&
+           ((uint32_t)field < rows->columns || path_bounds(c, (uint32_t)field) != NULL);
+}
+
+/* NULL if the field has text instead. */
+static const struct vector *copied_values(const struct field_rows *rows, int field)
+{
+    return rows->values != NULL && (uint32_t)field < rows->columns ? rows->values[field] : NULL;
+}
+
+/* ---- the conversion report ---- */
+
+struct change {
+    uint32_t row;
+    uint32_t target;
+    enum conversion_change kind;
+    struct expr_loss loss; /* if an expression made the change */
+};
+
+/* `bad` is the row's code in c->bad. */
+static void note_change(struct row_converter *c, uint32_t row, uint32_t index, uint8_t bad)
+{
+    struct expr *expr = c->mapping->targets[index].expr;
+    struct change change = {.row = row, .target = index, .kind = CONVERSION_NULL};
+
+    if (c->tally->report == NULL)
+        return;
+    if (expr != NULL && (bad == BAD_LOSS || bad == CONVERT_BAD_ROUNDED))
+        change.loss = expr_find_loss(expr, row);
+    if (bad == CONVERT_BAD_ROUNDED)
+        change.kind = change.loss.origin != NULL && type_is_bytes(expr_type(change.loss.origin))
+                          ? CONVERSION_TRUNCATED
+                          : CONVERSION_ROUNDED;
+    else if (bad == CONVERT_BAD_TOO_LONG && !vector_is_null(&c->columns[index], row))
+        change.kind = CONVERSION_TRUNCATED;
+    buf_append(&c->changes, &change, sizeof change);
+}
+
+/* An empty field that becomes NULL loses nothing. */
+static int report_changes(struct row_converter *c, const struct field_rows *rows)
+{
+    struct change change;
+    int err = c->changes.err;
+
+    for (size_t i = 0; i < c->changes.len; i += sizeof change) {
+        memcpy(&change, c->changes.data + i, sizeof change);
+        const struct row_target *target = &c->mapping->targets[change.target];
+        struct slice text = rows->lines[change.row];
+        char scratch[TYPE_TEXT_MAX];
+
+        if (c->dropped[change.row] != DROP_NONE)
+            continue;
+        if (change.loss.kind != EXPR_LOSS_NONE)
+            text = expr_loss_input(change.loss, scratch);
+        else if (has_field(c, rows, target->field))
+            text = field_text(c, rows, change.row, target->field);
+        if (text.len > 0)
+            conversion_report_add(c->tally->report, target->name, change.kind, text);
+        c->tally->losses.changed[change.target] |= text.len > 0;
+    }
+    buf_clear(&c->changes);
+    for (uint32_t i = 0; c->tally->report != NULL && i < rows->change_count; i++) {
+        const struct field_change *read = &rows->changes[i];
+
+        if (c->dropped[read->row] == DROP_NONE)
+            conversion_report_add(c->tally->report, read->column,
+                                  read->is_boolean ? CONVERSION_BOOLEAN : CONVERSION_REPEATED,
+                                  slice_str(read->is_boolean ? "a boolean" : read->column));
+    }
+    return err;
+}
+
+/* Such rows are stored but never shown, which usually means that their times are in another zone than the
+ * TTL's. The time of a delete, and an omitted one, says nothing about a visible row. */
+static uint64_t count_expired(const struct row_converter *c, uint32_t rows)
+{
+    const struct row_mapping *m = c->mapping;
+
+    if (m->ttl_target < 0 || !row_target_is_loaded(&m->targets[m->ttl_target]))
+        return 0;
+    const struct vector *times = &c->columns[m->ttl_target];
+    const uint8_t *deletes = m->unique ? c->columns[m->target_count - 1].fixed : NULL;
+    uint64_t count = 0;
+
+    for (uint32_t r = 0; r < rows; r++) {
+        union type_value time = {.i128 = 0};
+
+        if (c->dropped[r] != DROP_NONE || (deletes != NULL && deletes[r] != 0) ||
+            vector_is_null(times, r) || row_rules_omits(rules_of(c), r, &m->targets[m->ttl_target]))
+            continue;
+        memcpy(&time, vector_fixed(times, r), times->width);
+        count += times->type.kind == TYPE_DATE ? time.i32 <= m->ttl_bound.i32
+                                               : time.i64 <= m->ttl_bound.i64;
+    }
+    return count;
+}
+
+/* ---- checking a column ---- */
+
+/* Drops the rows whose value in this column is unacceptable, and clears c->bad. Returns whether any
+ * were dropped. */
+static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index)
+{
+    const struct row_target *target = &c->mapping->targets[index];
+    const struct vector *column = &c->columns[index];
+    const bool strict = c->options->strict_mode;
+    /* Only the key and the sequence value of a delete matter. */
+    const uint8_t *deletes = c->mapping->unique && !is_exact(target)
+                                 ? c->columns[c->mapping->target_count - 1].fixed
+                                 : NULL;
+    bool any = false;
+
+    for (uint32_t r = 0; r < rows; r++) {
+        const uint8_t found = c->bad[r];
+        const uint8_t bad = found == CONVERT_BAD_ROUNDED || found == BAD_LOSS ? 0 : found;
+        enum drop reason = DROP_NONE;
+        if (bad == BAD_EXPR)
+            reason = DROP_EXPR;
+        else if (bad == CONVERT_BAD_TOO_LONG && (strict || is_exact(target)))
+            reason = DROP_LENGTH;
+        else if (bad == CONVERT_BAD_VALUE && strict)
+            reason = DROP_VALUE;
+        else if (bad != 0 && is_exact(target))
+            reason = target->rule == RULE_SEQUENCE ? DROP_SEQUENCE : DROP_KEY;
+        else if (!target->nullable && vector_is_null(column, r))
+            reason = DROP_NULL;
+        c->bad[r] = 0;
+        /* An invalid value must not be what makes a condition delete the row. */
+        bool decides = target->input != NULL && reason != DROP_NULL;
+        if (reason != DROP_NONE && (deletes == NULL || deletes[r] == 0 || decides)) {
+            drop(c, r, reason, index);
+            any = true;
+        } else if (found != 0 && (deletes == NULL || deletes[r] == 0)) {
+            note_change(c, r, index, found);
+        }
+    }
+    return any;
+}
+
+static bool is_null_marker(const struct vector *text, uint32_t row)
+{
+    struct slice value = vector_bytes(text, row);
+
+    return value.len == 2 && memcmp(value.data, "\\N", 2) == 0;
+}
+
+static uint64_t push_binary(struct row_converter *c, uint32_t row, struct slice bytes,
+                            struct vector *out)
+{
+    if (bytes.len <= out->type.length)
+        return vector_append_bytes(out, bytes.data, bytes.len) == 0 ? 0 : CONVERT_NOMEM;
+    c->bad[row] = CONVERT_BAD_TOO_LONG;
+    return vector_append_null(out) == 0 ? CONVERT_BAD | CONVERT_NULL : CONVERT_NOMEM;
+}
+
+/* Checks computed text against the column's type, as if it were a field that has no NULL marker. */
+static int store_text(struct row_converter *c, const struct vector *text, uint32_t index)
+{
+    const struct type_rules rules = {.zone = &c->options->zone,
+                                     .strict = c->options->strict_mode,
+                                     .notes_rounding = true,
+                                     .tree = c->mapping->targets[index].tree};
+    const uint32_t zero = 0;
+    struct vector *out = &c->columns[index];
+    uint64_t flags = 0;
+
+    for (uint32_t row = 0, end; row < text->rows; row = end) {
+        end = row + 1;
+        if (vector_is_null(text, row)) {
+            flags |= vector_append_null(out) != 0 ? CONVERT_NOMEM : 0;
+        } else if (text->type.kind == TYPE_VARBINARY) {
+            flags |= push_binary(c, row, vector_bytes(text, row), out);
+        } else if (is_null_marker(text, row)) {
+            flags |= push_literal(c, row, out);
+        } else {
+            while (row > 0 && end < text->rows && !vector_is_null(text, end) &&
+                   !is_null_marker(text, end))
+                end++;
+            flags |= type_convert_column(out->type, (const char *)text->bytes,
+                                         row > 0 ? &text->ends[row - 1] : &zero, &text->ends[row],
+                                         1, end - row, &rules, out, c->bad + row);
+        }
+    }
+    return flags & (CONVERT_NOMEM | CONVERT_LIMIT) ? TG_NOMEM : flags != 0;
+}
+
+/* In strict mode, a value that the expression could not read filters the row. */
+static int compute_target(struct row_converter *c, const struct field_rows *fields, uint32_t index)
+{
+    const uint32_t rows = fields->rows;
+    const struct row_target *target = &c->mapping->targets[index];
+    const struct vector *value = expr_eval(c->mapping->program, target->expr);
+    const int refused =
+        EXPR_FAULTS | (target->is_unique_key || target->rule == RULE_SEQUENCE ? EXPR_MALFORMED : 0);
+    struct vector *column = &c->columns[index];
+
+    if (value == NULL)
+        return expr_program_error(c->mapping->program, NULL);
+    int result = column->width > 0 ? vector_append_range(column, value, 0, rows)
+                                   : store_text(c, value, index);
+    if (result >= 0 && target->is_optional) {
+        int omitted = row_rules_omit_computed(target, fields, &c->constants[index], column, c->bad,
+                                              rules_of(c));
+        result = omitted != 0 ? omitted : result;
+    }
+    const bool has_losses = expr_has_losses(target->expr);
+    if (result < 0 || (result == 0 && !value->has_nulls && !has_losses))
+        return result;
+    for (uint32_t r = 0; r < rows; r++) {
+        const enum expr_loss_kind loss =
+            has_losses ? expr_find_loss(target->expr, r).kind : EXPR_LOSS_NONE;
+
+        if ((expr_state_at(value, r) & refused) ||
+            (loss == EXPR_LOSS_VALUE && c->options->strict_mode))
+            c->bad[r] = BAD_EXPR;
+        else if (loss != EXPR_LOSS_NONE && c->bad[r] == 0)
+            c->bad[r] = loss == EXPR_LOSS_VALUE ? BAD_LOSS : CONVERT_BAD_ROUNDED;
+        if (vector_is_null(column, r))
+            column->nulls[r] = 1;
+    }
+    result = filter_column(c, rows, index);
+    if (target->is_sign)
+        column->has_nulls = false;
+    return result;
+}
+
+/* Doris drops the fraction of an integer and refuses an exponent. MySQL reads both, and rounds. */
+static void round_integers(struct row_converter *c, const struct field_rows *rows, uint32_t index)
+{
+    static const struct column_type WHOLE = {.kind = TYPE_DECIMAL,
+                                             .precision = DECIMAL_PRECISION_MAX};
+    const struct row_target *target = &c->mapping->targets[index];
+    const struct type_rules rules = {.exact = is_exact(target), .notes_rounding = true};
+    struct vector *column = &c->columns[index];
+
+    for (uint32_t r = 0; r < rows->rows; r++) {
+        const struct slice text = field_text(c, rows, r, target->field);
+        char digits[TYPE_TEXT_MAX];
+        union type_value value;
+
+        if (c->bad[r] == 0)
+            continue;
+        const enum type_parse_result result =
+            type_parse(WHOLE, (const char *)text.data, text.len, &rules, &value);
+        if (result != TYPE_PARSED && result != TYPE_ROUNDED)
+            continue;
+        const size_t len = type_print(WHOLE, &value, digits);
+        if (type_parse(column->type, digits, len, NULL, &value) != TYPE_PARSED) {
+            if (c->options->strict_mode) /* otherwise it keeps the nearest value, or NULL */
+                c->bad[r] = CONVERT_BAD_VALUE;
+            continue;
+        }
+        memcpy(column->fixed + (size_t)r * column->width, &value, column->width);
+        if (column->has_nulls)
+            column->nulls[r] = 0;
+        c->bad[r] = result == TYPE_ROUNDED ? CONVERT_BAD_ROUNDED : 0;
+    }
+}
+
+/* MySQL's BOOLEAN is a TINYINT(1), in which words such as "true" must not become NULL. */
+static void convert_boolean_words(struct row_converter *c, const struct field_rows *rows,
+                                  uint32_t index)
+{
+    struct vector *column = &c->columns[index];
+
+    for (uint32_t r = 0; r < rows->rows; r++) {
+        const struct slice text = field_text(c, rows, r, c->mapping->targets[index].field);
+        union type_value value;
+
+        if (c->bad[r] != CONVERT_BAD_VALUE || !vector_is_null(column, r) ||
+            type_parse((struct column_type){.kind = TYPE_BOOLEAN}, (const char *)text.data,
+                       text.len, NULL, &value) != TYPE_PARSED)
+            continue;
+        column->fixed[r] = (uint8_t)value.i8;
+        c->bad[r] = column->nulls[r] = 0;
+    }
+}
+
+/* Drops the rows whose value the declared type lacks, in any mode. Returns whether there were any. */
+static bool check_declared(struct row_converter *c, uint32_t rows, uint32_t index)
+{
+    const struct row_target *target = &c->mapping->targets[index];
+    const struct vector *column = &c->columns[index];
+    const uint8_t *deletes = c->mapping->unique && !is_exact(target)
+                                 ? c->columns[c->mapping->target_count - 1].fixed
+                                 : NULL;
+    bool any = false;
+
+    if (target->declared.kind == DECLARED_ANY ||
+        (target->declared.kind == DECLARED_LENGTH &&
+         (!c->options->is_sql || !c->options->strict_mode)))
+        return false;
+    for (uint32_t r = 0; r < rows; r++) {
+        if (vector_is_null(column, r) || (deletes != NULL && deletes[r] != 0) ||
+            declared_type_holds(&target->declared,
+                                column->width > 0 ? slice_of(vector_fixed(column, r), column->width)
+                                                  : vector_bytes(column, r)))
+            continue;
+        drop(c, r, DROP_DECLARED, index);
+        any = true;
+    }
+    return any;
+}
+
+/* Gives equal times equal text, and leaves other text to check_declared. Returns as convert_values does. */
+static int normalize_times(struct row_converter *c, uint32_t rows, uint32_t index)
+{
+    const struct row_target *target = &c->mapping->targets[index];
+    const unsigned scale = declared_time_scale(target->declared.column);
+    struct vector *column = &c->columns[index], given = *column;
+    int err = 0;
+
+    vector_init(column, given.type);
+    for (uint32_t r = 0; r < rows && err == 0; r++) {
+        char text[TYPE_TEXT_MAX];
+        int64_t us;
+
+        if (vector_is_null(&given, r) || !declared_time_parse(vector_bytes(&given, r), &us)) {
+            err = vector_append_row(column, &given, r);
+            continue;
+        }
+        const int64_t kept = declared_time_truncate(us, scale);
+        if (kept != us)
+            c->bad[r] = is_exact(target) ? CONVERT_BAD_VALUE : CONVERT_BAD_ROUNDED;
+        err = vector_append_bytes(column, text, declared_time_print(kept, scale, text));
+    }
+    vector_close(&given);
+    return err != 0 ? err : filter_column(c, rows, index);
+}
+
+/* 1 if rows were dropped, 0, or a negative error. */
+static int convert_values(struct row_converter *c, const struct field_rows *rows, uint32_t index)
+{
+    const struct row_target *target = &c->mapping->targets[index];
+    struct vector *column = &c->columns[index];
+
+    vector_clear(column);
+    if (target->expr != NULL)
+        return compute_target(c, rows, index);
+    if (!has_field(c, rows, target->field)) {
+        int err = vector_gather(column, &c->constants[index], c->zeros, rows->rows);
+        return err != 0 ? err : target->absent == NULL && filter_column(c, rows->rows, index);
+    }
+    const struct vector *copied = copied_values(rows, target->field);
+    if (copied != NULL) {
+        TG_CHECK(type_equal(copied->type, column->type));
+        int err = vector_append_range(column, copied, 0, rows->rows);
+        return err != 0 ? err : column->has_nulls && filter_column(c, rows->rows, index);
+    }
+    uint64_t flags =
+        convert_field(c, rows, (uint32_t)target->field, is_exact(target), target->tree, column);
+    if (flags & CONVERT_NOMEM)
+        return TG_NOMEM;
+    if (flags & CONVERT_LIMIT)
+        return TG_LIMIT;
+    if (c->options->empty_field_as_null && c->options->format == LOAD_CSV &&
+        null_empty(c, rows, (uint32_t)target->field, column, &flags) != 0)
+        return TG_NOMEM;
+    if (flags != 0 && c->options->is_sql && target->type.kind >= TYPE_TINYINT &&
+        target->type.kind <= TYPE_LARGEINT)
+        round_integers(c, rows, index);
+    if ((flags & CONVERT_BAD) && declared_type_is_boolean(target->declared.column))
+        convert_boolean_words(c, rows, index);
+    if ((flags & CONVERT_BAD) && allows_empty(c->options, target))
+        allow_empty(c, rows, target->field);
+    return flags != 0 && filter_column(c, rows->rows, index);
+}
+
+static int convert_target(struct row_converter *c, const struct field_rows *rows, uint32_t index)
+{
+    const int result = convert_values(c, rows, index);
+
+    if (result < 0 || c->mapping->targets[index].declared.kind != DECLARED_TIME)
+        return result;
+    const int more = normalize_times(c, rows->rows, index);
+    return more != 0 ? more : result;
+}
+
+/* A load's sign is only true or false. Another stored value could be DELETE_SIGN_ABSENT. */
+static void normalize_signs(struct vector *column)
+{
+    uint8_t *signs = column->fixed;
+
+    for (uint32_t r = 0, rows = column->rows; r < rows; r++)
+        signs[r] = signs[r] != 0;
+}
+
+/* Drops rows that set the delete sign in a DUPLICATE table. */
+static int check_sign(struct row_converter *c, const struct field_rows *rows)
+{
+    int any = 0;
+
+    vector_clear(&c->sign);
+    uint64_t flags = convert_field(c, rows, (uint32_t)c->mapping->sign_field, true, NULL, &c->sign);
+    if (flags & CONVERT_NOMEM)
+        return TG_NOMEM;
+    for (uint32_t r = 0; r < rows->rows; r++) {
+        bool is_set = c->sign.fixed[r] != 0 || c->bad[r] != 0;
+        c->bad[r] = 0;
+        if (is_set) {
+            drop(c, r, DROP_SIGN, 0);
+            any = 1;
+        }
+    }
+    return any;
+}
+
+/* Replaces the NULLs of an AUTO_INCREMENT column. Returns 1 if rows were dropped, 0, or the error of
+ * auto_values. */
+static int generate_values(struct row_converter *c, uint32_t rows, uint32_t index)
+{
+    struct vector *column = &c->columns[index];
+    const uint8_t *deletes = c->columns[c->mapping->target_count - 1].fixed;
+    struct auto_values *values = &c->tally->auto_values;
+    int64_t value;
+    int any = 0;
+
+    /* The supplied values come first, so that those of later rows are avoided too. */
+    const bool are_known = values->is_unique_key && c->tally->has_stored_keys;
+    for (uint32_t r = 0; r < rows && !are_known; r++) {
+        if (vector_is_null(column, r) || c->dropped[r] != DROP_NONE)
+            continue;
+        memcpy(&value, vector_fixed(column, r), sizeof value);
+        if (value == 0 && c->options->zero_is_auto) {
+            if (vector_use_nulls(column) != 0)
+                return TG_NOMEM;
+            column->nulls[r] = 1;
+            continue;
+        }
+        if (auto_values_supply(values, value) != 0)
+            return values->err;
+        c->tally->last_supplied = (uint64_t)value;
+    }
+    for (uint32_t r = 0; r < rows; r++) {
+        if (!vector_is_null(column, r) || c->dropped[r] != DROP_NONE)
+            continue;
+        if (c->mapping->targets[index].is_unique_key && deletes[r] != 0) {
+            drop(c, r, DROP_NULL, index); /* a delete must name its key */
+            any = 1;
+            continue;
+        }
+        if (auto_values_generate(values, &value) != 0)
+            return values->err;
+        if (c->tally->first_generated == 0)
+            c->tally->first_generated = (uint64_t)value;
+        memcpy(column->fixed + (size_t)r * column->width, &value, sizeof value);
+    }
+    column->has_nulls = false;
+    return any;
+}
+
+/* The steps that need all columns. Returns as generate_values does. */
+static int finish_rows(struct row_converter *c, uint32_t rows)
+{
+    const uint32_t keys = c->mapping->long_key_count;
+    int result = 0;
+
+    for (uint32_t i = 0; i < c->mapping->target_count; i++)
+        if (c->mapping->targets[i].is_auto)
+            result = generate_values(c, rows, i);
+    for (uint32_t r = 0; result >= 0 && keys > 0 && r < rows; r++) {
+        if (row_key_length(c->columns, keys, r) >= ROW_KEY_BYTES_MAX) {
+            drop(c, r, DROP_KEY_LENGTH, 0);
+            result = 1;
+        }
+    }
+    return result;
+}
+
+/* ---- expressions ---- */
+
+static int feed_field(struct row_converter *c, const struct field_rows *rows, uint32_t field)
+{
+    struct vector *text = &c->texts[field];
+
+    vector_clear(text);
+    uint64_t flags = convert_field(c, rows, field, false, NULL, text);
+    if ((flags & (CONVERT_NOMEM | CONVERT_LIMIT)) ||
+        ((flags & CONVERT_BAD) && vector_use_nulls(text) != 0))
+        return TG_NOMEM;
+    for (uint32_t r = 0; (flags & CONVERT_BAD) && r < rows->rows; r++) {
+        if (c->bad[r] != 0)
+            text->nulls[r] = EXPR_TOO_LONG;
+        c->bad[r] = 0;
+    }
+    expr_feed(c->mapping->fields[field].input, text);
+    return c->options->empty_field_as_null && c->options->format == LOAD_CSV
+               ? null_empty(c, rows, field, text, &flags)
+               : 0;
+}
+
+static int feed_program(struct row_converter *c, const struct field_rows *rows)
+{
+    const struct row_mapping *m = c->mapping;
+    const uint32_t sign = m->target_count - 1;
+    int err = 0;
+
+    expr_begin(m->program, rows->rows);
+    for (uint32_t i = 0; i < all_fields(m) && err == 0; i++)
+        if (m->fields[i].input != NULL)
+            err = feed_field(c, rows, i);
+    for (uint32_t i = 0; i < m->target_count; i++)
+        if (m->targets[i].input != NULL)
+            expr_feed(m->targets[i].input, &c->columns[i]);
+    if (err != 0 || c->options->delete_when.root == NULL)
+        return err;
+    /* `delete` reads columns whose checks depend on its result, so they get a first pass whose
+     * verdicts are discarded. */
+    vector_clear(&c->columns[sign]);
+    err = vector_gather(&c->columns[sign], &c->constants[sign], c->zeros, rows->rows);
+    for (uint32_t i = 0; i < sign && err >= 0; i++)
+        if (m->targets[i].input != NULL)
+            err = convert_target(c, rows, i);
+    memset(c->dropped, DROP_NONE, rows->rows);
+    buf_clear(&c->changes);
+    return err < 0 ? err : 0;
+}
+
+/* 1 if rows were dropped, 0, or a negative error. As in Doris, a filtered row stays filtered. */
+static int apply_where(struct row_converter *c, uint32_t rows)
+{
+    const struct vector *result = expr_eval(c->mapping->program, c->mapping->where);
+    int any = 0;
+
+    if (result == NULL)
+        return expr_program_error(c->mapping->program, NULL);
+    const bool may_lose = c->options->strict_mode && expr_has_losses(c->mapping->where);
+    for (uint32_t r = 0; r < rows; r++) {
+        const bool lost = may_lose && expr_find_loss(c->mapping->where, r).kind == EXPR_LOSS_VALUE;
+
+        if ((result->fixed[r] != 0 && !lost) || c->dropped[r] != DROP_NONE)
+            continue;
+        bool fault = lost || (expr_state_at(result, r) & EXPR_FAULTS);
+        drop(c, r, fault ? DROP_WHERE : DROP_UNSELECTED, 0);
+        c->unselected += !fault;
+        any = 1;
+    }
+    return any;
+}
+
+/* A condition sees the default of an omitted column, not the key's value, so it must not be what
+ * deletes or leaves out the row. Returns whether any rows were dropped. */
+static bool check_conditions(struct row_converter *c, uint32_t rows)
+{
+    const struct row_mapping *m = c->mapping;
+    const uint8_t *deletes = c->columns[m->target_count - 1].fixed;
+    bool any = false;
+
+    for (uint32_t i = 0; i < m->target_count; i++) {
+        for (uint32_t r = 0; m->targets[i].input != NULL && r < rows; r++) {
+            const bool unselected = c->dropped[r] == DROP_UNSELECTED;
+
+            if (!row_rules_omits(rules_of(c), r, &m->targets[i]) ||
+                !(unselected || (c->options->delete_when.root != NULL && deletes[r] != 0)))
+                continue;
+            if (unselected) {
+                c->unselected--;
+                c->dropped[r] = DROP_NONE;
+            }
+            drop(c, r, DROP_OMITTED, i);
+            any = true;
+        }
+    }
+    return any;
+}
+
+/* ---- error reporting ---- */
+
+static void print_fault(struct expr *expr, const struct vector *value, uint32_t row,
+                        struct buf *out)
+{
+    if (value == NULL)
+        return;
+    const uint8_t state = expr_state_at(value, row);
+    const struct expr_loss loss = expr_find_loss(expr, row);
+
+    if (loss.kind == EXPR_LOSS_VALUE && (state & EXPR_FAULTS) == 0)
+        expr_loss_print(loss, out);
+    else
+        buf_append_str(out, expr_fault_text(state));
+}
+
+static void print_drop(const struct row_converter *c, const struct field_rows *rows, uint32_t row,
+                       struct buf *out)
+{
+    const struct row_target *target = &c->mapping->targets[c->dropped_column[row]];
+    const struct vector *copied = copied_values(rows, target->field);
+    char scratch[TYPE_TEXT_MAX];
+    const char *text = "";
+    int len = 0;
+
+    if (copied != NULL && copied->width > 0 && !vector_is_null(copied, row)) {
+        len = (int)type_print(copied->type, vector_fixed(copied, row), scratch);
+        text = scratch;
+    } else if (has_field(c, rows, target->field)) {
+        const struct slice field = copied != NULL && copied->width == 0
+                                       ? vector_bytes(copied, row)
+                                       : field_text(c, rows, row, target->field);
+        text = (const char *)field.data;
+        len = (int)field.len;
+    }
+    struct expr *expr = c->dropped[row] == DROP_WHERE ? c->mapping->where : target->expr;
+    const struct vector *value = expr != NULL ? expr_eval(c->mapping->program, expr) : NULL;
+    if (value != NULL && value->width == 0) {
+        text = (const char *)vector_bytes(value, row).data;
+        len = (int)vector_bytes(value, row).len;
+    }
+    switch ((enum drop)c->dropped[row]) {
+    case DROP_UNSELECTED:
+        break;
+    case DROP_WHERE:
+        buf_append_str(out, "could not evaluate where: ");
+        print_fault(expr, value, row, out);
+        break;
+    case DROP_EXPR:
+        buf_printf(out, "could not compute column(%s): ", target->name);
+        print_fault(expr, value, row, out);
+        break;
+    case DROP_VALUE:
+        buf_printf(out,
+                   "column(%s) value is incorrect while strict mode is true, src value is %.*s",
+                   target->name, len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX, text);
+        break;
+    case DROP_LENGTH:
+        buf_printf(out,
+                   "column_name[%s], the length of input is too long than schema. first 32 bytes "
+                   "of input str: [%.*s] schema length: %u; actual length: %d; ",
+                   target->name, len < EXCERPT_BYTES ? len : EXCERPT_BYTES, text,
+                   target->type.length != 0 ? target->type.length : STRING_BYTES_MAX, len);
+        break;
+    case DROP_KEY:
+        buf_printf(out, "column(%s) is %s and cannot hold the value exactly, src value is %.*s",
+                   target->name, target->is_sign ? "the delete sign" : "part of the unique key",
+                   len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX, text);
+        break;
+    case DROP_KEY_LENGTH:
+        buf_printf(out, "the key columns together take %zu bytes; the limit is %d",
+                   row_key_length(c->columns, c->mapping->long_key_count, row),
+                   ROW_KEY_BYTES_MAX - 1);
+        break;
+    case DROP_SEQUENCE:
+        buf_printf(out,
+                   "column(%s) is the sequence column and cannot hold the value exactly, src value "
+                   "is %.*s",
+                   target->name, len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX, text);
+        break;
+    case DROP_DECLARED:
+        declared_type_explain(&target->declared, out);
+        buf_printf(out, ", src value is %.*s", len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX,
+                   text);
+        break;
+    case DROP_OMITTED:
+        buf_printf(out, "column(%s) is not in the row, and a condition cannot read stored values",
+                   target->name);
+        break;
+    case DROP_NULL:
+        buf_printf(out, "column(%s) values is null while columns is not nullable", target->name);
+        break;
+    case DROP_SIGN:
+    case DROP_NONE:
+        buf_append_str(out, "delete sign is set, but the table has no unique keys");
+        break;
+    }
+    const bool is_unreadable = c->dropped[row] == DROP_VALUE || c->dropped[row] == DROP_KEY ||
+                               c->dropped[row] == DROP_SEQUENCE;
+    if (is_unreadable && len > 0 && target->type.kind == TYPE_VARBINARY)
+        buf_append_str(out, "; write a binary value in hexadecimal, as in 0x00FF");
+    if (is_unreadable && len == 0 && target->nullable && has_field(c, rows, target->field) &&
+        c->options->format == LOAD_CSV && !c->options->empty_field_as_null)
+        buf_append_str(out, "empty; to load an empty field as NULL, set empty_field_as_null");
+}
+
+/* Whether the line starts like a JSON object or an array of objects, or is the first line of one. */
+static bool resembles_json(struct slice line)
+{
+    size_t at = 0;
+
+    while (at < line.len && memchr("[{ \r", line.data[at], 4) != NULL)
+        at++;
+    if (at == 0 || line.data[0] == ' ' || line.data[0] == '\r')
+        return false;
+    return at == line.len || (line.data[at] == '"' && memchr(line.data, '{', at) != NULL);
+}
+
+static void print_bad(const struct row_converter *c, uint32_t columns, const struct field_bad *bad,
+                      struct buf *out)
+{
+    switch (bad->kind) {
+    case FIELD_BAD_COUNT:
+        buf_printf(out, "Column count mismatch: expected %u, but found %u (sep:", columns,
+                   bad->found);
+        load_text_print_separator(&c->options->column_separator, out);
+        buf_append_str(out, " delim:");
+        load_text_print_separator(&c->options->line_delimiter, out);
+        buf_append_str(out, ")");
+        if (resembles_json(bad->line))
+            buf_append_str(out, "; if the body is JSON, send it with format: json");
+        break;
+    case FIELD_BAD_UTF8:
+        buf_append_str(out, "Invalid file encoding: all CSV files must be UTF-8 encoded");
+        break;
+    case FIELD_BAD_TOO_LONG:
+        buf_append_str(out, "the row is too long");
+        break;
+    case FIELD_BAD_OPEN:
+        buf_append_str(out, "an enclosed field is not closed before the end of the data");
+        break;
+    case FIELD_BAD_TEXT:
+        buf_append_str(out, bad->reason);
+        break;
+    }
+}
+
+static void log_row(struct row_converter *c, struct buf *reason, struct slice line)
+{
+    const char *text = buf_cstr(reason);
+    if (text != NULL)
+        error_log_add(c->tally->log, text, line);
+    buf_clear(reason);
+}
+
+static void log_bad_rows(struct row_converter *c, const struct field_rows *rows, bool any_dropped)
+{
+    struct buf reason = BUF_INIT, line = BUF_INIT;
+
+    for (uint32_t i = 0; i < rows->bad_count && error_log_has_space(c->tally->log); i++) {
+        print_bad(c, rows->columns, &rows->bad[i], &reason);
+        log_row(c, &reason, rows->bad[i].line);
+    }
+    for (uint32_t r = 0; any_dropped && r < rows->rows && error_log_has_space(c->tally->log); r++) {
+        if (c->dropped[r] == DROP_NONE || c->dropped[r] == DROP_UNSELECTED)
+            continue;
+        print_drop(c, rows, r, &reason);
+        log_row(c, &reason, field_rows_line(rows, r, &line));
+    }
+    buf_close(&line);
+    buf_close(&reason);
+}
+
+/* Selects the rows that were not dropped, and clears c->dropped. */
+static void select_rows(struct row_converter *c, uint32_t rows, struct row_batch *batch)
+{
+    uint32_t count = 0;
+
+    for (uint32_t r = 0; r < rows; r++) {
+        if (c->dropped[r] == DROP_NONE)
+            c->selected[count++] = r;
+        c->dropped[r] = DROP_NONE;
+    }
+    batch->selected = c->selected;
+    batch->count = count;
+}
+
+int row_converter_convert(struct row_converter *converter, const struct field_rows *rows)
+{
+    struct row_converter *c = converter;
+
+    c->any_dropped = false;
+    c->unselected = 0;
+    if (rows->rows == 0)
+        return 0;
+    int err = reserve_rows(c, rows->rows);
+    if (err == 0 && c->mapping->by_row)
+        err = row_rules_fill(c->mapping, rows, rules_of(c));
+    if (err == 0 && c->mapping->program != NULL)
+        err = feed_program(c, rows);
+    /* The delete sign is stored last but converted first: the checks of other columns need it. */
+    const uint32_t count = c->mapping->target_count;
+    const uint32_t first = c->mapping->unique ? count - 1 : 0;
+    for (uint32_t i = 0; err >= 0 && i < count; i++) {
+        err = convert_target(c, rows, (first + i) % count);
+        c->any_dropped |= err > 0;
+        if (err >= 0)
+            c->any_dropped |= check_declared(c, rows->rows, (first + i) % count);
+    }
+    if (err >= 0 && c->mapping->unique && row_target_is_loaded(&c->mapping->targets[first]))
+        normalize_signs(&c->columns[first]);
+    if (err >= 0 && c->mapping->where != NULL) {
+        err = apply_where(c, rows->rows);
+        c->any_dropped |= err > 0;
+    }
+    if (err >= 0 && c->mapping->by_row)
+        c->any_dropped |= check_conditions(c, rows->rows);
+    if (err >= 0 && has_field(c, rows, c->mapping->sign_field)) {
+        err = check_sign(c, rows);
+        c->any_dropped |= err > 0;
+    }
+    return err < 0 ? err : 0;
+}
+
+int row_converter_finish(struct row_converter *converter, const struct field_rows *rows,
+                         struct row_batch *batch)
+{
+    struct row_converter *c = converter;
+    int err = finish_rows(c, rows->rows);
+    const bool any_dropped = c->any_dropped || err > 0;
+
+    if (err < 0 || (err = report_changes(c, rows)) != 0)
+        return err;
+    if (c->tally->report != NULL)
+        c->tally->report->expired_rows += count_expired(c, rows->rows);
+    load_losses_add(&c->tally->losses, c->mapping, rows);
+    *batch = (struct row_batch){.columns = c->columns,
+                                .column_count = c->mapping->target_count,
+                                .rows = rows->rows,
+                                .count = rows->rows};
+    if (rows->bad_count > 0 || any_dropped)
+        log_bad_rows(c, rows, any_dropped);
+    if (any_dropped)
+        select_rows(c, rows->rows, batch);
+    c->tally->total += (uint64_t)rows->rows + rows->bad_count;
+    c->tally->filtered += (uint64_t)rows->bad_count + (rows->rows - batch->count) - c->unselected;
+    c->tally->unselected += c->unselected;
+    return 0;
+}

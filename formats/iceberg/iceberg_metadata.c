@@ -1,0 +1,402 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The schemas and field ids are those of "Manifests", "Manifest Lists" and "Table Metadata" in the Iceberg
+ * specification. The container is that of the Avro specification, with one uncompressed block. */
+#include "formats/iceberg/iceberg_metadata.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "common/base/json.h"
+#include "formats/iceberg/iceberg_schema.h"
+#include "formats/iceberg/iceberg_stats.h"
+
+#define STATE_PROPERTY "tidegate.state"
+
+/* ---- Avro ---- */
+
+/* clang-format off */
+#define A_INT   "\"int\""
+#define A_LONG  "\"long\""
+#define A_TEXT  "\"string\""
+#define A_BYTES "\"bytes\""
+#define REQUIRED(name, type, id) "{\"name\":\"" #name "\",\"type\":" type ",\"field-id\":" #id "}"
+#define OPTIONAL(name, type, id) \
+    "{\"name\":\"" #name "\",\"type\":[\"null\"," type "],\"default\":null,\"field-id\":" #id "}"
+#define A_RECORD(name, fields) "{\"type\":\"record\",\"name\":\"" name "\",\"fields\":[" fields "]}"
+#define A_MAP(k, v, type) "{\"type\":\"array\",\"logicalType\":\"map\",\"items\":" \
+    A_RECORD("k" #k "_v" #v, REQUIRED(key, A_INT, k) "," REQUIRED(value, type, v)) "}"
+
+/* cppcheck-suppress unknownMacro ; it does not expand a macro within its own argument */
+static const char MANIFEST_SCHEMA[] = A_RECORD("manifest_entry",
+    REQUIRED(status, A_INT, 0) ","
+    OPTIONAL(snapshot_id, A_LONG, 1) ","
+    OPTIONAL(sequence_number, A_LONG, 3) ","
+    OPTIONAL(file_sequence_number, A_LONG, 4) ","
+    REQUIRED(data_file, A_RECORD("r2",
+        REQUIRED(content, A_INT, 134) ","
+        REQUIRED(file_path, A_TEXT, 100) ","
+        REQUIRED(file_format, A_TEXT, 101) ","
+        REQUIRED(partition, A_RECORD("r102", ""), 102) ","
+        REQUIRED(record_count, A_LONG, 103) ","
+        REQUIRED(file_size_in_bytes, A_LONG, 104) ","
+        OPTIONAL(value_counts, A_MAP(119, 120, A_LONG), 109) ","
+        OPTIONAL(null_value_counts, A_MAP(121, 122, A_LONG), 110) ","
+        OPTIONAL(lower_bounds, A_MAP(126, 127, A_BYTES), 125) ","
+        OPTIONAL(upper_bounds, A_MAP(129, 130, A_BYTES), 128) ","
+        OPTIONAL(equality_ids, "{\"type\":\"array\",\"items\":\"int\",\"element-id\":136}", 135)), 2));
+
+static const char LIST_SCHEMA[] = A_RECORD("manifest_file",
+    REQUIRED(manifest_path, A_TEXT, 500) ","
+    REQUIRED(manifest_length, A_LONG, 501) ","
+    REQUIRED(partition_spec_id, A_INT, 502) ","
+    REQUIRED(content, A_INT, 517) ","
+    REQUIRED(sequence_number, A_LONG, 515) ","
+    REQUIRED(min_sequence_number, A_LONG, 516) ","
+    REQUIRED(added_snapshot_id, A_LONG, 503) ","
+    REQUIRED(added_files_count, A_INT, 504) ","
+    REQUIRED(existing_files_count, A_INT, 505) ","
+    REQUIRED(deleted_files_count, A_INT, 506) ","
+    REQUIRED(added_rows_count, A_LONG, 512) ","
+    REQUIRED(existing_rows_count, A_LONG, 513) ","
+    REQUIRED(deleted_rows_count, A_LONG, 514) ","
+    OPTIONAL(partitions, "{\"type\":\"array\",\"element-id\":508,\"items\":" A_RECORD("r508",
+        REQUIRED(contains_null, "\"boolean\"", 509) ","
+        OPTIONAL(contains_nan, "\"boolean\"", 518) ","
+        OPTIONAL(lower_bound, A_BYTES, 510) ","
+        OPTIONAL(upper_bound, A_BYTES, 511)) "}", 507));
+/* clang-format on */
+
+enum { ABSENT, PRESENT }; /* the branches of an optional value */
+enum status { STATUS_EXISTING, STATUS_ADDED, STATUS_DELETED }; /* of a manifest's entry */
+enum stats_map { MAP_VALUES, MAP_NULLS, MAP_LOWER, MAP_UPPER };
+
+/* Avro's int and long: a zigzag varint. No number that we write is negative. */
+static void put_number(struct buf *out, uint64_t value)
+{
+    for (value <<= 1; value > 127; value >>= 7)
+        buf_append_u8(out, (uint8_t)(value | 128));
+    buf_append_u8(out, (uint8_t)value);
+}
+
+static void put_optional(struct buf *out, uint64_t value)
+{
+    put_number(out, PRESENT);
+    put_number(out, value);
+}
+
+static void put_text(struct buf *out, const char *text)
+{
+    put_number(out, strlen(text));
+    buf_append_str(out, text);
+}
+
+/* Closes `part`. */
+static void move_raw(struct buf *out, struct buf *part)
+{
+    if (part->err != 0)
+        out->err = part->err;
+    buf_append(out, part->data, part->len);
+    buf_close(part);
+}
+
+static void move_bytes(struct buf *out, struct buf *part)
+{
+    put_number(out, part->len);
+    move_raw(out, part);
+}
+
+static struct buf url_of(const struct iceberg_state *state, struct iceberg_object object,
+                         enum iceberg_kind kind)
+{
+    char name[ICEBERG_NAME_BYTES];
+    struct buf url = BUF_INIT;
+
+    iceberg_object_name(object, kind, name);
+    buf_printf(&url, "%s/%s", state->location, name);
+    return url;
+}
+
+/* Each pair of the header's map is a block of its own. */
+static void put_pair(struct buf *out, const char *key, const char *value)
+{
+    put_number(out, 1);
+    put_text(out, key);
+    put_text(out, value);
+}
+
+static void put_number_pair(struct buf *out, const char *key, uint64_t value)
+{
+    char text[24];
+
+    snprintf(text, sizeof text, "%" PRIu64, value);
+    put_pair(out, key, text);
+}
+
+static void begin_file(struct buf *out, const char *schema)
+{
+    buf_append_str(out, "Obj\1");
+    put_pair(out, "avro.schema", schema);
+    put_pair(out, "avro.codec", "null");
+    put_pair(out, "format-version", "2");
+}
+
+/* The file's own identity serves as the 16 random bytes that separate blocks. */
+static void end_file(struct buf *out, struct iceberg_object marker, uint32_t count,
+                     struct buf *records)
+{
+    put_number(out, 0);
+    buf_append(out, &marker, sizeof marker);
+    if (count == 0)
+        return;
+    put_number(out, count);
+    move_bytes(out, records);
+    buf_append(out, &marker, sizeof marker);
+}
+
+/* ---- Manifests ---- */
+
+static void put_stats(const struct iceberg_contents *contents, const struct iceberg_file *file,
+                      enum stats_map map, struct buf *out)
+{
+    struct buf items = BUF_INIT;
+    struct iceberg_entry entry;
+    struct cursor stats;
+    uint32_t count = 0;
+
+    cursor_init(&stats, file->stats.data, file->stats.len);
+    while (iceberg_stats_next(&stats, &entry)) {
+        struct buf bound = BUF_INIT;
+        uint32_t at = 0;
+
+        while (at < contents->field_count && contents->fields[at].id != entry.field)
+            at++;
+        if (at == contents->field_count ||
+            (map >= MAP_LOWER &&
+             !iceberg_stats_promote(&contents->fields[at],
+                                    map == MAP_LOWER ? entry.lower : entry.upper, &bound)))
+            continue;
+        count++;
+        put_number(&items, entry.field);
+        if (map >= MAP_LOWER)
+            move_bytes(&items, &bound);
+        else
+            put_number(&items, map == MAP_NULLS ? entry.nulls : file->rows);
+    }
+    put_optional(out, count);
+    move_raw(out, &items);
+    if (count > 0)
+        put_number(out, 0);
+}
+
+static enum status status_of(const struct iceberg_partition *partition,
+                             const struct iceberg_file *file, bool is_removed)
+{
+    if (is_removed)
+        return STATUS_DELETED;
+    return file->object.number == partition->manifest.number ? STATUS_ADDED : STATUS_EXISTING;
+}
+
+void iceberg_write_manifest(const struct iceberg_state *state,
+                            const struct iceberg_contents *contents,
+                            const struct iceberg_partition *partition, bool is_removed,
+                            struct buf *out)
+{
+    struct buf schema = BUF_INIT, records = BUF_INIT;
+
+    for (uint32_t i = 0; i < partition->file_count; i++) {
+        const struct iceberg_file *file = &partition->files[i];
+        struct buf url = url_of(state, file->object, ICEBERG_DATA);
+
+        put_number(&records, status_of(partition, file, is_removed));
+        put_optional(&records, is_removed ? partition->manifest_snapshot : file->snapshot);
+        put_optional(&records, file->object.number);
+        put_optional(&records, file->object.number);
+        put_number(&records, 0); /* data */
+        move_bytes(&records, &url);
+        put_text(&records, "PARQUET");
+        put_number(&records, file->rows);
+        put_number(&records, file->bytes);
+        for (enum stats_map map = MAP_VALUES; map <= MAP_UPPER; map++)
+            put_stats(contents, file, map, &records);
+        put_number(&records, ABSENT); /* equality_ids */
+    }
+    for (uint32_t i = 0; i < state->schema_count && schema.len == 0; i++)
+        if (state->schemas[i].id == contents->schema)
+            iceberg_schema_print(&state->schemas[i], &schema);
+    begin_file(out, MANIFEST_SCHEMA);
+    put_number(out, 1);
+    put_text(out, "schema");
+    move_bytes(out, &schema);
+    put_number_pair(out, "schema-id", contents->schema);
+    put_pair(out, "partition-spec", "[]");
+    put_pair(out, "partition-spec-id", "0");
+    put_pair(out, "content", "data");
+    end_file(out, partition->manifest, partition->file_count, &records);
+}
+
+void iceberg_write_manifest_list(const struct iceberg_state *state,
+                                 const struct iceberg_contents *contents,
+                                 const struct iceberg_partition *removed,
+                                 const struct iceberg_snapshot *snapshot, struct buf *out)
+{
+    const uint32_t count = contents->partition_count + (removed->file_count > 0);
+    struct buf records = BUF_INIT;
+
+    for (uint32_t i = 0; i < count; i++) {
+        const bool is_removed = i == contents->partition_count;
+        const struct iceberg_partition *p = is_removed ? removed : &contents->partitions[i];
+        struct buf url = url_of(state, p->manifest, ICEBERG_MANIFEST);
+        struct iceberg_totals totals[STATUS_DELETED + 1] = {0};
+        uint64_t oldest = p->manifest.number; /* of the live files */
+
+        for (uint32_t j = 0; j < p->file_count; j++) {
+            iceberg_totals_add(&totals[status_of(p, &p->files[j], is_removed)], &p->files[j]);
+            if (!is_removed)
+                oldest = MIN(oldest, p->files[j].object.number);
+        }
+        const uint64_t numbers[] = {p->manifest_bytes,
+                                    0, /* partition_spec_id */
+                                    0, /* content: data */
+                                    p->manifest.number,
+                                    oldest,
+                                    p->manifest_snapshot,
+                                    totals[STATUS_ADDED].files,
+                                    totals[STATUS_EXISTING].files,
+                                    totals[STATUS_DELETED].files,
+                                    totals[STATUS_ADDED].rows,
+                                    totals[STATUS_EXISTING].rows,
+                                    totals[STATUS_DELETED].rows};
+        move_bytes(&records, &url);
+        for (size_t j = 0; j < sizeof numbers / sizeof numbers[0]; j++)
+            put_number(&records, numbers[j]);
+        put_optional(&records, 0); /* no partition fields */
+    }
+    begin_file(out, LIST_SCHEMA);
+    put_number_pair(out, "snapshot-id", snapshot->id);
+    put_number_pair(out, "sequence-number", snapshot->list.number);
+    end_file(out, snapshot->list, count, &records);
+}
+
+/* ---- Table metadata ---- */
+
+static void print_totals(const char *word, const struct iceberg_totals *t, struct buf *out)
+{
+    buf_printf(out,
+               ",\"%s-data-files\":\"%" PRIu64 "\",\"%s-records\":\"%" PRIu64
+               "\",\"%s-files-size\":\"%" PRIu64 "\"",
+               word, t->files, word, t->rows, strcmp(word, "deleted") == 0 ? "removed" : word,
+               t->bytes);
+}
+
+static void print_snapshot(const struct iceberg_state *state, const struct iceberg_snapshot *s,
+                           struct buf *out)
+{
+    struct buf url = url_of(state, s->list, ICEBERG_MANIFEST_LIST);
+
+    buf_printf(out, "{\"snapshot-id\":%" PRIu64, s->id);
+    if (s->parent != 0)
+        buf_printf(out, ",\"parent-snapshot-id\":%" PRIu64, s->parent);
+    buf_printf(out,
+               ",\"sequence-number\":%" PRIu64 ",\"timestamp-ms\":%" PRIu64
+               ",\"schema-id\":%u,\"manifest-list\":",
+               s->list.number, s->time_us / 1000, s->schema);
+    json_append_string(out, buf_slice(&url));
+    if (url.err != 0)
+        out->err = url.err;
+    buf_printf(out, ",\"summary\":{\"operation\":\"%s\"",
+               s->id > ICEBERG_MERGE_BASE ? "replace"
+               : s->removed.files == 0    ? "append"
+               : s->added.files == 0      ? "delete"
+                                          : "overwrite");
+    print_totals("added", &s->added, out);
+    print_totals("deleted", &s->removed, out);
+    print_totals("total", &s->total, out);
+    buf_append_str(out, ",\"total-delete-files\":\"0\",\"total-position-deletes\":\"0\","
+                        "\"total-equality-deletes\":\"0\"}}");
+    buf_close(&url);
+}
+
+/* Readers take each entry for the table until the next one, so the log starts after the last gap. */
+static void print_log(const struct iceberg_state *state, struct buf *out)
+{
+    version_t wanted = state->current.version;
+    uint32_t first = state->snapshot_count;
+
+    for (uint32_t i = state->snapshot_count; i-- > 0;)
+        if (!state->snapshots[i].detached && state->snapshots[i].id == wanted) {
+            wanted = state->snapshots[i].parent % ICEBERG_MERGE_BASE;
+            first = i;
+        }
+    for (uint32_t i = first; i < state->snapshot_count; i++)
+        if (!state->snapshots[i].detached && state->snapshots[i].id < ICEBERG_MERGE_BASE)
+            buf_printf(out, "%s{\"snapshot-id\":%" PRIu64 ",\"timestamp-ms\":%" PRIu64 "}",
+                       i > first ? "," : "", state->snapshots[i].id,
+                       state->snapshots[i].time_us / 1000);
+}
+
+static void print_refs(const struct iceberg_state *state, struct buf *out)
+{
+    buf_printf(out,
+               "\"current-snapshot-id\":%" PRIu64 ",\"refs\":{\"main\":{\"snapshot-id\":%" PRIu64
+               ",\"type\":\"branch\"}",
+               state->current.version, state->current.version);
+    for (uint32_t i = 0; i < state->tag_count; i++) {
+        buf_append_u8(out, ',');
+        json_append_cstr(out, state->tags[i].name);
+        buf_printf(out, ":{\"snapshot-id\":%" PRIu64 ",\"type\":\"tag\"}", state->tags[i].version);
+    }
+    buf_append_u8(out, '}');
+}
+
+void iceberg_write_metadata(const struct iceberg_state *state, struct buf *out)
+{
+    buf_append_str(out, "{\"format-version\":2,\"table-uuid\":");
+    json_append_cstr(out, state->uuid);
+    buf_append_str(out, ",\"location\":");
+    json_append_cstr(out, state->location);
+    buf_printf(out,
+               ",\"last-sequence-number\":%" PRIu64 ",\"last-updated-ms\":%" PRIu64
+               ",\"last-column-id\":%u,\"current-schema-id\":%u,\"schemas\":[",
+               state->self.number, state->updated_us / 1000, state->last_field_id,
+               state->current.schema);
+    for (uint32_t i = 0; i < state->schema_count; i++) {
+        buf_append_str(out, i > 0 ? "," : "");
+        iceberg_schema_print(&state->schemas[i], out);
+    }
+    buf_printf(out,
+               "],\"default-spec-id\":0,\"partition-specs\":[{\"spec-id\":0,\"fields\":[]}],"
+               "\"last-partition-id\":999,\"default-sort-order-id\":0,"
+               "\"sort-orders\":[{\"order-id\":0,\"fields\":[]}],"
+               "\"properties\":{\"" STATE_PROPERTY "\":\"%016" PRIx64 "\"},",
+               state->self.id);
+    if (state->current.version != 0)
+        print_refs(state, out);
+    else
+        buf_append_str(out, "\"current-snapshot-id\":-1,\"refs\":{}");
+    buf_append_str(out, ",\"snapshots\":[");
+    for (uint32_t i = 0; i < state->snapshot_count; i++) {
+        buf_append_str(out, i > 0 ? "," : "");
+        print_snapshot(state, &state->snapshots[i], out);
+    }
+    buf_append_str(out, "],\"snapshot-log\":[");
+    print_log(state, out);
+    buf_append_str(out, "],\"metadata-log\":[]}");
+}
+
+int iceberg_read_state_id(struct slice metadata, uint64_t *id)
+{
+    struct json_doc *doc = NULL;
+    char text[17] = "", *end;
+    const int err = json_doc_parse(metadata.data, metadata.len, NULL, &doc, NULL);
+
+    if (err != 0)
+        return err == TG_NOMEM ? err : TG_CONFLICT;
+    const struct json_value *value = json_value_get(json_doc_root(doc), "properties");
+    if (value != NULL && (value = json_value_get(value, STATE_PROPERTY)) != NULL &&
+        json_value_text(value).len == sizeof text - 1)
+        memcpy(text, json_value_text(value).data, sizeof text - 1);
+    json_doc_close(doc);
+    *id = strtoull(text, &end, 16);
+    return end == text + sizeof text - 1 ? 0 : TG_CONFLICT;
+}

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Maps a table's columns to Iceberg fields, and decides which schema changes the old files survive. Pure. */
+#ifndef TG_FORMATS_ICEBERG_ICEBERG_SCHEMA_H
+#define TG_FORMATS_ICEBERG_ICEBERG_SCHEMA_H
+
+#include "formats/iceberg/iceberg_state.h"
+
+/* Gives `contents` the visible columns of `schema`, in their declared order, and adds its Iceberg schema to
+ * the state. Sets *cause to a column for which all files must be rewritten, or to NULL. Returns 0 or
+ * TG_NOMEM. */
+int iceberg_schema_evolve(struct iceberg_state *state, struct iceberg_contents *contents,
+                          const struct schema *schema, const char **cause);
+/* Appends the JSON object of a schema. */
+void iceberg_schema_print(const struct iceberg_schema *schema, struct buf *out);
+
+#endif

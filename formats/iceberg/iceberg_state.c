@@ -1,0 +1,299 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which files a table needs.
+ *
+ * A later state has only this state's objects and those of later numbers. An object of this number or an
+ * earlier one that this state lacks is therefore garbage for good: it has expired, or its writer has lost
+ * the commit. That needs no clock and no knowledge of running tasks. */
+#include "formats/iceberg/iceberg_state.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "common/base/checksum.h"
+#include "common/base/endian.h"
+
+enum {
+    METADATA_FILES_KEPT = 32, /* for readers that have just read the hint */
+    RECENT_SCHEMAS_KEPT = 32
+};
+
+static bool is_valid_contents(void *record)
+{
+    const struct iceberg_contents *c = record;
+
+    for (uint32_t i = 0; i < c->partition_count; i++)
+        if (c->partitions[i].file_count == 0 || c->partitions[i].manifest.number == 0 ||
+            c->partitions[i].files[0].from.len > 0 ||
+            (i > 0 && c->partitions[i - 1].id >= c->partitions[i].id))
+            return false;
+    return true;
+}
+
+static bool is_valid_state(void *record)
+{
+    const struct iceberg_state *s = record;
+
+    for (uint32_t i = 0; i < s->snapshot_count; i++)
+        if (s->snapshots[i].list.number > s->self.number ||
+            (i > 0 && s->snapshots[i - 1].list.number >= s->snapshots[i].list.number))
+            return false;
+    return s->location != NULL &&
+           (s->current.version == 0 || iceberg_find_snapshot(s, s->current.version) != NULL);
+}
+
+#define TYPE_FIELDS(F)                                     \
+    F(RANGE(uint8_t, TYPE_BOOLEAN, TYPE_KIND_LAST), kind)  \
+    F(RANGE(uint8_t, 0, DECIMAL_PRECISION_MAX), precision) \
+    F(RANGE(uint8_t, 0, DECIMAL_PRECISION_MAX), scale)     \
+    F(UINT(uint32_t), length)
+RECORD_DEFINE_AS(iceberg_type_record, struct column_type, TYPE_FIELDS);
+RECORD_DEFINE(iceberg_field, ICEBERG_FIELD_FIELDS);
+RECORD_DEFINE(iceberg_schema, ICEBERG_SCHEMA_FIELDS);
+RECORD_DEFINE(iceberg_file, ICEBERG_FILE_FIELDS);
+RECORD_DEFINE(iceberg_partition, ICEBERG_PARTITION_FIELDS);
+RECORD_DEFINE(iceberg_contents, ICEBERG_CONTENTS_FIELDS, .validate = is_valid_contents);
+RECORD_DEFINE(iceberg_totals, ICEBERG_TOTALS_FIELDS);
+RECORD_DEFINE(iceberg_snapshot, ICEBERG_SNAPSHOT_FIELDS);
+RECORD_DEFINE(iceberg_tag, ICEBERG_TAG_FIELDS);
+RECORD_DEFINE(iceberg_retired, ICEBERG_RETIRED_FIELDS);
+RECORD_DEFINE(iceberg_state, ICEBERG_STATE_FIELDS, .version = 1, .validate = is_valid_state);
+
+int iceberg_state_encode(const struct iceberg_state *state, struct buf *out)
+{
+    buf_clear(out);
+    if (record_encode_checked(iceberg_state_record, state, out) == 0)
+        buf_append_u64le(out, checksum64(out->data, out->len));
+    return out->err == TG_INVALID || out->len > ICEBERG_STATE_BYTES_MAX ? TG_TOO_LARGE : out->err;
+}
+
+int iceberg_state_decode(struct slice bytes, struct iceberg_state *state)
+{
+    *state = (struct iceberg_state){0};
+    if (bytes.len <= sizeof(uint64_t))
+        return TG_CORRUPT;
+    bytes.len -= sizeof(uint64_t);
+    if (load_u64le(bytes.data + bytes.len) != checksum64(bytes.data, bytes.len))
+        return TG_CORRUPT;
+    return record_decode(iceberg_state_record, bytes, state);
+}
+
+/* ---- Names ---- */
+
+void iceberg_object_name(struct iceberg_object object, enum iceberg_kind kind,
+                         char name[ICEBERG_NAME_BYTES])
+{
+    static const char *const endings[] = {".parquet", "-manifest.avro", "-snapshot.avro", ".state",
+                                          ".tmp"};
+
+    snprintf(name, ICEBERG_NAME_BYTES, "%s/%" PRIu64 "-%016" PRIx64 "%s",
+             kind == ICEBERG_DATA ? "data" : "metadata", object.number, object.id, endings[kind]);
+}
+
+bool iceberg_object_parse(const char *name, struct iceberg_object *object)
+{
+    const char *slash = strchr(name, '/');
+    char printed[ICEBERG_NAME_BYTES], *end;
+
+    if (slash == NULL)
+        return false;
+    object->number = strtoull(slash + 1, &end, 10);
+    object->id = *end == '-' ? strtoull(end + 1, NULL, 16) : 0;
+    for (enum iceberg_kind kind = ICEBERG_DATA; kind <= ICEBERG_SCRATCH; kind++) {
+        iceberg_object_name(*object, kind, printed);
+        if (strcmp(name, printed) == 0)
+            return true;
+    }
+    return false;
+}
+
+void iceberg_metadata_name(uint64_t number, char name[ICEBERG_NAME_BYTES])
+{
+    snprintf(name, ICEBERG_NAME_BYTES, "metadata/v%" PRIu64 ".metadata.json", number);
+}
+
+uint64_t iceberg_metadata_number(const char *name)
+{
+    const uint64_t number = strtoull(name + strcspn(name, "0123456789"), NULL, 10);
+    char printed[ICEBERG_NAME_BYTES];
+
+    iceberg_metadata_name(number, printed);
+    return strcmp(name, printed) == 0 && number < INT64_MAX ? number : 0;
+}
+
+/* ---- Lookups ---- */
+
+const struct iceberg_snapshot *iceberg_find_snapshot(const struct iceberg_state *state, uint64_t id)
+{
+    for (uint32_t i = state->snapshot_count; i-- > 0;)
+        if (state->snapshots[i].id == id)
+            return &state->snapshots[i];
+    return NULL;
+}
+
+static int compare_partitions(const void *key, const void *element)
+{
+    const partition_id a = *(const partition_id *)key;
+    const partition_id b = ((const struct iceberg_partition *)element)->id;
+
+    return (a > b) - (a < b);
+}
+
+struct iceberg_partition *iceberg_find_partition(const struct iceberg_contents *contents,
+                                                 partition_id id)
+{
+    if (contents->partition_count == 0)
+        return NULL;
+    return bsearch(&id, contents->partitions, contents->partition_count,
+                   sizeof *contents->partitions, compare_partitions);
+}
+
+void iceberg_totals_add(struct iceberg_totals *totals, const struct iceberg_file *file)
+{
+    totals->files++;
+    totals->rows += file->rows;
+    totals->bytes += file->bytes;
+}
+
+/* ---- Expiry ---- */
+
+void iceberg_retire(struct iceberg_state *state, struct iceberg_object object, uint64_t until)
+{
+    if (object.number != 0)
+        *ICEBERG_APPEND(state->retired, state->retired_count) =
+            (struct iceberg_retired){object, until};
+}
+
+static bool may_expire(const struct iceberg_state *state, const struct iceberg_snapshot *snapshot)
+{
+    for (uint32_t i = 0; i < state->tag_count; i++)
+        if (state->tags[i].version == iceberg_snapshot_version(snapshot))
+            return false;
+    return iceberg_snapshot_version(snapshot) != state->current.version;
+}
+
+/* Whether a remaining snapshot has the object. A detached one has only those of its own number. */
+static bool is_needed(const struct iceberg_state *state, struct iceberg_retired retired)
+{
+    for (uint32_t i = state->snapshot_count; i-- > 0;) {
+        const uint64_t number = state->snapshots[i].list.number;
+
+        if (number < retired.object.number)
+            break;
+        if (state->snapshots[i].detached ? number == retired.object.number : number < retired.until)
+            return true;
+    }
+    return false;
+}
+
+static void forget_objects(struct iceberg_state *state)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < state->retired_count; i++)
+        if (is_needed(state, state->retired[i]))
+            state->retired[kept++] = state->retired[i];
+    state->retired_count = kept;
+}
+
+/* Some readers look up the schema with which a file was written, so recent ones stay too. */
+static void forget_schemas(struct iceberg_state *state)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < state->schema_count; i++) {
+        const uint32_t id = state->schemas[i].id;
+        bool used = id == state->current.schema || state->schema_count - i <= RECENT_SCHEMAS_KEPT;
+
+        for (uint32_t j = 0; j < state->snapshot_count; j++)
+            used |= state->snapshots[j].schema == id;
+        if (used)
+            state->schemas[kept++] = state->schemas[i];
+        else
+            buf_close(&state->schemas[i].fields);
+    }
+    state->schema_count = kept;
+}
+
+bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_us)
+{
+    const uint32_t before = state->snapshot_count;
+    uint32_t candidates = 0, kept = 0;
+
+    for (uint32_t i = 0; i < before; i++)
+        candidates += may_expire(state, &state->snapshots[i]);
+    /* A commit adds at most one, so removing two makes the list of retired objects shrink. */
+    const uint32_t room = state->retired_count > ICEBERG_RETIRED_KEPT && candidates > 2
+                              ? MIN(candidates - 2, ICEBERG_SNAPSHOTS_KEPT)
+                              : ICEBERG_SNAPSHOTS_KEPT;
+    for (uint32_t i = 0; i < before; i++) {
+        const struct iceberg_snapshot snapshot = state->snapshots[i];
+
+        if (may_expire(state, &snapshot) &&
+            (candidates > room || snapshot.superseded_us + keep_us <= now_us))
+            candidates--;
+        else
+            state->snapshots[kept++] = snapshot;
+    }
+    state->snapshot_count = kept;
+    forget_objects(state);
+    forget_schemas(state);
+    return kept < before;
+}
+
+uint64_t iceberg_next_expiry(const struct iceberg_state *state, uint64_t keep_us)
+{
+    uint64_t next = UINT64_MAX;
+
+    for (uint32_t i = 0; i < state->snapshot_count; i++)
+        if (may_expire(state, &state->snapshots[i]))
+            next = MIN(next, state->snapshots[i].superseded_us + keep_us);
+    return next == UINT64_MAX ? 0 : next;
+}
+
+/* ---- Garbage ---- */
+
+static int compare_objects(const void *a, const void *b)
+{
+    return memcmp(a, b, sizeof(struct iceberg_object));
+}
+
+int iceberg_index_objects(const struct iceberg_state *state, struct buf *live)
+{
+    const size_t size = sizeof(struct iceberg_object);
+
+    buf_clear(live);
+    buf_append(live, &state->self, size);
+    for (uint32_t i = 0; i < state->snapshot_count; i++)
+        buf_append(live, &state->snapshots[i].list, size);
+    for (uint32_t i = 0; i < state->retired_count; i++)
+        buf_append(live, &state->retired[i].object, size);
+    for (uint32_t i = 0; i < state->current.partition_count; i++) {
+        const struct iceberg_partition *partition = &state->current.partitions[i];
+
+        buf_append(live, &partition->manifest, size);
+        for (uint32_t j = 0; j < partition->file_count; j++)
+            buf_append(live, &partition->files[j].object, size);
+    }
+    if (live->err == 0)
+        qsort(live->data, live->len / size, size, compare_objects);
+    return live->err;
+}
+
+bool iceberg_index_has(struct slice index, struct iceberg_object object)
+{
+    return bsearch(&object, index.data, index.len / sizeof object, sizeof object,
+                   compare_objects) != NULL;
+}
+
+bool iceberg_is_garbage(const struct iceberg_state *state, struct slice live, const char *name)
+{
+    const uint64_t number = iceberg_metadata_number(name);
+    struct iceberg_object object;
+
+    TG_CHECK(live.len > 0);
+    if (number != 0)
+        return number + METADATA_FILES_KEPT <= state->self.number;
+    return iceberg_object_parse(name, &object) && object.number <= state->self.number &&
+           !iceberg_index_has(live, object);
+}

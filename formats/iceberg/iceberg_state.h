@@ -1,0 +1,191 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Our own record of an Iceberg table, from which all of its metadata is generated, so that no Avro is ever
+ * parsed. Each vN.metadata.json has one. N is also Iceberg's sequence number. Pure. */
+#ifndef TG_FORMATS_ICEBERG_ICEBERG_STATE_H
+#define TG_FORMATS_ICEBERG_ICEBERG_STATE_H
+
+#include "common/base/uuid.h"
+#include "common/catalog/partition.h"
+#include "common/catalog/row_key.h"
+
+enum {
+    ICEBERG_STATE_BYTES_MAX = 64 * 1024 * 1024,
+    ICEBERG_METADATA_BYTES_MAX = 16 * 1024 * 1024,
+    ICEBERG_PARTITIONS_MAX = 64 * 1024,
+    ICEBERG_FILES_MAX = 256 * 1024, /* of a partition */
+    ICEBERG_STATS_BYTES_MAX = 16 * 1024,
+    ICEBERG_FORMER_NAMES_MAX = 4096,
+    ICEBERG_FIELD_ID_MAX = 2000000000, /* higher ones are reserved */
+    ICEBERG_TAGS_MAX = 1024,
+    /* Beyond either, snapshots without a tag expire early. */
+    ICEBERG_SNAPSHOTS_KEPT = 300,
+    ICEBERG_RETIRED_KEPT = 100000,
+    ICEBERG_SNAPSHOTS_MAX = ICEBERG_SNAPSHOTS_KEPT + 3 * ICEBERG_TAGS_MAX,
+    ICEBERG_NAME_BYTES = 80
+};
+
+/* Identifies a file. Only the commit of `number` can add it to the table. */
+struct iceberg_object {
+    uint64_t number; /* 0 for none */
+    uint64_t id;     /* random */
+};
+
+enum iceberg_kind {
+    ICEBERG_DATA,
+    ICEBERG_MANIFEST,
+    ICEBERG_MANIFEST_LIST,
+    ICEBERG_STATE,
+    ICEBERG_SCRATCH
+};
+
+const struct record_layout *iceberg_type_record(void);
+
+/* A visible column. The other nodes of a nested type have the ids that follow `id`, in preorder. */
+#define ICEBERG_FIELD_FIELDS(F)                          \
+    F(UINT(uint32_t), column)                            \
+    F(RANGE(uint32_t, 1, ICEBERG_FIELD_ID_MAX), id)      \
+    F(CHARS(NAME_BYTES), name)                           \
+    F(INLINE_AS(column_type, iceberg_type_record), type) \
+    F(BOOL, required)
+RECORD_DECLARE(iceberg_field, ICEBERG_FIELD_FIELDS);
+
+#define ICEBERG_SCHEMA_FIELDS(F)         \
+    F(RANGE(uint32_t, 0, INT32_MAX), id) \
+    F(BUF(ICEBERG_METADATA_BYTES_MAX), fields) /* a JSON array */
+RECORD_DECLARE(iceberg_schema, ICEBERG_SCHEMA_FIELDS);
+
+#define ICEBERG_FILE_FIELDS(F)                                                                   \
+    F(RAW(struct iceberg_object), object)                                                        \
+    /* Keyed tables: it has the keys from this one up to the next file's. Empty in the first. */ \
+    F(BUF(ROW_KEY_BYTES_MAX), from)                                                              \
+    F(UINT(uint64_t), rows)                                                                      \
+    F(UINT(uint64_t), bytes)                                                                     \
+    F(UINT(uint64_t), arrow_bytes)                                                               \
+    F(UINT(version_t), snapshot) /* that added it */                                             \
+    F(UINT(uint32_t), schema)                                                                    \
+    F(BUF(ICEBERG_STATS_BYTES_MAX), stats) /* iceberg_stats.h */
+RECORD_DECLARE(iceberg_file, ICEBERG_FILE_FIELDS);
+
+#define ICEBERG_PARTITION_FIELDS(F)                                                \
+    F(UINT(partition_id), id)                                                      \
+    F(UINT(uint64_t), losses) /* the sum of its tablets' loss generations */       \
+    F(LIST(RECORD(iceberg_file), file_count, ICEBERG_FILES_MAX), files)            \
+    F(RAW(struct iceberg_object), manifest) /* none while it must be written */    \
+    F(UINT(uint64_t), manifest_bytes)                                              \
+    F(UINT(version_t), manifest_snapshot)                                          \
+    F(BOOL, kept) /* it was dropped; the name and ranges are set then, and stay */ \
+    F(CHARS(NAME_BYTES), name)                                                     \
+    /* Pairs of msgpack bins. As a list, they could take 30 times their size. */   \
+    F(BUF(ICEBERG_STATE_BYTES_MAX), ranges)                                        \
+    F(UINT(partition_id), origin) /* see partition_origin() */
+RECORD_DECLARE(iceberg_partition, ICEBERG_PARTITION_FIELDS);
+
+/* The files of one snapshot, and what they were written from. */
+#define ICEBERG_CONTENTS_FIELDS(F)                                                  \
+    F(UINT(version_t), version) /* 0 before the first snapshot */                   \
+    F(UINT(uint64_t), time_us)                                                      \
+    F(UINT(uint32_t), schema)                                                       \
+    F(UINT(uint32_t), next_column_id)                                               \
+    F(LIST(RECORD(iceberg_field), field_count, COLUMNS_MAX), fields)                \
+    /* Dropped and renamed fields, which files may still have under these names. */ \
+    F(LIST(RECORD(iceberg_field), former_count, ICEBERG_FORMER_NAMES_MAX), former)  \
+    /* Ascending by id. Each has files. */                                          \
+    F(LIST(RECORD(iceberg_partition), partition_count, ICEBERG_PARTITIONS_MAX), partitions)
+RECORD_DECLARE(iceberg_contents, ICEBERG_CONTENTS_FIELDS);
+
+#define ICEBERG_TOTALS_FIELDS(F) \
+    F(UINT(uint64_t), files)     \
+    F(UINT(uint64_t), rows)      \
+    F(UINT(uint64_t), bytes)
+RECORD_DECLARE(iceberg_totals, ICEBERG_TOTALS_FIELDS);
+
+/* A snapshot's id is its version. A merge snapshot has the rows of its parent in fewer files, and its id is the
+ * parent's plus this. It is never the current snapshot, but becomes the parent of the next one. */
+#define ICEBERG_MERGE_BASE UINT64_C(1000000000000000000)
+
+#define ICEBERG_SNAPSHOT_FIELDS(F)                                                         \
+    F(RANGE(version_t, 1, INT64_MAX), id)                                                  \
+    F(UINT(version_t), parent)                                                             \
+    F(UINT(uint64_t), time_us)                                                             \
+    F(RAW(struct iceberg_object), list) /* also names the manifest of its removed files */ \
+    F(UINT(uint32_t), schema)                                                              \
+    F(RECORD(iceberg_totals), total)                                                       \
+    F(RECORD(iceberg_totals), added)                                                       \
+    F(RECORD(iceberg_totals), removed)                                                     \
+    F(UINT(uint64_t), superseded_us) /* wall clock; 0 for the current one */               \
+    F(BOOL, detached)                /* an older version that a tag needed; it shares no file */
+RECORD_DECLARE(iceberg_snapshot, ICEBERG_SNAPSHOT_FIELDS);
+
+/* The version whose rows it has. */
+static inline version_t iceberg_snapshot_version(const struct iceberg_snapshot *snapshot)
+{
+    return snapshot->id % ICEBERG_MERGE_BASE;
+}
+
+#define ICEBERG_TAG_FIELDS(F)  \
+    F(CHARS(NAME_BYTES), name) \
+    F(UINT(version_t), version)
+RECORD_DECLARE(iceberg_tag, ICEBERG_TAG_FIELDS);
+
+/* A data file or manifest that only the snapshots of the numbers [object.number, until) have. */
+#define ICEBERG_RETIRED_FIELDS(F)         \
+    F(RAW(struct iceberg_object), object) \
+    F(UINT(uint64_t), until)
+RECORD_DECLARE(iceberg_retired, ICEBERG_RETIRED_FIELDS);
+
+#define ICEBERG_STATE_FIELDS(F)                                                       \
+    F(CHARS(NAME_BYTES), cluster)                                                     \
+    F(UINT(table_id), table)                                                          \
+    F(TEXT(4096), location)                                                           \
+    F(CHARS(UUID_TEXT_SIZE), uuid)                                                    \
+    F(RAW(struct iceberg_object), self)                                               \
+    F(UINT(uint64_t), updated_us)                                                     \
+    F(RANGE(uint32_t, 0, ICEBERG_FIELD_ID_MAX), last_field_id)                        \
+    F(RANGE(uint32_t, 0, INT32_MAX), next_schema_id)                                  \
+    F(LIST(RECORD(iceberg_schema), schema_count, 2 * ICEBERG_SNAPSHOTS_MAX), schemas) \
+    F(RECORD(iceberg_contents), current)                                              \
+    F(LIST(RECORD(iceberg_snapshot), snapshot_count, ICEBERG_SNAPSHOTS_MAX),          \
+      snapshots) /* by number */                                                      \
+    F(LIST(RECORD(iceberg_tag), tag_count, ICEBERG_TAGS_MAX), tags)                   \
+    F(LIST(RECORD(iceberg_retired), retired_count, 8 * ICEBERG_FILES_MAX), retired)
+RECORD_DECLARE(iceberg_state, ICEBERG_STATE_FIELDS);
+
+/* Appends a zeroed element to a list of these records, and returns it. */
+#define ICEBERG_APPEND(list, count)                                       \
+    ((list) = tg_must_reallocarray((list), (count) + 1u, sizeof *(list)), \
+     memset(&(list)[count], 0, sizeof *(list)), &(list)[(count)++])
+
+/* With a checksum. Returns 0, TG_TOO_LARGE or TG_NOMEM. */
+int iceberg_state_encode(const struct iceberg_state *state, struct buf *out);
+/* Fails as record_decode does. */
+int iceberg_state_decode(struct slice bytes, struct iceberg_state *state);
+
+/* Names relative to the location. Parsing accepts exactly what is printed. */
+void iceberg_object_name(struct iceberg_object object, enum iceberg_kind kind,
+                         char name[ICEBERG_NAME_BYTES]);
+bool iceberg_object_parse(const char *name, struct iceberg_object *object);
+void iceberg_metadata_name(uint64_t number, char name[ICEBERG_NAME_BYTES]);
+/* 0 for any other name. */
+uint64_t iceberg_metadata_number(const char *name);
+
+/* NULL if there is none. */
+const struct iceberg_snapshot *iceberg_find_snapshot(const struct iceberg_state *state,
+                                                     uint64_t id);
+struct iceberg_partition *iceberg_find_partition(const struct iceberg_contents *contents,
+                                                 partition_id id);
+void iceberg_totals_add(struct iceberg_totals *totals, const struct iceberg_file *file);
+
+/* Notes that the snapshots from number `until` on lack the object. Ignores none. */
+void iceberg_retire(struct iceberg_state *state, struct iceberg_object object, uint64_t until);
+/* Removes the snapshots that have expired, and what only they needed. Returns whether there were any. */
+bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_us);
+/* When the next one expires, or 0. */
+uint64_t iceberg_next_expiry(const struct iceberg_state *state, uint64_t keep_us);
+
+/* Replaces `live` with an index of the objects that the state needs. Returns 0 or TG_NOMEM. */
+int iceberg_index_objects(const struct iceberg_state *state, struct buf *live);
+bool iceberg_index_has(struct slice index, struct iceberg_object object);
+/* Whether the file is ours, and neither this state nor any later one can need it. */
+bool iceberg_is_garbage(const struct iceberg_state *state, struct slice live, const char *name);
+
+#endif

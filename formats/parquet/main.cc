@@ -1,0 +1,480 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tidegate-parquet: translates between Parquet and Arrow streams with Arrow's libparquet. See converter.h.
+ *
+ * Its input may be hostile, so the process is assumed to be taken over. Before it reads a byte, it gives up
+ * everything but reading its standard input, writing its outputs and allocating limited memory. Its output is
+ * checked like a client's, and counts only if it exits with status 0. */
+#include <arrow/buffer.h>
+#include <arrow/extension_type.h>
+#include <arrow/io/file.h>
+#include <arrow/io/memory.h>
+#include <arrow/io/stdio.h>
+#include <arrow/ipc/reader.h>
+#include <arrow/ipc/writer.h>
+#include <arrow/record_batch.h>
+#include <arrow/util/byte_size.h>
+#include <arrow/util/ubsan.h>
+#include <parquet/arrow/reader.h>
+#include <parquet/arrow/schema.h>
+#include <parquet/arrow/writer.h>
+#include <parquet/column_page.h>
+#include <parquet/column_reader.h>
+#include <parquet/size_statistics.h>
+
+#include <algorithm>
+#include <csignal>
+#include <linux/audit.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <malloc.h>
+#include <poll.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "formats/parquet/protocol.h"
+
+using arrow::Status;
+
+constexpr int64_t BATCH_ROWS = 1024, BATCH_BYTES = 2 << 20;
+constexpr int64_t REPEATED_BYTES = 8 << 20; /* of a batch that repeats the longest values */
+constexpr int64_t REPEATED_ROWS_MIN = 32;   /* because those values may also be rare */
+constexpr int64_t GROUP_ROWS = 1 << 20, GROUP_BYTES = 64 << 20; /* a row group is held in memory */
+
+/* ---- Memory ---- */
+
+static bool has_parent, lacked_memory;
+
+/* Repeats a failed allocation for as long as the parent raises the limit. */
+template <typename Allocate> static void *with_more(size_t bytes, Allocate allocate)
+{
+    for (char more = CONVERTER_MORE;;) {
+        void *block = allocate();
+
+        if (block != nullptr || !has_parent || bytes == 0 || bytes >= CONVERTER_MEMORY_MAX ||
+            write(STDERR_FILENO, &more, 1) != 1 || read(STDERR_FILENO, &more, 1) != 1) {
+            lacked_memory |= block == nullptr && bytes > 0;
+            return block;
+        }
+    }
+}
+
+/* These replace glibc's for the whole process, because the codecs bypass Arrow's memory pool. */
+extern "C" {
+void *__libc_malloc(size_t), *__libc_calloc(size_t, size_t), *__libc_realloc(void *, size_t),
+    *__libc_memalign(size_t, size_t);
+
+void *malloc(size_t bytes) noexcept
+{
+    return with_more(bytes, [=] { return __libc_malloc(bytes); });
+}
+
+void *calloc(size_t count, size_t size) noexcept
+{
+    return with_more(count * size, [=] { return __libc_calloc(count, size); });
+}
+
+void *realloc(void *old, size_t bytes) noexcept
+{
+    return with_more(bytes, [=] { return __libc_realloc(old, bytes); });
+}
+
+int posix_memalign(void **block, size_t alignment, size_t bytes) noexcept
+{
+    *block = with_more(bytes, [=] { return __libc_memalign(alignment, bytes); });
+    return *block != nullptr ? 0 : ENOMEM;
+}
+}
+
+/* ---- The sandbox ---- */
+
+#if defined(__x86_64__)
+constexpr unsigned ARCHITECTURE = AUDIT_ARCH_X86_64;
+#elif defined(__aarch64__)
+constexpr unsigned ARCHITECTURE = AUDIT_ARCH_AARCH64;
+#endif
+
+static bool filter_calls()
+{
+    constexpr sock_filter allow = BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW);
+    constexpr sock_filter load_call =
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr));
+    std::vector<sock_filter> filter = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, arch)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ, ARCHITECTURE, 1, 0),
+        BPF_STMT(BPF_RET, SECCOMP_RET_KILL_PROCESS)};
+    /* Compares the low half of an argument, which is all that the kernel uses of these. */
+    const auto allow_if = [&](unsigned call, unsigned argument, unsigned value) {
+        const unsigned offset = unsigned{offsetof(seccomp_data, args)} + 8 * argument;
+
+        filter.insert(filter.end(), {load_call, BPF_JUMP(BPF_JMP | BPF_JEQ, call, 0, 3),
+                                     BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offset),
+                                     BPF_JUMP(BPF_JMP | BPF_JEQ, value, 0, 1), allow});
+    };
+
+    for (unsigned call : {SYS_read, SYS_pread64, SYS_lseek, SYS_close, SYS_brk, SYS_munmap,
+                          SYS_mremap, SYS_futex, SYS_fadvise64, SYS_exit_group})
+        filter.insert(filter.end(), {load_call, BPF_JUMP(BPF_JMP | BPF_JEQ, call, 0, 1), allow});
+    allow_if(SYS_write, 0, STDOUT_FILENO); /* not the input, which could fill the disk */
+    allow_if(SYS_write, 0, STDERR_FILENO);
+    allow_if(SYS_mmap, 3, MAP_PRIVATE | MAP_ANONYMOUS); /* RLIMIT_DATA ignores shared memory */
+    filter.push_back(BPF_STMT(BPF_RET, SECCOMP_RET_ERRNO | EPERM));
+    const sock_fprog program = {static_cast<unsigned short>(filter.size()), filter.data()};
+
+    return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
+           prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0;
+}
+
+static bool lower_limit(int resource, rlim_t soft, rlim_t hard)
+{
+    rlimit limit;
+
+    if (getrlimit(resource, &limit) != 0)
+        return false;
+    limit = {std::min(soft, limit.rlim_max), std::min(hard, limit.rlim_max)};
+    return setrlimit(resource, &limit) == 0;
+}
+
+/* LMDB's data files stay open across exec. close_range needs Linux 5.9. */
+static void close_inherited()
+{
+#ifdef SYS_close_range
+    if (syscall(SYS_close_range, 3, ~0U, 0) == 0)
+        return;
+#endif
+    for (int fd = 3, end = getdtablesize(); fd < end; fd++)
+        close(fd);
+}
+
+static bool confine(rlim_t memory)
+{
+    constexpr rlim_t address_space = rlim_t{2} * CONVERTER_MEMORY_MAX, stack = 8 << 20;
+
+    close_inherited();
+    if (has_parent) {
+        pollfd parent = {STDERR_FILENO, 0, 0}; /* it may have ended already */
+
+        if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || poll(&parent, 1, 0) != 0)
+            return false;
+    }
+    return lower_limit(RLIMIT_CORE, 0, 0) && lower_limit(RLIMIT_STACK, stack, stack) &&
+           lower_limit(RLIMIT_AS, address_space, address_space) &&
+           lower_limit(RLIMIT_DATA, memory, CONVERTER_MEMORY_MAX) && filter_calls();
+}
+
+/* ---- Parquet ---- */
+
+/* libparquet would return the encoding of a VARIANT as an ordinary struct. */
+static bool has_variant(const parquet::schema::Node *node)
+{
+    for (; node != nullptr; node = node->parent())
+        if (node->logical_type() && node->logical_type()->ToString().starts_with("Variant"))
+            return true;
+    return false;
+}
+
+/* Returns the offset at which the pages, indexes and bloom filter of a chunk end. */
+static uint64_t chunk_end(const parquet::ColumnChunkMetaData &chunk)
+{
+    uint64_t start = chunk.data_page_offset(), filter = chunk.bloom_filter_offset().value_or(0);
+
+    if (chunk.dictionary_page_offset() > 0)
+        start = std::min<uint64_t>(start, chunk.dictionary_page_offset());
+    uint64_t end = std::max(start + chunk.total_compressed_size(),
+                            filter + chunk.bloom_filter_length().value_or(0));
+
+    for (const auto &index : {chunk.GetColumnIndexLocation(), chunk.GetOffsetIndexLocation()})
+        if (index)
+            end = std::max(end, static_cast<uint64_t>(index->offset) + index->length);
+    return end;
+}
+
+static bool is_footer(arrow::io::RandomAccessFile &input, int64_t offset, int64_t length)
+{
+    PARQUET_ASSIGN_OR_THROW(auto bytes, input.ReadAt(offset, length + 8));
+    try {
+        return parquet::ReadMetaData(std::make_shared<arrow::io::BufferReader>(bytes)) != nullptr;
+    } catch (const parquet::ParquetException &) {
+        return false;
+    }
+}
+
+/* Of concatenated files, libparquet would read the first one's pages with the last one's footer. The earlier
+ * files fit in the bytes that this footer leaves unused. A valid file may have some too, so look for a file's end. */
+static Status check_single_file(arrow::io::RandomAccessFile &input,
+                                const parquet::FileMetaData &footer)
+{
+    constexpr uint64_t step = 1 << 16, frame = 12; /* the length of a footer, and PAR1 twice */
+    ARROW_ASSIGN_OR_RAISE(const uint64_t size, input.GetSize());
+    uint64_t end = 0;
+
+    for (int i = 0; i < footer.num_row_groups(); i++)
+        for (int column = 0; column < footer.num_columns(); column++)
+            end = std::max(end, chunk_end(*footer.RowGroup(i)->ColumnChunk(column)));
+    const uint64_t unused = size - std::min(size, end + footer.size() + 8);
+
+    for (uint64_t offset = 0; offset < unused; offset += step) {
+        ARROW_ASSIGN_OR_RAISE(auto block,
+                              input.ReadAt(offset, std::min(step + frame, unused - offset + 4)));
+        const std::string_view bytes(*block);
+
+        for (size_t at = 4; (at = bytes.find("PAR1PAR1", at)) != bytes.npos; at++) {
+            const auto length = arrow::util::SafeLoadAs<uint32_t>(block->data() + at - 4);
+
+            if (length < offset + at - 4 && is_footer(input, offset + at - 4 - length, length))
+                return Status::Invalid("it is several files joined together; load each by itself");
+        }
+    }
+    return Status::OK();
+}
+
+/* Returns the bytes to expect of a value that takes almost no space in a chunk, because it repeats another. */
+static int64_t repeated_value_bytes(parquet::RowGroupReader &group, int column,
+                                    const parquet::ColumnChunkMetaData &chunk)
+{
+    if (chunk.type() == parquet::Type::FIXED_LEN_BYTE_ARRAY)
+        return group.metadata()->schema()->Column(column)->type_length();
+    if (chunk.type() != parquet::Type::BYTE_ARRAY || chunk.num_values() <= 0)
+        return 0;
+    const auto sizes = chunk.size_statistics();
+    const int64_t decoded = sizes ? sizes->unencoded_byte_array_data_bytes.value_or(0) : 0;
+    int64_t longest = decoded / chunk.num_values();
+
+    /* If little is repeated, the average will do, and the dictionary is not read twice. */
+    if ((decoded > 0 && decoded - BATCH_BYTES < chunk.total_uncompressed_size()) ||
+        std::ranges::none_of(chunk.encodings(), [](auto encoding) {
+            return encoding == parquet::Encoding::PLAIN_DICTIONARY ||
+                   encoding == parquet::Encoding::RLE_DICTIONARY;
+        }))
+        return longest;
+    const auto pages = group.GetColumnPageReader(column);
+    const auto page = pages->NextPage();
+
+    if (page && page->type() == parquet::PageType::DICTIONARY_PAGE)
+        for (int64_t at = 0, length; at + 4 <= page->size(); at += 4 + length) {
+            length = arrow::util::SafeLoadAs<uint32_t>(page->data() + at);
+            longest = std::max(longest, length);
+        }
+    return longest;
+}
+
+/* Where a file's stored Arrow schema has a dictionary, libparquet would rebuild all of it for every batch, and
+ * has no option to read the values instead. Returns whether the type changed. */
+static bool remove_dictionaries(parquet::arrow::SchemaField &node)
+{
+    auto type = node.field->type();
+    arrow::FieldVector fields;
+    bool has_changed = false;
+
+    for (auto &child : node.children) {
+        has_changed |= remove_dictionaries(child);
+        fields.push_back(child.field);
+    }
+    if (type->id() == arrow::Type::EXTENSION)
+        type = static_cast<arrow::ExtensionType &>(*type).storage_type();
+    if (type->id() == arrow::Type::DICTIONARY)
+        type = static_cast<arrow::DictionaryType &>(*type).value_type();
+    else if (!has_changed)
+        return false;
+    else if (type->id() == arrow::Type::STRUCT)
+        type = arrow::struct_(fields);
+    else if (type->id() == arrow::Type::MAP)
+        type = std::make_shared<arrow::MapType>(fields[0]);
+    else
+        type = arrow::list(fields[0]); /* all kinds of list load alike */
+    node.field = node.field->WithType(type);
+    return true;
+}
+
+/* Passes the schema of a file to sink.open, and then its rows to sink.add. */
+template <typename Sink>
+static Status read_file(std::shared_ptr<arrow::io::RandomAccessFile> input, Sink &sink)
+{
+    parquet::ReaderProperties pages;
+    parquet::ArrowReaderProperties rows;
+    parquet::arrow::FileReaderBuilder builder;
+    int64_t missing = 0, row_bytes = 1;
+    double repeated_row_bytes = 1;
+
+    pages.enable_buffered_stream(); /* or whole column chunks are read at once */
+    pages.set_page_checksum_verification(true);
+    ARROW_RETURN_NOT_OK(builder.Open(input, pages));
+    const auto footer = builder.raw_reader()->metadata();
+    ARROW_RETURN_NOT_OK(check_single_file(*input, *footer));
+    for (int i = 0; i < footer->num_columns(); i++)
+        if (has_variant(footer->schema()->Column(i)->schema_node().get()))
+            return Status::Invalid("column '", footer->schema()->GetColumnRoot(i)->name(),
+                                   "' holds VARIANT, which is not supported; write it as JSON");
+    for (int i = 0; i < footer->num_row_groups(); i++) {
+        const auto group = footer->RowGroup(i);
+        const auto chunks = builder.raw_reader()->RowGroup(i);
+        const int64_t count = std::max<int64_t>(group->num_rows(), 1);
+        double repeated = 0;
+
+        if (group->num_rows() < 0 || __builtin_add_overflow(missing, group->num_rows(), &missing))
+            return Status::Invalid("a row group has an invalid number of rows");
+        for (int column = 0; column < group->num_columns(); column++) {
+            const auto chunk = group->ColumnChunk(column);
+
+            repeated += 1.0 * chunk->num_values() * repeated_value_bytes(*chunks, column, *chunk);
+        }
+        row_bytes = std::max(row_bytes, group->total_byte_size() / count);
+        repeated_row_bytes = std::max(repeated_row_bytes, repeated / count);
+    }
+    const auto most_rows =
+        std::clamp<int64_t>(REPEATED_BYTES / repeated_row_bytes, REPEATED_ROWS_MIN, BATCH_ROWS);
+    rows.set_batch_size(std::clamp<int64_t>(BATCH_BYTES / row_bytes, 1, most_rows));
+    rows.set_pre_buffer(false);
+    rows.set_coerce_int96_timestamp_unit(arrow::TimeUnit::MICRO); /* nanoseconds end in 2262 */
+    ARROW_ASSIGN_OR_RAISE(auto reader, builder.properties(rows)->Build());
+    for (auto &node : reader->manifest().schema_fields)
+        remove_dictionaries(const_cast<parquet::arrow::SchemaField &>(node));
+    ARROW_ASSIGN_OR_RAISE(auto batches, reader->GetRecordBatchReader());
+    ARROW_RETURN_NOT_OK(sink.open(batches->schema()));
+    for (auto next : *batches) {
+        ARROW_ASSIGN_OR_RAISE(auto batch, next);
+        ARROW_RETURN_NOT_OK(batch->Validate());
+        ARROW_RETURN_NOT_OK(sink.add(*batch));
+        missing -= batch->num_rows();
+    }
+    return missing == 0 ? Status::OK()
+                        : Status::Invalid("its pages and its footer differ in the number of rows");
+}
+
+struct arrow_sink {
+    std::shared_ptr<arrow::ipc::RecordBatchWriter> writer;
+
+    Status open(std::shared_ptr<arrow::Schema> schema)
+    {
+        auto options = arrow::ipc::IpcWriteOptions::Defaults();
+
+        options.use_threads = false;
+        return arrow::ipc::MakeStreamWriter(std::make_shared<arrow::io::StdoutStream>(),
+                                            schema->RemoveMetadata(), options)
+            .Value(&writer);
+    }
+
+    Status add(const arrow::RecordBatch &batch)
+    {
+        return writer->WriteRecordBatch(batch);
+    }
+};
+
+struct parquet_sink {
+    /* Never destroyed, because that would write a footer after a failure. */
+    parquet::arrow::FileWriter *writer = nullptr;
+    int64_t group_bytes = 0;
+
+    Status open(std::shared_ptr<arrow::Schema> schema)
+    {
+        if (writer != nullptr)
+            return writer->schema()->Equals(*schema, true)
+                       ? Status::OK()
+                       : Status::Invalid("the files differ in their schemas");
+        const auto properties = parquet::WriterProperties::Builder()
+                                    .compression(arrow::Compression::ZSTD)
+                                    ->enable_page_checksum()
+                                    ->enable_store_decimal_as_integer() /* as Iceberg requires */
+                                    ->max_row_group_length(GROUP_ROWS)
+                                    ->build();
+        ARROW_ASSIGN_OR_RAISE(auto opened,
+                              parquet::arrow::FileWriter::Open(
+                                  *schema, arrow::default_memory_pool(),
+                                  std::make_shared<arrow::io::StdoutStream>(), properties));
+        writer = opened.release();
+        return Status::OK();
+    }
+
+    Status add(const arrow::RecordBatch &batch)
+    {
+        if (group_bytes >= GROUP_BYTES && batch.num_rows() > 0) {
+            group_bytes = 0;
+            ARROW_RETURN_NOT_OK(writer->NewBufferedRowGroup());
+        }
+        group_bytes += arrow::util::TotalBufferSize(batch);
+        return writer->WriteRecordBatch(batch);
+    }
+};
+
+static Status run_read(arrow::Result<std::shared_ptr<arrow::io::ReadableFile>> file)
+{
+    arrow_sink sink;
+
+    ARROW_ASSIGN_OR_RAISE(auto input, file);
+    ARROW_RETURN_NOT_OK(read_file(input, sink));
+    return sink.writer->Close();
+}
+
+static Status run_write()
+{
+    auto options = arrow::ipc::IpcReadOptions::Defaults();
+    parquet_sink sink;
+
+    options.use_threads = false;
+    ARROW_ASSIGN_OR_RAISE(auto batches, arrow::ipc::RecordBatchStreamReader::Open(
+                                            std::make_shared<arrow::io::StdinStream>(), options));
+    ARROW_RETURN_NOT_OK(sink.open(batches->schema()));
+    for (auto next : *batches) {
+        ARROW_ASSIGN_OR_RAISE(auto batch, next);
+        ARROW_RETURN_NOT_OK(sink.add(*batch));
+    }
+    if (getchar() != EOF)
+        return Status::Invalid("the input continues after the end of the Arrow stream");
+    return sink.writer->Close();
+}
+
+static Status run_merge()
+{
+    arrow::io::StdinStream input;
+    parquet_sink sink;
+    int64_t size; /* both architectures are little-endian */
+
+    for (size_t n; (n = fread(&size, 1, sizeof size, stdin)) > 0;) {
+        ARROW_ASSIGN_OR_RAISE(auto file, input.Read(n == sizeof size ? size : 0));
+        if (n != sizeof size || file->size() != size)
+            return Status::Invalid("a file is truncated");
+        ARROW_RETURN_NOT_OK(read_file(std::make_shared<arrow::io::BufferReader>(file), sink));
+    }
+    return sink.writer != nullptr ? sink.writer->Close() : Status::Invalid("there are no files");
+}
+
+int main(int argc, char **argv)
+{
+    static char output[128 * 1024];
+    const std::string mode = argc == 2 || argc == 3 ? argv[1] : "";
+    arrow::Result<std::shared_ptr<arrow::io::ReadableFile>> file;
+    Status status;
+
+    if (mode != "read" && mode != "write" && mode != "merge") {
+        fputs("Usage: tidegate-parquet read|write|merge <INPUT >OUTPUT\n"
+              "Translates between Parquet and Arrow streams for Tidegate's other programs.\n",
+              stderr);
+        return 2;
+    }
+    has_parent = argc == 3;
+    setenv("ARROW_DEFAULT_MEMORY_POOL", "system", 1); /* the others reserve more than they use */
+    setvbuf(stdout, output, _IOFBF, sizeof output);
+    if (mode == "read") {
+        file = arrow::io::ReadableFile::Open(STDIN_FILENO); /* this needs fstat */
+        /* Reuses the buffers of pages, instead of faulting them in for every row group. */
+        mallopt(M_MMAP_THRESHOLD, CONVERTER_MEMORY_MIN / 2);
+        mallopt(M_TRIM_THRESHOLD, CONVERTER_MEMORY_MIN);
+    }
+    if (!confine(has_parent ? strtoull(argv[2], nullptr, 10) : rlim_t{CONVERTER_MEMORY_MAX})) {
+        perror("could not enter the sandbox, which needs seccomp");
+        return CONVERTER_EXIT_NO_SANDBOX;
+    }
+    try {
+        status = mode == "read" ? run_read(file) : mode == "write" ? run_write() : run_merge();
+    } catch (const std::exception &error) {
+        status = Status::Invalid(error.what());
+    }
+    if (status.ok() && (fflush(stdout) != 0 || ferror(stdout) || ferror(stdin)))
+        status = Status::IOError("could not read the input or write the output");
+    if (!status.ok())
+        fprintf(stderr, "%s%s\n", lacked_memory ? "it needs too much memory: " : "",
+                status.message().c_str());
+    _exit(status.ok() ? 0 : CONVERTER_EXIT_REFUSED);
+}

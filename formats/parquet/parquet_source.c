@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Spools a Parquet file and reads it through a converter. */
+#include "formats/parquet/parquet_source.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <string.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "common/base/check.h"
+#include "formats/parquet/converter.h"
+
+enum { COPY_BYTES = 256 * 1024, DISK_SHARE = 4 };
+
+struct parquet_source {
+    struct load_source stream;
+    struct load_source *inner;
+    struct spool_space *space;
+    uint64_t bytes;                   /* its part of space->used */
+    struct converter_options options; /* `file` is the spool, or -1 */
+    struct converter *converter;
+};
+
+static int spool_error(const struct parquet_source *p, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, errno == ENOSPC || errno == EDQUOT ? TG_NOSPACE : TG_IO,
+                   "could not copy the Parquet file to \"%s\": %s", p->space->dir, strerror(errno));
+}
+
+static int open_spool(const char *dir)
+{
+    char path[PATH_MAX];
+    int fd = open(dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+
+    if (fd >= 0 || errno != EOPNOTSUPP)
+        return fd;
+    snprintf(path, sizeof path, "%s/spool-XXXXXX", dir);
+    if ((fd = mkostemp(path, O_CLOEXEC)) >= 0)
+        (void)unlink(path);
+    return fd;
+}
+
+static int append(struct parquet_source *p, const uint8_t *bytes, size_t len, struct tg_errmsg *msg)
+{
+    const uint64_t used = atomic_fetch_add(&p->space->used, len) + len;
+    struct statvfs disk;
+
+    p->bytes += len;
+    if (p->bytes > p->space->file_bytes_max)
+        return tg_fail(msg, TG_TOO_LARGE,
+                       "the Parquet file exceeds the %" PRIu64 " bytes of a load; split it",
+                       p->space->file_bytes_max);
+    if (fstatvfs(p->options.file, &disk) != 0)
+        return spool_error(p, msg);
+    if (used > disk.f_blocks * disk.f_frsize / DISK_SHARE ||
+        disk.f_bavail * disk.f_frsize < p->space->free_bytes_min + len)
+        return tg_fail(msg, TG_NOSPACE,
+                       "not enough disk space in \"%s\" for a copy of the Parquet file; send "
+                       "smaller files or fewer at once, or free some space",
+                       p->space->dir);
+    for (size_t done = 0; done < len;) {
+        const ssize_t n = write(p->options.file, bytes + done, len - done);
+
+        if (n < 0 && errno != EINTR)
+            return spool_error(p, msg);
+        done += n > 0 ? (size_t)n : 0;
+    }
+    return 0;
+}
+
+static int spool(struct parquet_source *p, uint64_t deadline_ms, struct tg_errmsg *msg)
+{
+    struct buf chunk = BUF_INIT;
+
+    if ((p->options.file = open_spool(p->space->dir)) < 0)
+        return spool_error(p, msg);
+    int err = buf_reserve(&chunk, COPY_BYTES) == 0 ? 0 : tg_fail(msg, TG_NOMEM, "out of memory");
+
+    for (size_t n = 1; err == 0 && n > 0;) {
+        err = p->inner->read(p->inner, chunk.data, COPY_BYTES, deadline_ms, &n, msg);
+        if (err == 0 && n > 0)
+            err = append(p, chunk.data, n, msg);
+    }
+    buf_close(&chunk);
+    p->stream.received = p->inner->received;
+    return err;
+}
+
+static int read_stream(struct load_source *stream, uint8_t *out, size_t cap, uint64_t deadline_ms,
+                       size_t *n, struct tg_errmsg *msg)
+{
+    struct parquet_source *p = stream->ctx;
+    int err = 0;
+
+    *n = 0;
+    if (p->converter == NULL && (err = spool(p, deadline_ms, msg)) == 0)
+        err = converter_open(&p->options, &p->converter, msg);
+    return err != 0 ? err : converter_read(p->converter, out, cap, n, msg);
+}
+
+static void accept_body(struct load_source *stream)
+{
+    const struct parquet_source *p = stream->ctx;
+
+    if (p->inner->accept != NULL)
+        p->inner->accept(p->inner);
+}
+
+int parquet_source_open(struct load_source *inner, struct spool_space *space,
+                        const atomic_bool *stop, const atomic_bool *other_stop,
+                        struct parquet_source **parquet, struct tg_errmsg *msg)
+{
+    int err = converter_check(msg);
+
+    if (err != 0)
+        return err;
+    struct parquet_source *p = *parquet = tg_must_calloc(1, sizeof *p);
+
+    p->stream = (struct load_source){.read = read_stream, .accept = accept_body, .ctx = p};
+    p->inner = inner;
+    p->space = space;
+    p->options =
+        (struct converter_options){.mode = CONVERTER_READ, .stop = {stop, other_stop}, .file = -1};
+    return 0;
+}
+
+void parquet_source_close(struct parquet_source *p)
+{
+    if (p == NULL)
+        return;
+    converter_close(p->converter);
+    if (p->options.file >= 0)
+        close(p->options.file);
+    atomic_fetch_sub(&p->space->used, p->bytes);
+    free(p);
+}
+
+struct load_source *parquet_source_stream(struct parquet_source *p)
+{
+    return &p->stream;
+}

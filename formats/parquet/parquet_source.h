@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A load_source that gives the Arrow stream of the Parquet file in another one.
+ *
+ * A Parquet file is read from its end, so the first read copies it to a spool: a file without a name, of
+ * which a crash leaves nothing. The stream ends only if the converter has succeeded. One thread only. */
+#ifndef TG_FORMATS_PARQUET_PARQUET_SOURCE_H
+#define TG_FORMATS_PARQUET_PARQUET_SOURCE_H
+
+#include <stdatomic.h>
+
+#include "formats/text/load_source.h"
+
+/* Shared by all spools of a process. Together they take at most a quarter of the file system. */
+struct spool_space {
+    const char *dir;
+    uint64_t file_bytes_max;
+    uint64_t free_bytes_min; /* of the file system */
+    atomic_uint_fast64_t used;
+};
+
+struct parquet_source;
+
+/* Borrows the arguments; the stop flags may be NULL. Returns 0 or converter_check()'s error. Reads fail with
+ * the errors of `inner` and of converter.h, and with TG_TOO_LARGE, TG_NOSPACE or TG_IO for the spool. */
+int parquet_source_open(struct load_source *inner, struct spool_space *space,
+                        const atomic_bool *stop, const atomic_bool *other_stop,
+                        struct parquet_source **parquet, struct tg_errmsg *msg);
+/* Accepts NULL. */
+void parquet_source_close(struct parquet_source *parquet);
+struct load_source *parquet_source_stream(struct parquet_source *parquet);
+
+#endif

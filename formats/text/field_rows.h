@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A batch of rows as field text, passed from the reader of a format to the row converter. */
+#ifndef TG_FORMATS_TEXT_FIELD_ROWS_H
+#define TG_FORMATS_TEXT_FIELD_ROWS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/buf.h"
+#include "formats/text/name_set.h"
+
+enum field_bad_kind {
+    FIELD_BAD_COUNT = 1, /* wrong number of fields: `found` */
+    FIELD_BAD_UTF8,
+    FIELD_BAD_TOO_LONG,
+    FIELD_BAD_OPEN, /* the text ended inside an enclosed field */
+    FIELD_BAD_TEXT  /* described by `reason` */
+};
+
+/* A row that could not be split into fields. */
+struct field_bad {
+    enum field_bad_kind kind;
+    uint32_t found;
+    struct slice line;
+    const char *reason; /* for FIELD_BAD_TEXT; owned by the reader */
+};
+
+/* A field that holds the two characters \N rather than NULL. */
+struct field_literal {
+    uint32_t row;
+    uint32_t field;
+};
+
+/* A value that the reader could not pass on as it was written. */
+struct field_change {
+    uint32_t row;
+    bool
+        is_boolean; /* a text column gets it as 1 or 0; otherwise its JSON row had the key before */
+    const char *column; /* borrowed from the mapping */
+};
+
+struct vector;
+
+struct field_rows {
+    const char *text; /* 64 bytes after the last field are readable */
+    uint32_t rows;
+    uint32_t columns;       /* fields per row */
+    const uint32_t *begins; /* field f of row r: text[begins[r * columns + f], ends[…]) */
+    const uint32_t *ends;
+    const struct slice *lines; /* source text of each row; see field_rows_line */
+    /* May be NULL, as may each element. A field that has a vector here has no text. Its first `rows` values
+     * are of the type of the only column that reads it, and print_line replaces `lines`. */
+    const struct vector *const *values;
+    void (*print_line)(const void *reader, uint32_t row, struct buf *out);
+    const void *reader;
+    const struct field_bad *bad;
+    uint32_t bad_count;
+    const struct field_literal *literals; /* ascending by row */
+    uint32_t literal_count;
+    const struct field_change *changes;
+    uint32_t change_count;
+    /* A field that begins within [absent_begin, absent_end) is a default: the row lacks it. */
+    uint32_t absent_begin, absent_end;
+    const struct name_set *ignored; /* names in the input that match no field; may be NULL */
+    bool done;                      /* no complete row remains in the reader's buffer */
+    bool broken;                    /* the load must fail, with the reason of the last bad row */
+};
+
+/* The source text of a row, for the error log. It may be in `scratch`. */
+static inline struct slice field_rows_line(const struct field_rows *rows, uint32_t row,
+                                           struct buf *scratch)
+{
+    if (rows->values == NULL)
+        return rows->lines[row];
+    buf_clear(scratch);
+    rows->print_line(rows->reader, row, scratch);
+    return scratch->len > 0 ? buf_slice(scratch) : slice_str("");
+}
+
+#endif

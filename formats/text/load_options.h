@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The validated headers of a _stream_load request, parsed before its transaction begins. Checks
+ * that need the schema are in row_mapping.h. Semantics follow Doris 4.x, except as listed in
+ * docs/reference/doris-compatibility.md. */
+#ifndef TG_FORMATS_TEXT_LOAD_OPTIONS_H
+#define TG_FORMATS_TEXT_LOAD_OPTIONS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/err.h"
+#include "common/base/json_path.h"
+#include "common/catalog/commit_options.h"
+#include "common/catalog/table_zones.h"
+#include "common/types/ids.h"
+#include "common/types/time_zone.h"
+#include "formats/text/csv_format.h"
+#include "formats/text/load_text.h"
+
+enum load_format { LOAD_CSV = 1, LOAD_JSON = 2, LOAD_ARROW = 3 };
+enum load_compression {
+    LOAD_PLAIN = 0,
+    LOAD_GZ = 1,
+    LOAD_DEFLATE = 2, /* raw, without a zlib header */
+    LOAD_BZ2 = 3,
+    LOAD_LZ4 = 4, /* frames */
+    LOAD_ZSTD = 5,
+    LOAD_LZOP = 6,
+    LOAD_ZLIB = 7 /* what HTTP calls deflate */
+};
+
+enum {
+    LOAD_TIMEOUT_S_MIN = 1,
+    LOAD_TIMEOUT_S_MAX = 259200,
+    LOAD_TIMEOUT_S_DEFAULT = 259200,
+    LOAD_COMMENT_MAX = 1024 /* bytes that are echoed */
+};
+
+struct load_options {
+    char label[LABEL_BYTES]; /* from the header, else default_label; may be "" with txn_id */
+    char comment[LOAD_COMMENT_MAX];
+    enum load_format format;
+    bool is_parquet; /* with LOAD_ARROW: a converter makes the stream from each file */
+    enum load_compression compression;
+    bool framed; /* see frame.h; set by the source, not by a header */
+    uint64_t timeout_ms;
+    bool two_phase_commit;
+    bool group_commit; /* changes only the label and the fields of the response */
+    txn_id join;       /* txn_id header: the transaction to join; 0 to begin a new one */
+
+    char *partitions;                     /* comma-separated names; owned; NULL for all */
+    struct commit_options commit_options; /* borrows `partitions` */
+    double max_filter_ratio;
+    bool strict_mode;
+    bool zero_is_auto; /* a 0 in an AUTO_INCREMENT column gets a value; not a header */
+    bool is_sql;       /* integers are rounded, and declared lengths hold; not a header */
+    const struct auto_own *own_keys; /* of its SQL transaction, or NULL; borrowed; not a header */
+    bool report_conversions;
+    bool has_zone; /* from a header */
+    struct time_zone zone;
+    struct time_zone now_zone; /* of DEFAULT CURRENT_TIMESTAMP */
+    bool delete_rows;          /* merge_type DELETE: every row deletes its key */
+    struct load_names columns;
+    struct load_names path_columns;  /* not a header; only for a source with next_file */
+    struct sql_tree where;           /* empty if absent */
+    struct sql_tree delete_when;     /* the header `delete` of merge_type MERGE */
+    bool hidden_delete_sign;         /* hidden_columns announces a delete sign field */
+    bool partial;                    /* columns that the load omits keep their values */
+    bool negative;                   /* SUM columns are subtracted */
+    char sequence_field[NAME_BYTES]; /* function_column.sequence_col, or "" */
+
+    struct load_separator column_separator;
+    struct load_separator line_delimiter;
+    bool strip_cr; /* drop one '\r' before the line delimiter */
+    int enclose;   /* byte, -1 = none */
+    int escape;    /* byte, -1 = none */
+    enum csv_dialect dialect;
+    bool trim_double_quotes;
+    bool empty_field_as_null;
+    bool strict_allows_empty; /* strict_mode treats an empty CSV field as a lenient load does */
+    uint32_t skip_lines;
+    bool named_header; /* csv_with_names or csv_with_names_and_types */
+
+    bool by_line;
+    bool multi_line; /* by_line is only the default, so a document may span lines */
+    bool strip_outer_array;
+    bool has_json_root;
+    struct json_path json_root;
+    struct json_paths jsonpaths;
+    char *jsonpaths_text; /* for error messages; owned, may be NULL */
+};
+
+/* The value of a header (name in lower case), NULL if absent. It may be empty. */
+typedef const char *load_header_lookup(void *ctx, const char *name);
+
+/* Returns 0, or TG_INVALID, TG_UNSUPPORTED, TG_LIMIT, TG_IO or TG_NOMEM with the client's message
+ * in `msg`. After a failure, label, comment and two_phase_commit are still usable for the response.
+ * The caller closes `options` in either case. */
+int load_options_parse(load_header_lookup *lookup, void *ctx, const char *default_label,
+                       struct load_options *options, struct tg_errmsg *msg);
+/* Sets now_zone and, unless a header gave it, the zone; both are UTC until then. Fails like
+ * time_zone_open_recorded(). */
+int load_options_set_zones(struct load_options *options, const struct table_zones *zones,
+                           struct tg_errmsg *msg);
+/* Whether the body is one JSON document that cannot be parsed as a stream. */
+bool load_options_is_document(const struct load_options *options);
+void load_options_close(struct load_options *options);
+
+#endif

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Writes rows to an Iceberg table as Parquet files of bounded size. Blocking; one thread, as converter.h
+ * requires. Errors are those of lake_round.h, and may leave `msg` unset. After one, it can only be closed; the
+ * location deletes the files. */
+#ifndef TG_PARTICIPANT_EXPORT_LAKE_FILES_H
+#define TG_PARTICIPANT_EXPORT_LAKE_FILES_H
+
+#include "common/proto/msg_read.h"
+#include "participant/export/lake_location.h"
+
+/* The caller sets the first group, whose pointers are borrowed, and zeroes the rest. */
+struct lake_files {
+    struct lake_location *location;
+    const struct iceberg_contents *contents;  /* its fields are the columns */
+    const struct msg_read_point_reply *point; /* NULL if it only merges */
+    uint64_t snapshot;                        /* the id of the one that adds the files */
+    uint64_t file_rows;                       /* 0 for the default */
+    const atomic_bool *stop;
+    struct tg_errmsg *msg;
+
+    /* Those that were uploaded. The caller takes them by setting the count to 0. */
+    struct iceberg_file *list;
+    uint32_t count;
+
+    struct arrow_writer *arrow;
+    struct converter *converter; /* NULL between files */
+    struct iceberg_file file;
+    struct iceberg_stats *stats;
+    struct buf input, output; /* of the converter */
+};
+
+/* Close it even on failure. */
+int lake_files_open(struct lake_files *files);
+void lake_files_close(struct lake_files *files);
+
+/* `columns` has a vector for each field. The rows of a keyed table must come in key order. */
+int lake_files_add(struct lake_files *files, const struct vector *columns, uint32_t rows);
+/* Ends the current file, if there is one. */
+int lake_files_finish(struct lake_files *files);
+
+/* Whether it has under a quarter of both the rows and the bytes at which a file ends. */
+bool lake_files_is_small(const struct lake_files *files, const struct iceberg_file *file);
+/* Writes one file with the rows of the first few of *count small files of the present schema, and sets
+ * *count to how many. */
+int lake_files_merge(struct lake_files *files, const struct iceberg_file *inputs, uint32_t *count);
+
+#endif

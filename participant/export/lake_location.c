@@ -1,0 +1,362 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A commit creates vN.metadata.json, which only one writer can do. Any number of tasks may be at work, and
+ * any of them may be arbitrarily late, so nothing here relies on being alone.
+ *
+ * Old metadata files are deleted, so a very late task can create its number a second time. A state
+ * therefore counts only once a listing after its read or write has shown it to be the newest. That one is
+ * never deleted, so a repeated number never passes.
+ *
+ * A crash leaves files that no state names. They are garbage after the next commit (iceberg_state.c). */
+#include "participant/export/lake_location.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "common/base/failpoint.h"
+#include "common/base/random.h"
+#include "formats/iceberg/iceberg_metadata.h"
+
+#define HINT  "metadata/version-hint.text"
+#define SWEPT "metadata/tidegate-swept.text" /* the last number whose garbage was deleted */
+
+enum {
+    STATE_EXPANSION = 10, /* memory per encoded byte; a list of tiny files takes the most */
+    /* With more objects, listing them all is worth it only once in so many commits. */
+    SWEEP_ALWAYS_OBJECTS = 2000,
+    SWEEP_COMMITS = 16,
+    SWEEP_BATCH = 50000 /* names held at once */
+};
+
+static int no_memory(struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_NOMEM, "out of memory");
+}
+
+static int delete_all(struct lake_location *l, const struct buf *names, struct tg_errmsg *msg)
+{
+    int err = 0;
+
+    for (size_t at = 0; at < names->len && err == 0; at += ICEBERG_NAME_BYTES)
+        err = object_store_delete(l->store, (const char *)names->data + at, msg);
+    return err;
+}
+
+static int append_name(struct buf *names, const char *name)
+{
+    char padded[ICEBERG_NAME_BYTES] = "";
+
+    snprintf(padded, sizeof padded, "%s", name);
+    buf_append(names, padded, sizeof padded);
+    return names->err;
+}
+
+void lake_location_close(struct lake_location *l)
+{
+    (void)delete_all(l, &l->uncommitted, NULL);
+    buf_close(&l->uncommitted);
+    record_close(iceberg_state_record, &l->state);
+    memory_charge_set(&l->charge, 0);
+    object_store_close(l->store);
+}
+
+/* ---- Loading ---- */
+
+struct search {
+    uint64_t newest;
+    bool has_foreign;
+};
+
+static int note_metadata(void *data, const char *name)
+{
+    struct search *search = data;
+    const uint64_t number = iceberg_metadata_number(name);
+
+    search->newest = MAX(search->newest, number);
+    search->has_foreign |= number == 0 && strstr(name, ".metadata.json") != NULL;
+    return 0;
+}
+
+static int foreign(const struct lake_location *l, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_CONFLICT,
+                   "another program has written the Iceberg table at \"%s\"; export to a location "
+                   "that nothing else writes",
+                   object_store_url(l->store));
+}
+
+static int find_newest(struct lake_location *l, uint64_t known, uint64_t *number,
+                       struct tg_errmsg *msg)
+{
+    struct search search = {0};
+    int err = object_store_list(l->store, known > 0 ? "metadata/v" : "metadata/", note_metadata,
+                                &search, msg);
+
+    *number = search.newest;
+    if (err == 0 && search.has_foreign)
+        return foreign(l, msg);
+    if (err == 0 && search.newest < known)
+        return tg_fail(
+            msg, TG_CONFLICT,
+            "\"%s\" lacks metadata/v%" PRIu64 ".metadata.json, which was written earlier; "
+            "if it is a folder, all participants must share it, and otherwise create the "
+            "export again",
+            object_store_url(l->store), known);
+    return err;
+}
+
+static int get_metadata(struct lake_location *l, uint64_t number, struct buf *json, uint64_t *id,
+                        struct tg_errmsg *msg)
+{
+    char name[ICEBERG_NAME_BYTES];
+
+    iceberg_metadata_name(number, name);
+    int err = object_store_get(l->store, name, ICEBERG_METADATA_BYTES_MAX, json, msg);
+    if (err == 0 && (err = iceberg_read_state_id(buf_slice(json), id)) != 0)
+        return err == TG_NOMEM ? no_memory(msg) : foreign(l, msg);
+    return err;
+}
+
+int lake_location_read_metadata(struct lake_location *l, uint64_t *number, struct buf *json,
+                                struct tg_errmsg *msg)
+{
+    uint64_t id;
+    int err = get_metadata(l, *number, json, &id, msg);
+
+    if (err == TG_NOT_FOUND && (err = find_newest(l, *number, number, msg)) == 0)
+        err = get_metadata(l, *number, json, &id, msg);
+    return err;
+}
+
+static int read_state(struct lake_location *l, uint64_t number, struct buf *bytes,
+                      struct tg_errmsg *msg)
+{
+    struct iceberg_object object = {.number = number};
+    char name[ICEBERG_NAME_BYTES];
+    int err = get_metadata(l, number, bytes, &object.id, msg);
+
+    iceberg_object_name(object, ICEBERG_STATE, name);
+    if (err == 0)
+        err = object_store_get(l->store, name, ICEBERG_STATE_BYTES_MAX, bytes, msg);
+    if (err != 0)
+        return err;
+    if (!memory_charge_set(&l->charge, STATE_EXPANSION * bytes->len))
+        return no_memory(msg);
+    err = iceberg_state_decode(buf_slice(bytes), &l->state);
+    if (err == 0 && memcmp(&l->state.self, &object, sizeof object) != 0)
+        err = TG_CORRUPT;
+    if (err == 0)
+        return 0;
+    return tg_fail(msg, err, "could not read \"%s/%s\": %s%s", object_store_url(l->store), name,
+                   tg_strerror(err),
+                   err == TG_CORRUPT ? "; restore the file, or export to a new location" : "");
+}
+
+int lake_location_load(struct lake_location *l, uint64_t known, struct tg_errmsg *msg)
+{
+    struct buf bytes = BUF_INIT;
+    uint64_t number, later;
+    int err = find_newest(l, known, &number, msg);
+
+    record_close(iceberg_state_record, &l->state);
+    if (err != 0 || number == 0)
+        return err;
+    err = read_state(l, number, &bytes, msg);
+    buf_close(&bytes);
+    const bool is_missing = err == TG_NOT_FOUND;
+    /* The file may have been deleted and created again since the first listing. */
+    if ((err != 0 && !is_missing) || (err = find_newest(l, number, &later, msg)) != 0)
+        return err;
+    if (later != number)
+        return tg_fail(msg, TG_STALE, "another task is writing to \"%s\"",
+                       object_store_url(l->store));
+    /* A program that commits to the table copies the id of the state, whose name has our number. */
+    return is_missing ? foreign(l, msg) : 0;
+}
+
+/* ---- Committing ---- */
+
+struct iceberg_object lake_location_name(const struct lake_location *l)
+{
+    return (struct iceberg_object){lake_next_number(l), random_u64(random_system())};
+}
+
+int lake_location_add(struct lake_location *l, struct iceberg_object object, enum iceberg_kind kind,
+                      const struct buf *bytes, struct tg_errmsg *msg)
+{
+    char name[ICEBERG_NAME_BYTES];
+
+    /* Closing deletes it, so no committed state may have it. Only the state is added after its number is set. */
+    TG_CHECK(object.number == (kind == ICEBERG_STATE ? l->state.self.number : lake_next_number(l)));
+    iceberg_object_name(object, kind, name);
+    if (bytes->err != 0 || append_name(&l->uncommitted, name) != 0)
+        return no_memory(msg);
+    return object_store_add(l->store, name, buf_slice(bytes), msg);
+}
+
+/* A temporary file has the state's number, so that it is garbage if a crash leaves it. */
+static void name_scratch(const struct lake_location *l, char name[ICEBERG_NAME_BYTES])
+{
+    iceberg_object_name((struct iceberg_object){l->state.self.number, random_u64(random_system())},
+                        ICEBERG_SCRATCH, name);
+}
+
+static int create_metadata(struct lake_location *l, struct slice json, struct tg_errmsg *msg)
+{
+    char name[ICEBERG_NAME_BYTES], scratch[ICEBERG_NAME_BYTES];
+
+    FAILPOINT("export.written");
+    iceberg_metadata_name(l->state.self.number, name);
+    name_scratch(l, scratch);
+    /* From here on the table may have the files, whatever the response. */
+    buf_clear(&l->uncommitted);
+    const int err = object_store_create(l->store, name, scratch, json, msg);
+    return err != 0 ? err : FAILPOINT_ERROR("export.committed", TG_UNREACHABLE);
+}
+
+int lake_location_commit(struct lake_location *l, bool *won, struct tg_errmsg *msg)
+{
+    const struct iceberg_object self = lake_location_name(l);
+    const version_t version = l->state.current.version;
+    struct buf bytes = BUF_INIT;
+    uint64_t newest = 0;
+
+    l->state.self = self;
+    int err = iceberg_state_encode(&l->state, &bytes);
+    if (err != TG_TOO_LARGE)
+        err = lake_location_add(l, self, ICEBERG_STATE, &bytes, msg);
+    buf_clear(&bytes);
+    iceberg_write_metadata(&l->state, &bytes);
+    if (err == TG_TOO_LARGE || bytes.len > ICEBERG_METADATA_BYTES_MAX)
+        err = tg_fail(msg, TG_TOO_LARGE,
+                      "the Iceberg table at \"%s\" would have too many files or snapshots; raise "
+                      "file_rows, lower keep_seconds, or drop savepoints",
+                      object_store_url(l->store));
+    if (err == 0)
+        err = bytes.err != 0 ? no_memory(msg) : create_metadata(l, buf_slice(&bytes), msg);
+    buf_close(&bytes);
+    if (err == 0)
+        err = find_newest(l, self.number, &newest, msg);
+    else if (err == TG_CONFLICT)
+        err = 0;
+    if (err == 0 && newest != self.number)
+        err = lake_location_load(l, self.number - 1, msg);
+    /* The server may return any state under our name, and the winner goes on from its version. */
+    *won = memcmp(&l->state.self, &self, sizeof self) == 0 && l->state.current.version == version;
+    return err;
+}
+
+/* ---- Tidying ---- */
+
+/* 0 if the file is missing or damaged. */
+static int get_number(struct lake_location *l, const char *name, uint64_t *number,
+                      struct tg_errmsg *msg)
+{
+    struct buf text = BUF_INIT;
+    const int err = object_store_get(l->store, name, 32, &text, msg);
+
+    *number = err == 0 && buf_cstr(&text) != NULL ? strtoull(buf_cstr(&text), NULL, 10) : 0;
+    buf_close(&text);
+    return err == TG_NOT_FOUND || err == TG_TOO_LARGE ? 0 : err;
+}
+
+static int put_number(struct lake_location *l, const char *name, struct tg_errmsg *msg)
+{
+    char text[24], scratch[ICEBERG_NAME_BYTES];
+
+    snprintf(text, sizeof text, "%" PRIu64, l->state.self.number);
+    name_scratch(l, scratch);
+    return object_store_replace(l->store, name, scratch, slice_str(text), msg);
+}
+
+struct sweep {
+    const struct iceberg_state *state;
+    struct buf live, garbage;
+    struct buf current; /* like `live`, but without the files that only older snapshots have */
+    uint64_t listed;    /* files of `current` in the last listing */
+    uint64_t found;     /* garbage files in it, of which `garbage` has the first batch */
+};
+
+static int note_garbage(void *data, const char *name)
+{
+    struct sweep *s = data;
+    struct iceberg_object object;
+
+    s->listed +=
+        iceberg_object_parse(name, &object) && iceberg_index_has(buf_slice(&s->current), object);
+    if (!iceberg_is_garbage(s->state, buf_slice(&s->live), name))
+        return 0;
+    TG_CHECK(iceberg_metadata_number(name) < s->state->self.number); /* the newest commit stays */
+    return s->found++ < SWEEP_BATCH && append_name(&s->garbage, name) != 0 ? TG_NOMEM : 0;
+}
+
+static int sweep_folder(struct lake_location *l, struct sweep *s, const char *folder,
+                        struct tg_errmsg *msg)
+{
+    uint64_t before = UINT64_MAX;
+    int err = 0;
+
+    for (bool more = true; more && err == 0;) {
+        buf_clear(&s->garbage);
+        s->listed = s->found = 0;
+        err = object_store_list(l->store, folder, note_garbage, s, msg);
+        /* If deleting does not shorten the listing, the rest is left to the next sweep. */
+        more = s->found > SWEEP_BATCH && s->found + SWEEP_BATCH / 2 <= before;
+        before = s->found;
+        if (err == 0)
+            err = delete_all(l, &s->garbage, msg);
+    }
+    return err;
+}
+
+/* Rounds seldom read what they wrote, so the job would otherwise extend a table that nobody can read. */
+static int check_listed(struct lake_location *l, enum iceberg_kind kind, uint64_t listed,
+                        struct tg_errmsg *msg)
+{
+    const struct iceberg_contents *current = &l->state.current;
+    uint64_t needed = 0, newest;
+
+    for (uint32_t i = 0; i < current->partition_count; i++)
+        needed += kind == ICEBERG_DATA ? current->partitions[i].file_count : 1;
+    if (listed >= needed)
+        return 0;
+    const int err = find_newest(l, l->state.self.number, &newest, msg);
+    if (err != 0 || newest != l->state.self.number) /* a later commit may have deleted them */
+        return err;
+    return tg_fail(msg, TG_CORRUPT,
+                   "\"%s\" lacks %" PRIu64 " of its %" PRIu64
+                   " %s; put them back, or stop the export and create it in an empty "
+                   "location",
+                   object_store_url(l->store), needed - listed, needed,
+                   kind == ICEBERG_DATA ? "data files" : "manifests");
+}
+
+int lake_location_tidy(struct lake_location *l, bool thorough, struct tg_errmsg *msg)
+{
+    const uint64_t number = l->state.self.number;
+    const struct iceberg_state current = {.current = l->state.current};
+    struct sweep s = {.state = &l->state};
+    uint64_t hint, swept = 0;
+
+    TG_CHECK(number > 0 && l->uncommitted.len == 0);
+    int err = get_number(l, HINT, &hint, msg);
+    if (err == 0 && hint < number)
+        err = put_number(l, HINT, msg);
+    FAILPOINT("export.hinted");
+    if (err == 0)
+        err = get_number(l, SWEPT, &swept, msg);
+    if (err == 0 && (iceberg_index_objects(&l->state, &s.live) != 0 ||
+                     iceberg_index_objects(&current, &s.current) != 0))
+        err = no_memory(msg);
+    const bool is_large = s.live.len > SWEEP_ALWAYS_OBJECTS * sizeof(struct iceberg_object);
+    if (err == 0 && (thorough || swept + (is_large ? SWEEP_COMMITS : 1) <= number) &&
+        (err = sweep_folder(l, &s, "data/", msg)) == 0 &&
+        (err = check_listed(l, ICEBERG_DATA, s.listed, msg)) == 0 &&
+        (err = sweep_folder(l, &s, "metadata/", msg)) == 0 &&
+        (err = check_listed(l, ICEBERG_MANIFEST, s.listed, msg)) == 0 && swept < number)
+        err = put_number(l, SWEPT, msg);
+    buf_close(&s.live);
+    buf_close(&s.current);
+    buf_close(&s.garbage);
+    return err;
+}

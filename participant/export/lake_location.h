@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The files of one Iceberg table: finds its newest state, commits the next one, and deletes garbage.
+ * Blocking; one thread for each struct. Errors are those of lake_round.h. */
+#ifndef TG_PARTICIPANT_EXPORT_LAKE_LOCATION_H
+#define TG_PARTICIPANT_EXPORT_LAKE_LOCATION_H
+
+#include "common/base/memory_account.h"
+#include "common/s3/object_store.h"
+#include "formats/iceberg/iceberg_state.h"
+
+/* Starts zeroed but for the store. */
+struct lake_location {
+    struct object_store *store; /* owned */
+    /* `self` is the newest commit, or none. The rest is changed in place for the next one. */
+    struct iceberg_state state;
+    struct memory_charge charge; /* for the state */
+    struct buf uncommitted;      /* names of ICEBERG_NAME_BYTES */
+};
+
+/* Deletes what was written for a commit that was never attempted, as far as it can. */
+void lake_location_close(struct lake_location *location);
+
+/* Replaces the state with the newest one, whose number must be at least `known`. */
+int lake_location_load(struct lake_location *location, uint64_t known, struct tg_errmsg *msg);
+/* Replaces `json` with vN.metadata.json. If that is gone, reads the newest and changes *number. */
+int lake_location_read_metadata(struct lake_location *location, uint64_t *number, struct buf *json,
+                                struct tg_errmsg *msg);
+
+static inline uint64_t lake_next_number(const struct lake_location *location)
+{
+    return location->state.self.number + 1;
+}
+
+/* A new identity for a file of the next commit. */
+struct iceberg_object lake_location_name(const struct lake_location *location);
+/* Writes a file of the next commit. Fails with TG_NOMEM if `bytes` has an error. */
+int lake_location_add(struct lake_location *location, struct iceberg_object object,
+                      enum iceberg_kind kind, const struct buf *bytes, struct tg_errmsg *msg);
+/* Tries to commit the state. On success the state is the newest one, and *won tells whether it is ours. */
+int lake_location_commit(struct lake_location *location, bool *won, struct tg_errmsg *msg);
+/* Writes the hint and deletes garbage. Without `thorough`, the garbage of a large table may be
+ * left for a later call. The state must be as it was loaded or committed. TG_CORRUPT if it sees
+ * that the current snapshot lacks a data file. */
+int lake_location_tidy(struct lake_location *location, bool thorough, struct tg_errmsg *msg);
+
+#endif

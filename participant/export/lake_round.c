@@ -1,0 +1,561 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which versions become snapshots. A round is a series of commits, until the state has the version that
+ * was latest when it began. Each commit adds at most one snapshot (lake_step.h), sets the tags and expires
+ * snapshots.
+ *
+ * Every decision follows from the location's newest state and from pinned versions of the table; the job's
+ * progress may be behind. Each commit is a correct table by itself, so a crash or an error leaves some of the
+ * commits and some garbage, and the next round continues from there. */
+#include "participant/export/lake_round.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/failpoint.h"
+#include "common/base/random.h"
+#include "formats/iceberg/iceberg_schema.h"
+#include "participant/export/lake_step.h"
+
+struct exporter {
+    const struct lake_round *round;
+    struct lake_location location;
+    struct pinned_read latest;
+    bool *unreadable;  /* parallel to the round's tags */
+    version_t skipped; /* no step stops for a drop at this version or before */
+    struct lake_result *result;
+    struct tg_errmsg *msg;
+};
+
+/* ---- Pinning ---- */
+
+static struct read_bound at_version(version_t version)
+{
+    return (struct read_bound){.at = READ_VERSION, .value = version};
+}
+
+static struct read_request scan_of(version_t version)
+{
+    return (struct read_request){.kind = READ_SCAN, .bound = at_version(version)};
+}
+
+/* Replaces a pinned read, not a snapshot of Iceberg. */
+static int pin(const struct exporter *r, struct read_request request, struct pinned_read *snapshot)
+{
+    const struct lake_round *round = r->round;
+    const struct read_sink sink = {.user = round->user, .stop = round->store.s3.stop};
+
+    pinned_read_close(snapshot);
+    *snapshot = (struct pinned_read){0};
+    snprintf(request.db, sizeof request.db, "%s", round->db);
+    snprintf(request.table, sizeof request.table, "%s", round->table);
+    const int err = read_pin_snapshot(round->reads, &request, &sink, snapshot, r->msg);
+    if (err == TG_NOT_FOUND || (err == 0 && snapshot->point.table != round->id))
+        return tg_fail(r->msg, TG_STALE, "table %s.%s was renamed, replaced or dropped", round->db,
+                       round->table);
+    return err;
+}
+
+static int check_ttl(const struct exporter *r, const struct msg_read_point_reply *point)
+{
+    if (point->schema.ttl.seconds == 0)
+        return 0;
+    return tg_fail(r->msg, TG_UNSUPPORTED,
+                   "table %s.%s has a row TTL, which an Iceberg table cannot express; set "
+                   "row_ttl.seconds to 0",
+                   r->round->db, r->round->table);
+}
+
+/* ---- Adding a snapshot ---- */
+
+/* TG_INVALID if the changes span incompatible types. TG_EXPIRED if they have expired, were declared lost,
+ * or follow another version of the same number, as after a cluster was recovered from an old log. */
+static int pin_changes(const struct exporter *r, version_t target, struct pinned_read *changes)
+{
+    const struct iceberg_contents *current = &r->location.state.current;
+    const int err = pin(r, scan_of(current->version), changes);
+
+    if (err != 0 || changes->point.time_us != current->time_us)
+        return err != 0 ? err : TG_EXPIRED;
+    return pin(r,
+               (struct read_request){.kind = READ_CHANGES,
+                                     .after = at_version(current->version),
+                                     .bound = at_version(target)},
+               changes);
+}
+
+/* To keep a dropped partition, the version before the drop is exported, and then the drop alone. */
+static version_t next_stop(const struct msg_read_point_reply *changes, version_t skipped)
+{
+    const struct read_point_version *versions = changes->versions;
+
+    for (uint32_t i = 0; i < changes->version_count; i++)
+        if (versions[i].version > skipped && lake_version_drops(changes, &versions[i]))
+            return versions[i > 0 && versions[i - 1].version > skipped ? i - 1 : i].version;
+    return changes->version;
+}
+
+/* Iceberg reserves "main", and has no snapshot for version 0. */
+static bool can_be_tag(const struct lake_tag *tag)
+{
+    return tag->version > 0 && strcmp(tag->name, "main") != 0;
+}
+
+/* A version before the latest cannot be exported, so correcting the table does not help. Tells the user how to
+ * skip it, or raises r->skipped if they have allowed that. Returns `err`. */
+static int skip_version(struct exporter *r, version_t version, int err)
+{
+    const struct lake_round *round = r->round;
+
+    for (uint32_t i = 0; i < round->tag_count; i++)
+        if (round->tags[i].version == version && can_be_tag(&round->tags[i]) && !r->unreadable[i])
+            return tg_wrap(r->msg, err,
+                           "could not export version %" PRIu64 " (to skip it, drop savepoint %s)",
+                           version, round->tags[i].name);
+    if (!round->keep_dropped_partitions || r->location.state.self.number == 0)
+        return err;
+    if (version < round->skip_to_version) {
+        r->skipped = MAX(r->skipped, version);
+        return err;
+    }
+    return tg_wrap(
+        r->msg, err,
+        "could not export version %" PRIu64 " (to skip it, set \"skip_to_version\" = \"%" PRIu64
+        "\"; partitions that were dropped meanwhile then lack their last loads and deletes, "
+        "unless you recover them first)",
+        version, r->latest.point.version);
+}
+
+static int add_snapshot(struct exporter *r, struct iceberg_contents *contents, version_t version,
+                        const struct msg_read_point_reply *changes)
+{
+    struct iceberg_state *state = &r->location.state;
+    struct pinned_read older = {0};
+    const bool is_latest = version == r->latest.point.version;
+    struct lake_step step = {.round = r->round,
+                             .location = &r->location,
+                             .contents = contents,
+                             .point = is_latest ? &r->latest.point : &older.point,
+                             .changes = changes,
+                             .result = r->result,
+                             .msg = r->msg};
+    int err = is_latest ? 0 : pin(r, scan_of(version), &older);
+
+    if (err == TG_EXPIRED) /* a savepoint was dropped */
+        err = TG_STALE;
+    if (err == 0 && (err = check_ttl(r, step.point)) != 0)
+        step.is_unexportable = true;
+    if (err == 0 && (err = lake_step_run(&step)) == 0)
+        *ICEBERG_APPEND(state->snapshots, state->snapshot_count) = step.snapshot;
+    pinned_read_close(&older);
+    return step.is_unexportable && !is_latest ? skip_version(r, version, err) : err;
+}
+
+/* A merge has a snapshot of its own, because readers of appends skip every snapshot that removes files. */
+static int add_merge(struct exporter *r, bool *added)
+{
+    struct iceberg_state *state = &r->location.state;
+    struct lake_step step = {.round = r->round,
+                             .location = &r->location,
+                             .contents = &state->current,
+                             .result = r->result,
+                             .msg = r->msg};
+    int err = 0;
+
+    if (r->latest.point.schema.key_model == KEY_DUPLICATE &&
+        iceberg_find_snapshot(state, ICEBERG_MERGE_BASE + state->current.version) == NULL)
+        err = lake_step_merge(&step);
+    *added = err == 0 && step.snapshot.removed.files > 0;
+    if (*added)
+        *ICEBERG_APPEND(state->snapshots, state->snapshot_count) = step.snapshot;
+    return err;
+}
+
+/* The changes after the exported version are gone. Lowers *target to where they start again, if the user
+ * has accepted that. Versions before the job's hold could expire at any time. */
+static int skip_gap(const struct exporter *r, version_t *target)
+{
+    const struct lake_round *round = r->round;
+    const version_t current = r->location.state.current.version;
+    struct pinned_read rest = {0};
+    const int err =
+        pin(r,
+            (struct read_request){
+                .kind = READ_CHANGES, .after = {.at = READ_EARLIEST}, .bound = {.at = READ_LATEST}},
+            &rest);
+    const version_t earliest = err == 0 ? rest.point.after : r->latest.point.version;
+    const version_t end = MAX(MAX(earliest, round->held), current + 1);
+
+    pinned_read_close(&rest);
+    if (err != 0 && err != TG_INVALID)
+        return err;
+    *target = MIN(*target, end);
+    if (end <= round->skip_to_version)
+        return 0;
+    return tg_fail(r->msg, TG_EXPIRED,
+                   "changes of table %s.%s after version %" PRIu64
+                   " have expired or are lost, so rows of dropped partitions could be missed; to "
+                   "accept that, set the export's property \"skip_to_version\" = \"%" PRIu64 "\"",
+                   round->db, round->table, current, end);
+}
+
+/* Lowers *target so that the step passes over no drop of a partition. Only the changes show those, so a step
+ * without them has one version, or skips a gap. Then it sets *known to false. */
+static int stop_at_drop(const struct exporter *r, version_t *target, struct pinned_read *changes,
+                        bool *known)
+{
+    const version_t current = r->location.state.current.version;
+    int err;
+
+    while ((err = pin_changes(r, *target, changes)) == 0 || err == TG_INVALID) {
+        const version_t stop = err == 0 ? next_stop(&changes->point, r->skipped)
+                                        : current + (*target - current + 1) / 2;
+
+        if (stop == *target)
+            break;
+        *target = stop;
+    }
+    *known = err == 0;
+    if (err == TG_EXPIRED)
+        return skip_gap(r, target);
+    return err == TG_INVALID ? 0 : err;
+}
+
+/* Goes as far towards `target` as one snapshot can. */
+static int move_forward(struct exporter *r, version_t target)
+{
+    struct iceberg_state *state = &r->location.state;
+    struct pinned_read changes = {0};
+    bool known = false;
+    int err = 0;
+
+    if (state->self.number > 0 && r->round->keep_dropped_partitions) {
+        err = stop_at_drop(r, &target, &changes, &known);
+    } else if (state->self.number > 0) {
+        known = (err = pin_changes(r, target, &changes)) == 0;
+        if (err == TG_EXPIRED || err == TG_INVALID)
+            err = 0;
+    }
+    if (known)
+        target = changes.point.version;
+    if (err == 0)
+        err = add_snapshot(r, &state->current, target, known ? &changes.point : NULL);
+    pinned_read_close(&changes);
+    return err;
+}
+
+/* Exports a version before the current one, with the same field ids as far as possible. */
+static int add_detached(struct exporter *r, version_t version)
+{
+    struct iceberg_state *state = &r->location.state;
+    const uint64_t until = lake_next_number(&r->location) + 1;
+    struct iceberg_contents contents = {0};
+
+    for (uint32_t i = 0; i < state->current.field_count; i++)
+        *ICEBERG_APPEND(contents.fields, contents.field_count) = state->current.fields[i];
+    const int err = add_snapshot(r, &contents, version, NULL);
+    if (err == 0)
+        state->snapshots[state->snapshot_count - 1].detached = true;
+    /* The state lists only the current files, so these are retired at once, and stay as long as the snapshot. */
+    for (uint32_t i = 0; i < contents.partition_count; i++) {
+        iceberg_retire(state, contents.partitions[i].manifest, until);
+        for (uint32_t j = 0; j < contents.partitions[i].file_count; j++)
+            iceberg_retire(state, contents.partitions[i].files[j].object, until);
+    }
+    record_close(iceberg_contents_record, &contents);
+    return err;
+}
+
+/* ---- Tags ---- */
+
+/* Sets *version to the lowest one in (after, before) that a tag needs exported, or to 0. */
+static int find_untagged(struct exporter *r, version_t after, version_t before, version_t *version)
+{
+    const struct lake_tag *tags = r->round->tags;
+    struct pinned_read snapshot = {0};
+    int err = 0;
+
+    do {
+        uint32_t lowest = 0;
+
+        *version = 0;
+        for (uint32_t i = 0; i < r->round->tag_count; i++)
+            if (!r->unreadable[i] && can_be_tag(&tags[i]) && tags[i].version > after &&
+                tags[i].version < (*version != 0 ? *version : before) &&
+                iceberg_find_snapshot(&r->location.state, tags[i].version) == NULL)
+                *version = tags[lowest = i].version;
+        if (*version == 0)
+            err = 0;
+        else if ((err = pin(r, scan_of(*version), &snapshot)) == TG_EXPIRED ||
+                 (err == 0 && (err = check_ttl(r, &snapshot.point)) != 0))
+            r->unreadable[lowest] = true;
+    } while (err == TG_EXPIRED || err == TG_UNSUPPORTED);
+    pinned_read_close(&snapshot);
+    return err;
+}
+
+/* Returns whether they have changed. */
+static bool set_tags(struct exporter *r)
+{
+    struct iceberg_state *state = &r->location.state;
+    struct iceberg_tag *tags = tg_must_calloc(r->round->tag_count, sizeof *tags);
+    uint32_t count = 0;
+    bool changed = false;
+
+    for (uint32_t i = 0; i < r->round->tag_count; i++) {
+        const struct lake_tag *tag = &r->round->tags[i];
+
+        if (!can_be_tag(tag) || iceberg_find_snapshot(state, tag->version) == NULL)
+            continue;
+        changed |= count >= state->tag_count || state->tags[count].version != tag->version ||
+                   strcmp(state->tags[count].name, tag->name) != 0;
+        tags[count].version = tag->version;
+        snprintf(tags[count++].name, sizeof tags->name, "%s", tag->name);
+    }
+    changed |= count != state->tag_count;
+    free(state->tags);
+    state->tags = tags;
+    state->tag_count = count;
+    return changed;
+}
+
+/* ---- The round ---- */
+
+static uint64_t keep_us(const struct exporter *r)
+{
+    return MIN(r->round->keep_seconds, UINT32_MAX) * 1000000;
+}
+
+/* The first commit for a table at version 0 has a schema, and no snapshot. */
+static int start_empty(struct exporter *r)
+{
+    struct iceberg_state *state = &r->location.state;
+    struct pinned_read empty = {0};
+    const char *cause;
+    int err = pin(r, scan_of(0), &empty);
+
+    if (err == 0) {
+        state->current.time_us = empty.point.time_us;
+        err = iceberg_schema_evolve(state, &state->current, &empty.point.schema, &cause);
+    }
+    pinned_read_close(&empty);
+    return err;
+}
+
+/* Adds at most one: a merge, the next savepoint or the latest version, and after that an earlier savepoint. */
+static int add_next_snapshot(struct exporter *r)
+{
+    struct iceberg_state *state = &r->location.state;
+    const struct msg_read_point_reply *latest = &r->latest.point;
+    const bool is_new = state->self.number == 0;
+    version_t tagged = 0;
+    bool merged;
+    int err;
+
+    /* Start where the job did: later versions lack the partitions that were dropped since, and the drops
+     * that followed an old savepoint cannot be told any more. */
+    if (is_new && r->round->keep_dropped_partitions)
+        return r->round->held == 0 ? start_empty(r) : move_forward(r, r->round->held);
+    if (is_new && latest->version == 0)
+        return start_empty(r);
+    if (latest->version == state->current.version) {
+        err = find_untagged(r, 0, latest->version, &tagged);
+        return err != 0 || tagged == 0 ? err : add_detached(r, tagged);
+    }
+    if ((err = add_merge(r, &merged)) != 0 || merged)
+        return err;
+    err = find_untagged(r, state->current.version, latest->version, &tagged);
+    return err != 0 ? err : move_forward(r, tagged != 0 ? tagged : latest->version);
+}
+
+/* Changes the state for the next commit, if one is needed. */
+static int prepare(struct exporter *r, bool *changed)
+{
+    struct iceberg_state *state = &r->location.state;
+    const uint32_t before = state->snapshot_count;
+    const int err = add_next_snapshot(r);
+    const uint64_t now_us = clock_wall_us(clock_system());
+
+    if (err != 0)
+        return err;
+    for (uint32_t i = 0; i < state->snapshot_count; i++)
+        if (state->snapshots[i].superseded_us == 0 &&
+            iceberg_snapshot_version(&state->snapshots[i]) != state->current.version)
+            state->snapshots[i].superseded_us = now_us;
+    *changed = state->self.number == 0 || state->snapshot_count > before;
+    *changed |= set_tags(r);
+    *changed |= iceberg_expire(state, now_us, keep_us(r));
+    state->updated_us = MAX(MAX(state->updated_us, state->current.time_us), now_us);
+    return 0;
+}
+
+static int check_owner(const struct exporter *r)
+{
+    const struct iceberg_state *state = &r->location.state;
+    const char *url = object_store_url(r->location.store);
+
+    if (strcmp(state->cluster, r->round->cluster) != 0 || state->table != r->round->id ||
+        strcmp(state->location, url) != 0)
+        return tg_fail(
+            r->msg, TG_CONFLICT,
+            "\"%s\" has the export of another table, cluster or location; choose an empty "
+            "location",
+            url);
+    for (uint32_t i = 0; i < state->current.partition_count; i++)
+        if (state->current.partitions[i].kept && !r->round->keep_dropped_partitions)
+            return tg_fail(r->msg, TG_CONFLICT,
+                           "\"%s\" has the dropped partition %s, which this export would delete; "
+                           "let it keep dropped partitions too",
+                           url, state->current.partitions[i].name);
+    return 0;
+}
+
+/* Describes the state, which is the newest one, in the result. */
+static int report(const struct exporter *r)
+{
+    const struct iceberg_state *state = &r->location.state;
+    const struct iceberg_snapshot *current = iceberg_find_snapshot(state, state->current.version);
+    struct lake_result *result = r->result;
+    const int err = check_owner(r);
+
+    if (err != 0)
+        return err;
+    result->number = state->self.number;
+    result->version = state->current.version;
+    result->due_us = iceberg_next_expiry(state, keep_us(r));
+    if (current != NULL) {
+        result->table_rows = current->total.rows;
+        result->table_bytes = current->total.bytes;
+        result->table_files = current->total.files;
+    }
+    FAILPOINT("export.confirmed");
+    return 0;
+}
+
+/* Loads the state, or starts a new one, and pins the version at which the round ends. */
+static int begin(struct exporter *r)
+{
+    const struct lake_round *round = r->round;
+    struct lake_location *location = &r->location;
+    struct iceberg_state *state = &location->state;
+    char scratch[ICEBERG_NAME_BYTES];
+    int err = object_store_open(&round->store, &location->store, r->msg);
+
+    if (err == 0)
+        err = lake_location_load(location, round->number, r->msg);
+    FAILPOINT("export.loaded");
+    if (err == 0 && state->self.number > 0)
+        err = check_owner(r);
+    iceberg_object_name(lake_location_name(location), ICEBERG_SCRATCH, scratch);
+    if (err == 0 && round->number == 0)
+        err = object_store_check_create(location->store, scratch, r->msg);
+    /* After loading, so that no other task can have exported a later version than this. */
+    if (err != 0 ||
+        (err = pin(r, (struct read_request){.kind = READ_SCAN, .bound = {.at = READ_LATEST}},
+                   &r->latest)) != 0)
+        return err;
+    if (r->latest.point.version < state->current.version)
+        return tg_fail(r->msg, TG_CONFLICT,
+                       "\"%s\" has version %" PRIu64
+                       ", which table %s.%s has lost; export to a new "
+                       "location",
+                       state->location, state->current.version, round->db, round->table);
+    if (state->self.number > 0) {
+        err = report(r);
+    } else {
+        snprintf(state->cluster, sizeof state->cluster, "%s", round->cluster);
+        state->table = round->id;
+        state->location = tg_must_strdup(object_store_url(location->store));
+        uuid_generate(random_system(), state->uuid);
+    }
+    return err != 0 ? err : check_ttl(r, &r->latest.point);
+}
+
+/* Commits the prepared state, which follows one at version `before`. TG_STALE if another task was first. */
+static int commit(struct exporter *r, version_t before)
+{
+    struct lake_location *location = &r->location;
+    const struct iceberg_state *state = &location->state;
+    bool won;
+    int err = lake_location_commit(location, &won, r->msg);
+
+    /* After a lost race, this reports the winner's state and deletes our files. A sweep may be put off only
+     * while the table moves on, because otherwise no later commit may come. */
+    if (err == 0 && state->self.number > 0 && (err = report(r)) == 0)
+        err = lake_location_tidy(location, !won || before == r->latest.point.version, r->msg);
+    if (err == 0 && !won)
+        err = tg_fail(r->msg, TG_STALE, "another task has committed to \"%s\" first",
+                      object_store_url(location->store));
+    return err;
+}
+
+static int run_commits(struct exporter *r)
+{
+    for (bool is_first = true;; is_first = false) {
+        const version_t before = r->location.state.current.version;
+        bool changed;
+        int err = prepare(r, &changed);
+
+        if (err != 0)
+            return err;
+        if (!changed) /* an idle round may follow a crash, which left garbage */
+            return is_first ? lake_location_tidy(&r->location, true, r->msg) : 0;
+        if ((err = commit(r, before)) != 0)
+            return err;
+    }
+}
+
+/* A failed step leaves the state in memory changed, so skipping its version means loading it again. */
+static int run_attempts(struct exporter *r)
+{
+    for (;;) {
+        const version_t skipped = r->skipped;
+        int err = begin(r);
+
+        if (err == 0)
+            err = run_commits(r);
+        lake_location_close(&r->location);
+        if (r->skipped == skipped)
+            return err;
+        r->location = (struct lake_location){0};
+        r->msg->text[0] = '\0';
+    }
+}
+
+int lake_round_run(const struct lake_round *round, struct lake_result *result,
+                   struct tg_errmsg *msg)
+{
+    struct exporter r = {.round = round,
+                         .unreadable = tg_must_calloc(round->tag_count, sizeof(bool)),
+                         .result = result,
+                         .msg = msg};
+    const struct read_memory memory =
+        read_memory_begin(round->reader, round->user, round->store.s3.stop, true);
+
+    TG_CHECK(round->tag_count <= ICEBERG_TAGS_MAX && strlen(round->cluster) < NAME_BYTES);
+    *result = (struct lake_result){0};
+    const int err = run_attempts(&r);
+    if (err == 0 || msg->text[0] == '\0')
+        tg_fail(msg, err, "%s", err != 0 ? tg_strerror(err) : "");
+    pinned_read_close(&r.latest);
+    free(r.unreadable);
+    read_memory_end(memory, err, msg);
+    return err;
+}
+
+int lake_fetch_metadata(const struct object_store_options *store, uint64_t number, struct buf *url,
+                        struct buf *json, struct tg_errmsg *msg)
+{
+    struct lake_location location = {0};
+    char name[ICEBERG_NAME_BYTES];
+    int err = object_store_open(store, &location.store, msg);
+
+    if (err == 0)
+        err = lake_location_read_metadata(&location, &number, json, msg);
+    iceberg_metadata_name(number, name);
+    buf_clear(url);
+    buf_printf(url, "%s/%s", object_store_url(location.store), name);
+    lake_location_close(&location);
+    return err != 0 || url->err == 0 ? err : tg_fail(msg, url->err, "out of memory");
+}

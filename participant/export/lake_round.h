@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A round of an export job: brings an Iceberg table up to the latest version of a table. See
+ * docs/internals/export.md. The functions block, and any number of them may run on one location.
+ *
+ * These errors need the user: TG_INVALID, TG_UNSUPPORTED, TG_DENIED, TG_REFUSED, TG_NOT_FOUND, TG_CONFLICT,
+ * TG_EXPIRED, TG_CORRUPT and TG_TOO_LARGE. All others may be retried. Messages hold no secret. */
+#ifndef TG_PARTICIPANT_EXPORT_LAKE_ROUND_H
+#define TG_PARTICIPANT_EXPORT_LAKE_ROUND_H
+
+#include "common/s3/object_store.h"
+#include "participant/read/read_service.h"
+
+struct lake_tag {
+    const char *name;
+    version_t version;
+};
+
+/* The counts are those of this round. */
+struct lake_result {
+    uint64_t number;   /* of the newest vN.metadata.json */
+    version_t version; /* its current snapshot; 0 if there is none */
+    uint64_t rows_written, bytes_written;
+    uint64_t bytes_rewritten;                      /* the part that replaced other files */
+    uint64_t table_rows, table_bytes, table_files; /* of the current snapshot */
+    /* Wall clock: when a round has work even if the table does not change; 0 for never. */
+    uint64_t due_us;
+};
+
+/* Everything is borrowed. */
+struct lake_round {
+    struct read_service *reads;
+    const struct table_reader_context *reader;
+
+    struct object_store_options store; /* its stop flag is required, and ends the round */
+    const char *cluster;               /* any text of up to 64 bytes that identifies the cluster */
+    const char *db, *table;
+    table_id id;
+    uint64_t user;   /* from fair_share_user(), for the memory of reads */
+    uint64_t number; /* the job's last recorded one, or 0 */
+    version_t held;  /* by the job's hold; at first the table's version when the job was created */
+    uint32_t tag_count;
+    const struct lake_tag *tags; /* all savepoints of the table */
+
+    uint64_t keep_seconds; /* for how long a snapshot stays after it has been superseded */
+    uint64_t file_rows;    /* 0 for the default */
+    bool keep_dropped_partitions;
+    version_t
+        skip_to_version; /* up to here, it may miss those whose changes are gone or cannot be exported */
+};
+
+/* *result is also valid after an error. The caller records it in the job; no file depends on that. */
+int lake_round_run(const struct lake_round *round, struct lake_result *result,
+                   struct tg_errmsg *msg);
+
+/* Replaces `url` and `json` with the location and the contents of vN.metadata.json, or of the newest one
+ * if that has been deleted. `json` is a valid JSON object. */
+int lake_fetch_metadata(const struct object_store_options *store, uint64_t number, struct buf *url,
+                        struct buf *json, struct tg_errmsg *msg);
+
+#endif

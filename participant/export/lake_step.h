@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A step writes the data files and manifests that take a snapshot's contents to a later version. It does not
+ * commit them. Blocking; one thread. Errors are those of lake_round.h. */
+#ifndef TG_PARTICIPANT_EXPORT_LAKE_STEP_H
+#define TG_PARTICIPANT_EXPORT_LAKE_STEP_H
+
+#include "participant/export/lake_location.h"
+#include "participant/export/lake_round.h"
+
+/* The pointers are borrowed. */
+struct lake_step {
+    const struct lake_round *round;
+    struct lake_location *location;
+    struct iceberg_contents *contents;          /* in the location's state, unless it is detached */
+    const struct msg_read_point_reply *point;   /* of a scan of the new version */
+    const struct msg_read_point_reply *changes; /* since contents->version; NULL if unknown */
+    struct lake_result *result;                 /* what is written is added to its counts */
+    struct tg_errmsg *msg;
+    struct iceberg_snapshot snapshot; /* the result */
+    bool is_unexportable; /* the error is due to the version's rows or schema, so it is permanent */
+};
+
+/* After an error, the location's state must not be committed. */
+int lake_step_run(struct lake_step *step);
+/* Instead merges small files of a DUPLICATE table, and needs no `point` or `changes`. There is a merge
+ * snapshot only if snapshot.removed has files. Errors are as above. */
+int lake_step_merge(struct lake_step *step);
+/* Whether the version drops partitions for good, as opposed to rebucketing or restoring the table. */
+bool lake_version_drops(const struct msg_read_point_reply *changes,
+                        const struct read_point_version *version);
+
+#endif

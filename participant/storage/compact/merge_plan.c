@@ -1,0 +1,282 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The merge policy. */
+#include "participant/storage/compact/merge_plan.h"
+
+#include <sys/param.h>
+
+#include "participant/storage/compact/garbage.h"
+
+enum {
+    LARGE_WORK_SCALE = 32,   /* times the ordinary limits; a larger part's metadata might not fit */
+    PARENTS_MAX = 2,         /* that a read falls through before its restore is copied */
+    FREEZE_RATIO = 2,        /* history rows per newest row at which a base is frozen */
+    EAGER_ROWS = 256 * 1024, /* an idle merge-on-write run this small absorbs any later ones... */
+    EAGER_RATIO = 256,       /* ...and a larger one those with 1/256 as many rows */
+    IDLE_RATIO = 8,          /* an idle run absorbs later ones that have 1/8 as many keys... */
+    IDLE_REWRITE_MAX = 32    /* ...unless it rewrites more rows than this for each of theirs */
+};
+
+struct size {
+    uint64_t rows, bytes;
+};
+
+static struct size add_run(struct size size, const struct run *run, bool frozen)
+{
+    return (struct size){size.rows + run->newest.rows + (frozen ? 0 : run->history.rows),
+                         size.bytes + run->newest.bytes + (frozen ? 0 : run->history.bytes)};
+}
+
+static bool fits(struct size size, uint64_t scale)
+{
+    return size.rows <= WORK_ROWS_MAX * scale && size.bytes <= WORK_BYTES_MAX * scale;
+}
+
+static bool should_freeze(const struct run *run, const struct merge_policy *policy)
+{
+    return run->base && run->history.rows >= policy->history_rows &&
+           run->history.rows >= FREEZE_RATIO * run->newest.rows;
+}
+
+/* ---- time splits ----
+ *
+ * A read of a past version scans all of the base that contains it, so the history of a base is limited by
+ * the choice of its inputs. The next base repeats the images that outlive this one, so the limit is
+ * a trade of read time for space, except at a version that leaves few such images. */
+
+/* Whether a base that takes this many rows is expected to be frozen afterwards. */
+static bool fills_base(const struct run *base, bool frozen, uint64_t later_rows,
+                       const struct merge_policy *policy)
+{
+    uint64_t own_rows = add_run((struct size){0}, base, frozen).rows;
+    uint64_t history = own_rows - base->newest.rows + later_rows;
+
+    /* Some slack for new keys. If all keys are new, the last condition limits the rewriting. */
+    return history >= policy->history_rows &&
+           history >= FREEZE_RATIO * base->newest.rows + base->newest.rows / 4 &&
+           later_rows * IDLE_RATIO >= own_rows;
+}
+
+static bool may_replace(const struct run *base, const struct run *run,
+                        const struct merge_policy *policy)
+{
+    return run->first == run->last && base->newest.rows >= policy->history_rows &&
+           run->newest.rows >= base->newest.rows - base->newest.rows / SURVIVOR_SHARE;
+}
+
+/* Shortens the merge of a keyed base to the runs that belong in it. Returns whether it found such an end. */
+static bool end_at_time_split(const struct manifest *manifest, const struct merge_policy *policy,
+                              struct merge_plan *plan)
+{
+    const struct run *runs = manifest->runs + plan->first;
+    struct size later = {0};
+
+    for (uint32_t i = 1; manifest->keyed && runs->base && i < plan->count; i++) {
+        later = add_run(later, &runs[i], false);
+        if (may_replace(runs, &runs[i], policy)) {
+            plan->count = MAX(i, 2);
+            plan->may_freeze = i == 1 && !plan->frozen;
+            return true;
+        }
+        if (fills_base(runs, plan->frozen, later.rows, policy)) {
+            plan->count = i + 1;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- tiered merges ---- */
+
+/* Plans a merge of run `first` with its successors before `end`, if they are large enough to justify
+ * rewriting it. */
+static struct merge_plan plan_tier(const struct manifest *manifest,
+                                   const struct merge_policy *policy, uint32_t first, uint32_t end)
+{
+    const struct run *runs = manifest->runs + first;
+    struct merge_plan plan = {.first = first,
+                              .count = 1,
+                              .tiered = true,
+                              .backlog = end - first,
+                              .frozen = should_freeze(runs, policy)};
+    struct size own = add_run((struct size){0}, runs, plan.frozen);
+    struct size all = own;
+    uint64_t later_keys = 0;
+
+    /* Taking much more than is due would slow the reads of the first run's versions. */
+    while (plan.count < plan.backlog && plan.count < MERGE_INPUT_RUNS_MAX &&
+           all.rows - own.rows <= own.rows * policy->merge_runs + policy->history_rows) {
+        struct size more = add_run(all, &runs[plan.count], false);
+
+        if (runs->bulk || runs[plan.count].bulk || !fits(more, 1))
+            break;
+        all = more;
+        later_keys += runs[plan.count++].newest.rows;
+    }
+    uint64_t later_rows = all.rows - own.rows;
+    /* Half a run of slack, so that merge_runs runs of nearly equal size qualify. */
+    bool due = 2 * later_rows >= own.rows * (2 * policy->merge_runs - 3);
+    if (policy->idle && manifest->keyed && later_keys * IDLE_RATIO >= runs->newest.rows)
+        due = due || later_rows * IDLE_REWRITE_MAX >= own.rows;
+    if (policy->idle && manifest->merge_on_write)
+        due = due || own.rows <= EAGER_ROWS || later_rows * EAGER_RATIO >= own.rows;
+    due = end_at_time_split(manifest, policy, &plan) || due;
+    return due && plan.count > 1 ? plan : (struct merge_plan){0};
+}
+
+struct merge_plan merge_plan_tiered(const struct manifest *manifest,
+                                    const struct merge_policy *policy)
+{
+    /* The newest group serves current reads, so it goes first. */
+    for (struct run_group group = {.begin = manifest->run_count}; group.begin > 0;) {
+        group = manifest_group(manifest, group.begin - 1);
+        for (uint32_t first = group.begin; first + 1 < group.end; first++) {
+            struct merge_plan plan = plan_tier(manifest, policy, first, group.end);
+
+            if (plan.count == 0 || manifest->runs[first].first <= policy->after)
+                continue;
+            if (group.end < manifest->run_count)
+                plan.backlog = 0;
+            return plan;
+        }
+    }
+    return (struct merge_plan){0};
+}
+
+/* ---- requested merges and cleaning ---- */
+
+static struct size bulk_size(const struct manifest *manifest, const struct run *run)
+{
+    for (uint32_t i = 0; i < manifest->span_count; i++)
+        if (manifest->spans[i].last == run->last)
+            return (struct size){.bytes = manifest->spans[i].bytes};
+    return (struct size){0};
+}
+
+/* Takes as many of the runs [first, end) that start at or before `limit` as one merge can. A bulk
+ * version is copied on its own. */
+static struct merge_plan plan_all(const struct manifest *manifest,
+                                  const struct merge_policy *policy, uint32_t first, uint32_t end,
+                                  version_t limit)
+{
+    const struct run *runs = manifest->runs + first;
+    struct merge_plan plan = {.first = first, .large = runs->bulk};
+    struct size size = {0};
+
+    if (runs->bulk)
+        plan.count = runs->last <= limit && fits(bulk_size(manifest, runs), LARGE_WORK_SCALE);
+    for (; !runs->bulk && plan.count < end - first && plan.count < MERGE_INPUT_RUNS_MAX;
+         plan.count++) {
+        const struct run *run = &runs[plan.count];
+
+        size = add_run(size, run, false);
+        if (run->bulk || run->first > limit || !fits(size, LARGE_WORK_SCALE))
+            break;
+        /* Reading the changes of trimmed versions scans their run, so it must not grow large. */
+        if (plan.count > 0 && !fits(size, 1) && runs->first <= manifest->trim_mark &&
+            manifest->retention.horizon < manifest->trim_mark &&
+            manifest->retention.horizon < run->last)
+            break;
+        plan.large = !fits(size, 1);
+    }
+    if (runs->first <= policy->after || (plan.large && policy->small_only))
+        plan.count = 0;
+    return plan;
+}
+
+struct merge_plan merge_plan_requested(const struct manifest *manifest,
+                                       const struct merge_policy *policy)
+{
+    if (manifest->run_count == 0)
+        return (struct merge_plan){0};
+    struct run_group group = manifest_group(manifest, manifest->run_count - 1);
+
+    for (uint32_t first = group.begin; first < group.end; first++) {
+        struct merge_plan plan = plan_all(manifest, policy, first, group.end, policy->compact);
+
+        plan.frozen = plan.count > 1 && should_freeze(&manifest->runs[first], policy);
+        (void)end_at_time_split(manifest, policy, &plan);
+        if (plan.count > (manifest->runs[first].bulk ? 0 : 1))
+            return plan;
+    }
+    return (struct merge_plan){0};
+}
+
+static struct merge_plan clean_group(const struct manifest *manifest,
+                                     const struct merge_policy *policy, struct run_group group)
+{
+    version_t horizon = manifest->retention.horizon;
+    /* A group that only savepoints read gains no more garbage to wait for. */
+    bool thorough = policy->thorough || group.top < horizon;
+
+    /* The horizon will soon pass an old group of a busy tablet, which frees it without a copy. */
+    if (!thorough && !policy->idle && group.end < manifest->run_count)
+        return (struct merge_plan){0};
+    for (uint32_t first = group.begin; first < group.end; first++) {
+        bool with_successors = manifest->keyed && (thorough || first == group.begin);
+        struct merge_plan plan =
+            plan_all(manifest, policy, first, with_successors ? group.end : first + 1, horizon);
+        struct garbage garbage = garbage_of(manifest, group, first, first + plan.count);
+
+        plan.cleans = true;
+        plan.garbage_bytes = garbage.expired + garbage.shadowed;
+        /* A third of the bytes. Shadowed ones are uncertain, so they must make up a half. */
+        bool due = thorough || 3 * garbage.expired + 2 * garbage.shadowed >= garbage.total;
+        if (plan.count > 0 && (manifest->runs[first].bulk || (due && plan.garbage_bytes > 0)))
+            return plan;
+        if (plan.count > 0 && policy->thorough &&
+            garbage_has_columns(manifest, &manifest->runs[first]))
+            return plan;
+    }
+    return (struct merge_plan){0};
+}
+
+struct merge_plan merge_plan_clean(const struct manifest *manifest,
+                                   const struct merge_policy *policy)
+{
+    uint32_t end = manifest_count_runs(manifest, manifest->retention.horizon);
+    struct merge_plan plan = {0};
+
+    for (struct run_group group = {0}; group.end < end && plan.count == 0;) {
+        group = manifest_group(manifest, group.end);
+        plan = clean_group(manifest, policy, group);
+    }
+    return plan;
+}
+
+/* Copies the oldest restore with too many parents, which also shortens the chains of later ones. */
+static struct merge_plan plan_nested_restore(const struct manifest *manifest,
+                                             const struct merge_policy *policy)
+{
+    for (uint32_t i = 0; i < manifest->run_count; i++) {
+        version_t parent = manifest->runs[i].parent;
+
+        for (int depth = 0; depth < PARENTS_MAX && parent != 0; depth++)
+            parent = manifest_parent(manifest, parent);
+        if (parent != 0)
+            return plan_all(manifest, policy, i, i + 1, UINT64_MAX);
+    }
+    return (struct merge_plan){0};
+}
+
+struct merge_plan merge_plan_clustering(const struct manifest *manifest,
+                                        const struct merge_policy *policy)
+{
+    bool due = !manifest->keyed && manifest->span_count > 0 && manifest->run_count > 0 &&
+               manifest->spans[0].after < manifest->clustered && policy->after == 0;
+
+    return (struct merge_plan){.count = due, .clusters = due};
+}
+
+struct merge_plan merge_plan_next(const struct manifest *manifest,
+                                  const struct merge_policy *policy)
+{
+    struct merge_plan plan = merge_plan_clean(manifest, policy);
+
+    if (plan.count == 0)
+        plan = merge_plan_clustering(manifest, policy);
+    if (plan.count == 0)
+        plan = merge_plan_requested(manifest, policy);
+    if (plan.count == 0)
+        plan = plan_nested_restore(manifest, policy);
+    return plan.count > 0 ? plan : merge_plan_tiered(manifest, policy);
+}

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Matches a condition against the key and the indexes. */
+#include "participant/storage/index/scan_plan.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "participant/storage/index/block_summary.h"
+#include "participant/storage/tablet/tablet_cursor.h"
+
+static void narrow(struct msg_read_tablet *request, const struct value_ranges *keys)
+{
+    const struct buf *from = &keys->bounds[0], *to = &keys->bounds[keys->count - 1];
+
+    if (slice_compare(buf_slice(from), buf_slice(&request->from)) > 0)
+        request->from = *from;
+    if (request->to.len == 0 || slice_compare(buf_slice(to), buf_slice(&request->to)) < 0)
+        request->to = *to;
+}
+
+/* Takes over the ranges. */
+static void add_probe(struct scan_plan *plan, const struct index_def *index,
+                      const struct schema *schema, struct value_ranges *ranges)
+{
+    struct index_probe probe = {index_fingerprint(index, schema), *ranges, true};
+
+    for (uint32_t i = 0; i < index->column_count; i++)
+        probe.on_key &= schema->columns[schema_find_id(schema, index->columns[i])].is_key;
+    plan->probes[plan->probe_count++] = probe;
+    plan->probes_values |= !probe.on_key;
+    *ranges = (struct value_ranges){0};
+}
+
+/* The values of a RECORD index are the keys. */
+static int plan_get(struct scan_plan *plan, const struct msg_read_tablet *request)
+{
+    const struct index_list *indexes = &request->condition.indexes;
+
+    for (uint32_t i = 0; i < indexes->count; i++) {
+        const struct index_def *index = &indexes->list[i];
+
+        if (index->method != INDEX_RECORD || index->column_count != request->schema.key_count ||
+            !index_applies(index, &request->schema))
+            continue;
+        struct buf *bounds = tg_must_calloc(2, sizeof *bounds);
+        buf_append(&bounds[0], request->from.data, request->from.len);
+        buf_append(&bounds[1], request->to.data, request->to.len);
+        add_probe(plan, index, &request->schema,
+                  &(struct value_ranges){.count = 2, .bounds = bounds, .are_points = true});
+        return bounds[0].err != 0 ? bounds[0].err : bounds[1].err;
+    }
+    return 0;
+}
+
+static int plan_condition(struct scan_plan *plan, struct msg_read_tablet *request,
+                          struct schema_program *p, const struct sql_node *where)
+{
+    const struct index_list *indexes = &request->condition.indexes;
+    const struct expr *condition =
+        expr_bind_predicate(p->program, where, schema_program_resolve, p);
+    int err = schema_program_ranges(p, condition, NULL, p->schema->key_count, &plan->keys);
+
+    plan->has_keys = err == 0 && !plan->keys.is_all;
+    if (plan->has_keys && plan->keys.count > 0)
+        narrow(request, &plan->keys);
+    for (uint32_t i = 0; i < indexes->count && err == 0; i++) {
+        const struct index_def *index = &indexes->list[i];
+        struct expr *terms[INDEX_TERMS_MAX];
+        struct value_ranges ranges;
+
+        if (!index_applies(index, p->schema))
+            continue;
+        /* A change of types can make an index invalid. Without terms, all values match. */
+        uint32_t count = schema_program_bind_index(p, index, terms);
+        err = expr_ranges(condition, terms, count, &ranges);
+        if (err == 0 && !ranges.is_all)
+            add_probe(plan, index, p->schema, &ranges);
+        value_ranges_close(&ranges);
+    }
+    return err;
+}
+
+int scan_plan_open(struct scan_plan *plan, struct store *store, struct msg_read_tablet *request,
+                   const struct sql_node *where, const struct expr_env *env)
+{
+    uint32_t indexes = request->condition.indexes.count;
+    struct schema_program program = {0};
+    int err = 0;
+
+    *plan = (struct scan_plan){.store = store};
+    if (indexes > 0)
+        plan->probes = tg_must_calloc(indexes + 1, sizeof *plan->probes);
+    if (indexes > 0 && tablet_cursor_is_single_key(request))
+        err = plan_get(plan, request);
+    if (err == 0 && where != NULL) {
+        schema_program_open(&program, &request->schema, env);
+        err = plan_condition(plan, request, &program, where);
+    }
+    schema_program_close(&program);
+    return err;
+}
+
+void scan_plan_close(struct scan_plan *plan)
+{
+    for (uint32_t i = 0; i < plan->probe_count; i++)
+        value_ranges_close(&plan->probes[i].ranges);
+    free(plan->probes);
+    value_ranges_close(&plan->keys);
+    buf_close(&plan->summary);
+}
+
+bool scan_plan_excludes(struct scan_plan *plan, const struct rowset_meta *meta, uint32_t block,
+                        bool by_values)
+{
+    struct block_summary summary = {.min = meta->blocks[block].first_key,
+                                    .max = meta->blocks[block].last_key};
+
+    if (plan->has_keys && block_summary_excludes(&summary, &plan->keys))
+        return true;
+    for (uint32_t i = 0; i < plan->probe_count; i++) {
+        const struct index_probe *probe = &plan->probes[i];
+        const struct summary_group group = summary_group_of(probe->fingerprint, meta);
+
+        if ((probe->on_key || by_values) &&
+            summary_store_get(plan->store, &group, block, &plan->summary) &&
+            block_summary_decode(buf_slice(&plan->summary), &summary) &&
+            block_summary_excludes(&summary, &probe->ranges))
+            return true;
+    }
+    return false;
+}

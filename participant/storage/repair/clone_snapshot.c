@@ -1,0 +1,293 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Parts get local ids and are recognized by their digests. So a part is not fetched again if an interrupted
+ * round has copied it, or if the replica already has it from an earlier snapshot. */
+#include "participant/storage/repair/clone_snapshot.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/failpoint.h"
+#include "common/base/log.h"
+#include "participant/storage/repair/clone_rowset.h"
+#include "participant/storage/repair/tablet_verify.h"
+#include "participant/storage/store/rowset_reader.h"
+#include "participant/storage/tablet/changelog_edit.h"
+
+struct part_copy {
+    struct part_copy *next;
+    struct part_pin *pin;
+    struct digest digest;
+    uint64_t bytes, fetched;
+    struct buf pending; /* fetched but not yet stored */
+    bool verified;
+};
+
+struct snapshot_copy {
+    struct part_copy *parts;
+    struct changelog_import import; /* zeroed unless open */
+    node_id source;                 /* of the import */
+};
+
+struct transfer {
+    struct clone_tablet *clone;
+    struct snapshot_copy *copy;
+    struct verifier verifier;
+    struct manifest *manifest; /* the source's */
+    struct buf payload;
+    struct tg_errmsg *msg;
+};
+
+static void remove_part(struct part_copy **at)
+{
+    struct part_copy *part = *at;
+
+    *at = part->next;
+    part_pin_release(part->pin);
+    buf_close(&part->pending);
+    free(part);
+}
+
+void snapshot_copy_free(struct snapshot_copy *copy)
+{
+    if (copy == NULL)
+        return;
+    while (copy->parts != NULL)
+        remove_part(&copy->parts);
+    changelog_import_close(&copy->import);
+    free(copy);
+}
+
+/* ---- parts ---- */
+
+static struct run_part *part_at(const struct manifest *manifest, uint32_t index)
+{
+    struct run *run = &manifest->runs[index / 2];
+
+    return index % 2 == 0 ? &run->newest : &run->history;
+}
+
+/* Frees the space of copied parts that the source has merged since. */
+static void remove_obsolete_parts(struct transfer *t)
+{
+    for (struct part_copy **at = &t->copy->parts; *at != NULL;) {
+        bool listed = false;
+
+        for (uint32_t i = 0; i < 2 * t->manifest->run_count && !listed; i++)
+            listed = part_at(t->manifest, i)->bytes == (*at)->bytes;
+        if (listed)
+            at = &(*at)->next;
+        else
+            remove_part(at);
+    }
+}
+
+/* Pins an intact part of the local manifest that has this content, or returns NULL. */
+static struct part_pin *pin_local_part(struct transfer *t, const struct rowset_meta *meta)
+{
+    struct part_pin *pin = NULL;
+    struct tablet_state state;
+
+    tablet_set_state(t->clone->tablets, meta->tablet, &state);
+    for (uint32_t i = 0; i < 2 * state.manifest->run_count && pin == NULL; i++) {
+        const struct run_part *part = part_at(state.manifest, i);
+        struct rowset_reader reader;
+
+        if (part->bytes != meta->bytes ||
+            rowset_reader_open_uncached(state.store, state.tablet, part->id, &reader) != 0)
+            continue;
+        if (digest_equal(&reader.meta->digest, &meta->digest) &&
+            rowset_reader_verify_progress(&reader, clone_progress, t->clone) == 0) {
+            pin = part->pin;
+            atomic_fetch_add(&pin->refs, 1);
+        }
+        rowset_reader_close(&reader);
+    }
+    tablet_state_close(&state);
+    return pin;
+}
+
+static struct part_copy *find_or_add_part(struct transfer *t, const struct rowset_meta *meta)
+{
+    struct part_copy *part = t->copy->parts;
+
+    while (part != NULL && !digest_equal(&part->digest, &meta->digest))
+        part = part->next;
+    if (part != NULL)
+        return part;
+    part = tg_must_malloc(sizeof *part);
+    *part = (struct part_copy){.next = t->copy->parts,
+                               .pin = pin_local_part(t, meta),
+                               .digest = meta->digest,
+                               .bytes = meta->bytes};
+    t->copy->parts = part;
+    part->verified = part->pin != NULL;
+    if (!part->verified)
+        part->pin = tablet_set_new_part(t->clone->tablets, meta->tablet);
+    return part;
+}
+
+static int fetch_content(struct transfer *t, const struct rowset_meta *source,
+                         struct part_copy *part)
+{
+    struct rowset_meta meta = *source; /* borrowed */
+    int err = 0;
+
+    meta.rowset = part->pin->key.part;
+    while (err == 0 && part->fetched < part->bytes) {
+        struct msg_clone_read message = {
+            .rowset = source->rowset, .offset = part->fetched, .len = CLONE_READ_BYTES_MAX};
+
+        if ((err = clone_call(t->clone, 0, MSG_CLONE_READ, &message.ref, NULL, &t->payload,
+                              t->msg)) != 0)
+            return err;
+        if (t->payload.len == 0 || t->payload.len > part->bytes - part->fetched)
+            return tg_fail(t->msg, TG_DIGEST,
+                           "a part of the source differs in length from its metadata");
+        buf_append(&part->pending, t->payload.data, t->payload.len);
+        meta.bytes = part->fetched += t->payload.len;
+        bool finish = part->fetched == part->bytes;
+        if ((err = part->pending.err) == 0 && (finish || part->pending.len >= RUN_WRITE_BYTES))
+            err = run_store_write(t->clone->store, &meta, &part->pending, finish ? RUN_FINISH : 0);
+    }
+    buf_close(&part->pending);
+    if (err == 0)
+        err = tablet_verify_part(&t->verifier, meta.tablet, meta.rowset);
+    part->verified = err == 0;
+    if (err == 0)
+        return 0;
+    part->bytes = UINT64_MAX; /* obsolete, should the copy be continued */
+    return tg_fail(t->msg, err == TG_CORRUPT ? TG_DIGEST : err, "could not copy a run: %s",
+                   tg_strerror(err));
+}
+
+/* Makes a part of the source's manifest refer to a local copy. */
+static int copy_part(struct transfer *t, struct run_part *part)
+{
+    struct msg_clone_read message = {.rowset = part->id};
+    struct msg_clone_read_reply reply;
+    struct part_copy *copy = NULL;
+    int err = clone_call(t->clone, 0, MSG_CLONE_READ, &message.ref, &reply, &t->payload, t->msg);
+
+    if (err != 0)
+        return err;
+    if (reply.meta.tablet != t->clone->request.tablet || reply.meta.rowset != part->id ||
+        reply.meta.rows != part->rows || reply.meta.bytes != part->bytes)
+        err = tg_fail(t->msg, TG_DIGEST, "a part of the source differs from its manifest");
+    else if ((copy = find_or_add_part(t, &reply.meta))->verified ||
+             (err = fetch_content(t, &reply.meta, copy)) == 0) {
+        part->id = copy->pin->key.part;
+        part->pin = copy->pin;
+        atomic_fetch_add(&part->pin->refs, 1);
+    }
+    msg_clone_read_reply_close(&reply);
+    return err;
+}
+
+/* ---- the changelog ---- */
+
+static int stage_entry(void *data, const struct publish_bind *entry)
+{
+    struct transfer *t = data;
+    const struct msg_clone *request = &t->clone->request;
+    bool suspect = request->check_from != 0 && request->check_from <= entry->version;
+    int err = 0;
+
+    for (uint32_t i = 0; i < entry->rowset_count && err == 0; i++) {
+        uint64_t fetched = atomic_load(&t->clone->bytes);
+
+        err = clone_rowset_stage(t->clone, entry, i, t->msg);
+        if (err == 0 && suspect && atomic_load(&t->clone->bytes) == fetched)
+            err = clone_rowset_repair(t->clone, entry, i, t->msg);
+    }
+    return err;
+}
+
+static int copy_changelog(struct transfer *t, const struct msg_clone_snapshot_reply *source,
+                          bool complete)
+{
+    const struct msg_clone *request = &t->clone->request;
+    struct changelog_import *import = &t->copy->import;
+    int err = 0;
+
+    /* An import can continue only if it has every bulk version that the new manifest refers to. */
+    if (import->after == 0 || import->after < source->start || t->copy->source != request->source ||
+        !changelog_import_covers(import, t->manifest)) {
+        changelog_import_close(import);
+        t->copy->source = request->source;
+        err = changelog_import_open(import, t->clone->tablets, request->tablet, request->table,
+                                    t->manifest);
+    }
+    version_t until =
+        complete && source->last > t->manifest->flushed ? source->last : t->manifest->flushed;
+    if (import->until < until)
+        import->until = until;
+    /* The last, empty response confirms that the snapshot is still valid. */
+    while (err == 0) {
+        struct msg_clone_pack message = {
+            .leased = true, .after = import->after, .until = import->until};
+
+        err = clone_call(t->clone, 0, MSG_CLONE_PACK, &message.ref, NULL, &t->payload, t->msg);
+        if (err != 0 || t->payload.len == 0)
+            break;
+        err =
+            changelog_import_add(import, slice_of(t->payload.data, t->payload.len), stage_entry, t);
+    }
+    return err;
+}
+
+/* ---- the swap ---- */
+
+static int copy_all(struct transfer *t, bool complete)
+{
+    struct msg_clone_snapshot message;
+    struct msg_clone_snapshot_reply source;
+    int err =
+        clone_call(t->clone, 0, MSG_CLONE_SNAPSHOT, &message.ref, &source, &t->payload, t->msg);
+
+    if (err != 0)
+        return err;
+    /* A source that the leader considers healthy may just have found corruption at startup. */
+    if (complete && source.last < t->clone->request.last)
+        return tg_fail(t->msg, TG_BEHIND, "the source only has versions up to %" PRIu64,
+                       source.last);
+    if ((err = manifest_decode(slice_of(t->payload.data, t->payload.len), &t->manifest)) != 0)
+        return err;
+    remove_obsolete_parts(t);
+    for (uint32_t i = 0; i < 2 * t->manifest->run_count && err == 0; i++)
+        if (part_at(t->manifest, i)->id != 0)
+            err = copy_part(t, part_at(t->manifest, i));
+    /* A part without a pin would still have the id that it has on the source. */
+    for (uint32_t i = 0; i < 2 * t->manifest->run_count && err == 0; i++)
+        TG_CHECK(part_at(t->manifest, i)->id == 0 || part_at(t->manifest, i)->pin != NULL);
+    return err != 0 ? err : copy_changelog(t, &source, complete);
+}
+
+int clone_snapshot(struct clone_tablet *clone, bool complete, struct tg_errmsg *msg)
+{
+    struct transfer t = {.clone = clone,
+                         .copy = clone->unfinished != NULL ? clone->unfinished
+                                                           : tg_must_calloc(1, sizeof *t.copy),
+                         .verifier = {clone->store, clone->tablets, clone_progress, clone, 0},
+                         .msg = msg};
+
+    int err = copy_all(&t, complete);
+    bool resumable = err != 0 && err != TG_NOMEM && err != TG_NOSPACE && !clone_peer_lacks(err);
+    if (err == 0) {
+        FAILPOINT("clone.before_swap");
+        err = changelog_import_commit(&t.copy->import, t.manifest);
+    }
+    if (err == 0) {
+        FAILPOINT("clone.after_swap");
+        clone->took_snapshot = true;
+        log_info("clone", "snapshot_installed tablet=%lu source=%u flushed=%lu runs=%u",
+                 clone->request.tablet, clone->request.source, t.manifest->flushed,
+                 t.manifest->run_count);
+    }
+    clone->unfinished = resumable ? t.copy : NULL;
+    if (!resumable)
+        snapshot_copy_free(t.copy);
+    manifest_release(t.manifest);
+    buf_close(&t.payload);
+    return err;
+}

@@ -1,0 +1,374 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A lease is an open tablet_state. It keeps the snapshot's parts on disk and delays trimming, so the
+ * requester can also fetch the versions that arrive while it copies, however short the retention. */
+#include "participant/storage/repair/clone_source.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/memory_account.h"
+#include "common/base/thread_pool.h"
+#include "common/rpc/rpc.h"
+#include "participant/storage/repair/image_reader.h"
+#include "participant/storage/repair/tablet_verify.h"
+#include "participant/storage/rowset/rowset_writer.h"
+#include "participant/storage/store/rowset_reader.h"
+#include "participant/storage/tablet/changelog.h"
+
+_Static_assert((size_t)ROWSET_WRITER_META_BYTES_MAX + 1024 * 1024 <= RPC_HEADER_BYTES_MAX,
+               "rowset metadata must fit in an RPC header");
+
+enum {
+    EXPIRE_POLL_MS = 500,
+    ENTRY_COST_BYTES =
+        32 * 1024 /* copying this much takes about as long as cloning one small version */
+};
+
+struct lease {
+    struct clone_ref ref; /* tablet 0: unused */
+    uint64_t expires_ms;
+    unsigned users;
+    struct tablet_state state;
+};
+
+struct clone_source {
+    struct store *store;
+    struct tablet_set *tablets;
+    struct clock *clock;
+    struct thread_pool *pool;
+    atomic_bool closing;
+    pthread_mutex_t lock; /* protects the leases */
+    struct lease leases[CLONE_LEASES_MAX];
+};
+
+struct request {
+    struct thread_pool_item work;
+    struct clone_source *source;
+    uint16_t type;
+    union {
+        struct clone_ref ref;
+        struct msg_clone_list list;
+        struct msg_clone_read read;
+        struct msg_clone_pack pack;
+        struct msg_clone_images images;
+    };
+    clone_source_done *done;
+    void *data;
+    struct tablet_state state; /* the current one */
+    struct lease *lease;       /* NULL if the round has none */
+    bool caught_up;
+    struct buf header, payload;
+};
+
+/* ---- leases ---- */
+
+/* Requires the lock. */
+static void expire_leases(struct clone_source *source, uint64_t now_ms)
+{
+    for (struct lease *lease = source->leases; lease < source->leases + CLONE_LEASES_MAX; lease++) {
+        if (lease->ref.tablet != 0 && lease->users == 0 && lease->expires_ms <= now_ms) {
+            tablet_state_close(&lease->state);
+            *lease = (struct lease){0};
+        }
+    }
+}
+
+static uint64_t on_idle(void *data)
+{
+    struct clone_source *source = data;
+
+    pthread_mutex_lock(&source->lock);
+    expire_leases(source, clock_monotonic_ms(source->clock));
+    pthread_mutex_unlock(&source->lock);
+    return EXPIRE_POLL_MS;
+}
+
+/* Finds the round's lease, which a snapshot request creates, and shortens those of earlier rounds. */
+static void acquire_lease(struct request *r)
+{
+    struct clone_source *source = r->source;
+    bool create = r->type == MSG_CLONE_SNAPSHOT && r->ref.tablet != 0;
+    struct lease *unused = NULL;
+    uint64_t now_ms = clock_monotonic_ms(source->clock);
+
+    pthread_mutex_lock(&source->lock);
+    expire_leases(source, now_ms);
+    for (struct lease *lease = source->leases; lease < source->leases + CLONE_LEASES_MAX; lease++) {
+        if (lease->ref.tablet == 0)
+            unused = lease;
+        else if (lease->ref.tablet != r->ref.tablet || lease->ref.node != r->ref.node)
+            continue;
+        else if (lease->ref.round == r->ref.round)
+            r->lease = lease;
+        else if (lease->ref.round < r->ref.round && lease->expires_ms > now_ms + CLONE_LINGER_MS)
+            lease->expires_ms = now_ms + CLONE_LINGER_MS;
+    }
+    if (create && r->lease == NULL && unused != NULL) {
+        r->lease = unused;
+        unused->ref = r->ref;
+        tablet_set_state(source->tablets, r->ref.tablet, &unused->state);
+    }
+    if (r->lease != NULL)
+        r->lease->users++;
+    pthread_mutex_unlock(&source->lock);
+}
+
+static void release_lease(struct request *r)
+{
+    if (r->lease == NULL)
+        return;
+    pthread_mutex_lock(&r->source->lock);
+    r->lease->users--;
+    r->lease->expires_ms =
+        clock_monotonic_ms(r->source->clock) + (r->caught_up ? CLONE_LINGER_MS : CLONE_LEASE_MS);
+    pthread_mutex_unlock(&r->source->lock);
+}
+
+/* ---- handlers ---- */
+
+static int fill_binds(const struct tablet_state *state, version_t after,
+                      struct msg_clone_list_reply *reply)
+{
+    struct changelog_cursor cursor;
+    uint32_t total = 0;
+    int err = 0;
+
+    reply->binds = tg_must_calloc(CLONE_LIST_VERSIONS_MAX, sizeof *reply->binds);
+    changelog_open(&cursor, state, after, UINT64_MAX);
+    while (err == 0 && reply->count < CLONE_LIST_VERSIONS_MAX && total < CLONE_LIST_ROWSETS_MAX &&
+           changelog_next(&cursor)) {
+        struct publish_bind *bind = &reply->binds[reply->count++];
+        struct buf rowsets = BUF_INIT;
+
+        *bind = cursor.entry;
+        buf_append(&rowsets, bind->rowsets, bind->rowset_count * sizeof *bind->rowsets);
+        bind->rowsets = (void *)rowsets.data;
+        total += bind->rowset_count;
+        err = rowsets.err;
+    }
+    return changelog_close(&cursor) != 0 && reply->count == 0 ? cursor.err : err;
+}
+
+static int serve_list(struct request *r)
+{
+    const struct checkpoint *checkpoint = &r->state.map.checkpoint;
+    version_t after = r->list.after > checkpoint->trimmed ? r->list.after : checkpoint->trimmed;
+    version_t packed = checkpoint->version > after ? checkpoint->version - after : 0;
+    struct msg_clone_list_reply reply = {
+        .last = version_map_last(&r->state.map),
+        .long_log = packed >
+                    CLONE_LIST_VERSIONS_MAX +
+                        (checkpoint->bytes + manifest_bytes(r->state.manifest)) / ENTRY_COST_BYTES};
+    version_t previous;
+
+    reply.at = r->list.after < reply.last ? r->list.after : reply.last;
+    int err = changelog_find(&r->state, after, &previous, &reply.chain);
+    if (err == 0)
+        err = previous > r->list.after ? TG_EXPIRED : fill_binds(&r->state, after, &reply);
+    if (err == 0)
+        msg_clone_list_reply_encode(&reply, &r->header);
+    r->caught_up = err == 0 && reply.count == 0;
+    msg_clone_list_reply_close(&reply);
+    return err;
+}
+
+static int serve_read(struct request *r)
+{
+    const struct msg_clone_read *message = &r->read;
+    struct rowset_reader reader;
+
+    if (is_run_part(message->rowset) && r->lease == NULL)
+        return TG_STALE; /* after a restart, the id may name another part */
+    int err = rowset_reader_open_version(r->source->store, r->ref.tablet, message->version,
+                                         message->rowset, &reader);
+    if (err != 0)
+        return err;
+    if (message->offset > reader.meta->bytes)
+        err = TG_INVALID;
+    if (err == 0) {
+        uint64_t len = reader.meta->bytes - message->offset;
+
+        if (len > message->len)
+            len = message->len;
+        struct msg_clone_read_reply reply = {.with_meta = message->offset == 0};
+        if (reply.with_meta)
+            reply.meta = *reader.meta; /* borrowed */
+        msg_clone_read_reply_encode(&reply, &r->header);
+        if (len > 0)
+            err = rowset_reader_bytes(&reader, message->offset, len, &r->payload);
+    }
+    rowset_reader_close(&reader);
+    return err;
+}
+
+static int serve_snapshot(struct request *r)
+{
+    if (r->lease == NULL)
+        return TG_BUSY;
+    const struct tablet_state *state = &r->lease->state;
+    const struct msg_clone_snapshot_reply reply = {changelog_start(state),
+                                                   version_map_last(&state->map)};
+
+    if (state->map.unusable || tablet_lacks_runs(state))
+        return TG_CORRUPT;
+    msg_clone_snapshot_reply_encode(&reply, &r->header);
+    manifest_encode(state->manifest, &r->payload);
+    return 0;
+}
+
+static int serve_pack(struct request *r)
+{
+    const struct tablet_state *state = &r->state;
+
+    if (r->pack.leased) {
+        /* A lease does not protect against a drop, or a repair of this replica. */
+        if (r->lease == NULL || r->lease->state.generation != state->generation)
+            return TG_STALE;
+        state = &r->lease->state;
+    }
+    return changelog_export(state, r->pack.after, r->pack.until, &r->payload);
+}
+
+/* An expired version in the tail is still complete, unless a flush has skipped rows ahead of a TRUNCATE.
+ * Replicas need it when corruption keeps them from flushing up to the horizon. */
+static bool has_images(const struct tablet_state *state, version_t version)
+{
+    version_t flushed = state->manifest->flushed;
+
+    return retention_keeps(&state->manifest->retention, version) ||
+           (version >= flushed && !changelog_tail_is_packed(state) &&
+            version_map_era(&state->map, UINT64_MAX) <= flushed);
+}
+
+/* Replicas have different trim marks, so this one may have deleted the chain of a retained version. A
+ * mark passes only confirmed versions, which change only if they are declared lost. */
+static bool has_passed(const struct tablet_state *state, const struct msg_clone_images *message)
+{
+    return message->chain_version < state->manifest->trim_mark &&
+           message->loss_generation == state->loss_generation;
+}
+
+static int serve_images(struct request *r)
+{
+    const struct msg_clone_images *message = &r->images;
+    struct msg_clone_images_reply reply = {0};
+    struct buf inputs = BUF_INIT;
+    struct digest chain = message->chain;
+    int err = has_images(&r->state, message->version) &&
+                      message->clustered >= r->state.manifest->clustered
+                  ? 0
+                  : TG_EXPIRED;
+
+    if (err == 0 && !has_passed(&r->state, message))
+        err = changelog_chain(&r->state, message->chain_version, &chain);
+    if (err == 0)
+        err = digest_equal(&chain, &message->chain) ? image_inputs(&r->state, message, &inputs)
+                                                    : TG_BEHIND;
+    if (err == 0)
+        err = image_read(&r->state, &inputs, message, &reply, &r->payload);
+    if (err == 0)
+        msg_clone_images_reply_encode(&reply, &r->header);
+    msg_clone_images_reply_close(&reply);
+    buf_close(&inputs);
+    return err;
+}
+
+static int serve(struct request *r)
+{
+    switch (r->type) {
+    case MSG_CLONE_LIST:
+        return serve_list(r);
+    case MSG_CLONE_READ:
+        return serve_read(r);
+    case MSG_CLONE_SNAPSHOT:
+        return serve_snapshot(r);
+    case MSG_CLONE_PACK:
+        return serve_pack(r);
+    default:
+        return serve_images(r);
+    }
+}
+
+/* ---- threads ---- */
+
+static void finish(struct request *r, int err)
+{
+    if (err == 0)
+        err = r->header.err != 0 ? r->header.err : r->payload.err;
+    if (err != 0) {
+        buf_close(&r->header);
+        buf_close(&r->payload);
+    }
+    r->done(r->data, err, &r->header, &r->payload);
+    buf_close(&r->header);
+    buf_close(&r->payload);
+    record_close(message_find(r->type)->request, &r->ref);
+    free(r);
+}
+
+static void handle_request(void *data)
+{
+    struct request *r = data;
+    struct memory_account *account = memory_account_open_unlimited(store_memory(r->source->store));
+
+    memory_account_enter(account);
+    acquire_lease(r);
+    tablet_set_state(r->source->tablets, r->ref.tablet, &r->state);
+    int err = atomic_load(&r->source->closing) ? TG_CLOSED : serve(r);
+    tablet_state_close(&r->state);
+    release_lease(r);
+    memory_account_enter(NULL);
+    memory_account_close(account);
+    if (err == TG_CORRUPT || (r->type == MSG_CLONE_LIST && r->list.suspect))
+        tablet_set_suspect(r->source->tablets, r->ref.tablet);
+    finish(r, err);
+}
+
+struct clone_source *clone_source_open(struct store *store, struct tablet_set *tablets,
+                                       struct clock *clock)
+{
+    struct clone_source *s = tg_must_calloc(1, sizeof *s);
+    const struct thread_pool_options options = {.threads_min = 1,
+                                                .threads_max = CLONE_SOURCE_THREADS,
+                                                .queue_max = CLONE_SOURCE_QUEUE_MAX,
+                                                .on_idle = on_idle,
+                                                .data = s};
+
+    s->store = store;
+    s->tablets = tablets;
+    s->clock = clock;
+    pthread_mutex_init(&s->lock, NULL);
+    s->pool = thread_pool_open(&options);
+    return s;
+}
+
+void clone_source_close(struct clone_source *source)
+{
+    if (source == NULL)
+        return;
+    atomic_store(&source->closing, true);
+    thread_pool_close(source->pool);
+    expire_leases(source, UINT64_MAX);
+    pthread_mutex_destroy(&source->lock);
+    free(source);
+}
+
+void clone_source_serve(struct clone_source *source, node_id node, uint16_t type,
+                        struct slice header, clone_source_done *done, void *data)
+{
+    TG_CHECK(message_is_for_clone_source(type));
+    struct request *r = tg_must_malloc(sizeof *r);
+
+    *r = (struct request){.work = {.run = handle_request, .data = r},
+                          .source = source,
+                          .type = type,
+                          .done = done,
+                          .data = data};
+    int err = record_decode(message_find(type)->request, header, &r->ref);
+    if (err == 0)
+        err = r->ref.source == node ? thread_pool_submit(source->pool, &r->work) : TG_FENCED;
+    if (err != 0)
+        finish(r, err);
+}

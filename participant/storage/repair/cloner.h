@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the clones requested by the leader (MSG_CLONE) on a small, throttled thread pool. When idle,
+ * it verifies tablets on which a read has failed. Thread-safe. */
+#ifndef TG_PARTICIPANT_STORAGE_REPAIR_CLONER_H
+#define TG_PARTICIPANT_STORAGE_REPAIR_CLONER_H
+
+#include "participant/storage/repair/clone_tablet.h"
+#include "participant/storage/repair/corruption_list.h"
+
+enum {
+    CLONER_THREADS = 2,
+    CLONER_WORK_MAX = 64,         /* queued, running or finished */
+    CLONER_RECENT_MAX = 256,      /* tablets whose last request time is remembered */
+    CLONER_UNFINISHED_MAX = 8,    /* interrupted snapshot clones kept for the next round... */
+    CLONER_UNFINISHED_MS = 20000, /* ...which the leader starts within half this time */
+    CLONER_IDLE_MS = 200          /* between checks for suspect tablets */
+};
+
+struct cloner_options {
+    struct store *store;
+    struct tablet_set *tablets;
+    struct corruption_list *corruption;
+    struct clock *clock;
+    struct clone_calls calls;
+    uint64_t bytes_per_s; /* fetched or verified; 0: no limit */
+};
+
+struct cloner;
+
+struct cloner *cloner_open(const struct cloner_options *options);
+/* Cancels all clones and joins the threads. Accepts NULL. */
+void cloner_close(struct cloner *cloner);
+
+/* Starts a round, or reports the progress of one already started (see msg_clone.h). Does not block.
+ * Errors: TG_BUSY (CLONER_WORK_MAX unfinished rounds), TG_CLOSED. */
+int cloner_request(struct cloner *cloner, const struct msg_clone *message,
+                   struct msg_clone_reply *reply);
+/* Whether a clone of the tablet was requested at or after since_ms (monotonic). Errs towards true
+ * if the history has overflowed. */
+bool cloner_requested_since(struct cloner *cloner, tablet_id tablet, uint64_t since_ms);
+/* Totals of successful rounds, fetched bytes, installed snapshots and range repairs. */
+uint64_t cloner_rounds(const struct cloner *cloner);
+uint64_t cloner_bytes(const struct cloner *cloner);
+uint64_t cloner_snapshots(const struct cloner *cloner);
+uint64_t cloner_range_repairs(const struct cloner *cloner);
+
+struct peer_clients;
+/* Sets up `calls` to use RPC. */
+void clone_calls_init(struct clone_calls *calls, struct peer_clients *peers);
+
+#endif

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* LMDB reads through mmap, so a disk error, a truncated file or a corrupt page raises SIGBUS or
+ * SIGSEGV. This handler reports the affected environment and the remedy, then exits. Other faults
+ * go to the previous handler. */
+#ifndef TG_PARTICIPANT_STORAGE_STORE_LMDB_GUARD_H
+#define TG_PARTICIPANT_STORAGE_STORE_LMDB_GUARD_H
+
+#include <stddef.h>
+
+enum { LMDB_GUARD_MAPS_MAX = 64, LMDB_GUARD_EXIT_CODE = 70 /* EX_SOFTWARE, as store_fatal */ };
+
+/* Attributes faults in [base, base + len) to the environment at `path`, which must stay valid until
+ * it is removed. Maps beyond LMDB_GUARD_MAPS_MAX are not guarded. Thread-safe. */
+void lmdb_guard_add(const char *path, void *base, size_t len);
+void lmdb_guard_remove(const char *path);
+
+/* Tells the operator how to recover from a corrupt store. */
+extern const char lmdb_guard_advice[];
+
+#endif

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* LRU cache of decoded rowset metadata and inline content. Thread-safe. */
+#ifndef TG_PARTICIPANT_STORAGE_STORE_ROWSET_CACHE_H
+#define TG_PARTICIPANT_STORAGE_STORE_ROWSET_CACHE_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "common/base/buf.h"
+#include "common/catalog/rowset.h"
+
+struct rowset_cache;
+
+struct rowset_cached {
+    struct rowset_cached *next;  /* hash chain */
+    struct rowset_cached *newer; /* LRU list */
+    struct rowset_cached *older;
+    atomic_uint refs;
+    size_t bytes;
+    bool is_inline;
+    struct rowset_meta meta;
+    struct buf content;             /* set if is_inline */
+    _Atomic(uint64_t *) key_filter; /* set at most once; see key_filter.h */
+    /* A tablet's shared rowset borrows its metadata and content from the entry of the whole block, whose
+     * tablet is 0. It is cached only while that is. */
+    struct rowset_cached *whole;
+    struct rowset_block_ref block;
+    /* Of the whole block. */
+    struct buf holders; /* see shared_store.h */
+    uint32_t views;     /* cached entries that borrow from it */
+};
+
+struct rowset_cache *rowset_cache_init(uint64_t bytes_max);
+/* All references must have been released. */
+void rowset_cache_free(struct rowset_cache *cache);
+
+/* Returns an empty entry with one reference. */
+struct rowset_cached *rowset_cached_new(void);
+/* Returns a tablet's part of a shared block, or NULL if it was no holder when the block was read. */
+struct rowset_cached *rowset_cached_view(struct rowset_cached *whole, tablet_id tablet);
+void rowset_cached_release(struct rowset_cached *cached);
+
+/* Returns a new reference, or NULL. */
+struct rowset_cached *rowset_cache_find(struct rowset_cache *cache, tablet_id tablet,
+                                        rowset_id rowset);
+/* Inserts an entry, keyed by its metadata, unless it is already cached or too large. The caller
+ * keeps its own reference. */
+void rowset_cache_put(struct rowset_cache *cache, struct rowset_cached *cached);
+void rowset_cache_remove(struct rowset_cache *cache, tablet_id tablet, rowset_id rowset);
+void rowset_cache_clear(struct rowset_cache *cache);
+
+#endif

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The store's internals, private to this module. */
+#ifndef TG_PARTICIPANT_STORAGE_STORE_STORE_INTERNAL_H
+#define TG_PARTICIPANT_STORAGE_STORE_STORE_INTERNAL_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "participant/storage/store/shared_store.h"
+#include "participant/storage/store/store.h"
+#include "participant/storage/store/store_writer.h"
+
+struct intent_log;
+struct open_table;
+struct rowset_cache;
+struct disk_reserve;
+
+enum block_class { BLOCKS_64K = 0, BLOCKS_256K = 1, BLOCK_CLASSES = 2 };
+
+/* Returns a block environment's free pages to the file system; see store_space.c. */
+struct space_return {
+    struct store_work work; /* must be first */
+    struct lmdb_env *env;
+    atomic_bool queued;
+    /* The rest belongs to the thread that set `queued`, and then to the writer. */
+    uint64_t wanted_bytes;
+    uint64_t kept_pages; /* free pages that the last attempt could not return */
+};
+
+struct stored_points {
+    struct store_work work; /* must be first */
+    struct store *store;
+    pthread_mutex_t lock; /* protects everything below */
+    struct log_points seen;
+    bool is_dirty;
+    bool was_put; /* since the last store_save_log_points */
+    bool is_saving;
+};
+
+struct store {
+    char *dir;
+    int lock_fd; /* holds the lock on DATA/lock */
+    struct store_options options;
+    struct disk_reserve *disk;
+    atomic_uint_fast64_t run_bytes_in_flight; /* extents that passed or await the space check */
+    struct lmdb_env meta;
+    struct lmdb_env blocks[BLOCK_CLASSES];
+    MDB_dbi db_meta;
+    MDB_dbi db_tablet;
+    MDB_dbi db_staged;
+    MDB_dbi db_rowset;
+    MDB_dbi db_version;
+    MDB_dbi db_external;
+    MDB_dbi db_checkpoint;
+    MDB_dbi db_pack;
+    MDB_dbi db_run;
+    MDB_dbi db_manifest;
+    MDB_dbi db_summary;
+    MDB_dbi db_shared;
+    MDB_dbi db_shared_block;
+    MDB_dbi db_shared_pack;
+    MDB_dbi db_block[BLOCK_CLASSES];
+    struct store_writer *meta_writer;
+    struct store_writer *block_writer[BLOCK_CLASSES];
+    struct intent_log *intents; /* intent_log.h */
+    /* Only for the meta writer; see shared_seal_apply. */
+    struct shared_cursor seal_cursor;
+    size_t seal_cursor_txn;
+    struct space_return returns[BLOCK_CLASSES];
+    struct open_table *open;    /* rowsets being written: rowset_open.h */
+    struct rowset_cache *cache; /* rowset_cache.h */
+    pthread_mutex_t drop_lock;  /* serializes drops, and holds against drops */
+    struct stored_points points;
+    atomic_ullong disk_checked_until_ms; /* the free-space check is cached until then */
+};
+
+/* store_log_point.c */
+int store_load_log_points(struct store *store);
+void store_put_log_points(struct store *store, struct lmdb_txn *txn);
+
+/* Replaces the map sizes of store->options that are 0. `files` are the names of all environments, meta first. */
+void store_choose_maps(struct store *store, const char *const files[1 + BLOCK_CLASSES]);
+
+/* The tablet's highest version that has a record, even a corrupt one, or is in the checkpoint; 0 if none. */
+version_t version_last_recorded(struct store *store, struct lmdb_txn *txn, tablet_id tablet);
+
+/* A frame in chunks of one page, under keys of the form of store_key_pack (pack_store.c). Both changes
+ * return the stored size. */
+uint64_t chunks_put(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet, uint64_t series,
+                    version_t last, struct slice frame);
+uint64_t chunks_delete(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet, uint64_t series,
+                       version_t after, version_t until);
+/* Appends the first frame that ends above `after`, and returns its `last`, or 0. */
+version_t chunks_get(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet, uint64_t series,
+                     version_t after, struct buf *out);
+
+#endif

@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* How much space the store uses, and how much it has left. */
+#include <limits.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include "common/base/disk_space.h"
+#include "common/base/log.h"
+#include "participant/storage/store/disk_reserve.h"
+#include "participant/storage/store/intent_log.h"
+#include "participant/storage/store/store_internal.h"
+
+#define MAP_GROWTH_USUAL (UINT64_C(256) << 30)
+#define MAP_GROWTH_MAX   (UINT64_C(16) << 40)
+#define MAP_GROWTH_MIN   (UINT64_C(64) << 20)
+
+enum {
+    RETURN_BELOW_RESERVES = 3,    /* compaction needs two */
+    RETURN_BYTES_MAX = 256 << 20, /* at a time, because the writer does nothing else meanwhile */
+    RETURN_PAGES_MIN = 256
+};
+
+static uint64_t file_bytes(const struct store *store, const char *name)
+{
+    char path[PATH_MAX];
+    struct stat file;
+    (void)snprintf(path, sizeof path, "%s/%s/data.mdb", store->dir, name);
+    return stat(path, &file) == 0 ? (uint64_t)file.st_size : 0;
+}
+
+static bool has_address_space(uint64_t bytes)
+{
+    /* cppcheck-suppress invalidFunctionArg ; an anonymous mapping has no descriptor */
+    void *map = mmap(NULL, bytes, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    return map != MAP_FAILED && munmap(map, bytes) == 0;
+}
+
+/* A map cannot grow while it is read. Each file may therefore grow by twice the size of the disk, which
+ * lets the disk be enlarged, but together by at most half of the address space that is left. */
+void store_choose_maps(struct store *store, const char *const files[1 + BLOCK_CLASSES])
+{
+    struct store_options *options = &store->options;
+    const bool meta = options->meta_map_bytes == 0, blocks = options->blocks_map_bytes == 0;
+    const uint64_t chosen = (meta ? 1u : 0u) + (blocks ? BLOCK_CLASSES : 0u);
+    if (chosen == 0)
+        return;
+    if (meta)
+        options->meta_map_bytes = file_bytes(store, files[0]);
+    if (blocks)
+        options->blocks_map_bytes = MAX(file_bytes(store, files[1]), file_bytes(store, files[2]));
+    const uint64_t fixed = options->meta_map_bytes + BLOCK_CLASSES * options->blocks_map_bytes;
+    const uint64_t total = disk_total_bytes(store->dir);
+    uint64_t growth = MAX(MAP_GROWTH_USUAL, 2 * MIN(total, MAP_GROWTH_MAX / 2));
+    while (growth > MAP_GROWTH_MIN && !has_address_space(fixed + 2 * chosen * growth))
+        growth /= 2;
+    if (growth < MIN(total, MAP_GROWTH_MAX))
+        log_warn("store", "address_space_limited file_growth_bytes=%lu disk_bytes=%lu hint=%s",
+                 growth, total,
+                 log_quote("raise ulimit -v, or set meta_map_bytes and blocks_map_bytes"));
+    options->meta_map_bytes += meta ? growth : 0;
+    options->blocks_map_bytes += blocks ? growth : 0;
+}
+
+static int write_nothing(struct store_work *work, struct lmdb_txn *txn)
+{
+    (void)work;
+    return txn->err;
+}
+
+/* Runs on the writer thread, between its transactions. */
+static void return_pages(struct store_work *work, int err)
+{
+    struct space_return *self = (struct space_return *)work;
+    struct lmdb_pages pages;
+    if (err == 0 && lmdb_env_pages(self->env, true, &pages) == 0) {
+        self->kept_pages = MIN(self->kept_pages, lmdb_pages_on_disk(&pages));
+        if (lmdb_pages_on_disk(&pages) >= self->kept_pages + RETURN_PAGES_MIN) {
+            if (pages.fresh >= RETURN_PAGES_MIN / 2)
+                (void)lmdb_env_advance(self->env);
+            const uint64_t bytes = lmdb_env_punch_holes(self->env, self->wanted_bytes);
+            if (bytes > 0)
+                log_debug("store", "space_returned environment=%s bytes=%lu", self->env->name,
+                          bytes);
+            if (bytes < self->wanted_bytes && lmdb_env_pages(self->env, true, &pages) == 0)
+                self->kept_pages = lmdb_pages_on_disk(&pages);
+        }
+    }
+    atomic_store(&self->queued, false);
+}
+
+void store_return_space(struct store *store)
+{
+    const uint64_t goal = RETURN_BELOW_RESERVES * store->options.disk_reserve_bytes;
+    const uint64_t free_bytes = disk_reserve_free_bytes(store->disk);
+    for (int i = 0; i < BLOCK_CLASSES && free_bytes < goal; i++) {
+        struct space_return *self = &store->returns[i];
+        if (atomic_exchange(&self->queued, true))
+            continue;
+        self->work =
+            (struct store_work){.essential = true, .apply = write_nothing, .done = return_pages};
+        self->env = &store->blocks[i];
+        self->wanted_bytes = MIN(goal - free_bytes, RETURN_BYTES_MAX);
+        if (store_writer_submit(store->block_writer[i], &self->work) != 0)
+            atomic_store(&self->queued, false);
+    }
+}
+
+int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_bytes)
+{
+    struct statvfs disk;
+    if (statvfs(store->dir, &disk) != 0)
+        return TG_IO;
+    *free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+    *total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
+    return 0;
+}
+
+/* Sets *used_bytes and adds the environment to the totals in `usage`. */
+static int measure(struct lmdb_env *env, uint64_t *used_bytes, struct store_usage *usage)
+{
+    struct lmdb_pages pages;
+    int err = lmdb_env_pages(env, true, &pages);
+    if (err != 0)
+        return err;
+    /* A commit between the two counts may free pages beyond `last`. */
+    uint64_t used = pages.last - MIN(pages.last, pages.usable + pages.fresh + pages.pinned);
+    *used_bytes = used * env->page_bytes;
+    usage->reusable_bytes += (lmdb_pages_on_disk(&pages) + pages.spare) * env->page_bytes;
+    usage->map_used_percent = MAX(usage->map_used_percent, 100 * used / pages.map);
+    return 0;
+}
+
+int store_measure(struct store *store, struct store_usage *usage)
+{
+    *usage = (struct store_usage){0};
+    int err = measure(&store->meta, &usage->meta_bytes, usage);
+    if (err == 0)
+        err = measure(&store->blocks[BLOCKS_64K], &usage->blocks_64k_bytes, usage);
+    if (err == 0)
+        err = measure(&store->blocks[BLOCKS_256K], &usage->blocks_256k_bytes, usage);
+    return err;
+}
+
+static uint64_t commits_of(const struct lmdb_env *env)
+{
+    MDB_envinfo info;
+    return mdb_env_info(env->env, &info) == 0 ? info.me_last_txnid : 0;
+}
+
+uint64_t store_commits(const struct store *store)
+{
+    return commits_of(&store->meta) + commits_of(&store->blocks[BLOCKS_64K]) +
+           commits_of(&store->blocks[BLOCKS_256K]);
+}
+
+uint64_t store_intent_syncs(const struct store *store)
+{
+    return intent_log_syncs(store->intents);
+}
+
+uint64_t store_reusable_bytes(struct store *store)
+{
+    struct store_usage usage;
+    return store_measure(store, &usage) == 0 ? usage.reusable_bytes : 0;
+}

@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Exact decimal arithmetic. */
+#include "sql/expr/decimal.h"
+
+typedef unsigned __int128 uint128;
+
+#define E13 ((__int128)10000000000000)
+#define THIRTEEN_POWERS(x)                                                                        \
+    1 * (x), 10 * (x), 100 * (x), 1000 * (x), 10000 * (x), 100000 * (x), 1000000 * (x),           \
+        10000000 * (x), 100000000 * (x), 1000000000 * (x), 10000000000 * (x), 100000000000 * (x), \
+        1000000000000 * (x)
+
+const __int128 DECIMAL_POWERS[] = {THIRTEEN_POWERS(1), THIRTEEN_POWERS(E13),
+                                   THIRTEEN_POWERS((E13) * (E13))};
+
+static uint128 magnitude(__int128 value)
+{
+    return value < 0 ? -(uint128)value : (uint128)value;
+}
+
+/* Binary long multiplication; the partial product is a quotient and remainder of d <= 2^127. */
+static bool divide_product(uint128 a, uint128 b, uint128 d, uint128 *quotient, uint128 *remainder)
+{
+    const uint128 a_quotient = a / d, a_remainder = a % d;
+    uint128 q = 0, r = 0;
+
+    for (int bit = 127; bit >= 0; bit--) {
+        if (q >> 127)
+            return false;
+        q = 2 * q + (2 * r >= d);
+        r = 2 * r >= d ? 2 * r - d : 2 * r;
+        if ((b >> bit & 1) == 0)
+            continue;
+        r += a_remainder;
+        if (__builtin_add_overflow(q, a_quotient + (r >= d), &q))
+            return false;
+        r -= r >= d ? d : 0;
+    }
+    *quotient = q;
+    *remainder = r;
+    return true;
+}
+
+bool decimal_multiply_divide(__int128 a, __int128 b, __int128 divisor, __int128 *out)
+{
+    const bool negative = ((a < 0) != (b < 0)) != (divisor < 0);
+    const uint128 d = magnitude(divisor);
+    uint128 product, quotient, remainder;
+
+    if (!__builtin_mul_overflow(magnitude(a), magnitude(b), &product)) {
+        quotient = product / d;
+        remainder = product - quotient * d;
+    } else if (!divide_product(magnitude(a), magnitude(b), d, &quotient, &remainder)) {
+        return false;
+    }
+    const bool round_up = remainder >= d - remainder;
+    if (quotient > ((uint128)1 << 127) - !negative - round_up)
+        return false;
+    quotient += round_up;
+    *out = (__int128)(negative ? -quotient : quotient);
+    return true;
+}
+
+int decimal_compare(__int128 a, int a_scale, __int128 b, int b_scale)
+{
+    if (a_scale > b_scale)
+        return -decimal_compare(b, b_scale, a, a_scale);
+    if (!decimal_shift(a, b_scale - a_scale, &a))
+        return a < 0 ? -1 : 1;
+    return (a > b) - (a < b);
+}
+
+int decimal_whole_digits(struct column_type type)
+{
+    static const int DIGITS[] = {[TYPE_BOOLEAN] = 1, [TYPE_TINYINT] = 3, [TYPE_SMALLINT] = 5,
+                                 [TYPE_INT] = 10,    [TYPE_BIGINT] = 20, [TYPE_LARGEINT] = 38};
+
+    return type.kind == TYPE_DECIMAL ? type.precision - type.scale : DIGITS[type.kind];
+}
+
+struct column_type decimal_type(int whole_digits, int scale)
+{
+    int precision = whole_digits + scale;
+
+    if (precision > DECIMAL_PRECISION_MAX)
+        precision = DECIMAL_PRECISION_MAX;
+    return (struct column_type){.kind = TYPE_DECIMAL,
+                                .precision = (uint8_t)(precision > 0 ? precision : 1),
+                                .scale = (uint8_t)scale};
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Exact arithmetic on unscaled 128-bit integers. On overflow, functions return false and leave *out
+ * unchanged. */
+#ifndef TG_SQL_EXPR_DECIMAL_H
+#define TG_SQL_EXPR_DECIMAL_H
+
+#include "common/types/types.h"
+
+extern const __int128 DECIMAL_POWERS[DECIMAL_PRECISION_MAX + 1];
+
+static inline __int128 decimal_power(int digits)
+{
+    return DECIMAL_POWERS[digits];
+}
+
+/* a * b / divisor, rounded half away from zero. The product may exceed 128 bits. divisor != 0. */
+bool decimal_multiply_divide(__int128 a, __int128 b, __int128 divisor, __int128 *out);
+
+static inline bool decimal_multiply(__int128 a, __int128 b, __int128 *out)
+{
+    if (a != (int64_t)a || b != (int64_t)b)
+        return decimal_multiply_divide(a, b, 1, out);
+    *out = a * b;
+    return true;
+}
+
+/* value * 10^digits, rounded half away from zero; |digits| <= 38. */
+static inline bool decimal_shift(__int128 value, int digits, __int128 *out)
+{
+    return digits >= 0 ? decimal_multiply(value, decimal_power(digits), out)
+                       : decimal_multiply_divide(value, 1, decimal_power(-digits), out);
+}
+
+/* -1, 0 or 1. */
+int decimal_compare(__int128 a, int a_scale, __int128 b, int b_scale);
+/* The digits before the point of a boolean, integer or decimal type. */
+int decimal_whole_digits(struct column_type type);
+/* A DECIMAL type. If the digits do not fit, the scale is kept. */
+struct column_type decimal_type(int whole_digits, int scale);
+
+#endif

@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Typed expressions over column batches; docs/reference/expressions.md describes the language.
+ *
+ * A program holds the expressions of one load or read. Bind them once; then for each batch call
+ * expr_begin, expr_feed for the inputs, and expr_eval. Constants are folded, and an input is
+ * converted to each type only once. A program is used by one thread at a time. */
+#ifndef TG_SQL_EXPR_EXPR_H
+#define TG_SQL_EXPR_EXPR_H
+
+#include <stdatomic.h>
+
+#include "common/base/random.h"
+#include "common/types/time_zone.h"
+#include "common/types/type_tree.h"
+#include "common/types/vector.h"
+#include "sql/expr/sql_tree.h"
+
+enum { EXPR_MEMORY_MAX = 256 * 1024 * 1024 /* of a program's results, for one batch */ };
+
+/* Raise it with any change to the result or type of a cast or function. Stored index summaries of
+ * expressions are then ignored and built again. */
+enum { EXPR_RESULTS_VERSION = 2 };
+
+/* In inputs and results, a row's byte in vector.nulls says why it has no value. A fault is an error
+ * in one row. It propagates like NULL, but only a branch that is not taken can discard it. The
+ * consumer of a result must check for faults. */
+enum expr_state {
+    EXPR_VALUE = 0,
+    EXPR_NULL = 1,
+    EXPR_MALFORMED = 2, /* NULL because a cast or function could not read its input */
+    EXPR_OVERFLOW = 4,
+    EXPR_TOO_LONG = 8,
+    EXPR_TOO_SLOW = 16,
+    EXPR_INEXACT = 32,
+    EXPR_FAULTS = EXPR_OVERFLOW | EXPR_TOO_LONG | EXPR_TOO_SLOW | EXPR_INEXACT
+};
+
+static inline uint8_t expr_state_at(const struct vector *result, uint32_t row)
+{
+    return result->has_nulls ? result->nulls[row] : EXPR_VALUE;
+}
+const char *expr_fault_text(uint8_t state);
+
+/* Everything outside the inputs that a result may depend on. The pointers are borrowed. */
+struct expr_env {
+    const struct time_zone *zone; /* NULL is UTC */
+    uint64_t now_us;              /* Unix time */
+    struct random_source *random; /* if NULL, uuid() is refused */
+};
+
+struct expr_program;
+struct expr; /* owned by its program */
+
+struct expr_program *expr_program_open(const struct expr_env *env);
+void expr_program_close(struct expr_program *p); /* accepts NULL */
+/* How many rows, up to `max`, the next batch should have so that the strings computed for it take a few
+ * megabytes. The estimate comes from the previous batch. */
+uint32_t expr_batch_rows(const struct expr_program *p, uint32_t max);
+size_t expr_program_memory(const struct expr_program *p); /* accepts NULL */
+/* Errors are sticky: after the first, the functions below accept and return NULL. This returns 0,
+ * TG_INVALID, TG_UNSUPPORTED, TG_TOO_LARGE, TG_CANCELED or TG_NOMEM. */
+int expr_program_error(const struct expr_program *p, struct tg_errmsg *msg);
+/* Makes evaluation fail with TG_CANCELED soon after another thread sets *stop. Borrows the flag until
+ * the next call. Both pointers may be NULL. */
+void expr_program_watch(struct expr_program *p, const atomic_bool *stop);
+/* The work of binding a program's patterns is limited. Programs that are given the same counter,
+ * which starts at 0, share that limit. Borrows the counter. Accepts a NULL program. */
+void expr_program_share_pattern_cost(struct expr_program *p, uint64_t *cost);
+
+/* Returns the input or other expression that a name stands for, or NULL if it is unknown. */
+typedef struct expr *expr_resolver(void *ctx, const char *name);
+
+/* Sees each node before it is bound, with the resolver's ctx. Returns what stands for the whole node,
+ * such as the result of an aggregate, or NULL to bind it as usual. */
+typedef struct expr *expr_substitute(void *ctx, const struct sql_node *node);
+void expr_program_substitute(struct expr_program *p, expr_substitute *substitute);
+/* Refuses < and similar operators on nested values, whose text has another order than their elements. Not
+ * for stored indexes, which must still bind. */
+void expr_program_refuse_nested_order(struct expr_program *p);
+
+/* `tree` has the element types of a nested type, and is borrowed. Without it, subscripts are refused. */
+struct expr *expr_input(struct expr_program *p, struct column_type type,
+                        const struct type_node *tree);
+/* The tree is not needed afterwards. */
+struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr_resolver *resolve,
+                       void *ctx);
+/* The same for the value of a column whose times are in `zone`, unless that is NULL: now() and curdate()
+ * use it. In the arguments of functions that apply a zone themselves, they keep the program's. */
+struct expr *expr_bind_in_zone(struct expr_program *p, const struct sql_node *node,
+                               expr_resolver *resolve, void *ctx, const struct time_zone *zone);
+/* Binds a condition. The result is a BOOLEAN whose byte is 0 if it is false or has no value. */
+struct expr *expr_bind_predicate(struct expr_program *p, const struct sql_node *node,
+                                 expr_resolver *resolve, void *ctx);
+/* Converts a value for a column of `type`; with `exact`, any loss is EXPR_INEXACT. For
+ * variable-length types the result is text, or VARBINARY if both types are, which the caller must still check against the type. */
+struct expr *expr_assign(struct expr_program *p, struct expr *value, struct column_type type,
+                         bool exact);
+struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column_type type);
+/* Whether a cast or an assignment converts `value` itself to this kind of type. */
+bool expr_program_casts(const struct expr_program *p, const struct expr *value,
+                        enum type_kind kind);
+
+/* Whether calls of the function with the same arguments may have different results. */
+bool expr_function_is_random(const char *name, uint32_t argument_count);
+
+struct column_type expr_type(const struct expr *e);
+/* The type of a result that may come from either of two branches. */
+struct column_type expr_common_type(struct column_type a, struct column_type b);
+
+/* Starts a batch of rows > 0. */
+void expr_begin(struct expr_program *p, uint32_t rows);
+/* Borrows `column` for this batch. It is first read by an expr_eval that depends on it. */
+void expr_feed(struct expr *input, const struct vector *column);
+/* The result is valid for this batch; a constant one, until the next call of expr_eval. */
+const struct vector *expr_eval(struct expr_program *p, struct expr *e);
+
+/* ---- TIME, ENUM and SET ---- */
+
+struct schema_column;
+
+/* Says that an input has the values of `column`, which is borrowed, and returns it. Either may be NULL. */
+struct expr *expr_declare(struct expr *e, const struct schema_column *column);
+/* The TIME, ENUM or SET column whose type `e` has, or NULL. */
+const struct schema_column *expr_declared(const struct expr *e);
+/* Replaces text such as "true" with "1" or "0", and keeps any other value. `e` may be NULL. */
+struct expr *expr_boolean_digit(struct expr_program *p, struct expr *e);
+/* A number that sorts as MySQL sorts these types. For other types, `e` itself. */
+struct expr *expr_sort_key(struct expr_program *p, struct expr *e);
+/* The reverse, for a TIME column. */
+struct expr *expr_time_of_key(struct expr_program *p, struct expr *key,
+                              const struct schema_column *column);
+
+/* ---- Losses ----
+ *
+ * A load must know when a result is not what its input said. A NULL input, a NULL that a function is
+ * defined to return, as for a missing JSON path, and a branch that is not taken lose nothing. */
+
+enum expr_loss_kind {
+    EXPR_LOSS_NONE,
+    EXPR_LOSS_DIGITS, /* a conversion rounded or truncated a value */
+    EXPR_LOSS_VALUE   /* a value became EXPR_MALFORMED, even if coalesce then replaced it */
+};
+
+/* Valid for one batch. */
+struct expr_loss {
+    enum expr_loss_kind kind;
+    uint32_t row;
+    const struct expr *origin; /* the cast or call */
+};
+
+/* Call it before binding; otherwise only EXPR_LOSS_VALUE is found. With `strict`, text from the inputs
+ * is read as with type_rules.strict. */
+void expr_program_track_losses(struct expr_program *p, bool strict);
+/* Empty text that a cast or function cannot read is then no loss. The result is still EXPR_MALFORMED. */
+void expr_program_allow_empty(struct expr_program *p);
+/* These two need an expr_eval of `e` for this batch. If the first is false, no row has a loss. */
+bool expr_has_losses(const struct expr *e);
+/* The worst loss among the values that the row's result depends on. */
+struct expr_loss expr_find_loss(struct expr *e, uint32_t row);
+/* The text of the value that was lost or rounded. It may be in `scratch`. */
+struct slice expr_loss_input(struct expr_loss loss, char scratch[TYPE_TEXT_MAX]);
+/* Describes an EXPR_LOSS_VALUE, such as "'x' is not a valid INT". */
+void expr_loss_print(struct expr_loss loss, struct buf *out);
+
+#endif

@@ -1,0 +1,520 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Conversions between types. The rarer ones go through text, and so agree with loads and reads. */
+#include <math.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "common/base/json.h"
+#include "common/base/utf8.h"
+#include "common/catalog/declared_type.h"
+#include "common/types/type_binary.h"
+#include "common/types/type_convert.h"
+#include "common/types/type_widen.h"
+#include "sql/expr/civil_time.h"
+#include "sql/expr/decimal.h"
+#include "sql/expr/expr_node.h"
+
+#define DOUBLE_EXACT_MAX 0x1p53 /* from here on, doubles skip integers */
+
+static void print_batch(struct expr *e, uint32_t rows)
+{
+    const struct vector *from = e->args[0]->column;
+    const size_t scale = e->args[0]->trims_fraction ? from->type.scale : 0;
+    char text[TYPE_TEXT_MAX];
+
+    TG_CHECK(scale <= DATETIME_SCALE_MAX);
+    for (uint32_t row = 0; row < rows; row++) {
+        uint8_t state = expr_state_at(from, row);
+        size_t len =
+            state == EXPR_VALUE ? type_print(from->type, vector_fixed(from, row), text) : 0;
+        if (scale > 0 && len > scale && memcmp(text + len - scale - 1, ".000000", scale + 1) == 0)
+            len -= scale + 1;
+        expr_store(e, row, state, &(struct expr_value){.s = slice_of(text, len)});
+    }
+}
+
+static void parse_batch(struct expr *e, uint32_t rows)
+{
+    const struct vector *from = e->args[0]->column;
+    static const struct time_zone UTC = {0};
+    const struct expr_program *p = e->program;
+    uint8_t *marks = expr_marks(e);
+    const struct type_rules rules = {.zone = p->env.zone != NULL ? p->env.zone : &UTC,
+                                     .strict = p->is_strict && !e->is_constant,
+                                     .exact = e->function->variant == EXPR_INEXACT,
+                                     .notes_rounding = marks != NULL};
+    const char *text = (const char *)from->bytes;
+    const uint32_t zero = 0;
+    struct vector *to = &e->result;
+
+    /* A row begins where the previous one ends. */
+    uint64_t flags = type_convert_column(e->type, text, &zero, from->ends, 1, 1, &rules, to, marks);
+    if (rows > 1)
+        flags |= type_convert_column(e->type, text, from->ends, from->ends + 1, 1, rows - 1, &rules,
+                                     to, marks != NULL ? marks + 1 : NULL);
+    if (flags & (CONVERT_NOMEM | CONVERT_LIMIT)) {
+        expr_no_memory(e->program);
+        return;
+    }
+    e->has_losses |= (flags & CONVERT_ROUNDED) != 0;
+    for (uint32_t row = 0; (to->has_nulls || from->has_nulls) && row < rows; row++) {
+        uint8_t state = expr_state_at(from, row);
+        if (state == EXPR_VALUE && vector_is_null(to, row))
+            state = (uint8_t)e->function->variant;
+        if (state != EXPR_VALUE)
+            expr_store(e, row, state, &(struct expr_value){.i = 0});
+    }
+}
+
+/* A TIME that is no time of day is packed with month 0, whole days as the year, and day 1 if it is negative. */
+static bool parse_clock(struct column_type type, struct slice clock, union type_value *value)
+{
+    enum { HOURS_MAX = 838 };
+    char text[TYPE_TEXT_MAX] = "2000-01-01 ";
+    const size_t at = strlen(text), sign = clock.len > 0 && clock.data[0] == '-';
+    const size_t len = clock.len - sign;
+
+    if (len == 0 || at + len >= sizeof text)
+        return false;
+    memcpy(text + at, clock.data + sign, len);
+    if (strchr(text, ':') == NULL || strspn(text + at, "0123456789:., AaPpMm") != len)
+        return false;
+    if (sign == 0 && type_parse(type, text, at + len, NULL, value) == TYPE_PARSED)
+        return true;
+    char *rest;
+    const unsigned long hours = strtoul(text + at, &rest, 10);
+    if (rest == text + at || *rest != ':' || hours > HOURS_MAX || strpbrk(rest, "Mm") != NULL)
+        return false;
+    text[at] = '0';
+    memmove(text + at + 1, rest, strlen(rest) + 1);
+    if (type_parse(type, text, strlen(text), NULL, value) != TYPE_PARSED)
+        return false;
+    const int64_t us = (int64_t)hours * US_PER_HOUR + (int64_t)type_datetime_us(value->i64);
+    value->i64 = type_pack_datetime(type_pack_date((uint32_t)(us / US_PER_DAY), 0, (uint32_t)sign),
+                                    (uint64_t)(us % US_PER_DAY));
+    return true;
+}
+
+int64_t expr_clock_us(int64_t time)
+{
+    const int64_t us = (int64_t)type_datetime_us(time);
+
+    if (civil_field(time, 'm') != 0)
+        return us;
+    return (civil_field(time, 'Y') * US_PER_DAY + us) * (civil_field(time, 'd') == 1 ? -1 : 1);
+}
+
+/* Also accepts a TIME, which has neither a date nor an offset. */
+static void clock_batch(struct expr *e, uint32_t rows)
+{
+    parse_batch(e, rows);
+    for (uint32_t row = 0; e->has_losses && e->program->err == 0 && row < rows; row++) {
+        union type_value value;
+
+        if (expr_state_at(&e->result, row) == EXPR_MALFORMED &&
+            parse_clock(e->type, vector_bytes(e->args[0]->column, row), &value)) {
+            e->result.nulls[row] = EXPR_VALUE;
+            if (e->has_marks)
+                e->marks.fixed[row] = 0;
+            expr_store(e, row, EXPR_VALUE, &(struct expr_value){.i = value.i64});
+        }
+    }
+}
+
+/* The text of the value that a document stands for: a string has no quotes, and null is NULL. With a
+ * `variant`, true and false are 1 and 0. */
+static uint8_t unwrap(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    struct json_doc *doc;
+    uint8_t state = EXPR_VALUE;
+
+    out->s = v[0].s;
+    if (out->s.len == 0 || strchr("\"tfn \t\r\n", out->s.data[0]) == NULL)
+        return EXPR_VALUE;
+    int err = json_doc_parse(out->s.data, out->s.len, NULL, &doc, NULL);
+    if (err != 0)
+        return err == TG_NOMEM ? expr_no_memory(e->program) : EXPR_MALFORMED;
+    const struct json_value *root = json_doc_root(doc);
+    if (json_value_kind(root) == JSON_NULL) {
+        state = EXPR_NULL;
+    } else if (json_value_kind(root) == JSON_BOOL && e->function->variant != 0) {
+        out->s = slice_str(json_value_bool(root) ? "1" : "0");
+    } else if (json_value_kind(root) == JSON_STRING) {
+        buf_append(&e->program->text, json_value_text(root).data, json_value_text(root).len);
+        state = expr_return_text(e, out);
+    }
+    json_doc_close(doc);
+    return state;
+}
+
+static uint8_t check_document(struct expr *e, struct slice text)
+{
+    struct json_doc *doc;
+    const int err = json_doc_parse(text.data, text.len, NULL, &doc, NULL);
+
+    json_doc_close(doc);
+    return err == 0 ? EXPR_VALUE : err == TG_NOMEM ? expr_no_memory(e->program) : EXPR_MALFORMED;
+}
+
+/* CAST to CHAR(n) or VARCHAR(n) keeps n characters, and to VARBINARY(n), n bytes. */
+static uint8_t text_to_text(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    out->s = v[0].s;
+    if (e->type.kind == TYPE_VARBINARY) {
+        if (out->s.len <= e->type.length)
+            return EXPR_VALUE;
+        out->s.len = e->type.length;
+        return EXPR_ROUNDED;
+    }
+    if (e->has_binary && !utf8_valid(out->s.data, out->s.len))
+        return EXPR_MALFORMED;
+    if (e->type.kind != TYPE_CHAR && e->type.kind != TYPE_VARCHAR)
+        return type_is_document(e->type) ? check_document(e, out->s) : EXPR_VALUE;
+    out->s.len = 0;
+    for (uint32_t i = 0; i < e->type.length && out->s.len < v[0].s.len; i++)
+        out->s.len = expr_next_char(v[0].s, out->s.len);
+    return out->s.len < v[0].s.len ? EXPR_ROUNDED : EXPR_VALUE;
+}
+
+static uint8_t to_boolean(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    out->i = e->args[0]->family == CLASS_REAL ? v[0].f != 0 : v[0].i != 0;
+    return EXPR_VALUE;
+}
+
+/* Unlike a condition, a column is expected to keep the number. */
+static uint8_t to_boolean_column(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const struct expr *from = e->args[0];
+
+    to_boolean(e, v, out);
+    const bool is_one =
+        from->family == CLASS_REAL ? v[0].f == 1 : v[0].i == decimal_power(from->type.scale);
+    return out->i == 0 || is_one ? EXPR_VALUE : EXPR_ROUNDED;
+}
+
+static inline uint8_t exact_to_exact(struct expr *e, const struct expr_value *v,
+                                     struct expr_value *out)
+{
+    const int scale = e->args[0]->type.scale;
+
+    if (e->type.kind != TYPE_DECIMAL)
+        out->i = scale == 0 ? v[0].i : v[0].i / decimal_power(scale);
+    else if (!decimal_shift(v[0].i, e->type.scale - scale, &out->i))
+        return EXPR_OVERFLOW;
+    return scale > e->type.scale && decimal_compare(out->i, e->type.scale, v[0].i, scale) != 0
+               ? EXPR_ROUNDED
+               : EXPR_VALUE;
+}
+EXPR_BATCH(exact_to_exact, 1)
+
+/* Whether loading the text of the argument would count it as rounded. The fraction of a DOUBLE is
+ * seldom exact to begin with, so it is not examined. */
+static bool real_drops_digits(const struct expr *e, const struct expr_value *v)
+{
+    const struct expr *from = e->args[0];
+    const bool to_float = e->type.kind == TYPE_FLOAT;
+    const int64_t safe = INT64_C(1) << (to_float ? 23 : 52);
+    union type_value value;
+    char text[TYPE_TEXT_MAX];
+
+    if (from->family == CLASS_REAL) {
+        if (!to_float || (double)(float)v->f == v->f || (v->f != trunc(v->f) && (float)v->f != 0))
+            return false;
+        value.f64 = v->f;
+    } else if (v->i > -safe && v->i < safe) {
+        return false;
+    } else {
+        value.i128 = v->i;
+    }
+    const size_t len = type_print(from->type, &value, text);
+    return type_parse(e->type, text, len, &(struct type_rules){.notes_rounding = true}, &value) ==
+           TYPE_ROUNDED;
+}
+
+static inline uint8_t to_real(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const struct expr *from = e->args[0];
+
+    if (from->family == CLASS_REAL) {
+        out->f = v[0].f;
+    } else if (v[0].i > -(INT64_C(1) << 53) && v[0].i < INT64_C(1) << 53 &&
+               from->type.scale <= DECIMAL_PRECISION_64_MAX) {
+        out->f = (double)(int64_t)v[0].i / (double)(int64_t)decimal_power(from->type.scale);
+    } else { /* a division would round twice */
+        char text[TYPE_TEXT_MAX];
+        type_print(from->type, &(union type_value){.i128 = v[0].i}, text);
+        out->f = strtod(text, NULL);
+    }
+    if (e->type.kind == TYPE_FLOAT && isfinite(out->f) && isinf((float)out->f))
+        return EXPR_OVERFLOW;
+    return e->program->tracks_losses && real_drops_digits(e, v) ? EXPR_ROUNDED : EXPR_VALUE;
+}
+EXPR_BATCH(to_real, 1)
+
+/* Rounds the number as it prints: 1.005 becomes 1.01, although the double is slightly less. */
+static uint8_t round_printed(double value, int scale, __int128 *out)
+{
+    char text[TYPE_TEXT_MAX];
+    size_t len = type_print(EXPR_TYPE(DOUBLE), &value, text);
+    union type_value parsed;
+    enum type_parse_result result = type_parse(decimal_type(DECIMAL_PRECISION_MAX, scale), text,
+                                               len, &(struct type_rules){.exact = true}, &parsed);
+
+    if (result == TYPE_BAD)
+        return EXPR_OVERFLOW;
+    *out = parsed.i128;
+    return result == TYPE_PARSED ? EXPR_VALUE : EXPR_ROUNDED;
+}
+
+double expr_nearly_whole(double value)
+{
+    const double size = fabs(value);
+
+    if (!(size < DOUBLE_EXACT_MAX))
+        return value;
+    const double whole = (double)(int64_t)(value + copysign(0.5, value));
+    const double distance = fabs(value - whole);
+    double limit = 5e-16; /* half a unit of the 15th digit, but at most of the first decimal */
+
+    if (distance == 0 || distance > size * 5e-15)
+        return value;
+    for (double power = 1; power <= size && power < 1e14; power *= 10)
+        limit *= 10;
+    return distance < limit ? whole : value;
+}
+
+static inline uint8_t real_to_exact(struct expr *e, const struct expr_value *v,
+                                    struct expr_value *out)
+{
+    const double value = v[0].f;
+
+    if (!(fabs(value) < 0x1p127))
+        return EXPR_OVERFLOW;
+    if (e->function->variant == EXPR_INEXACT && fabs(value) >= DOUBLE_EXACT_MAX)
+        return EXPR_INEXACT;
+    if (e->type.kind != TYPE_DECIMAL) {
+        const bool is_small = fabs(value) < DOUBLE_EXACT_MAX;
+        const double meant = expr_nearly_whole(value);
+        out->i = is_small ? (int64_t)meant : (__int128)meant;
+        return is_small && (double)(int64_t)meant != meant ? EXPR_ROUNDED : EXPR_VALUE;
+    }
+    if (e->type.scale <= DECIMAL_PRECISION_64_MAX) { /* fast path: small, and not near a tie */
+        const double unit = (double)(int64_t)decimal_power(e->type.scale), scaled = value * unit;
+        int64_t nearest = fabs(scaled) < 1e12 ? (int64_t)(scaled + copysign(0.5, scaled)) : 0;
+        out->i = nearest;
+        if (fabs(scaled - (double)nearest) < 0.499)
+            return (double)nearest / unit == value ? EXPR_VALUE : EXPR_ROUNDED;
+    }
+    return round_printed(value, e->type.scale, &out->i);
+}
+EXPR_BATCH(real_to_exact, 1)
+
+/* YYYYMMDD or YYYYMMDDhhmmss. */
+static uint8_t time_to_number(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    uint32_t date = type_datetime_date((int64_t)v[0].i);
+    uint64_t seconds = type_datetime_us((int64_t)v[0].i) / 1000000;
+
+    out->i = (date >> 9) * 10000 + (date >> 5 & 15) * 100 + (date & 31);
+    if (e->args[0]->type.kind == TYPE_DATETIME)
+        out->i = out->i * 1000000 + seconds / 3600 * 10000 + seconds / 60 % 60 * 100 + seconds % 60;
+    return type_datetime_us((int64_t)v[0].i) % US_PER_SECOND != 0 ? EXPR_ROUNDED : EXPR_VALUE;
+}
+
+/* As when text is parsed, a DATE drops the time of day and a fraction is rounded half up. */
+static inline uint8_t time_to_time(struct expr *e, const struct expr_value *v,
+                                   struct expr_value *out)
+{
+    const int64_t unit = e->type.kind == TYPE_DATE
+                             ? US_PER_DAY
+                             : (int64_t)decimal_power(DATETIME_SCALE_MAX - e->type.scale);
+    int64_t time = (int64_t)v[0].i;
+    const int64_t us = (int64_t)type_datetime_us(time);
+    /* Most times are whole seconds, and a division by a constant is cheap. */
+    const int64_t rest = unit == US_PER_DAY ? us : us % US_PER_SECOND == 0 ? 0 : us % unit;
+
+    if (e->type.kind == TYPE_DATE || 2 * rest < unit)
+        time -= rest;
+    else if (!civil_from_us(civil_to_us(time) - rest + unit, &time))
+        return EXPR_MALFORMED;
+    out->i = time;
+    return rest != 0 ? EXPR_ROUNDED : EXPR_VALUE;
+}
+EXPR_BATCH(time_to_time, 1)
+
+/* An IPv4 address is ::ffff:a.b.c.d in IPv6 (RFC 4291, 2.5.5.2). Both have their top bit flipped. */
+static uint8_t map_address(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const unsigned __int128 prefix = (unsigned __int128)1 << 127 | UINT64_C(0xFFFF) << 32;
+    const uint32_t low = (uint32_t)v[0].i ^ UINT32_C(1) << 31;
+
+    if (e->type.kind == TYPE_IPV6) {
+        out->i = (__int128)(prefix | low);
+        return EXPR_VALUE;
+    }
+    out->i = (int32_t)low;
+    return (unsigned __int128)v[0].i >> 32 == prefix >> 32 ? EXPR_VALUE : EXPR_MALFORMED;
+}
+
+/* `variant` is the state of a value that cannot be converted. */
+static const struct expr_function PRINT = {.batch = print_batch};
+static const struct expr_function PARSE = {.batch = parse_batch, .variant = EXPR_MALFORMED};
+static const struct expr_function PARSE_EXACT = {.batch = parse_batch, .variant = EXPR_INEXACT};
+static const struct expr_function TEXT_TO_TEXT = {.row = text_to_text};
+static const struct expr_function TO_BOOLEAN = {.row = to_boolean};
+static const struct expr_function TO_BOOLEAN_COLUMN = {.row = to_boolean_column};
+static const struct expr_function TO_REAL = {.batch = to_real_batch};
+static const struct expr_function EXACT_TO_EXACT = {.batch = exact_to_exact_batch};
+static const struct expr_function REAL_TO_EXACT = {.batch = real_to_exact_batch};
+static const struct expr_function REAL_TO_COLUMN = {.batch = real_to_exact_batch,
+                                                    .variant = EXPR_INEXACT};
+static const struct expr_function REAL_TO_KEY = {
+    .batch = real_to_exact_batch, .variant = EXPR_INEXACT, .is_exact = true};
+static const struct expr_function TIME_TO_NUMBER = {.row = time_to_number};
+static const struct expr_function TIME_TO_TIME = {.batch = time_to_time_batch};
+static const struct expr_function TIME_TO_KEY = {.batch = time_to_time_batch, .is_exact = true};
+static const struct expr_function EXACT_TO_KEY = {.batch = exact_to_exact_batch, .is_exact = true};
+static const struct expr_function PARSE_CLOCK = {.batch = clock_batch, .variant = EXPR_MALFORMED};
+static const struct expr_function MAP_ADDRESS = {.row = map_address};
+static const struct expr_function UNWRAP = {.row = unwrap, .null_is_result = true};
+static const struct expr_function UNWRAP_NUMBER = {
+    .row = unwrap, .variant = true, .null_is_result = true};
+
+static struct expr *as_text(struct expr_program *p, struct expr *value)
+{
+    return type_is_bytes(value->type) ? value : expr_call(p, &PRINT, EXPR_TYPE(STRING), &value, 1);
+}
+
+/* The text from which a value of `type` is parsed. */
+static struct expr *as_text_for(struct expr_program *p, struct expr *value, struct column_type type)
+{
+    if (value == NULL)
+        return NULL;
+    if ((value->type.kind != TYPE_JSON && value->type.kind != TYPE_VARIANT) ||
+        type_is_document(type))
+        return as_text(p, value);
+    return expr_call(p, expr_class_of(type) <= CLASS_REAL ? &UNWRAP_NUMBER : &UNWRAP,
+                     EXPR_TYPE(STRING), &value, 1);
+}
+
+struct expr *expr_cast_clock(struct expr_program *p, struct expr *text)
+{
+    const struct column_type type = {.kind = TYPE_DATETIME, .scale = DATETIME_SCALE_MAX};
+
+    text = as_text_for(p, text, type);
+    return expr_call(p, &PARSE_CLOCK, type, &text, 1);
+}
+
+struct expr *expr_bits_as_number(struct expr_program *p, struct expr *e)
+{
+    uint64_t number;
+
+    if (e == NULL || !e->is_bits)
+        return e;
+    if (!binary_to_number(vector_bytes(e->column, 0), &number))
+        return expr_fail(p, TG_INVALID, "a literal of more than 64 bits is not a number");
+    const struct column_type type = {.kind = number > INT64_MAX ? TYPE_LARGEINT : TYPE_BIGINT};
+    return expr_literal(p, type, &(struct expr_value){.i = number});
+}
+
+/* Some values take their type from what they are converted to. */
+static struct expr *adapt(struct expr_program *p, struct expr *value, struct column_type type)
+{
+    if ((expr_declared(value) != NULL && type.kind <= TYPE_DECIMAL) ||
+        (declared_type_is_time(expr_declared(value)) && expr_class_of(type) == CLASS_TIME))
+        return expr_refuse_declared(p, value->declared);
+    if (p->err != 0)
+        return NULL;
+    if (type.kind == TYPE_VARBINARY && value->function != NULL && value->function->decodes)
+        return expr_call(p, value->function, TYPE_BLOB, value->args, value->count);
+    return expr_class_of(type) <= CLASS_REAL ? expr_bits_as_number(p, value) : value;
+}
+
+struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column_type type)
+{
+    if ((value = adapt(p, value, type)) == NULL)
+        return NULL;
+    if (type_equal(value->type, type))
+        return value;
+    const enum expr_class from = value->family, to = expr_class_of(type);
+    const struct expr_function *function;
+
+    if (type.kind == TYPE_STRING && !type_is_bytes(value->type))
+        return as_text(p, value);
+    if (from == CLASS_TIME && to == CLASS_TIME) {
+        function = &TIME_TO_TIME;
+    } else if (from == CLASS_ADDRESS && to == CLASS_ADDRESS) {
+        function = &MAP_ADDRESS;
+    } else if (from > CLASS_TIME || to >= CLASS_TIME) {
+        value = as_text_for(p, value, type);
+        function = type_is_bytes(type) ? &TEXT_TO_TEXT : &PARSE;
+    } else if (from == CLASS_TIME) {
+        return expr_cast(p, expr_call(p, &TIME_TO_NUMBER, EXPR_TYPE(BIGINT), &value, 1), type);
+    } else if (type.kind == TYPE_BOOLEAN) {
+        function = &TO_BOOLEAN;
+    } else if (to == CLASS_REAL) {
+        function = &TO_REAL;
+    } else {
+        function = from == CLASS_REAL ? &REAL_TO_EXACT : &EXACT_TO_EXACT;
+    }
+    return expr_call(p, function, type, &value, 1);
+}
+
+struct expr *expr_assign(struct expr_program *p, struct expr *value, struct column_type type,
+                         bool exact)
+{
+    if ((value = adapt(p, value, type)) == NULL)
+        return NULL;
+    if (type_is_bytes(type) && value->type.kind == TYPE_VARBINARY && type.kind != TYPE_VARBINARY)
+        return expr_cast(p, value, EXPR_TYPE(STRING));
+    if (type_is_bytes(type))
+        return as_text(p, value);
+    if (type.kind == TYPE_BOOLEAN && !exact && value->type.kind != TYPE_BOOLEAN &&
+        value->family <= CLASS_REAL)
+        return expr_call(p, &TO_BOOLEAN_COLUMN, type, &value, 1);
+    const bool to_exact = expr_class_of(type) == CLASS_EXACT && type.kind != TYPE_BOOLEAN;
+    if (to_exact && value->family == CLASS_REAL) {
+        if (!exact || type.kind != TYPE_DECIMAL)
+            return expr_call(p, exact ? &REAL_TO_KEY : &REAL_TO_COLUMN, type, &value, 1);
+        /* 16 whole digits hold every accepted double; the fraction is checked below. */
+        value = expr_call(p, &REAL_TO_COLUMN, decimal_type(16, 22), &value, 1);
+    } else if (!exact || type_equal(value->type, type) || value->family == CLASS_ADDRESS ||
+               (to_exact && value->family != CLASS_TEXT && value->type.scale <= type.scale)) {
+        return expr_cast(p, value, type);
+    } else if (value->family == expr_class_of(type) && (to_exact || value->family == CLASS_TIME)) {
+        return expr_call(p, to_exact ? &EXACT_TO_KEY : &TIME_TO_KEY, type, &value, 1);
+    }
+    value = as_text_for(p, value, type);
+    return expr_call(p, &PARSE_EXACT, type, &value, 1);
+}
+
+struct column_type expr_common_type(struct column_type a, struct column_type b)
+{
+    const enum expr_class x = expr_class_of(a), y = expr_class_of(b);
+
+    if (type_equal(a, b))
+        return a;
+    if (x == CLASS_TIME && y == CLASS_TIME)
+        return (struct column_type){.kind = TYPE_DATETIME, .scale = MAX(a.scale, b.scale)};
+    if (a.kind == TYPE_VARBINARY || b.kind == TYPE_VARBINARY)
+        return TYPE_BLOB;
+    if (x > CLASS_REAL || y > CLASS_REAL)
+        return EXPR_TYPE(STRING);
+    if (x == CLASS_REAL || y == CLASS_REAL)
+        return EXPR_TYPE(DOUBLE);
+    if (a.kind != TYPE_DECIMAL && b.kind != TYPE_DECIMAL)
+        return a.kind > b.kind ? a : b;
+    return decimal_type(MAX(decimal_whole_digits(a), decimal_whole_digits(b)),
+                        MAX(a.scale, b.scale));
+}
+
+bool expr_program_casts(const struct expr_program *p, const struct expr *value, enum type_kind kind)
+{
+    for (const struct expr *e = p->newest; e != NULL; e = e->older)
+        if (e->type.kind == kind && e->count == 1 && e->args[0] == value &&
+            e->function->names == NULL)
+            return true;
+    return false;
+}

@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* TIME, ENUM and SET values are stored as text, which has another order than the values. Equal times of one
+ * precision have equal text, so a test for equality stays one on text and can use keys and indexes. */
+#include "common/catalog/declared_type.h"
+#include "sql/expr/expr_node.h"
+
+struct expr *expr_declare(struct expr *e, const struct schema_column *column)
+{
+    if (e != NULL && column != NULL &&
+        (declared_type_is_time(column) || declared_type_has_members(column)))
+        e->declared = column;
+    return e;
+}
+
+const struct schema_column *expr_declared(const struct expr *e)
+{
+    return e != NULL ? e->declared : NULL;
+}
+
+static uint8_t parse_time(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    int64_t us;
+
+    (void)e;
+    if (!declared_time_parse(v[0].s, &us))
+        return EXPR_NULL;
+    out->i = us;
+    return EXPR_VALUE;
+}
+
+static uint8_t print_time(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    char text[TYPE_TEXT_MAX];
+
+    buf_append(&e->program->text, text,
+               declared_time_print((int64_t)v[0].i, (unsigned)v[1].i, text));
+    return expr_return_text(e, out);
+}
+
+static uint8_t member_number(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    out->i = declared_member_number(e->args[0]->declared, v[0].s);
+    return EXPR_VALUE;
+}
+
+static uint8_t boolean_digit(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    union type_value truth;
+    const bool is_word = type_parse(EXPR_TYPE(BOOLEAN), (const char *)v[0].s.data, v[0].s.len, NULL,
+                                    &truth) == TYPE_PARSED;
+
+    (void)e;
+    out->s = is_word ? slice_str(truth.i8 ? "1" : "0") : v[0].s;
+    return EXPR_VALUE;
+}
+
+struct expr *expr_boolean_digit(struct expr_program *p, struct expr *e)
+{
+    static const struct expr_function DIGIT = {"BOOLEAN", .row = boolean_digit};
+
+    return e != NULL && e->family == CLASS_TEXT && !type_is_document(e->type)
+               ? expr_call(p, &DIGIT, e->type, &e, 1)
+               : e;
+}
+
+static const struct expr_function PARSE_TIME = {"TIME", .row = parse_time};
+static const struct expr_function PRINT_TIME = {"TIME", .row = print_time};
+static const struct expr_function MEMBER_NUMBER = {"ENUM", .row = member_number};
+
+struct expr *expr_sort_key(struct expr_program *p, struct expr *e)
+{
+    if (expr_declared(e) == NULL)
+        return e;
+    return declared_type_is_time(e->declared)
+               ? expr_call(p, &PARSE_TIME, EXPR_TYPE(BIGINT), &e, 1)
+               : expr_call(p, &MEMBER_NUMBER, EXPR_TYPE(LARGEINT), &e, 1);
+}
+
+struct expr *expr_time_of_key(struct expr_program *p, struct expr *key,
+                              const struct schema_column *column)
+{
+    struct expr_value scale = {.i = declared_time_scale(column)};
+    struct expr *args[] = {key, expr_literal(p, EXPR_TYPE(TINYINT), &scale)};
+
+    return expr_declare(expr_call(p, &PRINT_TIME, column->type, args, 2), column);
+}
+
+struct expr *expr_refuse_declared(struct expr_program *p, const struct schema_column *column)
+{
+    if (declared_type_is_time(column))
+        return expr_fail(
+            p, TG_UNSUPPORTED,
+            "TIME column '%s' is not a number or a date, and can be compared only with another "
+            "TIME or a valid constant such as '12:30:00'; use time_to_sec()",
+            column->name);
+    return expr_fail(p, TG_UNSUPPORTED,
+                     "column '%s' as a number could mean a member or its position; compare it with "
+                     "a string, or CAST it to STRING first",
+                     column->name);
+}
+
+struct expr *expr_time_operand(struct expr_program *p, struct expr *e,
+                               const struct schema_column *column, bool as_key)
+{
+    const unsigned scale = declared_time_scale(column);
+    char text[TYPE_TEXT_MAX];
+    int64_t us;
+
+    if (declared_type_is_time(e->declared)) {
+        if (as_key)
+            return expr_sort_key(p, e);
+        return declared_time_scale(e->declared) == scale
+                   ? e
+                   : expr_time_of_key(p, expr_sort_key(p, e), column);
+    }
+    if (!e->is_constant)
+        return expr_refuse_declared(p, column);
+    struct expr_value value = expr_constant(e);
+    if (value.state == EXPR_VALUE) {
+        if (e->family != CLASS_TEXT || !declared_time_parse(value.s, &us))
+            return expr_refuse_declared(p, column);
+        if (as_key)
+            value.i = us;
+        else
+            value.s = slice_of(text, declared_time_print(us, scale, text));
+    }
+    return expr_literal(p, as_key ? EXPR_TYPE(BIGINT) : column->type, &value);
+}

@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Traces a result back to the place where a value was lost.
+ *
+ * A result does not show its losses: coalesce and IS NULL turn a malformed value into an ordinary one.
+ * And since every node computes every row, a node may have lost a value that the result never used.
+ * The intermediate results of a batch are still there, so the search follows the arguments that each
+ * function used for the row. Nodes are shared; each is visited once per search. */
+#include <sys/param.h>
+
+#include "common/types/type_binary.h"
+#include "sql/expr/expr_node.h"
+
+enum { SHOWN_BYTES = 256 /* of an argument, in a message */, SHOWN_ARGUMENTS = 3 };
+
+static uint8_t state_of(const struct expr *e, uint32_t row)
+{
+    return expr_state_at(e->column, e->is_constant ? 0 : row);
+}
+
+/* `e` is a BOOLEAN. */
+static bool equals(const struct expr *e, uint32_t row, bool truth)
+{
+    return state_of(e, row) == EXPR_VALUE &&
+           (e->column->fixed[e->is_constant ? 0 : row] != 0) == truth;
+}
+
+static struct expr_loss worse(struct expr_loss a, struct expr_loss b)
+{
+    return b.kind > a.kind ? b : a;
+}
+
+static struct expr_loss trace(struct expr *e, uint32_t row);
+
+static struct expr_loss trace_arguments(struct expr *e, uint32_t row)
+{
+    const enum expr_use use = e->function->use;
+    struct expr_loss loss = {0};
+
+    for (uint32_t i = 0; i < e->count; i++) {
+        struct expr *arg = e->args[i];
+        const struct expr_loss found = trace(arg, row);
+
+        if (use == USE_DECISIVE && found.kind == EXPR_LOSS_NONE &&
+            equals(arg, row, e->function->variant != 0))
+            return found;
+        loss = worse(loss, found);
+        if (use == USE_FIRST_VALUE && state_of(arg, row) == EXPR_VALUE)
+            break;
+        if (use == USE_BRANCH && ++i < e->count && equals(arg, row, true))
+            return worse(loss, trace(e->args[i], row));
+    }
+    return loss;
+}
+
+/* Whether the function reads only a part of its argument, as date() and hour() do. */
+static bool ignores_last_digits(const struct expr *e)
+{
+    return e->function->names != NULL &&
+           (e->type.kind == TYPE_BOOLEAN || e->type.kind == TYPE_DATE ||
+            (e->count > 0 && e->args[0]->family == CLASS_TIME && e->family != CLASS_TIME));
+}
+
+/* Whether a malformed result is not the node's own loss: it read empty text, or only passes on the
+ * state of an argument, which is traced separately. */
+static bool is_excused(const struct expr *e, uint32_t row)
+{
+    if (!e->program->allows_empty || e->count == 0)
+        return false;
+    for (uint32_t i = 0; i < e->count; i++)
+        if (state_of(e->args[i], row) & EXPR_MALFORMED)
+            return true;
+    const struct expr *first = e->args[0];
+    return type_is_bytes(first->type) && state_of(first, row) == EXPR_VALUE &&
+           vector_bytes(first->column, first->is_constant ? 0 : row).len == 0;
+}
+
+static struct expr_loss trace(struct expr *e, uint32_t row)
+{
+    if (!e->has_losses || e->function == NULL)
+        return (struct expr_loss){0};
+    if (e->search == e->program->searches)
+        return e->loss;
+    const uint32_t at = e->is_constant ? 0 : row;
+    const uint8_t state = state_of(e, row);
+    struct expr_loss loss = trace_arguments(e, row);
+
+    if (loss.kind == EXPR_LOSS_DIGITS && (state != EXPR_VALUE || ignores_last_digits(e)))
+        loss = (struct expr_loss){0};
+    if ((state & EXPR_MALFORMED) && !is_excused(e, row))
+        loss = worse(loss, (struct expr_loss){EXPR_LOSS_VALUE, at, e});
+    else if (state == EXPR_VALUE && e->has_marks && e->marks.fixed[at] != 0)
+        loss = worse(loss, (struct expr_loss){EXPR_LOSS_DIGITS, at, e});
+    e->search = e->program->searches;
+    return e->loss = loss;
+}
+
+void expr_program_track_losses(struct expr_program *p, bool strict)
+{
+    p->tracks_losses = true;
+    p->is_strict = strict;
+}
+
+void expr_program_allow_empty(struct expr_program *p)
+{
+    p->allows_empty = true;
+}
+
+bool expr_has_losses(const struct expr *e)
+{
+    return e->has_losses;
+}
+
+struct expr_loss expr_find_loss(struct expr *e, uint32_t row)
+{
+    e->program->searches++;
+    return trace(e, row);
+}
+
+static struct slice text_of(const struct expr *e, uint32_t row, char scratch[TYPE_TEXT_MAX])
+{
+    const uint32_t at = e->is_constant ? 0 : row;
+
+    return type_is_bytes(e->type)
+               ? vector_bytes(e->column, at)
+               : slice_of(scratch, type_print(e->type, vector_fixed(e->column, at), scratch));
+}
+
+struct slice expr_loss_input(struct expr_loss loss, char scratch[TYPE_TEXT_MAX])
+{
+    return text_of(loss.origin->args[0], loss.row, scratch);
+}
+
+static void print_value(const struct expr *e, uint32_t row, struct buf *out)
+{
+    const struct column_type shown = {.kind = TYPE_VARCHAR, .length = SHOWN_BYTES};
+    const char *quote = e->family <= CLASS_REAL ? "" : "'";
+    char scratch[TYPE_TEXT_MAX];
+    const struct slice text = text_of(e, row, scratch);
+    const size_t len = type_truncated_len(shown, (const char *)text.data, text.len);
+
+    if (e->type.kind == TYPE_VARBINARY) {
+        binary_append_text(slice_of(text.data, len), out);
+        buf_append_str(out, len < text.len ? "..." : "");
+        return;
+    }
+    buf_append_str(out, quote);
+    for (size_t i = 0; i < len; i++)
+        buf_append_u8(out, MAX(text.data[i], (uint8_t)' '));
+    buf_printf(out, "%s%s", len < text.len ? "..." : "", quote);
+}
+
+void expr_loss_print(struct expr_loss loss, struct buf *out)
+{
+    const struct expr *e = loss.origin;
+    const char *names = e->function->names;
+
+    if (names == NULL) {
+        print_value(e->args[0], loss.row, out);
+        buf_append_str(out, " is not a valid ");
+        type_print_name(e->type, out);
+        return;
+    }
+    buf_printf(out, "'%.*s' has no result for ", (int)strcspn(names, " "), names);
+    for (uint32_t i = 0; i < e->count && i < SHOWN_ARGUMENTS; i++) {
+        buf_append_str(out, i > 0 ? ", " : "");
+        print_value(e->args[i], loss.row, out);
+    }
+}

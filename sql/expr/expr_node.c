@@ -1,0 +1,374 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Creates and evaluates nodes. Each node computes all rows of a batch, including those for which a
+ * conditional will discard it; that is safe because faults are values. */
+#include "sql/expr/expr_node.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/memory_account.h"
+#include "common/types/type_widen.h"
+#include "sql/expr/decimal.h"
+
+enum { FOLDED_BYTES_MAX = 8 * 1024 * 1024 };
+
+struct expr_program *expr_program_open(const struct expr_env *env)
+{
+    struct expr_program *p = tg_must_calloc(1, sizeof *p);
+
+    p->env = *env;
+    p->pattern_cost = &p->own_pattern_cost;
+    vector_init(&p->repeated, EXPR_TYPE(BOOLEAN));
+
+    return p;
+}
+
+void expr_program_close(struct expr_program *p)
+{
+    if (p == NULL)
+        return;
+    while (p->newest != NULL) {
+        struct expr *e = p->newest;
+        p->newest = e->older;
+        if (e->data != NULL && e->function->release != NULL)
+            e->function->release(e->data);
+        vector_close(&e->result);
+        vector_close(&e->marks);
+        memory_free(e->values);
+        memory_free(e);
+    }
+    vector_close(&p->repeated);
+    buf_close(&p->text);
+    free(p);
+}
+
+size_t expr_program_memory(const struct expr_program *p)
+{
+    return p != NULL ? p->memory : 0;
+}
+
+uint32_t expr_batch_rows(const struct expr_program *p, uint32_t max)
+{
+    enum { BATCH_BYTES = 4 * 1024 * 1024, FIRST_ROWS = 64 };
+    size_t row_bytes = 1;
+
+    for (const struct expr *e = p->newest; e != NULL; e = e->older) {
+        if (e->function == NULL || e->is_constant || e->result.width > 0)
+            continue;
+        if (p->batch == 0)
+            return max < FIRST_ROWS ? max : FIRST_ROWS;
+        row_bytes += e->result.rows > 0 ? e->result.bytes_len / e->result.rows : 0;
+    }
+    return max <= BATCH_BYTES / row_bytes ? max : (uint32_t)(BATCH_BYTES / row_bytes) + 1;
+}
+
+int expr_program_error(const struct expr_program *p, struct tg_errmsg *msg)
+{
+    return p->err == 0 ? 0 : tg_fail_with(msg, p->err, &p->msg);
+}
+
+void expr_program_watch(struct expr_program *p, const atomic_bool *stop)
+{
+    if (p != NULL)
+        p->stop = stop;
+}
+
+void expr_program_share_pattern_cost(struct expr_program *p, uint64_t *cost)
+{
+    if (p != NULL)
+        p->pattern_cost = cost;
+}
+
+bool expr_is_stopped(struct expr_program *p)
+{
+    if (p->stop == NULL || !atomic_load_explicit(p->stop, memory_order_relaxed))
+        return false;
+    expr_fail(p, TG_CANCELED, "the request was canceled");
+    return true;
+}
+
+struct expr *expr_fail(struct expr_program *p, int cause, const char *format, ...)
+{
+    va_list args;
+
+    if (p->err != 0)
+        return NULL;
+    va_start(args, format);
+    p->err = tg_vfail(&p->msg, cause, format, args);
+    va_end(args);
+    return NULL;
+}
+
+uint8_t expr_no_memory(struct expr_program *p)
+{
+    expr_fail(p, TG_NOMEM, "out of memory");
+    return EXPR_NULL;
+}
+
+const char *expr_fault_text(uint8_t state)
+{
+    if (state & EXPR_OVERFLOW)
+        return "a value is out of range for its type";
+    if (state & EXPR_TOO_LONG)
+        return "a string is longer than 1 MiB";
+    if (state & EXPR_TOO_SLOW)
+        return "matching a pattern takes too many steps; simplify the pattern";
+    if (state & EXPR_INEXACT)
+        return "the result would not be exact; CAST the operands to an exact type, or round";
+    return "a value is malformed";
+}
+
+enum expr_class expr_class_of(struct column_type type)
+{
+    if (type.kind <= TYPE_LARGEINT || type.kind == TYPE_DECIMAL)
+        return CLASS_EXACT;
+    if (type.kind == TYPE_FLOAT || type.kind == TYPE_DOUBLE)
+        return CLASS_REAL;
+    if (type.kind == TYPE_IPV4 || type.kind == TYPE_IPV6)
+        return CLASS_ADDRESS;
+    if (type.kind == TYPE_DATE || type.kind == TYPE_DATETIME)
+        return CLASS_TIME;
+    TG_CHECK(type_is_bytes(type));
+    return CLASS_TEXT;
+}
+
+/* ---- Evaluation ---- */
+
+static bool reserve(struct expr_program *p, struct vector *vector, uint32_t rows, size_t bytes)
+{
+    size_t before = vector_memory(vector);
+    size_t needed = (size_t)rows * vector->width + vector->bytes_len + bytes;
+
+    if (p->memory - before + needed > EXPR_MEMORY_MAX)
+        expr_fail(p, TG_TOO_LARGE,
+                  "expressions need more than %d MiB for a batch of rows; compute fewer or shorter "
+                  "values",
+                  EXPR_MEMORY_MAX >> 20);
+    else if (vector_reserve(vector, rows, bytes) != 0 ||
+             (rows > 0 && vector_use_nulls(vector) != 0))
+        expr_no_memory(p);
+    p->memory += vector_memory(vector) - before;
+    return p->err == 0;
+}
+
+bool expr_reserve_text(struct expr *e, size_t bytes)
+{
+    return reserve(e->program, &e->result, 0, bytes);
+}
+
+uint8_t *expr_marks(struct expr *e)
+{
+    const uint32_t rows = e->is_constant ? 1 : e->program->rows;
+
+    if (!e->has_marks && e->program->tracks_losses && reserve(e->program, &e->marks, rows, 0)) {
+        memset(e->marks.fixed, 0, rows);
+        e->has_marks = true;
+    }
+    return e->has_marks ? e->marks.fixed : NULL;
+}
+
+/* Empties the result and prepares it for expr_store. */
+static bool reset(struct expr *e, uint32_t rows)
+{
+    vector_clear(&e->result);
+    if (!reserve(e->program, &e->result, rows, 0))
+        return false;
+    memset(e->result.nulls, 0, rows);
+    e->result.has_nulls = e->has_marks = e->has_losses = false;
+    for (uint32_t i = 0; i < e->count; i++)
+        e->has_losses |= e->args[i]->has_losses;
+    return true;
+}
+
+static void compute(struct expr *e, uint32_t rows)
+{
+    if (!reset(e, rows))
+        return;
+    if (e->function->batch != NULL)
+        e->function->batch(e, rows);
+    else
+        expr_map(e, rows, e->function->row, e->values, e->count);
+    e->result.rows = rows;
+}
+
+static void evaluate(struct expr *e)
+{
+    struct expr_program *p = e->program;
+
+    if (e->is_constant || e->batch == p->batch)
+        return;
+    TG_CHECK(e->function != NULL); /* inputs are fed for every batch */
+    for (uint32_t i = 0; i < e->count; i++)
+        evaluate(e->args[i]);
+    compute(e, p->rows);
+    e->batch = p->batch;
+}
+
+static void repeat_constant(struct expr_program *p, const struct expr *e)
+{
+    struct vector *out = &p->repeated;
+
+    p->memory -= vector_memory(out);
+    vector_close(out);
+    vector_init(out, e->type);
+    if (!reserve(p, out, p->rows, e->result.bytes_len * p->rows))
+        return;
+    for (uint32_t row = 0; row < p->rows; row++) {
+        if (out->width > 0)
+            vector_push_fixed(out, e->result.fixed);
+        else
+            vector_push_bytes(out, e->result.bytes, e->result.bytes_len);
+    }
+    memset(out->nulls, expr_state_at(&e->result, 0), p->rows);
+    out->has_nulls = e->result.has_nulls;
+}
+
+void expr_begin(struct expr_program *p, uint32_t rows)
+{
+    TG_CHECK(rows > 0);
+    p->batch++;
+    p->rows = rows;
+}
+
+void expr_feed(struct expr *input, const struct vector *column)
+{
+    TG_CHECK(input->function == NULL && column->type.kind == input->type.kind);
+    input->column = column;
+    input->batch = input->program->batch;
+}
+
+const struct vector *expr_eval(struct expr_program *p, struct expr *e)
+{
+    if (p->err != 0)
+        return NULL;
+    if (e->is_constant)
+        repeat_constant(p, e);
+    else
+        evaluate(e);
+    if (p->err != 0)
+        return NULL;
+    return e->is_constant ? &p->repeated : e->column;
+}
+
+/* ---- Construction ---- */
+
+static void set_type(struct expr *e, struct column_type type)
+{
+    unsigned width = type_width(type);
+
+    e->type = type;
+    e->family = expr_class_of(type);
+    e->layout = (enum expr_layout)width;
+    if (e->family == CLASS_REAL) {
+        e->layout = type.kind == TYPE_FLOAT ? LAYOUT_F32 : LAYOUT_F64;
+    } else if (type.kind == TYPE_DATE) {
+        e->layout = LAYOUT_DATE;
+    } else if (type.kind == TYPE_DECIMAL) {
+        e->max = decimal_power(type.precision) - 1;
+        e->min = -e->max;
+    } else if (e->family == CLASS_EXACT) {
+        e->max = (__int128)(((unsigned __int128)1 << (8 * width - 1)) - 1);
+        e->min = -e->max - 1;
+    }
+    vector_init(&e->result, type);
+}
+
+static struct expr *new_node(struct expr_program *p, struct column_type type, uint32_t count)
+{
+    if (p->err != 0 || p->nodes == SQL_NODES_MAX)
+        return expr_fail(p, TG_INVALID, "the expressions have more than %d terms", SQL_NODES_MAX);
+    struct expr *e = memory_calloc(sizeof *e + count * sizeof(struct expr *));
+    if (e == NULL || (e->values = memory_calloc((count + 1) * sizeof *e->values)) == NULL) {
+        memory_free(e);
+        expr_no_memory(p);
+        return NULL;
+    }
+    e->program = p;
+    e->count = count;
+    e->column = &e->result;
+    e->older = p->newest;
+    vector_init(&e->marks, EXPR_TYPE(BOOLEAN));
+    set_type(e, type);
+    p->nodes++;
+    return p->newest = e;
+}
+
+struct expr *expr_input(struct expr_program *p, struct column_type type,
+                        const struct type_node *tree)
+{
+    struct expr *e = new_node(p, type, 0);
+
+    if (e != NULL)
+        e->tree = tree;
+    return e;
+}
+
+struct column_type expr_type(const struct expr *e)
+{
+    return e->type;
+}
+
+struct expr *expr_literal(struct expr_program *p, struct column_type type, struct expr_value *value)
+{
+    struct expr *e = new_node(p, type, 0);
+
+    if (e == NULL || !reset(e, 1))
+        return NULL;
+    expr_store(e, 0, value->state, value);
+    e->result.rows = 1;
+    e->is_constant = true;
+    return p->err == 0 ? e : NULL;
+}
+
+/* Binding cannot be canceled, so its work is bounded. That of a call depends on the text it reads. */
+static void fold(struct expr *e)
+{
+    struct expr_program *p = e->program;
+
+    for (uint32_t i = 0; i < e->count; i++)
+        p->folded_bytes += e->args[i]->result.bytes_len;
+    if (p->folded_bytes > FOLDED_BYTES_MAX)
+        expr_fail(p, TG_TOO_LARGE,
+                  "constant expressions read more than %d MiB of text; write their results instead",
+                  FOLDED_BYTES_MAX >> 20);
+    else
+        compute(e, 1);
+}
+
+struct expr *expr_call(struct expr_program *p, const struct expr_function *function,
+                       struct column_type type, struct expr *const *args, uint32_t count)
+{
+    struct expr *e;
+
+    if (p->err != 0)
+        return NULL;
+    for (e = p->newest; e != NULL && !function->is_random; e = e->older)
+        if (e->function == function && e->count == count && type_equal(e->type, type) &&
+            memcmp(e->args, args, count * sizeof(struct expr *)) == 0)
+            return e;
+    if ((e = new_node(p, type, count)) == NULL)
+        return NULL;
+    e->function = function;
+    e->is_constant = !function->is_random;
+    for (uint32_t i = 0; i < count; i++) {
+        e->args[i] = args[i];
+        e->is_constant &= args[i]->is_constant;
+        e->has_binary |= args[i]->type.kind == TYPE_VARBINARY;
+        if (e->depth <= args[i]->depth)
+            e->depth = args[i]->depth + 1;
+    }
+    /* Implicit casts and references to other expressions add to the depth of the syntax. */
+    if (e->depth > 4 * SQL_DEPTH_MAX)
+        return expr_fail(p, TG_INVALID, "the expression is nested too deeply");
+    if (function->prepare != NULL) {
+        function->prepare(e);
+        set_type(e, e->type);
+    }
+    for (uint32_t i = 0; i < count; i++)
+        e->trims_fraction |= args[i]->trims_fraction && args[i]->family == e->family &&
+                             args[i]->type.scale == e->type.scale;
+    if (e->is_constant)
+        fold(e);
+    return p->err == 0 ? e : NULL;
+}

@@ -1,0 +1,355 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Bound expressions and the interface of functions. Private to this module. */
+#ifndef TG_SQL_EXPR_EXPR_NODE_H
+#define TG_SQL_EXPR_EXPR_NODE_H
+
+#include "sql/expr/expr.h"
+
+#define EXPR_TYPE(name) ((struct column_type){.kind = TYPE_##name})
+#define EXPR_INLINE     inline __attribute__((always_inline))
+
+/* The types of one class share a member of expr_value. */
+enum expr_class {
+    CLASS_EXACT,   /* i: unscaled; booleans and integers have scale 0 */
+    CLASS_REAL,    /* f */
+    CLASS_TIME,    /* i: a packed DATETIME, also for DATE */
+    CLASS_ADDRESS, /* i: as stored, which sorts correctly */
+    CLASS_TEXT     /* s: UTF-8, except for VARBINARY */
+};
+
+enum expr_layout {
+    LAYOUT_BYTES = 0,
+    LAYOUT_I8 = 1,
+    LAYOUT_I16 = 2,
+    LAYOUT_I32 = 4,
+    LAYOUT_I64 = 8,
+    LAYOUT_I128 = 16,
+    LAYOUT_F32,
+    LAYOUT_F64,
+    LAYOUT_DATE
+};
+
+struct expr_value {
+    union {
+        __int128 i;
+        double f;
+        struct slice s;
+    };
+    uint8_t state; /* enum expr_state */
+};
+
+/* Not a state: a row function returns it for a value that lacks some of the digits of its input. */
+enum { EXPR_ROUNDED = 128 };
+
+/* The arguments on which the result for a row depends. */
+enum expr_use {
+    USE_ALL,
+    USE_BRANCH,      /* the conditions up to the first that is true, and its result */
+    USE_FIRST_VALUE, /* those up to the first that has a value */
+    USE_DECISIVE     /* one that equals `variant`, if there is one */
+};
+
+/* Computes one row and returns its state. *out starts as zero, and the caller checks that it fits
+ * the result type. EXPR_NULL counts as EXPR_MALFORMED, unless the function has `sees_nulls` or
+ * `null_is_result`. */
+typedef uint8_t expr_row(struct expr *e, const struct expr_value *v, struct expr_value *out);
+
+/* A signature is "arguments:result", one letter each. Arguments are converted to:
+ *
+ *   s text        i an integer within BIGINT   f DOUBLE   b BOOLEAN   a (any type)
+ *   n a number    t DATE or DATETIME           = a type comparable to the other '='
+ *   c the common type of all 'c'               o first as '=', then as 'c'
+ *   w CASE's alternating 'b' and 'c'           e exact seconds, with at most 6 fractional digits
+ *   h as 't', or text with only a TIME            x as 's', but a binary value stays one
+ *   q an integer or DECIMAL                    r as 'i', but a number is rounded
+ *
+ * A capital requires a constant. Arguments after '|' are optional, and '*' repeats the last. The
+ * result is s, i, f, b or c as above, d DATE, t DATETIME, j JSON, y VARBINARY, x VARBINARY if
+ * an argument is and otherwise text, or 1 as the first argument. */
+struct expr_function {
+    const char *names; /* separated by spaces; NULL ends a table */
+    const char *signature;
+    expr_row *row;
+    int64_t variant; /* distinguishes functions that share `row` */
+    double (*math)(double);
+    bool sees_nulls;     /* otherwise an argument without a value decides the row */
+    bool null_is_result; /* its EXPR_NULL is a valid result, not a failure to read the arguments */
+    bool is_exact;       /* its EXPR_ROUNDED is the fault EXPR_INEXACT */
+    enum expr_use use;
+    bool is_random;
+    bool decodes;   /* its text result may be binary instead, if that is what it is converted to */
+    bool uses_time; /* the clock, the program's zone or the tz database */
+    bool is_clock;  /* its result is the current local time */
+    void (*prepare)(struct expr *e); /* may refine e->type, set e->data or call expr_fail */
+    void (*release)(void *data);
+    void (*batch)(struct expr *e, uint32_t rows); /* replaces the loop over `row` */
+    /* Replaces the conversion of the arguments and the call. `args` has space for one more. */
+    struct expr *(*bind)(struct expr_program *p, const struct expr_function *f, struct expr **args,
+                         uint32_t count);
+};
+
+extern const struct expr_function EXPR_LOGIC[], EXPR_NUMERIC[], EXPR_STRING[], EXPR_PATTERN[],
+    EXPR_TIME[], EXPR_JSON[], EXPR_NESTED[];
+
+struct expr {
+    struct expr_program *program;
+    const struct expr_function *function; /* NULL for inputs and literals */
+    struct column_type type;
+    const struct type_node *tree;         /* of a nested type, if its element types are known */
+    const struct schema_column *declared; /* see expr_declared */
+    enum expr_class family;
+    enum expr_layout layout;
+    __int128 min, max;   /* of expr_value.i */
+    bool is_constant;    /* `column` has one row, which stands for all */
+    bool is_untyped;     /* the literal NULL */
+    bool is_bits;        /* a literal of the kind SQL_LITERAL_BITS */
+    bool has_binary;     /* an argument is VARBINARY, so positions count bytes */
+    bool trims_fraction; /* as text, it has no fraction of only zeros */
+    uint32_t depth;
+    uint64_t batch;              /* for which `column` is valid */
+    const struct vector *column; /* `result`, or an input */
+    struct vector result;
+    bool has_losses; /* in this batch, here or in an argument */
+    bool has_marks;
+    struct vector marks;   /* if has_marks, a byte per row that is not 0 if it was rounded here */
+    uint64_t search;       /* for which `loss` is valid */
+    struct expr_loss loss; /* see expr_loss.c */
+    void *data;
+    const struct sql_node *random_call; /* that it was bound from; only compared */
+    struct expr *older;
+    struct expr_value *values; /* the arguments of the current row */
+    uint32_t count;
+    struct expr *args[];
+};
+
+struct expr_program {
+    struct expr_env env;
+    expr_substitute *substitute;
+    const struct time_zone *now_zone; /* only during expr_bind_in_zone */
+    uint64_t nested_cost; /* with refuses_text_folding: element types that binding has visited */
+    bool refuses_text_folding; /* binding then takes time in proportion to the expression */
+    struct expr *newest;       /* owns all nodes, through `older` */
+    bool tracks_losses, is_strict, allows_empty, refuses_nested_order;
+    uint64_t searches;
+    uint32_t nodes;
+    uint64_t batch;
+    uint32_t rows;
+    size_t memory;
+    size_t folded_bytes;    /* of the text arguments of constant calls */
+    struct buf text;        /* scratch for a row's text result; empty when a row starts */
+    struct vector repeated; /* a constant result, once per row */
+    const atomic_bool *stop;
+    uint64_t *pattern_cost; /* own_pattern_cost, unless it is shared; see functions_pattern.c */
+    uint64_t own_pattern_cost;
+    int err;
+    struct tg_errmsg msg;
+};
+
+/* Whether the text of a date can also have a time of day, and so an offset. */
+bool expr_may_have_clock(struct slice text);
+
+/* Sets the program's error, unless it has one. Returns NULL. */
+struct expr *expr_fail(struct expr_program *p, int cause, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Fails the program and returns true if it was told to stop. */
+bool expr_is_stopped(struct expr_program *p);
+/* Fails the program. Returns EXPR_NULL, for use in a row function. */
+uint8_t expr_no_memory(struct expr_program *p);
+enum expr_class expr_class_of(struct column_type type);
+struct expr *expr_literal(struct expr_program *p, struct column_type type,
+                          struct expr_value *value);
+/* A call whose arguments already have the right types. */
+struct expr *expr_call(struct expr_program *p, const struct expr_function *function,
+                       struct column_type type, struct expr *const *args, uint32_t count);
+/* Makes space in e->result for `bytes` more. False after an error. */
+bool expr_reserve_text(struct expr *e, size_t bytes);
+
+/* The marks of this batch, which start as zero. NULL unless losses are tracked, and after an error. */
+uint8_t *expr_marks(struct expr *e);
+/* The number that a literal with is_bits stands for. Returns any other expression, or NULL, unchanged. */
+struct expr *expr_bits_as_number(struct expr_program *p, struct expr *e);
+/* Converts nested values to common element types, and returns those. NULL, and no change, if there are none. */
+const struct type_node *expr_unify_nested(struct expr_program *p, struct expr **args,
+                                          uint32_t count);
+/* Converts what is compared with a TIME column to its stored form, or to its sort key. */
+struct expr *expr_time_operand(struct expr_program *p, struct expr *e,
+                               const struct schema_column *column, bool as_key);
+/* Fails the program, because a TIME, ENUM or SET column is used as another type. Returns NULL. */
+struct expr *expr_refuse_declared(struct expr_program *p, const struct schema_column *column);
+/* Casts text for the signature letter 'h'. */
+struct expr *expr_cast_clock(struct expr_program *p, struct expr *text);
+/* The microseconds since midnight of such an argument. Those of a TIME may be negative or exceed a day. */
+int64_t expr_clock_us(int64_t time);
+
+/* Ends a row function whose result is in program->text. */
+static inline uint8_t expr_return_text(struct expr *e, struct expr_value *out)
+{
+    const struct buf *text = &e->program->text;
+
+    out->s = slice_of(text->data, text->len);
+    return text->err != 0 ? expr_no_memory(e->program) : EXPR_VALUE;
+}
+
+/* The offset after the character at `at`. */
+static inline size_t expr_next_char(struct slice text, size_t at)
+{
+    do
+        at++;
+    while (at < text.len && (text.data[at] & 0xC0) == 0x80);
+    return at;
+}
+
+/* ---- The row loop ---- */
+
+enum { EXPR_STOP_CHECK_ROWS = 64 }; /* a function may read a megabyte for each */
+
+static EXPR_INLINE void expr_load(const struct expr *e, uint32_t row, struct expr_value *v)
+{
+    const void *fixed = e->column->fixed;
+
+    v->state = expr_state_at(e->column, row);
+    switch (e->layout) {
+    case LAYOUT_BYTES:
+        v->s = vector_bytes(e->column, row);
+        break;
+    case LAYOUT_I8:
+        v->i = ((const int8_t *)fixed)[row];
+        break;
+    case LAYOUT_I16:
+        v->i = ((const int16_t *)fixed)[row];
+        break;
+    case LAYOUT_I32:
+        v->i = ((const int32_t *)fixed)[row];
+        break;
+    case LAYOUT_I64:
+        v->i = ((const int64_t *)fixed)[row];
+        break;
+    case LAYOUT_I128:
+        v->i = ((const __int128 *)fixed)[row];
+        break;
+    case LAYOUT_F32:
+        v->f = ((const float *)fixed)[row];
+        break;
+    case LAYOUT_F64:
+        v->f = ((const double *)fixed)[row];
+        break;
+    case LAYOUT_DATE:
+        v->i = type_pack_datetime(((const uint32_t *)fixed)[row], 0);
+        break;
+    }
+}
+
+static inline struct expr_value expr_constant(const struct expr *e)
+{
+    struct expr_value value = {.i = 0};
+
+    expr_load(e, 0, &value);
+    return value;
+}
+
+static EXPR_INLINE void expr_store(struct expr *e, uint32_t row, uint8_t state,
+                                   struct expr_value *v)
+{
+    struct vector *result = &e->result;
+    void *fixed = result->fixed;
+
+    if (state == EXPR_VALUE && e->family == CLASS_EXACT && (v->i < e->min || v->i > e->max))
+        state = EXPR_OVERFLOW;
+    if (state == EXPR_VALUE && e->layout == LAYOUT_BYTES && v->s.len > STRING_BYTES_MAX)
+        state = EXPR_TOO_LONG;
+    if (state != EXPR_VALUE) {
+        result->has_nulls = true;
+        result->nulls[row] = state;
+        e->has_losses |= (state & EXPR_MALFORMED) != 0;
+        v->i = 0; /* also 0.0 and the empty slice */
+    }
+    switch (e->layout) {
+    case LAYOUT_BYTES:
+        if (v->s.len > 0 && (result->bytes_len + v->s.len + 16 <= result->bytes_capacity ||
+                             expr_reserve_text(e, v->s.len))) {
+            memcpy(result->bytes + result->bytes_len, v->s.data, v->s.len);
+            result->bytes_len += v->s.len;
+        }
+        result->ends[row] = (uint32_t)result->bytes_len;
+        e->program->text.len = 0;
+        break;
+    case LAYOUT_I8:
+        ((int8_t *)fixed)[row] = (int8_t)v->i;
+        break;
+    case LAYOUT_I16:
+        ((int16_t *)fixed)[row] = (int16_t)v->i;
+        break;
+    case LAYOUT_I32:
+        ((int32_t *)fixed)[row] = (int32_t)v->i;
+        break;
+    case LAYOUT_I64:
+        ((int64_t *)fixed)[row] = (int64_t)v->i;
+        break;
+    case LAYOUT_I128:
+        ((__int128 *)fixed)[row] = (__int128)v->i;
+        break;
+    case LAYOUT_F32:
+        ((float *)fixed)[row] = (float)v->f;
+        break;
+    case LAYOUT_F64:
+        ((double *)fixed)[row] = (double)v->f;
+        break;
+    case LAYOUT_DATE:
+        ((uint32_t *)fixed)[row] = type_datetime_date((int64_t)v->i);
+        break;
+    }
+}
+
+/* The whole number that `value` prints as with 15 significant digits, or else `value`. This removes the
+ * error of binary arithmetic, as in 0.29 * 100, before a fraction is cut off. */
+double expr_nearly_whole(double value);
+
+/* Turns what a row function returned into a state. */
+static EXPR_INLINE uint8_t expr_state_of_call(struct expr *e, uint32_t row, uint8_t returned)
+{
+    if (returned == EXPR_NULL && !e->function->sees_nulls && !e->function->null_is_result)
+        return EXPR_MALFORMED;
+    if (returned != EXPR_ROUNDED)
+        return returned;
+    if (e->function->is_exact)
+        return EXPR_INEXACT;
+    if (e->program->tracks_losses && expr_marks(e) != NULL) {
+        e->marks.fixed[row] = 1;
+        e->has_losses = true;
+    }
+    return EXPR_VALUE;
+}
+
+static EXPR_INLINE void expr_map(struct expr *e, uint32_t rows, expr_row *function,
+                                 struct expr_value *values, uint32_t count)
+{
+    const bool sees_nulls = e->function->sees_nulls;
+
+    for (uint32_t i = 0; i < count; i++)
+        expr_load(e->args[i], 0, &values[i]);
+    for (uint32_t row = 0; row < rows && e->program->err == 0; row++) {
+        struct expr_value out = {.i = 0};
+        uint8_t state = EXPR_VALUE;
+
+        if (row % EXPR_STOP_CHECK_ROWS == 0)
+            expr_is_stopped(e->program);
+        for (uint32_t i = 0; i < count; i++) {
+            if (!e->args[i]->is_constant)
+                expr_load(e->args[i], row, &values[i]);
+            state |= values[i].state;
+        }
+        if (state == EXPR_VALUE || sees_nulls)
+            state = expr_state_of_call(e, row, function(e, values, &out));
+        expr_store(e, row, state, &out);
+    }
+}
+
+/* Defines NAME_batch, a loop with the row function inlined, for the most frequent operations. */
+#define EXPR_BATCH(name, arity)                             \
+    static void name##_batch(struct expr *e, uint32_t rows) \
+    {                                                       \
+        struct expr_value values[arity] = {{.i = 0}};       \
+        expr_map(e, rows, name, values, arity);             \
+    }
+
+#endif

@@ -1,0 +1,431 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Builds and reads ARRAY, MAP and STRUCT values, with the functions of Doris.
+ *
+ * A value is JSON text in the form that a column stores, and its element types are in expr.tree. A new
+ * value is first written loosely, with every scalar in quotes, and then parsed as a load would parse it.
+ * Equal values of one type therefore have equal text. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#include "common/base/ascii.h"
+#include "common/base/json.h"
+#include "common/types/type_widen.h"
+#include "sql/expr/expr_node.h"
+
+/* ---- Types. A node of kind 0 is the element of an empty value, or NULL; it matches any type. ---- */
+
+enum { UNKNOWN_KIND = 0 };
+
+static struct type_node *node_at(const struct buf *tree, size_t offset)
+{
+    return (void *)(tree->data + offset);
+}
+
+static void set_size(struct buf *tree, size_t offset)
+{
+    if (tree->err == 0)
+        node_at(tree, offset)->size = (uint32_t)((tree->len - offset) / sizeof(struct type_node));
+}
+
+/* Appends a type that holds the values of both. False if there is none. */
+static bool merge(const struct type_node *a, const struct type_node *b, struct buf *out)
+{
+    const size_t start = out->len;
+    struct type_node node = *a;
+
+    if (a->type.kind == UNKNOWN_KIND || b->type.kind == UNKNOWN_KIND) {
+        const struct type_node *known = a->type.kind == UNKNOWN_KIND ? b : a;
+
+        buf_append(out, known, known->size * sizeof *known);
+        return true;
+    }
+    if (a->type.kind != b->type.kind && (type_is_nested(a->type) || type_is_nested(b->type)))
+        return false;
+    node.type = expr_common_type(a->type, b->type);
+    buf_append(out, &node, sizeof node);
+    uint32_t i = 1, k = 1;
+    for (; i < a->size && k < b->size; i += a[i].size, k += b[k].size)
+        if (strcasecmp(a[i].name, b[k].name) != 0 || !merge(&a[i], &b[k], out))
+            return false;
+    set_size(out, start);
+    return i == a->size && k == b->size;
+}
+
+/* Appends the common type of args[0], args[step], ... False if there is none. */
+static bool append_common_type(struct expr *const *args, uint32_t count, uint32_t step,
+                               struct buf *out)
+{
+    struct buf common = BUF_INIT;
+    bool ok = true;
+
+    buf_append(&common, &(struct type_node){.size = 1}, sizeof(struct type_node));
+    for (uint32_t i = 0; ok && common.err == 0 && i < count; i += step) {
+        const struct expr *e = args[i];
+        const struct type_node scalar = {
+            .type = e->family == CLASS_TEXT ? EXPR_TYPE(STRING) : e->type, .size = 1};
+        struct buf merged = BUF_INIT;
+
+        if (e->is_untyped)
+            continue;
+        ok = (e->tree != NULL || !type_is_nested(e->type)) && e->type.kind != TYPE_VARBINARY &&
+             merge(node_at(&common, 0), e->tree != NULL ? e->tree : &scalar, &merged);
+        buf_close(&common);
+        common = merged;
+    }
+    if (common.len > 0) /* a value that was read from a STRUCT has its field's name */
+        memset(node_at(&common, 0)->name, 0, NAME_BYTES);
+    buf_append(out, common.data, common.len);
+    if (out->err == 0)
+        out->err = common.err;
+    buf_close(&common);
+    return ok;
+}
+
+static unsigned depth_of(const struct type_node *tree)
+{
+    unsigned deepest = 0;
+
+    for (uint32_t i = 1; i < tree->size; i += tree[i].size) {
+        const unsigned depth = depth_of(&tree[i]) + 1;
+        deepest = depth > deepest ? depth : deepest;
+    }
+    return deepest;
+}
+
+/* ---- Building values ---- */
+
+static void take_tree(struct expr *e)
+{
+    e->tree = (const void *)expr_constant(e->args[e->count - 1]).s.data;
+}
+
+static uint8_t normalize(struct expr *e, struct slice loose, struct expr_value *out)
+{
+    const enum type_parse_result result =
+        type_parse_nested(loose, &(struct type_rules){.tree = e->tree}, &e->program->text);
+
+    if (result == TYPE_PARSED || e->program->text.err != 0)
+        return expr_return_text(e, out);
+    return result == TYPE_TOO_LONG ? EXPR_TOO_LONG
+           : result == TYPE_BAD    ? EXPR_MALFORMED
+                                   : EXPR_OVERFLOW;
+}
+
+static uint8_t convert(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    return normalize(e, v[0].s, out);
+}
+
+static uint8_t build(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const uint8_t kind = e->type.kind;
+    const struct type_node *field = e->tree + 1;
+    struct buf text = BUF_INIT;
+    uint8_t state = EXPR_VALUE;
+
+    buf_append_u8(&text, kind == TYPE_ARRAY ? '[' : '{');
+    for (uint32_t i = 0; i + 1 < e->count && state == EXPR_VALUE; i++) {
+        if (i > 0)
+            buf_append_u8(&text, kind == TYPE_MAP && i % 2 == 1 ? ':' : ',');
+        if (kind == TYPE_STRUCT) {
+            json_append_cstr(&text, field->name);
+            buf_append_u8(&text, ':');
+            field += field->size;
+        }
+        if (v[i].state != EXPR_VALUE)
+            buf_append_str(&text, "null");
+        else if (type_is_nested(e->args[i]->type))
+            buf_append(&text, v[i].s.data, v[i].s.len);
+        else
+            json_append_string(&text, v[i].s);
+        state = text.len > 2 * STRING_BYTES_MAX ? EXPR_TOO_LONG : v[i].state & EXPR_FAULTS;
+    }
+    buf_append_u8(&text, kind == TYPE_ARRAY ? ']' : '}');
+    if (text.err != 0)
+        state = expr_no_memory(e->program);
+    else if (state == EXPR_VALUE)
+        state = normalize(e, buf_slice(&text), out);
+    buf_close(&text);
+    return state;
+}
+
+/* Their last argument is a literal with the nodes of the result's type, which so last as long as the program. */
+static const struct expr_function CONVERT = {.row = convert, .prepare = take_tree};
+static const struct expr_function BUILD = {.row = build, .prepare = take_tree, .sees_nulls = true};
+
+/* `args` has space for one more. */
+static struct expr *call_with_tree(struct expr_program *p, const struct expr_function *f,
+                                   const struct buf *tree, struct expr **args, uint32_t count)
+{
+    if (tree->err != 0)
+        return expr_fail(p, TG_NOMEM, "out of memory");
+    const struct type_node *root = node_at(tree, 0);
+    if (root->size > TYPE_NODES_MAX || depth_of(root) > TYPE_DEPTH_MAX)
+        return expr_fail(p, TG_INVALID, "a nested value has at most %d levels and %d element types",
+                         TYPE_DEPTH_MAX, TYPE_NODES_MAX);
+    args[count] = expr_literal(p, EXPR_TYPE(STRING), &(struct expr_value){.s = buf_slice(tree)});
+    return expr_call(p, f, root->type, args, count + 1);
+}
+
+static bool append_fields(struct expr_program *p, struct expr **args, uint32_t count, uint32_t step,
+                          struct buf *tree)
+{
+    /* call_with_tree refuses a larger type. */
+    for (uint32_t i = 0; i < count && tree->len <= TYPE_NODES_MAX * sizeof(struct type_node);
+         i += step) {
+        const size_t at = tree->len;
+        char name[NAME_BYTES];
+
+        snprintf(name, sizeof name, "col%u", i + 1);
+        if (step == 2) {
+            const bool is_text = args[i]->is_constant && args[i]->family == CLASS_TEXT;
+            const struct slice text = is_text ? expr_constant(args[i]).s : slice_str("");
+
+            ascii_copy(name, sizeof name, text);
+            if (text.len == 0 || strlen(name) != text.len)
+                expr_fail(p, TG_INVALID, "a field's name must be a string of 1 to %d bytes",
+                          NAME_BYTES - 1);
+        }
+        if (!append_common_type(&args[i + step - 1], 1, 1, tree) || tree->err != 0)
+            return false;
+        for (size_t other = sizeof(struct type_node); other < at;
+             other += node_at(tree, other)->size * sizeof(struct type_node))
+            if (strcasecmp(node_at(tree, other)->name, name) == 0)
+                expr_fail(p, CAUSE_NAMED_TWICE, "field '%s' is named twice", name);
+        strcpy(node_at(tree, at)->name, name);
+        args[i / step] = args[i + step - 1];
+    }
+    return true;
+}
+
+/* The variant is the kind of the result, or 0 for a STRUCT whose arguments alternate names and values. */
+static struct expr *bind_constructor(struct expr_program *p, const struct expr_function *f,
+                                     struct expr **args, uint32_t count)
+{
+    const uint8_t kind = f->variant != 0 ? (uint8_t)f->variant : TYPE_STRUCT;
+    const uint32_t step = kind == TYPE_MAP || f->variant == 0 ? 2 : 1;
+    struct buf tree = BUF_INIT;
+    bool ok;
+
+    if (count % step != 0)
+        return expr_fail(p, TG_INVALID, "function '%s' takes pairs of arguments", f->names);
+    buf_append(&tree, &(struct type_node){.type.kind = kind}, sizeof(struct type_node));
+    if (kind == TYPE_STRUCT) {
+        ok = append_fields(p, args, count, step, &tree);
+        count /= step;
+    } else {
+        ok = append_common_type(args, count, step, &tree) &&
+             (kind == TYPE_ARRAY || append_common_type(args + 1, count - (count > 0), 2, &tree));
+    }
+    set_size(&tree, 0);
+    if (tree.err == 0 && !ok)
+        expr_fail(p, TG_INVALID,
+                  "the elements of this %s have no common type that an element can have; CAST them",
+                  f->names);
+    if (p->err == 0 && tree.err == 0 && kind == TYPE_MAP &&
+        type_is_nested(node_at(&tree, 0)[1].type))
+        expr_fail(p, TG_INVALID, "the key of a map cannot be a nested value");
+    for (uint32_t i = 0; i < count && p->err == 0; i++)
+        if (!type_is_nested(args[i]->type))
+            args[i] = expr_cast(p, args[i], EXPR_TYPE(STRING));
+    struct expr *e = p->err == 0 ? call_with_tree(p, &BUILD, &tree, args, count) : NULL;
+    buf_close(&tree);
+    return e;
+}
+
+static bool has_types(const struct expr *e, const struct type_node *tree)
+{
+    for (uint32_t i = 0; e->tree->size == tree->size && i < tree->size; i++)
+        if (!type_equal(e->tree[i].type, tree[i].type) ||
+            (i > 0 && strcmp(e->tree[i].name, tree[i].name) != 0))
+            return false;
+    return e->tree->size == tree->size;
+}
+
+const struct type_node *expr_unify_nested(struct expr_program *p, struct expr **args,
+                                          uint32_t count)
+{
+    const struct type_node *result = NULL;
+    struct buf tree = BUF_INIT;
+    bool any = false;
+
+    for (uint32_t i = 0; i < count; i++)
+        any |= args[i]->tree != NULL;
+    if (!any)
+        return NULL;
+    const bool ok = append_common_type(args, count, 1, &tree);
+    if (tree.err != 0)
+        expr_no_memory(p);
+    for (uint32_t i = 0; ok && i < count && p->err == 0; i++) {
+        struct expr *pair[2] = {args[i]};
+
+        if (!args[i]->is_untyped && !has_types(args[i], node_at(&tree, 0)))
+            args[i] = call_with_tree(p, &CONVERT, &tree, pair, 1);
+        if (args[i] != NULL && args[i]->tree != NULL)
+            result = args[i]->tree;
+    }
+    buf_close(&tree);
+    return result;
+}
+
+/* ---- Reading values ---- */
+
+static const struct json_value *find(const struct json_value *container, struct expr_value key)
+{
+    const struct json_value *value;
+    struct json_iter iter;
+    struct slice name;
+
+    if (json_value_kind(container) == JSON_ARRAY) {
+        const __int128 count = (__int128)json_value_count(container);
+        const __int128 index = key.i < 0 ? count + key.i : key.i - 1;
+
+        return index >= 0 && index < count ? json_value_at(container, (size_t)index) : NULL;
+    }
+    json_iter_init(&iter, container);
+    while (json_iter_member(&iter, &name, &value))
+        if (slice_equal(name, key.s))
+            return value;
+    return NULL;
+}
+
+static bool has_element(const struct json_value *array, struct slice text)
+{
+    const struct json_value *value;
+    struct json_iter iter;
+
+    json_iter_init(&iter, array);
+    while (json_iter_element(&iter, &value))
+        if (json_value_kind(value) != JSON_NULL && slice_equal(json_value_text(value), text))
+            return true;
+    return false;
+}
+
+enum { GET_ELEMENT, GET_SIZE, HAS_KEY, HAS_ELEMENT };
+
+static uint8_t read_value(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    struct json_doc *doc;
+    const int err = json_doc_parse(v[0].s.data, v[0].s.len, NULL, &doc, NULL);
+    uint8_t state = EXPR_VALUE;
+
+    if (err != 0)
+        return err == TG_NOMEM ? expr_no_memory(e->program) : EXPR_MALFORMED;
+    const struct json_value *root = json_doc_root(doc);
+    if (json_value_kind(root) != (e->args[0]->type.kind == TYPE_ARRAY ? JSON_ARRAY : JSON_OBJECT)) {
+        state = EXPR_MALFORMED;
+    } else if (e->function->variant == GET_SIZE) {
+        out->i = (__int128)json_value_count(root);
+    } else if (e->function->variant == HAS_ELEMENT) {
+        out->i = has_element(root, v[1].s);
+    } else if (e->function->variant == HAS_KEY) {
+        out->i = find(root, v[1]) != NULL;
+    } else {
+        const struct json_value *value = find(root, v[1]);
+
+        if (value == NULL || json_value_kind(value) == JSON_NULL)
+            state = EXPR_NULL;
+        else if (json_value_kind(value) >= JSON_ARRAY)
+            json_value_print(value, &e->program->text);
+        else
+            buf_append(&e->program->text, json_value_text(value).data, json_value_text(value).len);
+        state = state == EXPR_VALUE ? expr_return_text(e, out) : state;
+    }
+    json_doc_close(doc);
+    return state;
+}
+
+/* The text that an element or key of this type has if it equals `value`. */
+static struct expr *as_element(struct expr_program *p, struct expr *value,
+                               const struct type_node *node)
+{
+    if (type_is_nested(node->type))
+        return expr_fail(p, TG_UNSUPPORTED, "searching for a nested element is not supported");
+    if (node->type.kind != UNKNOWN_KIND)
+        value = expr_assign(p, value, node->type, true);
+    return expr_cast(p, value, EXPR_TYPE(STRING));
+}
+
+/* By name, or by position from 1. */
+static const struct type_node *find_field(struct expr_program *p, const struct type_node *tree,
+                                          struct expr *key)
+{
+    key = expr_cast(p, key, EXPR_TYPE(STRING));
+    if (key == NULL || !key->is_constant) {
+        expr_fail(p, TG_INVALID, "the field of a STRUCT must be chosen by a constant");
+        return NULL;
+    }
+    const struct slice text = expr_constant(key).s;
+    const struct type_node *numbered = NULL;
+    for (uint32_t at = 1, number = 1; at < tree->size; at += tree[at].size, number++) {
+        char digits[16];
+
+        if (ascii_equal_nocase(text, tree[at].name))
+            return &tree[at];
+        snprintf(digits, sizeof digits, "%u", number);
+        numbered = slice_equal_str(text, digits) ? &tree[at] : numbered;
+    }
+    if (numbered == NULL)
+        expr_fail(p, TG_INVALID, "the STRUCT has no field '%.*s'",
+                  text.len < 64 ? (int)text.len : 64, text.len > 0 ? (const char *)text.data : "");
+    return numbered;
+}
+
+static struct expr *bind_element(struct expr_program *p, const struct expr_function *f,
+                                 struct expr **args)
+{
+    const struct type_node *tree = args[0]->tree, *element = tree + 1;
+
+    if (tree->type.kind == TYPE_ARRAY) {
+        args[1] = expr_assign(p, args[1], EXPR_TYPE(BIGINT), true);
+    } else if (tree->type.kind == TYPE_MAP) {
+        args[1] = as_element(p, args[1], element++);
+    } else {
+        if ((element = find_field(p, tree, args[1])) == NULL)
+            return NULL;
+        args[1] =
+            expr_literal(p, EXPR_TYPE(STRING), &(struct expr_value){.s = slice_str(element->name)});
+    }
+    const bool is_text = element->type.kind != UNKNOWN_KIND && type_is_bytes(element->type);
+    struct expr *e = expr_call(p, f, is_text ? element->type : EXPR_TYPE(STRING), args, 2);
+    if (e != NULL && type_is_nested(element->type))
+        e->tree = element;
+    return element->type.kind != UNKNOWN_KIND ? expr_cast(p, e, element->type) : e;
+}
+
+static struct expr *bind_reader(struct expr_program *p, const struct expr_function *f,
+                                struct expr **args, uint32_t count)
+{
+    const struct type_node *tree = args[0]->tree;
+    const uint8_t kind = args[0]->type.kind;
+
+    if (tree == NULL)
+        return expr_fail(p, TG_INVALID,
+                         "expected an ARRAY, MAP or STRUCT with known element types, found %s; "
+                         "use json_extract(value, '$.name[0]')",
+                         type_schema_name(args[0]->type));
+    if (f->variant == GET_ELEMENT)
+        return bind_element(p, f, args);
+    if (f->variant == GET_SIZE)
+        return expr_call(p, f, EXPR_TYPE(BIGINT), args, count);
+    if (kind != (f->variant == HAS_KEY ? TYPE_MAP : TYPE_ARRAY))
+        return expr_fail(p, TG_INVALID, "function '%s' does not take a value of type %s", f->names,
+                         type_schema_name(args[0]->type));
+    args[1] = as_element(p, args[1], tree + 1);
+    return expr_call(p, f, EXPR_TYPE(BOOLEAN), args, count);
+}
+
+#define READER(what) .row = read_value, .bind = bind_reader, .variant = what, .null_is_result = true
+
+const struct expr_function EXPR_NESTED[] = {
+    {"array", "|a*:1", .bind = bind_constructor, .variant = TYPE_ARRAY},
+    {"map", "|a*:1", .bind = bind_constructor, .variant = TYPE_MAP},
+    {"struct", "a*:1", .bind = bind_constructor, .variant = TYPE_STRUCT},
+    {"named_struct", "a*:1", .bind = bind_constructor},
+    {"element_at struct_element", "aa:1", READER(GET_ELEMENT)},
+    {"size array_size map_size cardinality", "a:i", READER(GET_SIZE)},
+    {"array_contains", "aa:b", READER(HAS_ELEMENT)},
+    {"map_contains_key", "aa:b", READER(HAS_KEY)},
+    {0},
+};

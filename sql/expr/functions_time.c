@@ -1,0 +1,532 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Date and time functions. Unix times are converted with the zone of the program. */
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/base/ascii.h"
+#include "common/base/calendar.h"
+#include "common/base/memory_account.h"
+#include "sql/expr/civil_time.h"
+#include "sql/expr/decimal.h"
+#include "sql/expr/expr_node.h"
+
+enum { UNIX_SECONDS_DIGITS = 12 /* up to the year 9999 */ };
+enum { IN_UTC = 1, WITH_YEAR = 1 }; /* variants */
+
+static int64_t us_of(const struct expr_value *time)
+{
+    return civil_to_us((int64_t)time->i);
+}
+
+static uint8_t return_time(__int128 us, struct expr_value *out)
+{
+    int64_t time;
+
+    if (!civil_from_us(us, &time))
+        return EXPR_OVERFLOW;
+    out->i = time;
+    return EXPR_VALUE;
+}
+
+static uint8_t return_local(const struct time_zone *zone, __int128 unix_us, struct expr_value *out)
+{
+    if (unix_us > INT64_MAX / 2 || unix_us < INT64_MIN / 2)
+        return EXPR_OVERFLOW;
+    int64_t seconds = calendar_floor_div((int64_t)unix_us, US_PER_SECOND);
+    return return_time(unix_us + time_zone_offset(zone, seconds) * US_PER_SECOND, out);
+}
+
+static int64_t to_unix_us(const struct time_zone *zone, int64_t local_us)
+{
+    return local_us - time_zone_local_offset(zone, calendar_floor_div(local_us, US_PER_SECOND)) *
+                          US_PER_SECOND;
+}
+
+static void now_type(struct expr *e)
+{
+    __int128 scale = e->count > 0 ? expr_constant(e->args[0]).i : 0;
+
+    if (scale < 0 || scale > DATETIME_SCALE_MAX)
+        expr_fail(e->program, TG_INVALID, "the precision of now must be 0 to %d",
+                  DATETIME_SCALE_MAX);
+    else
+        e->type.scale = (uint8_t)scale;
+}
+
+static uint8_t now(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)v;
+    static const struct time_zone UTC = {0};
+    const struct expr_env *env = &e->program->env;
+    const __int128 unit = decimal_power(DATETIME_SCALE_MAX - e->type.scale);
+
+    return return_local(e->function->variant == IN_UTC ? &UTC : env->zone,
+                        env->now_us / unit * unit, out);
+}
+
+static uint8_t field(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    out->i = civil_field((int64_t)v[0].i, (int)e->function->variant);
+    return EXPR_VALUE;
+}
+
+static uint8_t week(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const bool with_year = e->function->variant == WITH_YEAR;
+    const int mode = e->count > 1 ? (int)(v[1].i & 7) : 0;
+    int64_t year;
+
+    out->i = civil_week((int64_t)v[0].i, with_year ? mode | 2 : mode, &year);
+    out->i += with_year ? 100 * year : 0;
+    return EXPR_VALUE;
+}
+
+/* As in MySQL, a year below 100 is between 1970 and 2069. */
+static uint8_t make_date(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    if (v[0].i < 0 || v[0].i > 9999 || v[1].i < 1)
+        return EXPR_NULL;
+    const int64_t year = (int64_t)v[0].i + (v[0].i < 70 ? 2000 : v[0].i < 100 ? 1900 : 0);
+    return return_time((calendar_days(year, 1, 1) + v[1].i - 1) * US_PER_DAY, out);
+}
+
+/* MySQL counts from the year 0, which it does not take for a leap year. */
+static uint8_t to_days(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    out->i = calendar_floor_div(us_of(&v[0]), US_PER_DAY) - calendar_days(0, 1, 1);
+    return EXPR_VALUE;
+}
+
+static uint8_t from_days(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    return return_time((calendar_days(0, 1, 1) + v[0].i) * US_PER_DAY, out);
+}
+
+static uint8_t time_to_sec(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    out->i = expr_clock_us((int64_t)v[0].i) / US_PER_SECOND;
+    return EXPR_VALUE;
+}
+
+static uint8_t hour(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    out->i = llabs(expr_clock_us((int64_t)v[0].i)) / US_PER_HOUR;
+    return EXPR_VALUE;
+}
+
+static uint8_t field_name(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const char format[] = {'%', (char)e->function->variant};
+
+    civil_print((int64_t)v[0].i, slice_of(format, sizeof format), &e->program->text);
+    return expr_return_text(e, out);
+}
+
+static uint8_t same_time(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    *out = v[0];
+    return EXPR_VALUE;
+}
+
+static void with_clock(struct expr *e)
+{
+    e->type.kind = TYPE_DATETIME;
+}
+
+static void with_microseconds(struct expr *e)
+{
+    e->type = (struct column_type){.kind = TYPE_DATETIME, .scale = DATETIME_SCALE_MAX};
+}
+
+static uint8_t add_time(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    return return_time(us_of(&v[0]) + v[1].i * e->function->variant, out);
+}
+
+static void with_fraction(struct expr *e)
+{
+    with_clock(e);
+    e->trims_fraction = e->type.scale == 0 && e->args[1]->type.scale > 0;
+    e->type.scale = MAX(e->type.scale, e->args[1]->type.scale);
+}
+
+static uint8_t add_seconds(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    __int128 us;
+
+    if (!decimal_shift(v[1].i, DATETIME_SCALE_MAX - e->args[1]->type.scale, &us) ||
+        us > INT64_MAX || us < INT64_MIN)
+        return EXPR_OVERFLOW;
+    return return_time(us_of(&v[0]) + us * e->function->variant, out);
+}
+
+/* The day is clamped to the length of the new month. */
+static uint8_t add_months(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const int64_t time = (int64_t)v[0].i;
+    const __int128 months =
+        civil_field(time, 'Y') * 12 + civil_field(time, 'm') - 1 + v[1].i * e->function->variant;
+
+    if (months < 0 || months >= 10000 * 12)
+        return EXPR_OVERFLOW;
+    uint32_t year = (uint32_t)months / 12, month = (uint32_t)months % 12 + 1;
+    uint32_t day = MIN((uint32_t)civil_field(time, 'd'), civil_month_days(year, month));
+    out->i = type_pack_datetime(type_pack_date(year, month, day), type_datetime_us(time));
+    return EXPR_VALUE;
+}
+
+static uint8_t last_day(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    const int64_t time = (int64_t)v[0].i;
+    int64_t days = calendar_days(civil_field(time, 'Y'), (uint32_t)civil_field(time, 'm') + 1, 0);
+
+    return return_time(days * US_PER_DAY, out);
+}
+
+static uint8_t date_diff(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    out->i =
+        calendar_floor_div(us_of(&v[0]), US_PER_DAY) - calendar_floor_div(us_of(&v[1]), US_PER_DAY);
+    return EXPR_VALUE;
+}
+
+static uint8_t time_diff(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    out->i = (us_of(&v[0]) - us_of(&v[1])) / e->function->variant;
+    return EXPR_VALUE;
+}
+
+/* Counts only whole months: those after which the day and the time have come round again. */
+static uint8_t months_diff(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    int64_t months[2], rest[2];
+
+    for (int i = 0; i < 2; i++) {
+        const int64_t time = (int64_t)v[i].i;
+
+        months[i] = civil_field(time, 'Y') * 12 + civil_field(time, 'm');
+        rest[i] = civil_field(time, 'd') * US_PER_DAY + (int64_t)type_datetime_us(time);
+    }
+    const int64_t diff = months[0] - months[1];
+    out->i = (diff - (diff > 0 && rest[0] < rest[1]) + (diff < 0 && rest[0] > rest[1])) /
+             e->function->variant;
+    return EXPR_VALUE;
+}
+
+static const struct unit {
+    const char *name;
+    int64_t months, us;
+} UNITS[] = {{"year", 12, 0},
+             {"quarter", 3, 0},
+             {"month", 1, 0},
+             {"week", 0, 7 * US_PER_DAY},
+             {"day", 0, US_PER_DAY},
+             {"hour", 0, US_PER_HOUR},
+             {"minute", 0, US_PER_MINUTE},
+             {"second", 0, US_PER_SECOND}};
+
+static void find_unit(struct expr *e)
+{
+    const struct slice name = vector_bytes(e->args[1]->column, 0);
+
+    for (size_t i = 0; i < sizeof UNITS / sizeof UNITS[0]; i++)
+        if (ascii_equal_nocase(name, UNITS[i].name))
+            e->data = (void *)&UNITS[i];
+    if (e->data == NULL)
+        expr_fail(e->program, TG_INVALID,
+                  "the second argument of date_trunc must be year, quarter, month, week, day, "
+                  "hour, minute or second");
+}
+
+static uint8_t date_trunc(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const struct unit *unit = e->data;
+    const int64_t time = (int64_t)v[0].i, monday = calendar_days(1970, 1, 5) * US_PER_DAY;
+
+    if (unit->months == 0)
+        return return_time(
+            monday + calendar_floor_div(civil_to_us(time) - monday, unit->us) * unit->us, out);
+    int64_t month = (civil_field(time, 'm') - 1) / unit->months * unit->months + 1;
+    return return_time(calendar_days(civil_field(time, 'Y'), (uint32_t)month, 1) * US_PER_DAY, out);
+}
+
+static uint8_t date_format(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    civil_print((int64_t)v[0].i, civil_format(v[1].s), &e->program->text);
+    return expr_return_text(e, out);
+}
+
+static void check_format(struct expr *e)
+{
+    int letter = civil_format_find(expr_constant(e->args[1]).s, "DjUuVvwXx");
+
+    if (letter != 0)
+        expr_fail(e->program, TG_UNSUPPORTED, "%%%c is not supported for parsing dates", letter);
+}
+
+static void parsed_type(struct expr *e)
+{
+    const struct slice format = civil_format(expr_constant(e->args[1]).s);
+
+    check_format(e);
+    if (civil_format_find(format, "f") != 0)
+        e->type.scale = DATETIME_SCALE_MAX;
+    else if (civil_format_find(format, "HhIiklrSsT") == 0)
+        e->type = EXPR_TYPE(DATE);
+}
+
+static uint8_t str_to_date(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    int64_t time;
+    bool inexact;
+
+    if (!civil_parse(v[0].s, civil_format(v[1].s), &time, &inexact))
+        return EXPR_MALFORMED;
+    out->i = time;
+    return inexact ? EXPR_ROUNDED : EXPR_VALUE;
+}
+
+/* The result has the fractional digits of the argument or of the format. */
+static void timestamp_type(struct expr *e)
+{
+    int scale = e->count > 0 ? e->args[0]->type.scale : 0;
+
+    if (e->count > 1) {
+        check_format(e);
+        scale = civil_format_find(expr_constant(e->args[1]).s, "f") != 0 ? DATETIME_SCALE_MAX : 0;
+    }
+    if (scale > 0)
+        e->type = decimal_type(UNIX_SECONDS_DIGITS, scale);
+    e->trims_fraction = true;
+}
+
+static uint8_t unix_timestamp(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const struct expr_env *env = &e->program->env;
+    int64_t us = e->count == 0 ? (int64_t)env->now_us : to_unix_us(env->zone, us_of(&v[0]));
+
+    out->i = calendar_floor_div(us, (int64_t)decimal_power(DATETIME_SCALE_MAX - e->type.scale));
+    return EXPR_VALUE;
+}
+
+static uint8_t parse_timestamp(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    struct expr_value time = {.i = 0};
+    uint8_t state = str_to_date(e, v, &time);
+
+    if (state != EXPR_MALFORMED)
+        unix_timestamp(e, &time, out);
+    return state;
+}
+
+/* The unit of the argument is 10^-variant seconds. */
+static int epoch_scale(const struct expr *e)
+{
+    return (int)e->function->variant + e->args[0]->type.scale;
+}
+
+static void epoch_type(struct expr *e)
+{
+    e->type.scale = (uint8_t)epoch_scale(e);
+    e->trims_fraction = e->function->variant == 0;
+}
+
+static uint8_t from_epoch(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    __int128 us;
+
+    if (!decimal_shift(v[0].i, DATETIME_SCALE_MAX - epoch_scale(e), &us))
+        return EXPR_OVERFLOW;
+    return return_local(e->program->env.zone, us, out);
+}
+
+static uint8_t format_epoch(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    struct expr_value args[2] = {v[0], v[1]};
+    uint8_t state = from_epoch(e, v, &args[0]);
+
+    return state != EXPR_VALUE ? state : date_format(e, args, out);
+}
+
+struct conversion {
+    struct time_zone zones[2]; /* from and to */
+    struct memory_charge periods;
+};
+
+static void open_zones(struct expr *e)
+{
+    struct conversion *c = e->data = memory_calloc(sizeof *c);
+
+    with_clock(e);
+    for (int i = 0; c != NULL && i < 2; i++) {
+        struct slice text = vector_bytes(e->args[i + 1]->column, 0);
+        struct time_zone zone;
+        char name[128] = "";
+
+        memcpy(name, text.data, MIN(text.len, sizeof name - 1));
+        int err = strlen(name) == text.len ? time_zone_open(name, &zone) : TG_NOT_FOUND;
+        if (err == 0)
+            c->zones[i] = zone;
+        else
+            expr_fail(e->program, TG_INVALID, "could not open time zone '%s': %s", name,
+                      tg_strerror(err));
+    }
+    if (c == NULL ||
+        !memory_charge_set(&c->periods, (c->zones[0].period_count + c->zones[1].period_count) *
+                                            sizeof(struct time_zone_period)))
+        expr_no_memory(e->program);
+}
+
+static void close_zones(void *data)
+{
+    struct conversion *c = data;
+
+    time_zone_close(&c->zones[0]);
+    time_zone_close(&c->zones[1]);
+    (void)memory_charge_set(&c->periods, 0);
+    memory_free(c);
+}
+
+static uint8_t convert_tz(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const struct conversion *c = e->data;
+
+    return return_local(&c->zones[1], to_unix_us(&c->zones[0], us_of(&v[0])), out);
+}
+
+/* `text` is a valid time. Its date has no separator after the first 8 bytes. */
+static bool has_offset(struct slice text)
+{
+    size_t at = 0;
+
+    while (at < text.len && isspace(text.data[at]))
+        at++;
+    for (at += strlen("2000-01-"); at < text.len; at++)
+        if (strchr("+-ZzUuGg", text.data[at]) != NULL)
+            return true;
+    return false;
+}
+
+/* For unix_timestamp and convert_tz. Text with a UTC offset names an instant, but their argument is its
+ * local time in the program's zone. That may occur twice, and convert_tz would take it for a time in
+ * another zone. Such rows are computed again from the text. */
+static void instant_batch(struct expr *e, uint32_t rows)
+{
+    const struct conversion *c = e->data; /* NULL for unix_timestamp */
+    const struct time_zone *zone = e->program->env.zone;
+
+    expr_map(e, rows, e->function->row, e->values, e->count);
+    if (e->count == 0 || e->program->err != 0)
+        return;
+    const struct expr *cast = e->args[0];
+    if (cast->type.kind != TYPE_DATETIME || cast->count != 1 || cast->function->names != NULL ||
+        cast->args[0]->family != CLASS_TEXT)
+        return;
+    for (uint32_t row = 0; row < rows; row++) {
+        const struct slice text = vector_bytes(cast->args[0]->column, row);
+        struct expr_value v = {.i = 0};
+        union type_value utc;
+
+        expr_load(cast, row, &v);
+        if (expr_state_at(&e->result, row) != EXPR_VALUE)
+            continue;
+        const int64_t second = us_of(&v) / US_PER_SECOND;
+        if (c == NULL && time_zone_offset(zone, second - SECONDS_PER_DAY) ==
+                             time_zone_offset(zone, second + SECONDS_PER_DAY))
+            continue;
+        if (!has_offset(text) ||
+            type_parse(cast->type, (const char *)text.data, text.len, NULL, &utc) != TYPE_PARSED)
+            continue;
+        const int64_t us = civil_to_us(utc.i64);
+        v.i = calendar_floor_div(us, (int64_t)decimal_power(DATETIME_SCALE_MAX - e->type.scale));
+        expr_store(e, row, c != NULL ? return_local(&c->zones[1], us, &v) : EXPR_VALUE, &v);
+    }
+}
+
+const struct expr_function EXPR_TIME[] = {
+    {"now current_timestamp localtime localtimestamp", "|I:t", .row = now, .prepare = now_type,
+     .uses_time = true, .is_clock = true},
+    {"curdate current_date", ":d", .row = now, .uses_time = true, .is_clock = true},
+    {"utc_timestamp", "|I:t", .row = now, .variant = IN_UTC, .prepare = now_type,
+     .uses_time = true},
+    {"utc_date", ":d", .row = now, .variant = IN_UTC, .uses_time = true},
+    {"makedate", "ii:d", .row = make_date},
+    {"to_days", "t:i", .row = to_days},
+    {"from_days", "i:d", .row = from_days},
+    {"time_to_sec", "h:i", .row = time_to_sec},
+    {"date to_date", "t:d", .row = same_time},
+    {"timestamp", "t:1", .row = same_time, .prepare = with_clock},
+    {"year", "t:i", .row = field, .variant = 'Y'},
+    {"quarter", "t:i", .row = field, .variant = 'Q'},
+    {"month", "t:i", .row = field, .variant = 'm'},
+    {"day dayofmonth", "t:i", .row = field, .variant = 'd'},
+    {"hour", "h:i", .row = hour},
+    {"minute", "h:i", .row = field, .variant = 'i'},
+    {"second", "h:i", .row = field, .variant = 's'},
+    {"microsecond", "h:i", .row = field, .variant = 'f'},
+    {"dayofyear", "t:i", .row = field, .variant = 'j'},
+    {"dayofweek", "t:i", .row = field, .variant = 'a'},
+    {"weekday", "t:i", .row = field, .variant = 'W'},
+    {"week", "t|i:i", .row = week},
+    {"yearweek", "t|i:i", .row = week, .variant = WITH_YEAR},
+    {"weekofyear", "t:i", .row = field, .variant = 'v'},
+    {"years_add", "tr:1", .row = add_months, .variant = 12},
+    {"years_sub", "tr:1", .row = add_months, .variant = -12},
+    {"quarters_add", "tr:1", .row = add_months, .variant = 3},
+    {"quarters_sub", "tr:1", .row = add_months, .variant = -3},
+    {"months_add", "tr:1", .row = add_months, .variant = 1},
+    {"months_sub", "tr:1", .row = add_months, .variant = -1},
+    {"weeks_add", "tr:1", .row = add_time, .variant = 7 * US_PER_DAY},
+    {"weeks_sub", "tr:1", .row = add_time, .variant = -7 * US_PER_DAY},
+    {"days_add date_add adddate", "tr:1", .row = add_time, .variant = US_PER_DAY},
+    {"days_sub date_sub subdate", "tr:1", .row = add_time, .variant = -US_PER_DAY},
+    {"hours_add", "tr:1", .row = add_time, .variant = US_PER_HOUR, .prepare = with_clock},
+    {"hours_sub", "tr:1", .row = add_time, .variant = -US_PER_HOUR, .prepare = with_clock},
+    {"minutes_add", "tr:1", .row = add_time, .variant = US_PER_MINUTE, .prepare = with_clock},
+    {"minutes_sub", "tr:1", .row = add_time, .variant = -US_PER_MINUTE, .prepare = with_clock},
+    {"seconds_add", "te:1", .row = add_seconds, .variant = 1, .prepare = with_fraction},
+    {"seconds_sub", "te:1", .row = add_seconds, .variant = -1, .prepare = with_fraction},
+    {"microseconds_add", "tr:1", .row = add_time, .variant = 1, .prepare = with_microseconds},
+    {"microseconds_sub", "tr:1", .row = add_time, .variant = -1, .prepare = with_microseconds},
+    {"dayname", "t:s", .row = field_name, .variant = 'W'},
+    {"monthname", "t:s", .row = field_name, .variant = 'M'},
+    {"last_day", "t:d", .row = last_day},
+    {"datediff", "tt:i", .row = date_diff},
+    {"years_diff", "tt:i", .row = months_diff, .variant = 12},
+    {"quarters_diff", "tt:i", .row = months_diff, .variant = 3},
+    {"months_diff", "tt:i", .row = months_diff, .variant = 1},
+    {"weeks_diff", "tt:i", .row = time_diff, .variant = 7 * US_PER_DAY},
+    {"days_diff", "tt:i", .row = time_diff, .variant = US_PER_DAY},
+    {"hours_diff", "tt:i", .row = time_diff, .variant = US_PER_HOUR},
+    {"minutes_diff", "tt:i", .row = time_diff, .variant = US_PER_MINUTE},
+    {"seconds_diff", "tt:i", .row = time_diff, .variant = US_PER_SECOND},
+    {"microseconds_diff", "tt:i", .row = time_diff, .variant = 1},
+    {"date_trunc", "tS:1", .row = date_trunc, .prepare = find_unit},
+    {"date_format", "ts:s", .row = date_format},
+    {"str_to_date", "sS:t", .row = str_to_date, .prepare = parsed_type},
+    {"unix_timestamp", "|t:i", .row = unix_timestamp, .batch = instant_batch,
+     .prepare = timestamp_type, .uses_time = true},
+    {"unix_timestamp", "sS:i", .row = parse_timestamp, .prepare = timestamp_type,
+     .uses_time = true},
+    {"from_unixtime from_second", "e:t", .row = from_epoch, .prepare = epoch_type,
+     .uses_time = true},
+    {"from_unixtime", "es:s", .row = format_epoch, .uses_time = true},
+    {"from_millisecond", "i:t", .row = from_epoch, .variant = 3, .prepare = epoch_type,
+     .uses_time = true},
+    {"from_microsecond", "i:t", .row = from_epoch, .variant = 6, .prepare = epoch_type,
+     .uses_time = true},
+    {"convert_tz", "tSS:1", .row = convert_tz, .batch = instant_batch, .prepare = open_zones,
+     .release = close_zones, .uses_time = true},
+    {0},
+};

@@ -1,0 +1,380 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Header values that are not checked here are checked by the job's first task. */
+#include "sql/parser/job_settings.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/ascii.h"
+#include "common/proto/txn_2pc_response.h"
+#include "common/source/broker_settings.h"
+#include "common/source/kafka_settings.h"
+#include "common/types/time_zone.h"
+#include "sql/expr/civil_time.h"
+
+enum { FILE_ROWS_MAX = 100000000 };
+
+enum { ITEM_BYTES = 32, DAY_SECONDS = 24 * 3600 };
+
+#define FLAGS                                                                                 \
+    "strict_mode strip_outer_array read_json_by_line trim_double_quotes empty_field_as_null " \
+    "partial_columns num_as_string fuzzy_parse load_to_single_tablet"
+#define HEADERS                                                                             \
+    "format timezone jsonpaths json_root enclose escape unique_key_update_mode "            \
+    "partial_update_new_key_behavior exec_mem_limit send_batch_parallelism workload_group " \
+    "priority"
+#define STORE_PROPERTIES \
+    "s3.endpoint s3.region s3.access_key s3.secret_key s3.session_token use_path_style ssl.ca.pem"
+#define FILE_HEADERS "skip_lines compress_type line_delimiter column_separator"
+#define FILE_FORMATS \
+    "csv csv_with_names csv_with_names_and_types json arrow parquet mysql_text postgres_text"
+
+/* The list is separated by spaces. */
+static bool is_in(const char *word, const char *list)
+{
+    return ascii_list_has(list, ' ', slice_str(word));
+}
+
+bool job_property_is_header(enum job_kind kind, const char *name)
+{
+    return is_in(name, FLAGS " " HEADERS) || (kind == BROKER_LOAD && is_in(name, FILE_HEADERS));
+}
+
+static int parse_number(const char *name, const char *text, uint64_t min, uint64_t max,
+                        uint64_t *value, struct tg_errmsg *msg)
+{
+    if (!ascii_parse_uint(text, min, max, value))
+        return tg_fail(msg, TG_INVALID,
+                       "'%s' must be a number from %" PRIu64 " to %" PRIu64 ", not '%.64s'", name,
+                       min, max, text);
+    return 0;
+}
+
+static int set(struct properties *list, const struct named_text *property, struct tg_errmsg *msg)
+{
+    if (property->value[0] == '\0')
+        properties_remove(list, property->name);
+    else if (!properties_set(list, property->name, property->value))
+        return tg_fail(msg, TG_INVALID, "a job has at most %d properties", PROPERTIES_MAX);
+    return 0;
+}
+
+/* ---- PROPERTIES ---- */
+
+static int set_ratio(const struct statement *stmt, const char *text, struct job_limits *limits,
+                     struct tg_errmsg *msg)
+{
+    char *end;
+    const double ratio = strtod(text, &end);
+
+    if (end == text || *end != '\0' || !(ratio >= 0 && ratio <= 1))
+        return tg_fail(msg, TG_INVALID, "'max_filter_ratio' must be from 0 to 1, not '%.64s'",
+                       text);
+    limits->error_ratio = (uint64_t)(ratio * JOB_RATIO_ONE + 0.5);
+    /* The default of max_error_number would leave the ratio without effect. */
+    if (limits->error_rows == 0 &&
+        properties_get(&stmt->job_properties, "max_error_number") == NULL)
+        limits->error_rows = UINT64_MAX;
+    return 0;
+}
+
+/* All others describe the object store. */
+static int set_export_property(const struct named_text *property, struct job *job,
+                               struct tg_errmsg *msg)
+{
+    if (strcmp(property->name, "keep_dropped_partitions") == 0) {
+        job->lake.keep_dropped_partitions = is_in(property->value, "true");
+        return is_in(property->value, "true false")
+                   ? 0
+                   : tg_fail(msg, TG_INVALID, "'%s' must be true or false", property->name);
+    }
+    if (strcmp(property->name, "skip_to_version") == 0) { /* only a round reads it */
+        uint64_t version;
+        const int err = parse_number(property->name, property->value, 0, INT64_MAX, &version, msg);
+
+        return err != 0 ? err : set(&job->targets[0].headers, property, msg);
+    }
+    if (export_is_to_folder(job) || !is_in(property->name, STORE_PROPERTIES))
+        return tg_fail(msg, TG_INVALID,
+                       "unknown property '%s' for an export to %s; see docs/guide/export.md",
+                       property->name, export_is_to_folder(job) ? "a folder" : "S3");
+    return set(&job->source, property, msg);
+}
+
+static int set_property(const struct statement *stmt, const struct named_text *property,
+                        struct job *job, struct tg_errmsg *msg)
+{
+    const struct {
+        enum job_kind kind;
+        const char *name;
+        uint64_t min, max, *value;
+    } numbers[] = {
+        {ROUTINE_LOAD, "desired_concurrent_number", 1, INT32_MAX, &job->limits.tasks},
+        {ROUTINE_LOAD, "max_batch_interval", 1, DAY_SECONDS, &job->limits.batch_seconds},
+        {ROUTINE_LOAD, "max_batch_rows", 1, UINT32_MAX, &job->limits.batch_rows},
+        {ROUTINE_LOAD, "max_batch_size", 1, UINT64_C(10) << 30, &job->limits.batch_bytes},
+        {ROUTINE_LOAD, "max_error_number", 0, INT64_MAX, &job->limits.error_rows},
+        {EXPORT_JOB, "interval", 1, DAY_SECONDS, &job->limits.batch_seconds},
+        {EXPORT_JOB, "keep_seconds", 0, UINT32_MAX, &job->lake.keep_seconds},
+        {EXPORT_JOB, "file_rows", 1, FILE_ROWS_MAX, &job->lake.file_rows},
+        {BROKER_LOAD, "load_parallelism", 1, INT32_MAX, &job->limits.tasks},
+        {BROKER_LOAD, "timeout", 1, 3 * DAY_SECONDS, &job->limits.timeout_seconds}};
+    const char *name = property->name;
+    int err = 0;
+
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+        if (numbers[i].kind == job->kind && strcmp(numbers[i].name, name) == 0)
+            return parse_number(name, property->value, numbers[i].min, numbers[i].max,
+                                numbers[i].value, msg);
+    if (job->kind == EXPORT_JOB)
+        return set_export_property(property, job, msg);
+    if (strcmp(name, "max_filter_ratio") == 0)
+        return set_ratio(stmt, property->value, &job->limits, msg);
+    if (strcmp(name, "timezone") == 0 && property->value[0] == '\0')
+        return tg_fail(msg, TG_INVALID, "'timezone' cannot be empty; name a zone such as 'UTC'");
+    if (!job_property_is_header(job->kind, name))
+        return tg_fail(msg, TG_INVALID, "unknown property '%s'; see docs/guide/jobs.md", name);
+    for (uint32_t i = 0; err == 0 && i < job->target_count; i++)
+        if (job->kind == ROUTINE_LOAD || properties_get(&job->targets[i].headers, name) == NULL)
+            err = set(&job->targets[i].headers, property, msg);
+    return err;
+}
+
+static int open_zone(const struct properties *headers, struct time_zone *zone,
+                     struct tg_errmsg *msg)
+{
+    const char *name = properties_get(headers, "timezone");
+
+    name = name != NULL ? name : TIME_ZONE_LEGACY;
+    return time_zone_open(name, zone) == 0
+               ? 0
+               : tg_fail(msg, TG_INVALID, "Unknown or incorrect time zone: '%.64s'", name);
+}
+
+static int check_headers(enum job_kind kind, const struct properties *headers,
+                         struct tg_errmsg *msg)
+{
+    const char *format = properties_get(headers, "format");
+    const char *formats = kind == ROUTINE_LOAD ? "csv json" : FILE_FORMATS;
+    struct time_zone zone;
+
+    if (format != NULL && !is_in(format, formats))
+        return tg_fail(msg, TG_UNSUPPORTED, "format '%.64s' is not supported; use one of: %s",
+                       format, formats);
+    for (uint32_t i = 0; i < headers->count; i++)
+        if (is_in(headers->list[i].name, FLAGS) && !is_in(headers->list[i].value, "true false"))
+            return tg_fail(msg, TG_INVALID, "'%s' must be true or false", headers->list[i].name);
+    int err = open_zone(headers, &zone, msg);
+    if (err == 0)
+        time_zone_close(&zone);
+    return err;
+}
+
+/* ---- Kafka partitions and offsets ---- */
+
+#define POSITIONS \
+    "kafka_partitions kafka_offsets kafka_default_offsets property.kafka_default_offsets"
+
+/* Takes the next item of a comma-separated list; *list becomes NULL after the last. */
+static const char *take_item(const char **list, char item[ITEM_BYTES])
+{
+    const char *at = *list + strspn(*list, " ");
+    size_t len = strcspn(at, ",");
+
+    *list = at[len] == ',' ? at + len + 1 : NULL;
+    while (len > 0 && at[len - 1] == ' ')
+        len--;
+    snprintf(item, ITEM_BYTES, "%.*s", len < ITEM_BYTES ? (int)len : 0, at);
+    return item;
+}
+
+static int parse_offset(const struct job *job, const char *text, struct job_cursor *cursor,
+                        struct tg_errmsg *msg)
+{
+    static const char FORMAT[] = "%Y-%m-%d %H:%i:%s", EXAMPLE[] = "2026-01-31 12:00:00";
+    struct time_zone zone;
+    uint64_t number;
+    int64_t time;
+
+    if (is_in(text, "OFFSET_BEGINNING OFFSET_END")) {
+        cursor->offset = is_in(text, "OFFSET_END") ? JOB_OFFSET_END : JOB_OFFSET_BEGINNING;
+    } else if (parse_number("", text, 0, INT64_MAX, &number, NULL) == 0) {
+        cursor->offset = (int64_t)number;
+    } else if (strlen(text) == strlen(EXAMPLE) &&
+               civil_parse(slice_of(text, strlen(text)), slice_of(FORMAT, strlen(FORMAT)), &time,
+                           &(bool){false})) {
+        const int64_t local = civil_to_us(time) / US_PER_SECOND;
+
+        if (open_zone(&job->targets[0].headers, &zone, msg) != 0)
+            return TG_INVALID;
+        cursor->time_ms = (local - time_zone_local_offset(&zone, local)) * 1000;
+        cursor->offset = cursor->time_ms > 0 ? JOB_OFFSET_TIME : JOB_OFFSET_BEGINNING;
+        time_zone_close(&zone);
+    } else {
+        return tg_fail(msg, TG_INVALID,
+                       "an offset must be a number, OFFSET_BEGINNING, OFFSET_END or a time such as "
+                       "%s, not '%.64s'",
+                       EXAMPLE, text);
+    }
+    return 0;
+}
+
+static int set_cursors(struct job *job, const char *partitions, const char *offsets,
+                       struct tg_errmsg *msg)
+{
+    const bool has_offsets = offsets != NULL;
+    bool listed[JOB_CURSORS_MAX] = {false};
+
+    while (partitions != NULL && (offsets != NULL) == has_offsets) {
+        struct job_cursor cursor = job->start;
+        char item[ITEM_BYTES];
+        uint64_t partition;
+
+        if (parse_number("kafka_partitions", take_item(&partitions, item), 0, JOB_CURSORS_MAX - 1,
+                         &partition, msg) != 0 ||
+            (has_offsets && parse_offset(job, take_item(&offsets, item), &cursor, msg) != 0))
+            return TG_INVALID;
+        cursor.partition = (int32_t)partition;
+        if (listed[partition])
+            return tg_fail(msg, TG_INVALID, "kafka_partitions lists %d twice", cursor.partition);
+        listed[partition] = true;
+        if (!job->fixed_partitions && job_find_cursor(job, cursor.partition) == NULL)
+            return tg_fail(msg, TG_INVALID, "the job has not found partition %d yet",
+                           cursor.partition);
+        if (!job_set_cursor(job, cursor))
+            return tg_fail(msg, TG_INVALID, "a job reads at most %d partitions", JOB_CURSORS_MAX);
+    }
+    if (partitions != NULL || offsets != NULL)
+        return tg_fail(msg, TG_INVALID,
+                       "kafka_offsets needs one offset for each of kafka_partitions");
+    return 0;
+}
+
+static int set_positions(const struct properties *given, struct job *job, struct tg_errmsg *msg)
+{
+    const char *topic = properties_get(given, "kafka_topic");
+    const char *old_topic = properties_get(&job->source, "kafka_topic");
+    const char *partitions = properties_get(given, "kafka_partitions");
+    const char *offsets = properties_get(given, "kafka_offsets");
+    const char *start = properties_get(given, "property.kafka_default_offsets");
+
+    start = start != NULL ? start : properties_get(given, "kafka_default_offsets");
+    if (old_topic == NULL || (topic != NULL && strcmp(topic, old_topic) != 0)) {
+        /* The defaults would read the partitions of other jobs, and skip to their ends. */
+        if (job->fixed_partitions && (partitions == NULL || (offsets == NULL && start == NULL)))
+            return tg_fail(msg, TG_INVALID,
+                           "changing kafka_topic discards the job's kafka_partitions and "
+                           "kafka_offsets; give both again");
+        job->cursor_count = 0;
+        job->fixed_partitions = partitions != NULL;
+    }
+    if (job->cursor_count > 0 && (partitions != NULL) != (offsets != NULL || start != NULL))
+        return tg_fail(
+            msg, TG_INVALID,
+            "to change the offsets of a job, give both kafka_partitions and kafka_offsets");
+    int err = start != NULL ? parse_offset(job, start, &job->start, msg) : 0;
+    return err != 0 ? err : set_cursors(job, partitions, offsets, msg);
+}
+
+/* ---- The whole job ---- */
+
+static int check_source(struct job *job, struct tg_errmsg *msg)
+{
+    if (job->kind == ROUTINE_LOAD)
+        return kafka_settings_check(&job->source, msg);
+    return broker_job_prepare(job, msg);
+}
+
+static int check_size(const struct job *job, struct tg_errmsg *msg)
+{
+    struct buf bytes = BUF_INIT;
+
+    record_encode(job_record, job, &bytes);
+    const bool fits = bytes.err == 0 && bytes.len <= JOB_BYTES_MAX;
+    buf_close(&bytes);
+    return fits ? 0
+                : tg_fail(msg, TG_INVALID,
+                          "the job's definition exceeds %d bytes; use globs or shorter properties",
+                          JOB_BYTES_MAX);
+}
+
+int job_settings_apply(const struct statement *stmt, struct job *job, struct tg_errmsg *msg)
+{
+    static const struct job_limits defaults[] = {
+        [ROUTINE_LOAD] = {.batch_seconds = 10,
+                          .batch_rows = 20000000,
+                          .batch_bytes = 1 << 30,
+                          .error_ratio = JOB_RATIO_ONE},
+        [BROKER_LOAD] = {.error_rows = UINT64_MAX, .timeout_seconds = 4 * 3600},
+        [EXPORT_JOB] = {.batch_seconds = 60}};
+    const struct properties *clauses = &stmt->job.targets[0].headers;
+    const struct properties *source = &stmt->source_properties;
+    int err = 0;
+
+    if (stmt->kind == STATEMENT_CREATE_JOB) {
+        job->limits = defaults[job->kind];
+        job->start.offset = JOB_OFFSET_END;
+    }
+    if (stmt->kind == STATEMENT_CREATE_JOB && job->kind == EXPORT_JOB) {
+        job->lake.keep_seconds = DAY_SECONDS;
+        job->lake.file_rows = 1000000;
+    }
+    for (uint32_t i = 0; err == 0 && stmt->kind == STATEMENT_ALTER_JOB && i < clauses->count; i++)
+        err = set(&job->targets[0].headers, &clauses->list[i], msg);
+    for (uint32_t i = 0; err == 0 && i < stmt->job_properties.count; i++)
+        err = set_property(stmt, &stmt->job_properties.list[i], job, msg);
+    for (uint32_t i = 0; err == 0 && i < job->target_count; i++)
+        err = check_headers(job->kind, &job->targets[i].headers, msg);
+    if (err == 0 && job->kind == ROUTINE_LOAD)
+        err = set_positions(source, job, msg);
+    for (uint32_t i = 0; err == 0 && i < source->count; i++)
+        if (job->kind != ROUTINE_LOAD || !is_in(source->list[i].name, POSITIONS))
+            err = set(&job->source, &source->list[i], msg);
+    if (err == 0)
+        err = check_source(job, msg);
+    return err != 0 ? err : check_size(job, msg);
+}
+
+static bool is_valid_position(const struct job_cursor *cursor)
+{
+    return cursor->partition >= 0 && cursor->partition < JOB_CURSORS_MAX &&
+           cursor->offset >= JOB_OFFSET_TIME;
+}
+
+static bool is_well_formed(const struct job *job)
+{
+    const struct job_limits *limits = &job->limits;
+    bool is_valid = txn_label_is_valid(job->name) && limits->error_ratio <= JOB_RATIO_ONE;
+
+    if (job->kind == EXPORT_JOB)
+        return is_valid && job->target_count == 1 && job->cursor_count == 0 &&
+               limits->batch_seconds > 0 && limits->batch_seconds <= DAY_SECONDS &&
+               job->lake.keep_seconds <= UINT32_MAX && job->lake.file_rows > 0 &&
+               job->lake.file_rows <= FILE_ROWS_MAX;
+    if (job->kind == BROKER_LOAD) {
+        for (uint32_t i = 0; i < job->target_count; i++)
+            is_valid = is_valid && job->targets[i].path_count > 0;
+        return is_valid && job->cursor_count == 0 && limits->timeout_seconds > 0 &&
+               limits->timeout_seconds <= 3 * DAY_SECONDS;
+    }
+    for (uint32_t i = 0; i < job->cursor_count; i++)
+        is_valid = is_valid && is_valid_position(&job->cursors[i]) &&
+                   job_find_cursor(job, job->cursors[i].partition) == &job->cursors[i];
+    return is_valid && job->target_count == 1 && is_valid_position(&job->start) &&
+           limits->batch_seconds > 0 && limits->batch_seconds <= DAY_SECONDS &&
+           limits->batch_rows > 0 && limits->batch_rows <= UINT32_MAX && limits->batch_bytes > 0;
+}
+
+int job_settings_check(struct job *job, struct tg_errmsg *msg)
+{
+    int err = is_well_formed(job)
+                  ? 0
+                  : tg_fail(msg, TG_INVALID, "the job has an invalid name, limit or offset");
+
+    for (uint32_t i = 0; err == 0 && i < job->target_count; i++)
+        err = check_headers(job->kind, &job->targets[i].headers, msg);
+    return err != 0 ? err : check_source(job, msg);
+}

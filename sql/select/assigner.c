@@ -1,0 +1,300 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Each assignment replaces what its column's name stands for in the later ones. */
+#include "sql/select/assigner.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/catalog/declared_type.h"
+#include "common/catalog/row_ttl.h"
+#include "common/types/type_binary.h"
+#include "common/types/type_widen.h"
+
+/* ---- Binding ---- */
+
+static struct expr *resolve(void *data, const char *name)
+{
+    struct assigner *a = data;
+    const int at = schema_find(a->schema, name, strlen(name));
+
+    if (at < 0)
+        return NULL;
+    const struct schema_column *column = &a->schema->columns[at];
+    /* Only the load brings the new value into its stored form. */
+    if (a->values[at] != NULL &&
+        (declared_type_is_time(column) || declared_type_has_members(column)))
+        sql_fail(
+            a->ctx, TG_UNSUPPORTED,
+            "UPDATE cannot use TIME, ENUM or SET column '%s' after assigning it; repeat its value",
+            column->name);
+    if (a->values[at] != NULL)
+        return a->values[at];
+    return expr_declare(
+        projection_input(a->ctx, &a->projection, (uint32_t)at, column->type, column->tree), column);
+}
+
+static const struct sql_node *now_of(struct assigner *a, struct sql_builder *b,
+                                     struct column_type type, uint8_t scale,
+                                     const struct time_zone *table_zone)
+{
+    const struct column_type now_type = {.kind = type.kind, .scale = scale};
+    char text[TYPE_TEXT_MAX];
+    union type_value now;
+
+    if (!type_from_instant(now_type, (int64_t)a->ctx->env.now_us, table_zone, &now))
+        return sql_node_new(b, SQL_NODE_NULL, "");
+    return sql_node_string(b, slice_of(text, type_print(type, &now, text)));
+}
+
+static const struct sql_node *binary_literal(struct assigner *a, struct sql_builder *b,
+                                             const char *text)
+{
+    struct buf bytes = BUF_INIT;
+
+    if (!binary_append_parsed(slice_str(text), &bytes))
+        sql_check(a->ctx, TG_CORRUPT);
+    struct sql_node *node = sql_node_string(b, bytes.len > 0 ? buf_slice(&bytes) : slice_str(""));
+    if (sql_check(a->ctx, bytes.err) && node != NULL)
+        node->literal = SQL_LITERAL_BINARY;
+    buf_close(&bytes);
+    return node;
+}
+
+static const struct sql_node *default_of(struct assigner *a, struct sql_builder *b,
+                                         const struct schema_column *column,
+                                         const struct time_zone *table_zone)
+{
+    if (column->default_kind == DEFAULT_NOW)
+        return now_of(a, b, column->type, column->default_scale, table_zone);
+    if (column->default_kind != DEFAULT_TEXT)
+        return sql_node_new(b, SQL_NODE_NULL, "");
+    return column->type.kind == TYPE_VARBINARY
+               ? binary_literal(a, b, column->default_text)
+               : sql_node_new(b, SQL_NODE_STRING, column->default_text);
+}
+
+/* A BIT column takes the bytes of a string as its bits, as in INSERT. */
+static const struct sql_node *given_value(struct assigner *a, struct sql_builder *b,
+                                          const struct schema_column *column,
+                                          const struct sql_node *node)
+{
+    struct vector digits;
+
+    if (column->bits == 0 || node->kind != SQL_NODE_STRING)
+        return node;
+    vector_init(&digits, (struct column_type){.kind = TYPE_STRING});
+    node = sql_column_constant(a->ctx, node, column, &digits)
+               ? sql_node_string(b, vector_bytes(&digits, 0))
+               : NULL;
+    vector_close(&digits);
+    return node;
+}
+
+static struct expr *the_value(void *data, const char *name)
+{
+    (void)name;
+    return data;
+}
+
+static bool is_integer(struct column_type type)
+{
+    return type.kind != TYPE_DECIMAL && type.kind != TYPE_BOOLEAN && type_is_exact_number(type);
+}
+
+/* A cast to an integer truncates, where MySQL rounds. Text with a fraction is refused instead. */
+static struct expr *convert(struct expr_program *p, struct sql_builder *b, struct expr *value,
+                            const struct schema_column *column)
+{
+    const struct column_type from = expr_type(value);
+    const bool has_fraction =
+        from.kind == TYPE_DECIMAL || from.kind == TYPE_FLOAT || from.kind == TYPE_DOUBLE;
+
+    if (is_integer(column->type) && has_fraction) {
+        const struct sql_node *round =
+            sql_node_call(b, "round", sql_node_new(b, SQL_NODE_COLUMN, "value"), NULL);
+
+        value = round != NULL ? expr_bind(p, round, the_value, value) : value;
+    }
+    return expr_assign(p, value, column->type,
+                       column->rule == RULE_SEQUENCE ||
+                           (is_integer(column->type) && type_is_bytes(from)));
+}
+
+static void assign(struct assigner *a, struct sql_builder *b, uint32_t at,
+                   const struct sql_node *node, const struct time_zone *table_zone)
+{
+    struct expr_program *p = a->projection.program;
+    const struct schema_column *column = &a->schema->columns[at];
+    const struct time_zone *zone = row_ttl_needs_table_zone(a->schema, column) ? table_zone : NULL;
+    struct expr *value = node != NULL ? expr_bind_in_zone(p, node, resolve, a, zone) : NULL;
+
+    if (value != NULL && node->kind != SQL_NODE_NULL)
+        sql_check_member(a->ctx, column, expr_type(value));
+    if (a->values[at] == NULL)
+        a->targets[a->target_count++] = at;
+    a->values[at] = value != NULL ? convert(p, b, value, column) : NULL;
+    sql_check(a->ctx, b->lexer.err);
+    sql_check_program(a->ctx, p);
+}
+
+static void assign_all(struct assigner *a, const struct sql_terms *assignments,
+                       const struct time_zone *table_zone)
+{
+    const struct schema_column *columns = a->schema->columns;
+    struct sql_tree tree = {0};
+    struct sql_builder b = {.tree = &tree};
+
+    for (uint32_t i = 0; i < assignments->count && a->ctx->err == 0; i++) {
+        const struct sql_term *term = &assignments->list[i];
+        const int at = schema_find(a->schema, term->name, strlen(term->name));
+
+        if (at < 0)
+            sql_fail(a->ctx, CAUSE_UNKNOWN_COLUMN, "unknown column '%s'", term->name);
+        else
+            assign(a, &b, (uint32_t)at,
+                   term->node != NULL ? given_value(a, &b, &columns[at], term->node)
+                                      : default_of(a, &b, &columns[at], table_zone),
+                   table_zone);
+    }
+    a->named_count = a->target_count;
+    for (uint32_t at = 0; at < a->schema->column_count && a->ctx->err == 0; at++)
+        if (columns[at].updates_now && a->values[at] == NULL)
+            assign(a, &b, at, now_of(a, &b, columns[at].type, columns[at].type.scale, table_zone),
+                   table_zone);
+    sql_tree_close(&tree);
+}
+
+bool assigner_open(struct sql_context *ctx, struct assigner *a, const struct schema *schema,
+                   const struct sql_terms *assignments, const struct time_zone *table_zone)
+{
+    *a = (struct assigner){.ctx = ctx,
+                           .schema = schema,
+                           .values = sql_calloc(ctx, schema->column_count, sizeof(struct expr *)),
+                           .targets = sql_calloc(ctx, schema->column_count, sizeof *a->targets)};
+    if (!projection_open(ctx, &a->projection))
+        return false;
+    expr_program_track_losses(a->projection.program, true);
+    assign_all(a, assignments, table_zone);
+    for (uint32_t i = 0; i < a->target_count && ctx->err == 0; i++)
+        projection_add_output(ctx, &a->projection, a->values[a->targets[i]]);
+    for (uint32_t i = 0; i < schema->column_count && ctx->err == 0; i++)
+        row_buffer_add_column(ctx, &a->changed,
+                              a->values[i] != NULL ? expr_type(a->values[i])
+                                                   : schema->columns[i].type);
+    return ctx->err == 0;
+}
+
+void assigner_close(struct assigner *a)
+{
+    projection_close(&a->projection);
+    row_buffer_close(&a->changed);
+    free(a->values);
+    free(a->targets);
+}
+
+/* ---- Rows ---- */
+
+/* The outputs before the one that failed have their rows. */
+static void name_fault(struct assigner *a)
+{
+    uint32_t i = 0;
+
+    while (i < a->target_count && a->projection.out.columns[i].rows > 0)
+        i++;
+    if (a->ctx->err == TG_INVALID && i < a->target_count)
+        a->ctx->err = tg_wrap(&a->ctx->msg, TG_DATA_QUALITY, "nothing was written: column '%s'",
+                              a->schema->columns[a->targets[i]].name);
+}
+
+static void check_losses(struct assigner *a, uint32_t at, uint32_t count)
+{
+    for (uint32_t row = 0; expr_has_losses(a->values[at]) && row < count && a->ctx->err == 0;
+         row++) {
+        const struct expr_loss loss = expr_find_loss(a->values[at], row);
+        struct buf reason = BUF_INIT;
+
+        a->rounded += loss.kind == EXPR_LOSS_DIGITS;
+        if (loss.kind != EXPR_LOSS_VALUE)
+            continue;
+        expr_loss_print(loss, &reason);
+        if (sql_check(a->ctx, reason.err))
+            sql_fail(a->ctx, TG_DATA_QUALITY, "nothing was written: column '%s': %.*s",
+                     a->schema->columns[at].name, (int)reason.len, (const char *)reason.data);
+        buf_close(&reason);
+    }
+}
+
+/* By bytes, because 0 and -0 compare as equal. */
+static bool is_same(const struct vector *a, uint32_t a_row, const struct vector *b, uint32_t b_row)
+{
+    if (vector_is_null(a, a_row) || vector_is_null(b, b_row))
+        return vector_is_null(a, a_row) && vector_is_null(b, b_row);
+    return a->width > 0 ? memcmp(vector_fixed(a, a_row), vector_fixed(b, b_row), a->width) == 0
+                        : slice_equal(vector_bytes(a, a_row), vector_bytes(b, b_row));
+}
+
+/* The load checks the declared type, except for a length, which the other columns may exceed. */
+static bool check_change(struct assigner *a, struct declared_type type, const struct vector *values,
+                         uint32_t row, const struct vector *old, uint32_t old_row)
+{
+    const struct schema_column *column = type.column;
+
+    if (!column->nullable && vector_is_null(values, row))
+        return sql_fail(a->ctx, CAUSE_NULL_VALUE, "nothing was written: column '%s' cannot be null",
+                        column->name);
+    if (type.kind == DECLARED_LENGTH && !vector_is_null(values, row) &&
+        !declared_type_holds(&type, vector_bytes(values, row)))
+        return sql_fail(a->ctx, TG_DATA_QUALITY,
+                        "nothing was written: column '%s' takes only %u characters", column->name,
+                        (unsigned)type.max);
+    if (column->is_key)
+        return sql_fail(a->ctx, TG_UNSUPPORTED,
+                        "UPDATE cannot change key column '%s'; insert the rows with their new "
+                        "keys, and delete the old ones",
+                        column->name);
+    if (column->rule == RULE_SEQUENCE && vector_compare(values, row, old, old_row) < 0)
+        return sql_fail(a->ctx, TG_UNSUPPORTED,
+                        "UPDATE cannot lower sequence column '%s', because the row with the higher "
+                        "value would stay",
+                        column->name);
+    return true;
+}
+
+bool assigner_run(struct assigner *a, const struct vector *columns, uint32_t begin, uint32_t count)
+{
+    const struct row_buffer *results = &a->projection.out;
+    bool differs[SQL_BATCH_ROWS] = {0};
+    uint32_t rows[SQL_BATCH_ROWS];
+
+    row_buffer_clear(&a->changed);
+    if (a->ctx->err == 0 && !projection_run(a->ctx, &a->projection, columns, begin, count))
+        name_fault(a);
+    for (uint32_t i = 0; i < a->target_count && a->ctx->err == 0; i++) {
+        const uint32_t at = a->targets[i];
+        const struct declared_type type = declared_type_of(&a->schema->columns[at]);
+
+        TG_CHECK(results->columns[i].width == columns[at].width);
+        check_losses(a, at, count);
+        for (uint32_t row = 0; row < count && a->ctx->err == 0; row++)
+            if ((i < a->named_count || differs[row]) &&
+                !is_same(&results->columns[i], row, &columns[at], begin + row))
+                differs[row] =
+                    check_change(a, type, &results->columns[i], row, &columns[at], begin + row);
+    }
+    uint32_t changed = 0;
+    for (uint32_t row = 0; row < count; row++)
+        if (differs[row])
+            rows[changed++] = row;
+    if (a->ctx->err != 0 || changed == 0)
+        return a->ctx->err == 0;
+    for (uint32_t i = 0; i < a->target_count; i++)
+        sql_check(a->ctx, vector_gather(&a->changed.columns[a->targets[i]], &results->columns[i],
+                                        rows, changed));
+    for (uint32_t i = 0; i < changed; i++)
+        rows[i] += begin;
+    for (uint32_t at = 0; at < a->schema->column_count; at++)
+        if (a->values[at] == NULL)
+            sql_check(a->ctx, vector_gather(&a->changed.columns[at], &columns[at], rows, changed));
+    a->changed.rows = changed;
+    return a->ctx->err == 0;
+}

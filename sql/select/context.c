@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Errors, memory accounting and constants. */
+#include "sql/select/context.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/clock.h"
+#include "common/base/fair_share.h"
+#include "common/catalog/declared_type.h"
+#include "common/types/type_binary.h"
+
+static void close_zone(struct sql_context *ctx)
+{
+    if (ctx->env.zone != NULL)
+        time_zone_close(&ctx->zone);
+    ctx->env.zone = NULL;
+}
+
+bool sql_context_default_zone(struct sql_context *ctx, const char *name)
+{
+    if (ctx->err == 0 && ctx->session->time_zone[0] == 0 &&
+        (ctx->env.zone == NULL || strcmp(name, ctx->zone.name) != 0)) {
+        close_zone(ctx);
+        ctx->err = time_zone_open_recorded(name, &ctx->zone, &ctx->msg);
+        ctx->env.zone = &ctx->zone;
+    }
+    return ctx->err == 0;
+}
+
+bool sql_context_open(struct sql_context *ctx)
+{
+    const char *name = ctx->session->time_zone;
+
+    if (name[0] == 0)
+        return sql_context_default_zone(ctx, ctx->session->cluster_zone);
+    if (time_zone_open(name, &ctx->zone) != 0)
+        return sql_fail(ctx, TG_INVALID,
+                        "could not open time zone '%s'; use an offset such as +08:00 or a tz name",
+                        name);
+    ctx->env.zone = &ctx->zone;
+    return true;
+}
+
+void sql_context_close(struct sql_context *ctx)
+{
+    close_zone(ctx);
+    memory_account_close(ctx->account);
+    ctx->account = NULL;
+}
+
+struct memory_account *sql_enter(struct sql_context *ctx)
+{
+    if (ctx->account == NULL)
+        ctx->account = memory_account_open(
+            &(struct memory_account_options){.budget = ctx->memory,
+                                             .user = fair_share_user(ctx->session->user),
+                                             .small_bytes = 1024 * 1024,
+                                             .wait_ms = ctx->memory_wait_ms,
+                                             .stop = {ctx->stop}});
+    return memory_account_enter(ctx->account);
+}
+
+bool sql_fail(struct sql_context *ctx, int cause, const char *format, ...)
+{
+    va_list args;
+
+    if (ctx->err != 0)
+        return false;
+    va_start(args, format);
+    ctx->err = tg_vfail(&ctx->msg, cause, format, args);
+    va_end(args);
+    if (memory_account_explain(ctx->account, ctx->err, &ctx->msg))
+        ctx->err = TG_TOO_LARGE;
+    return false;
+}
+
+bool sql_fail_with(struct sql_context *ctx, int err, const struct tg_errmsg *msg)
+{
+    return sql_fail(ctx, tg_cause(err, msg), "%s",
+                    msg->text[0] != 0 ? msg->text : tg_strerror(err));
+}
+
+bool sql_check(struct sql_context *ctx, int err)
+{
+    if (err == TG_LIMIT)
+        sql_fail(ctx, TG_TOO_LARGE,
+                 "the statement sorts or groups more than %d rows, or 1 GiB of one column; select "
+                 "fewer rows",
+                 VECTOR_ROWS_MAX);
+    else if (err != 0)
+        sql_fail(ctx, err, "%s", tg_strerror(err));
+    else if (ctx->stop != NULL && atomic_load(ctx->stop))
+        sql_fail(ctx, TG_CANCELED, "the statement was canceled");
+    else if (ctx->deadline_ms != 0 && clock_monotonic_ms(clock_system()) >= ctx->deadline_ms)
+        sql_fail(ctx, TG_TIMEOUT, "the statement takes too long");
+    return ctx->err == 0;
+}
+
+struct expr_program *sql_program_open(struct sql_context *ctx)
+{
+    struct expr_program *program = expr_program_open(&ctx->env);
+
+    expr_program_refuse_nested_order(program);
+    expr_program_watch(program, ctx->stop);
+    expr_program_share_pattern_cost(program, &ctx->pattern_cost);
+    return program;
+}
+
+bool sql_check_program(struct sql_context *ctx, const struct expr_program *program)
+{
+    struct tg_errmsg msg;
+    const int err = expr_program_error(program, &msg);
+
+    if (err != 0)
+        sql_fail_with(ctx, err, &msg);
+    return sql_check(ctx, 0);
+}
+
+void *sql_calloc(struct sql_context *ctx, size_t count, size_t size)
+{
+    void *memory = ctx->err == 0 ? calloc(count > 0 ? count : 1, size) : NULL;
+
+    if (memory == NULL)
+        sql_check(ctx, TG_NOMEM);
+    return memory;
+}
+
+bool sql_charge(struct sql_context *ctx, struct memory_charge *charged, size_t bytes)
+{
+    return memory_charge_set(charged, bytes) ? ctx->err == 0 : sql_check(ctx, TG_NOMEM);
+}
+
+static struct expr *no_column(void *data, const char *name)
+{
+    (void)data;
+    (void)name;
+    return NULL;
+}
+
+bool sql_constant(struct sql_context *ctx, const struct sql_node *node, struct vector *text)
+{
+    const size_t len = node->len;
+
+    /* Fast path for the values of a long INSERT. */
+    if ((node->kind == SQL_NODE_STRING &&
+         (node->literal == SQL_LITERAL_TEXT || text->type.kind == TYPE_VARBINARY)) ||
+        (node->kind == SQL_NODE_NUMBER && node->text[0] > '0' &&
+         strspn(node->text, "0123456789.") == len && node->text[len - 1] != '.'))
+        return sql_check(ctx, vector_append_bytes(text, node->text, len));
+    struct expr_program *p = sql_program_open(ctx);
+    const struct vector *value = NULL;
+    struct expr *e = NULL;
+
+    expr_program_track_losses(p, false);
+    expr_begin(p, 1);
+    e = expr_assign(p, expr_bind_in_zone(p, node, no_column, NULL, ctx->now_zone), text->type,
+                    false);
+    value = expr_eval(p, e);
+
+    if (sql_check_program(ctx, p) && value != NULL) {
+        const struct expr_loss loss = expr_find_loss(e, 0);
+        struct buf reason = BUF_INIT;
+
+        if (expr_state_at(value, 0) & EXPR_FAULTS)
+            buf_append_str(&reason, expr_fault_text(expr_state_at(value, 0)));
+        else if (loss.kind == EXPR_LOSS_VALUE)
+            expr_loss_print(loss, &reason);
+        if (sql_check(ctx, reason.err) && reason.len > 0)
+            sql_fail(ctx, TG_INVALID, "%.*s", (int)reason.len, (const char *)reason.data);
+        buf_close(&reason);
+        ctx->rounded_constants += loss.kind == EXPR_LOSS_DIGITS;
+        sql_check(ctx, vector_append_row(text, value, 0));
+    }
+    expr_program_close(p);
+    return ctx->err == 0;
+}
+
+static bool binary_constant(struct sql_context *ctx, const struct sql_node *node,
+                            struct vector *text)
+{
+    struct vector bytes;
+
+    vector_init(&bytes, TYPE_BLOB);
+    if (sql_constant(ctx, node, &bytes))
+        sql_check(ctx, vector_append_row(text, &bytes, 0));
+    vector_close(&bytes);
+    return ctx->err == 0;
+}
+
+bool sql_check_member(struct sql_context *ctx, const struct schema_column *column,
+                      struct column_type given)
+{
+    if (given.kind <= TYPE_DECIMAL && declared_type_has_members(column))
+        sql_fail(ctx, TG_UNSUPPORTED,
+                 "a number for column '%s' could mean a member or its position; give the member as "
+                 "a string",
+                 column->name);
+    return ctx->err == 0;
+}
+
+static bool member_constant(struct sql_context *ctx, const struct sql_node *node,
+                            const struct schema_column *column, struct vector *text)
+{
+    if (!sql_constant(ctx, node, text) || vector_is_null(text, text->rows - 1))
+        return ctx->err == 0;
+    struct expr_program *p = sql_program_open(ctx);
+    const struct expr *e = expr_bind(p, node, no_column, NULL);
+
+    if (sql_check_program(ctx, p))
+        sql_check_member(ctx, column, expr_type(e));
+    expr_program_close(p);
+    return ctx->err == 0;
+}
+
+bool sql_column_constant(struct sql_context *ctx, const struct sql_node *node,
+                         const struct schema_column *column, struct vector *text)
+{
+    const struct column_type type = column->type;
+    const uint8_t bits = column->bits;
+    const unsigned width = bits != 0 ? bits : 64;
+    char digits[TYPE_TEXT_MAX];
+    uint64_t number;
+
+    if (type.kind == TYPE_VARBINARY)
+        return binary_constant(ctx, node, text);
+    if (node->kind != SQL_NODE_STRING && declared_type_has_members(column))
+        return member_constant(ctx, node, column, text);
+    if (node->kind != SQL_NODE_STRING ||
+        (bits == 0 && (node->literal != SQL_LITERAL_BITS || !type_json_is_bare(type))))
+        return sql_constant(ctx, node, text);
+    if (!binary_to_number(slice_of(node->text, node->len), &number) || number >> (width - 1) > 1)
+        return sql_fail(ctx, TG_INVALID, "the value has more than %u bits", width);
+    snprintf(digits, sizeof digits, "%" PRIu64, number);
+    return sql_check(ctx, vector_append_bytes(text, digits, strlen(digits)));
+}

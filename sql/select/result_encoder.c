@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* JSON arrays, and the "Text Resultset Row" of the MySQL client/server protocol. */
+#include "sql/select/result_encoder.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/endian.h"
+#include "common/base/json.h"
+#include "common/types/type_binary.h"
+
+enum { MYSQL_NULL = 0xFB, MYSQL_LENGTH_2 = 0xFC, MYSQL_LENGTH_3 = 0xFD };
+
+static struct slice cell_text(const struct vector *column, uint32_t row, char text[TYPE_TEXT_MAX])
+{
+    return column->width == 0
+               ? vector_bytes(column, row)
+               : slice_of(text, type_print(column->type, vector_fixed(column, row), text));
+}
+
+static void put_json(const struct vector *column, uint32_t row, struct buf *out)
+{
+    char printed[TYPE_TEXT_MAX];
+
+    if (vector_is_null(column, row)) {
+        buf_append_str(out, "null,");
+        return;
+    }
+    const struct slice text = cell_text(column, row, printed);
+    if (column->type.kind == TYPE_VARBINARY) {
+        buf_append_u8(out, '"');
+        binary_append_text(text, out);
+        buf_append_str(out, "\",");
+        return;
+    }
+    /* inf and nan need quotes. */
+    if (column->width > 0 && type_json_is_bare(column->type) && isdigit(text.data[text.len - 1]))
+        buf_append(out, text.data, text.len);
+    else
+        json_append_string(out, text);
+    buf_append_u8(out, ',');
+}
+
+static void put_mysql(const struct vector *column, uint32_t row, struct buf *out)
+{
+    _Static_assert(STRING_BYTES_MAX < 1 << 24, "a length fits three bytes");
+    char printed[TYPE_TEXT_MAX];
+
+    if (vector_is_null(column, row)) {
+        buf_append_u8(out, MYSQL_NULL);
+        return;
+    }
+    const struct slice text = cell_text(column, row, printed);
+    if (text.len < MYSQL_NULL) {
+        buf_append_u8(out, (uint8_t)text.len);
+    } else if (text.len <= UINT16_MAX) {
+        buf_append_u8(out, MYSQL_LENGTH_2);
+        buf_append_u16le(out, (uint16_t)text.len);
+    } else {
+        buf_append_u32le(out, (uint32_t)text.len << 8 | MYSQL_LENGTH_3);
+    }
+    buf_append(out, text.data, text.len);
+}
+
+static bool put_row(struct result_encoder *e, const struct vector *columns, uint32_t row)
+{
+    const bool json = e->ctx->session->encoding == SQL_ROWS_JSON;
+    struct buf *out = &e->rows;
+    const size_t start = out->len;
+
+    if (json)
+        buf_append_str(out, ",[");
+    else
+        buf_append_u32le(out, 0);
+    for (uint32_t i = 0; i < e->column_count; i++) {
+        (json ? put_json : put_mysql)(&columns[i], row, out);
+        if (out->len > RESULT_BUFFER_BYTES_MAX)
+            return sql_fail(e->ctx, TG_TOO_LARGE, "%s is larger than %d MiB; select less",
+                            e->flush != NULL ? "a row" : "the result",
+                            RESULT_BUFFER_BYTES_MAX >> 20);
+    }
+    if (!sql_check(e->ctx, out->err))
+        return false;
+    if (json)
+        out->data[out->len - 1] = ']';
+    else
+        store_u32le(out->data + start, (uint32_t)(out->len - start - sizeof(uint32_t)));
+    return true;
+}
+
+static bool on_rows(void *data, const struct vector *columns, uint32_t rows)
+{
+    struct result_encoder *e = data;
+
+    for (uint32_t row = 0; row < rows && put_row(e, columns, row); row++)
+        if (e->flush != NULL && e->rows.len >= RESULT_CHUNK_BYTES)
+            e->flush(e->data);
+    return e->ctx->err == 0;
+}
+
+static void on_columns(void *data, const struct sql_source_column *columns, uint32_t count)
+{
+    struct result_encoder *e = data;
+
+    e->columns = sql_calloc(e->ctx, count, sizeof *e->columns);
+    for (uint32_t i = 0; e->columns != NULL && i < count; i++) {
+        const struct column_type type = columns[i].type;
+
+        e->columns[e->column_count++] = (struct sql_column){
+            "", type.kind, type.precision, type.scale, type.length, columns[i].mysql_int};
+        snprintf(e->columns[i].name, sizeof e->columns[i].name, "%s", columns[i].name);
+    }
+}
+
+struct sql_output result_encoder_output(struct result_encoder *encoder)
+{
+    return (struct sql_output){on_columns, on_rows, encoder};
+}
+
+void result_encoder_close(struct result_encoder *encoder)
+{
+    free(encoder->columns);
+    buf_close(&encoder->rows);
+}

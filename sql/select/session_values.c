@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Turns the values of a session into literals. */
+#include "sql/select/session_values.h"
+
+#include <string.h>
+#include <strings.h>
+
+const struct sql_variable *session_variable(const struct sql_session *session, const char *name)
+{
+    for (uint32_t i = 0; i < session->variable_count; i++)
+        if (strcasecmp(name, session->variables[i].name) == 0)
+            return &session->variables[i];
+    return NULL;
+}
+
+bool session_has_mode(const struct sql_session *session, const char *mode)
+{
+    const struct sql_variable *modes = session_variable(session, "sql_mode");
+
+    return modes != NULL && modes->value != NULL && strstr(modes->value, mode) != NULL;
+}
+
+static struct sql_node *text_or_null(struct sql_builder *b, const char *text)
+{
+    const struct column_type type = {.kind = TYPE_STRING};
+
+    return text != NULL ? sql_node_new(b, SQL_NODE_STRING, text)
+                        : sql_node_cast(b, sql_node_new(b, SQL_NODE_NULL, ""), type);
+}
+
+/* The type follows from the text, as for a literal, except that integers are at least BIGINT. */
+static struct sql_node *number(struct sql_builder *b, const char *text)
+{
+    const bool is_negative = text[0] == '-';
+    struct column_type type = {.kind = TYPE_BIGINT};
+
+    if (strchr(text, 'e') != NULL) {
+        type.kind = TYPE_DOUBLE;
+    } else if (strchr(text, '.') != NULL) {
+        struct sql_node *decimal = sql_node_new(b, SQL_NODE_NUMBER, text + is_negative);
+
+        return is_negative ? sql_node_call(b, "negative", decimal, NULL) : decimal;
+    } else if (strlen(text + is_negative) > DECIMAL_PRECISION_64_MAX) {
+        type.kind = TYPE_LARGEINT;
+    }
+    return sql_node_cast(b, sql_node_new(b, SQL_NODE_STRING, text), type);
+}
+
+struct sql_node *session_value(struct sql_builder *b, const struct sql_session *session,
+                               const char *name)
+{
+    if (strcasecmp(name, "database()") == 0 || strcasecmp(name, "schema()") == 0)
+        return text_or_null(b, session->db[0] != 0 ? session->db : NULL);
+    if (strcasecmp(name, "current_catalog()") == 0)
+        return text_or_null(b, "internal");
+    if (strcasecmp(name, "current_version()") == 0)
+        return text_or_null(b, TIDEGATE_VERSION);
+    if (strcasecmp(name, "session_user()") == 0 || strcasecmp(name, "system_user()") == 0)
+        name = "user()";
+    if (strcasecmp(name, "last_insert_id()") == 0) {
+        const struct sql_variable *id = session_variable(session, "last_insert_id");
+
+        return number(b, id != NULL && id->value != NULL ? id->value : "0");
+    }
+    const struct sql_variable *v = session_variable(session, name);
+    if (v == NULL)
+        return NULL;
+    return v->value != NULL && v->is_number ? number(b, v->value) : text_or_null(b, v->value);
+}

@@ -1,0 +1,213 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A subquery is parsed as a CAST whose text is its index in the statement. Evaluating it sets the CAST's type and
+ * argument, and appends the other values of IN to that call. Constants can then prune reads like any others. */
+#include "sql/select/subquery.h"
+
+#include <stdlib.h>
+#include <strings.h>
+
+#include "common/base/ascii.h"
+#include "common/catalog/declared_type.h"
+#include "sql/expr/sql_parse.h"
+#include "sql/select/pushdown.h"
+
+struct evaluation {
+    struct sql_context *ctx;
+    const struct sql_statement *statement;
+    bool reads;
+    subquery_runner *run;
+    void *data;
+};
+
+struct result {
+    struct sql_context *ctx;
+    struct sql_builder builder;
+    bool is_exists;
+    const struct sql_node *parent; /* may be NULL */
+    struct column_type type;
+    const struct schema_column *declared; /* as in struct sql_node */
+    struct sql_node *values;              /* its arguments */
+};
+
+static bool compares_with_column(const struct sql_node *call)
+{
+    return call != NULL && call->kind == SQL_NODE_CALL && !pushdown_is_constant(call) &&
+           ascii_list_has("= == != <> < <= > >= <=> in greatest least nullif", ' ',
+                          slice_str(call->text));
+}
+
+static void on_columns(void *data, const struct sql_source_column *columns, uint32_t count)
+{
+    struct result *r = data;
+
+    if (r->is_exists)
+        return;
+    r->type = columns[0].type;
+    if (!declared_type_is_time(columns[0].declared))
+        r->declared = columns[0].declared;
+    if (count > 1)
+        sql_fail(r->ctx, CAUSE_SUBQUERY_COLUMNS,
+                 "Operand should contain 1 column(s), but the subquery has %u", count);
+    /* Its values become strings, which only a TIME column makes times again. */
+    if (declared_type_is_time(columns[0].declared) && !compares_with_column(r->parent))
+        sql_fail(r->ctx, TG_UNSUPPORTED,
+                 "a subquery that returns TIME column '%s' can only be compared with a column; "
+                 "move the expression into the subquery, or CAST the column to STRING",
+                 columns[0].declared->name);
+    if (type_is_nested(r->type) || r->type.kind == TYPE_VARBINARY)
+        sql_fail(r->ctx, TG_UNSUPPORTED,
+                 "a subquery in an expression cannot return a nested or binary value; CAST it to "
+                 "STRING");
+}
+
+static bool on_rows(void *data, const struct vector *columns, uint32_t rows)
+{
+    struct result *r = data;
+    char text[TYPE_TEXT_MAX];
+
+    for (uint32_t i = 0; i < rows; i++) {
+        struct sql_node *value;
+
+        if (r->is_exists || vector_is_null(columns, i))
+            value = sql_node_new(&r->builder, SQL_NODE_NULL, "");
+        else if (columns->width == 0)
+            value = sql_node_string(&r->builder, vector_bytes(columns, i));
+        else
+            value = sql_node_string(
+                &r->builder, slice_of(text, type_print(r->type, vector_fixed(columns, i), text)));
+        sql_node_add(&r->builder, r->values, value);
+    }
+    return sql_check(r->ctx, r->builder.lexer.err);
+}
+
+static bool is_call(const struct sql_node *node, const char *name, uint32_t count)
+{
+    return node != NULL && node->kind == SQL_NODE_CALL && node->count == count &&
+           strcasecmp(node->text, name) == 0;
+}
+
+/* Nothing is in an empty set, not even NULL. The operand stays, as it may be an aggregate. */
+static void fill_in(struct result *r, const struct sql_subquery *subquery, struct sql_node *cast)
+{
+    struct sql_node *in = subquery->in;
+
+    if (r->values->count == 0) {
+        in->args[0] = sql_node_call(&r->builder, "isnull", subquery->operand, NULL);
+        cast->args[0] = sql_node_new(&r->builder, SQL_NODE_NUMBER, "2");
+        cast->type = (struct column_type){.kind = TYPE_TINYINT};
+        cast->declared = NULL;
+    }
+    for (uint32_t i = 1; i < r->values->count; i++)
+        sql_node_add(&r->builder, in, sql_node_cast(&r->builder, r->values->args[i], r->type));
+}
+
+static void evaluate(const struct evaluation *e, struct sql_subquery *subquery,
+                     const struct sql_node *parent, struct sql_node *cast)
+{
+    struct sql_context *ctx = e->ctx;
+    struct result r = {.ctx = ctx,
+                       .builder.tree = &subquery->values,
+                       .is_exists = subquery->is_exists,
+                       .parent = parent};
+    const uint32_t rows_max = subquery->in != NULL ? SUBQUERY_VALUES_MAX : 1;
+    struct sql_select select = {.source = SQL_FROM_SUBQUERY,
+                                .table = SQL_NO_TABLE,
+                                .input_count = 1,
+                                .inputs = &subquery->select,
+                                .distinct = subquery->in != NULL,
+                                .items = {1, &(struct sql_term){0}}};
+
+    if (e->reads)
+        select.order.limit = rows_max + !r.is_exists;
+    subquery->cast = cast;
+    subquery->placeholder = cast->args[0];
+    r.values = sql_node_call(&r.builder, "", NULL, NULL);
+    if (sql_check(ctx, r.builder.lexer.err))
+        e->run(e->data, &select, &(struct sql_output){on_columns, on_rows, &r});
+    if (tg_cause(ctx->err, &ctx->msg) == CAUSE_UNKNOWN_COLUMN)
+        tg_wrap(&ctx->msg, CAUSE_UNKNOWN_IN_SUBQUERY,
+                "in a subquery, which cannot use the columns of an outer query");
+    if (ctx->err != 0)
+        return;
+    if (r.values->count > rows_max && subquery->in == NULL)
+        sql_fail(ctx, CAUSE_SUBQUERY_ROWS, "Subquery returns more than 1 row");
+    else if (r.values->count > rows_max)
+        sql_fail(ctx, TG_TOO_LARGE,
+                 "the subquery of IN returns more than %d values; " SQL_ENGINE_HINT,
+                 SUBQUERY_VALUES_MAX);
+    cast->type = r.type;
+    cast->declared = r.declared;
+    if (r.is_exists) {
+        cast->type = (struct column_type){.kind = TYPE_BOOLEAN};
+        cast->args[0] = sql_node_new(&r.builder, SQL_NODE_NUMBER, r.values->count > 0 ? "1" : "0");
+    } else if (r.values->count > 0) {
+        cast->args[0] = r.values->args[0];
+    } else {
+        cast->args[0] = sql_node_new(&r.builder, SQL_NODE_NULL, "");
+    }
+    if (subquery->in != NULL)
+        fill_in(&r, subquery, cast);
+    sql_check(ctx, r.builder.lexer.err);
+}
+
+static void walk(const struct evaluation *e, struct sql_node *parent, struct sql_node *node)
+{
+    if (node == NULL || e->ctx->err != 0)
+        return;
+    if (node->kind != SQL_NODE_CAST || node->len == 0) {
+        for (uint32_t i = 0; i < node->count; i++)
+            walk(e, node, node->args[i]);
+        return;
+    }
+    const unsigned long index = strtoul(node->text, NULL, 10);
+    struct sql_subquery *subquery = &e->statement->subqueries[index];
+
+    if (subquery->cast != NULL)
+        return;
+    if (is_call(parent, "exists", 1)) {
+        subquery->is_exists = true;
+        parent->kind = SQL_NODE_CAST;
+        parent->type = (struct column_type){.kind = TYPE_BOOLEAN};
+        parent->text[parent->len = 0] = '\0';
+    } else if (is_call(parent, "in", 2) && parent->args[1] == node) {
+        subquery->in = parent;
+        subquery->operand = parent->args[0];
+    }
+    evaluate(e, subquery, parent, node);
+}
+
+bool subquery_evaluate(struct sql_context *ctx, const struct sql_statement *statement,
+                       const struct sql_select *select, bool reads, subquery_runner *run,
+                       void *data)
+{
+    const struct evaluation e = {ctx, statement, reads, run, data};
+    const struct sql_terms lists[] = {select->items, select->group_by, select->order.by};
+    const struct sql_node *const conditions[] = {select->on, select->where, select->having};
+
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+        for (uint32_t t = 0; t < lists[i].count; t++)
+            walk(&e, NULL, (struct sql_node *)lists[i].list[t].node);
+    for (size_t i = 0; i < sizeof conditions / sizeof conditions[0]; i++)
+        walk(&e, NULL, (struct sql_node *)conditions[i]);
+    return ctx->err == 0;
+}
+
+void subquery_forget(const struct sql_statement *statement)
+{
+    for (uint32_t i = 0; i < statement->subquery_count; i++) {
+        struct sql_subquery *s = &statement->subqueries[i];
+
+        if (s->cast == NULL)
+            continue;
+        s->cast->args[0] = s->placeholder;
+        s->cast->type = (struct column_type){.kind = TYPE_BOOLEAN};
+        s->cast->declared = NULL;
+        if (s->in != NULL) {
+            s->in->args[0] = s->operand;
+            s->in->count = 2;
+            s->in->size = 1 + s->operand->size + s->cast->size;
+        }
+        sql_tree_close(&s->values);
+        *s = (struct sql_subquery){.select = s->select, .is_exists = s->is_exists};
+    }
+}

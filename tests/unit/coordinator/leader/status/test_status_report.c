@@ -1,0 +1,177 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The verdicts and problems that follow from the facts. */
+#include "coordinator/leader/status/status_report.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "common/base/alarms.h"
+
+static const struct {
+    const char *name;
+    uint32_t alarm;
+} kinds[] = {
+#define PROBLEM(name, severity, alarm, ...) {#name, alarm},
+#include "coordinator/leader/status/problem_list.h"
+#undef PROBLEM
+};
+enum { KINDS = sizeof kinds / sizeof kinds[0], OBJECTS = 25 };
+
+static struct status_facts f;
+static struct object_facts objects[OBJECTS];
+static bool was_reported[KINDS];
+static char json[32 * 1024];
+
+static void reset(void)
+{
+    static char name[] = "7";
+
+    f = (struct status_facts){.self = 1,
+                              .leader = 1,
+                              .coordinator_count = 3,
+                              .participant_count = 3,
+                              .state_bytes_max = 100,
+                              .tablets_max = 100,
+                              .user_tables = OBJECTS,
+                              .object_count = OBJECTS,
+                              .objects = objects};
+    for (uint32_t i = 0; i < 3; i++)
+        f.coordinators[i] = f.participants[i] =
+            (struct node_facts){.id = i + 1, .is_online = true, .votes = true};
+    for (uint32_t i = 0; i < OBJECTS; i++)
+        objects[i] = (struct object_facts){.db = "d", .table = "t", .name = name};
+}
+
+/* Compares "LOADS READS PROBLEM..." with what the user is told, and resets the facts. */
+static void expect_as(const char *user, const char *expected)
+{
+    static const struct users users;
+    struct buf text = BUF_INIT;
+    struct json_writer out;
+    char summary[256], loads[16], reads[16], key[64];
+
+    json_writer_init(&out, &text, 0);
+    status_print(&f, &users, user, &out);
+    snprintf(json, sizeof json, "%s", buf_cstr(&text));
+    buf_close(&text);
+    assert_int_equal(sscanf(json,
+                            "{\"status\":\"%*[a-z]\",\"loads\":\"%15[a-z]\",\"reads\":\"%15[a-z]",
+                            loads, reads),
+                     2);
+    int len = snprintf(summary, sizeof summary, "%s %s", loads, reads);
+    for (size_t i = 0; i < KINDS; i++) {
+        snprintf(key, sizeof key, "{\"name\":\"%s\"", kinds[i].name);
+        if (strstr(json, key) == NULL)
+            continue;
+        len += snprintf(summary + len, sizeof summary - (size_t)len, " %s", kinds[i].name);
+        was_reported[i] = true;
+    }
+    assert_string_equal(summary, expected);
+    reset();
+}
+
+#define CASE(change, expected) (change, expect_as("root", expected))
+#define FINE                   "working working"
+
+static void test_every_problem_is_reported(void **state)
+{
+    struct node_facts *c = f.coordinators, *p = f.participants;
+    struct object_facts *o = objects;
+    const struct tablet_defect defect = {1, 2};
+    char expected[128];
+
+    (void)state;
+    reset();
+    expect_as("root", FINE);
+    CASE(f.leader = 0, "failing failing no_leader");
+    CASE(f.leader = 2, "unknown unknown leader_not_responding");
+    CASE(c[1].is_online = false, FINE " coordinator_down");
+    CASE(c[1].is_full = true, FINE " disk_full");
+    CASE(c[1].is_full = c[2].is_full = true, "failing working coordinators_full disk_full");
+    CASE((c[1].is_full = true, c[2].is_online = false),
+         "failing working coordinators_full coordinator_down disk_full");
+    CASE(c[1].is_lagging = true, FINE " coordinator_lagging");
+    CASE(c[1].has_wrong_clock = true, FINE " clock_skew");
+    CASE(p[1].is_online = false, FINE " participant_down");
+    assert_non_null(strstr(json, "tidegate node drop 2\""));
+    CASE(p[1].is_online = p[2].is_online = false, FINE " participant_down");
+    assert_non_null(strstr(json, "tidegate node drop ID\""));
+    CASE(f.log_is_old = true, "failing failing log_is_old");
+    CASE(c[1].has_diverged = true, FINE " coordinator_diverged");
+    CASE((f.log_is_old = true, c[1].has_diverged = true), "failing failing log_is_old");
+    CASE((f.log_is_old = true, c[2].is_online = false), "failing failing log_is_old");
+    assert_non_null(strstr(json, "\"id\":3,\"http\":\"\",\"condition\":\"down\""));
+    CASE(f.participant_count = 0, "failing failing no_participants");
+    CASE(f.is_state_full = true, "failing working state_full");
+    CASE(f.is_label_memory_full = true, "failing working label_memory_full");
+    CASE(f.state_bytes = 81, FINE " state_near_limit");
+    CASE(f.tablets = 81, FINE " tablets_near_limit");
+    CASE(o->health.unreadable = o->health.without_quorum = defect,
+         "partial partial tables_unreadable");
+    CASE((o->health.unreadable = o->health.without_quorum = defect, f.verifying = f.incomplete = 2),
+         "partial partial tables_unreadable");
+    assert_non_null(strstr(json, "\"condition\":\"verifying\""));
+    CASE((o->health.unreadable = o->health.without_quorum = defect, f.incomplete = 2),
+         "partial partial tables_unreadable");
+    assert_non_null(strstr(json, "\"condition\":\"incomplete\""));
+    CASE(o->health.without_quorum = defect, "partial working tables_without_quorum");
+    CASE((o->health.without_quorum = defect, o->is_for_admins = true),
+         FINE " tables_without_quorum");
+    CASE(o->health.under_replicated = defect, FINE " tables_under_replicated");
+    CASE((o->in_recycle_bin = o->is_for_admins = true, o->health.without_quorum = defect),
+         FINE " recycle_bin_under_replicated");
+    CASE(o->health.disputed = defect, FINE " replicas_differ");
+    CASE(o->is_overloaded = true, "partial working tables_overloaded");
+    CASE(o->is_at_txn_limit = true, "partial working too_many_transactions");
+    CASE(o->lacks_participants = true, FINE " too_few_participants");
+    CASE(o->has_one_replica = true, FINE " single_replica");
+    CASE((o->has_one_replica = true, f.participant_count = 1), FINE);
+    CASE(o->unpublished_s = 61, "working partial publish_stuck");
+    CASE(o->open_s = 1801, FINE " transaction_stuck");
+    assert_non_null(strstr(json, "tidegate txn abort --db d --txn 7\""));
+    CASE(o->is_paused = true, FINE " routine_load_paused");
+    CASE(o->is_retrying = true, FINE " routine_load_retrying");
+    CASE(o->lag = 1000001, FINE " routine_load_lagging");
+    CASE(o->export_fails = true, FINE " export_failing");
+    CASE(o->export_late_s = 3601, FINE " export_lagging");
+    CASE(o->has_failed = true, FINE " load_job_failed");
+    for (size_t i = 0; i < KINDS; i++) {
+        snprintf(expected, sizeof expected, FINE " %s", kinds[i].name);
+        if (kinds[i].alarm != 0) {
+            CASE(p[0].alarms = kinds[i].alarm, expected);
+            CASE(c[0].alarms = kinds[i].alarm, expected);
+        }
+        if (!was_reported[i])
+            fail_msg("no case for %s", kinds[i].name);
+    }
+}
+
+static void test_tables_are_limited_and_hidden(void **state)
+{
+    (void)state;
+    reset();
+    for (size_t i = 0; i < OBJECTS; i++)
+        objects[i].health.without_quorum.tablets = 1;
+    expect_as("root", "failing working tables_without_quorum");
+    assert_non_null(strstr(json, "\"tables_left_off\":5"));
+
+    objects[0].health.without_quorum.tablets = 1;
+    f.participants[0].alarms = ALARM_LOGINS_FAILING;
+    expect_as("nobody", FINE);
+    f.leader = 0;
+    expect_as("nobody", "failing failing no_leader");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_every_problem_is_reported),
+        cmocka_unit_test(test_tables_are_limited_and_hidden),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

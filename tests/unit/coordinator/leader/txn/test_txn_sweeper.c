@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Selection of transactions to abort. */
+#include "coordinator/leader/txn/txn_sweeper.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "tests/lib/state_builder.h"
+
+enum { NOW_MS = 1000000, LEASE_MS = 5000, HOUR_MS = 3600000 };
+
+struct fixture {
+    struct state_builder b;
+    struct health health;
+    struct txn_sweep sweep;
+};
+
+static int setup(void **state)
+{
+    struct fixture *f = calloc(1, sizeof *f);
+
+    state_builder_init(&f->b);
+    state_builder_participants(&f->b, 1, 2);
+    state_builder_db(&f->b, "d");
+    state_builder_table(&f->b, &(struct state_builder_table){
+                                   .db = "d", .table = "t", .buckets = 1, .replication = 1});
+    health_init(&f->health, LEASE_MS, NOW_MS);
+    *state = f;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct fixture *f = *state;
+
+    txn_sweep_close(&f->sweep);
+    health_close(&f->health);
+    state_builder_close(&f->b);
+    free(f);
+    return 0;
+}
+
+static const struct txn_sweep *plan(struct fixture *f, uint64_t now_ms)
+{
+    struct txn_sweeper_options options = {.precommit_timeout_ms = HOUR_MS};
+
+    txn_sweep_close(&f->sweep);
+    txn_sweeper_plan(&f->b.state, &f->health, &options, f->b.state.elapsed_ms, now_ms, &f->sweep);
+    return &f->sweep;
+}
+
+static void send_heartbeat(struct fixture *f, node_id node, uint64_t high, const uint64_t *live,
+                           uint32_t count, uint64_t now_ms)
+{
+    struct msg_heartbeat message = {.node = node,
+                                    .epoch = state_builder_epoch(&f->b, node),
+                                    .request_high = high,
+                                    .live_count = count};
+
+    message.live = calloc(count + 1, sizeof *message.live);
+    for (uint32_t i = 0; i < count; i++)
+        message.live[i] = live[i];
+    assert_int_equal(health_record_heartbeat(&f->health, &message, now_ms), 0);
+    msg_heartbeat_close(&message);
+}
+
+static txn_id begin(struct fixture *f, node_id node, const char *table, const char *label)
+{
+    assert_int_equal(state_builder_begin(&f->b, node, "d", table, label, true), 0);
+    return f->b.last.txn;
+}
+
+static void test_recent_transactions_are_kept(void **state)
+{
+    struct fixture *f = *state;
+
+    begin(f, 0, NULL, "a");
+    begin(f, 1, "t", "b");
+    assert_int_equal(plan(f, NOW_MS)->abort_count, 0);
+}
+
+/* Otherwise an explicit transaction would pin the dropped data for three days. */
+static void test_dropped_database_aborts(void **state)
+{
+    struct fixture *f = *state;
+    txn_id txn = begin(f, 0, NULL, "a");
+
+    assert_int_equal(state_builder_load_start(&f->b, 1, txn, "d", "t"), 0);
+    assert_int_equal(state_builder_done(&f->b, txn, f->b.last.rowset, 1, 1), 0);
+    tablet_id tablet = state_builder_find(&f->b, "d", "t")->tablets[0]->id;
+    assert_int_equal(state_builder_name(&f->b, COMMAND_DROP_DB, "d", "", false, true), 0);
+    assert_non_null(catalog_tablet(&f->b.state.catalog, tablet));
+    assert_int_equal(plan(f, NOW_MS)->abort_count, 1);
+    struct command command = {.type = COMMAND_TXN_ABORT, .finish = f->sweep.aborts[0]};
+    assert_int_equal(state_builder_apply(&f->b, &command), 0);
+    assert_null(catalog_tablet(&f->b.state.catalog, tablet));
+}
+
+static void test_prepare_timeout(void **state)
+{
+    struct fixture *f = *state;
+    txn_id txn = begin(f, 0, NULL, "a");
+    uint64_t timeout = txn_table_find(&f->b.state.txns, txn)->timeout_ms;
+
+    state_builder_elapse(&f->b, timeout - 1);
+    assert_int_equal(plan(f, NOW_MS)->abort_count, 0);
+    state_builder_elapse(&f->b, 1);
+    assert_int_equal(plan(f, NOW_MS)->abort_count, 1);
+    assert_int_equal(f->sweep.aborts[0].txn, txn);
+    assert_int_equal(f->sweep.aborts[0].expect_state, TXN_PREPARE);
+    assert_string_equal(f->sweep.aborts[0].reason, "timeout by txn manager");
+    /* Precommitted in the meantime, so the abort no longer applies (rule 8). */
+    struct command command = {.type = COMMAND_TXN_ABORT, .finish = f->sweep.aborts[0]};
+    assert_int_equal(state_builder_finish(&f->b, COMMAND_TXN_PRECOMMIT, txn), 0);
+    assert_int_equal(state_builder_apply(&f->b, &command), TG_TXN_STATE);
+}
+
+static void test_precommit_timeout(void **state)
+{
+    struct fixture *f = *state;
+    txn_id txn = begin(f, 0, NULL, "a");
+
+    state_builder_elapse(&f->b, HOUR_MS);
+    assert_int_equal(state_builder_finish(&f->b, COMMAND_TXN_PRECOMMIT, txn), 0);
+    state_builder_elapse(&f->b, HOUR_MS - 1);
+    assert_int_equal(plan(f, NOW_MS)->abort_count, 0);
+    state_builder_elapse(&f->b, 1);
+    assert_int_equal(plan(f, NOW_MS)->abort_count, 1);
+    assert_int_equal(f->sweep.aborts[0].expect_state, TXN_PRECOMMITTED);
+}
+
+static void test_expired_lease_aborts_load(void **state)
+{
+    struct fixture *f = *state;
+    txn_id txn = begin(f, 1, "t", "a");
+
+    assert_int_equal(plan(f, NOW_MS + LEASE_MS)->abort_count,
+                     0); /* a new leader grants a full lease */
+    assert_int_equal(plan(f, NOW_MS + LEASE_MS + 1)->abort_count, 1);
+    assert_int_equal(f->sweep.aborts[0].txn, txn);
+    assert_non_null(strstr(f->sweep.aborts[0].reason, "coordinate BE"));
+}
+
+static void test_unreported_load_is_aborted(void **state)
+{
+    struct fixture *f = *state;
+    txn_id txn = begin(f, 1, "t", "a");
+    uint64_t request = txn_table_find(&f->b.state.txns, txn)->begin_key.request;
+
+    send_heartbeat(f, 1, request - 1, NULL, 0, NOW_MS); /* sent before the request was issued */
+    assert_int_equal(plan(f, NOW_MS)->abort_count, 0);
+    send_heartbeat(f, 1, request + 5, (uint64_t[]){request + 5, request}, 2, NOW_MS);
+    assert_int_equal(plan(f, NOW_MS)->abort_count, 0);
+    send_heartbeat(f, 1, request + 5, (uint64_t[]){request + 5}, 1, NOW_MS);
+    assert_int_equal(plan(f, NOW_MS)->abort_count, 1);
+}
+
+static void test_new_epoch_aborts_old_loads(void **state)
+{
+    struct fixture *f = *state;
+
+    begin(f, 1, "t", "a");
+    struct command command = {.type = COMMAND_PARTICIPANT_REGISTER,
+                              .participant.feature_level = FEATURE_LEVEL_MAX};
+    const struct participant_info *participant = participants_find(&f->b.state.participants, 1);
+    memcpy(command.participant.message.node_uuid, participant->uuid, sizeof participant->uuid);
+    memcpy(command.participant.message.cluster_uuid, f->b.state.cluster_uuid, UUID_BYTES);
+    command.participant.message.previous_nonce = participant->nonce;
+    command.participant.message.new_nonce = 777;
+    assert_int_equal(state_builder_apply(&f->b, &command), 0);
+    assert_int_equal(plan(f, NOW_MS)->abort_count, 1);
+}
+
+static void test_done_load_survives_node_failure(void **state)
+{
+    struct fixture *f = *state;
+    txn_id txn = begin(f, 1, "t", "a");
+
+    assert_int_equal(state_builder_done(&f->b, txn, f->b.last.rowset, 1, 1), 0);
+    assert_int_equal(plan(f, NOW_MS + 10 * LEASE_MS)->abort_count, 0);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(test_recent_transactions_are_kept),
+        TEST(test_dropped_database_aborts),
+        TEST(test_prepare_timeout),
+        TEST(test_precommit_timeout),
+        TEST(test_expired_lease_aborts_load),
+        TEST(test_unreported_load_is_aborted),
+        TEST(test_new_epoch_aborts_old_loads),
+        TEST(test_done_load_survives_node_failure),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,250 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A rebucketing of partition p, with tablets 0 and 1, against concurrent loads. Tablet 2 is partition q. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "coordinator/leader/txn/txn_plan.h"
+#include "coordinator/machine/state/rebucket.h"
+#include "tests/lib/state_builder.h"
+
+enum { SOURCE = 0x3, OTHER = 0x4, STAGED = 0x38, ALL_SLOTS = 7 };
+
+static struct state_builder b;
+static struct apply_result copy;
+
+static struct table *table(void)
+{
+    return state_builder_find(&b, "d", "t");
+}
+
+static int step(void)
+{
+    return state_builder_apply(
+        &b, &(struct command){
+                .type = COMMAND_REBUCKET_STEP,
+                .rebucket = {.table = table()->id, .candidate_count = 3, .candidates = {1, 2, 3}}});
+}
+
+/* The same label repeats the request. */
+static int begin(char label, struct commit_options commit_options, bool two_phase)
+{
+    return state_builder_apply(
+        &b,
+        &(struct command){.type = COMMAND_TXN_BEGIN,
+                          .begin = {.key = {1, state_builder_epoch(&b, 1), 1000 + (uint64_t)label},
+                                    .db = "d",
+                                    .table = "t",
+                                    .label = {label},
+                                    .two_phase = two_phase,
+                                    .commit_options = commit_options}});
+}
+
+static struct apply_result start_load(bool full_plan, bool two_phase)
+{
+    assert_int_equal(begin('l', (struct commit_options){.full_plan = full_plan}, two_phase), 0);
+    return b.last;
+}
+
+static int finish(struct apply_result load, uint64_t tablets)
+{
+    return state_builder_done(&b, load.txn, load.rowset, tablets, ALL_SLOTS);
+}
+
+static void create_table(void)
+{
+    const struct state_builder_table definition = {.db = "d",
+                                                   .table = "t",
+                                                   .buckets = 2,
+                                                   .replication = 3,
+                                                   .occ = true,
+                                                   .partitions = "pq",
+                                                   .partition_buckets = {2, 1}};
+
+    assert_int_equal(state_builder_table(&b, &definition), 0);
+}
+
+static int setup(void **state)
+{
+    state_builder_init_at(&b, *state != NULL ? *(uint32_t *)*state : FEATURE_LEVEL_MAX);
+    state_builder_participants(&b, 1, 3);
+    state_builder_db(&b, "d");
+    create_table();
+    state_builder_load(&b, "d", "t", "first");
+    return state_builder_apply(&b, &(struct command){.type = COMMAND_ACTION_REQUEST,
+                                                     .action_request = {.table = table()->id,
+                                                                        .kind = ACTION_REBUCKET,
+                                                                        .partition = "p",
+                                                                        .buckets = 3}});
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    state_builder_verify(&b);
+    state_builder_close(&b);
+    return 0;
+}
+
+static void start_copy(void)
+{
+    struct rebucket_order order = {0};
+
+    assert_int_equal(step(), 0);
+    rebucket_offer(&b.state, &(table_id){0}, &order);
+    assert_int_equal(begin('c', (struct commit_options){.staged = order.staged}, false), 0);
+    copy = b.last;
+    assert_int_equal(begin('x', (struct commit_options){.staged = order.staged}, false),
+                     TG_REFUSED);
+    state_builder_verify(&b);
+}
+
+static void assert_rolls_back(void)
+{
+    assert_int_equal(step(), 0);
+    assert_null(rebucket_action(table()));
+    assert_int_equal(table()->tablet_count, 3);
+}
+
+static void test_load_with_partial_plan_continues_in_new_tablets(void **state)
+{
+    struct msg_txn_begin_reply plan;
+
+    (void)state;
+    start_copy();
+    struct apply_result load = start_load(false, false);
+    msg_txn_begin_reply_init(&plan);
+    assert_int_equal(
+        txn_plan_fill(&b.state, txn_table_find(&b.state.txns, load.txn), load.rowset, false, &plan),
+        0);
+    assert_true(plan.tablet_count == 1 && plan.has_more_partitions);
+    msg_txn_begin_reply_close(&plan);
+    assert_int_equal(finish(copy, STAGED), 0);
+    assert_int_equal(finish(start_load(true, false), OTHER | STAGED), 0);
+    assert_int_equal(step(), TG_STALE);
+    assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, copy.txn, ALL_SLOTS), 0);
+    assert_int_equal(step(), 0);
+    assert_null(rebucket_action(table()));
+    assert_int_equal(partition_by_name(&table()->partitions, "p")->bucket_count, 3);
+}
+
+/* A coordinator of level 1 would not set it, and the states would differ. */
+static void test_origin_is_set_only_at_level_2(void **state)
+{
+    const partition_id source = partition_by_name(&table()->partitions, "p")->id;
+
+    (void)state;
+    start_copy();
+    assert_int_equal(finish(copy, STAGED), 0);
+    assert_int_equal(partition_by_name(&table()->partitions, "p")->origin, 0);
+    for (uint32_t i = 0; i < b.state.participants.count; i++) {
+        const struct participant_info *node = &b.state.participants.list[i];
+        struct command upgrade = {
+            .type = COMMAND_PARTICIPANT_REGISTER,
+            .participant = {.message = {.previous_nonce = node->nonce, .new_nonce = b.next_nonce++},
+                            .feature_level = 2}};
+
+        memcpy(upgrade.participant.message.node_uuid, node->uuid, sizeof node->uuid);
+        assert_int_equal(state_builder_apply(&b, &upgrade), 0);
+    }
+    struct command raise = {.type = COMMAND_RAISE_FEATURE_LEVEL,
+                            .feature_level = {2, b.state.coordinators.changes}};
+    assert_int_equal(state_builder_apply(&b, &raise), 0);
+    assert_int_equal(partition_by_name(&table()->partitions, "p")->origin, source);
+    assert_int_equal(partition_by_name(&table()->partitions, "q")->origin, 0);
+}
+
+static void test_loses_to_a_commit(void **state)
+{
+    (void)state;
+    start_copy();
+    assert_int_equal(finish(start_load(true, false), SOURCE), 0);
+    assert_int_equal(finish(copy, STAGED), TG_CONFLICT);
+    assert_rolls_back();
+    assert_int_equal(finish(copy, STAGED), TG_TXN_ABORTED);
+}
+
+static void test_loses_to_an_open_load(void **state)
+{
+    (void)state;
+    start_copy();
+    start_load(false, true);
+    struct apply_result load = start_load(true, true);
+    assert_int_equal(finish(copy, STAGED), TG_CONFLICT);
+    assert_int_equal(finish(load, SOURCE), 0);
+    assert_int_equal(finish(copy, STAGED), TG_CONFLICT);
+    assert_rolls_back();
+    assert_int_equal(state_builder_finish(&b, COMMAND_TXN_COMMIT, load.txn), 0);
+}
+
+static void test_loses_to_a_conditional_load(void **state)
+{
+    (void)state;
+    start_copy();
+    assert_int_equal(
+        begin('l', (struct commit_options){.condition = {.version = 1, .has_version = true}},
+              false),
+        0);
+    assert_int_equal(finish(copy, STAGED), TG_CONFLICT);
+    assert_int_equal(state_builder_failed(&b, copy.txn, copy.rowset, "lost"), 0);
+    assert_rolls_back();
+}
+
+static void test_waits_for_earlier_loads_but_not_forever(void **state)
+{
+    struct rebucket_order order = {0};
+
+    (void)state;
+    start_load(false, false);
+    assert_int_equal(step(), 0);
+    rebucket_offer(&b.state, &(table_id){0}, &order);
+    assert_int_equal(order.staged, 0);
+    assert_int_equal(step(), TG_STALE);
+    state_builder_elapse(&b, REBUCKET_BEGIN_MS);
+    assert_rolls_back();
+}
+
+static void test_tables_take_turns(void **state)
+{
+    state_builder_table(&b, &(struct state_builder_table){"d", "u", 1, .replication = 1});
+    table_id other = state_builder_find(&b, "d", "u")->id;
+    struct command request = {
+        .type = COMMAND_ACTION_REQUEST,
+        .action_request = {.table = other, .kind = ACTION_REBUCKET, .buckets = 2}};
+    struct command stage = {.type = COMMAND_REBUCKET_STEP,
+                            .rebucket = {.table = other, .candidate_count = 1, .candidates = {1}}};
+    table_id previous = 0;
+
+    (void)state;
+    assert_int_equal(state_builder_apply(&b, &request), 0);
+    assert_int_equal(state_builder_apply(&b, &stage), 0);
+    assert_int_equal(step(), 0);
+    for (int i = 0; i < 4; i++) {
+        struct rebucket_order order = {0};
+
+        rebucket_offer(&b.state, &previous, &order);
+        assert_string_equal(order.table, i % 2 == 0 ? "t" : "u");
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_load_with_partial_plan_continues_in_new_tablets, setup,
+                                        teardown),
+        cmocka_unit_test_prestate_setup_teardown(test_origin_is_set_only_at_level_2, setup,
+                                                 teardown, &(uint32_t){1}),
+        cmocka_unit_test_setup_teardown(test_loses_to_a_commit, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_loses_to_an_open_load, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_loses_to_a_conditional_load, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_waits_for_earlier_loads_but_not_forever, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_tables_take_turns, setup, teardown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

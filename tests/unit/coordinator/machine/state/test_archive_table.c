@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The archive table in the replay of feature level 1; test_replication.c has the later levels. */
+#include "coordinator/machine/state/archive_table.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/lib/state_builder.h"
+
+/* Three participants, of which the first `replicas` hold the archive. */
+static void build(struct state_builder *b, uint32_t replicas)
+{
+    struct command create = {.type = COMMAND_ARCHIVE_CREATE,
+                             .archive_create = {.count = replicas, .nodes = {1, 2, 3}}};
+
+    state_builder_init_at(b, 1);
+    assert_int_equal(state_builder_apply(b, &create), TG_REFUSED);
+    state_builder_participants(b, 1, 3);
+    assert_int_equal(state_builder_apply(b, &create), 0);
+    assert_int_equal(state_builder_apply(b, &create), 0);
+    assert_true(b->last.repeated);
+}
+
+static void step(struct state_builder *b, struct command command, unsigned replication)
+{
+    assert_int_equal(state_builder_apply(b, &command), 0);
+    state_builder_verify(b);
+    assert_int_equal(archive_table(&b->state)->replication, replication);
+}
+
+static struct command move(const struct state_builder *b, enum command_type type, node_id node)
+{
+    const struct table *table = archive_table(&b->state);
+
+    return (struct command){.type = type,
+                            .move = {table->tablets[0]->id, node, table->placement_epoch}};
+}
+
+static struct command repair(const struct state_builder *b, enum command_type type, node_id node)
+{
+    return state_builder_replica_command(type, archive_table(&b->state)->tablets[0], node, 0);
+}
+
+static void test_replication_rises_after_the_clone(void **unused)
+{
+    struct state_builder b;
+
+    (void)unused;
+    build(&b, 1);
+    for (node_id node = 2; node <= 3; node++) {
+        step(&b, move(&b, COMMAND_REPLICA_ADD, node), node - 1);
+        step(&b, repair(&b, COMMAND_REPLICA_CATCH_UP, node), node - 1);
+        step(&b, repair(&b, COMMAND_REPLICA_VERIFY, node), node);
+    }
+    state_builder_close(&b);
+}
+
+static void test_replication_falls_one_replica_at_a_time(void **unused)
+{
+    struct state_builder b;
+
+    (void)unused;
+    build(&b, 3);
+    for (node_id node = 1; node <= 2; node++)
+        step(&b,
+             (struct command){.type = COMMAND_NODE_DRAIN, .node = {.node = node, .drain = true}},
+             2);
+    step(&b, move(&b, COMMAND_REPLICA_REMOVE, 1), 1);
+    step(&b, (struct command){.type = COMMAND_NODE_DRAIN, .node.node = 2}, 2);
+    state_builder_close(&b);
+}
+
+static void test_only_system_loads_are_admitted(void **unused)
+{
+    struct state_builder b;
+    struct command begin = {
+        .type = COMMAND_TXN_BEGIN,
+        .begin = {.db = SYSTEM_DB, .table = ARCHIVE_TABLE, .label = "a", .user = SYSTEM_USER}};
+
+    (void)unused;
+    build(&b, 3);
+    assert_int_equal(state_builder_begin(&b, 1, SYSTEM_DB, ARCHIVE_TABLE, "a", false), TG_REFUSED);
+    b.state.limits.running_txns_per_db_max = 0;
+    b.state.limits.label_memory_max = 0;
+    assert_int_equal(state_builder_apply(&b, &begin), 0);
+    assert_int_equal(state_builder_finish(&b, COMMAND_TXN_ABORT, b.last.txn), 0);
+    assert_null(b.state.timeline.logs);
+    state_builder_close(&b);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_replication_rises_after_the_clone),
+        cmocka_unit_test(test_replication_falls_one_replica_at_a_time),
+        cmocka_unit_test(test_only_system_loads_are_admitted),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state that an earlier release left in an export's location stays readable. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "formats/iceberg/iceberg_state.h"
+#include "tests/lib/golden.h"
+
+#define TEXT_BUF(text) ((struct buf){.data = (uint8_t[]){text}, .len = sizeof(text) - 1})
+
+/* The values differ, so that exchanged fields are noticed. */
+static void encode_sample(struct buf *out)
+{
+    struct iceberg_field field = {.column = 1,
+                                  .id = 2,
+                                  .name = "price",
+                                  .type = {.kind = TYPE_DECIMAL, .precision = 9, .scale = 3},
+                                  .required = true};
+    struct iceberg_field former = {
+        .column = 4, .id = 5, .name = "note", .type = {.kind = TYPE_VARCHAR, .length = 6}};
+    struct iceberg_schema schema = {.id = 7, .fields = TEXT_BUF("[]")};
+    struct iceberg_file file = {.object = {8, 9},
+                                .rows = 10,
+                                .bytes = 11,
+                                .arrow_bytes = 12,
+                                .snapshot = 13,
+                                .schema = 7,
+                                .stats = TEXT_BUF("stats")};
+    struct iceberg_partition partition = {.id = 14,
+                                          .losses = 15,
+                                          .file_count = 1,
+                                          .files = &file,
+                                          .manifest = {16, 17},
+                                          .manifest_bytes = 18,
+                                          .manifest_snapshot = 19,
+                                          .kept = true,
+                                          .name = "p0",
+                                          .ranges = TEXT_BUF("ranges"),
+                                          .origin = 20};
+    struct iceberg_snapshot snapshot = {.id = 22,
+                                        .parent = 21,
+                                        .time_us = 23,
+                                        .list = {24, 25},
+                                        .schema = 7,
+                                        .total = {.files = 26, .rows = 27, .bytes = 28},
+                                        .added.rows = 29,
+                                        .removed.rows = 30,
+                                        .superseded_us = 31};
+    struct iceberg_tag tag = {.name = "audit", .version = 22};
+    struct iceberg_retired retired = {.object = {32, 33}, .until = 34};
+    const struct iceberg_state state = {.cluster = "cluster",
+                                        .table = 35,
+                                        .location = (char[]){"s3://lake/orders"},
+                                        .uuid = "uuid",
+                                        .self = {36, 37},
+                                        .updated_us = 38,
+                                        .last_field_id = 39,
+                                        .next_schema_id = 40,
+                                        .schema_count = 1,
+                                        .schemas = &schema,
+                                        .current = {.version = 22,
+                                                    .time_us = 23,
+                                                    .schema = 7,
+                                                    .next_column_id = 41,
+                                                    .field_count = 1,
+                                                    .fields = &field,
+                                                    .former_count = 1,
+                                                    .former = &former,
+                                                    .partition_count = 1,
+                                                    .partitions = &partition},
+                                        .snapshot_count = 1,
+                                        .snapshots = &snapshot,
+                                        .tag_count = 1,
+                                        .tags = &tag,
+                                        .retired_count = 1,
+                                        .retired = &retired};
+
+    assert_int_equal(iceberg_state_encode(&state, out), 0);
+}
+
+static void test_v1(void **unused)
+{
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
+    struct buf fresh = BUF_INIT, again = BUF_INIT;
+    struct iceberg_state state;
+
+    (void)unused;
+    encode_sample(&fresh);
+    assert_int_equal(
+        iceberg_state_decode(golden_read("export-state-v1.bin", &fresh, bytes), &state), 0);
+    assert_int_equal(iceberg_state_encode(&state, &again), 0);
+    assert_int_equal(again.len, fresh.len);
+    assert_memory_equal(again.data, fresh.data, fresh.len);
+    record_close(iceberg_state_record, &state);
+    buf_close(&again);
+    buf_close(&fresh);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_v1)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

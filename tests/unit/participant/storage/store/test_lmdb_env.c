@@ -1,0 +1,342 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* LMDB environment: page reuse, stale readers and fatal errors. */
+#include "participant/storage/store/lmdb_env.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "participant/storage/store/lmdb_guard.h"
+#include "participant/storage/store/lmdb_txn.h"
+#include "tests/lib/test_dir.h"
+
+enum { MAP_BYTES = 16 * 1024 * 1024, VALUES = 40, VALUE_BYTES = 60000, FATAL = 70 };
+
+static struct test_dir dir;
+static struct lmdb_env env;
+static MDB_dbi db;
+
+static int setup(void **state)
+{
+    (void)state;
+    test_dir_make(&dir);
+    assert_int_equal(lmdb_env_open(&env, dir.path, "env", MAP_BYTES, NULL), 0);
+    assert_int_equal(lmdb_env_database(&env, "db", &db), 0);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    lmdb_env_close(&env);
+    test_dir_remove(&dir);
+    return 0;
+}
+
+static void put_all(void)
+{
+    static uint8_t value[VALUE_BYTES];
+    struct lmdb_txn txn;
+    memset(value, 'v', sizeof value);
+    assert_int_equal(lmdb_txn_write(&env, &txn), 0);
+    for (uint8_t i = 0; i < VALUES; i++)
+        lmdb_txn_put(&txn, db, slice_of(&i, 1), slice_of(value, sizeof value));
+    assert_int_equal(lmdb_txn_commit(&txn), 0);
+}
+
+static void delete_all(void)
+{
+    struct lmdb_txn txn;
+    assert_int_equal(lmdb_txn_write(&env, &txn), 0);
+    for (uint8_t i = 0; i < VALUES; i++)
+        lmdb_txn_delete(&txn, db, slice_of(&i, 1));
+    assert_int_equal(lmdb_txn_commit(&txn), 0);
+}
+
+static struct lmdb_pages pages_now(void)
+{
+    struct lmdb_pages pages;
+    assert_int_equal(lmdb_env_pages(&env, true, &pages), 0);
+    return pages;
+}
+
+static void test_freed_pages_usable_after_next_commit(void **state)
+{
+    (void)state;
+    put_all();
+    delete_all();
+    struct lmdb_pages pages = pages_now();
+    assert_true(pages.fresh >= VALUES * VALUE_BYTES / 4096);
+    assert_true(pages.usable < 16);
+    assert_int_equal(lmdb_env_advance(&env), 0);
+    pages = pages_now();
+    assert_true(pages.usable >= VALUES * VALUE_BYTES / 4096);
+    assert_true(pages.fresh < 16);
+    /* LMDB agrees: the file does not grow. */
+    uint64_t last = pages.last;
+    put_all();
+    assert_true(pages_now().last <= last + 8);
+}
+
+static void check_all(struct lmdb_txn *txn)
+{
+    struct slice value;
+    for (uint8_t i = 0; i < VALUES; i++) {
+        assert_true(lmdb_txn_get(txn, db, slice_of(&i, 1), &value));
+        assert_int_equal(value.len, VALUE_BYTES);
+        assert_null(memchr(value.data, 0, value.len));
+    }
+}
+
+static void test_holes_replace_only_usable_pages(void **state)
+{
+    enum { ALL_BYTES = VALUES * VALUE_BYTES };
+    struct lmdb_txn reader;
+    (void)state;
+    env.is_sparse = true;
+    put_all();
+    assert_int_equal(lmdb_txn_read(&env, &reader), 0);
+    put_all();
+    assert_int_equal(lmdb_env_advance(&env), 0);
+    assert_true(lmdb_env_punch_holes(&env, MAP_BYTES) < VALUE_BYTES);
+    check_all(&reader);
+    lmdb_txn_abort(&reader);
+
+    assert_in_range(lmdb_env_punch_holes(&env, ALL_BYTES / 4), ALL_BYTES / 4, ALL_BYTES / 2 + 4096);
+    assert_true(lmdb_env_punch_holes(&env, MAP_BYTES) > ALL_BYTES / 3);
+    assert_int_equal(lmdb_env_punch_holes(&env, MAP_BYTES), 0);
+    const struct lmdb_pages pages = pages_now();
+    assert_true(pages.holes * env.page_bytes > ALL_BYTES / 10 * 9);
+    assert_true(lmdb_pages_on_disk(&pages) < 32);
+
+    /* The holes are reused, and the pages that the last commit freed are kept for the one before. */
+    put_all();
+    assert_true(pages_now().last <= pages.last + 32);
+    assert_true(lmdb_env_punch_holes(&env, MAP_BYTES) < VALUE_BYTES);
+    assert_int_equal(lmdb_txn_read(&env, &reader), 0);
+    check_all(&reader);
+    lmdb_txn_abort(&reader);
+}
+
+static void test_reader_pins_pages(void **state)
+{
+    struct lmdb_txn reader;
+    (void)state;
+    put_all();
+    assert_int_equal(lmdb_txn_read(&env, &reader), 0);
+    delete_all();
+    assert_int_equal(lmdb_env_advance(&env), 0);
+    assert_int_equal(lmdb_env_advance(&env), 0);
+    struct lmdb_pages pages = pages_now();
+    assert_true(pages.pinned >= VALUES * VALUE_BYTES / 4096);
+    assert_true(pages.usable < 16);
+    lmdb_txn_abort(&reader);
+    assert_true(pages_now().usable >= VALUES * VALUE_BYTES / 4096);
+}
+
+/* Simulates an external tool that was killed while reading. */
+static void test_stale_reader_is_cleared(void **state)
+{
+    int ends[2];
+    char word;
+    (void)state;
+    put_all();
+    assert_int_equal(pipe(ends), 0);
+    pid_t child = fork();
+    if (child == 0) {
+        MDB_env *other;
+        MDB_txn *txn;
+        bool good = mdb_env_create(&other) == 0 && mdb_env_set_mapsize(other, MAP_BYTES) == 0 &&
+                    mdb_env_open(other, env.path, MDB_RDONLY, 0644) == 0 &&
+                    mdb_txn_begin(other, NULL, MDB_RDONLY, &txn) == 0;
+        (void)!write(ends[1], good ? "g" : "b", 1);
+        pause();
+        _exit(0);
+    }
+    assert_true(child > 0);
+    assert_int_equal(read(ends[0], &word, 1), 1);
+    assert_int_equal(word, 'g');
+    kill(child, SIGKILL);
+    waitpid(child, NULL, 0);
+    close(ends[0]);
+    close(ends[1]);
+    delete_all();
+    assert_int_equal(lmdb_env_advance(&env), 0);
+    assert_int_equal(lmdb_env_advance(&env), 0);
+    assert_true(pages_now().pinned >= VALUES * VALUE_BYTES / 4096);
+    lmdb_env_check_readers(&env);
+    struct lmdb_pages pages = pages_now();
+    assert_int_equal(pages.pinned, 0);
+    assert_true(pages.usable >= VALUES * VALUE_BYTES / 4096);
+}
+
+/* Returns the exit status after a commit fails with this code, or -1 if the process survives. */
+static int status_after_commit(int code)
+{
+    int status;
+    pid_t child = fork();
+    if (child == 0) {
+        (void)lmdb_env_commit_err(&env, code);
+        _exit(0);
+    }
+    assert_true(child > 0);
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_true(WIFEXITED(status));
+    return WEXITSTATUS(status) == 0 ? -1 : WEXITSTATUS(status);
+}
+
+static void test_failed_commit_exits(void **state)
+{
+    (void)state;
+    assert_int_equal(status_after_commit(EIO), FATAL);
+    assert_int_equal(status_after_commit(EROFS), FATAL);
+    assert_int_equal(status_after_commit(MDB_PANIC), FATAL);
+    assert_int_equal(status_after_commit(MDB_CORRUPTED), FATAL);
+    assert_int_equal(status_after_commit(ENOSPC), -1);
+    assert_int_equal(status_after_commit(MDB_MAP_FULL), -1);
+    assert_int_equal(status_after_commit(ENOMEM), -1);
+    assert_int_equal(lmdb_env_commit_err(&env, ENOSPC), TG_NOSPACE);
+    assert_int_equal(lmdb_env_commit_err(&env, MDB_MAP_FULL), TG_NOSPACE);
+    assert_int_equal(lmdb_env_commit_err(&env, 0), 0);
+}
+
+/* The limit on the file's size shortens the write, like a full disk on which space is freed right after. */
+static void test_short_write_is_not_fatal(void **state)
+{
+    (void)state;
+    static uint8_t value[VALUE_BYTES];
+    struct rlimit before;
+    struct lmdb_txn txn;
+    assert_int_equal(lmdb_txn_write(&env, &txn), 0);
+    lmdb_txn_put(&txn, db, slice_str("k"), slice_of(value, sizeof value));
+    assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
+    const rlim_t limit = pages_now().last * env.page_bytes + VALUE_BYTES / 2;
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){limit, before.rlim_max}), 0);
+    const int err = lmdb_txn_commit(&txn);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
+    assert_int_equal(err, TG_NOSPACE);
+    put_all();
+}
+
+/* cmocka replaces signal handlers around each test, so main saves the guard's. */
+static struct sigaction guard;
+
+/* Returns the exit status after a fault at `address`, or 0 if the guard passes it on. */
+static int status_after_fault(const void *address)
+{
+    int status;
+    pid_t child = fork();
+    if (child == 0) {
+        siginfo_t info = {.si_addr = (void *)(uintptr_t)address};
+        guard.sa_sigaction(SIGBUS, &info, &(ucontext_t){0});
+        _exit(0);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+}
+
+/* The guard advises wiping the node, so it must not claim an ordinary NULL dereference. */
+static void test_guard_covers_only_the_map(void **state)
+{
+    (void)state;
+    struct lmdb_txn txn;
+    struct slice value;
+    assert_int_equal(lmdb_txn_write(&env, &txn), 0);
+    lmdb_txn_put(&txn, db, slice_str("k"), slice_str("v"));
+    assert_int_equal(lmdb_txn_commit(&txn), 0);
+    assert_int_equal(lmdb_txn_read(&env, &txn), 0);
+    assert_true(lmdb_txn_get(&txn, db, slice_str("k"), &value));
+    lmdb_txn_abort(&txn);
+    assert_int_equal(status_after_fault(NULL), 0);
+    assert_int_equal(status_after_fault(value.data), FATAL);
+}
+
+/* Without this lock, a tool such as mdb_stat would reset the reader table of a running node. */
+static void test_lock_file_stays_locked(void **state)
+{
+    (void)state;
+    struct buf path = BUF_INIT;
+    struct flock lock = {.l_type = F_WRLCK, .l_len = 1};
+    buf_printf(&path, "%s/lock.mdb", env.path);
+    int fd = open(buf_cstr(&path), O_RDWR);
+    assert_int_equal(fcntl(fd, F_OFD_GETLK, &lock), 0);
+    close(fd);
+    buf_close(&path);
+    assert_int_equal(lock.l_type, F_RDLCK);
+}
+
+/* Commits a value at the end of the file. Returns the descriptor of the file. */
+static int append_value(bool delete_again)
+{
+    static uint8_t value[VALUE_BYTES];
+    struct lmdb_txn txn;
+    int fd;
+
+    for (int i = 0; i < 8; i++) { /* leaves free pages for everything but the value */
+        assert_int_equal(lmdb_txn_write(&env, &txn), 0);
+        lmdb_txn_put(&txn, db, slice_str("small"), slice_of(&i, sizeof i));
+        assert_int_equal(lmdb_txn_commit(&txn), 0);
+    }
+    assert_int_equal(lmdb_txn_write(&env, &txn), 0);
+    lmdb_txn_put(&txn, db, slice_str("large"), slice_of(value, sizeof value));
+    if (delete_again)
+        lmdb_txn_delete(&txn, db, slice_str("large"));
+    assert_int_equal(lmdb_txn_commit(&txn), 0);
+    assert_int_equal(mdb_env_get_fd(env.env, &fd), 0);
+    return fd;
+}
+
+static void test_unwritten_free_pages_are_not_corruption(void **state)
+{
+    struct stat file;
+
+    (void)state;
+    assert_int_equal(fstat(append_value(true), &file), 0);
+    assert_true((uint64_t)file.st_size < pages_now().last * env.page_bytes);
+    lmdb_env_close(&env);
+    assert_true(lmdb_env_open_read_only(&env, dir.path, "env"));
+    lmdb_env_close(&env);
+    assert_int_equal(lmdb_env_open(&env, dir.path, "env", MAP_BYTES, NULL), 0);
+}
+
+static void test_missing_used_page_is_corruption(void **state)
+{
+    int fd = append_value(false);
+
+    (void)state;
+    assert_int_equal(ftruncate(fd, (off_t)((pages_now().last - 1) * env.page_bytes)), 0);
+    lmdb_env_close(&env);
+    assert_int_equal(lmdb_env_open(&env, dir.path, "env", MAP_BYTES, NULL), TG_CORRUPT);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(test_freed_pages_usable_after_next_commit),
+        TEST(test_holes_replace_only_usable_pages),
+        TEST(test_reader_pins_pages),
+        TEST(test_unwritten_free_pages_are_not_corruption),
+        TEST(test_missing_used_page_is_corruption),
+        TEST(test_stale_reader_is_cleared),
+        TEST(test_failed_commit_exits),
+        TEST(test_short_write_is_not_fatal),
+        TEST(test_guard_covers_only_the_map),
+        TEST(test_lock_file_stays_locked),
+    };
+    lmdb_guard_add("none", NULL, 0);
+    sigaction(SIGBUS, NULL, &guard);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
