@@ -181,10 +181,27 @@ static bool has_mysql_dialect(const struct schema *schema)
     return has_mysql_type;
 }
 
+/* Whether clause i modifies a column that has MySQL's meaning, as it can in any table. */
+static bool modifies_mysql_column(const struct schema *schema, const struct column_change *list,
+                                  uint32_t i)
+{
+    const char *name = list[i].column.name;
+
+    if (list[i].action != COLUMN_MODIFY)
+        return false;
+    while (i-- > 0)
+        if (list[i].action == COLUMN_RENAME && strcasecmp(list[i].new_name, name) == 0)
+            name = list[i].column.name;
+    const int index = schema_find(schema, name, strlen(name));
+    return index >= 0 && schema->columns[index].mysql_type != NULL;
+}
+
 void ddl_alter_choose_dialect(struct statement *stmt, const struct schema *schema)
 {
     const bool is_mysql = has_mysql_dialect(schema);
+    struct column_change *list = stmt->change.list;
 
     for (uint32_t i = 0; i < stmt->change.count; i++)
-        ddl_mysql_apply_dialect(&stmt->change.list[i].column, &stmt->forms[i], is_mysql);
+        ddl_mysql_apply_dialect(&list[i].column, &stmt->forms[i],
+                                is_mysql || modifies_mysql_column(schema, list, i));
 }

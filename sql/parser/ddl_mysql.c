@@ -50,7 +50,8 @@ static void widen(struct schema_column *column, struct column_form *form)
     if (form->is_widened)
         return;
     form->is_widened = true;
-    if (type->kind == TYPE_BOOLEAN)
+    form->was_boolean = type->kind == TYPE_BOOLEAN;
+    if (form->was_boolean)
         type->kind = TYPE_TINYINT;
     else if (type->kind == TYPE_CHAR && bytes <= CHAR_LENGTH_MAX)
         type->length = (uint32_t)bytes;
@@ -67,6 +68,13 @@ void ddl_mysql_apply_dialect(struct schema_column *column, struct column_form *f
         free(column->mysql_type);
         column->mysql_type = NULL;
     }
+    char *text = column->default_text;
+    union type_value value;
+    if (form->was_boolean && text != NULL &&
+        type_parse((struct column_type){.kind = TYPE_BOOLEAN}, text, strlen(text), NULL, &value) ==
+            TYPE_PARSED &&
+        strpbrk(text, "0123456789") == NULL)
+        strcpy(text, value.i8 ? "1" : "0"); /* a TINYINT does not take words such as "true" */
 }
 
 /* [(n)] */

@@ -262,6 +262,7 @@ static void parse_column(struct sql_lexer *lexer, struct statement *stmt, struct
     if (ddl_column_parse(lexer, stmt, &form) != 0)
         return;
     stmt->forms[index] = form;
+    draft->has_doris_clause |= stmt->schema.columns[index].rule != RULE_UNSPECIFIED;
     if (form.is_primary) {
         check_one_primary(lexer, draft);
         draft->primary.count = 1;

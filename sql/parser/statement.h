@@ -81,7 +81,8 @@ enum statement_filter {
 
 /* What a column's definition says beyond its schema_column. */
 struct column_form {
-    bool is_widened; /* its type already holds what MySQL's does */
+    bool is_widened;  /* its type already holds what MySQL's does */
+    bool was_boolean; /* written as BOOLEAN, and stored as TINYINT(1) */
     bool is_primary;
     bool is_marked; /* it has the attribute MYSQL, as SHOW CREATE TABLE prints it */
 };

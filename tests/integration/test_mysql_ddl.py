@@ -379,6 +379,33 @@ def test_alter_follows_the_table_and_its_copies(c, db, tmp_path):
     check("u")
 
 
+def test_a_modified_column_keeps_mysqls_meaning(c, db):
+    query(db, "CREATE TABLE t (k INT, s VARCHAR(5) MYSQL, u TINYINT UNSIGNED MYSQL) ENGINE=OLAP")
+    query(db, "ALTER TABLE t CHANGE s r VARCHAR(6), MODIFY u TINYINT UNSIGNED COMMENT 'x'")
+    assert stored_types(c, "t")["r"] == "varchar(24)"
+    assert "only 0 to 255" in c.sql("INSERT INTO t VALUES (1, '', -5)", "d", fails=True)
+
+
+def test_an_aggregation_is_a_clause_of_doris(c, db):
+    query(db, "CREATE TABLE t (k VARCHAR(65533), v INT SUM)")
+    assert stored_types(c, "t")["k"] == "varchar(65533)"
+
+
+def test_boolean_takes_words_as_defaults(db):
+    query(db, "CREATE TABLE t (k INT, a BOOLEAN DEFAULT 'true')")
+    query(db, "ALTER TABLE t ADD b BOOLEAN DEFAULT 'false'")
+    query(db, "INSERT INTO t (k) VALUES (1)")
+    assert query(db, "SELECT a, b FROM t") == [(1, 0)]
+
+
+def test_boolean_waits_until_all_participants_take_words(cluster):
+    held = cluster(coordinator=["hold_feature_level=true"])
+    held.sql("CREATE DATABASE d")
+    held.sql("CREATE TABLE t (k INT, a TINYINT(1))", "d")
+    for statement in "CREATE TABLE u (k INT, b BOOLEAN)", "ALTER TABLE t ADD b BOOL":
+        assert "needs feature level 3" in held.sql(statement, "d", fails=True)
+
+
 def test_a_copy_by_select_has_the_stored_types(c, db):
     query(db, "CREATE TABLE t (s VARCHAR(5), b BOOLEAN) ENGINE=OLAP")
     query(db, "CREATE TABLE u AS SELECT * FROM t")

@@ -132,14 +132,26 @@ static int copy_table(struct op_call *call, struct tg_errmsg *msg)
                : 0;
 }
 
+/* A participant of 0.2.0 would store NULL for "true" and "false" in such a column. */
+static int check_booleans(struct op_call *call, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < COLUMNS_MAX; i++)
+        if (call->stmt.forms[i].was_boolean)
+            return state_require_level(op_state(call), 3,
+                                       "BOOLEAN in MySQL's dialect, unlike TINYINT(1),", msg);
+    return 0;
+}
+
 /* Returns TG_BUSY if the command has to wait for others that grow the state. */
 static int propose(struct op_call *call, struct command *command, struct tg_errmsg *msg)
 {
     const bool grows = command->type == COMMAND_CREATE_TABLE ||
                        command->type == COMMAND_ALTER_COLUMNS ||
                        command->type == COMMAND_PARTITION_ADD || call->stmt.indexes.count > 0;
-    const int err = grows ? op_begin_growth(call, msg) : 0;
+    int err = check_booleans(call, msg);
 
+    if (err == 0 && grows)
+        err = op_begin_growth(call, msg);
     if (err == 0)
         op_propose(call, command, NULL);
     return err;
