@@ -9,7 +9,7 @@
 #include "common/catalog/partition_key.h"
 #include "sql/expr/like.h"
 #include "sql/parser/job_settings.h"
-#include "sql/parser/show_statement.h"
+#include "sql/parser/session_statement.h"
 #include "sql/parser/statement.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -112,6 +112,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     else
         TG_CHECK(msg.text[0] != '\0');
     statement_close(&stmt);
-    TG_CHECK(show_statement_find_filter(slice_of(data, size)) <= size);
+
+    struct session_statement session;
+    if (session_statement_parse(slice_of(data, size), &session, &msg) == 0)
+        TG_CHECK(session.filter.at <= size);
+    buf_close(&session.select);
     return 0;
 }
