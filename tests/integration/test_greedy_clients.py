@@ -73,13 +73,13 @@ def test_connections_take_turns(cluster):
     node = c.coordinators[0]
     with contextlib.ExitStack() as stack:
         sockets = [stack.enter_context(log_in(node))._sock for _ in range(100)]
-        requests = mysql_query("SHOW WARNINGS") * 1000 + mysql_query("SELECT 1")
+        requests = mysql_query("SYNC") * 1000 + mysql_query("SELECT 1")
         assert count_before_a_probe(node, sockets, requests, "tidegate_mysql_statements_total") < 50
 
     with contextlib.ExitStack() as stack:
         flag = CLIENT.MULTI_STATEMENTS
         sockets = [stack.enter_context(log_in(node, client_flag=flag))._sock for _ in range(100)]
-        requests = mysql_query("SHOW WARNINGS;" * 1000 + "SELECT 1")
+        requests = mysql_query("SYNC;" * 1000 + "SELECT 1")
         assert count_before_a_probe(node, sockets, requests, "tidegate_mysql_statements_total") < 50
 
 
