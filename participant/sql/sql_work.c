@@ -190,7 +190,7 @@ bool sql_work_pin(struct sql_work *work, const struct read_request *request,
 {
     const struct read_sink sink = {.user = fair_share_user(work->ctx.session->user),
                                    .stop = &work->stop};
-    struct tg_errmsg msg;
+    struct tg_errmsg msg = {0};
 
     if (!sql_check(&work->ctx, 0))
         return false;

@@ -110,7 +110,9 @@ static struct log_point applied_point(const struct state *state)
 
 struct log_point state_log_point(const struct state *state)
 {
-    return state_replays_level_1(state) ? (struct log_point){0} : applied_point(state);
+    if (state_replays_level_1(state))
+        return (struct log_point){0};
+    return applied_point(state);
 }
 
 bool state_lacks_point(const struct state *state, const struct log_point *point)
