@@ -58,12 +58,16 @@ int config_read_environment(const struct config_option *options, size_t count, v
 
 void config_name_variables(const struct config_option *options, size_t count, struct tg_errmsg *msg)
 {
+    const char *separator = "\noptions set by the environment:";
+
     for (size_t i = 0; i < count; i++) {
         char variable[VARIABLE_BYTES];
 
-        if (config_getenv(options[i].name) != NULL)
-            tg_fail(msg, msg->cause, "%s (%s is set)", msg->text,
-                    variable_of(options[i].name, variable));
+        if (config_getenv(options[i].name) == NULL)
+            continue;
+        tg_fail(msg, msg->cause, "%s%s %s", msg->text, separator,
+                variable_of(options[i].name, variable));
+        separator = ",";
     }
 }
 

@@ -211,8 +211,12 @@ def test_variables_of_a_server(role):
         return tide.run(f"tidegate-{role}", *flags, env=env, status=2)
 
     assert "TIDEGATE_HTTP_PORT: http_port: 'x' is not" in refusal(HTTP_PORT="x")
-    assert "(TIDEGATE_LOG_LEVEL is set)" in refusal(DATA_DIR="/missing", LOG_LEVEL="loud")
-    assert "(TIDEGATE_HOST is set)" in refusal(DATA_DIR="/missing", HOST="0.0.0.0")
+    assert "environment: TIDEGATE_DATA_DIR, TIDEGATE_LOG_LEVEL" in refusal(
+        DATA_DIR="/missing", LOG_LEVEL="loud"
+    )
+    assert "environment: TIDEGATE_DATA_DIR, TIDEGATE_HOST" in refusal(
+        DATA_DIR="/missing", HOST="0.0.0.0"
+    )
     assert "unknown option" in json.loads(refusal("--colour", LOG_FORMAT="json"))["message"]
     for typo, meant in ("HTP_PORT", "HTTP_PORT"), ("MEMORY", "MEMORY_BYTES"), ("host", "HOST"):
         assert f"did you mean TIDEGATE_{meant}?" in refusal(**{typo: "1"})
