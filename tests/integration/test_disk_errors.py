@@ -199,9 +199,9 @@ def test_unreadable_raft_directory_is_fatal(cluster):
             lambda at=size: not node.alive() or " raft became leader " in node.log()[at:],
         )
         if node.alive():
-            if errors:
+            if any(" raft exiting" in line for line in errors):
                 break
-            node.kill()  # the first listings only tighten permissions, which is best effort
+            node.kill()  # some earlier listings only tighten permissions, which is best effort
             continue
         logged = [line for line in node.log()[size:].splitlines() if " ERROR " in line]
         assert node.wait_exit() in (1, FATAL) and logged, f"listing {n}: {node.log_tail()}"
