@@ -38,7 +38,7 @@ def kafka(tmp_path_factory):
 
 @pytest.fixture
 def mariadb(tmp_path_factory):
-    """A running mariadb_server.Mariadb. Only `make ci` installs it, so mark the test as slow."""
+    """A running mariadb_server.Mariadb. `make test` lacks the server, so mark the test as slow."""
     if mariadb_server.PROGRAM is None:
         pytest.skip("needs MariaDB; run scripts/setup ci")
     with contextlib.closing(mariadb_server.Mariadb(tmp_path_factory.mktemp("mariadb"))) as server:

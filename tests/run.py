@@ -414,7 +414,7 @@ def prepare(report, name):
 
 def run_stages(report, names):
     # On Linux, nice() applies to the calling thread and to the processes that it starts.
-    background = ThreadPoolExecutor(1, initializer=os.nice, initargs=[19])
+    background = ThreadPoolExecutor(2, initializer=os.nice, initargs=[19])
     prepared = {n: background.submit(prepare, report, n) for n in names if n in (*BUILDS, "lint")}
     seconds = {}
     try:

@@ -23,7 +23,8 @@ SWEEPS = {
 
 def run_rig(command):
     script, *args = command.split()
-    assert subprocess.call([sys.executable, tide.SOURCE / "tests" / script, "--seed=1", *args]) == 0
+    args.append(f"--seed={tide.choose_seed()}")
+    assert subprocess.call([sys.executable, tide.SOURCE / "tests" / script, *args]) == 0
 
 
 @pytest.mark.slow

@@ -114,6 +114,7 @@ class Round:
             statement(self.cluster.coordinators, alter, DB)
 
     def execute(self):
+        random.seed(self.seed)
         seed = random.Random(self.seed)
         options = self.options
         clients = [Writer(self, seed.random(), f"w{n}") for n in range(options.writers)]

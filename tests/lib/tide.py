@@ -110,12 +110,16 @@ def scale(short, default, full):
     return full if FULL else short if SHORT else default
 
 
-def seeded_random(fixed=1):
+def choose_seed(fixed=1):
     """The `fixed` seed applies unless SEED or TIDEGATE_TEST_FULL is set."""
     seed = os.environ.get("SEED") or ("random" if FULL else fixed)
     seed = random.randrange(1 << 31) if seed == "random" else int(seed)
     print(f"SEED={seed}", flush=True)
-    return random.Random(seed)
+    return seed
+
+
+def seeded_random(fixed=1):
+    return random.Random(choose_seed(fixed))
 
 
 def write_atomically(path, text):
@@ -170,7 +174,7 @@ class Ports:
 
     def __init__(self):
         offsets = range(2000, 23601, 100)
-        for self.offset in random.sample(offsets, len(offsets)):
+        for self.offset in random.SystemRandom().sample(offsets, len(offsets)):
             self.lock = socket.socket()
             try:
                 self.lock.bind(("127.0.0.1", 8099 + self.offset))
