@@ -75,11 +75,13 @@ static void test_old_load_keeps_an_exact_sum(void **state)
 static void test_absent_key_has_no_sequence_value(void **state)
 {
     const struct column_type type = {.kind = TYPE_TINYINT};
+    /* Release 0.1.0 stored a delete sign as it was loaded. */
+    const int8_t signs[] = {DELETE_SIGN_ABSENT, 1, 2, 3, 4, -1, 127, -128};
 
     (void)state;
-    for (int n = 0; n < 4; n++) {
-        const bool is_absent = n >= 2;
-        const int8_t before[] = {9, is_absent ? DELETE_SIGN_ABSENT : 1}, given[] = {5, 0};
+    for (size_t n = 0; n < 2 * sizeof signs; n++) {
+        const bool is_absent = n < 2;
+        const int8_t before[] = {9, signs[n / 2]}, given[] = {5, 0};
         struct vector values[2], loaded[2];
         struct row_image image = {
             .exists = true, .column_count = 2, .delete_sign = 1, .values = values};
@@ -93,7 +95,8 @@ static void test_absent_key_has_no_sequence_value(void **state)
             assert_int_equal(vector_append_fixed(&values[i], &before[i]), 0);
             assert_int_equal(vector_append_fixed(&loaded[i], &given[i]), 0);
         }
-        assert_int_equal(apply_row(&image, row), n > 0);
+        assert_true(row_image_is_tombstone(&image));
+        assert_int_equal(apply_row(&image, row), is_absent || n % 2 == 1);
         assert_int_equal(values[0].fixed[0], is_absent ? 5 : 9);
         for (int i = 0; i < 2; i++) {
             vector_close(&values[i]);
