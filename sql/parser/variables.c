@@ -646,7 +646,8 @@ int variables_set(struct sql_session *session, const char *name, const char *val
     if (text == NULL && (value != NULL || variable->kind != ONE_OF_OR_NULL))
         return refuse(variable, value, msg);
     if (variable->kind == ZONE)
-        snprintf(session->time_zone, sizeof session->time_zone, "%s",
+        snprintf(session->time_zone, sizeof session->time_zone, "%.*s",
+                 (int)sizeof session->time_zone - 1,
                  text != NULL && text != variable->initial ? text : "");
     else
         variables_store(session, variable->name, text);
