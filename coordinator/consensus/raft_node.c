@@ -588,8 +588,8 @@ int raft_node_open(struct loop *loop, const struct raft_node_options *options, s
 int raft_node_start(struct raft_node *node, struct tg_errmsg *msg)
 {
     node_watch_disk(node);
-    if (node->options.campaigns)
-        raft_set_election_timeout(&node->core.raft, node->options.heartbeat_ms / 2 + 1);
+    if (node->options.campaigns) /* the shortest timeout that libraft allows */
+        raft_set_election_timeout(&node->core.raft, node->options.heartbeat_ms + 1);
     int err = raft_core_start(&node->core, msg);
     if (err != 0)
         return err;
