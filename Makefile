@@ -11,7 +11,7 @@
 ## make test          the fast tests; `make check` runs only the C unit tests
 ## make test SUITE=x  engines, clients, lake, sources or upgrade; ARGS="-k spark"
 ##                    as root also bare, package, dist or containers
-## make ci            what else a change must pass (root): STAGES="lint asan"
+## make ci            what else a change must pass: STAGES="lint asan"
 ## make nightly       slow tests, faults, fuzzing and random seeds (root)
 ## make coverage      write build/coverage/index.html
 ##
@@ -26,8 +26,8 @@
 
 JOBS ?= $(shell nproc)
 # Stages that mostly wait come first, while the later ones are built. Chaos needs an idle machine.
-CI_STAGES = long privileged lint asan
-NIGHTLY_STAGES = slow models browser flink failpoints clang fuzz chaos
+CI_STAGES = long lint asan
+NIGHTLY_STAGES = slow privileged models browser flink failpoints clang fuzz asan_long chaos
 SUITES = engines clients lake sources upgrade bare package dist containers
 PREFIX ?= /usr/local
 MINUTES ?= 2

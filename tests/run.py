@@ -40,6 +40,7 @@ BUILDS = {
     "failpoints": ("-DFAILPOINTS=ON", ["programs", FAILPOINT_TEST]),
     "fuzz": ("-DCMAKE_C_COMPILER=clang -DFUZZ=ON", ["check_fuzz"]),
     "asan": ("-DSANITIZE=address,undefined", []),
+    "asan_long": ("-DSANITIZE=address,undefined", []),
     "asan_full": ("-DSANITIZE=address,undefined", []),
     "coverage": ("-DCOVERAGE=ON", []),
     "tsan": ("-DSANITIZE=thread", []),
@@ -340,26 +341,32 @@ def fuzz(report):
         list(pool.map(run_target, sources))
 
 
-def sanitize(report, name, selection):
+def sanitize(report, name, selection, labels=("-LE", "slow"), with_chaos=True):
     directory = f"build-{name}"
     env = {"TIDEGATE_TEST_SHORT": "1"}
     marks = f"{selection} and not unsanitized"
-    ctest_and_pytest(report, f"{name}-", directory, ["-LE", "slow"], marks, env)
-    pytest(report, f"{name}-chaos", directory, "-m", "chaos", env=env, jobs=0)
+    ctest_and_pytest(report, f"{name}-", directory, labels, marks, env)
+    if with_chaos:
+        pytest(report, f"{name}-chaos", directory, "-m", "chaos", env=env, jobs=0)
 
 
 def asan(report):
-    """the tests of `test`, the long ones and a chaos round under ASan and UBSan"""
-    sanitize(report, "asan", BASIC)
+    """the tests of `test`, with the fuzz corpus, under ASan and UBSan"""
+    sanitize(report, "asan", f"{BASIC} and not long", ["-LE", "slow|long"], with_chaos=False)
+
+
+def asan_long(report):
+    """the long tests and a chaos round under ASan and UBSan"""
+    sanitize(report, "asan_long", f"{BASIC} and long", ["-L", "long"])
 
 
 def asan_full(report):
-    """the slow and privileged process tests too (not part of `make ci`)"""
+    """all of those, and the slow and privileged process tests (only on request)"""
     sanitize(report, "asan_full", "not (failpoints or chaos)")
 
 
 def tsan(report):
-    """the same under TSan (not part of `make ci`)"""
+    """the same under TSan (only on request)"""
     sanitize(report, "tsan", "not (failpoints or chaos)")
 
 
@@ -396,6 +403,7 @@ STAGES = {
         failpoints,
         fuzz,
         asan,
+        asan_long,
         asan_full,
         tsan,
         coverage,
