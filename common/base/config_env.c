@@ -58,7 +58,7 @@ int config_read_environment(const struct config_option *options, size_t count, v
 
 void config_name_variables(const struct config_option *options, size_t count, struct tg_errmsg *msg)
 {
-    const char *separator = "\noptions set by the environment:";
+    const char *separator = "; options set by the environment:";
 
     for (size_t i = 0; i < count; i++) {
         char variable[VARIABLE_BYTES];

@@ -271,7 +271,7 @@ static void test_environment(void **state)
 
     tg_fail(&msg, TG_INVALID, "invalid");
     config_name_variables(table, COUNT, &msg);
-    assert_string_equal(msg.text, "invalid\noptions set by the environment: "
+    assert_string_equal(msg.text, "invalid; options set by the environment: "
                                   "TIDEGATE_HTTP_PORT, TIDEGATE_MEMORY_MAX");
     setenv("TIDEGATE_HTTP_PORT", "tcp://10.0.0.1:80", 1);
     assert_int_equal(read_flags(argv, &options, &msg), 0);
