@@ -36,8 +36,10 @@ void bench_cluster_read(const char *dir, struct bench_cluster *cluster)
     }
     if (cluster->coordinator_count == 0 || cluster->participant_count == 0)
         bench_die("the cluster in %s has no nodes", dir);
-    unsigned leader = cluster_watch_leader(&found);
-    cluster->leader = leader > 0 ? leader - 1 : 0;
+    const char *leader = cluster_watch_leader(&found);
+    for (unsigned i = 0; leader != NULL && i < cluster->coordinator_count; i++)
+        if (strcmp(found.nodes[i].name, leader) == 0)
+            cluster->leader = i;
 }
 
 /* Returns user plus system time in seconds, or 0 if unknown. */
