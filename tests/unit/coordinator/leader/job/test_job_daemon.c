@@ -503,8 +503,9 @@ static struct call *fail_one_of_two_tasks(void)
     assert_int_not_equal(load(failed, 0, 0, 0), 0); /* no replica sealed, so the load stays open */
     const struct txn *txn =
         txn_table_find(&coordinator_scene_state(&f.scene)->txns, failed->order.txn);
-    const struct command fail = {.type = COMMAND_LOAD_FAILED,
-                                 .load_failed = {txn->loads[0].key, txn->id, txn->loads[0].rowset}};
+    const struct command fail = {
+        .type = COMMAND_LOAD_FAILED,
+        .load_failed = {.key = txn->loads[0].key, .txn = txn->id, .rowset = txn->loads[0].rowset}};
     assert_int_equal(fake_consensus_do(f.scene.fake, &fail).err, TG_TXN_ABORTED);
     assert_int_equal(load(other, 0, 0, 7), TG_TXN_STATE);
     answer(other, (struct msg_task_reply){.outcome = TASK_RETRY, .error = "a load has failed"});
