@@ -2,6 +2,7 @@
 /* The end of a partition's life. */
 #include "coordinator/machine/state/partitions.h"
 
+#include "coordinator/machine/state/dependents.h"
 #include "common/base/check.h"
 
 /* A partition's tablets have consecutive ids. */
@@ -17,12 +18,9 @@ const struct txn *partition_open_txn(const struct state *state, const struct tab
 {
     tablet_id first = table->tablets[partition->first_tablet]->id;
 
-    for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next) {
-        for (uint32_t i = 0; i < txn->load_count; i++)
-            if (txn->loads[i].table == table->id &&
-                load_writes(&txn->loads[i], first, partition->bucket_count))
-                return txn;
-    }
+    for (struct dependent d = {0}; dependents_next(state, table, &d);)
+        if (d.load != NULL && load_writes(d.load, first, partition->bucket_count))
+            return d.txn;
     return NULL;
 }
 
@@ -43,13 +41,9 @@ static void note_partitions(const struct state *state, const struct txn *txn,
 void partitions_open_txns(const struct state *state, const struct table *table,
                           bool precommitted_only, const struct txn *txns[PARTITIONS_MAX])
 {
-    for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next) {
-        if (precommitted_only && txn->state != TXN_PRECOMMITTED)
-            continue;
-        for (uint32_t i = 0; i < txn->load_count; i++)
-            if (txn->loads[i].table == table->id)
-                note_partitions(state, txn, &txn->loads[i], txns);
-    }
+    for (struct dependent d = {0}; dependents_next(state, table, &d);)
+        if (d.kind == DEPENDENT_PRECOMMITTED || (d.kind == DEPENDENT_OPEN && !precommitted_only))
+            note_partitions(state, d.txn, d.load, txns);
 }
 
 void table_mark_recycled(const struct table *table, bool in_bin[PARTITIONS_MAX])
