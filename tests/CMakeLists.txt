@@ -104,6 +104,13 @@ foreach(source IN LISTS sources)
   endif()
 endforeach()
 
+# Under ASan, a node aborts when a request allocates far more than it is charged.
+if(SANITIZE MATCHES "address")
+  foreach(program tidegate-coordinator tidegate-participant)
+    target_sources(${program} PRIVATE $<TARGET_OBJECTS:tg_tests_memory_audit>)
+  endforeach()
+endif()
+
 # Everything that the Python tests need.
 add_custom_target(python_test_deps)
 add_dependencies(python_test_deps programs)

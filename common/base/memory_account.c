@@ -26,7 +26,7 @@ struct memory_account {
     size_t used;              /* by all charges */
     size_t taken;             /* from the budget; at least `used` */
     size_t floor;             /* the reserve, once it is taken */
-    size_t charges;           /* that refer to the account, which is freed after the last */
+    size_t charges; /* and runs that refer to the account, which is freed after the last */
     bool closed;
     bool refused;
     struct tg_errmsg refusal;
@@ -41,6 +41,8 @@ struct memory_account *memory_account_open(const struct memory_account_options *
     struct memory_account *a = tg_must_calloc(1, sizeof *a);
 
     a->options = *options;
+    if (options->step_bytes == 0)
+        a->options.step_bytes = STEP_BYTES;
     a->user = memory_budget_user(options->budget, options->user);
     for (const struct memory_budget *b = options->budget; b != NULL; b = b->parent)
         a->options.reserve_bytes = MIN(a->options.reserve_bytes, b->limit / 8);
@@ -87,6 +89,34 @@ struct memory_account *memory_account_enter(struct memory_account *account)
     return previous;
 }
 
+void memory_account_run(struct memory_account *a, void (*run)(void *data), void *data)
+{
+    struct memory_account *outer = memory_account_enter(a);
+
+    if (a != NULL) {
+        pthread_mutex_lock(&a->lock);
+        a->charges++;
+        pthread_mutex_unlock(&a->lock);
+    }
+    run(data);
+    TG_CHECK(memory_account_enter(outer) == a);
+    if (a != NULL) {
+        pthread_mutex_lock(&a->lock);
+        a->charges--;
+        unlock(a);
+    }
+}
+
+size_t memory_account_used(struct memory_account *a)
+{
+    if (a == NULL)
+        return 0;
+    pthread_mutex_lock(&a->lock);
+    const size_t used = a->used;
+    pthread_mutex_unlock(&a->lock);
+    return used;
+}
+
 struct memory_account *memory_account_current(void)
 {
     return current;
@@ -126,7 +156,7 @@ static const struct memory_budget *find_stuck(const struct memory_budget *b, uin
 static bool try_grow(struct memory_account *a, size_t bytes, bool crowded)
 {
     const struct memory_account_options *o = &a->options;
-    size_t want = roundup(a->used + bytes, (size_t)STEP_BYTES);
+    size_t want = roundup(a->used + bytes, o->step_bytes);
     const unsigned spare = want > o->small_bytes     ? SPARE_LARGE
                            : o->guaranteed_bytes > 0 ? SPARE_GUARANTEED
                                                      : SPARE_SMALL;
@@ -170,7 +200,7 @@ static bool wait_and_grow(struct memory_account *a, size_t bytes)
 {
     const struct memory_account_options *o = &a->options;
     const size_t held = a->taken;
-    const size_t more = MAX(a->used + bytes, o->reserve_bytes) + STEP_BYTES - held;
+    const size_t more = MAX(a->used + bytes, o->reserve_bytes) + o->step_bytes - held;
     uint64_t stuck_polls = 0, crowded_polls = 0;
     bool granted = false;
 
@@ -225,7 +255,8 @@ static void shrink(struct memory_account *a, size_t bytes)
 {
     TG_CHECK(bytes <= a->used);
     a->used -= bytes;
-    const size_t keep = MAX(roundup(a->used, (size_t)STEP_BYTES) + STEP_BYTES, a->floor);
+    const size_t step = a->options.step_bytes;
+    const size_t keep = MAX(roundup(a->used, step) + step, a->floor);
 
     if (a->closed || a->taken <= keep)
         return;
@@ -261,12 +292,12 @@ void *memory_realloc(void *block, size_t bytes)
 {
     struct memory_charge *old = block != NULL ? (struct memory_charge *)block - 1 : NULL;
     struct memory_charge charge = old != NULL ? *old : (struct memory_charge){0};
-    const size_t before = charge.bytes;
+    const size_t before = charge.bytes, cost = sizeof charge + bytes + MEMORY_BLOCK_OVERHEAD;
 
-    if (bytes > SIZE_MAX / 4 || !memory_charge_set(&charge, MAX(bytes, before)))
+    if (bytes > SIZE_MAX / 4 || !memory_charge_set(&charge, MAX(cost, before)))
         return NULL;
     struct memory_charge *moved = realloc(old, sizeof charge + bytes);
-    (void)memory_charge_set(&charge, moved != NULL ? MIN(bytes, charge.bytes) : before);
+    (void)memory_charge_set(&charge, moved != NULL ? MIN(cost, charge.bytes) : before);
     if (moved == NULL)
         return NULL;
     *moved = charge;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Charges the memory of one request to a budget, before it is allocated.
  *
- * A thread enters the account of the request that it works for. Every vector, every large buf and every
- * block from memory_alloc() that the thread then creates is charged to that account, until any thread frees
- * it or the account is closed. A refused charge looks like a failed allocation, and the account's owner
- * explains it with memory_account_explain(). Outside an account, nothing is charged.
+ * A thread that works for a request is in an account; thread_pool.h sees to that. Every vector,
+ * every large buf and every block from memory_alloc() that the thread creates is charged to that
+ * account, until any thread frees it or the account is closed. A refused charge looks like a failed
+ * allocation, and the account's owner explains it with memory_account_explain(). Outside an
+ * account, nothing is charged. tests/lib/memory_audit.c finds the allocations that lack a charge.
  *
  * Large accounts leave an eighth of each budget to small ones, and a user who holds little may use the
  * reserve of fair_share.h. A charge that does not fit may wait. It
@@ -17,11 +18,14 @@
 
 #include "common/base/memory_budget.h"
 
+enum { MEMORY_BLOCK_OVERHEAD = 16 /* what malloc adds to a block, on average */ };
+
 struct memory_account_options {
     struct memory_budget *budget; /* outlives the account; NULL for no limit */
     uint64_t user;                /* from fair_share_user(), or 0 */
     size_t small_bytes;           /* up to this, the account is small */
     size_t guaranteed_bytes;      /* granted even beyond the limits */
+    size_t step_bytes;            /* taken from the budget at a time; 0 for 64 KiB */
     /* What a large account is expected to need. It takes this much at once, and only if a quarter of
      * its own budget stays free, so that requests wait before they start instead of halfway. */
     size_t reserve_bytes;
@@ -39,12 +43,17 @@ static inline struct memory_account *memory_account_open_unlimited(struct memory
     return memory_account_open(
         &(struct memory_account_options){.budget = budget, .guaranteed_bytes = SIZE_MAX});
 }
-/* Releases all charges. Blocks that are still allocated stay valid. No thread may be in the account. */
+/* Releases all charges. Blocks that are still allocated stay valid. No thread may be in the
+ * account, except other threads that are in memory_account_run(). */
 void memory_account_close(struct memory_account *account);
 
 /* Makes `account` the calling thread's. Returns the previous one, to be entered again afterwards. */
 struct memory_account *memory_account_enter(struct memory_account *account);
+/* Calls run(data) in the account. Another thread may close the account once `run` has started. */
+void memory_account_run(struct memory_account *account, void (*run)(void *data), void *data);
 struct memory_account *memory_account_current(void);
+/* The sum of its charges. */
+size_t memory_account_used(struct memory_account *account);
 uint64_t memory_account_user(const struct memory_account *account);
 
 /* If `err` is TG_NOMEM and the account was refused memory, writes the reason to `msg` and returns true. */

@@ -77,7 +77,7 @@ void memory_trim_start(struct memory_trim *trim)
         .threads_min = 1, .threads_max = 1, .on_idle = sample, .data = trim};
 
     trim->lowest = resident_bytes();
-    trim->thread = thread_pool_open(&options);
+    trim->thread = thread_pool_open(&options, THREAD_POOL_BACKGROUND);
 }
 
 void memory_trim_stop(struct memory_trim *trim)

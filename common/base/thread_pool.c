@@ -25,6 +25,7 @@ struct thread_pool_user {
 
 struct thread_pool {
     struct thread_pool_options options;
+    struct memory_budget *memory;
     pthread_mutex_t lock; /* protects everything below */
     pthread_cond_t work;  /* a work item was queued, or the pool is closing */
     pthread_cond_t exited;
@@ -54,7 +55,7 @@ static unsigned thread_limit(const struct thread_pool *pool)
 
 /* The next five functions are called with the lock held. */
 
-static struct thread_pool_user *open_account(struct thread_pool *pool, uint64_t id)
+static struct thread_pool_user *open_user(struct thread_pool *pool, uint64_t id)
 {
     struct thread_pool_user *user = &pool->nobody;
 
@@ -68,7 +69,7 @@ static struct thread_pool_user *open_account(struct thread_pool *pool, uint64_t 
     return user;
 }
 
-static void close_account_if_idle(struct thread_pool *pool, struct thread_pool_user *user)
+static void close_user_if_idle(struct thread_pool *pool, struct thread_pool_user *user)
 {
     if (user == &pool->nobody || user->items > 0)
         return;
@@ -80,7 +81,7 @@ static void forget_item(struct thread_pool *pool, struct thread_pool_user *user)
 {
     pool->items--;
     user->items--;
-    close_account_if_idle(pool, user);
+    close_user_if_idle(pool, user);
 }
 
 /* Returns the link to the work item that is to run next, or NULL if none may start now. */
@@ -90,12 +91,12 @@ static struct thread_pool_item **next_item(struct thread_pool *pool)
 
     if (*best == NULL)
         return NULL;
-    if ((*best)->account->items < pool->items)
-        for (struct thread_pool_item **link = best; *link != NULL && (*best)->account->running > 0;
+    if ((*best)->owner->items < pool->items)
+        for (struct thread_pool_item **link = best; *link != NULL && (*best)->owner->running > 0;
              link = &(*link)->next)
-            if ((*link)->account->running < (*best)->account->running)
+            if ((*link)->owner->running < (*best)->owner->running)
                 best = link;
-    return fair_share_available(thread_limit(pool), pool->running, (*best)->account->running) > 0
+    return fair_share_available(thread_limit(pool), pool->running, (*best)->owner->running) > 0
                ? best
                : NULL;
 }
@@ -137,17 +138,27 @@ static bool wait_for_item(struct thread_pool *pool)
 
 static int grow(struct thread_pool *pool, unsigned wanted);
 
+static void run_in_account(const struct thread_pool *pool, const struct thread_pool_item *item)
+{
+    const struct memory_account_options options = {
+        .budget = pool->memory, .user = item->user, .guaranteed_bytes = SIZE_MAX};
+    struct memory_account *own = item->account == NULL ? memory_account_open(&options) : NULL;
+
+    memory_account_run(own != NULL ? own : item->account, item->run, item->data);
+    memory_account_close(own);
+}
+
 /* Releases the lock meanwhile. */
 static void run_item(struct thread_pool *pool, struct thread_pool_item *item)
 {
-    struct thread_pool_user *user = item->account;
+    struct thread_pool_user *user = item->owner;
 
     pool->running++;
     user->running++;
     if (pool->users != NULL)
         (void)grow(pool, 0); /* the next work item may be entitled to the reserve */
     pthread_mutex_unlock(&pool->lock);
-    item->run(item->data);
+    run_in_account(pool, item);
     pthread_mutex_lock(&pool->lock);
     pool->running--;
     user->running--;
@@ -204,11 +215,13 @@ static int grow(struct thread_pool *pool, unsigned wanted)
     return 0;
 }
 
-struct thread_pool *thread_pool_open(const struct thread_pool_options *options)
+struct thread_pool *thread_pool_open(const struct thread_pool_options *options,
+                                     struct memory_budget *memory)
 {
     TG_CHECK(options->threads_max > 0 && options->threads_min <= options->threads_max);
     struct thread_pool *p = tg_must_calloc(1, sizeof *p);
     p->options = *options;
+    p->memory = memory;
     p->tail = &p->head;
     pthread_mutex_init(&p->lock, NULL);
     cond_init(&p->work);
@@ -251,7 +264,7 @@ static int enqueue(struct thread_pool *pool, struct thread_pool_item *item, unsi
     int err = 0;
 
     pthread_mutex_lock(&pool->lock);
-    struct thread_pool_user *user = open_account(pool, item->user);
+    struct thread_pool_user *user = open_user(pool, item->user);
     if (pool->closing)
         err = TG_CLOSED;
     else if (!can_queue(pool, user, queue_max))
@@ -259,7 +272,7 @@ static int enqueue(struct thread_pool *pool, struct thread_pool_item *item, unsi
     else if (grow(pool, pool->items + 1) != 0 && (queue_max == 0 || pool->threads == 0))
         err = TG_NOMEM; /* otherwise the work item can wait for an existing thread */
     if (err == 0) {
-        item->account = user;
+        item->owner = user;
         item->next = NULL;
         *pool->tail = item;
         pool->tail = &item->next;
@@ -268,7 +281,7 @@ static int enqueue(struct thread_pool *pool, struct thread_pool_item *item, unsi
             (void)grow(pool, 0); /* it may be entitled to the reserve */
         pthread_cond_signal(&pool->work);
     } else {
-        close_account_if_idle(pool, user);
+        close_user_if_idle(pool, user);
     }
     pthread_mutex_unlock(&pool->lock);
     return err;
@@ -294,7 +307,7 @@ struct thread_pool_item *thread_pool_steal(struct thread_pool *pool, thread_pool
         link = &(*link)->next;
     struct thread_pool_item *item = *link;
     if (item != NULL)
-        forget_item(pool, unlink_item(pool, link)->account);
+        forget_item(pool, unlink_item(pool, link)->owner);
     pthread_mutex_unlock(&pool->lock);
     return item;
 }

@@ -13,6 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/memory_account.h"
+
 enum { THREAD_POOL_IDLE_MS = 10000 };
 
 struct thread_pool_options {
@@ -33,16 +35,25 @@ struct thread_pool_options {
 struct thread_pool_item {
     void (*run)(void *data);
     void *data;
-    uint64_t user; /* from fair_share_user(), or 0 */
+    uint64_t user;                  /* from fair_share_user(), or 0 */
+    struct memory_account *account; /* optional: the request's, in which `run` is called */
     /* Private. */
-    struct thread_pool_user *account;
+    struct thread_pool_user *owner;
     struct thread_pool_item *next;
 };
 
 struct thread_pool;
 
-/* Exits, as when out of memory, if it cannot start threads_min threads. */
-struct thread_pool *thread_pool_open(const struct thread_pool_options *options);
+/* In place of the budget of a pool that serves no requests. */
+#define THREAD_POOL_BACKGROUND ((struct memory_budget *)NULL)
+
+/* A work item without an account runs in a new one in `memory`, which must outlive the pool. That
+ * account counts until `run` returns, and refuses nothing. Work that a user can make large, or that
+ * keeps memory afterwards, must therefore bring or enter an account with limits.
+ *
+ * Exits, as when out of memory, if it cannot start threads_min threads. */
+struct thread_pool *thread_pool_open(const struct thread_pool_options *options,
+                                     struct memory_budget *memory);
 /* Runs the work items still queued, joins all threads and frees the pool. To cancel work items, first set a flag
  * that they check. Only the pool's own work items may still use it meanwhile. Accepts NULL. */
 void thread_pool_close(struct thread_pool *pool);

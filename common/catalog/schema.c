@@ -31,11 +31,36 @@ static void close_column(struct schema_column *column)
     buf_close(&column->initial);
 }
 
+static bool is_shared(const struct schema *schema)
+{
+    return schema->references != NULL && atomic_load(schema->references) > 1;
+}
+
+void schema_count_references(struct schema *schema)
+{
+    if (schema->references != NULL || schema->columns == NULL)
+        return;
+    schema->references = tg_must_malloc(sizeof *schema->references);
+    atomic_init(schema->references, 1);
+}
+
+bool schema_release(void *schema)
+{
+    atomic_uint *references = ((struct schema *)schema)->references;
+
+    if (references != NULL && atomic_fetch_sub(references, 1) > 1)
+        return false;
+    free(references);
+    return true;
+}
+
 void schema_close(struct schema *schema)
 {
-    for (uint32_t i = 0; i < schema->column_count; i++)
-        close_column(&schema->columns[i]);
-    free(schema->columns);
+    if (schema_release(schema)) {
+        for (uint32_t i = 0; i < schema->column_count; i++)
+            close_column(&schema->columns[i]);
+        free(schema->columns);
+    }
     schema_init(schema);
 }
 
@@ -64,6 +89,8 @@ int schema_copy(const struct schema *from, struct schema *to)
     struct schema copy = *from;
     copy.column_count = 0;
     copy.columns = tg_must_calloc(from->column_count, sizeof *copy.columns);
+    copy.references = NULL;
+    schema_count_references(&copy);
     for (uint32_t i = 0; i < from->column_count; i++) {
         if (copy_column(&from->columns[i], &copy.columns[i]) != 0) {
             schema_close(&copy);
@@ -73,6 +100,24 @@ int schema_copy(const struct schema *from, struct schema *to)
     }
     *to = copy;
     return 0;
+}
+
+struct schema schema_share(const struct schema *schema)
+{
+    TG_CHECK(schema->references != NULL || schema->columns == NULL);
+    if (schema->references != NULL)
+        atomic_fetch_add(schema->references, 1);
+    return *schema;
+}
+
+void schema_unshare(struct schema *schema)
+{
+    if (!is_shared(schema))
+        return;
+    struct schema shared = *schema;
+
+    TG_CHECK_MEMORY(schema_copy(&shared, schema) == 0);
+    schema_close(&shared);
 }
 
 int schema_check_name(const char *name, struct tg_errmsg *msg)
@@ -156,9 +201,11 @@ int schema_add_column(struct schema *schema, const struct schema_column *column,
 
 int schema_append_column(struct schema *schema, const struct schema_column *column)
 {
+    TG_CHECK(!is_shared(schema));
     struct schema_column *columns =
         tg_must_realloc(schema->columns, (schema->column_count + 1) * sizeof *columns);
     schema->columns = columns;
+    schema_count_references(schema);
     if (copy_column(column, &columns[schema->column_count]) != 0)
         return TG_NOMEM;
     columns[schema->column_count++].is_binary = column->type.kind == TYPE_VARBINARY;
@@ -168,7 +215,7 @@ int schema_append_column(struct schema *schema, const struct schema_column *colu
 
 void schema_move_column(struct schema *schema, uint32_t from, uint32_t to)
 {
-    TG_CHECK(from < schema->column_count && to < schema->column_count);
+    TG_CHECK(from < schema->column_count && to < schema->column_count && !is_shared(schema));
     struct schema_column moved = schema->columns[from];
 
     for (; from < to; from++)

@@ -3,6 +3,7 @@
 #ifndef TG_COMMON_CATALOG_SCHEMA_H
 #define TG_COMMON_CATALOG_SCHEMA_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -107,7 +108,8 @@ struct schema {
     uint8_t key_model;     /* enum key_model */
     uint32_t column_count; /* key columns first */
     uint32_t key_count;
-    struct schema_column *columns; /* owned */
+    struct schema_column *columns; /* immutable while they are shared; see schema_share */
+    atomic_uint *references;       /* to the columns; NULL if they are borrowed, or none */
     uint32_t next_column_id;
     struct row_ttl ttl;
     bool merge_on_write;
@@ -118,7 +120,16 @@ struct schema {
 
 void schema_init(struct schema *schema);
 void schema_close(struct schema *schema);
-int schema_copy(const struct schema *from, struct schema *to); /* 0 or TG_NOMEM */
+/* Returns a schema with the same columns in memory, which are freed when the last such schema is
+ * closed. Each may be read, shared and closed on a thread of its own. */
+struct schema schema_share(const struct schema *schema);
+/* Copies the columns if they are shared. Call it before changing any. */
+void schema_unshare(struct schema *schema);
+/* For a draft that is going to be changed. Returns 0 or TG_NOMEM. */
+int schema_copy(const struct schema *from, struct schema *to);
+/* For the codec: they start the count of references, and drop one. True after the last. */
+void schema_count_references(struct schema *schema);
+bool schema_release(void *schema);
 /* Appends a deep copy of a column and assigns its id. Returns 0, TG_EXISTS, TG_LIMIT, TG_INVALID or
  * TG_NOMEM. */
 int schema_add_column(struct schema *schema, const struct schema_column *column,

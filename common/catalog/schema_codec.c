@@ -79,6 +79,7 @@ static bool validate_schema(void *record)
             return false;
     }
     schema->has_sequence = schema_find_sequence(schema) >= 0;
+    schema_count_references(schema);
     return places_are_valid(schema);
 }
 
@@ -92,7 +93,8 @@ static bool validate_schema(void *record)
     F(ADDED(UINT(uint32_t)), ttl.seconds)                              \
     F(ADDED(INT(int32_t)), ttl.offset)                                 \
     F(SINCE(2, CHARS(NAME_BYTES)), ttl.zone)
-RECORD_DEFINE(schema, SCHEMA_FIELDS, .version = 1, .validate = validate_schema);
+RECORD_DEFINE(schema, SCHEMA_FIELDS, .version = 1, .validate = validate_schema,
+              .release = schema_release);
 
 void schema_encode(const struct schema *schema, struct buf *out)
 {

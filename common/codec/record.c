@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/memory_account.h"
 #include "common/codec/msgpack.h"
 
 static uint64_t load_uint(const void *value, size_t size)
@@ -522,6 +523,8 @@ static void free_value(const struct record_field *field, void *value)
 
 static void free_record(const struct record_layout *layout, char *record)
 {
+    if (layout->release != NULL && !layout->release(record))
+        return;
     for (uint32_t i = 0; i < layout->field_count; i++) {
         const struct record_field *field = &layout->fields[i];
         if (is_number(field) || (field->shape == RECORD_SINGLE && !may_own_memory(field)))
@@ -537,14 +540,44 @@ static void free_record(const struct record_layout *layout, char *record)
     }
 }
 
+static size_t value_memory(const struct record_field *field, const void *value)
+{
+    if (field->kind == RECORD_TEXT && *(char *const *)value != NULL)
+        return strlen(*(char *const *)value) + 1 + MEMORY_BLOCK_OVERHEAD;
+    if (field->kind == RECORD_BUF)
+        return ((const struct buf *)value)->capacity;
+    return field->nested != NULL ? record_memory(field->nested, value) : 0;
+}
+
+size_t record_memory(record_type *type, const void *record)
+{
+    const struct record_layout *layout = type();
+    size_t bytes = 0;
+
+    for (uint32_t i = 0; i < layout->field_count; i++) {
+        const struct record_field *field = &layout->fields[i];
+        const char *values = is_number(field) ? NULL : values_of(field, record);
+        if (values == NULL)
+            continue;
+        const size_t count = value_count(field, record);
+        for (size_t k = 0; may_own_memory(field) && k < count; k++)
+            bytes += value_memory(field, values + k * field->size);
+        if (is_allocated(field))
+            bytes += count * field->size + MEMORY_BLOCK_OVERHEAD;
+    }
+    return bytes;
+}
+
 void record_copy(record_type *type, const void *from, void *to)
 {
+    struct memory_account *account = memory_account_enter(NULL); /* a refusal would be fatal */
     struct buf bytes = BUF_INIT;
     record_encode(type, from, &bytes);
     int err = bytes.err != 0 ? bytes.err : record_decode(type, buf_slice(&bytes), to);
     TG_CHECK_MEMORY(err != TG_NOMEM);
     TG_CHECK(err == 0);
     buf_close(&bytes);
+    memory_account_enter(account);
 }
 
 void record_close(record_type *type, void *record)

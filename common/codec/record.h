@@ -85,6 +85,9 @@ uint32_t record_level(record_type *type, const void *record);
 
 /* A deep copy of a valid record. Terminates the process if out of memory. */
 void record_copy(record_type *type, const void *from, void *to);
+/* The bytes of heap memory that the record's lists, texts and bufs take, shared or not. Fields with
+ * hooks are left out. For charging a decoded record to a budget. */
+size_t record_memory(record_type *type, const void *record);
 
 /* Frees what the listed members own and zeroes the whole struct. */
 void record_close(record_type *type, void *record);
@@ -107,6 +110,8 @@ struct record_layout {
     bool skip_unknown; /* for RPCs; effective only if every enclosing record has it too */
     /* Cross-field checks after a successful decode; false is TG_CORRUPT. May set derived members. */
     bool (*validate)(void *record);
+    /* For a record that shares its memory: drops a reference, and returns whether it was the last. */
+    bool (*release)(void *record);
 };
 
 #define RECORD_DECLARE(tag, FIELDS) \

@@ -167,7 +167,8 @@ static struct http_background *background_open(const struct http_probes *probes,
         return background;
     background->item = (struct thread_pool_item){.run = background_run, .data = background->loop};
     background->thread = thread_pool_open(
-        &(struct thread_pool_options){.threads_min = 1, .threads_max = 1, .queue_max = 1});
+        &(struct thread_pool_options){.threads_min = 1, .threads_max = 1, .queue_max = 1},
+        THREAD_POOL_BACKGROUND);
     const int err = thread_pool_submit(background->thread, &background->item);
     TG_CHECK(err == 0);
     return background;

@@ -566,7 +566,8 @@ int raft_node_open(struct loop *loop, const struct raft_node_options *options, s
         err = rejected_entries_load(dir, &node->core.shell.marks, msg);
     if (err == 0) {
         node->checker =
-            thread_pool_open(&(struct thread_pool_options){.threads_max = 1, .queue_max = 1});
+            thread_pool_open(&(struct thread_pool_options){.threads_max = 1, .queue_max = 1},
+                             THREAD_POOL_BACKGROUND);
         node->watch = loop_timer_open(loop, node_on_watch, node);
         node->pulse = loop_timer_open(loop, node_on_pulse, node);
         node->due = loop_timer_open(loop, node_wake, node);

@@ -33,6 +33,8 @@ static void init_memory(struct coordinator *c)
     memory_budget_init(&c->client_memory.budget, &c->memory, c->memory.limit / 2, "connections",
                        NULL);
     memory_budget_init(&c->sql_memory, &c->memory, SQL_MEMORY_BYTES, "statements", "select less");
+    memory_budget_init(&c->op_memory, &c->memory, c->memory.limit / 2, "statements for the leader",
+                       NULL);
 }
 
 static struct daemon_options daemon_options_of(const struct coordinator_options *o)
@@ -237,7 +239,8 @@ static int open_frontend(struct coordinator *c, struct tg_errmsg *msg)
     if (err != 0)
         return err;
     c->core.dispatch.has_tls = loop_tls(c->loop) != NULL;
-    c->core.dispatch.workers = op_workers_open(c->loop);
+    c->core.dispatch.memory = &c->op_memory;
+    c->core.dispatch.workers = op_workers_open(c->loop, &c->op_memory);
     c->frontend = frontend_open(&c->link, &options, random_system());
     return 0;
 }

@@ -32,7 +32,7 @@ struct coordinator {
     const struct coordinator_options *options;
     const struct coordinator_info *own;
     struct connection_limits connections;
-    struct memory_budget memory, sql_memory; /* see init_memory */
+    struct memory_budget memory, sql_memory, op_memory; /* see init_memory */
     struct inbound_memory client_memory;
     struct loop *loop;
     struct tls *tls;

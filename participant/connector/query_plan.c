@@ -122,7 +122,7 @@ static bool list_backends(struct planner *p, struct sql_session *session)
     struct buf header = BUF_INIT;
     struct tg_errmsg msg = {0};
 
-    p->backends = sql_calloc(&p->work->ctx, 1, sizeof *p->backends);
+    p->backends = sql_alloc(&p->work->ctx, 1, sizeof *p->backends);
     if (p->backends == NULL)
         return false;
     int err = sql_work_ask_leader(p->work, MSG_BACKENDS, &header, msg_backends_reply_record,
@@ -268,5 +268,5 @@ void query_plan_create(struct sql_work *work, struct sql_session *session, uint6
         print_plan(&p, sql);
     sql_check(&work->ctx, json->err);
     planned_query_close(&p.query);
-    free(p.backends);
+    memory_free(p.backends);
 }

@@ -114,7 +114,7 @@ static bool *select_tablets(struct scan_work *s)
 {
     const struct msg_read_point_reply *point = &s->query.table.pinned.point;
     struct sql_context *ctx = &s->cursor.work.ctx;
-    bool *selected = sql_calloc(ctx, point->tablet_count, sizeof *selected);
+    bool *selected = sql_alloc(ctx, point->tablet_count, sizeof *selected);
 
     for (size_t i = 0; i < s->tablet_count && sql_check(ctx, 0); i++) {
         uint32_t at = 0;
@@ -143,7 +143,7 @@ static void run(struct sql_cursor *cursor)
         if (cursor->work.ctx.err == 0)
             sql_run_select(&cursor->work.ctx, query->statement.selects, &query->description,
                            &(struct sql_output){on_columns, on_rows, s});
-        free(selected);
+        memory_free(selected);
     }
     planned_query_close(query);
 }

@@ -969,7 +969,7 @@ void load_context_open(struct load_context *context)
         context->loads_max + (unsigned)fair_share_reserve(context->loads_max) + SYSTEM_LOADS_MAX;
     struct thread_pool_options options = {
         .threads_max = loads, .queue_max = loads, .stack_bytes = WORKER_STACK_BYTES};
-    context->workers = thread_pool_open(&options);
+    context->workers = thread_pool_open(&options, context->memory);
 
     pthread_mutex_init(&context->lock, NULL);
     pthread_cond_init(&context->idle, NULL);

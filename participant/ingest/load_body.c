@@ -389,7 +389,7 @@ static uint8_t stored_rule(const struct row_target *target)
 }
 
 /* The memtables and rowsets take this load's rules from the plan's schema. */
-static int apply_rules(struct load_pipeline *pipeline)
+static void apply_rules(struct load_pipeline *pipeline)
 {
     struct schema *schema = &pipeline->plan.schema;
 
@@ -397,14 +397,15 @@ static int apply_rules(struct load_pipeline *pipeline)
         const struct row_target *target = &pipeline->mapping.targets[i];
         const uint8_t rule = stored_rule(target);
 
-        if (schema->columns[i].rule != rule && pipeline->table_schema.column_count == 0 &&
-            schema_copy(schema, &pipeline->table_schema) != 0)
-            return TG_NOMEM;
-        schema->columns[i].rule = rule;
+        if (schema->columns[i].rule != rule) {
+            if (pipeline->table_schema.column_count == 0)
+                pipeline->table_schema = schema_share(schema);
+            schema_unshare(schema);
+            schema->columns[i].rule = rule;
+        }
         schema->has_row_rules |= rule == RULE_BY_ROW;
     }
     schema->keeps_added = pipeline->options->partial || schema->key_model == KEY_AGGREGATE;
-    return 0;
 }
 
 static int set_zones(struct load_pipeline *pipeline)
@@ -428,9 +429,9 @@ static int prepare(struct load_pipeline *pipeline)
                                 &pipeline->mapping, &pipeline->msg);
     if (err != 0)
         return err;
-    err = apply_rules(pipeline);
-    if (err == 0 && (err = partitioner_open(&pipeline->partitioner, pipeline->options->partitions,
-                                            &pipeline->msg)) == TG_INVALID)
+    apply_rules(pipeline);
+    if ((err = partitioner_open(&pipeline->partitioner, pipeline->options->partitions,
+                                &pipeline->msg)) == TG_INVALID)
         return err;
     if (err == 0)
         err = open_output(pipeline);
@@ -511,6 +512,7 @@ static int add_copied(void *data, partition_id id, const struct vector *columns,
 
 static int copy_rows(struct load_pipeline *pipeline)
 {
+    schema_unshare(&pipeline->plan.schema);
     for (uint32_t i = 0; i < pipeline->plan.schema.column_count; i++)
         pipeline->plan.schema.columns[i].rule = RULE_REPLACE;
     pipeline->msg.text[0] = 0;
@@ -573,7 +575,14 @@ static int run_stages(struct load_pipeline *pipeline)
     pipeline->tally.auto_values.given_count = pipeline->request->auto_given_count;
     pipeline->account = open_account(pipeline);
     struct memory_account *outer = memory_account_enter(pipeline->account);
-    int err = pipeline->request->copy != NULL ? copy_rows(pipeline) : write_rows(pipeline);
+    struct memory_charge plan = {0};
+    int err;
+    if (!pipeline->on_loop &&
+        !memory_charge_set(&plan, record_memory(msg_txn_begin_reply_record, &pipeline->plan)))
+        err = TG_NOMEM;
+    else
+        err = pipeline->request->copy != NULL ? copy_rows(pipeline) : write_rows(pipeline);
+    (void)memory_charge_set(&plan, 0);
     memory_account_enter(outer);
     if (err == 0)
         make_report(pipeline, &pipeline->report);

@@ -95,17 +95,15 @@ bool load_lease_cache_claim(struct load_lease_cache *cache, const char *db, cons
                             struct load_lease_claim *claim, struct msg_txn_begin_reply *plan)
 {
     struct leased_table *t = find(cache, db, table);
-    struct schema schema;
 
     if (t == NULL)
         return false;
     drop_unusable(cache, t, 0);
     struct held_lease *lease = t->current;
-    if (lease == NULL || !small_load_qualifies(options, &lease->reply.plan, bytes) ||
-        schema_copy(&lease->reply.plan.schema, &schema) != 0)
+    if (lease == NULL || !small_load_qualifies(options, &lease->reply.plan, bytes))
         return false;
     *plan = lease->reply.plan;
-    plan->schema = schema;
+    plan->schema = schema_share(&lease->reply.plan.schema);
     plan->txn += lease->claimed;
     plan->rowset += lease->claimed++;
     memcpy(plan->label, options->label, sizeof plan->label);

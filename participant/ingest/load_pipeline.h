@@ -29,7 +29,7 @@ struct load_pipeline {
     struct msg_txn_begin_reply plan;
     struct msg_load_done report;
     struct error_log log;
-    struct schema table_schema; /* a copy, only if the load changes the rules in plan.schema */
+    struct schema table_schema; /* set only if the load changes the rules in plan.schema */
     uint64_t now_us;            /* for defaults and expressions */
     struct row_mapping mapping;
     struct row_tally tally;

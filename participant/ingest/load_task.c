@@ -6,9 +6,7 @@ static void run_on_helper(void *data)
 {
     struct load_task *task = data;
 
-    memory_account_enter(task->account);
     int err = task->run(task->data);
-    memory_account_enter(NULL);
     atomic_store(&task->done, true);
     completion_signal(&task->completion, err);
 }
@@ -16,11 +14,11 @@ static void run_on_helper(void *data)
 void load_task_start(struct load_task *task, struct thread_pool *helpers, int (*run)(void *data),
                      void *data)
 {
-    *task = (struct load_task){.run = run,
-                               .data = data,
-                               .account = memory_account_current(),
-                               .work = {.run = run_on_helper, .data = task},
-                               .completion = COMPLETION_INIT};
+    *task = (struct load_task){
+        .run = run,
+        .data = data,
+        .work = {.run = run_on_helper, .data = task, .account = memory_account_current()},
+        .completion = COMPLETION_INIT};
     task->submitted = helpers != NULL && thread_pool_submit(helpers, &task->work) == 0;
     if (task->submitted)
         return;

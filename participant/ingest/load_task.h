@@ -8,13 +8,11 @@
 #include <stdbool.h>
 
 #include "common/base/completion.h"
-#include "common/base/memory_account.h"
 #include "common/base/thread_pool.h"
 
 struct load_task {
     int (*run)(void *data);
     void *data;
-    struct memory_account *account; /* of the worker */
     bool submitted;
     atomic_bool done;
     int err; /* unless submitted */

@@ -327,7 +327,8 @@ static int open_loads(struct participant_core *core, struct tg_errmsg *msg)
     const unsigned cpus = machine_cpus();
     if (cpus > 1) /* the queue is short: once all CPUs are busy, each load does its own work */
         core->loads.helpers = thread_pool_open(
-            &(struct thread_pool_options){.threads_max = cpus, .queue_max = 2 * cpus});
+            &(struct thread_pool_options){.threads_max = cpus, .queue_max = 2 * cpus},
+            &core->load_memory);
     load_context_open(&core->loads);
     return 0;
 }

@@ -222,8 +222,8 @@ static void open_sql(struct participant *p)
     resources.loads->scan_data = &p->api.connectors.sql;
     p->sql = sql_service_open(&resources, threads);
     const uint64_t scanners = p->options->thrift_connections_max;
-    p->api.connectors.pool =
-        sql_cursor_pool_open(threads, (unsigned)(scanners + fair_share_reserve(scanners)));
+    p->api.connectors.pool = sql_cursor_pool_open(
+        threads, (unsigned)(scanners + fair_share_reserve(scanners)), &p->sql_memory);
 }
 
 static void refresh_compaction_metrics(struct participant *p)

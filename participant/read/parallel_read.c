@@ -21,7 +21,6 @@ struct parallel_read {
     const struct table_read *read;
     table_reader_rows *rows;
     void *data;
-    struct memory_account *account;     /* the caller's */
     struct worker workers[THREADS_MAX]; /* the first is the caller */
     unsigned worker_count;              /* only the caller uses it */
     atomic_uint next;                   /* index in read->tablets */
@@ -66,7 +65,6 @@ static void read_tablets(void *data)
     struct table_read one = *p->read;
     struct unresponsive_nodes unresponsive = {0};
     struct tg_errmsg msg = {0};
-    struct memory_account *outer = memory_account_enter(p->account);
     int err = 0;
 
     one.tablet_count = 1;
@@ -82,7 +80,6 @@ static void read_tablets(void *data)
     if (p->err == 0 && err != 0)
         p->err = tg_fail_with(p->msg, err, &msg);
     pthread_mutex_unlock(&p->lock);
-    memory_account_enter(outer);
     completion_signal(&w->done, 0);
 }
 
@@ -94,7 +91,6 @@ int parallel_read_run(const struct table_reader_context *context, const struct t
                               .read = read,
                               .rows = rows,
                               .data = data,
-                              .account = memory_account_current(),
                               .worker_count = 1,
                               .lock = PTHREAD_ADAPTIVE_MUTEX_INITIALIZER_NP,
                               .msg = msg};
@@ -103,7 +99,9 @@ int parallel_read_run(const struct table_reader_context *context, const struct t
     TG_CHECK(read->limit == 0 && read->examined_max == 0);
     for (struct worker *w = p.workers; w < p.workers + THREADS_MAX; w++)
         *w = (struct worker){
-            .shared = &p, .work = {.run = read_tablets, .data = w}, .done = COMPLETION_INIT};
+            .shared = &p,
+            .work = {.run = read_tablets, .data = w, .account = memory_account_current()},
+            .done = COMPLETION_INIT};
     read_tablets(&p.workers[0]);
     for (unsigned i = 0; i < p.worker_count; i++)
         completion_wait(&p.workers[i].done);

@@ -186,6 +186,7 @@ static int decode_point(const struct point_call *calls, struct slice response,
     int err = msg_read_point_reply_decode(response, &resolved->point);
     if (err != 0)
         return err;
+    resolved->bytes = record_memory(msg_read_point_reply_record, &resolved->point);
     if (calls->request.wants_lease) {
         resolved->shared = point_cache_add(&calls->resolver->cache, &calls->request,
                                            &resolved->point, response.len, calls->asked_us);
@@ -204,7 +205,7 @@ static void on_reply(void *data, const struct rpc_reply *reply)
 {
     struct point_call *calls = data;
     struct point_resolver *resolver = calls->resolver;
-    struct resolved_point resolved = {.bytes = reply->header.len};
+    struct resolved_point resolved = {0};
     int err = reply->err != 0 ? reply->err : decode_point(calls, reply->header, &resolved);
 
     if (err != 0)

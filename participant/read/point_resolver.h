@@ -19,7 +19,7 @@ struct resolved_point {
     struct msg_read_point_reply point;
     /* If set, the point is read-only, and point_cache_release(shared) replaces closing it. */
     struct cached_point *shared;
-    size_t bytes; /* its encoded size */
+    size_t bytes; /* of memory; 0 if an earlier response has decoded it */
 };
 
 /* The callee owns the contents of `resolved`, which is an empty point after an error. */

@@ -46,7 +46,6 @@
 
 enum {
     STALE_POINTS_MAX = 8,
-    POINT_EXPANSION = 4, /* estimated decoded bytes per encoded byte */
     POLL_MS = 100,
     EXPRESS_THREADS = 2,
     BATCH_GETS_MAX = 16,
@@ -558,11 +557,10 @@ static void resolve_without_ranges(struct read_work *work)
 
 static void accept_point(struct read_work *work, size_t bytes)
 {
-    if (!memory_budget_resize(work->memory, work->sink.user, &work->point_bytes,
-                              bytes * POINT_EXPANSION)) {
+    if (!memory_budget_resize(work->memory, work->sink.user, &work->point_bytes, bytes)) {
         struct tg_errmsg msg;
 
-        finish(work, memory_budget_fail(work->memory, bytes * POINT_EXPANSION, &msg), &msg);
+        finish(work, memory_budget_fail(work->memory, bytes, &msg), &msg);
         return;
     }
     metric_add(work->service->listed_tablets, work->point.tablet_count);
@@ -621,7 +619,8 @@ static void on_database(void *data, const struct rpc_reply *reply)
 
     if (err == 0)
         err = msg_read_database_reply_decode(reply->header, &work->database);
-    on_resolved(work, err, RPC_ERRMSG(reply), reply->header.len);
+    on_resolved(work, err, RPC_ERRMSG(reply),
+                record_memory(msg_read_database_reply_record, &work->database));
 }
 
 static void resolve(struct read_work *work)
@@ -710,13 +709,20 @@ int read_pin_snapshot(struct read_service *service, const struct read_request *r
 
     p.sink.data = &p;
     loop_post(service->loop, &call);
-    return completion_wait(&p.done);
+    const int err = completion_wait(&p.done);
+    if (err != 0 || memory_charge_set(&pinned->charge,
+                                      record_memory(msg_read_point_reply_record, &pinned->point)))
+        return err;
+    pinned_read_close(pinned);
+    return tg_fail(msg, TG_NOMEM, "out of memory for the definition of table %s.%s", request->db,
+                   request->table);
 }
 
 void pinned_read_close(struct pinned_read *pinned)
 {
     read_pins_release(&pinned->pin);
     msg_read_point_reply_close(&pinned->point);
+    (void)memory_charge_set(&pinned->charge, 0);
 }
 
 /* ---- Lifecycle ---- */
@@ -738,9 +744,9 @@ struct read_service *read_service_open(struct loop *loop, struct leader_client *
     s->listed_tablets = metric_counter("tidegate_read_point_tablets_total",
                                        "tablets that coordinators listed for reads", NULL, 0);
     atomic_init(&s->refs, 1);
-    s->express_pool = thread_pool_open(&options);
+    s->express_pool = thread_pool_open(&options, context->memory);
     options.threads_max = options.spares_max = threads;
-    s->main_pool = thread_pool_open(&options);
+    s->main_pool = thread_pool_open(&options, context->memory);
     return s;
 }
 

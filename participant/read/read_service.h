@@ -41,6 +41,7 @@ void read_withdraw(struct read_service *service, const atomic_bool *stop);
 struct pinned_read {
     struct msg_read_point_reply point;
     struct read_pins_entry pin;
+    struct memory_charge charge; /* for the point, in the account of the thread that pinned it */
 };
 /* Fills in the snapshot, and blocks until then, so it must not be called on the loop. Uses only the sink's
  * user and stop. If the request has a condition, the snapshot serves only reads with that condition or a

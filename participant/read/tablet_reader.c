@@ -249,7 +249,7 @@ static int read_work(struct tablet_reader_pool *pool, struct work *work,
     } else if (err == 0) {
         cached.message.row_limit = work->message.row_limit;
     }
-    memory_account_enter(cached.account);
+    struct memory_account *outer = memory_account_enter(cached.account);
     if (err == 0 && cached.cursor == NULL)
         err = tablet_scan_open(pool->store, pool->tablets, &cached.message, &cached.cursor, msg);
     if (err == 0) {
@@ -257,7 +257,7 @@ static int read_work(struct tablet_reader_pool *pool, struct work *work,
         err = read_block(cached.cursor, &cached.message, encoder, reply, payload, msg);
         tablet_scan_watch(cached.cursor, NULL);
     }
-    memory_account_enter(NULL);
+    memory_account_enter(outer);
     if (memory_account_explain(cached.account, err, msg))
         err = TG_BUSY; /* another replica may have room */
     /* An idle cursor would keep its memory from reads that wait for it. */
@@ -329,7 +329,7 @@ struct tablet_reader_pool *tablet_reader_pool_open(struct store *store, struct t
                                           .queue_max = TABLET_READER_QUEUE_MAX,
                                           .on_idle = cache_expire,
                                           .data = p};
-    p->threads = thread_pool_open(&options);
+    p->threads = thread_pool_open(&options, memory);
     return p;
 }
 

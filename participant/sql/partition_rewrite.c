@@ -117,7 +117,7 @@ static bool prepare_copy(struct rewrite *r, struct sql_builder *b)
     for (size_t i = 0; i < sizeof nodes / sizeof nodes[0] && r->ctx->err == 0; i++)
         projection_add_output(r->ctx, &r->tests,
                               expr_bind_predicate(r->tests.program, nodes[i], resolve, r));
-    r->columns.list = sql_calloc(r->ctx, schema->column_count, sizeof *r->columns.list);
+    r->columns.list = sql_alloc(r->ctx, schema->column_count, sizeof *r->columns.list);
     for (uint32_t i = 0; i < schema->column_count && r->ctx->err == 0; i++) {
         const char *name = schema->columns[i].name;
 
@@ -277,8 +277,8 @@ void partition_rewrite(struct sql_table *table, const struct sql_source_table *d
                         .select = &statement->selects[0],
                         .has_limit = statement->selects[0].order.limit != SQL_NO_LIMIT,
                         .unexpired = where_unexpired(&b, point),
-                        .tablets = sql_calloc(ctx, point->tablet_count, sizeof *r.tablets),
-                        .matches = sql_calloc(ctx, point->partitions.count, sizeof *r.matches)};
+                        .tablets = sql_alloc(ctx, point->tablet_count, sizeof *r.tablets),
+                        .matches = sql_alloc(ctx, point->partitions.count, sizeof *r.matches)};
 
     if (r.unexpired == NULL)
         r.unexpired = sql_node_call(&b, "isnull", sql_node_new(&b, SQL_NODE_NULL, ""), NULL);
@@ -293,8 +293,8 @@ void partition_rewrite(struct sql_table *table, const struct sql_source_table *d
     table->only_tablets = NULL;
     projection_close(&r.tests);
     row_buffer_close(&r.kept);
-    free(r.columns.list);
-    free(r.tablets);
-    free(r.matches);
+    memory_free(r.columns.list);
+    memory_free(r.tablets);
+    memory_free(r.matches);
     sql_tree_close(&tree);
 }

@@ -408,7 +408,7 @@ static void add_times(struct row_sink *s)
             s->needs_own_load |= column->rule == RULE_SEQUENCE;
     }
     if (s->times.column_count > 0)
-        s->all = sql_calloc(s->ctx, o->column_count + s->times.column_count, sizeof *s->all);
+        s->all = sql_alloc(s->ctx, o->column_count + s->times.column_count, sizeof *s->all);
 }
 
 struct row_sink *row_sink_open(struct sql_work *work, const struct row_sink_options *options)
@@ -445,7 +445,7 @@ void row_sink_close(struct row_sink *s)
     load_options_close(&s->load_options);
     result_writer_close(&s->writer);
     row_buffer_close(&s->times);
-    free(s->all);
+    memory_free(s->all);
     buf_close(&s->names);
     buf_close(&s->csv);
     pthread_cond_destroy(&s->changed);

@@ -9,14 +9,15 @@
 enum { QUEUE_MAX = 256, MEMORY_WAIT_MS = 10000, STACK_BYTES = 2 * 1024 * 1024 };
 enum { STALL_MS = 2000 /* as for an HTTP read */, STALL_POLL_MS = 250 };
 
-struct thread_pool *sql_cursor_pool_open(unsigned running, unsigned waiting)
+struct thread_pool *sql_cursor_pool_open(unsigned running, unsigned waiting,
+                                         struct memory_budget *memory)
 {
     const struct thread_pool_options options = {.threads_max = running,
                                                 .spares_max = waiting,
                                                 .queue_max = QUEUE_MAX,
                                                 .stack_bytes = STACK_BYTES};
 
-    return thread_pool_open(&options);
+    return thread_pool_open(&options, memory);
 }
 
 /* A stopped cursor's chunk is dropped, because it ends with an error anyway. */
@@ -141,10 +142,8 @@ static void run(void *data)
 
     atomic_store(&c->has_started, true);
     ctx->env.now_us = clock_wall_us(clock_system());
-    sql_enter(ctx);
     if (sql_check(ctx, 0) && sql_context_open(ctx))
         c->ops->run(c);
-    memory_account_enter(NULL);
     post_finished(c);
 }
 
@@ -162,8 +161,11 @@ int sql_cursor_start(struct sql_cursor *c, const struct sql_cursor_ops *ops,
                             .ops = ops,
                             .item = {.run = run, .data = c, .user = fair_share_user(session->user)},
                             .process = {.ops = &PROCESS_OPS, .data = c, .user = session->user}};
+    c->item.account = sql_account(&c->work.ctx);
     const int err = thread_pool_submit(pool, &c->item);
     if (err == 0)
         process_add(guard_processes(node->guard), &c->process);
+    else
+        sql_context_close(&c->work.ctx);
     return err;
 }

@@ -39,7 +39,8 @@ struct sql_cursor {
 };
 
 /* `running` workers compute at once, and `waiting` more may wait for slow clients. */
-struct thread_pool *sql_cursor_pool_open(unsigned running, unsigned waiting);
+struct thread_pool *sql_cursor_pool_open(unsigned running, unsigned waiting,
+                                         struct memory_budget *memory);
 
 /* Borrows the arguments. Fails as thread_pool_submit does, without calling any of `ops`. */
 int sql_cursor_start(struct sql_cursor *cursor, const struct sql_cursor_ops *ops,

@@ -377,11 +377,11 @@ struct sql_service *sql_service_open(const struct sql_resources *node, unsigned 
     const struct thread_pool_options helpers = {.threads_max = machine_cpus() - 1};
     struct sql_service *s = tg_must_calloc(1, sizeof *s);
 
-    s->pool = sql_cursor_pool_open(threads, WAITING_THREADS_MAX);
+    s->pool = sql_cursor_pool_open(threads, WAITING_THREADS_MAX, node->memory);
     s->node = *node;
     s->txns = sql_txns_open(&s->node);
     if (helpers.threads_max > 0)
-        s->node.reader.helpers = thread_pool_open(&helpers);
+        s->node.reader.helpers = thread_pool_open(&helpers, node->memory);
     return s;
 }
 

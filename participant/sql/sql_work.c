@@ -105,8 +105,8 @@ static void read_table(const struct sql_table *table, const struct sql_scan *sca
                                          .parallel = scan->any_order,
                                          .format = RESULT_CSV,
                                          .zone = ctx->zone};
-    struct scan s = {scan, sql_calloc(ctx, point->schema.column_count, sizeof *s.view),
-                     ctx->account, false};
+    struct scan s = {scan, sql_alloc(ctx, point->schema.column_count, sizeof *s.view), ctx->account,
+                     false};
     const struct read_sink sink = {.rows = on_rows, .stop = ctx->stop, .data = &s};
     struct tg_errmsg msg = {0};
     struct buf no_text = BUF_INIT;
@@ -123,7 +123,7 @@ static void read_table(const struct sql_table *table, const struct sql_scan *sca
     if (err != 0 && !s.has_enough)
         sql_fail_with(ctx, err, &msg);
     buf_close(&no_text);
-    free(s.view);
+    memory_free(s.view);
 }
 
 int sql_table_candidates(const struct sql_table *table, const struct sql_select *select,
@@ -155,7 +155,7 @@ static bool *find_tablets(const struct sql_table *table, const struct sql_node *
 {
     const struct msg_read_point_reply *point = &table->pinned.point;
     struct sql_context *ctx = &table->work->ctx;
-    bool *named = sql_calloc(ctx, point->tablet_count, sizeof *named);
+    bool *named = sql_alloc(ctx, point->tablet_count, sizeof *named);
 
     for (uint32_t i = 0; i < ids->count && sql_check(ctx, 0); i++) {
         const tablet_id id = strtoull(ids->args[i]->text, NULL, 10);
@@ -180,7 +180,7 @@ static void scan_table(void *data, const struct sql_scan *scan)
 
     if (scan->limit > 0 && table->work->ctx.err == 0)
         read_table(table, scan, named != NULL ? named : table->only_tablets);
-    free(named);
+    memory_free(named);
 }
 
 /* ---- Pinning ---- */
@@ -245,7 +245,7 @@ static bool open_table(struct sql_work *work, const struct sql_table_name *name,
     if (work->ctx.err == 0 && name->bound.at == READ_TIME && session->time_zone[0] == '\0' &&
         strcmp(session->cluster_zone, table->pinned.point.zones.cluster) != 0)
         sql_fail(&work->ctx, TG_STALE, "the cluster's time zone has just changed; retry");
-    table->columns = sql_calloc(&work->ctx, schema->column_count, sizeof *table->columns);
+    table->columns = sql_alloc(&work->ctx, schema->column_count, sizeof *table->columns);
     if (table->columns == NULL)
         return false;
     for (uint32_t i = 0; i < schema->column_count; i++) {
@@ -416,7 +416,7 @@ bool sql_tables_open(struct sql_work *work, struct sql_statement *statement,
 void sql_table_close(struct sql_table *table)
 {
     pinned_read_close(&table->pinned);
-    free(table->columns);
+    memory_free(table->columns);
 }
 
 /* ---- Requests to the leader ---- */

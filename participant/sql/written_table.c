@@ -21,15 +21,13 @@ static uint32_t *serials_of(const struct written_table *table)
 
 static void forget_keys(struct written_table *table)
 {
-    struct sql_context ctx = {.account = table->account};
-
-    row_set_close(&ctx, &table->keys);
+    row_set_close(&table->keys);
     table->keys = (struct row_set){0};
     buf_close(&table->serials);
     table->has_unknown_keys = true;
 }
 
-/* Adds the keys, and returns their numbers for the caller to free. NULL if keys are not kept. */
+/* Adds the keys, and returns their numbers for the caller to memory_free(). NULL if keys are not kept. */
 static uint32_t *add_keys(struct written_table *table, const struct row_buffer *keys)
 {
     struct sql_context ctx = {.account = table->account};
@@ -39,7 +37,7 @@ static uint32_t *add_keys(struct written_table *table, const struct row_buffer *
         forget_keys(table);
     if (keys == NULL || table->has_unknown_keys || keys->rows == 0)
         return NULL;
-    uint32_t *numbers = sql_calloc(&ctx, keys->rows, sizeof *numbers);
+    uint32_t *numbers = sql_alloc(&ctx, keys->rows, sizeof *numbers);
     if (table->keys.keys.column_count == 0)
         row_buffer_add_columns(&ctx, &table->keys.keys, keys->columns, keys->column_count);
     row_buffer_add_columns(&ctx, &part, keys->columns, keys->column_count);
@@ -51,7 +49,7 @@ static uint32_t *add_keys(struct written_table *table, const struct row_buffer *
         buf_append_u32le(&table->serials, 0);
     if (ctx.err == 0 && table->serials.err == 0)
         return numbers;
-    free(numbers);
+    memory_free(numbers);
     forget_keys(table);
     return NULL;
 }
@@ -61,7 +59,7 @@ void written_table_note(struct written_table *table, const struct row_buffer *ke
     struct memory_account *outer = memory_account_enter(table->account);
 
     TG_CHECK(table->batch_count == 0);
-    free(add_keys(table, keys));
+    memory_free(add_keys(table, keys));
     table->is_written = true;
     memory_account_enter(outer);
 }
@@ -167,7 +165,7 @@ bool written_table_add(struct written_table *table, const struct txn_rows *rows)
     for (uint32_t i = 0; batch != NULL && numbers != NULL && i < rows->keys->rows; i++)
         serials_of(table)[numbers[i]] = batch->serial;
     table->is_written |= batch != NULL;
-    free(numbers);
+    memory_free(numbers);
     memory_account_enter(outer);
     return batch != NULL;
 }
@@ -262,7 +260,7 @@ static bool may_match(struct sql_context *ctx, const struct written_table *table
                       const struct schema *schema, const struct sql_node *where)
 {
     const struct row_buffer *keys = &table->keys.keys;
-    struct sql_source_column *columns = sql_calloc(ctx, keys->column_count, sizeof *columns);
+    struct sql_source_column *columns = sql_alloc(ctx, keys->column_count, sizeof *columns);
     struct sql_tree tree = {0};
     struct tg_errmsg msg;
     struct sql_builder builder = {.tree = &tree, .lexer.msg = &msg};
@@ -286,7 +284,7 @@ static bool may_match(struct sql_context *ctx, const struct written_table *table
         sql_run_select(ctx, &select, &written,
                        &(struct sql_output){.rows = note_match, .data = &matches});
     sql_tree_close(&tree);
-    free(columns);
+    memory_free(columns);
     return matches;
 }
 

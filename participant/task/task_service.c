@@ -176,7 +176,8 @@ struct task_service *task_service_open(struct load_context *loads,
     struct task_service *s = tg_must_calloc(1, sizeof *s);
 
     s->threads = thread_pool_open(
-        &(struct thread_pool_options){.threads_max = running_max, .queue_max = WAITING_MAX});
+        &(struct thread_pool_options){.threads_max = running_max, .queue_max = WAITING_MAX},
+        loads->memory);
     s->loads = loads;
     memcpy(s->sources, sources, sizeof s->sources);
     return s;

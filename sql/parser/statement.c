@@ -38,6 +38,18 @@ void statement_close(struct statement *stmt)
     record_close(properties_record, &stmt->source_properties);
 }
 
+size_t statement_memory(const struct statement *stmt)
+{
+    return record_memory(schema_record, &stmt->schema) +
+           record_memory(schema_change_record, &stmt->change) +
+           record_memory(table_changes_record, &stmt->tables) +
+           record_memory(partition_map_record, &stmt->partitions) + stmt->no_effect.capacity +
+           record_memory(index_list_record, &stmt->indexes) +
+           record_memory(view_def_record, &stmt->view) + record_memory(job_record, &stmt->job) +
+           record_memory(properties_record, &stmt->job_properties) +
+           record_memory(properties_record, &stmt->source_properties);
+}
+
 const char *ddl_now_default_text(const struct schema_column *column)
 {
     static const char *const by_scale[DATETIME_SCALE_MAX + 1] = {

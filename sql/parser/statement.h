@@ -174,6 +174,8 @@ int statement_parse_target(const char *text, size_t len, struct statement *stmt,
 int statement_parse_added(const char *text, size_t len, struct statement *stmt,
                           struct tg_errmsg *msg);
 void statement_close(struct statement *stmt);
+/* The bytes of heap memory that it holds. */
+size_t statement_memory(const struct statement *stmt);
 
 /* Parts of statements, for other parsers. They return lexer->err. */
 struct sql_lexer;

@@ -131,7 +131,7 @@ static void open_sorter(struct sql_context *ctx, struct aggregate *a, const stru
     s->limit = UINT64_MAX;
     row_buffer_add_column(ctx, &s->rows, (struct column_type){.kind = TYPE_INT});
     row_buffer_add_columns(ctx, &s->rows, args, a->call->count);
-    if ((s->keys = sql_calloc(ctx, a->call->count + 1, sizeof *s->keys)) == NULL)
+    if ((s->keys = sql_alloc(ctx, a->call->count + 1, sizeof *s->keys)) == NULL)
         return;
     s->key_count = 1;
     if (a->kind != AGGREGATE_GROUP_CONCAT)
@@ -169,7 +169,7 @@ void aggregate_close(struct sql_context *ctx, struct aggregate *a)
     for (size_t i = 0; a->text_bytes > 0 && i < a->states.len / sizeof(struct state); i++)
         free(states_of(a)[i].text);
     buf_close(&a->states);
-    row_set_close(ctx, &a->seen);
+    row_set_close(&a->seen);
     sorter_close(ctx, &a->kept);
     sql_charge(ctx, &a->charged, 0);
 }
@@ -350,7 +350,7 @@ static void add_to_variance(struct state *states, const struct rows r)
 static struct vector *with_groups(struct sql_context *ctx, const struct aggregate *a,
                                   const struct rows *r)
 {
-    struct vector *columns = sql_calloc(ctx, a->call->count + 1, sizeof *columns);
+    struct vector *columns = sql_alloc(ctx, a->call->count + 1, sizeof *columns);
 
     if (columns == NULL)
         return NULL;
@@ -373,7 +373,7 @@ static void keep_values(struct sql_context *ctx, struct aggregate *a, const stru
     count_rows(states_of(a), r, 1);
     if (columns != NULL && count > 0)
         row_buffer_gather(ctx, &a->kept.rows, columns, selected, count);
-    free(columns);
+    memory_free(columns);
 }
 
 /* Replaces the rows by those that are new to their groups. */
@@ -389,7 +389,7 @@ static bool keep_distinct(struct sql_context *ctx, struct aggregate *a, struct r
     r->end = keys->rows;
     r->groups = (const void *)keys->columns[0].fixed;
     r->args = &keys->columns[1];
-    free(columns);
+    memory_free(columns);
     return ctx->err == 0;
 }
 

@@ -169,8 +169,8 @@ bool assigner_open(struct sql_context *ctx, struct assigner *a, const struct sch
 {
     *a = (struct assigner){.ctx = ctx,
                            .schema = schema,
-                           .values = sql_calloc(ctx, schema->column_count, sizeof(struct expr *)),
-                           .targets = sql_calloc(ctx, schema->column_count, sizeof *a->targets)};
+                           .values = sql_alloc(ctx, schema->column_count, sizeof(struct expr *)),
+                           .targets = sql_alloc(ctx, schema->column_count, sizeof *a->targets)};
     if (!projection_open(ctx, &a->projection))
         return false;
     expr_program_track_losses(a->projection.program, true);
@@ -188,8 +188,8 @@ void assigner_close(struct assigner *a)
 {
     projection_close(&a->projection);
     row_buffer_close(&a->changed);
-    free(a->values);
-    free(a->targets);
+    memory_free(a->values);
+    memory_free(a->targets);
 }
 
 /* ---- Rows ---- */

@@ -50,7 +50,7 @@ void sql_context_close(struct sql_context *ctx)
     ctx->account = NULL;
 }
 
-struct memory_account *sql_enter(struct sql_context *ctx)
+struct memory_account *sql_account(struct sql_context *ctx)
 {
     if (ctx->account == NULL)
         ctx->account = memory_account_open(
@@ -59,7 +59,12 @@ struct memory_account *sql_enter(struct sql_context *ctx)
                                              .small_bytes = 1024 * 1024,
                                              .wait_ms = ctx->memory_wait_ms,
                                              .stop = {ctx->stop}});
-    return memory_account_enter(ctx->account);
+    return ctx->account;
+}
+
+struct memory_account *sql_enter(struct sql_context *ctx)
+{
+    return memory_account_enter(sql_account(ctx));
 }
 
 bool sql_fail(struct sql_context *ctx, int cause, const char *format, ...)
@@ -118,9 +123,9 @@ bool sql_check_program(struct sql_context *ctx, const struct expr_program *progr
     return sql_check(ctx, 0);
 }
 
-void *sql_calloc(struct sql_context *ctx, size_t count, size_t size)
+void *sql_alloc(struct sql_context *ctx, size_t count, size_t size)
 {
-    void *memory = ctx->err == 0 ? calloc(count > 0 ? count : 1, size) : NULL;
+    void *memory = ctx->err == 0 ? memory_calloc(count * size) : NULL;
 
     if (memory == NULL)
         sql_check(ctx, TG_NOMEM);

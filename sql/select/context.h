@@ -40,8 +40,11 @@ bool sql_context_open(struct sql_context *ctx);
 /* Changes env.zone to a recorded one, unless the session has chosen its own. No program may be open. */
 bool sql_context_default_zone(struct sql_context *ctx, const char *name);
 void sql_context_close(struct sql_context *ctx);
-/* Enters the statement's memory account, which lasts until the context is closed. Returns the previous
- * one, for memory_account_enter(). A statement that exceeds its budget fails with TG_TOO_LARGE. */
+/* The statement's memory account, which lasts until the context is closed. Unless the caller has
+ * set `account`, the first call opens it. A statement that exceeds its budget fails with
+ * TG_TOO_LARGE. */
+struct memory_account *sql_account(struct sql_context *ctx);
+/* Enters that account. Returns the previous one, for memory_account_enter(). */
 struct memory_account *sql_enter(struct sql_context *ctx);
 
 bool sql_fail(struct sql_context *ctx, int cause, const char *format, ...)
@@ -53,8 +56,8 @@ bool sql_check(struct sql_context *ctx, int err);
 struct expr_program *sql_program_open(struct sql_context *ctx);
 /* Takes the error of a program. */
 bool sql_check_program(struct sql_context *ctx, const struct expr_program *program);
-/* calloc that accepts a count of 0. NULL if there is an error. */
-void *sql_calloc(struct sql_context *ctx, size_t count, size_t size);
+/* A zeroed and charged array, or NULL if there is an error. Release it with memory_free(). */
+void *sql_alloc(struct sql_context *ctx, size_t count, size_t size);
 /* Charges memory other than that of vectors and bufs. The owner must finally charge 0. */
 bool sql_charge(struct sql_context *ctx, struct memory_charge *charged, size_t bytes);
 /* Appends the value of an expression without columns to a STRING vector. */

@@ -324,7 +324,7 @@ static void read_side(struct run *r, const struct side *side,
                       bool (*rows)(void *data, const struct vector *columns, uint32_t count))
 {
     const struct sql_select select = {.where = side->where};
-    uint32_t *columns = sql_calloc(r->ctx, side->table->column_count, sizeof *columns);
+    uint32_t *columns = sql_alloc(r->ctx, side->table->column_count, sizeof *columns);
     struct sql_scan scan = {
         .select = &select, .columns = columns, .limit = SQL_NO_LIMIT, .rows = rows, .data = r};
 
@@ -334,12 +334,12 @@ static void read_side(struct run *r, const struct side *side,
         if (r->needed[side->first + i])
             columns[scan.column_count++] = i;
     side->table->scan(side->table->data, &scan);
-    free(columns);
+    memory_free(columns);
 }
 
 static void close_run(struct run *r)
 {
-    for (uint32_t i = 0; i < r->join->table.column_count; i++) {
+    for (uint32_t i = 0; r->out != NULL && i < r->join->table.column_count; i++) {
         if (has_column(&r->build, (int)i))
             vector_close(&r->in[i]);
         vector_close(&r->out[i]);
@@ -347,13 +347,13 @@ static void close_run(struct run *r)
     projection_close(&r->on);
     projection_close(&r->build.keys);
     projection_close(&r->probe.keys);
-    row_set_close(r->ctx, &r->keys);
+    row_set_close(&r->keys);
     buf_close(&r->heads);
     buf_close(&r->next);
     sql_tree_close(&r->tree);
-    free(r->needed);
-    free(r->in);
-    free(r->out);
+    memory_free(r->needed);
+    memory_free(r->in);
+    memory_free(r->out);
     free(r);
 }
 
@@ -372,15 +372,15 @@ static void scan_join(void *data, const struct sql_scan *scan)
     r->build.table = join->sides[!builds_left];
     r->probe.table = join->sides[builds_left];
     (builds_left ? &r->probe : &r->build)->first = join->sides[0]->column_count;
-    r->needed = tg_must_calloc(count, sizeof *r->needed);
-    r->in = tg_must_calloc(count, sizeof *r->in);
-    r->out = tg_must_calloc(count, sizeof *r->out);
-    for (uint32_t i = 0; i < count; i++) {
+    r->needed = sql_alloc(ctx, count, sizeof *r->needed);
+    r->in = sql_alloc(ctx, count, sizeof *r->in);
+    r->out = sql_alloc(ctx, count, sizeof *r->out);
+    for (uint32_t i = 0; r->out != NULL && i < count; i++) {
         vector_init(&r->in[i], join->columns[i].type);
         vector_init(&r->out[i], join->columns[i].type);
     }
-    if (scan->limit > 0 && projection_open(ctx, &r->on) && projection_open(ctx, &r->build.keys) &&
-        projection_open(ctx, &r->probe.keys) && plan(r)) {
+    if (r->out != NULL && scan->limit > 0 && projection_open(ctx, &r->on) &&
+        projection_open(ctx, &r->build.keys) && projection_open(ctx, &r->probe.keys) && plan(r)) {
         read_side(r, &r->build, add_build_rows);
         if (ctx->err == 0 && finish_build(r))
             read_side(r, &r->probe, add_probe_rows);

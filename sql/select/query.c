@@ -124,22 +124,14 @@ static void scan_subquery(void *data, const struct sql_scan *scan)
     struct branch b = {.source = s,
                        .scan = scan,
                        .more = scan->limit > 0,
-                       .view = sql_calloc(s->ctx, s->table.column_count, sizeof *b.view)};
+                       .view = sql_alloc(s->ctx, s->table.column_count, sizeof *b.view)};
 
     for (uint32_t i = 0; i < s->input_count && b.more && s->ctx->err == 0; i++)
         run_branch(&b, &s->inputs[i]);
-    free(b.view);
+    memory_free(b.view);
 }
 
 /* ---- Describing a subquery ---- */
-
-static void *allocate(struct sql_context *ctx, size_t count, size_t size)
-{
-    void *memory = ctx->err == 0 ? memory_calloc(count * size) : NULL;
-
-    sql_check(ctx, memory == NULL ? TG_NOMEM : 0);
-    return memory;
-}
 
 /* As in MySQL, the UNION of ENUMs, or of a TIME and another type, is text. */
 static const struct schema_column *common_declared(struct sql_context *ctx,
@@ -167,7 +159,7 @@ static void unify_columns(struct source *s, const struct select_plan *plan)
 {
     if (s->columns == NULL) {
         s->table.column_count = plan->column_count;
-        s->table.columns = s->columns = allocate(s->ctx, plan->column_count, sizeof *s->columns);
+        s->table.columns = s->columns = sql_alloc(s->ctx, plan->column_count, sizeof *s->columns);
     }
     if (plan->column_count != s->table.column_count)
         sql_fail(s->ctx, TG_INVALID,
@@ -198,7 +190,7 @@ static void find_filtered(struct sql_context *ctx, struct input *input,
     const struct sql_select *select = input->select;
     const bool has_limit = select->order.limit != SQL_NO_LIMIT || select->order.offset > 0;
 
-    input->filtered = allocate(ctx, plan->column_count, sizeof *input->filtered);
+    input->filtered = sql_alloc(ctx, plan->column_count, sizeof *input->filtered);
     for (uint32_t i = 0; i < plan->column_count && ctx->err == 0; i++) {
         const uint8_t kind = plan->columns[i].type.kind;
         const bool is_merged =
@@ -342,7 +334,7 @@ static void describe_source(struct query *q, struct source *s, const struct sql_
         s->is_stored = s->table.scan != NULL && !q->ctx->is_dry_run;
         return;
     }
-    s->inputs = allocate(q->ctx, select->input_count, sizeof *s->inputs);
+    s->inputs = sql_alloc(q->ctx, select->input_count, sizeof *s->inputs);
     while (s->input_count < select->input_count && q->ctx->err == 0) {
         struct input *input = &s->inputs[s->input_count];
 

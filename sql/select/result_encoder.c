@@ -103,7 +103,7 @@ static void on_columns(void *data, const struct sql_source_column *columns, uint
 {
     struct result_encoder *e = data;
 
-    e->columns = sql_calloc(e->ctx, count, sizeof *e->columns);
+    e->columns = sql_alloc(e->ctx, count, sizeof *e->columns);
     for (uint32_t i = 0; e->columns != NULL && i < count; i++) {
         const struct column_type type = columns[i].type;
 
@@ -120,6 +120,6 @@ struct sql_output result_encoder_output(struct result_encoder *encoder)
 
 void result_encoder_close(struct result_encoder *encoder)
 {
-    free(encoder->columns);
+    memory_free(encoder->columns);
     buf_close(&encoder->rows);
 }

@@ -6,7 +6,7 @@
 
 bool row_buffer_add_column(struct sql_context *ctx, struct row_buffer *b, struct column_type type)
 {
-    struct vector *columns = realloc(b->columns, (b->column_count + 1) * sizeof *columns);
+    struct vector *columns = memory_realloc(b->columns, (b->column_count + 1) * sizeof *columns);
 
     if (columns == NULL)
         return sql_check(ctx, TG_NOMEM);
@@ -27,7 +27,7 @@ void row_buffer_close(struct row_buffer *b)
 {
     for (uint32_t i = 0; i < b->column_count; i++)
         vector_close(&b->columns[i]);
-    free(b->columns);
+    memory_free(b->columns);
     *b = (struct row_buffer){0};
 }
 

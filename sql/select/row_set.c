@@ -21,8 +21,7 @@ static bool reserve(struct sql_context *ctx, struct row_set *set, uint32_t rows)
         count *= 2;
     if (count == set->slot_count)
         return true;
-    sql_charge(ctx, &set->charged, count * sizeof *set->slots);
-    struct row_set_slot *slots = sql_calloc(ctx, count, sizeof *slots);
+    struct row_set_slot *slots = sql_alloc(ctx, count, sizeof *slots);
     if (slots == NULL)
         return false;
     for (uint32_t i = 0; i < set->slot_count; i++) {
@@ -34,7 +33,7 @@ static bool reserve(struct sql_context *ctx, struct row_set *set, uint32_t rows)
             at = (at + 1) & (count - 1);
         slots[at] = set->slots[i];
     }
-    free(set->slots);
+    memory_free(set->slots);
     set->slots = slots;
     set->slot_count = count;
     return true;
@@ -96,7 +95,7 @@ bool row_set_add(struct sql_context *ctx, struct row_set *set, const struct vect
 
     TG_CHECK(rows <= SQL_BATCH_ROWS);
     reserve(ctx, set, keys->rows + rows);
-    const struct vector **pointers = sql_calloc(ctx, keys->column_count, sizeof(struct vector *));
+    const struct vector **pointers = sql_alloc(ctx, keys->column_count, sizeof(struct vector *));
     if (pointers == NULL)
         return false;
     for (uint32_t c = 0; c < keys->column_count; c++) {
@@ -104,7 +103,7 @@ bool row_set_add(struct sql_context *ctx, struct row_set *set, const struct vect
         pointers[c] = &columns[c];
     }
     row_key_hash(pointers, keys->column_count, 0, rows, hashes);
-    free(pointers);
+    memory_free(pointers);
     for (uint32_t row = 0; row < rows && err == 0; row++) {
         /* The low half, because the high half is alike for the rows of one tablet. */
         const uint32_t hash = (uint32_t)hashes[row];
@@ -121,9 +120,8 @@ bool row_set_add(struct sql_context *ctx, struct row_set *set, const struct vect
     return sql_check(ctx, err);
 }
 
-void row_set_close(struct sql_context *ctx, struct row_set *set)
+void row_set_close(struct row_set *set)
 {
     row_buffer_close(&set->keys);
-    free(set->slots);
-    sql_charge(ctx, &set->charged, 0);
+    memory_free(set->slots);
 }

@@ -10,13 +10,12 @@ struct row_set {
     struct row_buffer keys;
     struct row_set_slot *slots;
     uint32_t slot_count;
-    struct memory_charge charged;
 };
 
 /* Appends the new ones of at most SQL_BATCH_ROWS rows to set->keys, and stores every row's number
  * unless `numbers` is NULL. Replaces -0 by 0 in `columns`. */
 bool row_set_add(struct sql_context *ctx, struct row_set *set, const struct vector *columns,
                  uint32_t rows, uint32_t *numbers);
-void row_set_close(struct sql_context *ctx, struct row_set *set);
+void row_set_close(struct row_set *set);
 
 #endif

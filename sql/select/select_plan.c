@@ -209,7 +209,8 @@ static bool add_aggregate(struct binder *b, const struct sql_node *call)
     for (uint32_t i = 0; i < call->count; i++)
         if (is_extreme || (kind == AGGREGATE_GROUP_CONCAT && i > 0))
             check_ordered(b, call->text, &plan->arguments, first + i);
-    struct aggregate *list = realloc(plan->aggregates, (plan->aggregate_count + 1) * sizeof *list);
+    struct aggregate *list =
+        memory_realloc(plan->aggregates, (plan->aggregate_count + 1) * sizeof *list);
     if (list == NULL)
         return sql_check(b->ctx, TG_NOMEM);
     plan->aggregates = list;
@@ -339,8 +340,8 @@ static bool expand_items(const struct binder *b)
     }
     if (count > SQL_COLUMNS_MAX)
         return sql_fail(b->ctx, TG_INVALID, "the result has more than %d columns", SQL_COLUMNS_MAX);
-    plan->items = sql_calloc(b->ctx, count, sizeof *plan->items);
-    plan->columns = sql_calloc(b->ctx, count, sizeof *plan->columns);
+    plan->items = sql_alloc(b->ctx, count, sizeof *plan->items);
+    plan->columns = sql_alloc(b->ctx, count, sizeof *plan->columns);
     for (uint32_t i = 0; i < terms->count && b->ctx->err == 0; i++) {
         const struct sql_term *term = &terms->list[i];
 
@@ -408,7 +409,7 @@ static void bind_group_by(struct binder *b)
     const struct sql_terms *terms = &b->select->group_by;
     struct select_plan *plan = b->plan;
 
-    b->keys = sql_calloc(b->ctx, terms->count, sizeof *b->keys);
+    b->keys = sql_alloc(b->ctx, terms->count, sizeof *b->keys);
     for (uint32_t i = 0; i < terms->count && b->ctx->err == 0; i++) {
         const struct select_item item = column_or_alias(b, terms->list[i].node, true);
         const int at = item.column < 0 ? find_alias_or_position(b, terms->list[i].node) : -1;
@@ -440,7 +441,7 @@ static void bind_order_by(struct binder *b)
 
     if (__builtin_add_overflow(order->offset, order->limit, &sorter->limit))
         sorter->limit = SQL_NO_LIMIT;
-    sorter->keys = sql_calloc(b->ctx, order->by.count, sizeof *sorter->keys);
+    sorter->keys = sql_alloc(b->ctx, order->by.count, sizeof *sorter->keys);
     for (uint32_t i = 0; i < order->by.count && b->ctx->err == 0; i++) {
         const struct sql_term *term = &order->by.list[i];
         const struct select_item item = column_or_alias(b, term->node, true);
@@ -551,7 +552,7 @@ bool select_plan_open(struct sql_context *ctx, struct select_plan *plan,
         row_buffer_add_columns(ctx, &plan->distinct.keys, out->columns, out->column_count);
     if (plan->sorter.key_count > 0)
         row_buffer_add_columns(ctx, &plan->sorter.rows, out->columns, out->column_count);
-    free(b.keys);
+    memory_free(b.keys);
     return ctx->err == 0;
 }
 
@@ -561,10 +562,10 @@ void select_plan_close(struct sql_context *ctx, struct select_plan *plan)
         aggregate_close(ctx, &plan->aggregates[i]);
     projection_close(&plan->arguments);
     projection_close(&plan->result);
-    row_set_close(ctx, &plan->groups);
-    row_set_close(ctx, &plan->distinct);
+    row_set_close(&plan->groups);
+    row_set_close(&plan->distinct);
     sorter_close(ctx, &plan->sorter);
-    free(plan->aggregates);
-    free(plan->columns);
-    free(plan->items);
+    memory_free(plan->aggregates);
+    memory_free(plan->columns);
+    memory_free(plan->items);
 }

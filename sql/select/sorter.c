@@ -53,11 +53,11 @@ bool sorter_sort(struct sql_context *ctx, struct sorter *s)
 {
     const uint32_t rows = s->rows.rows;
 
-    free(s->order);
+    memory_free(s->order);
     /* qsort_r allocates a second array. */
-    sql_charge(ctx, &s->charged, rows * (2 * sizeof(struct entry) + sizeof *s->order));
-    s->order = sql_calloc(ctx, rows, sizeof *s->order);
-    struct entry *entries = sql_calloc(ctx, rows, sizeof *entries);
+    sql_charge(ctx, &s->charged, rows * sizeof(struct entry));
+    s->order = sql_alloc(ctx, rows, sizeof *s->order);
+    struct entry *entries = sql_alloc(ctx, rows, sizeof *entries);
     if (entries == NULL)
         return false;
     for (uint32_t i = 0; i < rows; i++)
@@ -65,8 +65,8 @@ bool sorter_sort(struct sql_context *ctx, struct sorter *s)
     qsort_r(entries, rows, sizeof *entries, compare_entries, s);
     for (uint32_t i = 0; i < rows; i++)
         s->order[i] = entries[i].row;
-    free(entries);
-    return sql_charge(ctx, &s->charged, rows * sizeof *s->order);
+    memory_free(entries);
+    return sql_charge(ctx, &s->charged, 0);
 }
 
 static void trim(struct sql_context *ctx, struct sorter *s)
@@ -100,7 +100,7 @@ bool sorter_add(struct sql_context *ctx, struct sorter *s, const struct vector *
 void sorter_close(struct sql_context *ctx, struct sorter *s)
 {
     row_buffer_close(&s->rows);
-    free(s->keys);
-    free(s->order);
+    memory_free(s->keys);
+    memory_free(s->order);
     sql_charge(ctx, &s->charged, 0);
 }

@@ -211,7 +211,7 @@ static void name_columns(void *data, const struct sql_source_column *columns, ui
         sql_fail(d->ctx, CAUSE_COLUMN_LIST_LENGTH,
                  "the column list of '%s' has %u names, but its query has %u columns", view->name,
                  view->column_count, count);
-    d->columns = sql_calloc(d->ctx, count, sizeof *d->columns);
+    d->columns = tg_must_calloc(count, sizeof *d->columns);
     for (uint32_t i = 0; i < count && d->ctx->err == 0; i++) {
         const char *name = view->column_count > 0 ? view->columns[i].name : columns[i].name;
         const struct column_type type = columns[i].type;

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Requests that expand to far more than they send stay within the participant's memory budget."""
+"""Requests that expand to far more than they send stay within a node's memory budget."""
 
 import contextlib
 import json
@@ -8,9 +8,12 @@ import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+import pymysql
 import pytest
+from pymysql.constants import COMMAND
 
 import tide
+from mysql_client import connect, query
 from tide import assert_load_failed, request_header, wait_until
 
 MIB = 1 << 20
@@ -199,6 +202,65 @@ def test_syntax_trees_are_charged(cluster):
     c.sql("INSERT INTO d.t VALUES " + "(1)," * 250_000 + "(1)")  # has a tree for one row at a time
     for node in c.nodes():
         wait_released(node)
+
+
+def flood(c, connections, statement, first="DO 1"):
+    """Sends the statement on all connections at once. Returns its error numbers, or 0."""
+    with contextlib.ExitStack() as stack:
+        options = {"autocommit": True, "ssl_disabled": True}
+        dbs = [stack.enter_context(connect(c.leader(), **options)) for _ in range(connections)]
+        for db in dbs:
+            query(db, first)
+        for db in dbs:
+            db._execute_command(COMMAND.COM_QUERY, statement)
+        outcomes = set()
+        for db in dbs:
+            try:
+                db._read_query_result()
+                outcomes.add(0)
+            except pymysql.Error as error:
+                outcomes.add(error.args[0])
+    return outcomes
+
+
+def start_small(cluster):
+    c = cluster(
+        1,
+        1,
+        coordinator=["memory_bytes=64m", "participant_lease_ms=30000"],
+        participant=["memory_bytes=64m"],
+    )
+    c.sql("CREATE DATABASE d")
+    columns = ", ".join(f"c{i} STRUCT<a:INT,b:INT,c:INT>" for i in range(1000))
+    c.create_table("w", f"k INT, {columns}")
+    return c
+
+
+def assert_near_budget(c):
+    for node in c.nodes():
+        assert tide.is_sanitized() or node.proc_status("VmHWM") >> 10 < 128, node
+        wait_released(node)
+
+
+def union_of_versions(count):
+    return " UNION ALL ".join(f"SELECT k FROM d.w FOR VERSION AS OF {v}" for v in range(count))
+
+
+def test_variables_that_expand_in_many_statements(cluster):
+    c = start_small(cluster)
+    select = f"SELECT coalesce({','.join(['@a'] * 880)}) FROM information_schema.engines"
+    assert flood(c, 100, select, "SET @a = repeat('x', 4000)") <= {0, 1041}
+    assert_near_budget(c)
+    assert flood(c, 1, select, "SET @a = repeat('x', 4000)") == {0}
+    assert flood(c, 100, "SELECT engine FROM information_schema.engines") == {0}
+
+
+def test_views_with_many_references_to_a_wide_table(cluster):
+    c = start_small(cluster)
+    create = f"CREATE OR REPLACE VIEW d.v AS {union_of_versions(64)}"
+    assert flood(c, 12, create) <= {0, 1041}
+    assert_near_budget(c)
+    assert flood(c, 1, create) == {0}
 
 
 @pytest.mark.slow

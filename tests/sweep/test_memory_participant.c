@@ -218,7 +218,8 @@ static int run_pipeline(void *data)
     uint64_t rows = 0;
     tablet_router_init(&p->router, &p->plan, discard_segment, NULL);
 
-    p->helpers = thread_pool_open(&(struct thread_pool_options){.threads_max = 2, .queue_max = 2});
+    p->helpers = thread_pool_open(&(struct thread_pool_options){.threads_max = 2, .queue_max = 2},
+                                  THREAD_POOL_BACKGROUND);
     int err = tablet_router_set_helpers(&p->router, p->helpers);
     if (err == 0)
         err = parse_body(p);

@@ -88,8 +88,8 @@ static int fill_table(const struct state *state, const struct table *table, part
     reply->feature_level = state->feature_level;
     reply->applied = state_log_point(state);
     reply->zones = state_table_zones(state, table);
-    int err = schema_copy(&table->schema, &reply->schema);
-    return err != 0 ? err : fill_tablets(state, table, staged, all_partitions, reply);
+    reply->schema = schema_share(&table->schema);
+    return fill_tablets(state, table, staged, all_partitions, reply);
 }
 
 int txn_plan_fill_lease(const struct state *state, const struct load_lease *lease,

@@ -83,10 +83,12 @@ int table_schema_between(const struct table *table, version_t first, version_t l
     const uint32_t at = position_of(table, last);
     /* Only a restore makes a type narrower. */
     const uint32_t end = MIN(at, position_of(table, table->history.narrowed));
-    int err = schema_copy(schema_of(table, at), copy);
 
-    return err != 0 || begin >= end ? err
-                                    : widen_between(table->history.list, begin, end, copy, msg);
+    *copy = schema_share(schema_of(table, at));
+    if (begin >= end)
+        return 0;
+    schema_unshare(copy);
+    return widen_between(table->history.list, begin, end, copy, msg);
 }
 
 void table_map_columns(const struct table *table, const struct schema *schema, uint32_t *indexes,

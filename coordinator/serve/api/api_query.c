@@ -226,11 +226,8 @@ static void start(struct http_statement *s)
 
 static void parse(struct http_statement *s)
 {
-    struct memory_account *outer = memory_account_enter(s->account);
-
     s->err = json_doc_parse(s->body.data, s->body.len, NULL, &s->doc, &s->msg);
     memory_account_explain(s->account, s->err, &s->msg);
-    memory_account_enter(outer);
 }
 
 static void on_parsed(struct loop_call *call)
@@ -261,7 +258,8 @@ static void parse_later(struct http_statement *s)
     s->account = memory_account_open(
         &(struct memory_account_options){.budget = frontend->options.memory, .user = user});
     s->parsed = (struct loop_call){.run = on_parsed, .data = s};
-    s->work = (struct thread_pool_item){.run = parse_on_worker, .data = s, .user = user};
+    s->work = (struct thread_pool_item){
+        .run = parse_on_worker, .data = s, .user = user, .account = s->account};
     s->is_parsing = thread_pool_submit(frontend->sql_workers, &s->work) == 0;
     if (!s->is_parsing)
         api_respond_call_error(s->request, TG_BUSY, "too many statements are waiting; retry later");

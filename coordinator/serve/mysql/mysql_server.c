@@ -638,8 +638,10 @@ int mysql_server_open(struct loop *loop, struct frontend *frontend,
     server->options = *options;
     server->clients = (struct inbound_port){
         .loop = loop, .memory = options->memory, .connections_max = options->connections_max};
-    server->workers = thread_pool_open(&(struct thread_pool_options){
-        .threads_max = 2, .queue_max = options->connections_max + 2 * INBOUND_RESERVE_MAX});
+    server->workers = thread_pool_open(
+        &(struct thread_pool_options){
+            .threads_max = 2, .queue_max = options->connections_max + 2 * INBOUND_RESERVE_MAX},
+        frontend->options.memory);
     struct memory_budget *node = frontend->options.memory;
     memory_budget_init(&server->prepared_memory, node, node->limit / 4, "prepared statements",
                        NULL);

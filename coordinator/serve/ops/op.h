@@ -36,9 +36,10 @@ struct op_context {
     const struct health *health;
     struct clock *clock;
     struct archive_store *archive;
-    struct network *network;    /* if NULL, reverts fail */
-    struct op_waits *waits;     /* if NULL, a change responds once it is in the log */
-    struct op_workers *workers; /* if NULL, their work is done on the calling thread */
+    struct network *network;      /* if NULL, reverts fail */
+    struct op_waits *waits;       /* if NULL, a change responds once it is in the log */
+    struct op_workers *workers;   /* if NULL, their work is done on the calling thread */
+    struct memory_budget *memory; /* for what calls hold; may be NULL */
     bool has_tls;
     struct op_growth *growth; /* may be NULL */
     uint64_t self;            /* this coordinator's id */

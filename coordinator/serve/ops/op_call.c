@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/fair_share.h"
 #include "coordinator/machine/apply/recycle_bin.h"
 #include "coordinator/machine/state/archive_expiry.h"
 #include "coordinator/machine/state/txn_access.h"
@@ -140,6 +141,29 @@ bool op_may_see(const struct op_call *call, const char *db, const char *table)
     return users_allow(&op_state(call)->users, call->user, NEED_ANY, db, table);
 }
 
+/* ---- Memory ---- */
+
+static bool set_held(struct op_call *call, size_t bytes)
+{
+    return memory_budget_resize(call->context.memory, fair_share_user(call->user), &call->held,
+                                bytes);
+}
+
+/* Charges what the call keeps while it waits for a worker or the log. Small amounts are never
+ * refused, so that ordinary statements run while memory is short. */
+static int hold(struct op_call *call, struct tg_errmsg *msg)
+{
+    enum { FREE_BYTES = 32 * 1024 };
+    size_t bytes = call->text.capacity + call->draft.response.len + statement_memory(&call->stmt) +
+                   record_memory(job_record, &call->draft.job);
+
+    for (uint32_t i = 0; i < call->draft.source_count; i++)
+        bytes += record_memory(view_def_record, &call->draft.sources[i].definition);
+    if (bytes <= FREE_BYTES || set_held(call, bytes))
+        return 0;
+    return memory_budget_fail(call->context.memory, bytes - call->held, msg);
+}
+
 /* ---- Completion ---- */
 
 static void op_free(struct op_call *call)
@@ -150,7 +174,7 @@ static void op_free(struct op_call *call)
         record_close(view_def_record, &call->stmt.view);
     for (uint32_t i = 0; i < call->draft.source_count; i++) {
         record_close(view_def_record, &call->draft.sources[i].definition);
-        buf_close(&call->draft.sources[i].trees);
+        schema_close(&call->draft.sources[i].schema);
     }
     free(call->draft.sources);
     op_end_growth(call);
@@ -158,6 +182,8 @@ static void op_free(struct op_call *call)
     msg_declare_lost_reply_close(&call->lost);
     buf_close(&call->draft.response);
     buf_close(&call->text);
+    if (call->held > 0)
+        (void)set_held(call, 0);
     free(call);
 }
 
@@ -275,7 +301,7 @@ static void on_worked(void *data, int err)
     struct op_call *call = data;
     struct tg_errmsg msg = call->work_msg;
 
-    if (err != 0 || (err = call->after_work(call, &msg)) != 0)
+    if (err != 0 || (err = hold(call, &msg)) != 0 || (err = call->after_work(call, &msg)) != 0)
         op_fail(call, err, &msg);
 }
 
@@ -288,13 +314,14 @@ void op_offload(struct op_call *call, op_work *work, op_step *step)
         on_worked(call, run_work(call));
         return;
     }
-    const size_t bytes =
-        call->text.len + call->draft.response.len + schema_bytes(&call->stmt.schema);
-    int err =
-        op_workers_submit(call->context.workers, call->user, bytes, run_work, on_worked, call);
+    struct tg_errmsg msg = {0};
+    int err = hold(call, &msg);
+    if (err == 0)
+        err = op_workers_submit(call->context.workers, call->user, run_work, on_worked, call);
+    if (err == TG_BUSY)
+        tg_fail(&msg, err, "too many statements are waiting; retry later");
     if (err != 0)
-        op_fail(call, err,
-                TG_ERRMSG(err == TG_BUSY ? "too many statements are waiting; retry later" : ""));
+        op_fail(call, err, &msg);
 }
 
 /* ---- Reads ---- */

@@ -18,14 +18,15 @@ typedef int op_printer(const struct op_call *call, struct json_writer *out, stru
 typedef bool op_condition(const struct op_call *call);
 /* Continues a call, which it may complete, and returns 0. After an error the caller fails the call. */
 typedef int op_step(struct op_call *call, struct tg_errmsg *msg);
-/* Runs on a worker. It may change the call, but must not complete it or use its context. */
+/* Runs on a worker. It may change the call, but must not complete it or use its context, except
+ * for the budget. */
 typedef int op_work(struct op_call *call, struct tg_errmsg *msg);
 
-/* A table or view that a new view reads. A table has no query; one that is not copied yet, no columns. */
+/* A table or view that a new view reads. It has only its names until it is looked up. */
 struct view_source {
     char db[NAME_BYTES];
     struct view_def definition;
-    struct buf trees; /* the type nodes of a table's nested columns, in their order */
+    struct schema schema; /* of a table; shared with the catalog */
 };
 
 /* Where a lister goes on after TG_INCOMPLETE. */
@@ -59,6 +60,7 @@ struct op_call {
     op_work *work;                      /* this and the next two: see op_offload */
     op_step *after_work;
     struct tg_errmsg work_msg;
+    size_t held; /* bytes charged to context.memory */
     /* Copies from the state for the worker, and what it makes of them. All owned. */
     struct {
         table_id table;

@@ -127,9 +127,9 @@ static int copy_table(struct op_call *call, struct tg_errmsg *msg)
                table->distribution_count * sizeof *table->distribution);
         call->stmt.partitions = partition_map_like(&table->partitions);
     }
-    return call->stmt.kind == STATEMENT_ADD_PARTITIONS || call->stmt.indexes.count > 0
-               ? schema_copy(&table->schema, &call->stmt.schema)
-               : 0;
+    if (call->stmt.kind == STATEMENT_ADD_PARTITIONS || call->stmt.indexes.count > 0)
+        call->stmt.schema = schema_share(&table->schema);
+    return 0;
 }
 
 /* A participant of 0.2.0 would store NULL for "true" and "false" in such a column. */

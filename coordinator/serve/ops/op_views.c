@@ -20,27 +20,6 @@ enum { CHECK_MEMORY_BYTES = 64 << 20, CHECK_S = 3 };
 
 /* ---- CREATE and ALTER ---- */
 
-static void describe_table(const struct table *table, struct view_source *source)
-{
-    const struct schema *schema = &table->schema;
-    struct view_def *out = &source->definition;
-
-    out->column_count = schema_visible_count(schema);
-    out->columns = tg_must_calloc(out->column_count, sizeof *out->columns);
-    for (uint32_t i = 0; i < out->column_count; i++) {
-        const struct schema_column *from = &schema->columns[schema_declared(schema, i)];
-
-        out->columns[i] = (struct sql_column){.kind = from->type.kind,
-                                              .precision = from->type.precision,
-                                              .scale = from->type.scale,
-                                              .length = from->type.length};
-        strcpy(out->columns[i].name, from->name);
-        if (type_is_nested(from->type))
-            buf_append(&source->trees, from->tree, from->tree->size * sizeof *from->tree);
-    }
-    TG_CHECK_MEMORY(source->trees.err == 0);
-}
-
 static int copy_source(const struct op_call *call, struct view_source *source,
                        struct tg_errmsg *msg)
 {
@@ -64,25 +43,19 @@ static int copy_source(const struct op_call *call, struct view_source *source,
     if (view != NULL)
         record_copy(view_def_record, view, &source->definition);
     else
-        describe_table(table, source);
+        source->schema = schema_share(&table->schema);
     return 0;
 }
 
-static struct sql_source_column *columns_of(const struct view_source *source)
+static struct sql_source_column *columns_of(struct sql_context *ctx, const struct schema *schema)
 {
-    const struct view_def *table = &source->definition;
-    const struct type_node *tree = (const void *)source->trees.data;
-    struct sql_source_column *columns = tg_must_calloc(table->column_count, sizeof *columns);
+    const uint32_t count = schema_visible_count(schema);
+    struct sql_source_column *columns = sql_alloc(ctx, count, sizeof *columns);
 
-    for (uint32_t i = 0; i < table->column_count; i++) {
-        const struct sql_column *c = &table->columns[i];
+    for (uint32_t i = 0; columns != NULL && i < count; i++) {
+        const struct schema_column *c = &schema->columns[schema_declared(schema, i)];
 
-        columns[i] = (struct sql_source_column){
-            .name = c->name, .type = {c->kind, c->precision, c->scale, c->length}};
-        if (type_is_nested(columns[i].type)) {
-            columns[i].tree = tree;
-            tree += tree->size;
-        }
+        columns[i] = (struct sql_source_column){.name = c->name, .type = c->type, .tree = c->tree};
     }
     return columns;
 }
@@ -99,7 +72,8 @@ static void no_scan(void *data, const struct sql_scan *scan)
 static int check_query(struct op_call *call, struct tg_errmsg *msg)
 {
     struct sql_session session = {.db = ""};
-    struct memory_budget memory = {.limit = CHECK_MEMORY_BYTES,
+    struct memory_budget memory = {.parent = call->context.memory,
+                                   .limit = CHECK_MEMORY_BYTES,
                                    .holders = "the checks of a view",
                                    .advice = "simplify its query"};
     struct sql_context ctx = {.session = &session,
@@ -113,6 +87,7 @@ static int check_query(struct op_call *call, struct tg_errmsg *msg)
     struct view_def view;
 
     record_copy(view_def_record, &call->stmt.view, &view);
+    memcpy(session.user, call->user, sizeof session.user);
     memcpy(session.db, call->request_db[0] != '\0' ? call->request_db : call->db,
            sizeof session.db);
     struct memory_account *outer = sql_enter(&ctx);
@@ -127,10 +102,11 @@ static int check_query(struct op_call *call, struct tg_errmsg *msg)
         } else if (source->definition.query.len > 0) {
             sql_expand_view(&ctx, &statement, i, &source->definition);
         } else {
-            columns[i] = columns_of(source);
-            tables[i] = (struct sql_source_table){.column_count = source->definition.column_count,
-                                                  .columns = columns[i],
-                                                  .scan = no_scan};
+            columns[i] = columns_of(&ctx, &source->schema);
+            tables[i] =
+                (struct sql_source_table){.column_count = schema_visible_count(&source->schema),
+                                          .columns = columns[i],
+                                          .scan = no_scan};
         }
     }
     const bool is_defined = ctx.err == 0 && call->draft.source_count == copied &&
@@ -143,7 +119,7 @@ static int check_query(struct op_call *call, struct tg_errmsg *msg)
     }
     record_close(view_def_record, &view);
     for (uint32_t i = 0; i < copied; i++)
-        free(columns[i]);
+        memory_free(columns[i]);
     sql_context_close(&ctx);
     if (ctx.err == TG_TIMEOUT)
         return tg_fail(msg, TG_TOO_LARGE,
@@ -172,7 +148,8 @@ static int copy_sources(struct op_call *call, struct tg_errmsg *msg)
     int err = 0;
 
     for (uint32_t i = 0; i < call->draft.source_count && err == 0; i++) {
-        if (call->draft.sources[i].definition.column_count > 0)
+        if (call->draft.sources[i].definition.column_count > 0 ||
+            call->draft.sources[i].schema.column_count > 0)
             continue;
         is_complete = false;
         err = copy_source(call, &call->draft.sources[i], msg);

@@ -11,14 +11,11 @@
 #include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 
-enum { WAITING_BYTES_MAX = 32 * 1024 * 1024 };
-
 static const struct thread_pool_options POOL = {
     .threads_max = 4, .queue_max = 256, .stack_bytes = 2 << 20};
 
 struct task {
     struct op_workers *workers; /* NULL once they are stopped */
-    size_t bytes;
     int (*work)(void *data);
     void (*done)(void *data, int err);
     void *data;
@@ -43,15 +40,14 @@ struct op_workers {
     struct thread_pool *pool;
     atomic_bool stopped;
     struct task *tasks;
-    size_t bytes; /* of the tasks */
     struct stepper *steppers;
 };
 
-struct op_workers *op_workers_open(struct loop *loop)
+struct op_workers *op_workers_open(struct loop *loop, struct memory_budget *memory)
 {
     struct op_workers *w = tg_must_calloc(1, sizeof *w);
 
-    w->pool = thread_pool_open(&POOL);
+    w->pool = thread_pool_open(&POOL, memory);
     w->loop = loop;
     return w;
 }
@@ -59,7 +55,6 @@ struct op_workers *op_workers_open(struct loop *loop)
 static void complete(struct op_workers *w, struct task *task, int err)
 {
     DL_DELETE(w->tasks, task);
-    w->bytes -= task->bytes;
     task->workers = NULL;
     task->done(task->data, err);
 }
@@ -106,27 +101,13 @@ static void run(void *data)
     loop_post(task->workers->loop, &task->post);
 }
 
-static bool can_queue(const struct op_workers *w, uint64_t user, size_t bytes)
-{
-    size_t held = 0;
-
-    if (w->tasks == NULL || w->bytes + bytes <= WAITING_BYTES_MAX)
-        return true;
-    for (const struct task *task = w->tasks; task != NULL; task = task->next)
-        held += task->item.user == user ? task->bytes : 0;
-    return bytes <= fair_share_available(WAITING_BYTES_MAX, w->bytes, held);
-}
-
-int op_workers_submit(struct op_workers *w, const char *user, size_t bytes, int (*work)(void *data),
+int op_workers_submit(struct op_workers *w, const char *user, int (*work)(void *data),
                       void (*done)(void *data, int err), void *data)
 {
     if (atomic_load(&w->stopped))
         return TG_NOT_LEADER;
-    if (!can_queue(w, fair_share_user(user), bytes))
-        return TG_BUSY;
     struct task *task = tg_must_malloc(sizeof *task);
     *task = (struct task){.workers = w,
-                          .bytes = bytes,
                           .work = work,
                           .done = done,
                           .data = data,
@@ -138,7 +119,6 @@ int op_workers_submit(struct op_workers *w, const char *user, size_t bytes, int 
         return err;
     }
     DL_APPEND(w->tasks, task);
-    w->bytes += bytes;
     return 0;
 }
 

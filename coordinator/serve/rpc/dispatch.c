@@ -151,6 +151,7 @@ static struct op_context context_of(const struct dispatch *dispatch)
                                .network = dispatch->network,
                                .waits = dispatch->waits,
                                .workers = dispatch->workers,
+                               .memory = dispatch->memory,
                                .has_tls = dispatch->has_tls,
                                .growth = dispatch->growth,
                                .jobs = &dispatch->jobs,

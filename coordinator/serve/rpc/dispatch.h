@@ -48,7 +48,8 @@ struct dispatch {
     struct network *network;
     struct op_waits *waits;
     bool has_tls;
-    struct op_workers *workers; /* this and the next may be NULL; see struct op_context */
+    struct memory_budget *memory; /* this and the next two may be NULL; see struct op_context */
+    struct op_workers *workers;
     struct op_growth *growth;
     struct daemon *publisher;
     struct daemon *jobs;           /* may be NULL */

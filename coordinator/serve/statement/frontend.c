@@ -19,7 +19,7 @@ struct frontend *frontend_open(struct leader_link *link, const struct frontend_o
 
     /* The link has accepted the same secret. */
     TG_CHECK(rpc_pool_init(&f->participants, link->loop, link->pool.secret, NULL) == 0);
-    f->sql_workers = thread_pool_open(&SQL_WORKERS);
+    f->sql_workers = thread_pool_open(&SQL_WORKERS, options->memory);
     f->participants.fail_fast_ms = PARTICIPANT_DOWN_MS;
     f->link = link;
     f->options = *options;

@@ -47,7 +47,8 @@ struct sql_call {
     struct loop_call post;
     struct sql_context ctx; /* its error is the call's */
     struct memory_budget *memory;
-    size_t held;            /* for its text and result sets */
+    size_t bytes;           /* of its session, text and result sets */
+    size_t held;            /* the charge for them */
     struct process process; /* listed while no participant or MySQL connection stands for it */
 
     /* On a participant. */
@@ -109,7 +110,8 @@ static bool hold(struct sql_call *call, size_t bytes)
 {
     struct tg_errmsg msg;
 
-    if (bytes <= INBOUND_FREE_BYTES || set_held(call, call->held + bytes))
+    call->bytes += bytes;
+    if (call->bytes <= INBOUND_SMALL_BYTES || set_held(call, call->bytes))
         return true;
     const int err = memory_budget_fail(call->memory, bytes, &msg);
     return sql_fail_with(&call->ctx, err, &msg);
@@ -461,10 +463,20 @@ static void on_input(struct loop_call *step)
 
 /* ---- Here ---- */
 
+/* Every connection may have a statement that waits for the leader, so the account's steps are small.
+ * It does not wait for memory, because the statements that hold it need the same few threads. */
 static void submit(struct sql_call *call, void (*work)(void *data))
 {
+    const struct memory_account_options options = {.budget = call->ctx.memory,
+                                                   .user = fair_share_user(call->open.session.user),
+                                                   .small_bytes = 1024 * 1024,
+                                                   .guaranteed_bytes = INBOUND_SMALL_BYTES,
+                                                   .step_bytes = 4096};
+
+    if (call->ctx.account == NULL)
+        call->ctx.account = memory_account_open(&options);
     call->work = (struct thread_pool_item){
-        .run = work, .data = call, .user = fair_share_user(call->open.session.user)};
+        .run = work, .data = call, .user = options.user, .account = call->ctx.account};
     int err = thread_pool_submit(call->frontend->sql_workers, &call->work);
     if (err != 0) {
         sql_fail(&call->ctx, err, "too many statements are waiting; retry later");
@@ -533,6 +545,7 @@ static void continue_select(struct loop_call *step)
     if (finish_if_stopped(call))
         return;
     if (call->statement.kind == SQL_NONE) {
+        sql_context_close(&call->ctx);
         process_remove(&call->process);
         run_on_participant(call);
     } else if (call->filter.at > 0 && call->result_set_count == 0) {
@@ -603,18 +616,13 @@ static void parse(void *data)
     struct sql_call *call = data;
     struct sql_context *ctx = &call->ctx;
 
-    /* The tree can be a hundred times as large as the text. */
-    if (call->held > 0)
-        sql_enter(ctx);
     const bool is_local =
         sql_check(ctx, 0) && sql_context_open(ctx) && parse_select(call) &&
         sql_is_local(ctx, &call->statement) &&
         (call->statement.table_count == 0 || sql_make_lenient(ctx, &call->statement));
-    memory_account_enter(NULL);
     if (!is_local) {
         sql_statement_close(&call->statement);
         call->statement = (struct sql_statement){0};
-        sql_context_close(ctx);
     } else if (call->statement.table_count == 0) {
         execute(call);
         return;
@@ -792,7 +800,10 @@ struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_sess
         call->text_sent = text.len = QUERY_TEXT_MAX;
         call->open.more_text = (uint32_t)(call->long_text.len - text.len);
     }
-    if (hold(call, 3 * text.len)) /* it is copied into a message, and that for each attempt */
+    /* Both are copied into a message, and that for each attempt. The end of a transaction frees
+     * memory, and is never refused. */
+    if (session->step > SQL_TXN_WRITE ||
+        hold(call, 3 * (text.len + record_memory(sql_session_record, &call->open.session))))
         buf_append(&call->open.text, text.data, text.len);
     sql_check(&call->ctx, call->open.text.err);
     post(call, session->step > SQL_TXN_WRITE ? on_step_started : on_started);

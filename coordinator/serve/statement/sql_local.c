@@ -122,8 +122,8 @@ static void read_table(struct sql_context *ctx, struct slice result, struct loca
     if (!sql_check(ctx, result_check(result)))
         return;
     result_open(&in, result);
-    t->columns = sql_calloc(ctx, in.column_count, sizeof *t->columns);
-    t->names = sql_calloc(ctx, in.column_count, sizeof *t->names);
+    t->columns = sql_alloc(ctx, in.column_count, sizeof *t->columns);
+    t->names = sql_alloc(ctx, in.column_count, sizeof *t->names);
     for (uint32_t i = 0; i < in.column_count && ctx->err == 0; i++) {
         if (in.names[i].len > 0 && in.names[i].len < sizeof *t->names)
             memcpy(t->names[i], in.names[i].data, in.names[i].len);
@@ -162,8 +162,8 @@ static bool run(struct sql_context *ctx, const struct sql_statement *statement,
         sql_run_query(ctx, statement, descriptions, output);
     for (uint32_t i = 0; i < statement->table_count; i++) {
         row_buffer_close(&tables[i].rows);
-        free(tables[i].columns);
-        free(tables[i].names);
+        memory_free(tables[i].columns);
+        memory_free(tables[i].names);
     }
     memory_account_enter(outer);
     return ctx->err == 0;

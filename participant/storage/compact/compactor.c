@@ -739,7 +739,7 @@ struct compactor *compactor_open(const struct compactor_options *options)
         [WORKER_LARGE] = {.threads_max = 1, .queue_max = 1}};
     /* The merge worker uses the last pool, which is therefore opened first and closed last. */
     for (int worker = WORKERS; worker-- > 0;)
-        c->pools[worker] = thread_pool_open(&pools[worker]);
+        c->pools[worker] = thread_pool_open(&pools[worker], THREAD_POOL_BACKGROUND);
     return c;
 }
 

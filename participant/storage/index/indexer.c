@@ -151,7 +151,7 @@ struct indexer *indexer_open(struct store *store, struct tablet_set *tablets, st
     pthread_mutex_init(&x->lock, NULL);
     const struct thread_pool_options options = {
         .threads_min = 1, .threads_max = 1, .on_idle = run_round, .data = x};
-    x->pool = thread_pool_open(&options);
+    x->pool = thread_pool_open(&options, THREAD_POOL_BACKGROUND);
     return x;
 }
 

@@ -8,7 +8,6 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
-#include "common/base/memory_account.h"
 #include "common/base/thread_pool.h"
 #include "common/rpc/rpc.h"
 #include "participant/storage/repair/image_reader.h"
@@ -311,16 +310,12 @@ static void finish(struct request *r, int err)
 static void handle_request(void *data)
 {
     struct request *r = data;
-    struct memory_account *account = memory_account_open_unlimited(store_memory(r->source->store));
 
-    memory_account_enter(account);
     acquire_lease(r);
     tablet_set_state(r->source->tablets, r->ref.tablet, &r->state);
     int err = atomic_load(&r->source->closing) ? TG_CLOSED : serve(r);
     tablet_state_close(&r->state);
     release_lease(r);
-    memory_account_enter(NULL);
-    memory_account_close(account);
     if (err == TG_CORRUPT || (r->type == MSG_CLONE_LIST && r->list.suspect))
         tablet_set_suspect(r->source->tablets, r->ref.tablet);
     finish(r, err);
@@ -340,7 +335,7 @@ struct clone_source *clone_source_open(struct store *store, struct tablet_set *t
     s->tablets = tablets;
     s->clock = clock;
     pthread_mutex_init(&s->lock, NULL);
-    s->pool = thread_pool_open(&options);
+    s->pool = thread_pool_open(&options, store_memory(s->store));
     return s;
 }
 

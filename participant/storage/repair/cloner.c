@@ -9,7 +9,6 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/base/memory_account.h"
 #include "common/base/thread_pool.h"
 #include "participant/storage/repair/tablet_verify.h"
 
@@ -200,12 +199,7 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
     if (known != 0 && (clone->request.check_from == 0 || known < clone->request.check_from))
         clone->request.check_from = known;
     clone->unfinished = take_unfinished(cloner, clone->request.tablet, 0).copy;
-    /* Requests may depend on the repair, so it must not wait for their memory. */
-    struct memory_account *account = memory_account_open_unlimited(store_memory(clone->store));
-    memory_account_enter(account);
     int err = clone_tablet_run(clone, &end, &msg);
-    memory_account_enter(NULL);
-    memory_account_close(account);
     keep_unfinished(cloner, clone->request.tablet, clone->unfinished);
 
     *reply = (struct msg_clone_reply){.state = err == 0 ? CLONE_DONE : CLONE_FAILED,
@@ -320,7 +314,8 @@ struct cloner *cloner_open(const struct cloner_options *options)
     c->options = *options;
     throttle_init(&c->throttle, options->clock, options->bytes_per_s);
     pthread_mutex_init(&c->lock, NULL);
-    c->pool = thread_pool_open(&pool_options);
+    /* Requests may depend on a repair, so it stays in the pool's account, which never waits. */
+    c->pool = thread_pool_open(&pool_options, store_memory(options->store));
     return c;
 }
 

@@ -66,7 +66,7 @@ struct gc *gc_open(struct store *store, struct tablet_set *tablets)
         .threads_min = 1, .threads_max = 1, .queue_max = GC_QUEUE_MAX};
     struct gc *g = tg_must_calloc(1, sizeof *g);
 
-    g->pool = thread_pool_open(&options);
+    g->pool = thread_pool_open(&options, THREAD_POOL_BACKGROUND);
     g->store = store;
     g->tablets = tablets;
     pthread_mutex_init(&g->lock, NULL);

@@ -124,7 +124,7 @@ void kafka_source_open(const struct host_policy *hosts, struct memory_budget *me
     *kafka = (struct kafka_source){.hosts = hosts, .lock = PTHREAD_MUTEX_INITIALIZER};
     memory_budget_init(&kafka->prefetch, memory,
                        MAX(memory->limit / 4, KAFKA_PREFETCH_BYTES / 2 * 3), "Routine Loads", NULL);
-    kafka->closer = thread_pool_open(&closer);
+    kafka->closer = thread_pool_open(&closer, THREAD_POOL_BACKGROUND);
     *source =
         (struct task_source){.probe = probe, .load = load, .tick = expire_clients, .ctx = kafka};
 }

@@ -43,7 +43,7 @@ static void test_allocations_are_charged_first(void **state)
 
     (void)state;
     assert_int_equal(buf_reserve(&text, 32 * MIB), 0);
-    assert_int_equal(atomic_load(&budget.used), 52 * MIB);
+    assert_int_equal(atomic_load(&budget.used), 52 * MIB + MIB / 16); /* a step for the header */
     assert_false(memory_account_explain(account, TG_NOMEM, &msg));
     assert_null(memory_realloc(block, 25 * MIB)); /* an eighth is for small accounts */
     assert_int_equal(buf_reserve(&text, 33 * MIB), TG_NOMEM);

@@ -22,7 +22,7 @@ static void open_pool(struct thread_pool_options options)
     sem_init(&started, 0, 0);
     sem_init(&release, 0, 0);
     finished = 0;
-    pool = thread_pool_open(&options);
+    pool = thread_pool_open(&options, THREAD_POOL_BACKGROUND);
 }
 
 static void release_and_close(int items)
@@ -184,12 +184,46 @@ static void test_idle_threads_exit_and_restart(void **state)
     pthread_key_delete(key);
 }
 
+static void hold_memory(void *block)
+{
+    *(void **)block = memory_alloc(1 << 20);
+    hold(NULL);
+}
+
+static void test_items_run_in_an_account(void **state)
+{
+    static struct memory_budget of_pool = {.limit = 1}, of_request = {.limit = 1};
+    void *blocks[2];
+    struct thread_pool_item items[2] = {{.run = hold_memory, .data = &blocks[0]},
+                                        {.run = hold_memory,
+                                         .data = &blocks[1],
+                                         .account = memory_account_open_unlimited(&of_request)}};
+
+    (void)state;
+    sem_init(&started, 0, 0);
+    sem_init(&release, 0, 0);
+    finished = 0;
+    pool = thread_pool_open(&(struct thread_pool_options){.threads_max = 2}, &of_pool);
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(thread_pool_submit(pool, &items[i]), 0);
+        sem_wait(&started);
+    }
+    assert_int_equal(atomic_load(&of_pool.used) >> 20, 1);
+    assert_int_equal(atomic_load(&of_request.used) >> 20, 1);
+    memory_free(blocks[1]);
+    memory_account_close(items[1].account); /* before its thread has left it */
+    release_and_close(2);
+    assert_int_equal(atomic_load(&of_pool.used) + atomic_load(&of_request.used), 0);
+    memory_free(blocks[0]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_close_runs_queued_items_in_order),
         cmocka_unit_test(test_other_users_pass_a_full_queue),
         cmocka_unit_test(test_limits),
+        cmocka_unit_test(test_items_run_in_an_account),
         cmocka_unit_test(test_steal),
         cmocka_unit_test(test_spares_replace_blocked_threads),
         cmocka_unit_test(test_on_idle_repeats),

@@ -12,6 +12,8 @@
 
 #include <cmocka.h>
 
+#include "common/codec/record.h"
+
 #include "common/codec/msgpack.h"
 
 #define T(k)       ((struct column_type){.kind = TYPE_##k})
@@ -307,13 +309,38 @@ static void test_column_limit(void **state)
     schema_close(&back);
 }
 
+static void test_shared_columns_last_until_the_last_close(void **state)
+{
+    struct schema built, decoded;
+
+    (void)state;
+    build(&built);
+    record_copy(schema_record, &built, &decoded);
+    struct schema shared = schema_share(&decoded), changed = schema_share(&shared);
+    assert_ptr_equal(changed.columns, decoded.columns);
+    schema_unshare(&changed);
+    schema_remove_column(&changed, 0);
+    assert_true(record_memory(schema_record, &changed) + sizeof *shared.columns <=
+                record_memory(schema_record, &shared));
+    record_close(schema_record, &decoded);
+    schema_close(&changed);
+    assert_same_schema(&built, &shared);
+    schema_close(&shared);
+    schema_close(&built);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_column_lookup),   cmocka_unit_test(test_delete_sign_column),
-        cmocka_unit_test(test_round_trip),      cmocka_unit_test(test_corrupt_encoding),
-        cmocka_unit_test(test_invalid_columns), cmocka_unit_test(test_defaults),
-        cmocka_unit_test(test_key_rules),       cmocka_unit_test(test_column_limit),
+        cmocka_unit_test(test_shared_columns_last_until_the_last_close),
+        cmocka_unit_test(test_column_lookup),
+        cmocka_unit_test(test_delete_sign_column),
+        cmocka_unit_test(test_round_trip),
+        cmocka_unit_test(test_corrupt_encoding),
+        cmocka_unit_test(test_invalid_columns),
+        cmocka_unit_test(test_defaults),
+        cmocka_unit_test(test_key_rules),
+        cmocka_unit_test(test_column_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

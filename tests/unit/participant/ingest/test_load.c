@@ -492,7 +492,7 @@ static bool compare_with_helpers(struct fixture *f, const char *headers, const c
     struct buf parallel = BUF_INIT;
 
     describe_load(f, headers, body, &serial);
-    f->context.helpers = thread_pool_open(&options);
+    f->context.helpers = thread_pool_open(&options, THREAD_POOL_BACKGROUND);
     describe_load(f, headers, body, &parallel);
     const bool used = thread_pool_threads(f->context.helpers) > 0;
     thread_pool_close(f->context.helpers);
@@ -687,8 +687,8 @@ static void test_timeout_with_helpers(void **state)
     struct fixture f;
     (void)state;
     setup(&f, KEY_DUPLICATE, 1, "k INT, v INT", 2);
-    f.context.helpers =
-        thread_pool_open(&(struct thread_pool_options){.threads_max = 1, .queue_max = 8});
+    f.context.helpers = thread_pool_open(
+        &(struct thread_pool_options){.threads_max = 1, .queue_max = 8}, THREAD_POOL_BACKGROUND);
     f.context.chunk_bytes = 100;
     f.ms_per_read = 100;
     assert_int_equal(load(&f, "timeout: 3", buf_cstr(&body)), LOAD_FAIL);

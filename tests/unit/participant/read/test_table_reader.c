@@ -418,7 +418,8 @@ static void test_read_waits_for_unpublished_version(void **state)
     assert_int_equal(run(f, 0, 1, 0, small, &late.taking, &msg), TG_LIMIT);
     log_set_sink(count_refusals, &late);
     struct thread_pool *pool = thread_pool_open(
-        &(struct thread_pool_options){.threads_max = 1, .spares_max = 1, .queue_max = 2});
+        &(struct thread_pool_options){.threads_max = 1, .spares_max = 1, .queue_max = 2},
+        THREAD_POOL_BACKGROUND);
     for (size_t i = 0; i < 2; i++)
         assert_int_equal(thread_pool_submit(pool, &items[i]), 0);
     int err = completion_wait(&late.read);
@@ -449,8 +450,8 @@ static void test_waiting_read_gives_up_its_thread(void **state)
     struct fixture *f = *state;
     struct late_bind late = {.fixture = f, .read = COMPLETION_INIT};
     struct thread_pool_item items[] = {{.run = read_in_vain, .data = &late}, {.run = do_nothing}};
-    struct thread_pool *pool =
-        thread_pool_open(&(struct thread_pool_options){.threads_max = 1, .queue_max = 2});
+    struct thread_pool *pool = thread_pool_open(
+        &(struct thread_pool_options){.threads_max = 1, .queue_max = 2}, THREAD_POOL_BACKGROUND);
 
     read_table_load(&f->table, &(struct made_row){1, "new", false}, 1, 10, 0);
     f->first_unpublished = 1;
