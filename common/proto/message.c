@@ -202,6 +202,7 @@ PART_DEFINE(read_point_version, READ_POINT_VERSION_FIELDS);
 MESSAGE_DEFINE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS,
                .validate = validate_read_point_reply);
 PART_DEFINE(read_point_table, READ_POINT_TABLE_FIELDS);
+PART_DEFINE(table_event, TABLE_EVENT_FIELDS);
 MESSAGE_DEFINE(msg_read_database_reply, MSG_READ_DATABASE_REPLY_FIELDS);
 MESSAGE_DEFINE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 MESSAGE_DEFINE(msg_read_tablet_reply, MSG_READ_TABLET_REPLY_FIELDS);

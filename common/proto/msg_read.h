@@ -129,7 +129,7 @@ enum version_kind {
 RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_NOT_YET (no such version yet), TG_FUTURE (more than 500 ms ahead),
- * TG_EXPIRED (with CAUSE_HISTORY_EXPIRED). */
+ * TG_EXPIRED (with CAUSE_HISTORY_EXPIRED or CAUSE_NAME_REUSED). */
 #define MSG_READ_POINT_REPLY_FIELDS(F)                                                            \
     F(UINT(table_id), table)                                                                      \
     F(UINT(version_t), version)                                                                   \
@@ -168,20 +168,29 @@ void msg_read_point_reply_init(struct msg_read_point_reply *reply);
 
 /* ---- MSG_READ_DATABASE ---- */
 
-enum { READ_TABLES_MAX = 2 * TABLES_PER_TXN_MAX };
+enum { READ_TABLES_MAX = 2 * TABLES_PER_TXN_MAX, READ_EVENTS_MAX = 512 };
 
 #define READ_POINT_TABLE_FIELDS(F) \
     F(CHARS(NAME_BYTES), name)     \
     F(RECORD(msg_read_point_reply), point)
 RECORD_DECLARE(read_point_table, READ_POINT_TABLE_FIELDS);
 
+/* A table was renamed, dropped (`to` is "") or recovered (`from` is ""). */
+#define TABLE_EVENT_FIELDS(F)  \
+    F(CHARS(NAME_BYTES), from) \
+    F(CHARS(NAME_BYTES), to)   \
+    F(UINT(version_t), version) /* that was visible then */
+RECORD_DECLARE(table_event, TABLE_EVENT_FIELDS);
+
 /* The request is a msg_read_point of changes, with times as bounds and without a table. The response
  * lists all versions that completed between its lower bound and until_us. */
-#define MSG_READ_DATABASE_REPLY_FIELDS(F)                                      \
-    F(UINT(db_id), database)                                                   \
-    F(UINT(uint64_t), until_us)                                                \
-    F(BOOL, more) /* until_us was lowered to limit the size of the response */ \
-    F(LIST(RECORD(read_point_table), table_count, READ_TABLES_MAX), tables) /* by id */
+#define MSG_READ_DATABASE_REPLY_FIELDS(F)                                                       \
+    F(UINT(db_id), database)                                                                    \
+    F(UINT(uint64_t), until_us)                                                                 \
+    F(BOOL, more) /* until_us was lowered to limit the size of the response */                  \
+    F(LIST(RECORD(read_point_table), table_count, READ_TABLES_MAX), tables)   /* by id */       \
+    F(ADDED(LIST(RECORD(table_event), event_count, READ_EVENTS_MAX)), events) /* at until_us */ \
+    F(ADDED(BOOL), name_reused) /* the name meant another database at the time of a bound */
 MESSAGE_DECLARE(msg_read_database_reply, MSG_READ_DATABASE_REPLY_FIELDS);
 
 /* ---- MSG_READ_TABLET ---- */

@@ -531,7 +531,9 @@ paths:
       operationId: getDatabaseChanges
       tags: [Reads]
       summary: Read the changes of all tables in commit order
-      description: Either after or token is required. Bounds are times.
+      description: >-
+        Either after or token is required. Bounds are times. Besides rows, the feed has the events
+        rename_table, drop_table and recover_table.
       servers: [*coordinator, *participant]
       x-requires: [SELECT_PRIV]
       parameters:

@@ -4,6 +4,7 @@
 #include "participant/read/feed.h"
 
 #include "formats/arrow/arrow_writer.h"
+#include "participant/read/feed_text.h"
 #include "participant/read/table_feed.h"
 
 int feed_run_table(const struct table_reader_context *reader, const struct read_request *request,
@@ -81,6 +82,9 @@ int feed_run_database(const struct table_reader_context *reader, const struct re
         feed_page_set_end(&context.page, &end);
         err = merge_tables(point, feeds, &context.page);
     }
+    for (uint32_t i = 0; i < point->event_count && context.page.end.after == point->until_us; i++)
+        feed_text_table_event(&point->events[i], point->until_us, request->format,
+                              &context.page.text);
     for (uint32_t i = 0; i < point->table_count; i++)
         table_feed_close(feeds[i]);
     return feed_page_finish(&context.page, err, rest);

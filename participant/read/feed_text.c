@@ -17,6 +17,7 @@ struct change {
     const char *action;
     struct slice omitted; /* formatted */
     struct slice partition, values;
+    const char *new_name;
     const struct vector *columns; /* NULL for an event */
     uint32_t row;
 };
@@ -102,6 +103,8 @@ static void write_line(struct feed_text *t, const struct change *c)
         add_field(t, "_partition", c->partition);
         add_field(t, "_values", c->values);
     }
+    if (c->new_name != NULL)
+        add_field(t, "_to", slice_str(c->new_name));
     if (c->columns == NULL) {
         buf_append_str(t->out, is_json(t) ? "{" : "");
         buf_append(t->out, t->prefix.data, t->prefix.len);
@@ -179,6 +182,24 @@ void feed_text_events(struct feed_text *t, const struct read_point_version *v)
         else if (partition_is_truncated_by(&map->list[i], v->version))
             write_event(t, v, "truncate_partition", &map->list[i]);
     }
+}
+
+void feed_text_table_event(const struct table_event *event, uint64_t time_us,
+                           enum result_format format, struct buf *out)
+{
+    const struct read_point_version version = {.version = event->version, .time_us = time_us};
+    struct feed_text t = {.table = event->from, .out = out, .format = format, .prefix = BUF_INIT};
+    struct change change = {.version = &version, .op = "drop_table"};
+
+    if (event->from[0] == '\0') {
+        change.op = "recover_table";
+        t.table = event->to;
+    } else if (event->to[0] != '\0') {
+        change.op = "rename_table";
+        change.new_name = event->to;
+    }
+    write_change(&t, &change);
+    buf_close(&t.prefix);
 }
 
 static bool has_rule(const struct feed_text *t, struct slice rules, enum column_rule rule)

@@ -32,5 +32,8 @@ void feed_text_image(struct feed_text *text, const struct read_point_version *ve
                      uint32_t row);
 /* One line for the table or for each partition that the version empties. */
 void feed_text_events(struct feed_text *text, const struct read_point_version *version);
+/* Appends one line of the feed of a database, as JSON or CSV. */
+void feed_text_table_event(const struct table_event *event, uint64_t time_us,
+                           enum result_format format, struct buf *out);
 
 #endif

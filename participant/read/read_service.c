@@ -95,6 +95,7 @@ struct read_work {
     unsigned stale_points;
     struct loop_timer *poll_timer; /* exists only between polls */
     uint64_t poll_deadline_ms;
+    table_id polled_table; /* of the previous poll */
     struct thread_pool_item item;
     bool express;
     bool blocked;
@@ -113,7 +114,7 @@ struct batch {
 
 static void discard_database(struct read_work *work)
 {
-    if (work->database.table_count == 0)
+    if (work->database.database == 0)
         return;
     for (uint32_t i = 0; work->table_pins != NULL && i < work->database.table_count; i++)
         read_pins_release(&work->table_pins[i]);
@@ -492,11 +493,13 @@ static bool should_poll(const struct read_work *work)
 {
     return work->request->kind == READ_CHANGES && work->request->bound.at == READ_LATEST &&
            work->point.version <= work->point.after && work->database.table_count == 0 &&
+           work->database.event_count == 0 && !work->database.more &&
            loop_now_ms(work->service->loop) < work->poll_deadline_ms;
 }
 
 static void poll_later(struct read_work *work)
 {
+    work->polled_table = work->point.table;
     discard_point(work);
     work->poll_timer = loop_timer_open(work->service->loop, on_poll_timer, work);
     loop_timer_start(work->poll_timer, POLL_MS, 0);
@@ -594,6 +597,13 @@ static void on_resolved(struct read_work *work, int err, const struct tg_errmsg 
         finish(work, TG_INVALID,
                TG_ERRMSG("the token belongs to another database or a dropped one; restart with "
                          "after=earliest"));
+    else if (token_database == 0 && work->database.name_reused)
+        finish(work, TG_EXPIRED,
+               TG_ERRMSG("the name meant another database at the time of after or until; give "
+                         "later times, or restart with after=earliest"));
+    else if (work->polled_table != 0 && work->polled_table != work->point.table)
+        finish(work, TG_EXPIRED,
+               TG_ERRMSG("the table was replaced by another; restart with after=earliest"));
     else if (should_poll(work))
         poll_later(work);
     else if (has_stale_ranges(work))

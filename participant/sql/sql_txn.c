@@ -306,6 +306,18 @@ static bool preallocate(struct sql_work *work, struct written_table *table,
 
 /* ---- Statements ---- */
 
+/* Whether earlier statements wrote the table under a name that now means another. Their batches would be
+ * loaded under the new name, so the leader could not tell. */
+static bool was_replaced(const struct sql_work *work, const struct written_table *table,
+                         const struct sql_table *opened)
+{
+    struct sql_table_name earlier = {.db = ""};
+
+    memcpy(earlier.db, opened->db, sizeof earlier.db);
+    memcpy(earlier.table, table->name, sizeof earlier.table);
+    return strcmp(table->name, opened->name) != 0 && sql_name_is_taken(work, &earlier);
+}
+
 /* Returns NULL after an error. */
 static struct written_table *open_target(struct sql_work *work, const struct sql_table *opened)
 {
@@ -331,6 +343,9 @@ static struct written_table *open_target(struct sql_work *work, const struct sql
     else if (table != NULL && table->schema_id != point->schema.id)
         sql_fail(&work->ctx, TG_CONFLICT, "table '%s' was altered during the transaction",
                  opened->name);
+    else if (table != NULL && was_replaced(work, table, opened))
+        sql_fail(&work->ctx, TG_CONFLICT, "table '%s' was replaced during the transaction",
+                 table->name);
     /* A client's label must be refused by the first statement, as it would be with autocommit. */
     if (work->ctx.err != 0 || (strcmp(txn->shared.label, txn->id) != 0 && !begin(work)))
         return NULL;

@@ -135,7 +135,7 @@ int ddl_names_parse_alter_replace(struct sql_lexer *lexer, struct statement *stm
     parse_other(lexer, stmt, stmt->db, step.other);
     if (sql_lexer_take(lexer, "PROPERTIES") && !parse_swap(lexer))
         step.action = TABLE_REPLACE;
-    sql_lexer_take(lexer, "FORCE");
+    stmt->force = sql_lexer_take(lexer, "FORCE");
     add_step(lexer, stmt, &step);
     return lexer->err;
 }

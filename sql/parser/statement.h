@@ -91,7 +91,7 @@ struct statement {
     enum statement_kind kind;
     uint32_t need;       /* as in its row of statement_list.h */
     bool if_exists;      /* IF EXISTS, or IF NOT EXISTS for CREATE */
-    bool force;          /* DROP … FORCE */
+    bool force;          /* DROP or REPLACE … FORCE */
     char db[NAME_BYTES]; /* "" = the database of the request */
     char table[NAME_BYTES];
     bool stops_at_target; /* this and the next: see statement_parse_target */

@@ -221,7 +221,7 @@ class Round:
         violations, feeds = checks.check(recording)
         counts = {**self.history.counts, **checks.statistics(recording, feeds)}
         for table in self.features.keys if self.features else self.tables:
-            statement(self.cluster.coordinators, f"DROP TABLE IF EXISTS {table}", DB)
+            statement(self.cluster.coordinators, f"DROP TABLE IF EXISTS {table} FORCE", DB)
         purge(self.cluster.coordinators)
         return violations, counts
 

@@ -290,10 +290,12 @@ def test_database_feed_keeps_transactions_whole(cluster):
     b.load("", [(0, 0)])
     for mode, images in (("log", 5000), ("cdc", 5001)):
         found = pages(c, f"_changes?mode={mode}&limit=1", "after=earliest")
+        dropped, found = sum(found[:2], []), found[2:]  # Table creates each table twice
+        assert [row["_op"] for row in dropped] == ["drop_table"] * 2
         tables = [Counter(row["_table"] for row in page) for page in found]
         assert tables == [{"a": 1}, {"a": images, "b": 5000}, {"b": 1}, {}]
         printed = tide.run("tidegate", "changes", "--url", c.address(), "-D", "d", "-m", mode)
-        assert list(map(json.loads, printed.splitlines())) == sum(found, [])
+        assert list(map(json.loads, printed.splitlines())) == sum(found, dropped)
     time = found[1][0]["_time_us"]
     assert fetch(c, f"_changes?mode=cdc&after={time - 1}&until={time}")[0] == found[1]
     fetch(c, "_changes?after=1", status=400)

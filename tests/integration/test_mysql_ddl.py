@@ -175,7 +175,7 @@ def test_rename_replace_and_drop(c, db):
     for _ in range(5):  # so that the participant has a load lease for the name
         c.load_ok("a", "1\n")
     txn = c.precommit("b", "5\n")
-    query(db, "ALTER TABLE a REPLACE WITH TABLE b")
+    query(db, "ALTER TABLE a REPLACE WITH TABLE b FORCE")
     c.load_ok("a", "6\n")
     c.commit(txn)
     assert c.scan("a") == [["0"], ["5"], ["6"]] and c.scan("b") == [["1"]] * 6

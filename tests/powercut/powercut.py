@@ -214,7 +214,7 @@ class PowerCuts:
             self.feature_counts += ledger.features.counts
         if not self.violations:
             for table in ledger.features.keys if ledger.features else [ledger.table]:
-                statement(self.cluster.coordinators, f"DROP TABLE {table}")
+                statement(self.cluster.coordinators, f"DROP TABLE {table} FORCE")
             purge(self.cluster.coordinators)
 
     def run(self):

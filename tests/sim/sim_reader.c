@@ -853,7 +853,7 @@ void sim_readers_statement(struct sim_readers *readers)
     else if (statement->partition)
         buf_printf(&text, "TRUNCATE TABLE t0 PARTITION p%u", (unsigned)sim_world_below(world, 2));
     else if (statement->create)
-        buf_printf(&text, "DROP TABLE IF EXISTS t%d", SIM_TABLES - 1);
+        buf_printf(&text, "DROP TABLE IF EXISTS t%d FORCE", SIM_TABLES - 1);
     else
         buf_printf(&text, "TRUNCATE TABLE t%u", (unsigned)sim_world_below(world, SIM_TABLES));
     readers->in_flight++;

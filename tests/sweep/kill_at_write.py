@@ -82,7 +82,7 @@ class Sweep:
     def run_point(self, node, action, n, seed):
         if self.points_run % TABLE_POINTS == 0:
             if self.ledger is not None:
-                statement(self.cluster.coordinators, f"DROP TABLE {self.ledger.table}")
+                statement(self.cluster.coordinators, f"DROP TABLE {self.ledger.table} FORCE")
                 purge(self.cluster.coordinators)
             self.ledger = Ledger(f"t{self.points_run}")
             make_table(self.cluster, self.ledger.table)

@@ -115,7 +115,7 @@ class Sweep:
     def fresh_table(self):
         if self.ledger is not None:
             for rest in ("", "one", "gone", "wide"):
-                drop = f"DROP TABLE IF EXISTS {self.ledger.table}{rest}"
+                drop = f"DROP TABLE IF EXISTS {self.ledger.table}{rest} FORCE"
                 statement(self.cluster.coordinators, drop)
             purge(self.cluster.coordinators)
         self.ledger = Ledger(f"t{self.run_count}")
@@ -192,7 +192,7 @@ class Sweep:
             where, seconds = cluster.coordinators[:1], min(timeout_s, 5)
             statement(where, DDL.format(f"IF NOT EXISTS {ledger.table}gone", 1, 3), seconds=seconds)
             other_table(local, "gone")
-            statement(where, f"DROP TABLE {ledger.table}gone", seconds=seconds)
+            statement(where, f"DROP TABLE {ledger.table}gone FORCE", seconds=seconds)
             statement(where, "SHOW CATALOG RECYCLE BIN", seconds=seconds)
             purge(where, seconds)
 

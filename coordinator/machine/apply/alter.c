@@ -7,6 +7,7 @@
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/jobs.h"
+#include "coordinator/machine/apply/names.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/table_schemas.h"
@@ -152,6 +153,11 @@ int apply_rename_table(struct state *state, const struct command_alter_schema *c
     if (catalog_has_name(database, command->new_name))
         return tg_fail(&result->msg, CAUSE_TABLE_EXISTS, "Table name[%s] is already used",
                        command->new_name);
+    const struct name_change change =
+        view != NULL ? name_change_of(database->id, 0, command->table, command->new_name)
+                     : name_change_of_table(table, command->new_name);
+    if ((err = names_check(state, &change, 1, false, &result->msg)) != 0)
+        return err;
     if (view != NULL) {
         views_rename(database, command->table, command->new_name);
     } else {
@@ -159,5 +165,6 @@ int apply_rename_table(struct state *state, const struct command_alter_schema *c
         result->table = table->id;
     }
     result->time_us = state_take_time(state);
+    names_record(state, &change, 1, result->time_us);
     return 0;
 }

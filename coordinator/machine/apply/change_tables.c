@@ -2,13 +2,17 @@
 /* Drops, renames and replaces several tables or views at once. Every step is checked against the names that
  * the earlier steps would leave, before the first takes effect.
  *
- * Only names change. Transactions, reads, holds and history refer to a table by its id and follow it,
- * while grants refer to names and stay. */
+ * Only names change. Running reads, holds and history refer to a table by its id and follow it, while
+ * grants refer to names and stay. For loads and jobs, see names.h. */
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
 #include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/names.h"
 #include "coordinator/machine/apply/recycle_bin.h"
+#include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/views.h"
 
 /* Whether the step drops the table or view that has this name now. Accepts NULL. */
@@ -41,23 +45,43 @@ static const char *name_before(const struct table_changes *changes, uint32_t ste
     return catalog_has_name(database, name) ? name : NULL;
 }
 
-/* The job would go on using the old table, where its users no longer look. */
-static int check_no_job(const struct state *state, const struct table *table, struct tg_errmsg *msg)
+/* Below feature level 3, only the jobs of a replaced table prevent a change. */
+static int check_at_level_2(const struct state *state, const struct table *table,
+                            struct tg_errmsg *msg)
 {
-    for (uint32_t i = 0; i < state->jobs.count; i++) {
-        const struct job *job = &state->jobs.list[i];
+    char failure[NAME_BYTES + 32];
 
-        for (uint32_t t = 0; !job_has_ended(job) && t < job->target_count; t++)
-            if (job->targets[t].table == table->id)
-                return tg_fail(
-                    msg, TG_REFUSED, "could not replace table %s: job %s %s it; stop the job first",
-                    table->name, job->name, job->kind == EXPORT_JOB ? "exports" : "loads");
-    }
+    snprintf(failure, sizeof failure, "could not replace table %s", table->name);
+    for (struct dependent d = {0}; dependents_next(state, table, &d);)
+        if (d.job != NULL)
+            return dependent_refuse(state, &d, failure, false, msg);
     return 0;
 }
 
+/* What the steps so far do to each table and view. */
+struct net_changes {
+    struct name_change list[2 * TABLE_CHANGES_MAX];
+    uint32_t count;
+    bool is_replace;
+};
+
+/* `name` is the object's name before the statement. */
+static void set_new_name(struct net_changes *net, const struct database *database, const char *name,
+                         const char *to)
+{
+    const struct table *table = catalog_table(database, name);
+    uint32_t at = 0;
+
+    while (at < net->count &&
+           (net->list[at].db != database->id || strcmp(net->list[at].from, name) != 0))
+        at++;
+    net->count += at == net->count;
+    net->list[at] =
+        table != NULL ? name_change_of_table(table, to) : name_change_of(database->id, 0, name, to);
+}
+
 static int check_step(const struct state *state, const struct table_changes *changes, uint32_t n,
-                      bool *has_effect, struct tg_errmsg *msg)
+                      struct net_changes *net, struct tg_errmsg *msg)
 {
     const struct table_change *step = &changes->list[n];
     struct database *database;
@@ -69,7 +93,10 @@ static int check_step(const struct state *state, const struct table_changes *cha
     const struct table *table = name != NULL ? catalog_table(database, name) : NULL;
     if (table_change_is_drop(step) && changes->if_exists && !drops(step, database, name))
         return 0;
-    *has_effect = true;
+    if (name != NULL)
+        set_new_name(net, database, name,
+                     table_change_is_drop(step) || step->action == TABLE_REPLACE ? ""
+                                                                                 : step->other);
     if (drops(step, database, name))
         return 0;
     if (step->action == TABLE_DROP_VIEW)
@@ -90,7 +117,9 @@ static int check_step(const struct state *state, const struct table_changes *cha
         return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", step->other);
     if (other == table)
         return tg_fail(msg, TG_INVALID, "table %s cannot replace itself", step->table);
-    return check_no_job(state, table, msg);
+    set_new_name(net, database, other->name, step->table);
+    net->is_replace = true;
+    return state->feature_level < 3 ? check_at_level_2(state, table, msg) : 0;
 }
 
 static void apply_step(struct state *state, const struct table_change *step, uint64_t time_us,
@@ -133,19 +162,20 @@ int apply_change_tables(struct state *state, const struct command_change_tables 
                         struct apply_result *result)
 {
     const struct table_changes *changes = &command->changes;
-    bool has_effect = false;
+    struct net_changes *net = tg_must_calloc(1, sizeof *net);
+    int err = 0;
 
-    for (uint32_t i = 0; i < changes->count; i++) {
-        const int err = check_step(state, changes, i, &has_effect, &result->msg);
-
-        if (err != 0)
-            return err;
+    for (uint32_t i = 0; err == 0 && i < changes->count; i++)
+        err = check_step(state, changes, i, net, &result->msg);
+    if (err == 0 && !command->force)
+        err = names_check(state, net->list, net->count, net->is_replace, &result->msg);
+    result->repeated = err == 0 && net->count == 0;
+    if (err == 0 && net->count > 0) {
+        result->time_us = state_take_time(state);
+        for (uint32_t i = 0; i < changes->count; i++)
+            apply_step(state, &changes->list[i], result->time_us, command->recycle_s);
+        names_record(state, net->list, net->count, result->time_us);
     }
-    result->repeated = !has_effect;
-    if (!has_effect)
-        return 0;
-    result->time_us = state_take_time(state);
-    for (uint32_t i = 0; i < changes->count; i++)
-        apply_step(state, &changes->list[i], result->time_us, command->recycle_s);
-    return 0;
+    free(net);
+    return err;
 }

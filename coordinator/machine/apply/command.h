@@ -144,10 +144,11 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(RECORD(schema_change), change) /* ALTER_COLUMNS */ \
     F(CHARS(NAME_BYTES), new_name)   /* RENAME_TABLE, RENAME_DB */
 
-#define COMMAND_CHANGE_TABLES_FIELDS(F) \
-    F(INLINE(request_key), key)         \
-    F(RECORD(table_changes), changes)   \
-    F(UINT(uint32_t), recycle_s) /* as in DROP_TABLE */
+#define COMMAND_CHANGE_TABLES_FIELDS(F)                 \
+    F(INLINE(request_key), key)                         \
+    F(RECORD(table_changes), changes)                   \
+    F(UINT(uint32_t), recycle_s) /* as in DROP_TABLE */ \
+    F(SINCE(3, BOOL), force)     /* even under a precommitted transaction or a job */
 
 /* The candidates are the live participants, in the leader's order of preference. */
 #define COMMAND_CREATE_TABLE_FIELDS(F)                                                        \

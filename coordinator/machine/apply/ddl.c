@@ -6,6 +6,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/names.h"
 #include "coordinator/machine/apply/partitions.h"
 #include "coordinator/machine/apply/recycle_bin.h"
 #include "coordinator/machine/apply/txn_check.h"
@@ -35,12 +36,16 @@ int apply_create_db(struct state *state, const struct command_name *command,
                        DATABASES_MAX);
     if (txn_check_state_growth(state, &result->msg) != 0)
         return TG_LIMIT;
+    const struct name_change change = name_change_of(0, state->next_db, "", command->db);
+    if (names_check(state, &change, 1, false, &result->msg) != 0)
+        return TG_REFUSED;
 
     struct database *database = tg_must_calloc(1, sizeof *database);
     database->id = state->next_db++;
     memcpy(database->name, command->db, sizeof database->name);
     database->created_us = result->time_us = state_take_time(state);
     catalog_add_database(catalog, database);
+    names_record(state, &change, 1, result->time_us);
     return 0;
 }
 
@@ -55,13 +60,21 @@ static int check_new_db_name(const struct catalog *catalog, const char *name, st
     return 0;
 }
 
-static void rename_db(struct catalog *catalog, struct database *database,
-                      const char name[NAME_BYTES])
+static int rename_dbs(struct state *state, const struct name_change *changes, uint32_t count,
+                      struct tg_errmsg *msg)
 {
-    HASH_DELETE(hh_id, catalog->databases_by_id, database);
-    HASH_DELETE(hh, catalog->databases, database);
-    memcpy(database->name, name, sizeof database->name);
-    catalog_add_database(catalog, database);
+    struct catalog *catalog = &state->catalog;
+    if (names_check(state, changes, count, false, msg) != 0)
+        return TG_REFUSED;
+    for (uint32_t i = 0; i < count; i++) {
+        struct database *database = catalog_database_by_id(catalog, changes[i].id);
+        HASH_DELETE(hh_id, catalog->databases_by_id, database);
+        HASH_DELETE(hh, catalog->databases, database);
+        memcpy(database->name, changes[i].to, sizeof database->name);
+        catalog_add_database(catalog, database);
+    }
+    names_record(state, changes, count, 0);
+    return 0;
 }
 
 int apply_rename_db(struct state *state, const struct command_alter_schema *command,
@@ -70,9 +83,11 @@ int apply_rename_db(struct state *state, const struct command_alter_schema *comm
     struct catalog *catalog = &state->catalog;
     struct database *database;
     int err = catalog_find_db(catalog, command->db, &database, &result->msg);
-    if (err == 0 && (err = check_new_db_name(catalog, command->new_name, &result->msg)) == 0)
-        rename_db(catalog, database, command->new_name);
-    return err;
+    if (err != 0 || (err = check_new_db_name(catalog, command->new_name, &result->msg)) != 0)
+        return err;
+    const struct name_change change =
+        name_change_of(0, database->id, command->db, command->new_name);
+    return rename_dbs(state, &change, 1, &result->msg);
 }
 
 int apply_rename_dbs(struct state *state, const struct command_rename_dbs *command,
@@ -90,9 +105,13 @@ int apply_rename_dbs(struct state *state, const struct command_rename_dbs *comma
         if (err != 0)
             return err;
     }
+    /* The old names were temporary. Another restore may reuse them without suspending these jobs. */
+    struct name_change *changes = tg_must_calloc(command->count, sizeof *changes);
     for (uint32_t i = 0; i < command->count; i++)
-        rename_db(catalog, catalog_database_by_id(catalog, list[i].db), list[i].name);
-    return 0;
+        changes[i] = name_change_of(0, list[i].db, "", list[i].name);
+    const int err = rename_dbs(state, changes, command->count, &result->msg);
+    free(changes);
+    return err;
 }
 
 int apply_drop_db(struct state *state, const struct command_name *command,
@@ -116,8 +135,10 @@ int apply_drop_db(struct state *state, const struct command_name *command,
                        command->db, HASH_CNT(hh_name, database->tables) + database->view_count,
                        command->db);
 
+    const struct name_change change = name_change_of(0, database->id, command->db, "");
     result->time_us = state_take_time(state);
     recycle_database(state, database, result->time_us, command->recycle_s);
+    names_record(state, &change, 1, result->time_us);
     return 0;
 }
 
@@ -241,6 +262,10 @@ int apply_create_table(struct state *state, const struct command_create_table *c
     err = check_table(state, command, &placement, &result->msg);
     if (err == 0)
         err = txn_check_state_size(state, &result->msg);
+    const struct name_change change =
+        name_change_of(database->id, state->next_table, "", command->table);
+    if (err == 0)
+        err = names_check(state, &change, 1, false, &result->msg);
     if (err != 0)
         return err;
 
@@ -251,6 +276,7 @@ int apply_create_table(struct state *state, const struct command_create_table *c
         add_table(state, table, staged.list, staged.count, &placement);
         result->table = table->id;
         result->time_us = table->created_us;
+        names_record(state, &change, 1, result->time_us);
     } else {
         table_free(table);
     }
@@ -374,12 +400,16 @@ int apply_drop_table(struct state *state, const struct command_name *command,
             return views_fail_no_table(command->table, &result->msg);
         return tg_fail(&result->msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", command->table);
     }
+    const struct name_change change = name_change_of_table(table, "");
+    if (!command->force && (err = names_check(state, &change, 1, false, &result->msg)) != 0)
+        return err;
     result->table = table->id;
     result->time_us = state_take_time(state);
     if (database->id == SYSTEM_DB_ID)
         label_filter_set_lost(&state->txns.evicted_labels);
     recycle_table(state, table, result->time_us,
                   database->id != SYSTEM_DB_ID ? command->recycle_s : 0);
+    names_record(state, &change, 1, result->time_us);
     return 0;
 }
 

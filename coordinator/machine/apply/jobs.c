@@ -358,6 +358,46 @@ void jobs_follow_schema(struct state *state, const struct table *table)
     }
 }
 
+/* ---- Names ---- */
+
+static bool has_lost_name(const struct state *state, const struct job *job,
+                          const struct name_change *old)
+{
+    if (job->db != (old->db != 0 ? old->db : old->id) || job->created_us > old->time_us)
+        return false;
+    for (uint32_t i = 0; i < job->target_count; i++) {
+        const struct table *table = catalog_live_table(&state->catalog, job->targets[i].table);
+
+        if (table != NULL && (old->db == 0 || (table->id == old->id &&
+                                               strcmp(table->name, job->targets[i].name) != 0)))
+            return true;
+    }
+    return false;
+}
+
+void jobs_lose_name(struct state *state, const struct name_change *old)
+{
+    static const char *const advice[] = {
+        [ROUTINE_LOAD] = "stop the job and create it again, or ALTER and resume it to load the "
+                         "renamed one",
+        [BROKER_LOAD] = "submit the job again",
+        [EXPORT_JOB] = "stop the job and create it again, or resume it to export the renamed one"};
+
+    for (uint32_t i = 0; i < state->jobs.count; i++) {
+        struct job *job = &state->jobs.list[i];
+        char reason[TG_ERRMSG_MAX];
+
+        if (!has_lost_name(state, job, old))
+            continue;
+        snprintf(reason, sizeof reason,
+                 "the job's %s was renamed, and '%s' now means another; %s%s%.250s",
+                 old->db != 0 ? "table" : "database", old->from, advice[job->kind],
+                 job->outdated ? "; also, " : "", job->outdated ? job->reason : "");
+        job->outdated |= job->kind != EXPORT_JOB; /* which would need a new location */
+        suspend(state, job, reason);
+    }
+}
+
 /* ---- Failures ---- */
 
 int apply_load_job_fail(struct state *state, const struct command_job_step *command,

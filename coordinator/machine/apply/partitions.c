@@ -11,6 +11,7 @@
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
+#include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/partitions.h"
 #include "coordinator/machine/state/recycle_bin.h"
 
@@ -386,12 +387,15 @@ static int replace(struct state *state, const struct command_partitions *command
             return tg_fail(&result->msg, TG_NOT_FOUND, "Unknown partition '%s' in table '%s'",
                            given->name, table->name);
         }
-        const struct txn *txn = precommitted[partition - table->partitions.list];
-        if (txn != NULL)
-            return tg_fail(&result->msg, TG_REFUSED,
-                           "could not drop partition '%s': transaction [%" PRIu64
-                           "] has precommitted rows in it; commit or abort it, or add FORCE",
-                           partition->name, txn->id);
+        const struct dependent blocker = {
+            .kind = DEPENDENT_PRECOMMITTED,
+            .txn = (struct txn *)precommitted[partition - table->partitions.list]};
+        if (blocker.txn != NULL) {
+            char failure[NAME_BYTES + 32];
+
+            snprintf(failure, sizeof failure, "could not drop partition '%s'", partition->name);
+            return dependent_refuse(state, &blocker, failure, true, &result->msg);
+        }
         any = named[partition - table->partitions.list] = true;
     }
     result->repeated = !any;

@@ -14,6 +14,7 @@
 #include "common/base/check.h"
 #include "common/base/time_text.h"
 #include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/names.h"
 #include "coordinator/machine/apply/restore.h"
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/partitions.h"
@@ -221,7 +222,11 @@ static int recover_database(struct state *state, const struct recycle_entry *ent
         return TG_REFUSED;
     if (catalog_database(&state->catalog, name) != NULL)
         return fail_name_taken(entry, name, msg);
+    const struct name_change change = name_change_of(0, entry->id, "", name);
+    if (names_check(state, &change, 1, false, msg) != 0)
+        return TG_REFUSED;
     catalog_recover_database(&state->catalog, entry->database, name);
+    names_record(state, &change, 1, 0);
     for (struct table *table = entry->database->tables; table != NULL; table = table->hh_name.next)
         renew_holds(state, table);
     return 0;
@@ -234,7 +239,11 @@ static int recover_table(struct state *state, const struct recycle_entry *entry,
         return TG_REFUSED;
     if (catalog_has_name(entry->database, name))
         return fail_name_taken(entry, name, msg);
+    const struct name_change change = name_change_of_table(entry->table, name);
+    if (names_check(state, &change, 1, false, msg) != 0)
+        return TG_REFUSED;
     catalog_recover_table(&state->catalog, entry->table, name);
+    names_record(state, &change, 1, 0);
     renew_holds(state, entry->table);
     return 0;
 }

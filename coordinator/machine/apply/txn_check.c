@@ -179,6 +179,33 @@ int txn_check_schema(const struct table *table, const struct txn_load *load, str
     return 0;
 }
 
+static int fail_replaced(const char *kind, const char *name, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_CONFLICT,
+                   "%s %s was replaced by another before the transaction could commit; load the "
+                   "rows again",
+                   kind, name);
+}
+
+int txn_check_names(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
+{
+    const struct catalog *catalog = &state->catalog;
+
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        const struct database *named =
+            load->db_name != NULL ? catalog_database(catalog, load->db_name) : NULL;
+
+        if (named != NULL && named->id != txn->db)
+            return fail_replaced("database", load->db_name, msg);
+        if (load->table_name != NULL &&
+            catalog_has_name(catalog_stored_database(catalog, txn->db), load->table_name) &&
+            strcmp(catalog_table_by_id(catalog, load->table)->name, load->table_name) != 0)
+            return fail_replaced("table", load->table_name, msg);
+    }
+    return 0;
+}
+
 int txn_check_partition(const struct tablet *tablet, struct tg_errmsg *msg)
 {
     const struct partition *partition = tablet_partition(tablet);

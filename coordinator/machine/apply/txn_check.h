@@ -40,6 +40,9 @@ int txn_check_tablet_count(const struct state *state, const struct txn *txn, str
 /* TG_QUORUM unless each written tablet has a quorum of healthy replicas that hold all its rowsets. */
 int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
 
+/* TG_CONFLICT if a name that a load of the open transaction used now means another object (rule 15).
+ * Its tables must be live. */
+int txn_check_names(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
 /* TG_NOT_FOUND if the tablet's partition is dropped. */
 int txn_check_partition(const struct tablet *tablet, struct tg_errmsg *msg);
 /* TG_NOT_FOUND if a restore has replaced the load's schema with one that may not hold its rows. */

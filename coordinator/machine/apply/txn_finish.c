@@ -50,7 +50,7 @@ static int check_tables(const struct state *state, const struct txn *txn, struct
                                     msg) != 0)
                 return TG_NOT_FOUND;
     }
-    return 0;
+    return txn->state == TXN_PREPARE ? txn_check_names(state, txn, msg) : 0;
 }
 
 /* An explicit transaction may leave PREPARE once all its loads are done. A single-load transaction

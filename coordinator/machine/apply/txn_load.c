@@ -210,6 +210,8 @@ static int check_done(const struct state *state, const struct txn *txn,
         err = check_finish(txn, message->finish, msg);
     if (err == 0)
         err = check_placement(table, load, message, msg);
+    if (err == 0 && message->finish != LOAD_FINISH_NONE)
+        err = txn_check_names(state, txn, msg);
     if (err == 0 && load->commit_options.staged != 0)
         err = message->finish == LOAD_FINISH_COMMIT
                   ? rebucket_check_load(state, table, load->commit_options.staged, txn->id, msg)

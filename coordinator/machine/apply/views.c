@@ -3,6 +3,7 @@
 #include "coordinator/machine/state/views.h"
 
 #include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/names.h"
 #include "coordinator/machine/apply/txn_check.h"
 
 int apply_set_view(struct state *state, const struct command_view *command,
@@ -35,10 +36,19 @@ int apply_set_view(struct state *state, const struct command_view *command,
             VIEWS_MAX);
     if ((err = txn_check_state_size(state, &result->msg)) != 0)
         return err;
+    /* With another query, the name means another view from now on. */
+    const bool is_same =
+        old != NULL && slice_equal(buf_slice(&old->query), buf_slice(&command->view.query));
+    const struct name_change change =
+        old != NULL ? name_change_of(db->id, 0, name, "") : name_change_of(db->id, 0, "", name);
+    if ((err = names_check(state, &change, 1, false, &result->msg)) != 0)
+        return err;
     if (old != NULL)
         views_drop(db, old);
     record_copy(view_def_record, &command->view, &copy);
     views_add(db, &copy);
     result->time_us = state_take_time(state);
+    if (!is_same)
+        names_record(state, &change, 1, result->time_us);
     return 0;
 }

@@ -243,15 +243,18 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(ADDED(RECORD(recycled)), recycled)                                                     \
     F(ADDED(LIST(RECORD(recycled_partition), recycled_partition_count, PARTITIONS_MAX)),     \
       recycled_partitions)                                                                   \
-    F(ADDED(BOOL), replication_grows)
+    F(ADDED(BOOL), replication_grows)                                                        \
+    F(ADDED(UINT(uint64_t)), name_reused_us)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
-#define DATABASE_FIELDS(F)               \
-    F(UINT(db_id), id)                   \
-    F(CHARS(NAME_BYTES), name)           \
-    F(UINT(uint64_t), created_us)        \
-    F(ADDED(RECORD(recycled)), recycled) \
-    F(ADDED(LIST(RECORD(view_def), view_count, VIEWS_MAX)), views)
+#define DATABASE_FIELDS(F)                                         \
+    F(UINT(db_id), id)                                             \
+    F(CHARS(NAME_BYTES), name)                                     \
+    F(UINT(uint64_t), created_us)                                  \
+    F(ADDED(RECORD(recycled)), recycled)                           \
+    F(ADDED(LIST(RECORD(view_def), view_count, VIEWS_MAX)), views) \
+    F(ADDED(UINT(uint64_t)), name_reused_us)                       \
+    F(ADDED(UINT(uint64_t)), names_forgotten_us)
 static RECORD_DEFINE(database, DATABASE_FIELDS, );
 
 /* ---- The catalog ---- */

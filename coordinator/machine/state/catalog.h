@@ -173,6 +173,7 @@ struct table {
     struct dynamic_properties dynamic;
     uint64_t dynamic_seq; /* incremented when they change */
     uint64_t created_us;
+    uint64_t name_reused_us; /* no other object has had its name since; see name_history.h */
     struct table_retention retention;
     struct index_list indexes; /* may include some whose columns were dropped */
     uint64_t placement_epoch;
@@ -213,6 +214,8 @@ struct database {
     db_id id;
     char name[NAME_BYTES];
     uint64_t created_us;
+    uint64_t name_reused_us;     /* as for a table */
+    uint64_t names_forgotten_us; /* the history has all later changes of its tables and views */
     uint32_t running_txns;
     struct recycled recycled;
     struct table *tables; /* by name (hh_name); excludes those that DROP TABLE has dropped */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* All tables are cut at the same two times. The versions of a transaction share one completion time,
- * so it is either listed whole or not at all. */
+ * so it is either listed whole or not at all. A range ends at the first change of a table's name, so
+ * each table has one name in it. */
 #include "coordinator/machine/state/database_point.h"
 
 #include <inttypes.h>
@@ -10,6 +11,7 @@
 
 #include "common/base/check.h"
 #include "common/base/time_text.h"
+#include "common/catalog/table_change.h"
 
 enum { VERSIONS_PER_TABLE_MAX = 1024, DEFINITIONS_BYTES_MAX = 4 * 1024 * 1024 };
 
@@ -39,7 +41,7 @@ static int by_id(const void *a, const void *b)
 /* The time after which no table's changes have expired. */
 static uint64_t earliest_time(const struct database *database, const char **limited_by)
 {
-    uint64_t earliest = 0;
+    uint64_t earliest = database->names_forgotten_us;
 
     for (const struct table *table = database->tables; table != NULL; table = table->hh_name.next) {
         version_t after = table_changes_after(table);
@@ -83,6 +85,10 @@ static int resolve_range(const struct state *state, const struct database *datab
     if (err != 0 || *after_us >= earliest)
         return err;
     time_text_print(earliest, text);
+    if (limited_by[0] == '\0')
+        return tg_fail(msg, TG_EXPIRED,
+                       "the renames and drops in database %s have expired; the earliest time is %s",
+                       database->name, text);
     return tg_fail(msg, TG_EXPIRED, "changes of table %s have expired; the earliest time is %s",
                    limited_by, text);
 }
@@ -91,6 +97,78 @@ static void lower_end(struct msg_read_database_reply *reply, uint64_t us)
 {
     reply->more = reply->more || us < reply->until_us;
     reply->until_us = MIN(reply->until_us, us);
+}
+
+/* The next change of a table of the database from index *at on, or NULL. */
+static const struct name_change *next_event(const struct name_history *history, db_id db,
+                                            uint32_t *at)
+{
+    while (*at < history->count) {
+        const struct name_change *change = &history->list[(*at)++];
+
+        if (change->db == db && change->id != 0)
+            return change;
+    }
+    return NULL;
+}
+
+/* The changes of a dropped table are left out, so the range must reach the event that says so. */
+static int check_later_drops(const struct state *state, db_id db, uint64_t after_us,
+                             uint64_t until_us, struct tg_errmsg *msg)
+{
+    uint32_t at = name_history_seek(&state->names, until_us);
+    char text[TIME_TEXT_SIZE];
+
+    for (const struct name_change *c; (c = next_event(&state->names, db, &at)) != NULL;) {
+        if (c->to[0] != '\0' || c->version == 0 || c->version_us <= after_us ||
+            c->created_us >= until_us || catalog_live_table(&state->catalog, c->id) != NULL)
+            continue;
+        time_text_print(c->time_us, text);
+        return tg_fail(msg, TG_EXPIRED,
+                       "table %s was dropped with its changes at %s; recover the table, or read "
+                       "until that time or later",
+                       c->from, text);
+    }
+    return 0;
+}
+
+/* "" if the table was in the recycle bin. */
+static const char *name_at(const struct name_history *history, const struct table *table,
+                           uint64_t us)
+{
+    uint32_t at = name_history_seek(history, us);
+
+    for (const struct name_change *c; (c = next_event(history, table->db, &at)) != NULL;)
+        if (c->id == table->id)
+            return c->from;
+    return table->name;
+}
+
+_Static_assert(READ_EVENTS_MAX >= 2 * TABLE_CHANGES_MAX, "the events of a statement must fit");
+
+/* Ends the range at its first events, if it has any, and lists them. */
+static void add_events(const struct name_history *history, uint64_t after_us,
+                       struct msg_read_database_reply *reply)
+{
+    uint32_t at = name_history_seek(history, after_us);
+
+    for (const struct name_change *c; (c = next_event(history, reply->database, &at)) != NULL &&
+                                      c->time_us <= reply->until_us;) {
+        lower_end(reply, c->time_us);
+        reply->events =
+            tg_must_reallocarray(reply->events, reply->event_count + 1u, sizeof *reply->events);
+        struct table_event *event = &reply->events[reply->event_count++];
+        memcpy(event->from, c->from, NAME_BYTES);
+        memcpy(event->to, c->to, NAME_BYTES);
+        event->version = c->version;
+    }
+}
+
+static bool names_another(const struct state *state, const struct database *database,
+                          const struct read_bound *bound)
+{
+    return bound->at == READ_TIME &&
+           name_history_check_db(&state->names, database, bound->value, NULL) != 0;
 }
 
 static size_t find_changed(const struct database *database, uint64_t after_us, struct changed *list,
@@ -131,19 +209,27 @@ static size_t limit_tables(struct changed *list, size_t count,
 }
 
 static int add_table(const struct state *state, const struct database *database,
-                     const struct changed *changed, struct msg_read_database_reply *reply,
-                     struct tg_errmsg *msg)
+                     const struct changed *changed, uint64_t after_us,
+                     struct msg_read_database_reply *reply, struct tg_errmsg *msg)
 {
+    const char *name = name_at(&state->names, changed->table, after_us);
+
+    if (name[0] == '\0' || changed->first_us > reply->until_us)
+        return 0;
     struct read_point_table *entry = &reply->tables[reply->table_count++];
-    struct msg_read_point message = {.bound = {.at = READ_TIME, .value = reply->until_us},
-                                     .with_changes = true,
-                                     .after = {.at = READ_VERSION, .value = changed->after}};
+    struct msg_read_point message = {
+        .bound = {.at = READ_VERSION, .value = table_version_at(changed->table, reply->until_us)},
+        .with_changes = true,
+        .after = {.at = READ_VERSION, .value = changed->after}};
 
     memcpy(message.db, database->name, NAME_BYTES);
     memcpy(message.table, changed->table->name, NAME_BYTES);
-    memcpy(entry->name, changed->table->name, NAME_BYTES);
+    memcpy(entry->name, name, NAME_BYTES);
     msg_read_point_reply_init(&entry->point);
-    return catalog_read_point(state, &message, state->timestamp_us, &entry->point, msg);
+    const int err = catalog_read_point(state, &message, state->timestamp_us, &entry->point, msg);
+    if (entry->point.ttl_us != 0)
+        entry->point.ttl_us = reply->until_us;
+    return err;
 }
 
 int catalog_database_point(const struct state *state, const struct msg_read_point *message,
@@ -155,14 +241,19 @@ int catalog_database_point(const struct state *state, const struct msg_read_poin
 
     if (err == 0)
         err = resolve_range(state, database, message, &after_us, &reply->until_us, msg);
+    if (err == 0)
+        err = check_later_drops(state, database->id, after_us, reply->until_us, msg);
     if (err != 0)
         return err;
     struct changed *list = tg_must_calloc(HASH_CNT(hh_name, database->tables) + 1, sizeof *list);
     size_t count = limit_tables(list, find_changed(database, after_us, list, reply), reply);
     reply->database = database->id;
+    reply->name_reused = names_another(state, database, &message->after) ||
+                         names_another(state, database, &message->bound);
+    add_events(&state->names, after_us, reply);
     reply->tables = tg_must_calloc(count + 1, sizeof *reply->tables);
     for (size_t i = 0; i < count && err == 0; i++)
-        err = add_table(state, database, &list[i], reply, msg);
+        err = add_table(state, database, &list[i], after_us, reply, msg);
     free(list);
     return err;
 }

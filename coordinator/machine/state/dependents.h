@@ -22,7 +22,7 @@ struct dependent {
     table_id table;  /* may be dropped or purged */
     struct txn *txn; /* this and `load` are NULL for a job */
     struct txn_load *load;
-    struct job *job;             /* NULL for a load */
+    struct job *job;              /* NULL for a load */
     uint32_t job_index, position; /* private */
 };
 

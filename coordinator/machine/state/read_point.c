@@ -13,6 +13,7 @@
 #include "common/catalog/key_prefix.h"
 #include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/table_schemas.h"
+#include "coordinator/machine/state/views.h"
 
 enum {
     FUTURE_US = 500000,       /* tolerated skew of a reader's clock */
@@ -53,6 +54,13 @@ static int resolve_time(const struct table *table, uint64_t us, bool is_lower_en
         table->name, requested, earliest);
 }
 
+int table_check_name(const struct state *state, const struct table *table, uint64_t us,
+                     struct tg_errmsg *msg)
+{
+    return name_history_check(&state->names, catalog_stored_database(&state->catalog, table->db),
+                              table->name, us, msg);
+}
+
 /* Resolves one bound of a read to a version. A time before the table's creation is an error, except
  * as the lower bound of a change range, where it means "from the beginning". */
 static int resolve(const struct state *state, const struct table *table, struct read_bound bound,
@@ -88,6 +96,8 @@ static int resolve(const struct state *state, const struct table *table, struct 
                            bound.value);
         if (bound.value < table->created_us && !is_lower_end)
             return fail_before_creation(table, bound.value, msg);
+        if (table_check_name(state, table, bound.value, msg) != 0)
+            return TG_EXPIRED;
         return resolve_time(table, bound.value, is_lower_end, version, msg);
     }
     return tg_fail(msg, TG_INVALID, "unknown kind of read bound %d", (int)bound.at);
@@ -152,6 +162,8 @@ static int resolve_after(const struct state *state, const struct table *table,
         reply->after = reply->changes_after;
     else if (onward || !is_empty)
         err = resolve(state, table, after, onward, now_us, &reply->after, msg);
+    else if (after.at == READ_TIME)
+        err = table_check_name(state, table, after.value, msg);
     if (err != 0 || !onward || reply->after >= reply->changes_after)
         return err;
     /* A feed must not pass over changes that were declared lost while their rows remain. */
@@ -398,6 +410,9 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
     struct database *database;
     struct table *table;
     int err = catalog_find_any_db(&state->catalog, message->db, &database, msg);
+    if (err == 0 && message->bound.at == READ_TIME && views_find(database, message->table) != NULL)
+        err =
+            name_history_check(&state->names, database, message->table, message->bound.value, msg);
     if (err == 0)
         err = catalog_find_table(database, message->table, &table, msg);
     if (err == 0)

@@ -21,6 +21,10 @@ int catalog_read_outline(const struct state *state, const struct table *table,
 /* The earliest version whose successors are all in the change feed. */
 version_t table_changes_after(const struct table *table);
 
+/* CAUSE_NAME_REUSED if the name of the table or of its database meant another at the time. */
+int table_check_name(const struct state *state, const struct table *table, uint64_t us,
+                     struct tg_errmsg *msg);
+
 /* Only finds the version, taking the closed timestamp as the current time. Errors as above. */
 int table_resolve_bound(const struct state *state, const struct table *table,
                         struct read_bound bound, version_t *version, struct tg_errmsg *msg);

@@ -38,6 +38,7 @@ void state_close(struct state *state)
     timeline_close(&state->timeline);
     record_close(users_record, &state->users);
     record_close(jobs_record, &state->jobs);
+    record_close(name_history_record, &state->names);
     record_close(load_leases_record, &state->load_leases);
     memset(state, 0, sizeof *state);
 }
@@ -81,7 +82,7 @@ uint64_t state_bytes(const struct state *state)
     return catalog_bytes(&state->catalog) + state->timeline.bytes + state->txns.finished_bytes +
            label_filter_bytes(&state->txns.evicted_labels) + unfinished_bytes(&state->txns.open) +
            unfinished_bytes(&state->txns.publishing) + users_bytes(&state->users) +
-           jobs_bytes(&state->jobs);
+           jobs_bytes(&state->jobs) + state->names.count * sizeof *state->names.list;
 }
 
 uint32_t state_tablets_max(const struct state *state)

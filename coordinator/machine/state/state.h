@@ -21,6 +21,7 @@
 #include "coordinator/machine/state/jobs.h"
 #include "coordinator/machine/state/load_leases.h"
 #include "coordinator/machine/state/log_gaps.h"
+#include "coordinator/machine/state/name_history.h"
 #include "coordinator/machine/state/participants.h"
 #include "coordinator/machine/state/statements.h"
 #include "coordinator/machine/state/timeline.h"
@@ -57,6 +58,7 @@ struct state {
     struct participants participants;
     struct coordinators coordinators;
     struct catalog catalog;
+    struct name_history names;
     struct txn_table txns;
     struct load_leases load_leases;
     struct statements statements;

@@ -41,6 +41,9 @@ void txn_strip(struct txn *txn)
         txn->loads[i].tablets = NULL;
         txn->loads[i].tablet_count = 0;
         record_close(commit_options_record, &txn->loads[i].commit_options);
+        free(txn->loads[i].table_name);
+        free(txn->loads[i].db_name);
+        txn->loads[i].table_name = txn->loads[i].db_name = NULL;
     }
     free(txn->publish);
     txn->publish = NULL;
@@ -235,7 +238,9 @@ static RECORD_DEFINE(txn_load_tablet, LOAD_TABLET_FIELDS, );
     F(UINT(uint64_t), rows)                                                   \
     F(UINT(uint64_t), bytes)                                                  \
     F(LIST(RECORD(txn_load_tablet), tablet_count, LOAD_TABLETS_MAX), tablets) \
-    F(ADDED(RECORD(commit_options)), commit_options)
+    F(ADDED(RECORD(commit_options)), commit_options)                          \
+    F(ADDED(TEXT(NAME_BYTES - 1)), table_name)                                \
+    F(ADDED(TEXT(NAME_BYTES - 1)), db_name)
 static RECORD_DEFINE(txn_load, LOAD_FIELDS, );
 
 #define TABLE_REF_FIELDS(F)     \

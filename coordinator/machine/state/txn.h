@@ -38,6 +38,8 @@ struct txn_load {
     /* Sorted by tablet id; owned; freed when the transaction is finished. */
     struct txn_load_tablet *tablets;
     struct commit_options commit_options; /* owned; likewise */
+    /* The names that it used, each NULL until the object loses it (rule 15). Owned; likewise. */
+    char *table_name, *db_name;
 };
 
 struct txn_table_ref {

@@ -164,6 +164,7 @@ static int change_tables(struct op_call *call, struct tg_errmsg *msg)
                                                 .changes = call->stmt.tables,
                                                 .recycle_s = call->context.recycle_bin_keep_s}};
 
+    command.change_tables.force = call->stmt.force && op_state(call)->feature_level >= 3;
     return propose(call, &command, msg);
 }
 

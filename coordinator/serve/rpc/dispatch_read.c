@@ -55,6 +55,12 @@ static void grant_lease(struct dispatch_request *request, struct msg_read_point_
     if (table == NULL || reply->version < table->retention.horizon ||
         read_point_is_pruned(table, request->message))
         return;
+    /* A point of a time is reused for all times of its version. */
+    if (((const struct msg_read_point *)request->message)->bound.at == READ_TIME &&
+        reply->time_us <
+            MAX(table->name_reused_us,
+                catalog_stored_database(&request->state->catalog, table->db)->name_reused_us))
+        return;
     reply->lease = consensus->ops->grant_read_lease(consensus);
     reply->last_us = reply->version < table->visible
                          ? table_version_time(table, reply->version + 1) - 1

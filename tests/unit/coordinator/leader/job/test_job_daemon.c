@@ -998,6 +998,26 @@ static void test_export_and_its_table(void **state)
     expect("SHOW EXPORT", "data:[]");
 }
 
+static void test_jobs_stop_when_their_name_is_reused(void **state)
+{
+    (void)state;
+    sql(CREATE KAFKA(""));
+    sql(LOAD);
+    sql(EXPORT("s3://b/t"));
+    sql("RENAME TABLE t TO u");
+    sql("RENAME TABLE u TO old");
+    expect("SHOW EXPORT", "e,d,old,RUNNING");
+    sql("CREATE TABLE u (k INT)");
+    run();
+    expect("SHOW ROUTINE LOAD", "PAUSED");
+    expect("SHOW LOAD", "CANCELLED");
+    expect("SHOW EXPORT", "e,d,old,PAUSED");
+    sql("RESUME EXPORT e");
+    sql("DROP TABLE u");
+    sql("CREATE TABLE u (k INT)");
+    expect("SHOW EXPORT", "e,d,old,RUNNING");
+}
+
 static void test_export_grants(void **state)
 {
     (void)state;
@@ -1049,6 +1069,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_partitions_and_offsets, setup, teardown),
         cmocka_unit_test_setup_teardown(test_occ_table_has_one_task, setup, teardown),
         cmocka_unit_test_setup_teardown(test_jobs_follow_their_table, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_jobs_stop_when_their_name_is_reused, setup, teardown),
         cmocka_unit_test_setup_teardown(test_schema_change_stops_jobs_that_would_lose_values, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_dropped_owner_ends_broker_loads, setup, teardown),

@@ -273,7 +273,7 @@ static void test_commit_after_drop_table_fails(void **state)
     struct state_builder *b = *state;
     struct txn *txn = precommitted(b, "t", "a", 1);
     table_id table = txn->tables[0].table;
-    assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "t", false, false), 0);
+    assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "t", false, true), 0);
     assert_true(catalog_table_by_id(&b->state.catalog, table)->purged);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn->id), TG_NOT_FOUND);
     assert_string_equal(b->last.msg.text, "table not found, tableName=t");

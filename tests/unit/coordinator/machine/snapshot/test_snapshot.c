@@ -45,7 +45,7 @@ static void fill(struct state_builder *b)
     txn = b->last.txn;
     assert_int_equal(state_builder_load_start(b, 1, txn, "d", "u"), 0);
     assert_int_equal(state_builder_failed(b, txn, b->last.rowset, "cut off"), TG_TXN_ABORTED);
-    assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "u", false, false), 0);
+    assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "u", false, true), 0);
     struct command failed = {.type = COMMAND_LOAD_FAILED};
     failed.load_failed.key = (struct request_key){1, state_builder_epoch(b, 1), 4711};
     assert_int_equal(state_builder_apply(b, &failed), 0);
@@ -172,7 +172,7 @@ static void test_finished_transaction_memory(void **unused)
     size_t each = (mallinfo2().uordblks - before) / (MANY - MANY / 4);
     /* mallinfo2 reports nothing under a sanitizer's allocator. */
     if (before > 0)
-        assert_true(each < 920);
+        assert_true(each < 936);
     assert_true(b.state.txns.finished_bytes / MANY < 800);
 
     struct buf bytes = BUF_INIT;
