@@ -47,7 +47,7 @@ tidegate_module(common/login     USES common/access common/leader common/http)
 set(COMMON common/login common/leader common/proto common/http common/rpc)
 
 # ---- sql: parsing and evaluation ----------------------------------------------------------------
-tidegate_module(sql/expr   USES common/catalog FOREIGN dep_pcre2 dep_crypto dep_zlib)
+tidegate_module(sql/expr   USES common/catalog FOREIGN dep_pcre2 dep_utf8proc dep_crypto dep_zlib)
 tidegate_module(sql/select USES sql/expr common/proto)
 tidegate_module(sql/parser USES sql/expr common/operation common/source)
 tidegate_grammar(sql/expr sql_grammar)

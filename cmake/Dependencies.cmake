@@ -59,6 +59,7 @@ tidegate_pkg(expat expat)
 tidegate_pkg(rdkafka rdkafka>=2.0.2)
 tidegate_pkg(edit libedit)
 tidegate_pkg(pcre2 libpcre2-8)
+tidegate_pkg(utf8proc libutf8proc)
 
 # Debian's variants of libcurl have the same headers, in packages that conflict. Whichever is
 # installed, link the variant for OpenSSL: the others lack CURLOPT_CAINFO_BLOB.

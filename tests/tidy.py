@@ -33,6 +33,7 @@ LIBRARY_HEADERS = {
     "nanoarrow": "dep_nanoarrow",
     "openssl/": "dep_crypto",
     "pcre2.h": "dep_pcre2",
+    "utf8proc.h": "dep_utf8proc",
     "raft": "dep_raft",
     "uv.h": "dep_uv",
     "xxh": "dep_xxhash",

@@ -142,7 +142,7 @@ static void run(struct sql_cursor *cursor)
         query->statement.selects->order.limit = s->limit;
         if (cursor->work.ctx.err == 0)
             sql_run_select(&cursor->work.ctx, query->statement.selects, &query->description,
-                           &(struct sql_output){on_columns, on_rows, s});
+                           &(struct sql_output){.columns = on_columns, .rows = on_rows, .data = s});
         memory_free(selected);
     }
     planned_query_close(query);

@@ -167,7 +167,10 @@ static void insert_query(struct insertion *in, struct sql_statement *statement)
     if (sql_tables_open(in->work, statement, q.tables, descriptions) &&
         (in->insert->creates || insertion_open_table(in)))
         sql_run_query(in->ctx, statement, descriptions,
-                      &(struct sql_output){.columns = on_columns, .rows = on_rows, .data = &q});
+                      &(struct sql_output){.columns = on_columns,
+                                           .rows = on_rows,
+                                           .data = &q,
+                                           .takes_decimal_text = !in->insert->creates});
     for (uint32_t i = 0; i < statement->table_count; i++)
         sql_table_close(&q.tables[i]);
 }

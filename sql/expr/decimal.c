@@ -2,6 +2,8 @@
 /* Exact decimal arithmetic. */
 #include "sql/expr/decimal.h"
 
+#include <ctype.h>
+
 typedef unsigned __int128 uint128;
 
 #define E13 ((__int128)10000000000000)
@@ -58,6 +60,46 @@ bool decimal_multiply_divide(__int128 a, __int128 b, __int128 divisor, __int128 
         return false;
     quotient += round_up;
     *out = (__int128)(negative ? -quotient : quotient);
+    return true;
+}
+
+static bool scan_exponent(const uint8_t *at, const uint8_t *end, int *exponent)
+{
+    if (tolower(*at++) != 'e' || at == end)
+        return false;
+    const int sign = *at == '-' ? -1 : 1;
+    for (at += *at == '-' || *at == '+'; at < end && isdigit(*at) && *exponent < 100000000; at++)
+        *exponent = *exponent * 10 + (*at - '0');
+    *exponent *= sign;
+    return at == end && isdigit(at[-1]);
+}
+
+bool decimal_scan(struct slice text, struct decimal_text *out)
+{
+    const uint8_t *point = NULL, *first = NULL, *last = NULL;
+    bool has_digit = false;
+    int exponent = 0;
+
+    *out = (struct decimal_text){0};
+    if (text.len == 0)
+        return false;
+    const uint8_t *at = text.data, *end = at + text.len;
+    for (at += *at == '-' || *at == '+'; at < end; at++) {
+        if (*at == '.' && point == NULL)
+            point = at;
+        else if (!isdigit(*at))
+            break;
+        has_digit |= *at != '.';
+        last = *at > '0' ? at : last;
+        first = first != NULL ? first : last;
+    }
+    if (!has_digit || (at < end && !scan_exponent(at, end, &exponent)))
+        return false;
+    point = point != NULL ? point : at;
+    if (first != NULL)
+        *out = (struct decimal_text){text.data[0] == '-',
+                                     exponent + (int)(point - first) + (first > point),
+                                     slice_of(first, (size_t)(last - first) + 1)};
     return true;
 }
 

@@ -31,6 +31,16 @@ static inline bool decimal_shift(__int128 value, int digits, __int128 *out)
                        : decimal_multiply_divide(value, 1, decimal_power(-digits), out);
 }
 
+/* A number of any length: 0.DIGITS * 10^exponent. All zero is the number 0. */
+struct decimal_text {
+    bool is_negative;
+    int exponent;
+    struct slice digits; /* from the first to the last that is not 0; may include the point */
+};
+/* Reads text such as -1.50e3, of at most 1 GB, which *out borrows. False if it is something else, or
+ * if its exponent has more than nine digits. */
+bool decimal_scan(struct slice text, struct decimal_text *out);
+
 /* -1, 0 or 1. */
 int decimal_compare(__int128 a, int a_scale, __int128 b, int b_scale);
 /* The digits before the point of a boolean, integer or decimal type. */

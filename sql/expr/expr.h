@@ -19,7 +19,9 @@ enum { EXPR_MEMORY_MAX = 256 * 1024 * 1024 /* of a program's results, for one ba
 
 /* Raise it with any change to the result or type of a cast or function. Stored index summaries of
  * expressions are then ignored and built again. */
-enum { EXPR_RESULTS_VERSION = 2 };
+enum { EXPR_RESULTS_VERSION = 3 };
+/* The version of the system's Unicode tables, on which results depend too. Static. */
+const char *expr_unicode_version(void);
 
 /* In inputs and results, a row's byte in vector.nulls says why it has no value. A fault is an error
  * in one row. It propagates like NULL, but only a branch that is not taken can discard it. The
@@ -32,7 +34,8 @@ enum expr_state {
     EXPR_TOO_LONG = 8,
     EXPR_TOO_SLOW = 16,
     EXPR_INEXACT = 32,
-    EXPR_FAULTS = EXPR_OVERFLOW | EXPR_TOO_LONG | EXPR_TOO_SLOW | EXPR_INEXACT
+    EXPR_TOO_WIDE = 64, /* a DECIMAL has more fractional digits than its type */
+    EXPR_FAULTS = EXPR_OVERFLOW | EXPR_TOO_LONG | EXPR_TOO_SLOW | EXPR_INEXACT | EXPR_TOO_WIDE
 };
 
 static inline uint8_t expr_state_at(const struct vector *result, uint32_t row)
@@ -74,8 +77,8 @@ typedef struct expr *expr_resolver(void *ctx, const char *name);
  * such as the result of an aggregate, or NULL to bind it as usual. */
 typedef struct expr *expr_substitute(void *ctx, const struct sql_node *node);
 void expr_program_substitute(struct expr_program *p, expr_substitute *substitute);
-/* Refuses < and similar operators on nested values, whose text has another order than their elements. Not
- * for stored indexes, which must still bind. */
+/* Refuses < and similar operators on nested values, whose text has another order than their elements, and
+ * ambiguous comparisons of JSON values. Not for stored indexes, which must still bind. */
 void expr_program_refuse_nested_order(struct expr_program *p);
 
 /* `tree` has the element types of a nested type, and is borrowed. Without it, subscripts are refused. */
@@ -106,6 +109,11 @@ bool expr_function_is_random(const char *name, uint32_t argument_count);
 struct column_type expr_type(const struct expr *e);
 /* The type of a result that may come from either of two branches. */
 struct column_type expr_common_type(struct column_type a, struct column_type b);
+/* Converts a value to such a type. Unlike a cast, it neither rounds a DECIMAL nor unquotes JSON. */
+struct expr *expr_widen(struct expr_program *p, struct expr *value, struct column_type type);
+/* Whether `e` is a DECIMAL whose values may not fit its type. They are then faults, but a cast of
+ * `e`, such as to STRING, sees all their digits. */
+bool expr_is_wide(const struct expr *e);
 
 /* Starts a batch of rows > 0. */
 void expr_begin(struct expr_program *p, uint32_t rows);
@@ -124,7 +132,7 @@ struct expr *expr_declare(struct expr *e, const struct schema_column *column);
 const struct schema_column *expr_declared(const struct expr *e);
 /* Replaces text such as "true" with "1" or "0", and keeps any other value. `e` may be NULL. */
 struct expr *expr_boolean_digit(struct expr_program *p, struct expr *e);
-/* A number that sorts as MySQL sorts these types. For other types, `e` itself. */
+/* A value that sorts as MySQL sorts these types, JSON and wide decimals. For others, `e` itself. */
 struct expr *expr_sort_key(struct expr_program *p, struct expr *e);
 /* The reverse, for a TIME column. */
 struct expr *expr_time_of_key(struct expr_program *p, struct expr *key,

@@ -13,6 +13,7 @@
 #include "common/types/type_widen.h"
 #include "sql/expr/decimal.h"
 #include "sql/expr/expr_node.h"
+#include "sql/expr/json_key.h"
 
 enum { DOUBLE_DIGITS = 15 /* that survive a conversion to DOUBLE */ };
 static const char LARGEINT_MIN_TEXT[] = "-170141183460469231731687303715884105728";
@@ -44,6 +45,11 @@ static struct expr *number_literal(struct expr_program *p, struct slice number)
         return expr_literal(p, decimal_type(digits - scale, scale),
                             &(struct expr_value){.i = parsed.i128});
     }
+    struct decimal_text wide;
+    if (plain && decimal_scan(number, &wide))
+        return expr_parse_wide(
+            p, expr_literal(p, EXPR_TYPE(STRING), &(struct expr_value){.s = number}),
+            MAX(MIN(scale, DECIMAL_PRECISION_MAX - MAX(wide.exponent, 0)), 0));
     if (type_parse(EXPR_TYPE(DOUBLE), text, number.len, NULL, &parsed) != TYPE_PARSED)
         return NULL;
     return expr_literal(p, EXPR_TYPE(DOUBLE), &(struct expr_value){.f = parsed.f64});
@@ -128,7 +134,7 @@ static struct expr *comparand(struct expr_program *p, struct expr *literal, bool
 
     if (e == NULL && !time)
         e = expr_cast(p, literal, EXPR_TYPE(BOOLEAN));
-    if (e == NULL || vector_is_null(e->column, 0))
+    if (e == NULL || (vector_is_null(e->column, 0) && !e->is_wide))
         return expr_fail(p, TG_INVALID, "'%.*s' is not a valid %s", (int)MIN(text.len, 64),
                          text.data, time ? "date" : "number");
     return e;
@@ -177,13 +183,13 @@ static void make_comparable(struct expr_program *p, struct expr **args, uint32_t
     const bool real = has_class(args, count, CLASS_REAL) ||
                       (has_class(args, count, CLASS_TEXT) && whole + scale <= DOUBLE_DIGITS);
     scale = MAX(scale, MIN(9, DECIMAL_PRECISION_MAX - whole));
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; i < count && p->err == 0; i++) {
         if (time)
             args[i] = as_time(p, args[i]);
         else if (real)
             args[i] = expr_cast(p, args[i], EXPR_TYPE(DOUBLE));
         else if (args[i]->family == CLASS_TEXT)
-            args[i] = expr_cast(p, args[i], decimal_type(DECIMAL_PRECISION_MAX, scale));
+            args[i] = expr_parse_wide(p, args[i], scale);
     }
 }
 
@@ -204,7 +210,15 @@ static void convert_comparison(struct expr_program *p, struct expr **args, uint3
 {
     const bool has_float =
         args[0]->type.kind == TYPE_FLOAT || (count == 2 && args[1]->type.kind == TYPE_FLOAT);
+    bool has_boolean = false;
 
+    /* As in Doris, the text 'true' equals TRUE. SHOW has such columns. */
+    for (uint32_t i = 0; i < count; i++)
+        has_boolean |= args[i]->type.kind == TYPE_BOOLEAN;
+    for (uint32_t i = 0; has_boolean && i < count; i++)
+        if (!args[i]->is_constant && args[i]->declared == NULL &&
+            (args[i] = expr_boolean_digit(p, args[i])) == NULL)
+            return;
     make_comparable(p, args, count);
     for (uint32_t i = 0; has_float && i < count && p->err == 0; i++)
         args[i] = round_to_float(p, args[i]);
@@ -299,8 +313,8 @@ static struct expr *convert(struct expr_program *p, struct expr *e, int letter,
     if (letter == 'q' || letter == 'r')
         letter = 'i';
     /* Unlike CAST, mixing a document with other text leaves it as it is. */
-    if ((letter == 'c' || letter == 'o') && type_is_bytes(e->type) && type_is_bytes(common))
-        return e;
+    if (letter == 'c' || letter == 'o')
+        return type_is_bytes(e->type) && type_is_bytes(common) ? e : expr_widen(p, e, common);
     if (letter == 'n' && (real || e->family == CLASS_TIME))
         return expr_cast(p, e, real ? EXPR_TYPE(DOUBLE) : EXPR_TYPE(BIGINT));
     if (strchr("na=", letter) != NULL || (letter == 'x' && type_is_bytes(e->type)) ||
@@ -359,23 +373,47 @@ static bool uses_order(const char *name)
     return ascii_list_has("< <= > >= greatest least", ' ', slice_str(name));
 }
 
+/* Beside a time or an address, a JSON value is converted to one instead. */
+static bool compares_json(struct expr *const *args, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (json_key_applies(args[i]->type))
+            return !has_class(args, count, CLASS_TIME) && !has_class(args, count, CLASS_ADDRESS);
+    return false;
+}
+
+static bool check_ordered(struct expr_program *p, const struct expr_function *f, const char *name,
+                          struct expr *const *args, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (type_is_nested(args[i]->type) && uses_order(name))
+            expr_fail(p, TG_UNSUPPORTED,
+                      "'%s' cannot order ARRAY, MAP or STRUCT values; use an element, or "
+                      "CAST them to STRING",
+                      name);
+    if (f->signature[0] == 'o' && compares_json(args, count) &&
+        !has_class(args, count, CLASS_EXACT) && !has_class(args, count, CLASS_REAL))
+        expr_fail(p, TG_UNSUPPORTED,
+                  "'%s' cannot order JSON values; CAST them to a number or to STRING", name);
+    return p->err == 0;
+}
+
 static struct expr *apply(struct expr_program *p, const struct expr_function *f, const char *name,
                           struct expr **args, uint32_t count)
 {
     struct column_type common = EXPR_TYPE(BOOLEAN);
     bool typed = false, real = false;
+    char result = f->signature[strlen(f->signature) - 1];
 
     if (p->refuses_text_folding && !charge_nested(p, args, count))
         return expr_fail(p, TG_INVALID,
                          "the expression uses large nested values too often; simplify it");
-    for (uint32_t i = 0; p->refuses_nested_order && i < count; i++)
-        if (type_is_nested(args[i]->type) && uses_order(name))
-            return expr_fail(p, TG_UNSUPPORTED,
-                             "'%s' cannot order ARRAY, MAP or STRUCT values; use an element, or "
-                             "CAST them to STRING",
-                             name);
+    if (p->refuses_nested_order && !check_ordered(p, f, name, args, count))
+        return NULL;
     if (f->bind != NULL)
         return f->bind(p, f, args, count);
+    if (f->signature[0] == '=' && compares_json(args, count))
+        return expr_compare_json(p, f, letter_type(result, common), args, count);
     const struct type_node *tree = unify_nested(p, f, args, count);
     if (p->err != 0)
         return NULL;
@@ -404,7 +442,6 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
                   name);
     if (p->err != 0)
         return NULL;
-    char result = f->signature[strlen(f->signature) - 1];
     for (uint32_t i = 0; i < count && result == 'x'; i++)
         if (args[i]->type.kind == TYPE_VARBINARY)
             result = 'y';
@@ -413,6 +450,24 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
     if (e != NULL && result == 'c')
         e->tree = tree;
     return e;
+}
+
+static struct expr *null_literal(struct expr_program *p)
+{
+    struct expr *e = expr_literal(p, EXPR_TYPE(TINYINT), &(struct expr_value){.state = EXPR_NULL});
+
+    if (e != NULL)
+        e->is_untyped = true;
+    return e;
+}
+
+/* if(a = b, NULL, a), for arguments that a common type would change. */
+static struct expr *null_if_equal(struct expr_program *p, struct expr **args)
+{
+    struct expr *branches[] = {NULL, null_literal(p), args[0], NULL};
+
+    branches[0] = apply(p, find_function("=", 2), "=", args, 2);
+    return p->err == 0 ? apply(p, find_function("if", 3), "if", branches, 3) : NULL;
 }
 
 /* The most precise TIME column among the arguments that are compared or can be the result, or NULL. As in
@@ -443,6 +498,10 @@ static struct expr *apply_with_times(struct expr_program *p, const struct expr_f
 {
     const struct schema_column *time = common_time(f, args, count);
 
+    if (time == NULL && strcasecmp(name, "nullif") == 0 &&
+        (json_key_applies(args[0]->type) || json_key_applies(args[1]->type) ||
+         (args[0]->family == CLASS_EXACT && args[1]->family <= CLASS_REAL)))
+        return null_if_equal(p, args);
     if (time == NULL || strcasecmp(name, "field") == 0) /* which compares text in MySQL too */
         return apply(p, f, name, args, count);
     for (uint32_t i = 0; i < count; i++)
@@ -508,6 +567,13 @@ static struct expr *bind_call(struct expr_program *p, const struct sql_node *nod
     return e != NULL && f->is_clock && p->now_zone != NULL ? in_now_zone(p, e) : e;
 }
 
+struct expr *expr_sort_key(struct expr_program *p, struct expr *e)
+{
+    if (e != NULL && (json_key_applies(e->type) || e->is_wide))
+        return expr_json_key(p, e);
+    return expr_declared_key(p, e);
+}
+
 void expr_program_refuse_nested_order(struct expr_program *p)
 {
     p->refuses_nested_order = true;
@@ -529,10 +595,7 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
         return e;
     switch (node->kind) {
     case SQL_NODE_NULL:
-        e = expr_literal(p, EXPR_TYPE(TINYINT), &(struct expr_value){.state = EXPR_NULL});
-        if (e != NULL)
-            e->is_untyped = true;
-        return e;
+        return null_literal(p);
     case SQL_NODE_NUMBER:
         e = number_literal(p, slice_str(node->text));
         return e != NULL ? e
@@ -548,7 +611,7 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
         return expr_declare(expr_cast(p, expr_bind(p, node->args[0], resolve, ctx), node->type),
                             node->declared);
     case SQL_NODE_CALL:
-        /* Without its sign, this number would be a DOUBLE. */
+        /* Without its sign, this number would not fit a LARGEINT. */
         if (node->count == 1 && node->args[0]->kind == SQL_NODE_NUMBER &&
             strcmp(node->text, "negative") == 0 &&
             strcmp(node->args[0]->text, &LARGEINT_MIN_TEXT[1]) == 0)

@@ -14,6 +14,7 @@
 #include "sql/expr/civil_time.h"
 #include "sql/expr/decimal.h"
 #include "sql/expr/expr_node.h"
+#include "sql/expr/json_key.h"
 
 #define DOUBLE_EXACT_MAX 0x1p53 /* from here on, doubles skip integers */
 
@@ -26,6 +27,10 @@ static void print_batch(struct expr *e, uint32_t rows)
     TG_CHECK(scale <= DATETIME_SCALE_MAX);
     for (uint32_t row = 0; row < rows; row++) {
         uint8_t state = expr_state_at(from, row);
+        if (e->has_wide && (state & EXPR_FAULTS)) {
+            expr_store_wide(e, row);
+            continue;
+        }
         size_t len =
             state == EXPR_VALUE ? type_print(from->type, vector_fixed(from, row), text) : 0;
         if (scale > 0 && len > scale && memcmp(text + len - scale - 1, ".000000", scale + 1) == 0)
@@ -65,6 +70,18 @@ static void parse_batch(struct expr *e, uint32_t rows)
         if (state != EXPR_VALUE)
             expr_store(e, row, state, &(struct expr_value){.i = 0});
     }
+}
+
+static uint8_t parse_wide(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    union type_value parsed;
+    const enum type_parse_result result = type_parse(e->type, (const char *)v[0].s.data, v[0].s.len,
+                                                     &(struct type_rules){.exact = true}, &parsed);
+
+    if (result == TYPE_BAD)
+        return decimal_scan(v[0].s, &(struct decimal_text){0}) ? EXPR_OVERFLOW : EXPR_MALFORMED;
+    out->i = parsed.i128;
+    return result == TYPE_PARSED ? EXPR_VALUE : EXPR_TOO_WIDE;
 }
 
 /* A TIME that is no time of day is packed with month 0, whole days as the year, and day 1 if it is negative. */
@@ -123,13 +140,16 @@ static void clock_batch(struct expr *e, uint32_t rows)
 }
 
 /* The text of the value that a document stands for: a string has no quotes, and null is NULL. With a
- * `variant`, true and false are 1 and 0. */
+ * `variant`, which is the kind of the target, true and false are 1 and 0. */
 static uint8_t unwrap(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     struct json_doc *doc;
+    struct decimal_text number;
     uint8_t state = EXPR_VALUE;
 
     out->s = v[0].s;
+    if (e->function->variant == TYPE_BOOLEAN && decimal_scan(v[0].s, &number))
+        out->s = slice_str(number.digits.len > 0 ? "1" : "0");
     if (out->s.len == 0 || strchr("\"tfn \t\r\n", out->s.data[0]) == NULL)
         return EXPR_VALUE;
     int err = json_doc_parse(out->s.data, out->s.len, NULL, &doc, NULL);
@@ -180,6 +200,13 @@ static uint8_t text_to_text(struct expr *e, const struct expr_value *v, struct e
 static uint8_t to_boolean(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     out->i = e->args[0]->family == CLASS_REAL ? v[0].f != 0 : v[0].i != 0;
+    return EXPR_VALUE;
+}
+
+static uint8_t truth_word(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    out->s = slice_str(v[0].i != 0 ? "true" : "false");
     return EXPR_VALUE;
 }
 
@@ -359,14 +386,15 @@ static uint8_t map_address(struct expr *e, const struct expr_value *v, struct ex
 }
 
 /* `variant` is the state of a value that cannot be converted. */
-static const struct expr_function PRINT = {.batch = print_batch};
+static const struct expr_function PRINT = {.batch = print_batch, .wide = WIDE_CAST};
 static const struct expr_function PARSE = {.batch = parse_batch, .variant = EXPR_MALFORMED};
 static const struct expr_function PARSE_EXACT = {.batch = parse_batch, .variant = EXPR_INEXACT};
 static const struct expr_function TEXT_TO_TEXT = {.row = text_to_text};
-static const struct expr_function TO_BOOLEAN = {.row = to_boolean};
+static const struct expr_function TO_BOOLEAN = {.row = to_boolean, .wide = WIDE_CAST};
 static const struct expr_function TO_BOOLEAN_COLUMN = {.row = to_boolean_column};
-static const struct expr_function TO_REAL = {.batch = to_real_batch};
-static const struct expr_function EXACT_TO_EXACT = {.batch = exact_to_exact_batch};
+static const struct expr_function TO_REAL = {.batch = to_real_batch, .wide = WIDE_CAST};
+static const struct expr_function EXACT_TO_EXACT = {.batch = exact_to_exact_batch,
+                                                    .wide = WIDE_CAST};
 static const struct expr_function REAL_TO_EXACT = {.batch = real_to_exact_batch};
 static const struct expr_function REAL_TO_COLUMN = {.batch = real_to_exact_batch,
                                                     .variant = EXPR_INEXACT};
@@ -375,12 +403,18 @@ static const struct expr_function REAL_TO_KEY = {
 static const struct expr_function TIME_TO_NUMBER = {.row = time_to_number};
 static const struct expr_function TIME_TO_TIME = {.batch = time_to_time_batch};
 static const struct expr_function TIME_TO_KEY = {.batch = time_to_time_batch, .is_exact = true};
-static const struct expr_function EXACT_TO_KEY = {.batch = exact_to_exact_batch, .is_exact = true};
+static const struct expr_function EXACT_TO_KEY = {
+    .batch = exact_to_exact_batch, .wide = WIDE_CAST, .is_exact = true};
 static const struct expr_function PARSE_CLOCK = {.batch = clock_batch, .variant = EXPR_MALFORMED};
 static const struct expr_function MAP_ADDRESS = {.row = map_address};
 static const struct expr_function UNWRAP = {.row = unwrap, .null_is_result = true};
 static const struct expr_function UNWRAP_NUMBER = {
-    .row = unwrap, .variant = true, .null_is_result = true};
+    .row = unwrap, .variant = TYPE_DOUBLE, .null_is_result = true};
+static const struct expr_function UNWRAP_TRUTH = {
+    .row = unwrap, .variant = TYPE_BOOLEAN, .null_is_result = true};
+static const struct expr_function TRUTH_WORD = {.row = truth_word};
+static const struct expr_function WIDEN = {.batch = exact_to_exact_batch, .wide = WIDE_SAME};
+static const struct expr_function PARSE_WIDE = {.row = parse_wide, .wide = WIDE_PARSE};
 
 static struct expr *as_text(struct expr_program *p, struct expr *value)
 {
@@ -392,9 +426,12 @@ static struct expr *as_text_for(struct expr_program *p, struct expr *value, stru
 {
     if (value == NULL)
         return NULL;
-    if ((value->type.kind != TYPE_JSON && value->type.kind != TYPE_VARIANT) ||
-        type_is_document(type))
+    if (value->type.kind == TYPE_BOOLEAN && json_key_applies(type))
+        return expr_call(p, &TRUTH_WORD, EXPR_TYPE(STRING), &value, 1);
+    if (!json_key_applies(value->type) || type_is_document(type))
         return as_text(p, value);
+    if (type.kind == TYPE_BOOLEAN)
+        return expr_call(p, &UNWRAP_TRUTH, EXPR_TYPE(STRING), &value, 1);
     return expr_call(p, expr_class_of(type) <= CLASS_REAL ? &UNWRAP_NUMBER : &UNWRAP,
                      EXPR_TYPE(STRING), &value, 1);
 }
@@ -436,7 +473,7 @@ struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column
 {
     if ((value = adapt(p, value, type)) == NULL)
         return NULL;
-    if (type_equal(value->type, type))
+    if (type_equal(value->type, type) && !value->is_wide)
         return value;
     const enum expr_class from = value->family, to = expr_class_of(type);
     const struct expr_function *function;
@@ -462,6 +499,27 @@ struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column
     return expr_call(p, function, type, &value, 1);
 }
 
+struct expr *expr_widen(struct expr_program *p, struct expr *value, struct column_type type)
+{
+    if (p->err != 0)
+        return NULL;
+    if (type_equal(value->type, type))
+        return value;
+    if (type.kind == TYPE_DECIMAL && value->family == CLASS_EXACT)
+        return expr_call(p, &WIDEN, type, &value, 1);
+    if (json_key_applies(value->type) && type_is_bytes(type))
+        return expr_call(p, &TEXT_TO_TEXT, type, &value, 1);
+    return expr_cast(p, value, type);
+}
+
+struct expr *expr_parse_wide(struct expr_program *p, struct expr *text, int scale)
+{
+    const struct column_type type = decimal_type(DECIMAL_PRECISION_MAX, scale);
+
+    text = as_text_for(p, adapt(p, text, type), type);
+    return expr_call(p, &PARSE_WIDE, type, &text, 1);
+}
+
 struct expr *expr_assign(struct expr_program *p, struct expr *value, struct column_type type,
                          bool exact)
 {
@@ -471,10 +529,16 @@ struct expr *expr_assign(struct expr_program *p, struct expr *value, struct colu
         return expr_cast(p, value, EXPR_TYPE(STRING));
     if (type_is_bytes(type))
         return as_text(p, value);
+    /* Unlike a condition, a column does not take any JSON number for true. */
+    if (type.kind == TYPE_BOOLEAN && json_key_applies(value->type) &&
+        (value = as_text_for(p, value, EXPR_TYPE(DOUBLE))) == NULL)
+        return NULL;
     if (type.kind == TYPE_BOOLEAN && !exact && value->type.kind != TYPE_BOOLEAN &&
         value->family <= CLASS_REAL)
         return expr_call(p, &TO_BOOLEAN_COLUMN, type, &value, 1);
     const bool to_exact = expr_class_of(type) == CLASS_EXACT && type.kind != TYPE_BOOLEAN;
+    if (to_exact && exact && value->is_wide)
+        return expr_call(p, &EXACT_TO_KEY, type, &value, 1);
     if (to_exact && value->family == CLASS_REAL) {
         if (!exact || type.kind != TYPE_DECIMAL)
             return expr_call(p, exact ? &REAL_TO_KEY : &REAL_TO_COLUMN, type, &value, 1);
@@ -500,6 +564,8 @@ struct column_type expr_common_type(struct column_type a, struct column_type b)
         return (struct column_type){.kind = TYPE_DATETIME, .scale = MAX(a.scale, b.scale)};
     if (a.kind == TYPE_VARBINARY || b.kind == TYPE_VARBINARY)
         return TYPE_BLOB;
+    if (json_key_applies(a) && json_key_applies(b))
+        return EXPR_TYPE(JSON);
     if (x > CLASS_REAL || y > CLASS_REAL)
         return EXPR_TYPE(STRING);
     if (x == CLASS_REAL || y == CLASS_REAL)

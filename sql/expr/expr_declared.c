@@ -67,7 +67,7 @@ static const struct expr_function PARSE_TIME = {"TIME", .row = parse_time};
 static const struct expr_function PRINT_TIME = {"TIME", .row = print_time};
 static const struct expr_function MEMBER_NUMBER = {"ENUM", .row = member_number};
 
-struct expr *expr_sort_key(struct expr_program *p, struct expr *e)
+struct expr *expr_declared_key(struct expr_program *p, struct expr *e)
 {
     if (expr_declared(e) == NULL)
         return e;
@@ -108,10 +108,10 @@ struct expr *expr_time_operand(struct expr_program *p, struct expr *e,
 
     if (declared_type_is_time(e->declared)) {
         if (as_key)
-            return expr_sort_key(p, e);
+            return expr_declared_key(p, e);
         return declared_time_scale(e->declared) == scale
                    ? e
-                   : expr_time_of_key(p, expr_sort_key(p, e), column);
+                   : expr_time_of_key(p, expr_declared_key(p, e), column);
     }
     if (!e->is_constant)
         return expr_refuse_declared(p, column);

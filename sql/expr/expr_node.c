@@ -3,6 +3,7 @@
  * conditional will discard it; that is safe because faults are values. */
 #include "sql/expr/expr_node.h"
 
+#include <openssl/bn.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -40,6 +41,7 @@ void expr_program_close(struct expr_program *p)
     }
     vector_close(&p->repeated);
     buf_close(&p->text);
+    BN_CTX_free(p->wide_numbers);
     free(p);
 }
 
@@ -116,6 +118,9 @@ const char *expr_fault_text(uint8_t state)
         return "matching a pattern takes too many steps; simplify the pattern";
     if (state & EXPR_INEXACT)
         return "the result would not be exact; CAST the operands to an exact type, or round";
+    if (state & EXPR_TOO_WIDE)
+        return "a decimal result needs more than 38 digits; round() it, or CAST it to a DECIMAL "
+               "with the scale that you need";
     return "a value is malformed";
 }
 
@@ -189,6 +194,11 @@ static void compute(struct expr *e, uint32_t rows)
         e->function->batch(e, rows);
     else
         expr_map(e, rows, e->function->row, e->values, e->count);
+    /* Text can only be appended, so the cast to it does this itself. */
+    if (e->has_wide && e->result.has_nulls && e->layout != LAYOUT_BYTES)
+        for (uint32_t row = 0; row < rows && e->program->err == 0; row++)
+            if ((e->result.nulls[row] & EXPR_FAULTS) && !expr_is_stopped(e->program))
+                expr_store_wide(e, row);
     e->result.rows = rows;
 }
 
@@ -309,6 +319,11 @@ struct column_type expr_type(const struct expr *e)
     return e->type;
 }
 
+bool expr_is_wide(const struct expr *e)
+{
+    return e->is_wide;
+}
+
 struct expr *expr_literal(struct expr_program *p, struct column_type type, struct expr_value *value)
 {
     struct expr *e = new_node(p, type, 0);
@@ -336,6 +351,17 @@ static void fold(struct expr *e)
         compute(e, 1);
 }
 
+static void find_wide(struct expr *e)
+{
+    const enum expr_wide kind = e->function->wide;
+    const bool is_decimal = e->type.kind == TYPE_DECIMAL;
+
+    e->has_wide = kind >= WIDE_SAME && is_decimal && e->type.precision == DECIMAL_PRECISION_MAX;
+    for (uint32_t i = 0; kind != WIDE_FAULT && i < e->count; i++)
+        e->has_wide |= e->args[i]->is_wide;
+    e->is_wide = e->has_wide && is_decimal && kind >= WIDE_CHOICE;
+}
+
 struct expr *expr_call(struct expr_program *p, const struct expr_function *function,
                        struct column_type type, struct expr *const *args, uint32_t count)
 {
@@ -343,7 +369,9 @@ struct expr *expr_call(struct expr_program *p, const struct expr_function *funct
 
     if (p->err != 0)
         return NULL;
-    for (e = p->newest; e != NULL && !function->is_random; e = e->older)
+    /* An equal call is newer than its arguments. Looking further would make long lists quadratic. */
+    const struct expr *last = count > 0 ? args[count - 1] : NULL;
+    for (e = p->newest; e != last && !function->is_random; e = e->older)
         if (e->function == function && e->count == count && type_equal(e->type, type) &&
             memcmp(e->args, args, count * sizeof(struct expr *)) == 0)
             return e;
@@ -368,7 +396,10 @@ struct expr *expr_call(struct expr_program *p, const struct expr_function *funct
     for (uint32_t i = 0; i < count; i++)
         e->trims_fraction |= args[i]->trims_fraction && args[i]->family == e->family &&
                              args[i]->type.scale == e->type.scale;
+    find_wide(e);
     if (e->is_constant)
         fold(e);
+    if (e->is_constant && p->err == 0 && !(expr_state_at(e->column, 0) & EXPR_FAULTS))
+        e->is_wide = false;
     return p->err == 0 ? e : NULL;
 }

@@ -49,6 +49,25 @@ enum expr_use {
     USE_DECISIVE     /* one that equals `variant`, if there is one */
 };
 
+/* The `variant` of a comparison is the set of the orders for which it is true. */
+enum { EXPR_LESS = 1, EXPR_EQUAL = 2, EXPR_GREATER = 4 };
+
+/* What a function does with a decimal that does not fit its type; see expr_wide.c. */
+enum expr_wide {
+    WIDE_FAULT,
+    WIDE_CAST,
+    WIDE_COMPARE,
+    WIDE_IS_NULL,
+    WIDE_CHOICE, /* from here on, the result is wide if an argument is */
+    WIDE_EXTREME,
+    WIDE_NEGATIVE,
+    WIDE_ABS,
+    WIDE_ROUND,
+    WIDE_SAME, /* from here on, also if its type has the greatest precision */
+    WIDE_ARITHMETIC,
+    WIDE_PARSE
+};
+
 /* Computes one row and returns its state. *out starts as zero, and the caller checks that it fits
  * the result type. EXPR_NULL counts as EXPR_MALFORMED, unless the function has `sees_nulls` or
  * `null_is_result`. */
@@ -76,6 +95,7 @@ struct expr_function {
     bool null_is_result; /* its EXPR_NULL is a valid result, not a failure to read the arguments */
     bool is_exact;       /* its EXPR_ROUNDED is the fault EXPR_INEXACT */
     enum expr_use use;
+    enum expr_wide wide;
     bool is_random;
     bool decodes;   /* its text result may be binary instead, if that is what it is converted to */
     bool uses_time; /* the clock, the program's zone or the tz database */
@@ -104,6 +124,8 @@ struct expr {
     bool is_untyped;     /* the literal NULL */
     bool is_bits;        /* a literal of the kind SQL_LITERAL_BITS */
     bool has_binary;     /* an argument is VARBINARY, so positions count bytes */
+    bool is_wide;        /* see expr_is_wide */
+    bool has_wide;       /* the function computes rows with faults again, by expr_store_wide */
     bool trims_fraction; /* as text, it has no fraction of only zeros */
     uint32_t depth;
     uint64_t batch;              /* for which `column` is valid */
@@ -135,9 +157,10 @@ struct expr_program {
     uint64_t batch;
     uint32_t rows;
     size_t memory;
-    size_t folded_bytes;    /* of the text arguments of constant calls */
-    struct buf text;        /* scratch for a row's text result; empty when a row starts */
-    struct vector repeated; /* a constant result, once per row */
+    size_t folded_bytes;             /* of the text arguments of constant calls */
+    struct buf text;                 /* scratch for a row's text result; empty when a row starts */
+    struct vector repeated;          /* a constant result, once per row */
+    struct bignum_ctx *wide_numbers; /* scratch of expr_wide.c; may be NULL */
     const atomic_bool *stop;
     uint64_t *pattern_cost; /* own_pattern_cost, unless it is shared; see functions_pattern.c */
     uint64_t own_pattern_cost;
@@ -171,6 +194,18 @@ struct expr *expr_bits_as_number(struct expr_program *p, struct expr *e);
 /* Converts nested values to common element types, and returns those. NULL, and no change, if there are none. */
 const struct type_node *expr_unify_nested(struct expr_program *p, struct expr **args,
                                           uint32_t count);
+/* Computes and stores a row of a node that has_wide, from the exact values of its arguments. */
+void expr_store_wide(struct expr *e, uint32_t row);
+/* Reads text as a DECIMAL(38, scale) that is wide instead of rounded. */
+struct expr *expr_parse_wide(struct expr_program *p, struct expr *text, int scale);
+/* The json_key.h key of a document, a number or text. */
+struct expr *expr_json_key(struct expr_program *p, struct expr *value);
+/* Binds a function with the signature letter '=', one of whose arguments is JSON and none a time or
+ * an address. Overwrites `args`. */
+struct expr *expr_compare_json(struct expr_program *p, const struct expr_function *f,
+                               struct column_type type, struct expr **args, uint32_t count);
+/* expr_sort_key for TIME, ENUM and SET. */
+struct expr *expr_declared_key(struct expr_program *p, struct expr *e);
 /* Converts what is compared with a TIME column to its stored form, or to its sort key. */
 struct expr *expr_time_operand(struct expr_program *p, struct expr *e,
                                const struct schema_column *column, bool as_key);

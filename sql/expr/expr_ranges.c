@@ -131,7 +131,8 @@ static bool is_term(const struct expr *e, const struct expr *term)
     bool widens = term->type.kind == TYPE_FLOAT && e->type.kind == TYPE_DOUBLE &&
                   e->function != NULL && e->function->names == NULL;
 
-    return is_same(widens ? e->args[0] : e, term);
+    /* An index lacks the values that do not fit the type, although they may match. */
+    return !term->is_wide && is_same(widens ? e->args[0] : e, term);
 }
 
 /* Converts a constant to the term's fixed-width type: to itself, or else to a value next to it.

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* JSON functions. A malformed document gives NULL. */
+/* JSON functions and comparisons. A malformed document gives NULL. */
+#include <math.h>
 #include <stdlib.h>
 
 #include "common/base/check.h"
 #include "common/base/json_path.h"
 #include "sql/expr/expr_node.h"
+#include "sql/expr/json_key.h"
 
 enum { GET_VALUE, GET_LARGEINT, GET_LENGTH, GET_EXISTS, GET_IS_NULL };
 
@@ -109,6 +111,124 @@ static uint8_t unquote(struct expr *e, const struct expr_value *v, struct expr_v
     return text.len >= 2 && text.data[0] == '"' && text.data[text.len - 1] == '"'
                ? extract(e, v, out)
                : EXPR_VALUE;
+}
+
+/* ---- Comparisons ---- */
+
+static uint8_t return_key(struct expr *e, struct slice text, struct expr_value *out)
+{
+    const int err = json_key_append(text, &e->program->text);
+
+    if (err != 0)
+        return err == TG_NOMEM ? expr_no_memory(e->program) : EXPR_OVERFLOW;
+    return expr_return_text(e, out);
+}
+
+static uint8_t key(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    return return_key(e, v[0].s, out);
+}
+
+/* Beside a number, "9" and true are numbers too, as in a cast. v[1] is v[0] without its quotes. */
+static uint8_t number_key(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    struct slice text = v[1].s;
+    char printed[TYPE_TEXT_MAX];
+    union type_value real;
+
+    if (v[0].state != EXPR_VALUE)
+        return v[0].state;
+    if (slice_equal_str(v[0].s, "true") || slice_equal_str(v[0].s, "false"))
+        text = slice_str(v[0].s.data[0] == 't' ? "1" : "0");
+    if (e->function->variant == TYPE_DOUBLE && text.len > 0 &&
+        type_parse(EXPR_TYPE(DOUBLE), (const char *)text.data, text.len, NULL, &real) ==
+            TYPE_PARSED)
+        text = isinf(real.f64) ? slice_str(real.f64 < 0 ? "-1e999" : "1e999")
+                               : slice_of(printed, type_print(EXPR_TYPE(DOUBLE), &real, printed));
+    return json_key_append_number(text, &e->program->text) ? expr_return_text(e, out)
+                                                           : return_key(e, v[0].s, out);
+}
+
+/* v[1] if v[0] is the key of a string, and otherwise v[2]. */
+static uint8_t if_string(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    *out = v[v[0].state == EXPR_VALUE && json_key_is_string(v[0].s) ? 1 : 2];
+    return out->state;
+}
+
+static const struct expr_function KEY = {"JSON", .row = key};
+static const struct expr_function EXACT_KEY = {"JSON", .row = number_key, .sees_nulls = true};
+static const struct expr_function REAL_KEY = {"JSON", .row = number_key, .sees_nulls = true,
+                                              .variant = TYPE_DOUBLE};
+static const struct expr_function IF_STRING = {"JSON", .row = if_string, .sees_nulls = true};
+
+static struct expr *as_text(struct expr_program *p, struct expr *value)
+{
+    return value->family == CLASS_TEXT ? value : expr_cast(p, value, EXPR_TYPE(STRING));
+}
+
+struct expr *expr_json_key(struct expr_program *p, struct expr *value)
+{
+    value = as_text(p, value);
+    return expr_call(p, &KEY, EXPR_TYPE(STRING), &value, 1);
+}
+
+/* '"a"' is the text of the JSON string a, but does not equal it. */
+static void refuse_quoted(struct expr_program *p, const struct expr *text)
+{
+    const struct slice s = text->is_constant ? expr_constant(text).s : slice_str("");
+
+    if (p->refuses_nested_order && s.len >= 2 && s.data[0] == '"' && s.data[s.len - 1] == '"')
+        expr_fail(p, TG_INVALID,
+                  "a JSON value is compared with text in double quotes, which could be a document "
+                  "or a string; remove those quotes, or CAST one side to the type of the other");
+}
+
+struct expr *expr_compare_json(struct expr_program *p, const struct expr_function *f,
+                               struct column_type type, struct expr **args, uint32_t count)
+{
+    const struct expr_function *numbers = NULL;
+    struct expr *of_string = NULL;
+    uint32_t documents = 0, texts = 0, at = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        if (type_is_document(args[i]->type)) {
+            documents++;
+            at = i;
+        } else if (args[i]->family == CLASS_TEXT) {
+            texts++;
+            refuse_quoted(p, args[i]);
+        } else if (!args[i]->is_untyped && numbers != &REAL_KEY) {
+            numbers = args[i]->family == CLASS_REAL ? &REAL_KEY : &EXACT_KEY;
+        }
+    }
+    const bool is_mixed = documents > 1 || numbers != NULL || (at > 0 && count > 2);
+    if (texts > 0 && is_mixed && p->refuses_nested_order)
+        return expr_fail(p, TG_UNSUPPORTED,
+                         "a list that is compared with JSON cannot mix text with other types; "
+                         "write each comparison by itself");
+    /* Text is a string beside a JSON string, and a document beside any other value. */
+    if (texts > 0 && !is_mixed) {
+        struct expr *document = args[at];
+
+        args[at] = expr_cast(p, document, EXPR_TYPE(STRING));
+        of_string = expr_call(p, f, type, args, count);
+        args[at] = document;
+    }
+    for (uint32_t i = 0; i < count && p->err == 0; i++) {
+        if (numbers == NULL) {
+            args[i] = expr_json_key(p, args[i]);
+            continue;
+        }
+        struct expr *unquoted = expr_cast(p, args[i], EXPR_TYPE(STRING));
+        struct expr *forms[] = {args[i]->family == CLASS_TEXT ? args[i] : unquoted, unquoted};
+        args[i] = expr_call(p, numbers, EXPR_TYPE(STRING), forms, 2);
+    }
+    struct expr *of_keys = expr_call(p, f, type, args, count);
+    if (of_string == NULL)
+        return of_keys;
+    return expr_call(p, &IF_STRING, type, (struct expr *[]){args[at], of_string, of_keys}, 3);
 }
 
 /* A path that is missing, or whose value is null, gives NULL. */

@@ -6,7 +6,7 @@
 #include "sql/expr/decimal.h"
 #include "sql/expr/expr_node.h"
 
-enum { LESS = 1, EQUAL = 2, GREATER = 4 };
+enum { LESS = EXPR_LESS, EQUAL = EXPR_EQUAL, GREATER = EXPR_GREATER };
 
 /* Orders two arguments that have values. NaN is the largest number, as in type_compare. */
 static EXPR_INLINE int order(const struct expr *e, const struct expr_value *v, uint32_t a,
@@ -272,27 +272,29 @@ static uint8_t position_in_list(struct expr *e, const struct expr_value *v, stru
     return faults;
 }
 
+#define CHOICE(used) .sees_nulls = true, .use = used, .wide = WIDE_CHOICE
+
 const struct expr_function EXPR_LOGIC[] = {
-    {"= ==", "==:b", .batch = comparison, .variant = EQUAL},
-    {"!= <>", "==:b", .batch = comparison, .variant = LESS | GREATER},
-    {"<", "==:b", .batch = comparison, .variant = LESS},
-    {"<=", "==:b", .batch = comparison, .variant = LESS | EQUAL},
-    {">", "==:b", .batch = comparison, .variant = GREATER},
-    {">=", "==:b", .batch = comparison, .variant = GREATER | EQUAL},
+    {"= ==", "==:b", .batch = comparison, .wide = WIDE_COMPARE, .variant = EQUAL},
+    {"!= <>", "==:b", .batch = comparison, .wide = WIDE_COMPARE, .variant = LESS | GREATER},
+    {"<", "==:b", .batch = comparison, .wide = WIDE_COMPARE, .variant = LESS},
+    {"<=", "==:b", .batch = comparison, .wide = WIDE_COMPARE, .variant = LESS | EQUAL},
+    {">", "==:b", .batch = comparison, .wide = WIDE_COMPARE, .variant = GREATER},
+    {">=", "==:b", .batch = comparison, .wide = WIDE_COMPARE, .variant = GREATER | EQUAL},
     {"<=>", "==:b", .row = null_safe_equal, .sees_nulls = true},
-    {"in", "==*:b", .row = in_list, .sees_nulls = true},
+    {"in", "==*:b", .row = in_list, .wide = WIDE_COMPARE, .variant = EQUAL, .sees_nulls = true},
     {"field", "==*:i", .row = position_in_list, .sees_nulls = true},
     {"and", "bb:b", .batch = and_or, .variant = false, .sees_nulls = true, .use = USE_DECISIVE},
     {"or", "bb:b", .batch = and_or, .variant = true, .sees_nulls = true, .use = USE_DECISIVE},
     {"xor", "bb:b", .batch = comparison, .variant = LESS | GREATER},
     {"not", "b:b", .row = logical_not},
-    {"isnull", "a:b", .row = is_null, .sees_nulls = true},
-    {"case", "w*:c", .row = choose, .sees_nulls = true, .use = USE_BRANCH},
-    {"if", "bcc:c", .row = choose, .sees_nulls = true, .use = USE_BRANCH},
-    {"coalesce", "c*:c", .row = coalesce, .sees_nulls = true, .use = USE_FIRST_VALUE},
-    {"ifnull nvl", "cc:c", .row = coalesce, .sees_nulls = true, .use = USE_FIRST_VALUE},
+    {"isnull", "a:b", .row = is_null, .wide = WIDE_IS_NULL, .sees_nulls = true},
+    {"case", "w*:c", .row = choose, CHOICE(USE_BRANCH)},
+    {"if", "bcc:c", .row = choose, CHOICE(USE_BRANCH)},
+    {"coalesce", "c*:c", .row = coalesce, CHOICE(USE_FIRST_VALUE)},
+    {"ifnull nvl", "cc:c", .row = coalesce, CHOICE(USE_FIRST_VALUE)},
     {"nullif", "cc:c", .row = null_if, .sees_nulls = true},
-    {"greatest", "o*:c", .row = extreme, .variant = GREATER},
-    {"least", "o*:c", .row = extreme, .variant = LESS},
+    {"greatest", "o*:c", .row = extreme, .wide = WIDE_EXTREME, .variant = GREATER},
+    {"least", "o*:c", .row = extreme, .wide = WIDE_EXTREME, .variant = LESS},
     {0},
 };

@@ -226,9 +226,12 @@ static struct expr *bind_constructor(struct expr_program *p, const struct expr_f
     if (p->err == 0 && tree.err == 0 && kind == TYPE_MAP &&
         type_is_nested(node_at(&tree, 0)[1].type))
         expr_fail(p, TG_INVALID, "the key of a map cannot be a nested value");
-    for (uint32_t i = 0; i < count && p->err == 0; i++)
-        if (!type_is_nested(args[i]->type))
+    for (uint32_t i = 0; i < count && p->err == 0; i++) {
+        if (args[i]->is_wide) /* its text would be rounded */
+            args[i] = expr_assign(p, args[i], args[i]->type, true);
+        if (args[i] != NULL && !type_is_nested(args[i]->type))
             args[i] = expr_cast(p, args[i], EXPR_TYPE(STRING));
+    }
     struct expr *e = p->err == 0 ? call_with_tree(p, &BUILD, &tree, args, count) : NULL;
     buf_close(&tree);
     return e;

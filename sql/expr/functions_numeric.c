@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Arithmetic. Result types follow Doris's rules for integers and DECIMALV3. */
+/* Arithmetic. Result types follow Doris's rules, but a product never loses digits. */
 #include <math.h>
 #include <sys/param.h>
 
@@ -8,8 +8,8 @@
 #include "sql/expr/expr_node.h"
 
 enum {
-    DIVISION_DIGITS = 4,  /* that a division adds to the scale */
-    PRODUCT_SCALE_MIN = 6 /* kept when a product has more than 38 digits */
+    DIVISION_DIGITS = 4,   /* that a division adds to the scale */
+    PRODUCT_SCALE_MIN = 18 /* of the type, when a product may have more than 38 digits */
 };
 
 static void widen(struct expr *e)
@@ -31,9 +31,10 @@ static void arithmetic_type(struct expr *e)
         widen(e);
     } else if (op == '*') {
         int available = MAX(DECIMAL_PRECISION_MAX - a_whole - b_whole, PRODUCT_SCALE_MIN);
+        available = MAX(available, MAX(a.scale, b.scale));
         e->type = decimal_type(a_whole + b_whole, MIN(a.scale + b.scale, available));
     } else if (op == '/') {
-        int available = DECIMAL_PRECISION_MAX - MAX(a.scale, b.scale);
+        int available = DECIMAL_PRECISION_MAX - a.scale;
         e->type = decimal_type(a_whole + b.scale, a.scale + MIN(DIVISION_DIGITS, available));
     } else {
         e->type = decimal_type(MAX(a_whole, b_whole) + 1, MAX(a.scale, b.scale));
@@ -85,10 +86,13 @@ static inline uint8_t multiply(struct expr *e, const struct expr_value *v, struc
     if (e->family == CLASS_REAL)
         return real_result(e, v, v[0].f * v[1].f, out);
     int excess = e->args[0]->type.scale + e->args[1]->type.scale - e->type.scale;
-    bool fits = excess == 0
-                    ? decimal_multiply(v[0].i, v[1].i, &out->i)
-                    : decimal_multiply_divide(v[0].i, v[1].i, decimal_power(excess), &out->i);
-    return fits ? EXPR_VALUE : EXPR_OVERFLOW;
+    if (!decimal_multiply(v[0].i, v[1].i, &out->i))
+        return EXPR_OVERFLOW;
+    if (excess == 0)
+        return EXPR_VALUE;
+    const __int128 product = out->i;
+    out->i /= decimal_power(excess);
+    return out->i * decimal_power(excess) == product ? EXPR_VALUE : EXPR_TOO_WIDE;
 }
 EXPR_BATCH(multiply, 2)
 
@@ -128,6 +132,8 @@ static inline uint8_t divide(struct expr *e, const struct expr_value *v, struct 
     if (e->family == CLASS_REAL)
         return real_result(e, v, (double)v[0].i / (double)v[1].i, out);
     int shift = e->type.scale - e->args[0]->type.scale + e->args[1]->type.scale;
+    if (shift > DECIMAL_PRECISION_MAX)
+        return EXPR_TOO_WIDE;
     return decimal_multiply_divide(v[0].i, decimal_power(shift), v[1].i, &out->i) ? EXPR_VALUE
                                                                                   : EXPR_OVERFLOW;
 }
@@ -285,24 +291,27 @@ static void rand_batch(struct expr *e, uint32_t rows)
     }
 }
 
+#define ARITHMETIC(op) .variant = op, .prepare = arithmetic_type, .wide = WIDE_ARITHMETIC
+#define ROUNDING(mode) .row = rounded, .math = mode, .prepare = rounded_type, .wide = WIDE_ROUND
+
 const struct expr_function EXPR_NUMERIC[] = {
-    {"+", "nn:1", .batch = arithmetic_batch, .variant = '+', .prepare = arithmetic_type},
-    {"-", "nn:1", .batch = arithmetic_batch, .variant = '-', .prepare = arithmetic_type},
-    {"*", "nn:1", .batch = arithmetic_batch, .variant = '*', .prepare = arithmetic_type},
-    {"/", "nn:1", .batch = divide_batch, .variant = '/', .prepare = arithmetic_type},
-    {"% mod", "nn:1", .row = modulo, .variant = '%', .prepare = arithmetic_type},
+    {"+", "nn:1", .batch = arithmetic_batch, ARITHMETIC('+')},
+    {"-", "nn:1", .batch = arithmetic_batch, ARITHMETIC('-')},
+    {"*", "nn:1", .batch = arithmetic_batch, ARITHMETIC('*')},
+    {"/", "nn:1", .batch = divide_batch, ARITHMETIC('/')},
+    {"% mod", "nn:1", .row = modulo, ARITHMETIC('%')},
     {"div", "qq:i", .row = integer_divide},
     {"&", "ii:i", .row = integer_operator, .variant = '&'},
     {"|", "ii:i", .row = integer_operator, .variant = '|'},
     {"^", "ii:i", .row = integer_operator, .variant = '^'},
     {"~", "i:i", .row = integer_operator, .variant = '~'},
-    {"negative", "n:1", .row = negative, .prepare = widen},
-    {"abs", "n:1", .row = absolute, .prepare = widen},
+    {"negative", "n:1", .row = negative, .prepare = widen, .wide = WIDE_NEGATIVE},
+    {"abs", "n:1", .row = absolute, .prepare = widen, .wide = WIDE_ABS},
     {"sign", "f:i", .row = sign},
-    {"round", "n|I:1", .row = rounded, .math = round, .prepare = rounded_type},
-    {"truncate", "n|I:1", .row = rounded, .math = trunc, .prepare = rounded_type},
-    {"floor", "n|I:1", .row = rounded, .math = floor, .prepare = rounded_type},
-    {"ceil ceiling", "n|I:1", .row = rounded, .math = ceil, .prepare = rounded_type},
+    {"round", "n|I:1", ROUNDING(round)},
+    {"truncate", "n|I:1", ROUNDING(trunc)},
+    {"floor", "n|I:1", ROUNDING(floor)},
+    {"ceil ceiling", "n|I:1", ROUNDING(ceil)},
     {"pi", ":f", .row = pi},
     {"rand random", ":f", .batch = rand_batch, .is_random = true},
     {"sqrt", "f:f", .row = real_function, .math = sqrt},

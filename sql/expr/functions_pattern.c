@@ -158,7 +158,7 @@ static void charged_free(void *block, void *data)
 /* Sets *code as pcre2_compile does. */
 static void compile(struct regex *r, struct slice pattern, int *code, size_t *offset)
 {
-    const uint32_t options = PCRE2_UTF | PCRE2_DOTALL | PCRE2_DOLLAR_ENDONLY |
+    const uint32_t options = PCRE2_UTF | PCRE2_UCP | PCRE2_DOTALL | PCRE2_DOLLAR_ENDONLY |
                              PCRE2_NEVER_BACKSLASH_C | PCRE2_AUTO_CALLOUT;
     pcre2_general_context *memory = pcre2_general_context_create(charged_alloc, charged_free, NULL);
     pcre2_compile_context *context = memory != NULL ? pcre2_compile_context_create(memory) : NULL;

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <openssl/evp.h>
 #include <stdio.h>
+#include <utf8proc.h>
 #include <zlib.h>
 
 #include "common/base/ascii.h"
@@ -82,12 +83,45 @@ static uint8_t ascii(struct expr *e, const struct expr_value *v, struct expr_val
     return EXPR_VALUE;
 }
 
-/* Flips the case of the 26 letters from `variant` on. Offsets and states stay the same. */
+const char *expr_unicode_version(void)
+{
+    return utf8proc_unicode_version();
+}
+
+/* Maps each character to one character, as MySQL does. */
+static uint8_t change_case(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    enum { SHARP_S = 0xDF }; /* utf8proc gives it a capital, which Unicode's mapping does not */
+
+    for (struct slice rest = v[0].s; rest.len > 0;) {
+        uint8_t bytes[4];
+        int32_t c;
+        const utf8proc_ssize_t len = utf8proc_iterate(rest.data, (utf8proc_ssize_t)rest.len, &c);
+
+        if (len < 0)
+            return EXPR_MALFORMED;
+        if (c != SHARP_S)
+            c = e->function->variant == 'A' ? utf8proc_tolower(c) : utf8proc_toupper(c);
+        append(e, slice_of(bytes, (size_t)utf8proc_encode_char(c, bytes)));
+        rest = skip_bytes(rest, (size_t)len);
+    }
+    return expr_return_text(e, out);
+}
+EXPR_BATCH(change_case, 1)
+
+/* Fast path for ASCII: flips the case of the 26 letters from `variant` on. */
 static void case_batch(struct expr *e, uint32_t rows)
 {
     const struct vector *from = e->args[0]->column;
     const uint8_t first = (uint8_t)e->function->variant;
+    uint8_t bits = 0;
 
+    for (size_t at = 0, len = from->ends[rows - 1]; at < len; at++)
+        bits |= from->bytes[at];
+    if (bits >= 0x80) {
+        change_case_batch(e, rows);
+        return;
+    }
     if (!expr_reserve_text(e, from->bytes_len) ||
         vector_append_range(&e->result, from, 0, rows) != 0) {
         expr_no_memory(e->program);

@@ -263,22 +263,11 @@ static void parse_like(struct sql_lexer *lexer, struct session_statement *out)
 }
 
 /* Hints are comments, but Doris's SET_VAR(name = value, ...) could change the result. */
-static void check_hint(struct sql_lexer *lexer)
+static void check_hint(struct sql_lexer *lexer, const char *text, size_t len)
 {
-    const char *start = lexer->token.at + lexer->token.raw_len;
-    const size_t left = (size_t)(lexer->text + lexer->len - start);
-    const size_t len = left < SESSION_SET_BYTES_MAX ? left : SESSION_SET_BYTES_MAX;
-    size_t at = 0;
     struct sql_lexer hint;
 
-    while (at < len && isspace((unsigned char)start[at]))
-        at++;
-    const char *end = len - at > 3 && memcmp(start + at, "/*+", 3) == 0
-                          ? memmem(start + at, len - at, "*/", 2)
-                          : NULL;
-    if (end == NULL)
-        return;
-    sql_lexer_open(&hint, start + at + 3, (size_t)(end - (start + at + 3)), NULL);
+    sql_lexer_open(&hint, text, len, NULL);
     for (bool in_list = false; hint.token.kind != SQL_END; sql_lexer_step(&hint)) {
         const bool is_name = sql_lexer_take(&hint, "SET_VAR")
                                  ? sql_lexer_take(&hint, "(")
@@ -291,6 +280,37 @@ static void check_hint(struct sql_lexer *lexer)
                               hint.token.text);
     }
     sql_lexer_close(&hint);
+}
+
+/* Finds the hints outside quotes and other comments. Reading all tokens would hold the loop. */
+static void check_hints(struct sql_lexer *lexer)
+{
+    const char *text = lexer->text;
+    const size_t len = memmem(text, lexer->len, "/*+", 3) != NULL ? lexer->len : 0;
+
+    for (size_t at = 0, hint_bytes = 0; at + 3 < len && lexer->err == 0; at++) {
+        const char c = text[at];
+
+        if (c == '\'' || c == '"' || c == '`') {
+            while (++at < len && text[at] != c)
+                at += text[at] == '\\' && c != '`';
+        } else if (c == '#' || (c == '-' && text[at + 1] == '-')) {
+            while (at < len && text[at] != '\n')
+                at++;
+        } else if (c == '/' && text[at + 1] == '*' && text[at + 2] != '!') {
+            const char *start = text + at + 2, *end = memmem(start, len - at - 2, "*/", 2);
+
+            if (end == NULL)
+                return;
+            if (*start == '+' && (hint_bytes += (size_t)(end - start)) > SESSION_SET_BYTES_MAX)
+                sql_lexer_fail_at(lexer, TG_TOO_LARGE,
+                                  "the hints are longer than %d bytes; remove them",
+                                  SESSION_SET_BYTES_MAX);
+            else if (*start == '+')
+                check_hint(lexer, start + 1, (size_t)(end - start) - 1);
+            at = (size_t)(end - text) + 1;
+        }
+    }
 }
 
 /* Whether a SELECT follows the definition, within the part that the loop has time to read. */
@@ -310,7 +330,7 @@ static int parse_statement(struct sql_lexer *lexer, struct session_statement *ou
     const struct statement_form *form = &out->form;
     const bool is_show = sql_lexer_is(lexer, "SHOW");
 
-    check_hint(lexer);
+    check_hints(lexer);
     const bool is_known = statement_form_find(lexer, &out->form);
     out->kind = form->may_select && creates_from_query(lexer) ? STATEMENT_WRITE : form->kind;
     out->effect = form->effect;

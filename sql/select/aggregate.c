@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/base/utf8.h"
 #include "sql/expr/decimal.h"
+#include "sql/expr/json_key.h"
 
 enum { AVG_DIGITS = 4 /* added to the scale, as by a division */, MALLOC_OVERHEAD = 24 };
 
@@ -26,7 +27,10 @@ struct state {
         uint32_t first; /* the position of its values among the sorted ones */
     };
     int64_t count; /* of rows that are not NULL; MIN and MAX stop at 1 */
-    int64_t carry; /* the sum is value + carry * 2^128 */
+    union {
+        int64_t carry;  /* the sum is value + carry * 2^128 */
+        size_t key_len; /* `text` has the key of a JSON value before the value */
+    };
 };
 
 static struct state *states_of(const struct aggregate *a)
@@ -292,29 +296,44 @@ static void extreme_fixed(struct state *states, const struct rows r, bool is_max
         EXTREME_ALL(__int128, i128, INTEGER_LESS);
 }
 
-static int extreme_text(struct aggregate *a, const struct rows r, bool is_max)
+static void extreme_text(struct sql_context *ctx, struct aggregate *a, const struct rows r,
+                         bool is_max)
 {
+    struct buf keyed = BUF_INIT;
+
     for (uint32_t i = r.begin; i < r.end; i++) {
         struct state *s = &states_of(a)[r.groups[i]];
-        const struct slice x = vector_bytes(r.args, i), best = slice_of(s->text, s->len);
+        const struct slice value = vector_bytes(r.args, i), best = slice_of(s->text, s->len);
+        struct slice x = value;
 
-        if (vector_is_null(r.args, i) ||
-            (s->count > 0 && (is_max ? slice_compare(best, x) : slice_compare(x, best)) >= 0))
+        if (vector_is_null(r.args, i))
+            continue;
+        if (json_key_applies(a->input)) {
+            sql_json_key(ctx, value, &keyed);
+            buf_append(&keyed, value.data, value.len);
+            if (!sql_check(ctx, keyed.err))
+                break;
+            x = buf_slice(&keyed);
+        }
+        if (s->count > 0 && (is_max ? slice_compare(best, x) : slice_compare(x, best)) >= 0)
             continue;
         if (x.len >= s->capacity) {
             uint8_t *text = realloc(s->text, x.len + 1);
 
-            if (text == NULL)
-                return TG_NOMEM;
+            if (text == NULL) {
+                sql_check(ctx, TG_NOMEM);
+                break;
+            }
             a->text_bytes += x.len + 1 - s->capacity + (s->count == 0 ? MALLOC_OVERHEAD : 0);
             s->text = text;
             s->capacity = (uint32_t)x.len + 1;
         }
         memcpy(s->text, x.data, x.len);
         s->len = (uint32_t)x.len;
+        s->key_len = x.len - value.len;
         s->count = 1;
     }
-    return 0;
+    buf_close(&keyed);
 }
 
 static double real_at(const struct vector *v, uint32_t row)
@@ -409,7 +428,7 @@ bool aggregate_add(struct sql_context *ctx, struct aggregate *a, const struct ve
         if (a->kind != AGGREGATE_COUNT)
             sum_rows(states_of(a), r);
     } else if (type_is_bytes(a->input)) {
-        sql_check(ctx, extreme_text(a, r, a->kind == AGGREGATE_MAX));
+        extreme_text(ctx, a, r, a->kind == AGGREGATE_MAX);
     } else {
         extreme_fixed(states_of(a), r, a->kind == AGGREGATE_MAX);
     }
@@ -508,7 +527,7 @@ bool aggregate_result(struct sql_context *ctx, struct aggregate *a, uint32_t gro
     else if (a->kind == AGGREGATE_STDDEV_POP || a->kind == AGGREGATE_STDDEV_SAMP)
         value.f64 = sqrt(s->squares / (double)(s->count - is_sample));
     else if (out->width == 0)
-        return sql_check(ctx, vector_append_bytes(out, s->text, s->len));
+        return sql_check(ctx, vector_append_bytes(out, s->text + s->key_len, s->len - s->key_len));
     else if (a->kind < AGGREGATE_MIN && !finish_sum(a, s, &value))
         return sql_fail(ctx, TG_INVALID,
                         "the result of '%s' is out of range; CAST its argument to %s",

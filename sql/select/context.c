@@ -10,6 +10,7 @@
 #include "common/base/fair_share.h"
 #include "common/catalog/declared_type.h"
 #include "common/types/type_binary.h"
+#include "sql/expr/json_key.h"
 
 static void close_zone(struct sql_context *ctx)
 {
@@ -135,6 +136,18 @@ void *sql_alloc(struct sql_context *ctx, size_t count, size_t size)
 bool sql_charge(struct sql_context *ctx, struct memory_charge *charged, size_t bytes)
 {
     return memory_charge_set(charged, bytes) ? ctx->err == 0 : sql_check(ctx, TG_NOMEM);
+}
+
+bool sql_json_key(struct sql_context *ctx, struct slice document, struct buf *key)
+{
+    buf_clear(key);
+    const int err = json_key_append(document, key);
+    if (err == TG_TOO_LARGE)
+        sql_fail(ctx, err,
+                 "could not compare a JSON value: it has more than %d levels, or an exponent of "
+                 "more than nine digits; CAST it to STRING",
+                 JSON_KEY_DEPTH_MAX);
+    return sql_check(ctx, err);
 }
 
 static struct expr *no_column(void *data, const char *name)

@@ -60,6 +60,8 @@ bool sql_check_program(struct sql_context *ctx, const struct expr_program *progr
 void *sql_alloc(struct sql_context *ctx, size_t count, size_t size);
 /* Charges memory other than that of vectors and bufs. The owner must finally charge 0. */
 bool sql_charge(struct sql_context *ctx, struct memory_charge *charged, size_t bytes);
+/* Replaces `key` by that of a JSON value; see json_key.h. */
+bool sql_json_key(struct sql_context *ctx, struct slice document, struct buf *key);
 /* Appends the value of an expression without columns to a STRING vector. */
 bool sql_constant(struct sql_context *ctx, const struct sql_node *node, struct vector *text);
 /* The same, for a column of a table: the text of the value, or the bytes of a binary one. */

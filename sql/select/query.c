@@ -10,6 +10,7 @@
 
 #include "common/catalog/declared_type.h"
 #include "common/types/type_widen.h"
+#include "sql/expr/json_key.h"
 #include "sql/expr/sql_parse.h"
 #include "sql/select/join.h"
 #include "sql/select/pushdown.h"
@@ -74,8 +75,8 @@ static void on_branch_columns(void *data, const struct sql_source_column *column
         if (!type_equal(columns[c].type, type))
             projection_add_output(
                 ctx, &b->casts,
-                expr_cast(b->casts.program,
-                          projection_input(ctx, &b->casts, c, columns[c].type, NULL), type));
+                expr_widen(b->casts.program,
+                           projection_input(ctx, &b->casts, c, columns[c].type, NULL), type));
     }
 }
 
@@ -112,8 +113,9 @@ static void run_branch(struct branch *b, const struct input *input)
 
     select.where = pushdown_add(&pushdown, select.where, b->scan->select->where);
     select.order.limit = MIN(select.order.limit, b->scan->limit);
-    sql_run_subquery(s->ctx, &select, &input->source.table, b->scan,
-                     &(struct sql_output){on_branch_columns, on_branch_rows, b});
+    sql_run_subquery(
+        s->ctx, &select, &input->source.table, b->scan,
+        &(struct sql_output){.columns = on_branch_columns, .rows = on_branch_rows, .data = b});
     projection_close(&b->casts);
     sql_tree_close(&tree);
 }
@@ -194,7 +196,8 @@ static void find_filtered(struct sql_context *ctx, struct input *input,
     for (uint32_t i = 0; i < plan->column_count && ctx->err == 0; i++) {
         const uint8_t kind = plan->columns[i].type.kind;
         const bool is_merged =
-            (plan->is_grouped || select->distinct) && (kind == TYPE_FLOAT || kind == TYPE_DOUBLE);
+            (plan->is_grouped || select->distinct) &&
+            (kind == TYPE_FLOAT || kind == TYPE_DOUBLE || json_key_applies(plan->columns[i].type));
 
         input->filtered[i] = has_limit || is_merged ? -1 : plan->items[i].column;
     }
@@ -226,7 +229,7 @@ static void describe_subquery(struct query *q, struct source *s, const struct sq
     for (struct input *in = s->inputs; in < s->inputs + s->input_count && q->ctx->err == 0; in++) {
         struct select_plan plan = {0};
 
-        if (select_plan_open(q->ctx, &plan, in->select, &in->source.table, NULL)) {
+        if (select_plan_open(q->ctx, &plan, in->select, &in->source.table, NULL, false)) {
             unify_columns(s, &plan);
             find_filtered(q->ctx, in, &plan);
         }

@@ -19,7 +19,7 @@ static struct slice cell_text(const struct vector *column, uint32_t row, char te
                : slice_of(text, type_print(column->type, vector_fixed(column, row), text));
 }
 
-static void put_json(const struct vector *column, uint32_t row, struct buf *out)
+static void put_json(const struct vector *column, uint32_t row, bool is_decimal, struct buf *out)
 {
     char printed[TYPE_TEXT_MAX];
 
@@ -35,7 +35,8 @@ static void put_json(const struct vector *column, uint32_t row, struct buf *out)
         return;
     }
     /* inf and nan need quotes. */
-    if (column->width > 0 && type_json_is_bare(column->type) && isdigit(text.data[text.len - 1]))
+    if (is_decimal ||
+        (column->width > 0 && type_json_is_bare(column->type) && isdigit(text.data[text.len - 1])))
         buf_append(out, text.data, text.len);
     else
         json_append_string(out, text);
@@ -74,7 +75,10 @@ static bool put_row(struct result_encoder *e, const struct vector *columns, uint
     else
         buf_append_u32le(out, 0);
     for (uint32_t i = 0; i < e->column_count; i++) {
-        (json ? put_json : put_mysql)(&columns[i], row, out);
+        if (json)
+            put_json(&columns[i], row, e->columns[i].kind == TYPE_DECIMAL, out);
+        else
+            put_mysql(&columns[i], row, out);
         if (out->len > RESULT_BUFFER_BYTES_MAX)
             return sql_fail(e->ctx, TG_TOO_LARGE, "%s is larger than %d MiB; select less",
                             e->flush != NULL ? "a row" : "the result",
@@ -115,7 +119,8 @@ static void on_columns(void *data, const struct sql_source_column *columns, uint
 
 struct sql_output result_encoder_output(struct result_encoder *encoder)
 {
-    return (struct sql_output){on_columns, on_rows, encoder};
+    return (struct sql_output){
+        .columns = on_columns, .rows = on_rows, .data = encoder, .takes_decimal_text = true};
 }
 
 void result_encoder_close(struct result_encoder *encoder)

@@ -7,6 +7,8 @@
 
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
+#include "common/types/type_binary.h"
+#include "sql/expr/json_key.h"
 
 struct row_set_slot {
     uint32_t hash;
@@ -86,6 +88,50 @@ static inline struct row_set_slot *find(const struct row_set *set, uint32_t hash
     }
 }
 
+static void append_json_keys(struct sql_context *ctx, const struct vector *column, uint32_t rows,
+                             struct vector *out)
+{
+    struct buf key = BUF_INIT;
+
+    for (uint32_t row = 0; row < rows && ctx->err == 0; row++) {
+        if (vector_is_null(column, row))
+            sql_check(ctx, vector_append_null(out));
+        else if (sql_json_key(ctx, vector_bytes(column, row), &key))
+            sql_check(ctx, vector_append_bytes(out, key.data, key.len));
+    }
+    buf_close(&key);
+}
+
+static bool add_by_value(struct sql_context *ctx, struct row_set *set, const struct vector *columns,
+                         uint32_t rows, uint32_t *numbers)
+{
+    struct row_buffer values = {0};
+    uint32_t found[SQL_BATCH_ROWS];
+
+    for (uint32_t c = 0; c < set->keys.column_count; c++) {
+        const bool is_json = json_key_applies(columns[c].type);
+
+        if (!row_buffer_add_column(ctx, &values, is_json ? TYPE_BLOB : columns[c].type))
+            break;
+        normalize(&columns[c], rows);
+        if (is_json)
+            append_json_keys(ctx, &columns[c], rows, &values.columns[c]);
+        else
+            sql_check(ctx, vector_append_range(&values.columns[c], &columns[c], 0, rows));
+    }
+    if (set->by_value == NULL) {
+        set->by_value = tg_must_calloc(1, sizeof *set->by_value);
+        row_buffer_add_columns(ctx, &set->by_value->keys, values.columns, values.column_count);
+    }
+    numbers = numbers != NULL ? numbers : found;
+    if (ctx->err == 0 && row_set_add(ctx, set->by_value, values.columns, rows, numbers))
+        for (uint32_t row = 0; row < rows; row++)
+            if (numbers[row] == set->keys.rows)
+                row_buffer_gather(ctx, &set->keys, columns, &row, 1);
+    row_buffer_close(&values);
+    return ctx->err == 0;
+}
+
 bool row_set_add(struct sql_context *ctx, struct row_set *set, const struct vector *columns,
                  uint32_t rows, uint32_t *numbers)
 {
@@ -94,6 +140,9 @@ bool row_set_add(struct sql_context *ctx, struct row_set *set, const struct vect
     int err = 0;
 
     TG_CHECK(rows <= SQL_BATCH_ROWS);
+    for (uint32_t c = 0; c < keys->column_count; c++)
+        if (json_key_applies(keys->columns[c].type))
+            return add_by_value(ctx, set, columns, rows, numbers);
     reserve(ctx, set, keys->rows + rows);
     const struct vector **pointers = sql_alloc(ctx, keys->column_count, sizeof(struct vector *));
     if (pointers == NULL)
@@ -122,6 +171,9 @@ bool row_set_add(struct sql_context *ctx, struct row_set *set, const struct vect
 
 void row_set_close(struct row_set *set)
 {
+    if (set->by_value != NULL)
+        row_set_close(set->by_value);
+    free(set->by_value);
     row_buffer_close(&set->keys);
     memory_free(set->slots);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The distinct rows seen so far, numbered in order of arrival. NULL equals NULL. */
+/* The distinct rows seen so far, numbered in order of arrival. NULL equals NULL. Of equal JSON
+ * values, such as 1 and 1.0, the first is kept. */
 #ifndef TG_SQL_SELECT_ROW_SET_H
 #define TG_SQL_SELECT_ROW_SET_H
 
@@ -8,6 +9,7 @@
 /* Zero it, then add at least one column to `keys`. */
 struct row_set {
     struct row_buffer keys;
+    struct row_set *by_value; /* if a column is JSON: the same rows, with json_key.h keys */
     struct row_set_slot *slots;
     uint32_t slot_count;
 };

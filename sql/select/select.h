@@ -55,6 +55,8 @@ struct sql_output {
     /* Returns false to end the statement early. */
     bool (*rows)(void *data, const struct vector *columns, uint32_t rows);
     void *data;
+    /* `rows` accepts a STRING vector for a DECIMAL column, which can then exceed its type. */
+    bool takes_decimal_text;
 };
 
 /* Runs a SELECT on the table or other source that it names. After a failure, rows that were output are a

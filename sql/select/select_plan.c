@@ -17,6 +17,7 @@ struct binder {
     const struct sql_select *select;
     const struct sql_source_table *table;
     struct select_item *keys; /* of GROUP BY */
+    struct expr **values;     /* of the result columns, before any conversion to text */
 };
 
 /* What the names in an expression can refer to. */
@@ -263,7 +264,7 @@ static struct expr *bind_alias(const struct scope *s, int alias)
                  plan->columns[alias].name);
         return NULL;
     }
-    return projection_output(s->projection, (uint32_t)alias);
+    return s->binder->values[alias];
 }
 
 static struct expr *substitute(void *data, const struct sql_node *node)
@@ -449,21 +450,17 @@ static void bind_order_by(struct binder *b)
 
         if (at < 0)
             at = find_item(b, plan->items, plan->column_count, item);
-        if (at < 0) {
-            if (b->select->distinct && !follows_from_items(b, term->node))
-                sql_fail(b->ctx, TG_INVALID,
-                         "with DISTINCT, ORDER BY can use only selected columns");
+        if (at < 0 && b->select->distinct && !follows_from_items(b, term->node))
+            sql_fail(b->ctx, TG_INVALID, "with DISTINCT, ORDER BY can use only selected columns");
+        struct expr *value =
+            at >= 0 ? b->values[at]
+                    : bind_item((struct scope){b, &plan->result, "ORDER BY", COLUMNS_FIRST}, item);
+        struct expr *key = expr_sort_key(plan->result.program, value);
+        if (at < 0 || key != value) {
             at = (int)plan->result.out.column_count;
-            add_output((struct scope){b, &plan->result, "ORDER BY", COLUMNS_FIRST}, item);
+            projection_add_output(b->ctx, &plan->result, key);
         }
         check_ordered(b, "ORDER BY", &plan->result, (uint32_t)at);
-        struct expr *value =
-            b->ctx->err == 0 ? projection_output(&plan->result, (uint32_t)at) : NULL;
-        if (expr_declared(value) != NULL) {
-            at = (int)plan->result.out.column_count;
-            projection_add_output(b->ctx, &plan->result,
-                                  expr_sort_key(plan->result.program, value));
-        }
         sorter->keys[sorter->key_count++] =
             (struct sort_key){(uint32_t)at, term->descending, term->nulls_first};
     }
@@ -496,19 +493,24 @@ static bool is_needed(const struct binder *b, const struct sql_scan *outer, uint
     return needed;
 }
 
-static void bind_items(struct binder *b, const struct sql_scan *outer)
+static void bind_items(struct binder *b, const struct sql_scan *outer, bool takes_decimal_text)
 {
     static const struct sql_node NO_VALUE = {.kind = SQL_NODE_NULL};
     struct select_plan *plan = b->plan;
 
+    b->values = sql_alloc(b->ctx, plan->column_count, sizeof(struct expr *));
     for (uint32_t i = 0; i < plan->column_count && b->ctx->err == 0; i++) {
         struct select_item item = {&NO_VALUE, -1};
 
         if (is_needed(b, outer, i))
             item = plan->items[i];
-        if (add_output((struct scope){b, &plan->result, "SELECT", NO_ALIASES}, item)) {
-            plan->columns[i].type = plan->result.out.columns[i].type;
-            plan->columns[i].declared = expr_declared(projection_output(&plan->result, i));
+        struct expr *e = b->values[i] =
+            bind_item((struct scope){b, &plan->result, "SELECT", NO_ALIASES}, item);
+        if (e != NULL && takes_decimal_text && expr_is_wide(e))
+            e = expr_cast(plan->result.program, e, (struct column_type){.kind = TYPE_STRING});
+        if (projection_add_output(b->ctx, &plan->result, e)) {
+            plan->columns[i].type = expr_type(b->values[i]);
+            plan->columns[i].declared = expr_declared(e);
         }
     }
 }
@@ -519,7 +521,7 @@ bool select_bind_on_join(struct sql_context *ctx, struct projection *p,
 {
     struct select_plan no_plan = {0};
     const struct sql_select no_select = {0};
-    struct binder b = {ctx, &no_plan, &no_select, join, NULL};
+    struct binder b = {.ctx = ctx, .plan = &no_plan, .select = &no_select, .table = join};
     struct scope s = {&b, p, "ON", NO_ALIASES};
 
     expr_program_substitute(p->program, substitute);
@@ -530,9 +532,9 @@ bool select_bind_on_join(struct sql_context *ctx, struct projection *p,
 
 bool select_plan_open(struct sql_context *ctx, struct select_plan *plan,
                       const struct sql_select *select, const struct sql_source_table *table,
-                      const struct sql_scan *outer)
+                      const struct sql_scan *outer, bool takes_decimal_text)
 {
-    struct binder b = {ctx, plan, select, table, NULL};
+    struct binder b = {.ctx = ctx, .plan = plan, .select = select, .table = table};
     const struct row_buffer *out = &plan->result.out;
 
     *plan = (struct select_plan){
@@ -543,7 +545,7 @@ bool select_plan_open(struct sql_context *ctx, struct select_plan *plan,
         return false;
     bind_where(&b);
     bind_group_by(&b);
-    bind_items(&b, outer);
+    bind_items(&b, outer, takes_decimal_text);
     add_condition((struct scope){&b, &plan->result, "HAVING",
                                  plan->is_grouped ? COLUMNS_FIRST : ALIASES_FIRST},
                   select->having);
@@ -553,6 +555,7 @@ bool select_plan_open(struct sql_context *ctx, struct select_plan *plan,
     if (plan->sorter.key_count > 0)
         row_buffer_add_columns(ctx, &plan->sorter.rows, out->columns, out->column_count);
     memory_free(b.keys);
+    memory_free(b.values);
     return ctx->err == 0;
 }
 

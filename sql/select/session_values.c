@@ -36,7 +36,7 @@ static struct sql_node *number(struct sql_builder *b, const char *text)
 
     if (strchr(text, 'e') != NULL) {
         type.kind = TYPE_DOUBLE;
-    } else if (strchr(text, '.') != NULL) {
+    } else if (strchr(text, '.') != NULL || strlen(text + is_negative) > DECIMAL_PRECISION_MAX) {
         struct sql_node *decimal = sql_node_new(b, SQL_NODE_NUMBER, text + is_negative);
 
         return is_negative ? sql_node_call(b, "negative", decimal, NULL) : decimal;

@@ -86,6 +86,20 @@ static bool is_call(const struct sql_node *node, const char *name, uint32_t coun
            strcasecmp(node->text, name) == 0;
 }
 
+/* Every tablet parses and binds the list, so its values are plain literals where those compare
+ * alike. The first value keeps its CAST, and so gives the list its type. */
+static struct sql_node *list_value(struct result *r, struct sql_node *text)
+{
+    const uint8_t kind = r->type.kind;
+
+    if (text->kind == SQL_NODE_NULL || kind == TYPE_BOOLEAN || kind == TYPE_FLOAT ||
+        kind == TYPE_DOUBLE || type_is_document(r->type))
+        return sql_node_cast(&r->builder, text, r->type);
+    if (kind <= TYPE_DECIMAL)
+        text->kind = SQL_NODE_NUMBER;
+    return text;
+}
+
 /* Nothing is in an empty set, not even NULL. The operand stays, as it may be an aggregate. */
 static void fill_in(struct result *r, const struct sql_subquery *subquery, struct sql_node *cast)
 {
@@ -98,7 +112,7 @@ static void fill_in(struct result *r, const struct sql_subquery *subquery, struc
         cast->declared = NULL;
     }
     for (uint32_t i = 1; i < r->values->count; i++)
-        sql_node_add(&r->builder, in, sql_node_cast(&r->builder, r->values->args[i], r->type));
+        sql_node_add(&r->builder, in, list_value(r, r->values->args[i]));
 }
 
 static void evaluate(const struct evaluation *e, struct sql_subquery *subquery,
@@ -123,7 +137,8 @@ static void evaluate(const struct evaluation *e, struct sql_subquery *subquery,
     subquery->placeholder = cast->args[0];
     r.values = sql_node_call(&r.builder, "", NULL, NULL);
     if (sql_check(ctx, r.builder.lexer.err))
-        e->run(e->data, &select, &(struct sql_output){on_columns, on_rows, &r});
+        e->run(e->data, &select,
+               &(struct sql_output){.columns = on_columns, .rows = on_rows, .data = &r});
     if (tg_cause(ctx->err, &ctx->msg) == CAUSE_UNKNOWN_COLUMN)
         tg_wrap(&ctx->msg, CAUSE_UNKNOWN_IN_SUBQUERY,
                 "in a subquery, which cannot use the columns of an outer query");

@@ -11,6 +11,7 @@ from itertools import zip_longest
 import pytest
 
 import tide
+from mysql_client import connect, query
 
 pytestmark = pytest.mark.slow
 
@@ -72,7 +73,7 @@ def random_row(rng):
     values = [
         rng.randint(-6, 6),
         Decimal(rng.randint(-9999, 9999)) / rng.choice([10, 200, 1000]),
-        "".join(rng.choices("aabB €%_", k=rng.randrange(8))),
+        "".join(rng.choices("aabB €%_éÉжß", k=rng.randrange(8))),
         datetime(rng.randint(1990, 2020), 1, 1) + timedelta(days, rng.randrange(86400)),
     ]
     return [None if rng.random() < 0.1 else str(value) for value in values]
@@ -276,3 +277,43 @@ def test_same_join_results(cluster, mariadb):
         assert result["code"] == 0, (text, result)
         ours = ["\t".join(map(str, row)).replace("None", "NULL") for row in result["data"]["data"]]
         assert sorted(ours) == sorted(lines.splitlines()), text
+
+
+# MariaDB orders JSON by its text, and keeps 38 fractional digits. test_sql_comparisons.py has the rest.
+WIDE_AND_JSON = """a * b; a * 1; a * b + a; a - b * n; -a * n * n; round(a * b, 20); floor(a * b);
+    truncate(a * b, 3); cast(a * b AS DECIMAL(38,12)); a * b > a; a * n BETWEEN b AND a; a % b;
+    coalesce(a * b, n); if(n > 0, a * b, b); greatest(a * b, n); nullif(a, b); a * b IS NULL;
+    a + 100000000000000000000000000000.000000000000001; a / 7; a * b IN (a, b * a);
+    @s = 'paid'; @s <> 'é'; @s < 'b'; @s <= 'paid'; @s = s; @s <=> s; @s IS NULL; @n = 10; @n > n;
+    @n IN (9, 2.5); @n BETWEEN 2 AND 9; NOT @n; @n + 1; cast(@n AS DECIMAL(9,2)); @s <> 1;
+    CASE @n WHEN 9 THEN 1 ELSE 0 END; json_unquote(@s) = s"""
+
+
+def test_same_wide_decimals_and_json(cluster, mariadb):
+    rng = random.Random(12)
+    words = ["paid", "void", "é", "a b", 'a"', ""]
+
+    def number(digits, scale):
+        limit = 10 ** rng.randint(1, digits)
+        return Decimal(f"{rng.randrange(1 - limit, limit)}e-{scale}")
+
+    def row(k):
+        document = {"s": rng.choice(words), "n": rng.choice([0, 2.5, 9, 10, 10.0, -3])}
+        values = [number(30, 18), number(30, 18), number(9, 3), rng.choice(words)]
+        return k, *(None if rng.random() < 0.1 else v for v in [*values, json.dumps(document)])
+
+    rows = [row(k) for k in range(300)]
+    columns = "k INT, a DECIMAL(38,18), b DECIMAL(38,18), n DECIMAL(9,3), s VARCHAR(9), j JSON"
+    node = cluster(1, 1).coordinators[0]
+    with connect(node, autocommit=True) as ours, connect(mariadb, autocommit=True) as theirs:
+        for db in ours, theirs:
+            query(db, "CREATE DATABASE d COLLATE utf8mb4_bin")
+            query(db, f"CREATE TABLE d.r ({columns})")
+            query(db, "INSERT INTO d.r VALUES " + ",".join(map(db.escape, rows)))
+        differences = []
+        for form in WIDE_AND_JSON.split(";"):
+            text = re.sub(r"@(\w)", r"json_extract(j, '$.\1')", form.strip())
+            for select in f"{text}, k FROM d.r ORDER BY 1, k", f"count(*) FROM d.r WHERE {text}":
+                pairs = zip_longest(*(query(db, f"SELECT {select}") for db in (ours, theirs)))
+                differences += [f"{select}: {a}, MariaDB {b}" for a, b in pairs if a != b][:1]
+        assert not differences, "\n".join(differences)

@@ -42,7 +42,8 @@ static bool compares_letters(const struct sql_node *node)
         else if (arg->kind != SQL_NODE_STRING)
             return false;
         for (uint32_t at = 0; arg->kind == SQL_NODE_STRING && at < arg->len; at++)
-            has_letter = has_letter || isalpha((unsigned char)arg->text[at]);
+            has_letter =
+                has_letter || isalpha((unsigned char)arg->text[at]) || (arg->text[at] & 0x80) != 0;
     }
     return columns == 1 && has_letter;
 }

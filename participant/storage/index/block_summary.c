@@ -151,9 +151,10 @@ uint64_t index_fingerprint(const struct index_def *index, const struct schema *s
     uint64_t hash = mix(2 * SUMMARY_FORMAT + (index->method == INDEX_MINMAX), index->terms,
                         strlen(index->terms));
     const uint32_t results = EXPR_RESULTS_VERSION;
+    const char *unicode = expr_unicode_version();
 
     if (index->terms[strspn(index->terms, "`0123456789, ")] != '\0') /* not only columns */
-        hash = mix(hash, &results, sizeof results);
+        hash = mix(mix(hash, &results, sizeof results), unicode, strlen(unicode));
     for (uint32_t i = 0; i < index->column_count; i++) {
         const struct schema_column *column =
             &schema->columns[schema_find_id(schema, index->columns[i])];

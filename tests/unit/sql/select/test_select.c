@@ -381,6 +381,9 @@ static void test_subqueries_in_expressions(void **state)
           "[4],[5],[4],[5]");
     run("select 1 from t where k in (select k from t) and p = (select 7)");
     assert_string_equal(buf_cstr(&condition), buf_cstr(&parsed_condition));
+    fails("select json_parse(s) = '\"a\"' from t", "remove those quotes");
+    fails("select 'a' in (select json_parse(k) from t)", "cannot mix text");
+    fails("select greatest(json_parse(k), (select json_parse(10))) from t", "cannot order JSON");
     fails("select (select k from t)", "more than 1 row");
     fails("select (select 1, 2)", "1 column");
     fails("select 1 in (select k from big)", "more than 2000 values");
@@ -397,6 +400,11 @@ static void test_pushdown(void **state)
     SCANS(
         "select s from (select * from (select k a, s, p from stored where f > 0) x) y where a = 1",
         "<k s (`f` > 0) and (`k` = 1)>");
+    /* Each tablet gets the list that literals would give. */
+    SCANS("select k from (select * from stored) x where p in (select p from t where k != 3)",
+          "<k p `p` in (cast('0.10' as DECIMAL(5,2)), 0.20, -3.00)>");
+    SCANS("select k from stored where s in (select s from t where k < 3)",
+          "<k `s` in (cast('a' as STRING), 'b')>");
     SCANS("select k from (select * from stored) x limit 3, 7", "<k limit 10 >");
     SCANS("select k from (select * from stored) x limit 0", "");
     SCANS("select k from (select * from stored limit 5) x where 1 = 0", "");

@@ -1,0 +1,168 @@
+# SPDX-License-Identifier: Apache-2.0
+"""JSON values, wide decimals and Unicode case, in statements, loads and reads alike."""
+
+import decimal
+import random
+from decimal import Decimal
+from urllib.parse import quote
+
+import pymysql
+import pytest
+
+import tide
+from mysql_client import connect, error_of, query
+
+
+@pytest.fixture(scope="module")
+def c():
+    with tide.Cluster(1, 1, tide.WAIT_VISIBLE) as c:
+        yield c
+
+
+@pytest.fixture
+def db(c):
+    c.sql("DROP DATABASE IF EXISTS d FORCE")
+    c.sql("CREATE DATABASE d")
+    with connect(c.coordinators[0], database="d", autocommit=True) as db:
+        yield db
+
+
+def column(db, statement):
+    return [row[0] for row in query(db, statement)]
+
+
+def keys(db, condition):
+    return column(db, f"SELECT k FROM t WHERE {condition} ORDER BY k")
+
+
+def insert(db, rows):
+    query(db, "INSERT INTO t VALUES " + ", ".join(map(db.escape, rows)))
+
+
+def add_index(c, term):
+    c.sql(f"CREATE INDEX i ON d.t ({term})")
+    tide.wait_until("the index is built", lambda: "FINISHED" in str(c.sql("SHOW INDEX FROM d.t")))
+
+
+def test_json_conditions(c, db):
+    query(db, "CREATE TABLE t (k INT PRIMARY KEY, j JSON)")
+    rows = [(1, '{"s":"paid","n":9}'), (2, '{"s":"void","n":10}'), (3, '{"s":null,"n":0}')]
+    insert(db, rows)
+    add_index(c, "json_extract(j, '$.s')")
+    for condition, expected in {
+        "j->'$.s' = 'paid'": [1],
+        "j->'$.s' NOT IN ('paid', 'open')": [2, 3],
+        "j->'$.s' BETWEEN 'p' AND 'q'": [1],
+        "nullif(j->'$.s', 'void') IS NULL": [2],
+        "CASE j->'$.s' WHEN 'null' THEN NULL ELSE 1 END IS NULL": [3],  # as SQLAlchemy writes it
+        "j->'$.n' > cast('9.0' AS JSON)": [2],
+        "j->'$.s' != 1": [1, 2, 3],
+        "j->'$.n'": [1, 2],
+    }.items():
+        assert keys(db, condition) == expected, condition
+        read = c.scan("t", f"&columns=k&where={quote(condition)}")
+        assert read == [[str(k)] for k in expected], condition
+        loaded = c.load_ok("t", "".join(f"{k}\t{j}\n" for k, j in rows), {"where": condition})
+        assert loaded["NumberLoadedRows"] == len(expected), condition
+    assert keys(db, "'void' IN (SELECT j->>'$.s' FROM t) AND k = 1") == [1]
+    assert keys(db, "k + 7 IN (SELECT j->'$.n' FROM t)") == [2, 3]
+    assert keys(db, "j->'$.s' IN (SELECT 'a' UNION SELECT 'void' UNION SELECT NULL)") == [2]
+    query(db, "DELETE FROM t WHERE json_extract(j, '$.s') <> 'paid'")
+    assert keys(db, "true") == [1]
+
+
+def test_json_order_and_groups(db):
+    ordered = """null -1e30 -10 -9.5 -9 -0.05 0 1e-30 9 10 9007199254740992 9007199254740993 ""
+        "10" "9" "a" "a!" "é" {"a":1,"b":[2]} [] [9] [9,1] [10] false true""".split()
+    query(db, "CREATE TABLE t (k INT PRIMARY KEY, j JSON)")
+    insert(db, enumerate(ordered))
+    assert column(db, "SELECT j FROM t ORDER BY json_extract(j, '$') DESC") == ordered[::-1]
+    assert column(db, "SELECT group_concat(j ORDER BY j) FROM t") == [",".join(ordered)]
+    assert query(db, "SELECT min(j), max(j) FROM t WHERE k IN (8, 9)") == [("9", "10")]
+    mixed = column(db, "SELECT j FROM t UNION ALL SELECT 'x'")
+    assert sorted(mixed) == sorted([*ordered, "x"])
+    insert(db, enumerate(["-0.0", "1.0e1", '{"b":[2.0],"a":1}'], 100))
+    assert column(db, "SELECT count(DISTINCT j) FROM t") == [len(ordered)]
+    assert len(query(db, "SELECT DISTINCT j, k < 0 FROM t ORDER BY j")) == len(ordered)
+    twice = "SELECT max(k) FROM t GROUP BY j HAVING count(*) = 2 ORDER BY j"
+    assert column(db, twice) == [100, 101, 102]
+
+
+def test_products_keep_their_digits(c, db):
+    wide = "DECIMAL(38,18)"
+    query(db, f"CREATE TABLE t (k INT PRIMARY KEY, a {wide}, b {wide}, total {wide})")
+    small, double = Decimal("0.000000123456789012"), Decimal("0.000000246913578024")
+    insert(db, [(1, small, 2, None)])
+    query(db, "UPDATE t SET total = a * b, a = a * 1")
+    product = f"k, a, b, total = cast(a AS {wide}) * cast(b AS {wide})"
+    c.load_ok("t", f"2\t{small:f}\t2\n", {"columns": product})
+    assert query(db, "SELECT a, total FROM t") == [(small, double)] * 2
+    assert column(db, "SELECT sum(a * b) FROM t") == [2 * double]
+    query(db, "INSERT INTO t SELECT 3, a, a, a * a FROM t WHERE k = 1")
+    query(db, f"INSERT INTO t VALUES (4, 0, 0, -1.{'123456789' * 5})")
+    stored = column(db, "SELECT total FROM t WHERE k > 2 ORDER BY k")
+    assert stored == [Decimal("15242e-18"), Decimal("-1.123456789123456789")]
+    add_index(c, "a * b")
+    assert keys(db, f"a * b > 0 AND a * b < {small:f}") == [3]
+    assert c.sql("SELECT a * b FROM d.t WHERE k = 3")["data"] == [[float(small * small)]]
+    for statement in "SELECT sum(a * b) FROM t", "CREATE TABLE u AS SELECT k, a * b p FROM t":
+        with pytest.raises(pymysql.Error, match="more than 38 digits"):
+            query(db, statement)
+    query(db, f"SET @v = {'9' * 38}. * 10")
+    assert column(db, "SELECT @v") == [10**39 - 10]
+
+
+def test_wide_decimals_are_exact(db):
+    rng = random.Random(1)
+
+    def number(scale):
+        digits = rng.randint(1, 38)
+        value = rng.randrange(1, 10**digits) * rng.choice([1, -1])
+        return Decimal(f"{value}e{rng.randint(0, 38 - digits) - scale}")
+
+    def rounded(value, scale, mode=decimal.ROUND_HALF_UP):
+        return value.quantize(Decimal(f"1e{-scale}"), mode)
+
+    query(db, "CREATE TABLE t (k INT PRIMARY KEY, a DECIMAL(38,18), b DECIMAL(38,36))")
+    rows = [(k, number(18), number(36)) for k in range(200)]
+    insert(db, rows)
+    with decimal.localcontext(prec=300):
+        for text, model in {
+            "a * a": lambda a, b: a * a,
+            "-abs(a * b) + a - b": lambda a, b: -abs(a * b) + a - b,
+            "a / b": lambda a, b: rounded(a / b, 22),
+            "a * a % b": lambda a, b: a * a % b,
+            "round(a * b, 7)": lambda a, b: rounded(a * b, 7),
+            "floor(a * b)": lambda a, b: rounded(a * b, 0, decimal.ROUND_FLOOR),
+            "cast(b * b AS DECIMAL(38,30))": lambda a, b: rounded(b * b, 30),
+            "cast(a * b AS LARGEINT) + 0.0": lambda a, b: int(a * b),
+            "cast(a * b AS DOUBLE)": lambda a, b: float(a * b),
+            "if(a * b > a, coalesce(NULL, a), least(a * a, b))": lambda a, b: (
+                a if a * b > a else min(a * a, b)
+            ),
+            "nullif(a, 0e0)": lambda a, b: a,
+            "a IN (0, concat(a, '1'))": lambda a, b: False,
+        }.items():
+            expected = sorted((model(a, b), k) for k, a, b in rows)
+            assert query(db, f"SELECT {text} v, k FROM t ORDER BY v, k") == expected, text
+
+
+def test_unicode_case(c, db):
+    query(db, "CREATE TABLE t (k INT PRIMARY KEY, s VARCHAR(20))")
+    c.load_ok("t", "1\técole\n2\t\\N\n3\tecole\n".encode(), {"columns": "k, x, s = upper(x)"})
+    add_index(c, "lower(s)")
+    assert column(db, "SELECT s FROM t ORDER BY k") == ["ÉCOLE", None, "ECOLE"]
+    assert keys(db, "lower(s) = 'école'") == keys(db, "lower(s) LIKE lower('É%')") == [1]
+
+
+def test_text_equals_a_truth_value(db):
+    assert len(query(db, "SHOW BACKENDS WHERE Alive = true")) == 1
+    assert query(db, "SHOW BACKENDS WHERE Alive = false") == []
+
+
+def test_a_hint_is_checked_wherever_it_is(db):
+    hint = "/*+ SET_VAR(time_zone = UTC) */"
+    for statement in "{} SELECT 1", "SELECT '\\'' UNION SELECT {} 1", "SELECT /* ' */ {} 1":
+        assert error_of(query, db, statement.format(hint)) == 1235
+    harmless = f"(SELECT /*+ SET_VAR(batch_size = 2) */ '{hint}') -- {hint}"
+    assert column(db, harmless) == [hint]
