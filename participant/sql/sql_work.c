@@ -339,6 +339,21 @@ bool sql_name_is_taken(const struct sql_work *work, const struct sql_table_name 
     return is_taken;
 }
 
+/* The request for a read point fails if a view has changed since the snapshot. It is repeated here,
+ * because the view may have changed between the first request and fetch_view. */
+static void check_view_at_snapshot(struct sql_work *work, const struct sql_table_name *name)
+{
+    struct sql_table table;
+    struct sql_source_table unused;
+
+    if (!sql_table_open(work, name, &table, &unused) && work->ctx.err == TG_NOT_FOUND &&
+        work->ctx.msg.cause != CAUSE_UNKNOWN_TABLE) {
+        work->ctx.err = 0;
+        work->ctx.msg = (struct tg_errmsg){0};
+    }
+    sql_table_close(&table);
+}
+
 /* Called when there is no such table, so that tables do not cost this request. Returns false, and keeps that
  * error, if there is no such view either. The user needs the privilege on all that the view reads. */
 static bool open_view(struct sql_work *work, struct sql_statement *statement, uint32_t table)
@@ -354,6 +369,8 @@ static bool open_view(struct sql_work *work, struct sql_statement *statement, ui
         ctx->err = err;
         ctx->msg = msg;
     }
+    if (ctx->err == 0 && ctx->session->transaction.snapshot_us != 0)
+        check_view_at_snapshot(work, &statement->tables[table]);
     if (ctx->err == 0)
         sql_expand_view(ctx, statement, table, &view);
     for (uint32_t i = known; i < statement->table_count && ctx->err == 0; i++)
