@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "common/base/uuid.h"
+#include "common/catalog/read_set.h"
 #include "common/proto/msg_query.h"
 #include "common/types/types.h"
 
@@ -77,17 +78,25 @@ static inline bool sql_txn_is_lost_after(int err)
     return err == TG_TXN_ABORTED || err == TG_CONFLICT || tg_err_may_have_applied(err);
 }
 
-#define SQL_SESSION_FIELDS(F)                                                       \
-    F(CHARS(NAME_BYTES), db) /* the default database and DATABASE(); may be "" */   \
-    F(CHARS(NAME_BYTES), user)                                                      \
-    F(CHARS(NAME_BYTES), time_zone) /* "" unless the client chose one */            \
-    F(UINT(uint64_t), select_limit) /* of a SELECT without LIMIT; 0 for none */     \
-    F(RANGE(enum sql_encoding, 0, SQL_ROWS_MYSQL), encoding)                        \
-    F(LIST(RECORD(sql_variable), variable_count, SQL_VARIABLES_MAX), variables)     \
-    F(ADDED(CHARS(NAME_BYTES)), cluster_zone) /* as in struct table_zones */        \
-    F(ADDED(BOOL), describes) /* a SELECT returns its columns, and reads no rows */ \
-    F(ADDED(RANGE(enum sql_txn_step, 0, SQL_TXN_SNAPSHOT)), step)                   \
-    F(ADDED(RECORD(sql_transaction)), transaction)
+/* A format that takes the name of the table. */
+#define SQL_OWN_WRITES_ERROR                                                                     \
+    "the statement may need rows that this transaction has written to table '%s', which cannot " \
+    "be read before COMMIT; commit first"
+
+#define SQL_SESSION_FIELDS(F)                                                                 \
+    F(CHARS(NAME_BYTES), db) /* the default database and DATABASE(); may be "" */             \
+    F(CHARS(NAME_BYTES), user)                                                                \
+    F(CHARS(NAME_BYTES), time_zone) /* "" unless the client chose one */                      \
+    F(UINT(uint64_t), select_limit) /* of a SELECT without LIMIT; 0 for none */               \
+    F(RANGE(enum sql_encoding, 0, SQL_ROWS_MYSQL), encoding)                                  \
+    F(LIST(RECORD(sql_variable), variable_count, SQL_VARIABLES_MAX), variables)               \
+    F(ADDED(CHARS(NAME_BYTES)), cluster_zone) /* as in struct table_zones */                  \
+    F(ADDED(BOOL), describes) /* a SELECT returns its columns, and reads no rows */           \
+    F(ADDED(RANGE(enum sql_txn_step, 0, SQL_TXN_SNAPSHOT)), step)                             \
+    F(ADDED(RECORD(sql_transaction)), transaction)                                            \
+    F(ADDED(RECORD(read_set)), reads)       /* of the transaction, or since the WRITE lock */ \
+    F(ADDED(BOOL), is_serializable)         /* and not read-only */                           \
+    F(ADDED(UINT(uint32_t)), feature_level) /* as far as the coordinator knows */
 RECORD_DECLARE(sql_session, SQL_SESSION_FIELDS);
 
 #define MSG_SQL_OPEN_FIELDS(F)                                                                  \
@@ -134,7 +143,7 @@ RECORD_DECLARE(sql_column, SQL_COLUMN_FIELDS);
     F(ADDED(UINT(uint64_t)),                                                                       \
       matched_rows) /* of an UPDATE; affected_rows are those that changed */                       \
     F(ADDED(RECORD(sql_transaction)), transaction) /* after the steps WRITE and COMMIT */          \
-    F(ADDED(CHARS(NAME_BYTES)), unseen_table) /* SELECT: one that its transaction has written */   \
+    F(ADDED(CHARS(NAME_BYTES)), unseen_table)      /* level 2: a SELECT may lack writes to it */   \
     F(ADDED(BOOL), is_lenient) /* values may have been changed in other ways than by rounding */   \
     F(ADDED(UINT(uint64_t)), filtered_rows)                                                        \
     F(ADDED(CHARS(SQL_ROW_ERROR_BYTES)), first_error) /* of those rows */                          \
@@ -145,7 +154,10 @@ RECORD_DECLARE(sql_column, SQL_COLUMN_FIELDS);
     /* Before it is done. */                                                                       \
     F(ADDED(BOOL), wants_input)                                                                    \
     F(ADDED(CHARS(SQL_FILE_NAME_BYTES)), file_name) /* "" for the rest of the text */              \
-    F(ADDED(INT(int32_t)), cause)                   /* of err; 0 from 0.2.0 */
+    F(ADDED(INT(int32_t)), cause)                   /* of err; 0 from 0.2.0 */                     \
+    /* With any rows or error. Unless zero, these replace those of the session. */                 \
+    F(ADDED(RECORD(read_set)), reads)                                                              \
+    F(ADDED(UINT(uint64_t)), snapshot_us)
 MESSAGE_DECLARE(msg_sql_reply, MSG_SQL_REPLY_FIELDS);
 
 /* Takes the first of the notes, if there is one. */

@@ -9,6 +9,7 @@
 #include "common/catalog/commit_options.h"
 #include "common/catalog/job.h"
 #include "common/catalog/partition.h"
+#include "common/catalog/read_set.h"
 #include "common/catalog/schema.h"
 #include "common/catalog/table_zones.h"
 #include "common/catalog/txn.h"
@@ -130,7 +131,8 @@ extern const struct record_hooks load_report_hooks;
     F(ADDED(RECORD(job_batch)), batch)  /* of a Routine Load */                                         \
     /* If not 0 and the table has another schema, the leader only responds with that and TG_ALTERED. */ \
     F(ADDED(UINT(uint32_t)), schema_id)                                                                 \
-    F(ADDED(RECORD(auto_report)), auto_report)
+    F(ADDED(RECORD(auto_report)), auto_report)                                                          \
+    F(ADDED(RECORD(read_set)), reads) /* to be checked by LOAD_FINISH_COMMIT; from level 3 */
 MESSAGE_DECLARE_WITH(msg_load_done, MSG_LOAD_DONE_FIELDS, uint32_t tablet_count; bool compact;);
 
 /* A state of COMMITTED means not visible within the wait. Errors: TG_QUORUM (too few healthy
@@ -204,17 +206,20 @@ MESSAGE_DECLARE(msg_load_failed, MSG_LOAD_FAILED_FIELDS);
     F(ADDED(RECORD(commit_condition)), condition) /* for commit */                   \
     /* For begin: a participant without which it cannot commit, or 0. */             \
     F(ADDED(UINT(node_id)), node)                                                    \
-    F(ADDED(UINT(uint64_t)), epoch)
+    F(ADDED(UINT(uint64_t)), epoch)                                                  \
+    F(ADDED(RECORD(read_set)), reads) /* for commit; from level 3 */
 MESSAGE_DECLARE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
 
-#define MSG_TXN_2PC_REPLY_FIELDS(F)                                 \
-    F(CHARS(32), status) /* "Success", "ANALYSIS_ERROR", ... */     \
-    F(CHARS(600), msg)                                              \
-    F(UINT(txn_id), txn)         /* 0 if none was begun or found */ \
-    F(CHARS(LABEL_BYTES), label) /* for begin */                    \
-    F(RANGE(enum txn_state, 0, TXN_PRECOMMITTED), state)            \
-    F(ADDED(RECORD(log_point)), applied)                            \
-    F(ADDED(INT(int32_t)), cause) /* of a failure; 0 from 0.2.0 */
+#define MSG_TXN_2PC_REPLY_FIELDS(F)                                                             \
+    F(CHARS(32), status) /* "Success", "ANALYSIS_ERROR", ... */                                 \
+    F(CHARS(600), msg)                                                                          \
+    F(UINT(txn_id), txn)         /* 0 if none was begun or found */                             \
+    F(CHARS(LABEL_BYTES), label) /* for begin */                                                \
+    F(RANGE(enum txn_state, 0, TXN_PRECOMMITTED), state)                                        \
+    F(ADDED(RECORD(log_point)), applied)                                                        \
+    F(ADDED(INT(int32_t)), cause) /* of a failure; 0 from 0.2.0 */                              \
+    /* If reads.is_locked: for each of reads.tables, the version that the commit made, or 0. */ \
+    F(ADDED(ARRAY(UINT(version_t), version_count, READ_SET_TABLES_MAX)), versions)
 MESSAGE_DECLARE(msg_txn_2pc_reply, MSG_TXN_2PC_REPLY_FIELDS);
 
 #endif

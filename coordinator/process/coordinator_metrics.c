@@ -210,12 +210,12 @@ static void set_transaction_metrics(const struct coordinator *c, const struct st
                             "loads refused because compaction or archiving lagged",
                             txn_manager_stats(c->core.dispatch.txns).refused);
         metrics_set_counter("tidegate_reservations_total",
-                            "times that an UPDATE or DELETE reserved partitions after conflicts",
+                            "times that a repeated SQL write reserved partitions after conflicts",
                             txn_manager_stats(c->core.dispatch.txns).reservations);
-        metrics_set_gauge("tidegate_commits_held", "commits that wait for an UPDATE or DELETE",
+        metrics_set_gauge("tidegate_commits_held", "commits that wait for a repeated SQL write",
                           txn_manager_stats(c->core.dispatch.txns).held);
         metrics_set_counter("tidegate_commits_held_total",
-                            "times that a request to commit had to wait for an UPDATE or DELETE",
+                            "times that a request to commit had to wait for a repeated SQL write",
                             txn_manager_stats(c->core.dispatch.txns).held_total);
     }
 }

@@ -678,6 +678,7 @@ static void on_report_reply(void *data, const struct rpc_reply *reply)
     load->report_may_have_applied |= tg_err_may_have_applied(err) || is_leased(load);
     if (retry(load, reply->err))
         return;
+    load->result.version = txn.version;
     if (err == TG_ALTERED) {
         if (accept_schema(load, reply))
             enter(load, REPORTING);
@@ -731,6 +732,8 @@ static void send_report(struct load *load)
         call_leader(load, MSG_LOAD, &header, on_report_reply);
         return;
     }
+    if (load->request.reads != NULL)
+        read_set_assign(&report->reads, load->request.reads);
     msg_load_done_encode(report, &header);
     call_leader(load, MSG_LOAD_DONE, &header,
                 load->state == REPORTING ? on_report_reply : on_publish_reply);

@@ -31,6 +31,7 @@
 #include "common/base/memory_account.h"
 #include "common/catalog/auto_values.h"
 #include "common/catalog/job.h"
+#include "common/catalog/read_set.h"
 #include "common/catalog/schema.h"
 #include "common/catalog/txn.h"
 #include "common/login/process_list.h"
@@ -104,6 +105,7 @@ struct load_result {
     int input_err;           /* LOAD_FAIL: the error of the source or the row pipeline, or 0 */
     txn_id txn;              /* 0 if none began */
     table_id table;          /* likewise */
+    version_t version;       /* that its commit made; 0 if none or unknown */
     char label[LABEL_BYTES]; /* of the transaction */
     bool conflict;           /* LOAD_FAIL: its commit condition did not hold */
     enum txn_state existing; /* LOAD_LABEL_EXISTS: state of the label's transaction */
@@ -154,6 +156,7 @@ struct load_request {
     bool *withdrawn;
     /* All keys were read from the table, so its AUTO_INCREMENT already avoids them. */
     bool has_stored_keys;
+    const struct read_set *reads; /* optional; must be unchanged when the load commits */
 
     /* Optional; called on the worker instead of reading `source`. Supplies stored rows.
      * They are written as they are, without defaults, AUTO_INCREMENT or aggregation. */

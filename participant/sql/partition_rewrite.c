@@ -15,6 +15,7 @@
 #include "common/proto/txn_2pc_response.h"
 #include "participant/read/where_prune.h"
 #include "participant/sql/row_sink.h"
+#include "participant/sql/sql_reads.h"
 #include "participant/sql/sql_txn.h"
 #include "sql/select/projection.h"
 
@@ -232,15 +233,15 @@ static void commit(struct rewrite *r, const char *label, bool even_if_empty,
 {
     struct buf names = BUF_INIT;
     /* It borrows the names, and is not closed. */
-    struct load_options options = {
-        .timeout_ms = ROW_SINK_TIMEOUT_MS,
-        .commit_options.condition = {.since = r->point->version, .has_since = true}};
+    struct load_options options = {.timeout_ms = ROW_SINK_TIMEOUT_MS,
+                                   .commit_options.condition = sql_reads_condition(r->table)};
     struct load_request request = {.db = r->table->db,
                                    .table = r->table->name,
                                    .user = r->ctx->session->user,
                                    .options = &options,
                                    .expected_table = r->point->table,
                                    .expected_schema = r->point->schema.id,
+                                   .reads = sql_reads_for_load(r->table->work),
                                    .copy = copy_partitions,
                                    .data = r};
     struct load_result result = {0};
@@ -254,6 +255,7 @@ static void commit(struct rewrite *r, const char *label, bool even_if_empty,
         (r->table->work->txn == NULL || sql_txn_join(r->table->work, r->table, &request)) &&
         sql_work_load(r->table->work, request, &result) &&
         row_sink_check_load(r->ctx, &(struct row_sink_options){.label = label}, &result)) {
+        sql_reads_loaded(r->table->work, &result);
         reply->affected_rows = r->counted;
         reply->txn = result.txn;
         reply->visible = result.status == LOAD_SUCCESS;
@@ -289,7 +291,7 @@ void partition_rewrite(struct sql_table *table, const struct sql_source_table *d
                  table->name);
     table->only_tablets = r.tablets;
     if (sql_check(ctx, b.lexer.err) && prepare_copy(&r, &b) && count_matches(&r))
-        commit(&r, label, statement->label[0] != 0, reply);
+        commit(&r, label, row_sink_needs_empty_load(table->work, statement->label[0] != 0), reply);
     table->only_tablets = NULL;
     projection_close(&r.tests);
     row_buffer_close(&r.kept);

@@ -15,6 +15,7 @@
 #include "common/base/doris_status.h"
 #include "common/base/thread_pool.h"
 #include "participant/ingest/body_queue.h"
+#include "participant/sql/sql_reads.h"
 #include "participant/sql/sql_txn.h"
 #include "sql/select/row_buffer.h"
 
@@ -196,6 +197,7 @@ static bool start(struct row_sink *s, uint64_t size_hint)
                               .expected_table = table->pinned.point.table,
                               .expected_schema = table->pinned.point.schema.id,
                               .has_stored_keys = s->options.has_stored_keys,
+                              .reads = sql_reads_for_load(s->work),
                               .interrupt = interrupt,
                               .attach = s->options.max_filter_ratio > 0 ? check_rejected : NULL,
                               .done = on_loaded,
@@ -329,12 +331,18 @@ bool row_sink_reject(struct row_sink *s, const char *reason)
     return true;
 }
 
+bool row_sink_needs_empty_load(const struct sql_work *work, bool has_label)
+{
+    return (has_label && work->txn == NULL) || sql_reads_has_earlier(work);
+}
+
 bool row_sink_finish(struct row_sink *s, struct msg_sql_reply *reply)
 {
     const struct load_result *result = &s->result;
 
     reply->visible = true;
-    if (!s->has_rows && s->rejected == 0 && !s->options.even_if_empty && !s->options.overwrite)
+    if (!s->has_rows && s->rejected == 0 && !s->options.overwrite &&
+        !row_sink_needs_empty_load(s->work, s->options.even_if_empty))
         return s->ctx->err == 0;
     if (!sql_check(s->ctx, 0))
         return false;
@@ -352,6 +360,7 @@ bool row_sink_finish(struct row_sink *s, struct msg_sql_reply *reply)
         memcpy(s->result.first_error, s->first_rejection, sizeof s->first_rejection);
     if (!row_sink_check_load(s->ctx, &s->options, &s->result))
         return false;
+    sql_reads_loaded(s->work, result);
     reply->changed_values = result->conversions.total + s->ctx->rounded_constants;
     reply->expired_rows = result->conversions.expired_rows;
     reply->affected_rows = result->loaded_rows;
@@ -411,6 +420,20 @@ static void add_times(struct row_sink *s)
         s->all = sql_alloc(s->ctx, o->column_count + s->times.column_count, sizeof *s->all);
 }
 
+/* An UPDATE never writes a key that the transaction has deleted, and a partial row without a
+ * sequence value always takes effect. */
+static enum sequence_use sequence_use_of(const struct row_sink_options *o)
+{
+    const int sequence = schema_find_sequence(&o->table->pinned.point.schema);
+
+    if (sequence < 0 || (o->has_stored_keys && !o->deletes))
+        return SEQUENCE_UNUSED;
+    bool is_supplied = !o->partial || o->table->pinned.point.schema.columns[sequence].updates_now;
+    for (uint32_t i = 0; i < o->column_count; i++)
+        is_supplied |= o->columns[i] == (uint32_t)sequence;
+    return o->deletes ? SEQUENCE_DELETES : is_supplied ? SEQUENCE_INSERTS : SEQUENCE_UNUSED;
+}
+
 struct row_sink *row_sink_open(struct sql_work *work, const struct row_sink_options *options)
 {
     const struct schema *schema = &options->table->pinned.point.schema;
@@ -426,6 +449,9 @@ struct row_sink *row_sink_open(struct sql_work *work, const struct row_sink_opti
         buf_append_str(&s->names, i > 0 ? "," : "");
         ascii_backquote(schema->columns[options->columns[i]].name, &s->names);
     }
+    sql_reads_add_target(options->table);
+    if (work->txn != NULL)
+        sql_txn_set_sequence_use(work, sequence_use_of(options));
     if (work->txn != NULL && !options->deletes)
         add_times(s);
     buf_cstr(&s->names);

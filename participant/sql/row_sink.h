@@ -45,6 +45,8 @@ bool row_sink_finish(struct row_sink *sink, struct msg_sql_reply *reply);
 /* Aborts the load unless it has finished. Accepts NULL. */
 void row_sink_close(struct row_sink *sink);
 
+/* Whether a statement that changes no row must still commit, to take its label or to check reads. */
+bool row_sink_needs_empty_load(const struct sql_work *work, bool has_label);
 /* Returns whether a statement's load has succeeded, and otherwise sets the error as row_sink_finish() does. */
 bool row_sink_check_load(struct sql_context *ctx, const struct row_sink_options *options,
                          const struct load_result *result);

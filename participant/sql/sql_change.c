@@ -11,6 +11,8 @@
 #include "participant/sql/partition_rewrite.h"
 #include "participant/sql/row_sink.h"
 #include "participant/sql/safe_updates.h"
+#include "participant/sql/sql_reads.h"
+#include "participant/sql/sql_txn.h"
 #include "sql/select/assigner.h"
 
 struct change {
@@ -72,7 +74,7 @@ static bool load_rows(struct change *c, const struct sql_output *output,
         .columns = c->indexes,
         .column_count = c->count,
         .partitions = select.partitions,
-        .condition = {.since = c->table.pinned.point.version, .has_since = true},
+        .condition = sql_reads_condition(&c->table),
         .deletes = c->statement->kind == SQL_DELETE,
         .has_stored_keys = true,
         /* Otherwise a retry with the client's label could change newer rows. */
@@ -153,25 +155,8 @@ static void change_table(struct change *c, struct msg_sql_reply *reply)
         partition_rewrite(&c->table, &c->description, c->statement, c->label, reply);
 }
 
-static void describe_need(const struct change *c, struct msg_reserve *needed)
-{
-    const struct msg_read_point_reply *point = &c->table.pinned.point;
-    const struct sql_select *select = &c->statement->selects[0];
-    bool candidates[PARTITIONS_MAX] = {0};
-
-    needed->table = point->table;
-    if (point->partitions.kind == PARTITION_NONE ||
-        (select->where == NULL && select->partitions == NULL) ||
-        sql_table_candidates(&c->table, select, candidates, NULL) != 0)
-        return;
-    needed->partitions = tg_must_calloc(point->partitions.count + 1, sizeof *needed->partitions);
-    for (uint32_t i = 0; i < point->partitions.count; i++)
-        if (candidates[i])
-            needed->partitions[needed->partition_count++] = point->partitions.list[i].id;
-}
-
 void sql_change(struct sql_work *work, struct sql_statement *statement, const char *label,
-                struct msg_sql_reply *reply, struct msg_reserve *needed)
+                struct msg_sql_reply *reply)
 {
     struct change c = {
         .ctx = &work->ctx, .statement = statement, .label = label, .builder.tree = &c.tree};
@@ -180,8 +165,6 @@ void sql_change(struct sql_work *work, struct sql_statement *statement, const ch
         safe_updates_check(c.ctx, statement, &c.table.pinned.point.schema))
         change_table(&c, reply);
     row_sink_close(c.sink);
-    if (work->ctx.err == TG_CONFLICT)
-        describe_need(&c, needed);
     sql_tree_close(&c.tree);
     sql_table_close(&c.table);
 }

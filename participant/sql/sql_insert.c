@@ -8,6 +8,8 @@
 #include "common/types/type_binary.h"
 #include "participant/sql/create_as.h"
 #include "participant/sql/load_data.h"
+#include "participant/sql/sql_reads.h"
+#include "participant/sql/sql_txn.h"
 #include "sql/select/row_buffer.h"
 
 static bool check_width(struct insertion *in, uint32_t width, uint64_t row)
@@ -103,9 +105,10 @@ static void guard_overwrite(const struct query *q)
         const struct msg_read_point_reply *source = &q->tables[i].pinned.point;
 
         if (source->table == in->table.pinned.point.table &&
-            in->statement->tables[i].bound.at == READ_LATEST)
-            in->options.condition =
-                (struct commit_condition){.since = source->version, .has_since = true};
+            in->statement->tables[i].bound.at == READ_LATEST) {
+            sql_reads_add_partitions(&in->table, in->options.partitions);
+            in->options.condition = sql_reads_condition(&q->tables[i]);
+        }
     }
 }
 
@@ -192,7 +195,8 @@ void sql_insert(struct sql_work *work, struct sql_statement *statement, const ch
         ctx->err = 0;
     if (!insertion_finish(&in, reply) && insert->creates)
         create_as_undo(&in);
-    if (ctx->err == TG_CONFLICT && (insert->creates || insert->source == SQL_INSERT_FILE))
+    if (ctx->err == TG_CONFLICT && !sql_reads_has_earlier(work) &&
+        (insert->creates || insert->source == SQL_INSERT_FILE))
         ctx->err = TG_TXN_ABORTED; /* it cannot be repeated here */
     sql_table_close(&in.table);
 }

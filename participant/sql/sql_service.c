@@ -13,6 +13,7 @@
 #include "participant/ingest/load_history.h"
 #include "participant/sql/revert_call.h"
 #include "participant/sql/sql_cursor.h"
+#include "participant/sql/sql_reads.h"
 #include "participant/sql/sql_txn.h"
 #include "participant/sql/sql_write.h"
 #include "sql/select/result_encoder.h"
@@ -33,7 +34,8 @@ struct rpc_cursor {
     struct msg_sql_open open;
     size_t open_bytes; /* charged for it while it is queued */
     uint64_t opened_us;
-    struct sql_txn *txn; /* if it writes or commits within one */
+    struct sql_txn *txn;      /* if it writes or commits within one */
+    struct sql_txn *read_txn; /* if it reads within one */
     /* The worker's, except while it waits and after it has finished. */
     struct result_encoder encoder;
     struct msg_sql_reply last;
@@ -141,6 +143,8 @@ static void destroy(struct sql_cursor *base)
                               clock_monotonic_us(loads->clock) - c->opened_us, err != 0);
     (void)charge_text(c, base->work.node->memory, 0);
     sql_txn_detach(c->txn);
+    sql_txn_detach_reader(c->read_txn);
+    read_set_close(&base->work.reads);
     result_encoder_close(&c->encoder);
     buf_close(&c->input);
     msg_sql_open_close(&c->open);
@@ -214,8 +218,10 @@ static void run_query(struct rpc_cursor *c, struct sql_statement *statement)
     struct sql_table tables[SQL_TABLES_MAX];
     struct sql_source_table descriptions[SQL_TABLES_MAX] = {{0}};
 
-    if (sql_tables_open(&c->base.work, statement, tables, descriptions))
+    if (sql_tables_open(&c->base.work, statement, tables, descriptions)) {
+        sql_reads_report(&c->base.work, &c->last);
         sql_run_query(&c->base.work.ctx, statement, descriptions, &output);
+    }
     for (uint32_t i = 0; i < statement->table_count; i++)
         sql_table_close(&tables[i]);
 }
@@ -253,14 +259,18 @@ static void run_statement(struct sql_cursor *base)
     struct rpc_cursor *c = (struct rpc_cursor *)base;
     struct sql_work *work = &base->work;
 
+    work->read_txn = c->read_txn;
+    work->snapshot_us = c->open.session.transaction.snapshot_us;
+    sql_reads_reset(work);
     if (c->txn != NULL)
         sql_txn_enter(work, c->txn);
     if (c->txn != NULL && c->open.session.step == SQL_TXN_COMMIT)
-        sql_txn_flush(work);
+        sql_txn_prepare_commit(work);
     else
         run_text(c);
     if (c->txn != NULL)
         sql_txn_leave(work, &c->last);
+    sql_reads_report(work, &c->last);
     memcpy(c->last.unseen_table, work->unseen_table, sizeof c->last.unseen_table);
 }
 
@@ -282,11 +292,14 @@ static int open_cursor(struct sql_service *service, struct slice header, struct 
     if (err == 0 && c->open.session.step != SQL_TXN_NONE &&
         (c->txn = sql_txn_attach(service->txns, &c->open.session)) == NULL)
         err = TG_TXN_ABORTED;
+    if (err == 0 && c->txn == NULL)
+        c->read_txn = sql_txn_attach_reader(service->txns, &c->open.session);
     if (err == 0)
         err = sql_cursor_start(&c->base, &OPS, service->pool, &service->node, &c->open.session);
     if (err != 0) {
         (void)charge_text(c, service->node.memory, 0);
         sql_txn_detach(c->txn);
+        sql_txn_detach_reader(c->read_txn);
         loop_timer_close(c->timer);
         msg_sql_open_close(&c->open);
         free(c);

@@ -19,7 +19,7 @@
 #include "common/base/fair_share.h"
 #include "common/proto/msg_txn.h"
 #include "participant/ingest/load_preview.h"
-#include "participant/sql/written_table.h"
+#include "participant/sql/sql_reads.h"
 
 enum {
     COLLECTED_BYTES_MAX = 4 * 1024 * 1024,
@@ -43,8 +43,12 @@ struct sql_txn {
     char user[NAME_BYTES];
     struct loop_timer *idle;
     bool is_attached, is_ended;
+    unsigned readers;
 
-    /* The worker's while it is attached. */
+    /* The rest is the worker's while it is attached. It holds the lock, because a canceled SELECT
+     * may still be looking at `tables`. */
+    pthread_mutex_t lock;
+    char first_db[NAME_BYTES]; /* of the first write, even if that changed nothing */
     struct sql_transaction shared;
     struct memory_account *account;
     struct written_table *tables;
@@ -55,6 +59,8 @@ struct sql_txn {
     struct written_table *target; /* set once it has had an effect */
     bool is_withdrawn;            /* its load reported no rows, so it had no effect after all */
     bool has_noted_keys;
+    const struct sql_statement *statement;
+    enum sequence_use sequence_use; /* SEQUENCE_UNUSED once its rows have been checked */
 };
 
 static void encode_request(const struct sql_txn *txn, const char *operation, struct buf *header)
@@ -85,7 +91,7 @@ static void end(void *data)
     struct buf header = BUF_INIT;
 
     txn->is_ended = true;
-    if (txn->is_attached)
+    if (txn->is_attached || txn->readers > 0)
         return;
     if (txn->shared.txn != 0) {
         encode_request(txn, "abort", &header);
@@ -99,6 +105,7 @@ static void end(void *data)
     }
     memory_account_close(txn->account);
     loop_timer_close(txn->idle);
+    pthread_mutex_destroy(&txn->lock);
     DL_DELETE(txn->txns->list, txn);
     free(txn);
 }
@@ -117,6 +124,7 @@ static struct sql_txn *create(struct sql_txns *txns, const struct sql_session *s
     struct sql_txn *txn = tg_must_calloc(1, sizeof *txn);
 
     txn->txns = txns;
+    pthread_mutex_init(&txn->lock, NULL);
     txn->shared = session->transaction;
     memcpy(txn->id, session->transaction.id, sizeof txn->id);
     memcpy(txn->user, session->user, sizeof txn->user);
@@ -137,7 +145,8 @@ struct sql_txn *sql_txn_attach(struct sql_txns *txns, const struct sql_session *
 
     if (txn == NULL && expected->statements == 0)
         txn = create(txns, session);
-    if (txn == NULL || txn->is_attached || txn->shared.statements != expected->statements)
+    if (txn == NULL || txn->is_attached || txn->is_ended ||
+        txn->shared.statements != expected->statements)
         return NULL;
     txn->is_attached = true;
     loop_timer_stop(txn->idle);
@@ -153,6 +162,22 @@ void sql_txn_detach(struct sql_txn *txn)
         end(txn);
     else
         loop_timer_start(txn->idle, SQL_IDLE_MS, 0);
+}
+
+struct sql_txn *sql_txn_attach_reader(struct sql_txns *txns, const struct sql_session *session)
+{
+    struct sql_txn *txn =
+        session->transaction.table_count > 0 ? find(txns, session->transaction.id) : NULL;
+
+    if (txn != NULL)
+        txn->readers++;
+    return txn;
+}
+
+void sql_txn_detach_reader(struct sql_txn *txn)
+{
+    if (txn != NULL && --txn->readers == 0 && txn->is_ended)
+        end(txn);
 }
 
 void sql_txns_notify(struct sql_txns *txns, const struct msg_sql_txn *message)
@@ -194,6 +219,63 @@ void sql_txns_close(struct sql_txns *txns)
     free(txns);
 }
 
+/* ---- Reads ---- */
+
+/* Without the written keys, any read of a written table may need them. At level 2 the coordinator
+ * decides, because one of 0.2.0 sends a SELECT to any participant. */
+static void check_without_keys(struct sql_work *work, const struct sql_table *table)
+{
+    const struct sql_transaction *transaction = &work->ctx.session->transaction;
+
+    for (uint32_t i = 0; i < transaction->table_count; i++) {
+        if (transaction->tables[i] != table->pinned.point.table)
+            continue;
+        memcpy(work->unseen_table, table->name, sizeof work->unseen_table);
+        if (table->pinned.point.feature_level >= 3)
+            sql_fail(&work->ctx, TG_UNSUPPORTED, SQL_OWN_WRITES_ERROR, table->name);
+    }
+}
+
+static void check_own_writes(struct sql_work *work, const struct sql_statement *statement,
+                             const struct sql_table *tables)
+{
+    struct sql_txn *txn = work->txn != NULL ? work->txn : work->read_txn;
+
+    if (work->read_txn != NULL)
+        pthread_mutex_lock(&work->read_txn->lock);
+    for (uint32_t i = 0; i < statement->table_count; i++) {
+        struct sql_tree tree = {0};
+        struct sql_builder builder = {.tree = &tree};
+
+        if (!sql_name_is_latest_table(&statement->tables[i]))
+            continue;
+        if (txn != NULL)
+            written_tables_check_read(&work->ctx, txn->tables, &tables[i].pinned.point,
+                                      sql_table_condition(&builder, statement, i));
+        else
+            check_without_keys(work, &tables[i]);
+        sql_tree_close(&tree);
+    }
+    if (work->read_txn != NULL)
+        pthread_mutex_unlock(&work->read_txn->lock);
+}
+
+bool sql_tables_open(struct sql_work *work, struct sql_statement *statement,
+                     struct sql_table *tables, struct sql_source_table *descriptions)
+{
+    const bool reads_rows =
+        statement->table_count > 0 && !work->ctx.session->describes &&
+        (statement->kind != SQL_SELECT || statement->selects[0].order.limit > 0);
+
+    if (reads_rows)
+        sql_reads_prepare(work, statement);
+    if (sql_tables_pin(work, statement, tables, descriptions) && reads_rows) {
+        check_own_writes(work, statement, tables);
+        sql_reads_add_statement(work, statement, tables);
+    }
+    return work->ctx.err == 0;
+}
+
 /* ---- Loads ---- */
 
 static int ask_leader(struct sql_work *work, const char *operation, struct msg_txn_2pc_reply *reply,
@@ -213,6 +295,13 @@ static bool begin(struct sql_work *work)
 
     if (shared->txn != 0 || !sql_check(&work->ctx, 0))
         return work->ctx.err == 0;
+    if (shared->db[0] == '\0')
+        memcpy(shared->db,
+               work->txn->first_db[0] != '\0' ? work->txn->first_db : work->ctx.session->db,
+               sizeof shared->db);
+    if (shared->db[0] == '\0')
+        return sql_fail(&work->ctx, CAUSE_NO_DATABASE_SELECTED,
+                        "no database selected for label %s; run USE first", shared->label);
     const int err = ask_leader(work, "begin", &reply, &msg);
     if (err != 0)
         return sql_fail(&work->ctx, tg_cause(err, &msg), "could not begin the transaction: %s",
@@ -281,11 +370,23 @@ static bool flush(struct sql_work *work, struct written_table *table)
     return work->ctx.err == 0;
 }
 
-bool sql_txn_flush(struct sql_work *work)
+static bool flush_all(struct sql_work *work)
 {
     for (struct written_table *table = work->txn->tables; table != NULL && flush(work, table);)
         table = table->next;
     return work->ctx.err == 0;
+}
+
+static bool has_client_label(const struct sql_txn *txn)
+{
+    return strcmp(txn->shared.label, txn->id) != 0;
+}
+
+/* Even without rows, only a commit takes a label or checks reads. */
+void sql_txn_prepare_commit(struct sql_work *work)
+{
+    if (flush_all(work) && (has_client_label(work->txn) || read_set_needs_check(&work->reads)))
+        begin(work);
 }
 
 /* The leader must know the values that rows have supplied, or it could lend them. */
@@ -346,8 +447,7 @@ static struct written_table *open_target(struct sql_work *work, const struct sql
     else if (table != NULL && was_replaced(work, table, opened))
         sql_fail(&work->ctx, TG_CONFLICT, "table '%s' was replaced during the transaction",
                  table->name);
-    /* A client's label must be refused by the first statement, as it would be with autocommit. */
-    if (work->ctx.err != 0 || (strcmp(txn->shared.label, txn->id) != 0 && !begin(work)))
+    if (work->ctx.err != 0)
         return NULL;
     if (table == NULL) {
         table = tg_must_calloc(1, sizeof *table);
@@ -362,7 +462,7 @@ static struct written_table *open_target(struct sql_work *work, const struct sql
     return table;
 }
 
-bool sql_txn_set_label(struct sql_work *work, const char *label)
+static bool set_label(struct sql_work *work, const char *label)
 {
     struct sql_transaction *shared = &work->txn->shared;
 
@@ -376,22 +476,53 @@ bool sql_txn_set_label(struct sql_work *work, const char *label)
     return work->ctx.err == 0;
 }
 
+bool sql_txn_begin_write(struct sql_work *work, const struct sql_statement *statement)
+{
+    struct sql_txn *txn = work->txn;
+
+    txn->statement = statement;
+    if (txn->first_db[0] == '\0')
+        memcpy(txn->first_db,
+               statement->kind == SQL_INSERT ? statement->insert.target.db
+                                             : statement->tables[0].db,
+               sizeof txn->first_db);
+    /* A client's label must be refused by the first statement, as it would be with autocommit. */
+    return (statement->label[0] == '\0' || set_label(work, statement->label)) &&
+           (!has_client_label(txn) || begin(work));
+}
+
+void sql_txn_set_sequence_use(struct sql_work *work, enum sequence_use use)
+{
+    work->txn->sequence_use = use;
+}
+
 struct statement_rows {
+    const struct sql_table *table;
     struct load_preview preview;
     struct sql_context *ctx;
     uint32_t key_count; /* 0 unless the table is keyed */
     struct row_buffer keys;
+    int sequence; /* the index of the column, or -1 if its values are not needed */
+    struct row_buffer sequences;
 };
+
+static void gather(struct sql_context *ctx, const struct row_batch *batch, uint32_t first,
+                   uint32_t count, struct row_buffer *out)
+{
+    if (out->column_count == 0)
+        row_buffer_add_columns(ctx, out, batch->columns + first, count);
+    for (uint32_t i = 0; i < batch->count && count > 0 && ctx->err == 0; i++)
+        row_buffer_gather(ctx, out, batch->columns + first,
+                          batch->selected != NULL ? &batch->selected[i] : &i, 1);
+}
 
 static int add_keys(void *data, const struct row_batch *batch)
 {
     struct statement_rows *s = data;
 
-    if (s->keys.column_count == 0)
-        row_buffer_add_columns(s->ctx, &s->keys, batch->columns, s->key_count);
-    for (uint32_t i = 0; i < batch->count && s->key_count > 0 && s->ctx->err == 0; i++)
-        row_buffer_gather(s->ctx, &s->keys, batch->columns,
-                          batch->selected != NULL ? &batch->selected[i] : &i, 1);
+    gather(s->ctx, batch, 0, s->key_count, &s->keys);
+    if (s->sequence >= 0)
+        gather(s->ctx, batch, (uint32_t)s->sequence, 1, &s->sequences);
     return s->ctx->err;
 }
 
@@ -403,6 +534,7 @@ static bool preview(struct statement_rows *s, const struct written_table *table,
     s->preview.auto_first =
         preallocated.first < preallocated.end ? preallocated.first : AUTO_VALUES_END / 2;
     row_buffer_clear(&s->keys);
+    row_buffer_clear(&s->sequences);
     return load_preview_run(&s->preview, body);
 }
 
@@ -420,25 +552,28 @@ static bool keep(struct sql_work *work, struct written_table *table, const struc
     if (collected_bytes(work->txn) + rows->body.len <= COLLECTED_BYTES_MAX &&
         written_table_add(table, rows))
         return true;
-    return (table->batch_count == TXN_BATCHES_MAX ? flush(work, table) : sql_txn_flush(work)) &&
+    return (table->batch_count == TXN_BATCHES_MAX ? flush(work, table) : flush_all(work)) &&
            written_table_add(table, rows);
 }
 
 /* Until a load reports a supplied AUTO_INCREMENT key, another session can generate it, and the commit would
  * replace that row. So the first such statements have loads of their own. Later ones are batched, on the
- * condition that nobody else changes their partitions, which UPDATE and DELETE already have. */
-static bool must_load_supplied_keys(struct sql_txn *txn, const struct load_preview *preview,
+ * condition that nobody else changes the table. UPDATE and DELETE supply only stored keys. */
+static bool must_load_supplied_keys(struct sql_work *work, const struct statement_rows *s,
                                     struct commit_condition *condition)
 {
-    if (preview->auto_values.count == 0 || !preview->auto_values.is_unique_key ||
-        condition->has_since)
+    const struct auto_values *values = &s->preview.auto_values;
+    struct sql_txn *txn = work->txn;
+
+    if (values->count == 0 || !values->is_unique_key || txn->statement->kind != SQL_INSERT)
         return false;
     if (txn->claiming_loads < CLAIMING_LOADS_MAX) {
-        txn->claiming_loads++;
+        if (++txn->claiming_loads == CLAIMING_LOADS_MAX)
+            sql_reads_prepare(work, txn->statement);
         return true;
     }
-    condition->since = preview->table->version;
-    condition->has_since = true;
+    sql_reads_add_partitions(s->table, NULL);
+    *condition = sql_reads_condition(s->table);
     return false;
 }
 
@@ -457,10 +592,14 @@ static bool collect(struct sql_work *work, struct written_table *table, struct s
     if (generated > table->preallocated.end - table->preallocated.first &&
         !(preallocate(work, table, rows->options, generated) && preview(s, table, rows->body)))
         return false;
+    if (!written_table_check_sequences(&work->ctx, table, work->txn->sequence_use, &s->keys,
+                                       &s->sequences))
+        return false;
+    work->txn->sequence_use = SEQUENCE_UNUSED;
     rows->count = s->preview.result.loaded_rows;
     rows->generated = (struct auto_span){values->first, values->next};
     if (s->preview.lacks_partition ||
-        must_load_supplied_keys(work->txn, &s->preview, &rows->options->commit_options.condition) ||
+        must_load_supplied_keys(work, s, &rows->options->commit_options.condition) ||
         !keep(work, table, rows)) {
         /* The statement's own load generates other values. */
         if (generated == 0 && flush(work, table)) {
@@ -494,6 +633,10 @@ bool sql_txn_collect(struct sql_work *work, const struct sql_table *opened, stru
                                            .now_us = work->ctx.env.now_us,
                                            .rows = add_keys,
                                            .data = &s},
+                               .table = opened,
+                               .sequence = work->txn->sequence_use != SEQUENCE_UNUSED
+                                               ? schema_find_sequence(&point->schema)
+                                               : -1,
                                .ctx = &work->ctx,
                                .key_count = table->is_keyed ? point->schema.key_count : 0};
     struct txn_rows rows = {.form = form, .body = body, .options = options, .keys = &s.keys};
@@ -502,6 +645,7 @@ bool sql_txn_collect(struct sql_work *work, const struct sql_table *opened, stru
     if (is_done)
         *result = s.preview.result;
     row_buffer_close(&s.keys);
+    row_buffer_close(&s.sequences);
     return is_done;
 }
 
@@ -520,7 +664,8 @@ bool sql_txn_join(struct sql_work *work, const struct sql_table *opened,
             "could not replace rows of table '%s', because this transaction has written "
             "to it; commit first",
             table->name);
-    if (!flush(work, table) || !join(work, request->options))
+    if (!written_table_check_sequences(&work->ctx, table, txn->sequence_use, NULL, NULL) ||
+        !flush(work, table) || !join(work, request->options))
         return false;
     table->preallocated = (struct auto_span){0}; /* the load may supply them */
     request->options->own_keys = &table->own;
@@ -531,8 +676,9 @@ bool sql_txn_join(struct sql_work *work, const struct sql_table *opened,
 
 void sql_txn_enter(struct sql_work *work, struct sql_txn *txn)
 {
+    pthread_mutex_lock(&txn->lock);
     work->txn = txn;
-    work->written = txn->tables;
+    txn->sequence_use = SEQUENCE_UNUSED;
     txn->target = NULL;
     txn->is_withdrawn = txn->has_noted_keys = false;
     if (txn->shared.label[0] == '\0')
@@ -565,6 +711,7 @@ void sql_txn_leave(struct sql_work *work, struct msg_sql_reply *reply)
 
     if (work->ctx.err != 0) {
         fail_statement(work);
+        pthread_mutex_unlock(&txn->lock);
         return;
     }
     TG_CHECK(!txn->is_lost && !txn->is_withdrawn);
@@ -576,4 +723,5 @@ void sql_txn_leave(struct sql_work *work, struct msg_sql_reply *reply)
         if (table->is_written)
             shared->tables[shared->table_count++] = table->id;
     reply->transaction = *shared;
+    pthread_mutex_unlock(&txn->lock);
 }

@@ -8,10 +8,9 @@
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
 #include "common/catalog/declared_type.h"
-#include "participant/sql/written_table.h"
 #include "sql/select/view.h"
 
-enum { LEADER_TIMEOUT_MS = 10000 };
+enum { LEADER_TIMEOUT_MS = 10000, INSTANT_ATTEMPTS_MAX = 64 };
 
 bool sql_work_parse(struct sql_work *work, struct slice text, struct sql_statement *statement)
 {
@@ -209,9 +208,16 @@ static size_t text_bytes(const struct sql_node *node)
     return bytes;
 }
 
-/* With `where`, the table may lack the partitions in which no row matches. */
+/* As in MySQL, a write reads the latest rows at any isolation level. */
+static uint64_t snapshot_of(const struct sql_work *work)
+{
+    return work->txn == NULL ? work->snapshot_us : 0;
+}
+
+/* With `where`, the table may lack the partitions in which no row matches. Unless it is 0, time_us
+ * stands for the latest version. */
 static bool open_table(struct sql_work *work, const struct sql_table_name *name,
-                       const struct sql_node *where, struct sql_table *table,
+                       const struct sql_node *where, uint64_t time_us, struct sql_table *table,
                        struct sql_source_table *description)
 {
     struct read_request request = {.kind = READ_SCAN, .bound = name->bound};
@@ -229,18 +235,14 @@ static bool open_table(struct sql_work *work, const struct sql_table_name *name,
     request.now_us = work->ctx.env.now_us;
     if (session->time_zone[0] != '\0')
         request.zone = work->ctx.zone; /* borrowed */
-    /* As in MySQL, a write reads the latest rows at any isolation level. */
-    if (work->txn == NULL && name->bound.at == READ_LATEST && transaction->snapshot_us != 0)
-        request.bound = (struct read_bound){.at = READ_TIME, .value = transaction->snapshot_us};
+    if (name->bound.at == READ_LATEST && time_us != 0)
+        request.bound = (struct read_bound){.at = READ_TIME, .value = time_us};
     sql_work_pin(work, &request, &table->pinned);
     /* A 0.2.0 coordinator that has just started may not have applied the entry that raised the level. */
     if (transaction->assumes_level_1)
         sql_fail(&work->ctx, TG_STALE,
                  "nothing was written: the coordinator does not know yet that the cluster supports "
                  "transactions; retry");
-    for (uint32_t i = 0; i < transaction->table_count && name->bound.at == READ_LATEST; i++)
-        if (transaction->tables[i] == table->pinned.point.table)
-            memcpy(work->unseen_table, name->table, sizeof work->unseen_table);
     /* The time was converted before the table was known, in the zone that the coordinator had. */
     if (work->ctx.err == 0 && name->bound.at == READ_TIME && session->time_zone[0] == '\0' &&
         strcmp(session->cluster_zone, table->pinned.point.zones.cluster) != 0)
@@ -275,7 +277,7 @@ static bool open_table(struct sql_work *work, const struct sql_table_name *name,
 bool sql_table_open(struct sql_work *work, const struct sql_table_name *name,
                     struct sql_table *table, struct sql_source_table *description)
 {
-    return open_table(work, name, NULL, table, description);
+    return open_table(work, name, NULL, snapshot_of(work), table, description);
 }
 
 bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables, uint32_t count)
@@ -294,8 +296,7 @@ bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables,
     return zone != NULL ? sql_context_default_zone(&work->ctx, zone) : work->ctx.err == 0;
 }
 
-/* A condition that all rows match that the statement reads from a table, or NULL. */
-static const struct sql_node *condition_of(struct sql_builder *b,
+const struct sql_node *sql_table_condition(struct sql_builder *b,
                                            const struct sql_statement *statement, uint32_t table)
 {
     struct sql_node *any = NULL;
@@ -380,11 +381,48 @@ static bool open_view(struct sql_work *work, struct sql_statement *statement, ui
     return may_exist;
 }
 
-bool sql_tables_open(struct sql_work *work, struct sql_statement *statement,
-                     struct sql_table *tables, struct sql_source_table *descriptions)
+/* A table is pruned in its own zone, but the statement has only one. */
+static bool is_pruned_in_zone(const struct sql_context *ctx, const struct sql_table *table)
+{
+    return ctx->session->time_zone[0] != '\0' ||
+           strcmp(table_zones_for_requests(&table->pinned.point.zones), ctx->zone.name) == 0;
+}
+
+/* The tables were resolved one after another, so a commit may be in only some of them. An attempt
+ * fails if, right after its instant, a version expires or a name gets another table. */
+static void reopen_at_one_instant(struct sql_work *work, const struct sql_statement *statement,
+                                  struct sql_table *tables, struct sql_source_table *descriptions)
 {
     struct sql_context *ctx = &work->ctx;
-    uint32_t last_view = 0;
+
+    for (unsigned n = 1;; n++) {
+        const uint64_t time_us = sql_work_close_time(work);
+
+        for (uint32_t i = 0; i < statement->table_count && ctx->err == 0; i++) {
+            struct sql_tree tree = {0};
+            struct sql_builder builder = {.tree = &tree};
+
+            if (!sql_name_is_latest_table(&statement->tables[i]))
+                continue;
+            const struct sql_node *where =
+                tables[i].pinned.point.ranges.is_set && is_pruned_in_zone(ctx, &tables[i])
+                    ? sql_table_condition(&builder, statement, i)
+                    : NULL;
+            sql_table_close(&tables[i]);
+            open_table(work, &statement->tables[i], where, time_us, &tables[i], &descriptions[i]);
+            sql_tree_close(&tree);
+        }
+        if ((ctx->err != TG_NOT_FOUND && ctx->err != TG_EXPIRED) || n == INSTANT_ATTEMPTS_MAX)
+            return;
+        ctx->err = 0;
+    }
+}
+
+bool sql_tables_pin(struct sql_work *work, struct sql_statement *statement,
+                    struct sql_table *tables, struct sql_source_table *descriptions)
+{
+    struct sql_context *ctx = &work->ctx;
+    uint32_t last_view = 0, latest_count = 0;
 
     for (uint32_t i = 0; i < statement->table_count; i++) {
         const struct sql_table_name *name = &statement->tables[i];
@@ -396,7 +434,8 @@ bool sql_tables_open(struct sql_work *work, struct sql_statement *statement,
             tables[i] = (struct sql_table){0};
             continue;
         }
-        open_table(work, name, condition_of(&builder, statement, i), &tables[i], &descriptions[i]);
+        open_table(work, name, sql_table_condition(&builder, statement, i), snapshot_of(work),
+                   &tables[i], &descriptions[i]);
         sql_tree_close(&tree);
         if (!was_ok || ctx->err != TG_NOT_FOUND)
             continue;
@@ -406,27 +445,17 @@ bool sql_tables_open(struct sql_work *work, struct sql_statement *statement,
             sql_blame_view(ctx, name->read_by);
     }
     sql_work_choose_zone(work, tables, statement->table_count);
-    /* Each table was pruned in its own zone, but the statement has only one. And a view that was
-     * expanded later may read other partitions. */
+    /* A view that was expanded later may read other partitions. */
     for (uint32_t i = 0; i < statement->table_count && work->ctx.err == 0; i++) {
-        const struct msg_read_point_reply *point = &tables[i].pinned.point;
-        const bool has_zone = ctx->session->time_zone[0] != '\0' || statement->table_count == 1 ||
-                              strcmp(table_zones_for_requests(&point->zones), ctx->zone.name) == 0;
-
-        if (!point->ranges.is_set || (has_zone && i >= last_view))
+        latest_count += sql_name_is_latest_table(&statement->tables[i]);
+        if (!tables[i].pinned.point.ranges.is_set ||
+            ((statement->table_count == 1 || is_pruned_in_zone(ctx, &tables[i])) && i >= last_view))
             continue;
         sql_table_close(&tables[i]);
         sql_table_open(work, &statement->tables[i], &tables[i], &descriptions[i]);
     }
-    for (uint32_t i = 0; i < statement->table_count && work->written != NULL; i++) {
-        struct sql_tree tree = {0};
-        struct sql_builder builder = {.tree = &tree};
-
-        if (statement->tables[i].bound.at == READ_LATEST)
-            written_tables_check_read(&work->ctx, work->written, &tables[i].pinned.point,
-                                      condition_of(&builder, statement, i));
-        sql_tree_close(&tree);
-    }
+    if (latest_count > 1 && snapshot_of(work) == 0 && !ctx->session->describes && ctx->err == 0)
+        reopen_at_one_instant(work, statement, tables, descriptions);
     return work->ctx.err == 0;
 }
 
@@ -475,6 +504,19 @@ int sql_work_ask_leader(const struct sql_work *work, uint16_t type, struct buf *
 
     run_on_loop(work, start_leader_request, &r, &r.done);
     return r.err;
+}
+
+uint64_t sql_work_close_time(struct sql_work *work)
+{
+    struct msg_close_time_reply reply = {0};
+    struct buf header = BUF_INIT;
+    struct tg_errmsg msg;
+    const int err = sql_work_ask_leader(work, MSG_CLOSE_TIME, &header, msg_close_time_reply_record,
+                                        &reply, &msg);
+
+    if (err != 0)
+        sql_fail(&work->ctx, err, "could not take a snapshot: %s", msg.text);
+    return reply.closed_us;
 }
 
 /* ---- Loads ---- */

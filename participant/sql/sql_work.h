@@ -29,9 +29,12 @@ struct sql_work {
     struct thread_pool *pool;    /* of its worker */
     _Atomic(const char *) state; /* a literal for SHOW PROCESSLIST, or NULL while it simply runs */
     struct sql_txn *txn;         /* sql_txn.h; NULL unless it writes within a transaction */
-    const struct written_table *written; /* the tables of that */
-    char unseen_table[NAME_BYTES];       /* as in msg_sql_reply */
     /* The rest is set only for a client's statement. */
+    struct sql_txn *read_txn;      /* of a SELECT, if this node has its transaction's writes */
+    struct read_set reads;         /* sql_reads.h; the session's and the statement's */
+    bool can_check_reads;          /* the feature level allows it */
+    uint64_t snapshot_us;          /* as in sql_transaction */
+    char unseen_table[NAME_BYTES]; /* as in msg_sql_reply */
     char client[CLIENT_ADDRESS_BYTES];
     /* Waits for the next piece of the client's file, which is empty at its end and valid until the next
      * call. With the name "", it is a piece of the statement's text. */
@@ -63,11 +66,19 @@ bool sql_table_open(struct sql_work *work, const struct sql_table_name *name,
                     struct sql_table *table, struct sql_source_table *description);
 /* Gives a statement without a zone that of its open tables, or the cluster's if theirs differ. */
 bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables, uint32_t count);
-/* Opens the statement's tables, with only the partitions that its conditions need, and chooses its zone.
+/* Whether it is neither an expanded view nor a past version. */
+static inline bool sql_name_is_latest_table(const struct sql_table_name *name)
+{
+    return name->view == NULL && name->bound.at == READ_LATEST;
+}
+/* A condition that all rows match that the statement reads from a table, or NULL. */
+const struct sql_node *sql_table_condition(struct sql_builder *b,
+                                           const struct sql_statement *statement, uint32_t table);
+/* Opens the statement's tables at one instant, with only the partitions that its conditions need, and chooses its zone.
  * Expands views, which adds tables to the statement; the arrays need SQL_TABLES_MAX elements. Close all of the
  * statement's tables even on failure. */
-bool sql_tables_open(struct sql_work *work, struct sql_statement *statement,
-                     struct sql_table *tables, struct sql_source_table *descriptions);
+bool sql_tables_pin(struct sql_work *work, struct sql_statement *statement,
+                    struct sql_table *tables, struct sql_source_table *descriptions);
 /* Sets candidates[i] for each partition of the point that may have a row which the SELECT reads. Unlike the
  * others, this returns its error. */
 int sql_table_candidates(const struct sql_table *table, const struct sql_select *select,
@@ -80,6 +91,9 @@ bool sql_name_is_taken(const struct sql_work *work, const struct sql_table_name 
  * Unlike the others, this returns its error. */
 int sql_work_ask_leader(const struct sql_work *work, uint16_t type, struct buf *header,
                         record_type *reply_type, void *reply, struct tg_errmsg *msg);
+
+/* Returns the present as a closed timestamp, which takes a log entry; 0 after an error. */
+uint64_t sql_work_close_time(struct sql_work *work);
 
 /* Runs a load of what request.copy supplies, which must heed work->stop. The request needs no
  * source or other callbacks. Returns false if it never began. */

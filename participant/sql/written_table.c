@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/endian.h"
 
 static const char BYTE_ORDER_MARK[] = "\xef\xbb\xbf";
 
@@ -24,6 +25,9 @@ static void forget_keys(struct written_table *table)
     row_set_close(&table->keys);
     table->keys = (struct row_set){0};
     buf_close(&table->serials);
+    buf_close(&table->tombstone_rows);
+    row_buffer_close(&table->tombstones);
+    table->tombstones = (struct row_buffer){0};
     table->has_unknown_keys = true;
 }
 
@@ -62,6 +66,65 @@ void written_table_note(struct written_table *table, const struct row_buffer *ke
     memory_free(add_keys(table, keys));
     table->is_written = true;
     memory_account_enter(outer);
+}
+
+/* ---- Sequence values ---- */
+
+static void add_tombstones(struct written_table *table, const uint32_t *numbers,
+                           const struct row_buffer *sequences)
+{
+    struct sql_context ctx = {.account = table->account};
+    struct buf *rows = &table->tombstone_rows;
+
+    while (rows->len < table->serials.len && rows->err == 0)
+        buf_append_u32le(rows, 0);
+    if (sql_check(&ctx, rows->err) && table->tombstones.column_count == 0)
+        row_buffer_add_columns(&ctx, &table->tombstones, sequences->columns, 1);
+    for (uint32_t i = 0; i < sequences->rows && ctx.err == 0; i++)
+        if (row_buffer_gather(&ctx, &table->tombstones, sequences->columns, &i, 1))
+            store_u32le(rows->data + numbers[i] * sizeof(uint32_t), table->tombstones.rows);
+    if (ctx.err != 0)
+        forget_keys(table);
+}
+
+static bool is_any_hidden(const struct written_table *table, const uint32_t *numbers,
+                          const struct row_buffer *sequences)
+{
+    for (uint32_t i = 0; i < sequences->rows; i++) {
+        const size_t at = numbers[i] * sizeof(uint32_t);
+        const uint32_t row =
+            at < table->tombstone_rows.len ? load_u32le(table->tombstone_rows.data + at) : 0;
+
+        if (row > 0 &&
+            vector_compare(sequences->columns, i, table->tombstones.columns, row - 1) < 0)
+            return true;
+    }
+    return false;
+}
+
+bool written_table_check_sequences(struct sql_context *ctx, struct written_table *table,
+                                   enum sequence_use use, const struct row_buffer *keys,
+                                   const struct row_buffer *sequences)
+{
+    table->has_tombstones |= use == SEQUENCE_DELETES;
+    if (use == SEQUENCE_UNUSED || !table->has_tombstones || (keys != NULL && keys->rows == 0))
+        return true;
+    struct memory_account *outer = memory_account_enter(table->account);
+    uint32_t *numbers = keys != NULL ? add_keys(table, keys) : NULL;
+
+    if (use == SEQUENCE_DELETES && numbers != NULL)
+        add_tombstones(table, numbers, sequences);
+    else if (use == SEQUENCE_DELETES)
+        forget_keys(table);
+    else if (numbers == NULL || is_any_hidden(table, numbers, sequences))
+        sql_fail(ctx, TG_UNSUPPORTED,
+                 "could not insert into table '%s': a row %s a lower sequence value than the row "
+                 "with its key that this transaction has deleted, and would be ignored; use "
+                 "INSERT OVERWRITE instead of DELETE and INSERT",
+                 table->name, numbers != NULL ? "has" : "may have");
+    memory_free(numbers);
+    memory_account_enter(outer);
+    return ctx->err == 0;
 }
 
 /* ---- Batches ---- */
@@ -299,9 +362,7 @@ bool written_tables_check_read(struct sql_context *ctx, const struct written_tab
     if (ctx->err == 0 && table != NULL && table->is_written &&
         (where == NULL || table->has_unknown_keys || table->schema_id != point->schema.id ||
          may_match(ctx, table, &point->schema, where)))
-        sql_fail(ctx, TG_UNSUPPORTED,
-                 "the statement may need rows that this transaction has written to table '%s', "
-                 "which cannot be read before COMMIT; commit first%s",
-                 table->name, table->has_unknown_keys ? "" : ", or select other rows by their key");
+        sql_fail(ctx, TG_UNSUPPORTED, SQL_OWN_WRITES_ERROR "%s", table->name,
+                 table->has_unknown_keys ? "" : ", or select other rows by their key");
     return ctx->err == 0;
 }

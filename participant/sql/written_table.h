@@ -21,6 +21,8 @@ struct txn_batch {
     uint32_t serial;  /* counts the table's batches from 1 */
 };
 
+enum sequence_use { SEQUENCE_UNUSED, SEQUENCE_DELETES, SEQUENCE_INSERTS };
+
 struct written_table {
     struct written_table *next;
     struct memory_account *account; /* borrowed; holds what outlasts a statement */
@@ -32,6 +34,10 @@ struct written_table {
     bool has_unknown_keys; /* `keys` lacks some, and is no longer kept */
     struct row_set keys;
     struct buf serials; /* uint32_t: for each key, the last batch that has it */
+    /* With a sequence column. */
+    bool has_tombstones;
+    struct row_buffer tombstones; /* their sequence values */
+    struct buf tombstone_rows;    /* uint32_t: for the first keys, 1 + a row of those, or 0 */
     uint32_t batch_count, last_serial;
     struct txn_batch *batches[TXN_BATCHES_MAX]; /* to be loaded in this order */
     /* AUTO_INCREMENT values. */
@@ -57,6 +63,12 @@ struct txn_rows {
 bool written_table_add(struct written_table *table, const struct txn_rows *rows);
 /* Records a write that is in no batch. `keys` is NULL if they are unknown. */
 void written_table_note(struct written_table *table, const struct row_buffer *keys);
+/* Call before rows are added. A tombstone has the sequence value of the row that it deletes, and
+ * would hide an inserted row with a lower one. Such an INSERT fails with TG_UNSUPPORTED, as does
+ * any for which that is not known. `keys` and `sequences` are NULL if the rows are unknown. */
+bool written_table_check_sequences(struct sql_context *ctx, struct written_table *table,
+                                   enum sequence_use use, const struct row_buffer *keys,
+                                   const struct row_buffer *sequences);
 size_t written_table_bytes(const struct written_table *table); /* of the batches' rows */
 void written_table_clear_batches(struct written_table *table);
 void written_table_close(struct written_table *table);

@@ -18,7 +18,10 @@ static void parse_access(struct sql_lexer *lexer, struct transaction_mode *out)
 static void parse_isolation(struct sql_lexer *lexer, struct transaction_mode *out)
 {
     sql_lexer_expect(lexer, "LEVEL");
-    sql_lexer_reject(lexer, "the isolation level", (const char *const[]){"SERIALIZABLE", NULL});
+    if (sql_lexer_take(lexer, "SERIALIZABLE")) {
+        out->isolation = "SERIALIZABLE";
+        return;
+    }
     const bool is_repeatable = sql_lexer_take(lexer, "REPEATABLE");
     sql_lexer_expect(lexer, "READ");
     if (is_repeatable)

@@ -34,7 +34,7 @@ enum kind {
 };
 
 #define CHARSETS   "utf8mb4,utf8mb3,utf8"
-#define ISOLATIONS "READ-COMMITTED,READ-UNCOMMITTED,REPEATABLE-READ"
+#define ISOLATIONS "READ-COMMITTED,READ-UNCOMMITTED,REPEATABLE-READ,SERIALIZABLE"
 /* In MariaDB's order. Except for PIPES_AS_CONCAT and NO_AUTO_VALUE_ON_ZERO, these always apply, or concern
  * features that do not exist. */
 #define SQL_MODES                                                                               \

@@ -90,7 +90,7 @@ def test_error_numbers(c, db):
         "SET autocommit = NULL": 1231,
         "SET sql_auto_is_null = 1": 1231,
         "SET GLOBAL autocommit = 1": 1235,
-        "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE": 1235,
+        "SET tx_isolation = 'SNAPSHOT'": 1231,
         "CREATE TABLE u (a INT, a INT)": 1060,
         "CREATE TABLE u (a INT, PRIMARY KEY (a, a))": 1060,
         "CREATE TABLE u (a INT, PRIMARY KEY (b))": 1054,

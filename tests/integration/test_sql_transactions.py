@@ -82,7 +82,7 @@ def large_insert(last="(0, 'x')"):
 def test_commit_and_rollback(d):
     s = d.session()
     s("INSERT INTO t VALUES (1, 1)", "INSERT INTO u VALUES (1, 'a')")
-    assert s.keys() == [] and "written to table 't'" in s.warnings()
+    assert s.error("SELECT * FROM t") == REFUSED
     assert d.other.keys() == d.other.keys("u") == []
     s("ROLLBACK")
     assert s.keys() == [] and s.warnings() == ""
@@ -134,7 +134,6 @@ def test_writes_that_only_resemble_those_of_dbt_roll_back(d):
 
 
 def test_a_transaction_saves_again_a_row_whose_key_it_generated(d):
-    """TypeORM does so, because its SELECT does not find the row."""
     s = d.session()
     s("CREATE TABLE a (k INT AUTO_INCREMENT PRIMARY KEY, v INT)")
     s("INSERT INTO a (v) VALUES (1), (2)", "INSERT INTO a VALUES (1, 3)")
@@ -402,12 +401,7 @@ def test_snapshots(d):
     s("START TRANSACTION WITH CONSISTENT SNAPSHOT")
     d.other("INSERT INTO t VALUES (9, 0)")
     s("DELETE FROM t WHERE k = 9", "COMMIT", "LOCK TABLES t READ, u WRITE")
-    assert "does not keep other sessions" in s.warnings()
     assert s.keys() == [0, 1, 2]
-    assert s.error("SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE") == REFUSED
-    assert s.error("SET tx_isolation = 'SERIALIZABLE'") == 1231
-    s("BEGIN", "INSERT INTO t VALUES (3, 0)", "SAVEPOINT a", "INSERT INTO t VALUES (4, 0)")
-    assert s.error("ROLLBACK TO a") == REFUSED
 
 
 SCRIPT = """

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Only the first of a table's entries in the list is ACTIVE or RESTING, and it is never QUEUED. */
+/* A reservation has one entry in the list for each of its tables. Only the first of a table's
+ * entries is ACTIVE or RESTING. */
 #include "coordinator/leader/txn/reservations.h"
 
 #include <inttypes.h>
@@ -12,8 +13,11 @@
 #include "common/base/log.h"
 #include "common/base/search.h"
 
+enum { PROMPT_RETRY_MS = 2000 };
+
 struct reservation {
-    struct msg_reserve request;
+    struct msg_reserve request; /* `reads` has at most the entry of `table` */
+    version_t awaited;
     enum { QUEUED, ACTIVE, RESTING } phase;
     uint64_t granted_ms;
     uint64_t until_ms; /* the end of the phase */
@@ -45,9 +49,17 @@ static void grant_next(struct reservations *all, table_id table, uint64_t now_ms
 
     if (r == NULL || r->phase != QUEUED)
         return;
-    r->phase = ACTIVE;
-    r->granted_ms = now_ms;
-    r->until_ms = now_ms + r->request.duration_ms;
+    const uint64_t id = r->request.id;
+    for (r = all->list; r != NULL; r = r->next)
+        if (r->request.id == id && first_of(all, r->request.table) != r)
+            return;
+    for (r = all->list; r != NULL; r = r->next) {
+        if (r->request.id != id)
+            continue;
+        r->phase = ACTIVE;
+        r->granted_ms = now_ms;
+        r->until_ms = now_ms + r->request.duration_ms;
+    }
     all->granted++;
 }
 
@@ -76,26 +88,174 @@ static void end_phase(struct reservations *all, struct reservation *r, const cha
     r->until_ms = now_ms + (now_ms - r->granted_ms);
 }
 
+static void end_all(struct reservations *all, uint64_t id, const char *reason, uint64_t now_ms)
+{
+    for (struct reservation *r = all->list, *next; r != NULL; r = next) {
+        next = r->next;
+        if (r->request.id == id && r->phase != RESTING)
+            end_phase(all, r, reason, now_ms);
+    }
+}
+
+/* ---- Repeated transactions ---- */
+
+static struct reservation_retry *find_retry(struct reservations *all, uint64_t fingerprint,
+                                            uint64_t now_ms)
+{
+    for (size_t i = 0; i < RESERVATION_RETRIES_MAX; i++)
+        if (all->retries[i].reads.fingerprint == fingerprint &&
+            now_ms < all->retries[i].used_ms + RESERVATION_RETRY_MS)
+            return &all->retries[i];
+    return NULL;
+}
+
+static struct reservation_retry *replace_oldest_retry(struct reservations *all,
+                                                      uint64_t fingerprint)
+{
+    struct reservation_retry *oldest = all->retries;
+
+    for (size_t i = 1; i < RESERVATION_RETRIES_MAX; i++)
+        if (all->retries[i].used_ms < oldest->used_ms)
+            oldest = &all->retries[i];
+    read_set_close(&oldest->reads);
+    *oldest = (struct reservation_retry){.reads.fingerprint = fingerprint};
+    return oldest;
+}
+
+static const struct read_set *reads_of(const struct command *command)
+{
+    static const struct read_set NONE = {0};
+
+    return command->type == COMMAND_TXN_COMMIT  ? &command->finish.reads
+           : command->type == COMMAND_LOAD_DONE ? &command->load_done.reads
+                                                : &NONE;
+}
+
+void reservations_note_result(struct reservations *all, const struct command *command, int err,
+                              uint64_t now_ms)
+{
+    const struct read_set *reads = reads_of(command);
+
+    if (reads->fingerprint == 0)
+        return;
+    struct reservation_retry *retry = find_retry(all, reads->fingerprint, now_ms);
+    if (retry != NULL)
+        retry->has_succeeded = err == 0;
+    if (err != TG_CONFLICT)
+        return;
+    if (retry == NULL)
+        retry = replace_oldest_retry(all, reads->fingerprint);
+    if (retry->reads.count + reads->count > READ_SET_TABLES_MAX)
+        read_set_assign(&retry->reads, reads);
+    for (uint32_t i = 0; i < reads->count; i++)
+        read_set_add(&retry->reads, &reads->tables[i]);
+    retry->conflicts++;
+    retry->conflict_ms = retry->used_ms = now_ms;
+}
+
+/* NULL if the attempt needs no reservation. A success does not end the need at once, because it may
+ * have been that of another client with the same fingerprint. */
+static const struct read_set *reads_to_reserve(struct reservations *all, uint64_t fingerprint,
+                                               uint64_t now_ms)
+{
+    struct reservation_retry *retry = find_retry(all, fingerprint, now_ms);
+
+    if (retry == NULL || retry->conflicts < RESERVATION_RETRY_CONFLICTS ||
+        now_ms >=
+            retry->conflict_ms + (retry->has_succeeded ? PROMPT_RETRY_MS : RESERVATION_RETRY_MS))
+        return NULL;
+    retry->used_ms = now_ms;
+    return &retry->reads;
+}
+
+/* ---- Requests ---- */
+
+/* `read` is NULL if the message names the table. */
+static void append(struct reservations *all, struct msg_reserve message,
+                   const struct read_set_entry *read)
+{
+    struct reservation *r = all->list;
+
+    message.reads = (struct read_set){0};
+    if (read != NULL)
+        message.table = read->table;
+    while (r != NULL && (r->request.id != message.id || r->request.table != message.table))
+        r = r->next;
+    if (r == NULL) {
+        r = tg_must_calloc(1, sizeof *r);
+        record_copy(msg_reserve_record, &message, &r->request);
+        DL_APPEND(all->list, r);
+    }
+    if (read != NULL) {
+        struct read_set_entry unnamed = *read; /* merges the entries of a renamed table */
+
+        unnamed.db[0] = unnamed.name[0] = '\0';
+        read_set_add(&r->request.reads, &unnamed);
+    }
+}
+
+/* A table that is only written holds back nothing. It takes its turn so that no other reservation
+ * can hold back this one's commit. */
+static int enqueue(struct reservations *all, const struct msg_reserve *message, uint64_t now_ms)
+{
+    const struct read_set *reads = &message->reads;
+    uint64_t total = 0, own = 0, needed = 0;
+
+    if (reads->count == 0 && reads->fingerprint != 0 &&
+        (reads = reads_to_reserve(all, reads->fingerprint, now_ms)) == NULL)
+        return TG_NOT_FOUND;
+    for (const struct reservation *r = all->list; r != NULL; r = r->next, total++)
+        own += strcmp(r->request.user, message->user) == 0;
+    for (uint32_t i = 0; i < reads->count; i++)
+        needed += reads->tables[i].is_checked;
+    if (fair_share_available(RESERVATIONS_MAX, total, own) < MAX(needed, 1))
+        return TG_LIMIT;
+    if (needed == 0)
+        append(all, *message, NULL);
+    for (uint32_t i = 0; i < reads->count; i++)
+        if (reads->tables[i].is_checked)
+            append(all, *message, &reads->tables[i]);
+    return 0;
+}
+
 int reservations_request(struct reservations *all, const struct msg_reserve *message,
                          uint64_t now_ms)
 {
-    struct reservation *r = find(all, message->id);
+    const int err = find(all, message->id) == NULL ? enqueue(all, message, now_ms) : 0;
+    table_id table = 0;
 
-    if (r == NULL) {
-        uint64_t total = 0, own = 0;
-
-        for (r = all->list; r != NULL; r = r->next, total++)
-            own += strcmp(r->request.user, message->user) == 0;
-        if (fair_share_available(RESERVATIONS_MAX, total, own) == 0)
-            return TG_LIMIT;
-        r = tg_must_calloc(1, sizeof *r);
-        record_copy(msg_reserve_record, message, &r->request);
-        DL_APPEND(all->list, r);
+    for (struct reservation *r = all->list; r != NULL; r = r->next) {
+        if (r->request.id == message->id && r->phase == QUEUED) {
+            r->until_ms = now_ms + RESERVATION_QUEUED_MS;
+            table = r->request.table;
+        }
     }
-    if (r->phase == QUEUED)
-        r->until_ms = now_ms + RESERVATION_QUEUED_MS;
-    grant_next(all, message->table, now_ms);
-    return 0;
+    grant_next(all, table, now_ms);
+    return err;
+}
+
+void reservations_note_versions(struct reservations *all, const struct state *state, uint64_t id)
+{
+    for (struct reservation *r = all->list; r != NULL; r = r->next) {
+        const struct table *table =
+            r->request.id == id ? catalog_table_by_id(&state->catalog, r->request.table) : NULL;
+
+        if (table != NULL)
+            r->awaited = table->committed;
+    }
+}
+
+bool reservations_are_versions_visible(const struct reservations *all, const struct state *state,
+                                       uint64_t id)
+{
+    for (const struct reservation *r = all->list; r != NULL; r = r->next) {
+        const struct table *table =
+            r->request.id == id ? catalog_table_by_id(&state->catalog, r->request.table) : NULL;
+
+        if (table != NULL && table->visible < r->awaited)
+            return false;
+    }
+    return true;
 }
 
 bool reservations_is_queued(const struct reservations *all, uint64_t id)
@@ -107,10 +267,7 @@ bool reservations_is_queued(const struct reservations *all, uint64_t id)
 
 void reservations_release(struct reservations *all, uint64_t id, uint64_t now_ms)
 {
-    struct reservation *r = find(all, id);
-
-    if (r != NULL && r->phase != RESTING)
-        end_phase(all, r, "released", now_ms);
+    end_all(all, id, "released", now_ms);
 }
 
 static bool is_crowded(const struct state *state, const struct reservation *r, uint32_t held)
@@ -141,6 +298,8 @@ void reservations_clear(struct reservations *all)
 {
     while (all->list != NULL)
         discard(all, all->list);
+    for (size_t i = 0; i < RESERVATION_RETRIES_MAX; i++)
+        read_set_close(&all->retries[i].reads);
 }
 
 /* ---- Commits ---- */
@@ -149,6 +308,9 @@ static bool covers(const struct reservation *r, const struct state *state, table
 {
     const struct tablet *tablet = catalog_tablet(&state->catalog, id);
 
+    if (r->request.reads.count > 0)
+        return tablet != NULL &&
+               read_set_entry_covers(r->request.reads.tables, tablet_partition(tablet));
     return r->request.partition_count == 0 ||
            (tablet != NULL &&
             bsearch(&tablet->partition, r->request.partitions, r->request.partition_count,
@@ -166,6 +328,8 @@ static struct reservation *active_of(const struct reservations *all, table_id ta
 static bool conflicts_with(const struct reservation *r, const struct state *state,
                            const struct txn_load *load, const struct msg_load_done *report)
 {
+    if (r->request.reads.count > 0 && !read_set_needs_check(&r->request.reads))
+        return false;
     bool conflicts = load->commit_options.overwrite;
 
     for (uint32_t i = 0; !conflicts && i < load->tablet_count; i++)
@@ -219,16 +383,19 @@ uint64_t reservations_admit(struct reservations *all, const struct state *state,
         txn_table_find(&state->txns, report != NULL ? report->txn : command->finish.txn);
     if (txn == NULL || (txn->state != TXN_PREPARE && txn->state != TXN_PRECOMMITTED))
         return 0;
+    const struct read_set *reads = reads_of(command);
+    uint64_t own = reads->is_locked ? 0 : reads->reservation;
     for (uint32_t i = 0; i < txn->load_count; i++) {
         struct reservation *r = active_of(all, txn->loads[i].table);
 
-        if (r == NULL)
+        if (r == NULL || r->request.id == reads->reservation)
             continue;
-        /* Whatever is proposed from now on follows this commit in the log. */
         if (report != NULL && strcmp(txn->label, r->request.label) == 0)
-            end_phase(all, r, "committed", now_ms);
+            own = r->request.id;
         else if (conflicts_with(r, state, &txn->loads[i], report))
             return hold(r, now_ms + time_left(all, txn, elapsed_ms), now_ms);
     }
+    /* Whatever is proposed from now on follows this commit in the log. */
+    end_all(all, own, "committed", now_ms);
     return 0;
 }

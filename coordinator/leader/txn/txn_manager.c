@@ -62,7 +62,6 @@ struct txn_call {
     struct {
         enum { RESERVE_NONE, RESERVE_TURN, RESERVE_VISIBLE } awaits;
         uint64_t id;
-        version_t version;
     } reserve;
 };
 
@@ -93,6 +92,13 @@ void txn_manager_set_precommit_timeout(struct txn_manager *m, uint64_t timeout_m
     m->reservations.precommit_timeout_ms = timeout_ms;
 }
 
+static void free_call(struct txn_call *call)
+{
+    command_close(&call->command);
+    read_set_close(&call->message.reads);
+    free(call);
+}
+
 /* Invokes the callback and frees the call. */
 static void complete(struct txn_call *call, int err, const struct tg_errmsg *msg,
                      struct slice header)
@@ -102,8 +108,7 @@ static void complete(struct txn_call *call, int err, const struct tg_errmsg *msg
     DL_DELETE(m->calls, call);
     m->stats.held -= call->held.is_set;
     call->done(call->data, err, msg, header);
-    command_close(&call->command);
-    free(call);
+    free_call(call);
 }
 
 static void fail_call(struct txn_call *call, int err, const struct tg_errmsg *msg)
@@ -131,8 +136,7 @@ static bool free_if_orphaned(struct txn_call *call)
 {
     if (call->manager != NULL)
         return false;
-    command_close(&call->command);
-    free(call);
+    free_call(call);
     return true;
 }
 
@@ -249,6 +253,9 @@ static void on_applied(struct consensus_request *request, int err,
 
     if (free_if_orphaned(call))
         return;
+    if (err == 0)
+        reservations_note_result(&call->manager->reservations, &call->command, result->err,
+                                 clock_monotonic_ms(call->manager->clock));
     if (err != 0)
         fail_call(call, err, TG_ERRMSG(""));
     else if (result->needs_archive)
@@ -295,7 +302,7 @@ static bool hold_back(struct txn_call *call)
     if (now_ms >= last_ms && call->command.type == COMMAND_TXN_COMMIT)
         return false;
     if (now_ms >= last_ms) {
-        fail_call(call, TG_BUSY, TG_ERRMSG("the commit waits for an UPDATE or DELETE"));
+        fail_call(call, TG_BUSY, TG_ERRMSG("the commit waits for a repeated SQL write"));
         return true;
     }
     call->held.until_ms = MIN(until_ms, last_ms);
@@ -508,6 +515,10 @@ static void respond_with_state(struct txn_call *call, const struct txn *txn, int
         reply.state = txn != NULL ? (enum txn_state)txn->state : TXN_UNKNOWN;
         reply.applied = applied;
         reply.cause = tg_cause(err, msg);
+        const struct read_set *reads = &call->message.reads;
+        reply.version_count = reads->is_locked && txn != NULL ? reads->count : 0;
+        for (uint32_t i = 0; i < reply.version_count; i++)
+            reply.versions[i] = txn_table_version(txn, reads->tables[i].table);
         msg_txn_2pc_reply_encode(&reply, &header);
         err = 0;
     } else {
@@ -558,19 +569,18 @@ static void await_earlier_commits(struct consensus_request *request, int err,
         fail_call(call, err, TG_ERRMSG(""));
         return;
     }
-    const struct table *table = catalog_table_by_id(&state_of(call)->catalog, call->table);
+    reservations_note_versions(&call->manager->reservations, state_of(call), call->reserve.id);
     call->reserve.awaits = RESERVE_VISIBLE;
-    call->reserve.version = table != NULL ? table->committed : 0;
     call->until_ms = wait_until(call->manager, RESERVE_WAIT_MS);
     call->waiting = true;
 }
 
 static void continue_reserve(struct txn_call *call, uint64_t now_ms)
 {
-    const struct table *table = catalog_table_by_id(&state_of(call)->catalog, call->table);
-
     if (call->reserve.awaits == RESERVE_VISIBLE) {
-        if (table == NULL || table->visible >= call->reserve.version || now_ms >= call->until_ms)
+        if (reservations_are_versions_visible(&call->manager->reservations, state_of(call),
+                                              call->reserve.id) ||
+            now_ms >= call->until_ms)
             respond_to_reserve(call, true);
     } else if (!reservations_is_queued(&call->manager->reservations, call->reserve.id)) {
         call->waiting = false;
@@ -586,15 +596,16 @@ void txn_manager_reserve(struct txn_manager *m, const struct msg_reserve *messag
 {
     struct txn_call *call = new_call(m, done, data);
     const uint64_t now_ms = clock_monotonic_ms(m->clock);
+    const int err = message->release ? 0 : reservations_request(&m->reservations, message, now_ms);
 
     if (message->release) {
         reservations_release(&m->reservations, message->id, now_ms);
         respond_to_reserve(call, false);
-    } else if (reservations_request(&m->reservations, message, now_ms) != 0) {
-        fail_call(call, TG_LIMIT,
-                  TG_ERRMSG("too many UPDATE and DELETE statements wait for their turn"));
+    } else if (err != 0) {
+        fail_call(call, err,
+                  TG_ERRMSG(err == TG_LIMIT ? "too many statements wait for their turn"
+                                            : "no reservation is needed"));
     } else {
-        call->table = message->table;
         call->reserve.awaits = RESERVE_TURN;
         call->reserve.id = message->id;
         call->until_ms = now_ms + RESERVE_WAIT_MS;
@@ -697,6 +708,8 @@ static void copy_report(const struct msg_load_done *from, struct command_load_do
     *to = *from;
     to->batch = (struct job_batch){0};
     to->auto_report = (struct auto_report){0};
+    to->reads = (struct read_set){0};
+    read_set_assign(&report->reads, &from->reads);
     to->tablets = tg_must_calloc(from->tablet_count + 1, sizeof *to->tablets);
     if (from->tablet_count > 0)
         memcpy(to->tablets, from->tablets, from->tablet_count * sizeof *to->tablets);
@@ -860,6 +873,7 @@ static void propose_2pc(struct txn_call *call)
         finish->txn = call->target.txn;
         finish->db = call->target.db;
         finish->condition = message->condition;
+        read_set_assign(&finish->reads, &message->reads);
         if (call->target.operation == TXN_2PC_ABORT)
             snprintf(finish->reason, sizeof finish->reason, "User Abort");
     }
@@ -924,6 +938,8 @@ void txn_manager_2pc(struct txn_manager *m, const struct msg_txn_2pc *message,
     struct msg_txn_2pc_reply reply;
 
     call->message = *message;
+    call->message.reads = (struct read_set){0};
+    read_set_assign(&call->message.reads, &message->reads);
     call->until_ms = wait_until(m, message->wait_visible_ms);
     if (txn_2pc_resolve(state_of(call), message, &call->target, &reply)) {
         propose_2pc(call);

@@ -116,6 +116,18 @@ static uint64_t txn_work(const struct state *state, txn_id id)
     return work;
 }
 
+static uint64_t reads_work(const struct state *state, const struct read_set *reads)
+{
+    uint64_t work = 0;
+
+    for (uint32_t i = 0; i < reads->count; i++) {
+        const struct table *table = catalog_table_by_id(&state->catalog, reads->tables[i].table);
+
+        work += table != NULL ? table->partitions.count : 0;
+    }
+    return work;
+}
+
 uint64_t state_estimate_work(const struct state *state, const struct command *command)
 {
     uint64_t work = 0;
@@ -124,13 +136,14 @@ uint64_t state_estimate_work(const struct state *state, const struct command *co
     case COMMAND_LOAD_DONE:
         if (command->load_done.message.finish != LOAD_FINISH_NONE)
             work = txn_work(state, command->load_done.message.txn);
-        return work + command->load_done.message.tablet_count;
+        return work + command->load_done.message.tablet_count +
+               reads_work(state, &command->load_done.reads);
     case COMMAND_LOAD:
         return command->load.done.message.tablet_count;
     case COMMAND_TXN_PRECOMMIT:
     case COMMAND_TXN_COMMIT:
     case COMMAND_TXN_ABORT:
-        return txn_work(state, command->finish.txn);
+        return txn_work(state, command->finish.txn) + reads_work(state, &command->finish.reads);
     case COMMAND_TXN_VISIBLE:
     case COMMAND_TXN_CONFIRM:
         for (uint32_t i = 0; i < command->visible.count; i++)

@@ -292,7 +292,8 @@ RECORD_DECLARE(reachability, REACHABILITY_FIELDS);
     F(ADDED(UINT(uint64_t)), auto_used) /* from the message; an INLINE record cannot grow */ \
     F(ADDED(RECORD(job_batch)), batch)  /* likewise */                                       \
     F(SINCE(2, RECORD(auto_report)), auto_report)   /* likewise */                           \
-    F(SINCE(2, RECORD(reachability)), reachability) /* LOAD_FINISH_COMMIT */
+    F(SINCE(2, RECORD(reachability)), reachability) /* LOAD_FINISH_COMMIT */                 \
+    F(SINCE(3, RECORD(read_set)), reads)            /* likewise */
 
 /* LOAD is a TXN_BEGIN and a LOAD_DONE with the leased ids of the latter. It applies both or neither. */
 #define COMMAND_LOAD_FIELDS(F)      \
@@ -317,7 +318,8 @@ RECORD_DECLARE(reachability, REACHABILITY_FIELDS);
     F(UINT(uint64_t), expect_seq)                                                   \
     F(CHARS(COMMAND_REASON_BYTES), reason)          /* TXN_ABORT */                 \
     F(ADDED(RECORD(commit_condition)), condition)   /* TXN_COMMIT */                \
-    F(SINCE(2, RECORD(reachability)), reachability) /* likewise */
+    F(SINCE(2, RECORD(reachability)), reachability) /* likewise */                  \
+    F(SINCE(3, RECORD(read_set)), reads)            /* likewise */
 
 /* TXN_VISIBLE records the replicas that have bound transactions, and publishes those that are not
  * published yet, in version order. That makes them visible, unless they already are. TXN_CONFIRM only

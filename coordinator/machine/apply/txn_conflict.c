@@ -181,3 +181,45 @@ int txn_check_conflicts(const struct state *state, const struct txn *txn, struct
                           msg);
     return err;
 }
+
+static int check_read(const struct catalog *catalog, const struct read_set_entry *read,
+                      struct tg_errmsg *msg)
+{
+    const struct table *table = catalog_live_table(catalog, read->table);
+    const struct database *db = catalog_database(catalog, read->db);
+    if (table == NULL ||
+        (db != NULL && catalog_has_name(db, read->name) && catalog_table(db, read->name) != table))
+        return tg_fail(msg, TG_CONFLICT, "it was dropped or replaced");
+    if (read->version == table->committed)
+        return 0;
+    /* A dropped partition is listed only while a stored version has it. */
+    if (table->partitions.kind != PARTITION_NONE &&
+        !retention_keeps(&table->retention.issued, read->version))
+        return tg_fail(msg, TG_CONFLICT, "that version has expired");
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        const struct partition *partition = &table->partitions.list[i];
+        if (partition->changed > read->version && read_set_entry_covers(read, partition))
+            return tg_fail(msg, TG_CONFLICT, "version %" PRIu64 " changed partition '%s'",
+                           partition->changed, partition->name);
+    }
+    return 0;
+}
+
+int txn_check_reads(const struct state *state, const struct read_set *reads, struct tg_errmsg *msg)
+{
+    if (reads->is_incomplete)
+        return tg_fail(msg, TG_LIMIT,
+                       "a commit can check the reads of at most %d tables; use fewer in one "
+                       "transaction or under one lock",
+                       READ_SET_TABLES_MAX);
+    for (uint32_t i = 0; i < reads->count; i++) {
+        const struct read_set_entry *read = &reads->tables[i];
+        struct tg_errmsg detail;
+        if (read_set_entry_needs_check(read) && check_read(&state->catalog, read, &detail) != 0)
+            return tg_fail(msg, TG_CONFLICT, "table %s was read at version %" PRIu64 ", but %s; %s",
+                           read->name, read->version, detail.text,
+                           reads->is_locked ? "lock the tables and read them again"
+                                            : "repeat the transaction");
+    }
+    return 0;
+}

@@ -4,6 +4,7 @@
 #ifndef TG_COORDINATOR_MACHINE_APPLY_TXN_CONFLICT_H
 #define TG_COORDINATOR_MACHINE_APPLY_TXN_CONFLICT_H
 
+#include "common/catalog/read_set.h"
 #include "coordinator/machine/state/state.h"
 
 /* Checks the conditions of the transaction's loads, which must be done. TG_REFUSED if a table with
@@ -12,6 +13,9 @@ int txn_check_conflicts(const struct state *state, const struct txn *txn, struct
 /* Checks the condition of a commit request, if it has one. TG_INVALID unless there is one table. */
 int txn_check_commit_condition(const struct state *state, const struct txn *txn,
                                const struct commit_condition *condition, struct tg_errmsg *msg);
+/* Checks that what an SQL transaction has read is unchanged (rule 32). TG_LIMIT if the set is
+ * incomplete. */
+int txn_check_reads(const struct state *state, const struct read_set *reads, struct tg_errmsg *msg);
 /* Fails if the table is already past if_version, which saves the client the upload. */
 int txn_check_condition_early(const struct table *table, const struct commit_condition *condition,
                               struct tg_errmsg *msg);

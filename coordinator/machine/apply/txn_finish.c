@@ -163,6 +163,8 @@ int apply_txn_commit(struct state *state, const struct command_finish *command,
         return err;
     err = check_not_of_job(state, txn, &result->msg);
     if (err == 0)
+        err = txn_check_reads(state, &command->reads, &result->msg);
+    if (err == 0)
         err = check_tables(state, txn, &result->msg);
     /* A precommitted transaction had its quorum, and may commit even if replicas failed since. */
     if (err == 0 && txn->state == TXN_PREPARE)

@@ -283,7 +283,9 @@ int apply_load_done(struct state *state, const struct command_load_done *command
         err = txn_precheck_load_done(txn, &command->message, result);
     if (err != 0 || result->repeated)
         return err;
-    err = check_done(state, txn, command, &tablets, &result->msg);
+    err = txn_check_reads(state, &command->reads, &result->msg);
+    if (err == 0)
+        err = check_done(state, txn, command, &tablets, &result->msg);
     return err != 0 ? err : record_done(state, txn, command, tablets, result);
 }
 

@@ -164,7 +164,8 @@ static void advance(void *data)
     inbound_hold(&c->client,
                  c->session.in.capacity + c->session.upload.bytes.len + output->capacity +
                      c->sending.capacity + stream_buffered(&c->stream) +
-                     variables_bytes(&c->session.sql),
+                     variables_bytes(&c->session.sql) +
+                     record_memory(read_set_record, &c->session.sql.reads),
                  output->len > 0 || c->sending.len > 0 || c->packet_ms != 0);
     if (c->session.phase == MYSQL_READY && c->process.list == NULL)
         process_add(guard_processes(c->server->options.guard), &c->process);
@@ -350,6 +351,7 @@ static void start_statement(void *data, const struct sql_session *session, struc
                                     .done = on_done,
                                     .data = c,
                                     .warnings = &c->session.warnings,
+                                    .reads = &c->session.sql.reads,
                                     .read_file = c->session.local_files ? on_input_wanted : NULL};
     const enum session_statement_kind kind = c->session.statement.kind;
     struct sql_session described = {0};
@@ -484,6 +486,13 @@ static void discard_transaction(void *data, const struct sql_session *session)
     transaction_call_abort(c->server->frontend, session, NULL, NULL);
 }
 
+static void release_reservation(void *data, uint64_t reservation)
+{
+    const struct connection *c = data;
+
+    transaction_call_release(c->server->frontend, reservation);
+}
+
 static void keep_transaction(struct connection *c, uint64_t now_ms)
 {
     if (now_ms - c->kept_ms < SQL_TXN_KEEP_MS)
@@ -544,22 +553,23 @@ static void on_connection(void *data, uv_stream_t *socket)
     tcp_prepare(&c->stream.tcp);
     uv_tcp_keepalive(&c->stream.tcp, 1, KEEPALIVE_S);
     tcp_peer(&c->stream.tcp, c->peer, sizeof c->peer);
-    struct mysql_host host = {.start = start_statement,
-                              .input = send_input,
-                              .work = start_work,
-                              .hash = start_hash,
-                              .statistics = statistics,
-                              .request_memory = server->prepared_memory.parent,
-                              .prepared_memory = &server->prepared_memory,
-                              .time_zone = cluster_zone,
-                              .admit = admit,
-                              .transactions = {open_transaction, discard_transaction, c},
-                              .start_tls = loop_tls(server->loop) != NULL ? start_tls : NULL,
-                              .version = server->options.version,
-                              .allow_plain = server->options.allow_plain,
-                              .data = c,
-                              .guard = server->options.guard,
-                              .peer = c->peer};
+    struct mysql_host host = {
+        .start = start_statement,
+        .input = send_input,
+        .work = start_work,
+        .hash = start_hash,
+        .statistics = statistics,
+        .request_memory = server->prepared_memory.parent,
+        .prepared_memory = &server->prepared_memory,
+        .time_zone = cluster_zone,
+        .admit = admit,
+        .transactions = {open_transaction, discard_transaction, release_reservation, c},
+        .start_tls = loop_tls(server->loop) != NULL ? start_tls : NULL,
+        .version = server->options.version,
+        .allow_plain = server->options.allow_plain,
+        .data = c,
+        .guard = server->options.guard,
+        .peer = c->peer};
     server->last_id = server->last_id % INT32_MAX + 1;
     c->process = (struct process){
         .ops = &PROCESS_OPS, .data = c, .user = c->session.sql.user, .id = server->last_id};

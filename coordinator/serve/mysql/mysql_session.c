@@ -250,9 +250,10 @@ static void finish_set(struct mysql_session *s)
 static void execute(struct mysql_session *s, struct slice text)
 {
     const struct session_statement *statement = &s->statement;
-    const struct mysql_verdict verdict =
-        mysql_transaction_check_dbt(&s->transaction, statement, text);
+    struct mysql_verdict verdict = mysql_transaction_check_dbt(&s->transaction, statement, text);
 
+    if (verdict.error == 0)
+        verdict = mysql_transaction_check_lock(&s->transaction, statement, text);
     if (!obey(s, &verdict) || !admit(s, text))
         return;
     switch (statement->kind) {

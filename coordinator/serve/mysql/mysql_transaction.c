@@ -63,9 +63,14 @@ static bool is_lost(const struct mysql_transaction *t)
     return t->loss.text[0] != '\0';
 }
 
+static bool is_serializable(const char *isolation)
+{
+    return strcasecmp(isolation, "SERIALIZABLE") == 0;
+}
+
 static bool is_repeatable(const char *isolation)
 {
-    return strcasecmp(isolation, "REPEATABLE-READ") == 0;
+    return strcasecmp(isolation, "REPEATABLE-READ") == 0 || is_serializable(isolation);
 }
 
 static struct transaction_mode mode_of(const struct mysql_transaction *t)
@@ -74,10 +79,13 @@ static struct transaction_mode mode_of(const struct mysql_transaction *t)
 
     if (mode.read_only == NULL)
         mode.read_only = variables_number(t->sql, "transaction_read_only") != 0 ? "1" : "0";
-    if (mode.isolation == NULL)
-        mode.isolation = is_repeatable(variables_text(t->sql, "transaction_isolation"))
-                             ? "REPEATABLE-READ"
-                             : "READ-COMMITTED";
+    if (mode.isolation == NULL) {
+        const char *level = variables_text(t->sql, "transaction_isolation");
+
+        mode.isolation = is_serializable(level) ? "SERIALIZABLE"
+                         : is_repeatable(level) ? "REPEATABLE-READ"
+                                                : "READ-COMMITTED";
+    }
     return mode;
 }
 
@@ -114,12 +122,21 @@ static void discard_writes(struct mysql_transaction *t)
     forget_writes(t);
 }
 
+static void forget_reads(struct mysql_transaction *t)
+{
+    if (t->sql->reads.reservation != 0)
+        t->host.release(t->host.data, t->sql->reads.reservation);
+    read_set_close(&t->sql->reads);
+}
+
 /* As in MySQL, locks outlast a transaction. */
 static void end(struct mysql_transaction *t)
 {
     const uint64_t snapshot_us = t->lock == MYSQL_LOCKED_READ ? t->sql->transaction.snapshot_us : 0;
 
     TG_CHECK(!has_writes(t));
+    if (t->lock != MYSQL_LOCKED_WRITE)
+        forget_reads(t);
     free(t->savepoints);
     t->sql->transaction = (struct sql_transaction){.snapshot_us = snapshot_us};
     *t = (struct mysql_transaction){
@@ -209,6 +226,38 @@ struct mysql_verdict mysql_transaction_check_dbt(struct mysql_transaction *t,
                "+pre-hook: \"SET autocommit = 1\"; elsewhere, run that statement or BEGIN first");
 }
 
+/* Looks far enough for the action in ALTER TABLE catalog.db.table. */
+static bool may_remove_rows(struct slice text)
+{
+    enum { TOKENS_MAX = 12 };
+    static const char *const WORDS[] = {"TRUNCATE", "DROP",    "REPLACE",
+                                        "RENAME",   "RESTORE", "REVERT"};
+    struct sql_lexer lexer;
+    bool found = false;
+
+    sql_lexer_open(&lexer, (const char *)text.data, text.len, NULL);
+    for (unsigned n = 0; n < TOKENS_MAX && !sql_lexer_is(&lexer, "CREATE"); n++) {
+        for (size_t i = 0; i < sizeof WORDS / sizeof WORDS[0]; i++)
+            found |= sql_lexer_is(&lexer, WORDS[i]);
+        sql_lexer_step(&lexer);
+    }
+    sql_lexer_close(&lexer);
+    return found;
+}
+
+struct mysql_verdict mysql_transaction_check_lock(const struct mysql_transaction *t,
+                                                  const struct session_statement *statement,
+                                                  struct slice text)
+{
+    if (t->lock != MYSQL_LOCKED_WRITE || !statement->commits_first ||
+        !read_set_needs_check(&t->sql->reads) || !may_remove_rows(text))
+        return proceed(SQL_TXN_NONE);
+    return say(ER_NOT_SUPPORTED_YET,
+               "could not run the statement after reads under LOCK TABLES: the lock does not block "
+               "other writers, and only INSERT, UPDATE and DELETE detect their changes; use one of "
+               "those, or UNLOCK TABLES first");
+}
+
 uint16_t mysql_transaction_flags(const struct mysql_transaction *t)
 {
     uint16_t flags = 0;
@@ -265,13 +314,18 @@ static struct mysql_verdict return_to_savepoint(struct mysql_transaction *t,
 
     if (found == NULL)
         return say(ER_SP_DOES_NOT_EXIST, "SAVEPOINT %s does not exist", statement->name);
-    if (rolls_back && found->statements == 0 && has_writes(t))
+    if (rolls_back && found->statements == 0 && has_writes(t)) {
+        t->must_take_label = t->label[0] != '\0';
         return proceed(SQL_TXN_ROLLBACK);
-    if (rolls_back && found->statements != t->sql->transaction.statements)
-        return say(ER_NOT_SUPPORTED_YET,
-                   "could not roll back to savepoint %s: the transaction has written before and "
-                   "after it, and only all writes can be undone; use ROLLBACK",
-                   statement->name);
+    }
+    if (rolls_back && found->statements != t->sql->transaction.statements) {
+        tg_fail(&t->loss, TG_UNSUPPORTED,
+                "could not roll back to savepoint %s, which has writes before and after it",
+                statement->name);
+        discard_writes(t);
+        return say(ER_NOT_SUPPORTED_YET, "the transaction was rolled back: %.400s; use ROLLBACK",
+                   t->loss.text);
+    }
     t->savepoint_count = (uint32_t)(found - t->savepoints) + rolls_back;
     return proceed(SQL_TXN_NONE);
 }
@@ -302,10 +356,13 @@ static struct mysql_verdict admit_begin(struct mysql_transaction *t,
     override_mode(&mode, statement->mode);
     begin(t, mode);
     memcpy(t->label, statement->name, sizeof t->label);
+    t->must_take_label = t->label[0] != '\0' && !is_read_only(t);
     if (statement->with_snapshot)
         verdict.step = SQL_TXN_SNAPSHOT;
     return verdict;
 }
+
+static struct mysql_verdict admit_write(struct mysql_transaction *t);
 
 static struct mysql_verdict admit_end(struct mysql_transaction *t,
                                       const struct transaction_statement *statement)
@@ -314,6 +371,8 @@ static struct mysql_verdict admit_end(struct mysql_transaction *t,
     const struct transaction_mode mode = t->mode;
     struct mysql_verdict verdict = {0};
 
+    if (commits && t->must_take_label)
+        verdict = admit_write(t);
     if (has_writes(t))
         return proceed(commits ? SQL_TXN_COMMIT : SQL_TXN_ROLLBACK);
     if (commits && is_lost(t))
@@ -351,10 +410,8 @@ static struct mysql_verdict change_lock(struct mysql_transaction *t, enum transa
     if (spans_statements(t))
         mark_started(t);
     t->lock = verb == TRANSACTION_LOCK_READ ? MYSQL_LOCKED_READ : MYSQL_LOCKED_WRITE;
-    if (t->lock == MYSQL_LOCKED_READ)
-        return proceed(SQL_TXN_SNAPSHOT);
-    return say(0, "LOCK TABLES with WRITE does not keep other sessions or loads from reading and "
-                  "writing the tables");
+    t->sql->reads.is_locked = t->lock == MYSQL_LOCKED_WRITE;
+    return proceed(t->lock == MYSQL_LOCKED_READ ? SQL_TXN_SNAPSHOT : SQL_TXN_NONE);
 }
 
 static struct mysql_verdict control(struct mysql_transaction *t,
@@ -400,6 +457,7 @@ static struct mysql_verdict admit_write(struct mysql_transaction *t)
         return say(ER_TOO_MANY_CONCURRENT_TRXS, "%s", msg.text);
     if (t->sql->transaction.statements == 0)
         memcpy(t->sql->transaction.label, t->label, sizeof t->label);
+    t->must_take_label = false;
     mark_started(t);
     return proceed(SQL_TXN_WRITE);
 }
@@ -407,7 +465,10 @@ static struct mysql_verdict admit_write(struct mysql_transaction *t)
 struct mysql_verdict mysql_transaction_admit(struct mysql_transaction *t,
                                              const struct session_statement *statement)
 {
-    t->sql->transaction.wants_snapshot = spans_statements(t) && is_repeatable(mode_of(t).isolation);
+    const char *isolation = mode_of(t).isolation;
+
+    t->sql->transaction.wants_snapshot = spans_statements(t) && is_repeatable(isolation);
+    t->sql->is_serializable = is_serializable(isolation) && !is_read_only(t);
     if (statement->kind == STATEMENT_TRANSACTION)
         return control(t, &statement->transaction);
     if (statement->effect == STATEMENT_READS)
@@ -499,11 +560,6 @@ static struct mysql_verdict finish_other(struct mysql_transaction *t,
         return proceed(SQL_TXN_NONE);
     }
     mark_started(t);
-    if (outcome->unseen_table != NULL && outcome->unseen_table[0] != '\0')
-        return say(0,
-                   "the result lacks what this transaction has written to table '%s', which "
-                   "becomes readable at COMMIT",
-                   outcome->unseen_table);
     return proceed(SQL_TXN_NONE);
 }
 

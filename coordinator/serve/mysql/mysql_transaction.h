@@ -17,6 +17,8 @@ struct mysql_transaction_host {
     int (*open)(void *data, char id[UUID_TEXT_SIZE], struct tg_errmsg *msg);
     /* Aborts the session's transaction in the background. */
     void (*discard)(void *data, const struct sql_session *session);
+    /* Likewise, ends the reservation that a statement has put in sql_session.reads. */
+    void (*release)(void *data, uint64_t reservation);
     void *data;
 };
 
@@ -32,6 +34,7 @@ struct mysql_transaction {
     struct transaction_mode mode;
     enum { MYSQL_UNLOCKED, MYSQL_LOCKED_READ, MYSQL_LOCKED_WRITE } lock;
     char label[LABEL_BYTES]; /* from BEGIN WITH LABEL, or "" */
+    bool must_take_label;    /* no write has tried to take `label` yet */
     struct tg_errmsg loss;   /* why it was rolled back without the client asking; else "" */
     uint32_t savepoint_count;
     struct mysql_savepoint *savepoints; /* oldest first */
@@ -54,6 +57,10 @@ uint16_t mysql_transaction_flags(const struct mysql_transaction *t);
 struct mysql_verdict mysql_transaction_check_dbt(struct mysql_transaction *t,
                                                  const struct session_statement *statement,
                                                  struct slice text);
+/* Likewise. Refuses DDL that could remove rows which a WRITE lock should have kept out. */
+struct mysql_verdict mysql_transaction_check_lock(const struct mysql_transaction *t,
+                                                  const struct session_statement *statement,
+                                                  struct slice text);
 /* Also carries out a STATEMENT_TRANSACTION. */
 struct mysql_verdict mysql_transaction_admit(struct mysql_transaction *t,
                                              const struct session_statement *statement);

@@ -220,14 +220,21 @@ static void run_on_leader(struct sql_call *call, rpc_done *done)
 
 /* ---- Transactions ---- */
 
-static void on_transaction_ended(void *data, int err, const char *message, bool is_visible)
+static void on_transaction_ended(void *data, int err, const char *message, bool is_visible,
+                                 const struct msg_txn_2pc_reply *commit)
 {
     struct sql_call *call = data;
+    struct read_set *reads = commit != NULL && !is_canceled(call) ? call->receiver.reads : NULL;
+
+    for (uint32_t i = 0; reads != NULL && i < MIN(reads->count, commit->version_count); i++)
+        read_set_advance(reads, reads->tables[i].table, commit->versions[i]);
 
     if (err != 0)
         sql_fail(&call->ctx, err, "%s", message);
     finish(call, (struct sql_outcome){.write = &(struct msg_sql_reply){.visible = is_visible}});
 }
+
+static void run_on_participant(struct sql_call *call);
 
 static void on_snapshot(void *data, const struct rpc_reply *response)
 {
@@ -242,7 +249,7 @@ static void on_snapshot(void *data, const struct rpc_reply *response)
     if (!call->is_select)
         finish(call, (struct sql_outcome){0});
     else if (!finish_if_stopped(call))
-        backend_list_choose(&call->frontend->backends, &call->wait);
+        run_on_participant(call);
 }
 
 static void take_snapshot(struct sql_call *call)
@@ -275,6 +282,14 @@ static void continue_transaction(struct sql_call *call, const struct msg_sql_rep
     } else {
         finish(call, (struct sql_outcome){.write = reply});
     }
+}
+
+static void note_reads(struct sql_call *call, const struct msg_sql_reply *reply)
+{
+    if (call->receiver.reads != NULL && (reply->reads.count > 0 || reply->reads.fingerprint != 0))
+        read_set_assign(call->receiver.reads, &reply->reads);
+    if (reply->snapshot_us != 0)
+        call->open.session.transaction.snapshot_us = reply->snapshot_us;
 }
 
 static bool is_bound_to_participant(const struct sql_call *call)
@@ -385,6 +400,7 @@ static void on_participant_reply(void *data, const struct rpc_reply *response)
     int err = response->err != 0 ? response->err : msg_sql_reply_decode(response->header, &reply);
     if (err == 0 && reply.err == 0 && !is_in_sequence(call, &reply, response->payload))
         err = TG_CORRUPT;
+    note_reads(call, &reply);
     if (err != 0) {
         on_participant_error(call, err, rpc_reply_reason(response, err));
     } else if (reply.err != 0) {
@@ -400,6 +416,9 @@ static void on_participant_reply(void *data, const struct rpc_reply *response)
         finish(call, (struct sql_outcome){0});
     } else if (reply.done && call->open.session.step != SQL_TXN_NONE) {
         continue_transaction(call, &reply);
+    } else if (call->is_select && reply.done && reply.unseen_table[0] != '\0') {
+        sql_fail(&call->ctx, TG_UNSUPPORTED, SQL_OWN_WRITES_ERROR, reply.unseen_table);
+        finish(call, (struct sql_outcome){0});
     } else if (reply.wants_input) {
         call->cursor = RUNNING;
         supply_input(call, reply.file_name);
@@ -408,8 +427,7 @@ static void on_participant_reply(void *data, const struct rpc_reply *response)
         const bool wants_more = deliver(call, reply.columns, reply.column_count, response->payload);
 
         if (reply.done || is_canceled(call))
-            finish(call, (struct sql_outcome){.write = call->is_select ? NULL : &reply,
-                                              .unseen_table = reply.unseen_table});
+            finish(call, (struct sql_outcome){.write = call->is_select ? NULL : &reply});
         else if (wants_more)
             send_request(call, MSG_SQL_FETCH, on_participant_reply);
         else
@@ -434,17 +452,26 @@ static void on_backend(struct backend_wait *wait, const struct backend *backend)
     send_request(call, MSG_SQL_OPEN, on_participant_reply);
 }
 
+/* A SELECT prefers the participant that knows which keys its transaction has written. */
 static void run_on_participant(struct sql_call *call)
 {
-    const struct sql_transaction *transaction = &call->open.session.transaction;
+    struct sql_session *session = &call->open.session;
+    const struct sql_transaction *transaction = &session->transaction;
+    const struct state *state = frontend_state(call->frontend);
     struct backend bound = {.node = transaction->node};
+    struct tg_errmsg msg;
 
     memcpy(bound.rpc, transaction->rpc, sizeof bound.rpc);
-    if (is_bound_to_participant(call))
-        on_backend(&call->wait, &bound);
-    else if (call->is_select && !call->open.session.describes && transaction->wants_snapshot &&
-             transaction->snapshot_us == 0)
+    session->feature_level = state->feature_level;
+    if (session->is_serializable && state_require_level(state, 3, "SERIALIZABLE", &msg) != 0)
+        sql_fail_with(&call->ctx, TG_UNSUPPORTED, &msg);
+    if (finish_if_stopped(call))
+        return;
+    if (call->is_select && !session->describes && transaction->wants_snapshot &&
+        transaction->snapshot_us == 0)
         take_snapshot(call);
+    else if (is_bound_to_participant(call) || transaction->table_count > 0)
+        on_backend(&call->wait, &bound);
     else
         backend_list_choose(&call->frontend->backends, &call->wait);
 }

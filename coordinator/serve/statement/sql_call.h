@@ -18,8 +18,7 @@ struct sql_outcome {
     const struct msg_sql_reply *write; /* of an INSERT or DELETE; else NULL */
     /* The session's, with what the statement has changed. NULL if it was canceled. */
     const struct sql_transaction *transaction;
-    bool reads_tables;        /* it is a SELECT that went to a participant */
-    const char *unseen_table; /* as in msg_sql_reply, or NULL */
+    bool reads_tables; /* it is a SELECT that went to a participant */
 };
 
 /* Arguments are valid during the callback. No callback runs from within a function below. */
@@ -36,6 +35,9 @@ struct sql_receiver {
      * sql_call_input(). */
     void (*read_file)(void *data, const char *name);
     const struct warnings *warnings; /* for SHOW WARNINGS; NULL if there is no session */
+    /* The session's, or NULL. It is updated before rows are delivered, because a client may use the
+     * rows of a statement that is then canceled. */
+    struct read_set *reads;
 };
 
 struct sql_call;

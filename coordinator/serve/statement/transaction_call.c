@@ -10,13 +10,14 @@
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
 #include "common/base/err_legacy.h"
-#include "common/proto/msg_txn.h"
+#include "common/proto/msg_reserve.h"
 
 struct transaction_call {
     struct frontend *frontend;
     struct sql_transaction transaction;
     char user[NAME_BYTES];
-    int err; /* of the commit */
+    const struct msg_txn_2pc_reply *commit; /* set only while the call finishes */
+    int err;                                /* of the commit */
     struct tg_errmsg msg;
     transaction_call_done *done;
     void *data;
@@ -58,12 +59,12 @@ static void finish(struct transaction_call *call, enum txn_state state)
     else if (is_decided && call->err == TG_UNKNOWN_OUTCOME)
         call->err = TG_TXN_ABORTED;
     if (call->done != NULL)
-        call->done(call->data, call->err, call->msg.text, state != TXN_COMMITTED);
+        call->done(call->data, call->err, call->msg.text, state != TXN_COMMITTED, call->commit);
     free(call);
 }
 
-static void ask_leader(struct transaction_call *call, const char *operation, uint64_t timeout_ms,
-                       rpc_done *done)
+static void ask_leader(struct transaction_call *call, const char *operation,
+                       const struct read_set *reads, uint64_t timeout_ms, rpc_done *done)
 {
     struct frontend *frontend = call->frontend;
     struct msg_txn_2pc message = {.wait_visible_ms = frontend->options.commit_visible_wait_ms};
@@ -74,6 +75,8 @@ static void ask_leader(struct transaction_call *call, const char *operation, uin
     memcpy(message.user, call->user, sizeof message.user);
     snprintf(message.operation, sizeof message.operation, "%s", operation);
     snprintf(message.txn_text, sizeof message.txn_text, "%" PRIu64, call->transaction.txn);
+    if (reads != NULL && read_set_needs_check(reads))
+        message.reads = *reads; /* borrowed */
     msg_txn_2pc_encode(&message, &header);
     leader_client_call(frontend->link->client, MSG_TXN_2PC, &header, timeout_ms, timeout_ms, done,
                        call);
@@ -93,7 +96,7 @@ static void on_aborted(void *data, const struct rpc_reply *response)
 
 static void send_abort(struct transaction_call *call)
 {
-    ask_leader(call, "abort", call->frontend->options.call_timeout_ms, on_aborted);
+    ask_leader(call, "abort", NULL, call->frontend->options.call_timeout_ms, on_aborted);
 }
 
 static void on_committed(void *data, const struct rpc_reply *response)
@@ -106,6 +109,7 @@ static void on_committed(void *data, const struct rpc_reply *response)
                             response->err == TG_UNREACHABLE ? TG_UNREACHABLE : TG_UNKNOWN_OUTCOME,
                             "%s", rpc_reply_reason(response, response->err));
     } else if (is_committed(reply.state)) {
+        call->commit = &reply;
         finish(call, reply.state);
         return;
     } else {
@@ -130,7 +134,7 @@ static void start(struct frontend *frontend, const struct sql_session *session, 
     if (call->transaction.txn == 0)
         finish(call, TXN_UNKNOWN); /* nothing was loaded, as far as the session knows */
     else if (commits)
-        ask_leader(call, "commit", frontend->options.txn_timeout_ms, on_committed);
+        ask_leader(call, "commit", &session->reads, frontend->options.txn_timeout_ms, on_committed);
     else
         send_abort(call);
 }
@@ -145,6 +149,15 @@ void transaction_call_abort(struct frontend *frontend, const struct sql_session 
                             transaction_call_done *done, void *data)
 {
     start(frontend, session, false, done, data);
+}
+
+void transaction_call_release(struct frontend *frontend, uint64_t reservation)
+{
+    struct buf header = BUF_INIT;
+
+    msg_reserve_encode(&(struct msg_reserve){.id = reservation, .release = true}, &header);
+    leader_client_call(frontend->link->client, MSG_RESERVE, &header,
+                       frontend->options.call_timeout_ms, 0, rpc_ignore_reply, NULL);
 }
 
 void transaction_call_keep(struct frontend *frontend, const struct sql_transaction *transaction)

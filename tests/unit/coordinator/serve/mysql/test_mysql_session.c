@@ -133,7 +133,7 @@ static void test_nothing_commits_after_writes_are_lost(void **state)
     (void)state;
     assert_int_equal(log_in(&s, ""), 0);
     s.transaction.host =
-        (struct mysql_transaction_host){open_transaction, count_discard, &discards};
+        (struct mysql_transaction_host){open_transaction, count_discard, NULL, &discards};
     for (size_t i = 0; i < sizeof losses / sizeof losses[0]; i++) {
         assert_int_equal(run(&s, "\3BEGIN", 0), 0);
         assert_int_equal(run(&s, INSERT, 0), 0);
