@@ -13,6 +13,7 @@ struct backup_options {
     backup_progress *progress;
     void (*table_done)(const char *db, const char *table, uint64_t rows, uint64_t replicas);
     void (*notice)(const char *text); /* a line that the user must see */
+    backup_failure *failure;          /* restoring: an object is left out */
     bool without_labels;
     /* Creating. */
     uint64_t file_bytes; /* before compression; a file ends with the batch that reaches this */
@@ -22,12 +23,14 @@ struct backup_options {
     bool without_dynamic_partitions;
 };
 
-/* `control` renews the holds while `reader` downloads. After a failure there is no manifest. */
+/* `control` renews the holds while `reader` downloads. An object that cannot be copied is no
+ * error, but is listed as missing in the manifest. After an error there is no manifest. */
 int backup_create(struct client *control, struct client *reader,
                   const struct backup_options *options, struct storage *storage,
                   struct tg_errmsg *msg);
-/* Verifies the backup, then creates the databases, which appear together and complete, or not at all.
- * After a failure, some of a cluster's users may exist. It can be repeated. */
+/* Creates the databases, which appear together or not at all. An object that cannot be restored is no
+ * error: it is left out entirely, and reported to options->failure unless the manifest lists it as missing.
+ * After an error, some of a cluster's users may exist. It can be repeated. */
 int backup_restore(struct client *client, const struct backup_options *options,
                    struct storage *storage, const struct backup_manifest *manifest,
                    struct tg_errmsg *msg);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Holds one version of each table, then copies labels and rows, partition by partition. */
+/* Holds one version of each table, then copies labels and rows, partition by partition.
+ *
+ * From feature level 3, the snapshot takes the holds, and tables are read by id. Below it, each table is
+ * held and read by name, so one that loses its name meanwhile is missing from the backup. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +16,12 @@
 #include "formats/arrow/arrow_reader.h"
 #include "formats/arrow/arrow_writer.h"
 
-enum { HOLD_TTL_S = 3600, RENEW_MS = 300 * 1000, SNAPSHOT_ATTEMPTS = 5 };
+enum {
+    HOLD_TTL_S = 3600,
+    RENEW_MS = 300 * 1000,
+    RENEW_BY_ID_MS = 10 * 1000,
+    SNAPSHOT_ATTEMPTS = 5
+};
 
 struct source_table {
     const char *db;
@@ -34,6 +42,8 @@ struct creation {
     uint64_t bytes, rows, expected_rows; /* for the progress */
     char hold[32];
     uint64_t held_ms;
+    bool by_id;
+    bool is_broken; /* the last error is not about one object */
 };
 
 static int call(struct creation *c, const char *method)
@@ -43,12 +53,12 @@ static int call(struct creation *c, const char *method)
 
 /* ---- Holds ---- */
 
-/* Where the version has expired, holds the latest instead, so that the next snapshot succeeds. */
+/* Where the version has expired, holds the latest instead, so that the next snapshot succeeds.
+ * A table that refuses the hold is read without one. */
 static int hold_tables(struct creation *c)
 {
     int result = 0;
 
-    c->held_ms = clock_monotonic_ms(clock_system());
     for (size_t i = c->released; i < c->table_count; i++) {
         const struct json_value *table = c->tables[i].table;
         const char *name = backup_text(table, "name");
@@ -62,15 +72,32 @@ static int hold_tables(struct creation *c)
             backup_session_target(&c->session, name, "_hold?name=%s&ttl=%d", c->hold, HOLD_TTL_S);
             err = call(c, "POST");
         }
-        if (err != 0)
+        if (err != 0 && err != TG_REFUSED)
             return tg_wrap(c->session.msg, err, "could not hold table %s.%s", c->session.db, name);
     }
     return result;
 }
 
+/* Also drops the holds of the tables that are done. */
+static int renew_by_id(struct creation *c)
+{
+    c->session.db = "";
+    backup_session_target(&c->session, NULL, "_backup_hold?name=%s&first_table=%" PRIu64, c->hold,
+                          c->released < c->table_count ? c->tables[c->released].id : INT64_MAX);
+    return call(c, "POST");
+}
+
 static int renew_holds(struct creation *c)
 {
-    return clock_monotonic_ms(clock_system()) - c->held_ms < RENEW_MS ? 0 : hold_tables(c);
+    const uint64_t now_ms = clock_monotonic_ms(clock_system());
+
+    if (now_ms - c->held_ms < (c->by_id ? RENEW_BY_ID_MS : RENEW_MS))
+        return 0;
+    c->held_ms = now_ms;
+    c->session.is_hurried = false;
+    const int err = c->by_id ? renew_by_id(c) : hold_tables(c);
+    c->is_broken = err != 0 && err != TG_EXPIRED;
+    return c->is_broken ? err : 0;
 }
 
 /* Returns false if none is left or the cluster is unavailable. A hold that cannot be dropped expires. */
@@ -83,6 +110,8 @@ static bool release_table(struct creation *c)
     struct tg_errmsg ignored;
     struct backup_session once = {.client = c->session.client, .db = source->db, .msg = &ignored};
 
+    if (c->by_id)
+        return true;
     backup_session_target(&once, backup_text(table, "name"), "_hold?name=%s", c->hold);
     const int err = backup_session_call(&once, "DELETE", slice_of(NULL, 0));
     backup_session_close(&once);
@@ -117,11 +146,23 @@ static void list_tables(struct creation *c)
         qsort(c->tables, c->table_count, sizeof *c->tables, by_id);
 }
 
-static int take_snapshot(struct creation *c)
+static int request_snapshot(struct creation *c, const char *more)
 {
     c->session.db = c->options->db;
-    backup_session_target(&c->session, NULL, "_backup");
-    int err = call(c, c->options->db[0] != '\0' ? "GET" : "POST");
+    if (c->by_id)
+        backup_session_target(&c->session, NULL, "_backup?hold=%s%s", c->hold, more);
+    else
+        backup_session_target(&c->session, NULL, "_backup");
+    return backup_session_snapshot(&c->session, c->options->db[0] != '\0' ? "GET" : "POST");
+}
+
+static int take_snapshot(struct creation *c)
+{
+    c->held_ms = clock_monotonic_ms(clock_system());
+    int err = request_snapshot(c, "");
+
+    if (err == TG_BUSY && c->by_id) /* a table without its replicas must not stop the others */
+        err = request_snapshot(c, "&skip_unsettled=true");
     if (err != 0)
         return c->options->db[0] != '\0'
                    ? err
@@ -131,7 +172,31 @@ static int take_snapshot(struct creation *c)
     c->session.doc = NULL;
     c->snapshot = c->session.data;
     list_tables(c);
-    return hold_tables(c);
+    return c->by_id ? 0 : hold_tables(c);
+}
+
+static int put_file(struct creation *c, const char *db, const char *table,
+                    const struct buf *contents, uint64_t rows)
+{
+    const int err = backup_put_file(c->storage, &c->files, db, table, buf_slice(contents), rows,
+                                    c->session.msg);
+
+    c->is_broken = err != 0;
+    return err;
+}
+
+/* Takes the outcome of copying a table, or labels if `table` is "". Returns 0 if the backup goes on. */
+static int note_outcome(struct creation *c, const char *db, const char *table, int err)
+{
+    c->session.is_hurried = false;
+    if (err == 0 || c->is_broken)
+        return err;
+    backup_put_missing(&c->files, db, table, c->session.msg->text);
+    c->session.db = "";
+    backup_session_target(&c->session, NULL, "backends"); /* is the cluster still there? */
+    const int result = call(c, "GET");
+    c->session.is_hurried = err == TG_BUSY || backup_is_disconnected(err);
+    return result;
 }
 
 /* ---- Labels ---- */
@@ -186,9 +251,7 @@ static int put_labels(struct creation *c, const char *db, const struct json_valu
         buf_append_u8(&text, '\n');
     }
     TG_CHECK_MEMORY(text.err == 0);
-    int err = count > 0 ? backup_put_file(c->storage, &c->files, db, "", buf_slice(&text), count,
-                                          c->session.msg)
-                        : 0;
+    int err = count > 0 ? put_file(c, db, "", &text, count) : 0;
     buf_close(&text);
     return err;
 }
@@ -202,11 +265,14 @@ static int copy_labels(struct creation *c, const struct json_value *database)
         s->db = backup_text(database, "database");
         backup_session_target(s, NULL, "_labels?first_txn=%" PRIu64 "&time_us=%" PRIu64, first,
                               client_json_uint(c->snapshot, "time_us"));
+        if (c->by_id)
+            buf_printf(&s->target, "&database_id=%" PRIu64, client_json_uint(database, "id"));
         int err = call(c, "GET");
         if (err == 0 && client_json_uint(s->data, "next_txn") <= first)
             err = tg_fail(s->msg, TG_CORRUPT, "the response has no next_txn");
         if (err != 0)
-            return tg_wrap(s->msg, err, "could not list the labels (--without-labels skips them)");
+            return tg_wrap(s->msg, err,
+                           "could not list the labels of %s (--without-labels skips them)", s->db);
         first = client_json_uint(s->data, "next_txn");
         if ((err = put_labels(c, s->db, s->data)) != 0 || (err = renew_holds(c)) != 0)
             return err;
@@ -240,8 +306,7 @@ static int add_message(struct download *d, struct slice message)
         return 0;
     arrow_writer_end(&d->file);
     TG_CHECK_MEMORY(d->file.err == 0);
-    int err = backup_put_file(c->storage, &c->files, d->db, d->table, buf_slice(&d->file),
-                              d->file_rows, c->session.msg);
+    int err = put_file(c, d->db, d->table, &d->file, d->file_rows);
     d->rows += d->file_rows;
     d->file_rows = 0;
     d->file.len = d->schema_len;
@@ -294,7 +359,7 @@ static int check_download(const struct download *d, const struct json_value *tab
     /* Another table under this name would have the same version numbers, but not the same times. */
     http_reply_header(reply, "X-Tidegate-As-Of", time, sizeof time);
     if (strtoull(time, NULL, 10) != client_json_uint(table, "version_us"))
-        return tg_fail(s->msg, TG_CONFLICT, "it was replaced during the backup; start again");
+        return tg_fail(s->msg, TG_CONFLICT, "it was replaced during the backup");
     return 0;
 }
 
@@ -313,7 +378,10 @@ static int copy_partition(struct creation *c, const struct source_table *source,
                           client_json_uint(table, "version"));
     struct buf target = c->session.target; /* renewing holds needs the session */
     buf_init(&c->session.target);
-    if (backup_text(partition, "definition")[0] != '\0') {
+    if (c->by_id) {
+        buf_printf(&target, "&table_id=%" PRIu64 "&partition_id=%" PRIu64, source->id,
+                   client_json_uint(partition, "id"));
+    } else if (backup_text(partition, "definition")[0] != '\0') {
         buf_append_str(&target, "&partitions=");
         client_url_encode(backup_text(partition, "name"), &target);
     }
@@ -343,21 +411,27 @@ static int copy_table(struct creation *c, const struct source_table *source)
 {
     const struct json_value *table = source->table;
     const uint64_t before = c->rows;
+    const struct backup_files files = c->files;
+    const char *problem = backup_text(table, "problem");
     struct json_iter partitions;
+    int err = problem[0] != '\0' ? tg_fail(c->session.msg, TG_REFUSED, "%s", problem) : 0;
 
     json_iter_init(&partitions, json_value_get(table, "partitions"));
-    for (const struct json_value *partition; json_iter_element(&partitions, &partition);) {
+    for (const struct json_value *partition;
+         err == 0 && json_iter_element(&partitions, &partition);) {
         uint64_t since_ms = 0;
-        int err;
 
         if (client_json_uint(partition, "written_version") == 0)
             continue;
         do
             err = copy_partition(c, source, partition);
         while (backup_session_retry(&c->session, err, &since_ms));
-        if (err != 0)
-            return tg_wrap(c->session.msg, err, "could not back up table %s.%s", source->db,
-                           backup_text(table, "name"));
+    }
+    if (err != 0) {
+        c->files.count = files.count;
+        c->files.entries.len = files.entries.len;
+        return tg_wrap(c->session.msg, err, "could not back up table %s.%s", source->db,
+                       backup_text(table, "name"));
     }
     c->expected_rows += c->rows - before - client_json_uint(table, "row_estimate");
     c->options->table_done(source->db, backup_text(table, "name"), c->rows - before,
@@ -369,31 +443,46 @@ int backup_create(struct client *control, struct client *reader,
                   const struct backup_options *options, struct storage *storage,
                   struct tg_errmsg *msg)
 {
-    struct creation c = {.session = {.client = control, .retry_s = options->retry_s, .msg = msg},
-                         .reader = reader,
-                         .options = options,
-                         .storage = storage};
-    int err = TG_EXPIRED;
+    struct creation c = {
+        .session = {.client = control, .db = "", .retry_s = options->retry_s, .msg = msg},
+        .reader = reader,
+        .options = options,
+        .storage = storage};
+    int err = backup_session_probe(&c.session, &c.by_id);
 
     snprintf(c.hold, sizeof c.hold, "backup-%016" PRIx64, random_u64(random_system()));
-    for (int attempt = 0; err == TG_EXPIRED && attempt < SNAPSHOT_ATTEMPTS; attempt++)
+    if (err == 0)
+        err = take_snapshot(&c);
+    for (int attempt = 1; err == TG_EXPIRED && attempt < SNAPSHOT_ATTEMPTS; attempt++)
         err = take_snapshot(&c);
     /* Labels come first, because they expire. */
     for (size_t i = 0;
-         err == 0 && !options->without_labels && i < backup_database_count(c.snapshot); i++)
-        err = copy_labels(&c, backup_database(c.snapshot, i));
+         err == 0 && !options->without_labels && i < backup_database_count(c.snapshot); i++) {
+        const struct json_value *database = backup_database(c.snapshot, i);
+
+        err = note_outcome(&c, backup_text(database, "database"), "", copy_labels(&c, database));
+    }
     options->progress(0, 0);
     while (err == 0 && c.released < c.table_count) {
-        err = copy_table(&c, &c.tables[c.released]);
+        const struct source_table *source = &c.tables[c.released];
+
+        err = note_outcome(&c, source->db, backup_text(source->table, "name"),
+                           copy_table(&c, source));
         release_table(&c);
     }
     if (err == 0)
         err = backup_put_manifest(storage, c.snapshot, &c.files, msg);
     while (release_table(&c))
         continue;
+    struct tg_errmsg ignored;
+    c.session.msg = &ignored;
+    c.session.is_hurried = true;
+    if (c.by_id)
+        (void)renew_by_id(&c);
     backup_session_close(&c.session);
     json_doc_close(c.doc);
     free(c.tables);
     buf_close(&c.files.entries);
+    buf_close(&c.files.missing);
     return err;
 }

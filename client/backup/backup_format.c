@@ -14,7 +14,8 @@
 
 #define TRAILER "\"sha256\":\"%s\"}\n"
 
-enum { FORMAT_DATABASE = 1, FORMAT_CLUSTER = 2 };
+/* The last is either of the others with missing objects, which 0.2.0 would restore as empty tables. */
+enum { FORMAT_DATABASE = 1, FORMAT_CLUSTER = 2, FORMAT_INCOMPLETE = 3 };
 enum { ZSTD_LEVEL = 1, HEX_BYTES = 2 * SHA256_DIGEST_LENGTH + 1 };
 enum { TRAILER_LEN = sizeof TRAILER - sizeof "%s" + HEX_BYTES - 1 };
 
@@ -87,6 +88,21 @@ int backup_put_file(struct storage *storage, struct backup_files *files, const c
     return err;
 }
 
+void backup_put_missing(struct backup_files *files, const char *db, const char *table,
+                        const char *text)
+{
+    struct json_writer out;
+
+    buf_append_str(&files->missing, files->missing.len > 0 ? ",\n" : "");
+    json_writer_init(&out, &files->missing, 0);
+    json_writer_object(&out);
+    json_member_str(&out, "database", db);
+    json_member_str(&out, "table", table);
+    json_member_str(&out, "error", text);
+    json_writer_object_end(&out);
+    TG_CHECK_MEMORY(files->missing.err == 0);
+}
+
 int backup_put_manifest(struct storage *storage, const struct json_value *snapshot,
                         const struct backup_files *files, struct tg_errmsg *msg)
 {
@@ -94,10 +110,16 @@ int backup_put_manifest(struct storage *storage, const struct json_value *snapsh
     char hex[HEX_BYTES];
 
     buf_printf(&text, "{\"format\":%d,\n\"snapshot\":",
-               backup_is_of_cluster(snapshot) ? FORMAT_CLUSTER : FORMAT_DATABASE);
+               files->missing.len > 0           ? FORMAT_INCOMPLETE
+               : backup_is_of_cluster(snapshot) ? FORMAT_CLUSTER
+                                                : FORMAT_DATABASE);
     json_value_print(snapshot, &text);
     buf_append_str(&text, ",\n\"files\":[\n");
     buf_append(&text, files->entries.data, files->entries.len);
+    if (files->missing.len > 0) {
+        buf_append_str(&text, "\n],\n\"missing\":[\n");
+        buf_append(&text, files->missing.data, files->missing.len);
+    }
     buf_append_str(&text, "\n],\n");
     buf_printf(&text, TRAILER, sha256(buf_slice(&text), hex));
     TG_CHECK_MEMORY(text.err == 0 && files->entries.err == 0);
@@ -129,7 +151,7 @@ static bool is_complete(const struct json_value *snapshot, uint64_t format)
     const struct json_value *databases = json_value_get(snapshot, "databases");
     struct json_iter iter;
 
-    if (format == FORMAT_DATABASE)
+    if (format == FORMAT_DATABASE || (format == FORMAT_INCOMPLETE && databases == NULL))
         return databases == NULL && is_array(json_value_get(snapshot, "tables"));
     if (!is_array(databases))
         return false;
@@ -149,13 +171,14 @@ static int parse_manifest(struct slice text, struct backup_manifest *m, struct t
         return tg_fail(msg, TG_CORRUPT, BACKUP_MANIFEST " is corrupt or truncated");
     const struct json_value *root = json_doc_root(m->doc);
     const uint64_t format = client_json_uint(root, "format");
-    if (format != FORMAT_DATABASE && format != FORMAT_CLUSTER)
+    if (format < FORMAT_DATABASE || format > FORMAT_INCOMPLETE)
         return tg_fail(msg, TG_UNSUPPORTED,
                        "the backup has format %" PRIu64
                        ", but this program reads formats up to %d; upgrade it",
-                       format, FORMAT_CLUSTER);
+                       format, FORMAT_INCOMPLETE);
     m->snapshot = json_value_get(root, "snapshot");
     m->files = json_value_get(root, "files");
+    m->missing = json_value_get(root, "missing");
     if (!is_complete(m->snapshot, format) || !is_array(m->files))
         return tg_fail(msg, TG_CORRUPT, BACKUP_MANIFEST " lacks the list of tables or files");
     json_iter_init(&files, m->files);
@@ -215,11 +238,11 @@ int backup_decompress(struct slice file, struct buf *out, struct tg_errmsg *msg)
 }
 
 int backup_verify(struct storage *storage, const struct backup_manifest *manifest,
-                  backup_progress *progress, struct tg_errmsg *msg)
+                  backup_progress *progress, backup_failure *failure, struct tg_errmsg *msg)
 {
     struct buf bytes = BUF_INIT;
     struct json_iter files;
-    uint64_t done = 0;
+    uint64_t done = 0, damaged = 0;
     int err = 0;
 
     json_iter_init(&files, manifest->files);
@@ -228,7 +251,22 @@ int backup_verify(struct storage *storage, const struct backup_manifest *manifes
         if (progress != NULL)
             progress(done, manifest->bytes);
         err = backup_get_file(storage, file, &bytes, msg);
+        if (err != TG_CORRUPT && err != TG_NOT_FOUND)
+            continue;
+        const char *table = backup_text(file, "table");
+        if (failure != NULL) {
+            tg_wrap(msg, err, "%s %s%s%s", table[0] != '\0' ? "table" : "the labels of",
+                    backup_text(file, "database"), table[0] != '\0' ? "." : "", table);
+            failure(msg->text);
+        }
+        damaged++;
+        err = 0;
     }
     buf_close(&bytes);
+    if (err == 0 && damaged > 0)
+        return tg_fail(msg, TG_CORRUPT,
+                       "%" PRIu64 " of the backup's files cannot be read; a restore leaves out "
+                       "their tables and labels",
+                       damaged);
     return err;
 }

@@ -47,6 +47,9 @@ struct restore {
     struct table_ids *ids;       /* of its tables, by `saved`; none if labels cannot have tables */
     size_t id_count;
     struct buf sql, file;
+    bool has_level_3;
+    bool is_broken; /* the last error is not about one object */
+    size_t tables_restored, tables_failed;
 };
 
 static bool is_of_cluster(const struct restore *r)
@@ -66,10 +69,15 @@ __attribute__((format(printf, 4, 5))) static int on_table(struct restore *r, con
     va_start(args, format);
     buf_vprintf(&r->sql, format, args);
     va_end(args);
-    int err = backup_session_sql(&r->session, &r->sql);
-    return err != 0 ? tg_wrap(r->session.msg, err, "table %s.%s", r->target->name,
-                              backup_text(table, "name"))
-                    : 0;
+    return backup_session_sql(&r->session, &r->sql);
+}
+
+static int get_file(struct restore *r, const struct json_value *file)
+{
+    const int err = backup_get_file(r->storage, file, &r->file, r->session.msg);
+
+    r->is_broken = err != 0 && err != TG_CORRUPT && err != TG_NOT_FOUND;
+    return err;
 }
 
 /* ---- The staging database ---- */
@@ -151,6 +159,29 @@ static int restore_time_zone(struct restore *r, const char *current, size_t othe
     return err;
 }
 
+/* Backups before 0.3.0 have only next_txn, in each database. Their other ids are far below the margin
+ * that the cluster adds. */
+static int skip_ids(struct restore *r)
+{
+    struct backup_session *s = &r->session;
+    const struct json_value *counters =
+        r->target_count > 0 ? r->targets[0].snapshot : r->manifest->snapshot;
+    int err = backup_session_probe(s, &r->has_level_3);
+
+    if (err == 0 && !r->has_level_3)
+        r->options->notice(
+            "below feature level 3, this cluster may take the transaction ids and feed "
+            "tokens of another for its own; resume no client with them");
+    if (!r->has_level_3)
+        return err;
+    backup_session_target(
+        s, NULL, "_skip_ids?cluster=%" PRIu64 "&next_txn=%" PRIu64 "&next_object=%" PRIu64,
+        client_json_uint(counters, "cluster"), client_json_uint(counters, "next_txn"),
+        client_json_uint(counters, "next_object"));
+    err = backup_session_call(s, "POST", slice_of(NULL, 0));
+    return err != 0 ? tg_wrap(s->msg, err, "could not start the restore") : 0;
+}
+
 /* Changes nothing if the backup conflicts with what the cluster has. */
 static int prepare_cluster(struct restore *r)
 {
@@ -164,7 +195,7 @@ static int prepare_cluster(struct restore *r)
     for (size_t at = 0; err == 0 && at < stale.len; at += strlen((char *)stale.data + at) + 1)
         err = drop_database(r, (char *)stale.data + at);
     buf_close(&stale);
-    if (err != 0)
+    if (err != 0 || (err = skip_ids(r)) != 0)
         return err;
     backup_session_target(s, NULL, "backends");
     if ((err = backup_session_call(s, "GET", slice_of(NULL, 0))) == 0)
@@ -197,12 +228,28 @@ static uint64_t replicas_of(const struct restore *r, const struct json_value *ta
                MAX(r->participants, 1));
 }
 
+static int import_table(struct restore *r, const struct json_value *table)
+{
+    struct buf body = BUF_INIT;
+
+    buf_printf(&body, "%" PRIu64 " %s",
+               r->options->replication == 0 && follows_cluster(table) ? 0 : replicas_of(r, table),
+               backup_text(table, "record"));
+    TG_CHECK_MEMORY(body.err == 0);
+    backup_session_target(&r->session, NULL, "_table");
+    const int err = backup_session_call(&r->session, "POST", buf_slice(&body));
+    buf_close(&body);
+    return err;
+}
+
 static int create_table(struct restore *r, const struct json_value *table)
 {
     static const char keyword[] = "PARTITION ";
     struct json_iter partitions;
     char replication[64] = "";
 
+    if (r->has_level_3 && backup_text(table, "record")[0] != '\0')
+        return import_table(r, table);
     if (r->options->replication > 0 || !follows_cluster(table))
         snprintf(replication, sizeof replication, "\"replication_num\" = \"%" PRIu64 "\", ",
                  replicas_of(r, table));
@@ -230,8 +277,13 @@ static int resume_dynamic_partitions(struct restore *r, const struct json_value 
         return 0;
     /* Release 0.1 did not record its default zone. */
     const bool has_zone = strstr(properties, "\"dynamic_partition.time_zone\" = ") != NULL;
-    return on_table(r, "ALTER TABLE", table, " SET (%s%s)", properties,
-                    has_zone ? "" : ", \"dynamic_partition.time_zone\" = \"" TIME_ZONE_LEGACY "\"");
+    const int err =
+        on_table(r, "ALTER TABLE", table, " SET (%s%s)", properties,
+                 has_zone ? "" : ", \"dynamic_partition.time_zone\" = \"" TIME_ZONE_LEGACY "\"");
+    return err != 0
+               ? tg_wrap(r->session.msg, err, "could not resume the dynamic partitions of %s.%s",
+                         r->target->name, backup_text(table, "name"))
+               : 0;
 }
 
 /* ---- Rows ---- */
@@ -301,7 +353,7 @@ static int load_table(struct restore *r, const struct json_value *table)
             !backup_file_is_in(file, r->target->snapshot))
             continue;
         r->options->progress(r->bytes, r->total_bytes);
-        int err = backup_get_file(r->storage, file, &r->file, r->session.msg);
+        int err = get_file(r, file);
         if (err != 0)
             return err;
         r->loads++;
@@ -309,13 +361,47 @@ static int load_table(struct restore *r, const struct json_value *table)
             err = load(r, table, client_json_uint(file, "rows"));
         while (backup_session_retry(&r->session, err, &since_ms));
         if (err != 0)
-            return tg_wrap(r->session.msg, err, "could not load %s into table %s.%s",
-                           backup_text(file, "name"), r->target->name, name);
+            return tg_wrap(r->session.msg, err, "could not load %s", backup_text(file, "name"));
         r->bytes += r->file.len;
         rows += client_json_uint(file, "rows");
     }
     r->options->table_done(r->target->name, name, rows, replicas_of(r, table));
     return 0;
+}
+
+static bool is_missing(const struct restore *r, const char *table)
+{
+    struct json_iter iter;
+
+    json_iter_init(&iter, r->manifest->missing);
+    for (const struct json_value *entry; json_iter_element(&iter, &entry);)
+        if (strcmp(backup_text(entry, "table"), table) == 0 &&
+            backup_file_is_in(entry, r->target->snapshot))
+            return true;
+    return false;
+}
+
+/* A table gets all its rows, or is dropped again. */
+static int restore_table(struct restore *r, const struct json_value *table)
+{
+    const char *name = backup_text(table, "name");
+
+    if (is_missing(r, name))
+        return 0;
+    int err = create_table(r, table);
+    if (err == 0 && (err = load_table(r, table)) == 0) {
+        r->tables_restored++;
+        return resume_dynamic_partitions(r, table);
+    }
+    const struct tg_errmsg reason = *r->session.msg;
+    r->tables_failed++;
+    r->session.is_hurried = false;
+    r->is_broken = r->is_broken || backup_is_disconnected(err) ||
+                   on_table(r, "DROP TABLE IF EXISTS", table, " FORCE") != 0;
+    if (!r->is_broken) /* this fails if the recycle bin does not have it */
+        (void)on_table(r, "PURGE TABLE", table, " ");
+    return tg_fail(r->session.msg, err, "could not restore table %s.%s: %s", r->target->name, name,
+                   reason.text);
 }
 
 /* ---- Labels ---- */
@@ -345,7 +431,7 @@ static int find_table_ids(struct restore *r)
     if (err != 0 || json_value_get(s->data, "tables") == NULL)
         return err;
     backup_session_target(s, NULL, "_backup");
-    if ((err = backup_session_call(s, "GET", slice_of(NULL, 0))) != 0)
+    if ((err = backup_session_snapshot(s, "GET")) != 0)
         return err;
     r->ids = tg_must_reallocarray(r->ids, json_value_count(saved) + 1, sizeof *r->ids);
     for (json_iter_init(&iter, saved); json_iter_element(&iter, &table);)
@@ -369,15 +455,20 @@ static unsigned translate_label(const struct restore *r, const char **at, struct
 {
     const char *ids = *at, *end = ids + strspn(ids, "0123456789,");
     const char *label = *end == '=' ? end + 1 : ids;
-    const size_t len = strcspn(label, "\n");
+    const size_t len = strcspn(label, "\n"), start = out->len;
     unsigned count = 0;
 
     for (char *next; ids < label && r->id_count > 0; ids = next + 1, count++) {
         const struct table_ids key = {.saved = strtoull(ids, &next, 10)};
         const struct table_ids *found = bsearch(&key, r->ids, r->id_count, sizeof key, by_saved_id);
 
-        buf_printf(out, "%" PRIu64 "%c", found != NULL ? found->restored : 0,
-                   *next); /* 0 is refused */
+        if (found == NULL ||
+            found->restored == 0) { /* the label must not claim that its rows exist */
+            out->len = start;
+            buf_append_u8(out, '!');
+            break;
+        }
+        buf_printf(out, "%" PRIu64 "%c", found->restored, *next);
     }
     buf_append(out, label, len);
     buf_append_u8(out, '\n');
@@ -391,7 +482,7 @@ static int import_labels(struct restore *r, const struct json_value *file)
 
     if (backup_text(file, "table")[0] != '\0' || !backup_file_is_in(file, r->target->snapshot))
         return 0;
-    int err = backup_get_file(r->storage, file, &r->file, r->session.msg);
+    int err = get_file(r, file);
     if (err == 0)
         err = backup_decompress(buf_slice(&r->file), &text, r->session.msg);
     backup_session_target(&r->session, NULL, "_labels");
@@ -408,7 +499,9 @@ static int import_labels(struct restore *r, const struct json_value *file)
     }
     buf_close(&body);
     buf_close(&text);
-    return err != 0 ? tg_wrap(r->session.msg, err, "could not restore the labels") : 0;
+    return err != 0
+               ? tg_wrap(r->session.msg, err, "could not restore the labels of %s", r->target->name)
+               : 0;
 }
 
 /* ---- Views and jobs ---- */
@@ -435,16 +528,24 @@ static int import_job(struct restore *r, const struct json_value *job)
 
 /* ---- The steps ---- */
 
+/* Reports the elements that fail, and goes on with the others. */
 static int for_each(struct restore *r, const struct json_value *array,
                     int (*step)(struct restore *r, const struct json_value *element))
 {
     struct json_iter iter;
-    int err = 0;
 
     json_iter_init(&iter, array);
-    for (const struct json_value *element; err == 0 && json_iter_element(&iter, &element);)
-        err = step(r, element);
-    return err;
+    for (const struct json_value *element; json_iter_element(&iter, &element);) {
+        const int err = step(r, element);
+
+        if (r->is_broken || backup_is_disconnected(err))
+            return err;
+        if (err != 0)
+            r->options->failure(r->session.msg->text);
+        r->session.is_hurried = err == TG_BUSY;
+    }
+    r->session.is_hurried = false;
+    return 0;
 }
 
 static int for_each_target(struct restore *r, int (*step)(struct restore *r))
@@ -460,18 +561,11 @@ static int for_each_target(struct restore *r, int (*step)(struct restore *r))
     return err;
 }
 
-static int create_tables(struct restore *r)
+static int restore_tables(struct restore *r)
 {
-    int err = create_staging(r);
+    const int err = for_each(r, json_value_get(r->target->snapshot, "tables"), restore_table);
 
-    if (err == 0)
-        err = for_each(r, json_value_get(r->target->snapshot, "tables"), create_table);
     return err != 0 ? err : for_each(r, json_value_get(r->target->snapshot, "views"), import_view);
-}
-
-static int load_tables(struct restore *r)
-{
-    return for_each(r, json_value_get(r->target->snapshot, "tables"), load_table);
 }
 
 static int complete_database(struct restore *r)
@@ -480,8 +574,6 @@ static int complete_database(struct restore *r)
 
     if (!r->options->without_labels && (err = find_table_ids(r)) == 0)
         err = for_each(r, r->manifest->files, import_labels);
-    if (err == 0)
-        err = for_each(r, json_value_get(r->target->snapshot, "tables"), resume_dynamic_partitions);
     if (err == 0 && is_of_cluster(r))
         err = for_each(r, json_value_get(r->manifest->snapshot, "jobs"), import_job);
     return err;
@@ -496,12 +588,15 @@ static int drop_staging(struct restore *r)
  * the user. */
 static int fill_staging(struct restore *r)
 {
-    int err = for_each_target(r, create_tables);
+    int err = for_each_target(r, create_staging);
 
     if (err == 0)
-        err = for_each_target(r, load_tables);
+        err = for_each_target(r, restore_tables);
+    if (err == 0 && r->tables_failed > 0 && r->tables_restored == 0)
+        err = tg_fail(r->session.msg, TG_REFUSED,
+                      "no table could be restored, so no database was created");
     if (err == 0 && is_of_cluster(r))
-        err = backup_users_restore(&r->session, r->manifest->snapshot, r->options->notice);
+        err = backup_users_restore(&r->session, r->manifest->snapshot, r->options);
     if (err == 0)
         err = for_each_target(r, complete_database);
     if (err != 0) { /* if this fails too, the next run drops them */
@@ -599,8 +694,6 @@ int backup_restore(struct client *client, const struct backup_options *options,
         .id = random_u64(random_system())};
     int err = list_targets(&r);
 
-    if (err == 0)
-        err = backup_verify(storage, manifest, options->progress, msg);
     if (err == 0)
         err = prepare_cluster(&r);
     if (err == 0)

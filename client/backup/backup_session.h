@@ -12,6 +12,8 @@ struct backup_session {
     uint64_t retry_s; /* how long one request is repeated */
     struct tg_errmsg *msg;
     bool has_connected; /* until then, a wrong address fails at once */
+    bool is_hurried; /* retries are short, so that many objects that fail alike do not take hours */
+    int status;      /* of the last response */
     struct buf target;
     struct json_doc *doc; /* of the last response; the caller may take it */
     const struct json_value *data;
@@ -24,6 +26,12 @@ void backup_session_target(struct backup_session *s, const char *table, const ch
     __attribute__((format(printf, 3, 4)));
 /* Sends an idempotent request to s->target and sets s->data. */
 int backup_session_call(struct backup_session *s, const char *method, struct slice body);
+/* The same for a _backup route, whose response may come in pieces. */
+int backup_session_snapshot(struct backup_session *s, const char *method);
+/* Finds out whether the cluster has the routes of feature level 3. s->db must be "". */
+int backup_session_probe(struct backup_session *s, bool *has_level_3);
+/* Whether the error means that no coordinator responds, so that it is not about one object. */
+bool backup_is_disconnected(int err);
 /* Runs an idempotent statement and frees its text. */
 int backup_session_sql(struct backup_session *s, struct buf *statement);
 

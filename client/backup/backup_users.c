@@ -67,7 +67,7 @@ int backup_users_check(struct backup_session *s, const struct json_value *snapsh
     struct json_iter users;
 
     backup_session_target(s, NULL, "_backup?users_only=true");
-    int err = backup_session_call(s, "POST", slice_of(NULL, 0));
+    int err = backup_session_snapshot(s, "POST");
     if (err != 0)
         return tg_wrap(s->msg, err, "could not restore a cluster");
     json_iter_init(&users, json_value_get(snapshot, "users"));
@@ -123,23 +123,35 @@ static int create_user(struct backup_session *s, const struct json_value *user)
     return backup_session_sql(s, &sql);
 }
 
+/* Returns 0 if the restore goes on. */
+static int note_outcome(struct backup_session *s, const struct backup_options *options,
+                        const char *what, const struct json_value *user, int err)
+{
+    if (err != 0)
+        tg_wrap(s->msg, err, "could not restore %s %s", what, backup_text(user, "name"));
+    if (err == 0 || backup_is_disconnected(err))
+        return err;
+    options->failure(s->msg->text);
+    return 0;
+}
+
 static int create_if_missing(struct backup_session *s, const struct json_value *cluster,
-                             const struct json_value *user, void (*notice)(const char *text))
+                             const struct json_value *user, const struct backup_options *options)
 {
     struct tg_errmsg text;
 
     if (find_user(cluster, user) == NULL)
-        return create_user(s, user);
+        return note_outcome(s, options, "user", user, create_user(s, user));
     tg_fail(&text, 0, "user %s %s", backup_text(user, "name"),
             is_requester(cluster, user)
                 ? "runs the restore, and keeps the password and grants of this cluster"
                 : "exists with the backup's password, and gets the rest of its grants");
-    notice(text.text);
+    options->notice(text.text);
     return 0;
 }
 
 static int grant_missing(struct backup_session *s, const struct json_value *cluster,
-                         const struct json_value *user)
+                         const struct json_value *user, const struct backup_options *options)
 {
     const struct json_value *existing = find_user(cluster, user);
     struct json_iter grants;
@@ -147,14 +159,15 @@ static int grant_missing(struct backup_session *s, const struct json_value *clus
 
     json_iter_init(&grants, json_value_get(user, "grants"));
     for (const struct json_value *grant; err == 0 && json_iter_element(&grants, &grant);)
-        if (!is_requester(cluster, user) && !has_grant(existing, grant))
-            err = restore_grant(s, backup_text(user, "name"), grant);
+        if (existing != NULL && !is_requester(cluster, user) && !has_grant(existing, grant))
+            err = note_outcome(s, options, "a grant of user", user,
+                               restore_grant(s, backup_text(user, "name"), grant));
     return err;
 }
 
 /* The second pass checks again, because someone else may have created a user of the same name. */
 int backup_users_restore(struct backup_session *s, const struct json_value *snapshot,
-                         void (*notice)(const char *text))
+                         const struct backup_options *options)
 {
     int err = 0;
 
@@ -166,12 +179,9 @@ int backup_users_restore(struct backup_session *s, const struct json_value *snap
 
         s->doc = NULL;
         json_iter_init(&users, json_value_get(snapshot, "users"));
-        for (const struct json_value *user; err == 0 && json_iter_element(&users, &user);) {
-            err = pass == 0 ? create_if_missing(s, cluster, user, notice)
-                            : grant_missing(s, cluster, user);
-            if (err != 0)
-                tg_wrap(s->msg, err, "could not restore user %s", backup_text(user, "name"));
-        }
+        for (const struct json_value *user; err == 0 && json_iter_element(&users, &user);)
+            err = pass == 0 ? create_if_missing(s, cluster, user, options)
+                            : grant_missing(s, cluster, user, options);
         json_doc_close(doc);
     }
     return err;

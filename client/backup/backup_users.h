@@ -7,14 +7,16 @@
 #ifndef TG_CLIENT_BACKUP_BACKUP_USERS_H
 #define TG_CLIENT_BACKUP_BACKUP_USERS_H
 
+#include "client/backup/backup.h"
 #include "client/backup/backup_session.h"
 
 /* For both, s->db must be "". */
 
 /* Returns TG_EXISTS for a conflict. Leaves the cluster's users and time zone in s->data. */
 int backup_users_check(struct backup_session *s, const struct json_value *snapshot);
-/* Checks again, then creates the users and grants. Calls `notice` for each user who exists. */
+/* Checks again, then creates the users and grants. Gives a notice for each user who exists, and
+ * reports each user or grant that the cluster refuses as a failure. */
 int backup_users_restore(struct backup_session *s, const struct json_value *snapshot,
-                         void (*notice)(const char *text));
+                         const struct backup_options *options);
 
 #endif

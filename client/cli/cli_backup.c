@@ -15,6 +15,7 @@ enum { FILE_MB_DEFAULT = 64, FILE_MB_MAX = 512, UNFINISHED_SHOWN = 20 };
 enum verb { CREATE, VERIFY, RESTORE, VERB_COUNT };
 
 static struct progress_bar bar;
+static size_t failures;
 
 static void show_progress(uint64_t done, uint64_t total)
 {
@@ -29,6 +30,24 @@ static void print_line(const char *text)
     progress_bar_erase(&bar);
     puts(text);
     fflush(stdout);
+}
+
+static void print_failure(const char *text)
+{
+    progress_bar_erase(&bar);
+    cli_failed(TG_ERRMSG(text));
+    failures++;
+}
+
+/* Reports what the backup lacks of one database, or of all if it is NULL. */
+static void print_missing(const struct backup_manifest *m, const struct json_value *database)
+{
+    struct json_iter iter;
+
+    json_iter_init(&iter, m->missing);
+    for (const struct json_value *entry; json_iter_element(&iter, &entry);)
+        if (database == NULL || backup_file_is_in(entry, database))
+            print_failure(backup_text(entry, "error"));
 }
 
 static void print_table(const char *db, const char *table, uint64_t rows, uint64_t replicas)
@@ -118,7 +137,8 @@ static void print_summary(enum verb verb, const struct backup_options *options,
     char time[TIME_TEXT_SIZE];
 
     time_text_print(client_json_uint(m->snapshot, "time_us"), time);
-    printf("%s %s as of %s: ", done[verb], database != NULL ? options->db : "the cluster", time);
+    printf("%s %s%s as of %s: ", done[verb], failures > 0 ? "part of " : "",
+           database != NULL ? options->db : "the cluster", time);
     if (database == NULL) {
         print_cluster(verb, m, options->without_labels);
         return;
@@ -180,13 +200,20 @@ static int run(enum verb verb, const char *path, const char *only, bool all,
         err = backup_get_manifest(storage, &manifest, &msg);
     if (err == 0)
         err = select_database(manifest.snapshot, only, options, &msg);
+    if (err == 0)
+        print_missing(&manifest, options->database);
     if (err == 0 && verb == VERIFY)
-        err = backup_verify(storage, &manifest, show_progress, &msg);
+        err = backup_verify(storage, &manifest, show_progress, print_failure, &msg);
     if (err == 0 && verb == RESTORE && (err = check_scope(options, all, &msg)) == 0)
         err = backup_restore(clients[0], options, storage, &manifest, &msg);
     progress_bar_erase(&bar);
     if (err == 0)
         print_summary(verb, options, &manifest);
+    fflush(stdout);
+    if (err == 0 && failures > 0)
+        err = tg_fail(&msg, TG_INCOMPLETE,
+                      "the %s is incomplete: it lacks the %zu object%s named above",
+                      verb == RESTORE ? "restore" : "backup", failures, failures == 1 ? "" : "s");
     json_doc_close(manifest.doc);
     storage->close(storage);
     return err == 0 ? CLI_OK : cli_failed(&msg);
@@ -196,8 +223,11 @@ int cli_backup(int argc, char **argv)
 {
     static const char *const verbs[] = {"create", "verify", "restore"};
     struct cli_connect connect = CLI_CONNECT_INIT;
-    struct backup_options options = {
-        .retry_s = 120, .progress = show_progress, .table_done = print_table, .notice = print_line};
+    struct backup_options options = {.retry_s = 120,
+                                     .progress = show_progress,
+                                     .table_done = print_table,
+                                     .notice = print_line,
+                                     .failure = print_failure};
     const char *only = NULL;
     bool all = false;
     uint64_t file_mb = FILE_MB_DEFAULT;
@@ -222,7 +252,8 @@ int cli_backup(int argc, char **argv)
         "AWS_REGION and, for other servers than Amazon's, AWS_ENDPOINT_URL.\n\n"
         "  create   back up the cluster or DB into a new or empty directory\n"
         "  verify   check every file of a backup; needs no cluster\n"
-        "  restore  verify it and create what it has; -D renames a single database",
+        "  restore  create what it has; -D renames a single database\n\n"
+        "If an object fails, the rest is still copied, and the exit status is 1.",
         flags, sizeof flags / sizeof flags[0]};
     struct client *clients[2] = {NULL, NULL};
     struct cli_args args;

@@ -30,6 +30,7 @@ enum query_kind {
 };
 enum {
     QUERY_TEXT_MAX = 1024 * 1024,
+    QUERY_RECORD_MAX = 8 * 1024 * 1024 - 4096, /* the text of QUERY_TABLE_IMPORT */
     QUERY_REPLY_MAX = 8 * 1024 * 1024,
     QUERY_DATA_MAX = QUERY_REPLY_MAX - 64, /* bytes of data that fit in a reply */
     QUERY_ROWS_MAX = 10000,                /* rows of SHOW TRANSACTION, instants, tables */
@@ -63,7 +64,7 @@ enum query_dialect { DIALECT_DORIS, DIALECT_MYSQL, DIALECT_DUMP };
     F(CHARS(NAME_BYTES), table)                                                              \
     F(CHARS(LABEL_BYTES), label)                                                             \
     F(CHARS(NAME_BYTES), user)                                                               \
-    F(BUF(QUERY_TEXT_MAX), text)                                                             \
+    F(BUF(QUERY_RECORD_MAX), text)                                                           \
     /* A statement's random 128-bit idempotency key, or 0. */                                \
     F(UINT(uint64_t), request_hi)                                                            \
     F(UINT(uint64_t), request_lo)                                                            \

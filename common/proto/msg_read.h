@@ -68,6 +68,13 @@ enum { READ_BOUNDS_MAX = 512 };
     F(LIST(BUF(PARTITION_KEY_BYTES_MAX + 1), count, READ_BOUNDS_MAX), bounds)
 RECORD_DECLARE(read_ranges, READ_RANGES_FIELDS);
 
+/* What a backup reads, instead of the table with the name. All zero for other reads. */
+#define READ_BY_ID_FIELDS(F)                         \
+    F(UINT(table_id), table)                         \
+    F(UINT(partition_id), partition) /* 0 for all */ \
+    F(CHARS(NAME_BYTES), user)       /* the coordinator checks the privilege */
+RECORD_DECLARE(read_by_id, READ_BY_ID_FIELDS);
+
 #define MSG_READ_POINT_FIELDS(F)                                                                       \
     F(CHARS(NAME_BYTES), db)                                                                           \
     F(CHARS(NAME_BYTES), table)                                                                        \
@@ -83,7 +90,8 @@ RECORD_DECLARE(read_ranges, READ_RANGES_FIELDS);
     /* The sender has a condition. If the table has many tablets, the reply may be an outline: a point \
      * whose `ranges` are set and empty. It may be stale, and serves only to compute `ranges`. */      \
     F(ADDED(BOOL), wants_outline)                                                                      \
-    F(ADDED(RECORD(read_ranges)), ranges) /* like `keys`, lets the reply omit other partitions */
+    F(ADDED(RECORD(read_ranges)), ranges) /* like `keys`, lets the reply omit other partitions */      \
+    F(ADDED(RECORD(read_by_id)), by_id)   /* from feature level 3 */
 MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
 
 /* The leader's promise that the read points of past versions and times stay valid for `us`

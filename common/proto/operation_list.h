@@ -385,12 +385,35 @@ OPERATION(AUDIT, 90, step, op_audit, .need = PRIV_ADMIN,
 /* ---- The steps of tidegate backup ---- */
 
 OPERATION(BACKUP, 23, step, op_backup, .need = PRIV_SELECT,
-    .method = "GET", .path = "/api/{db}/_backup")
+    .method = "GET", .path = "/api/{db}/_backup",
+    .parameters = {{"hold", .type = OP_NAME}, {"skip_unsettled", .type = OP_SWITCH}})
+
+/* These two act only on what the same user's request for a snapshot has left. */
+OPERATION(BACKUP_PIECE, 123, printer, op_print_backup_piece, .need = NEED_LOGIN,
+    .method = "GET", .path = "/api/_backup_piece",
+    .parameters = {
+        {"time_us", NULL, OP_NUMBER, .rule = OP_REQUIRED, .max = INT64_MAX},
+        {"piece", NULL, OP_NUMBER, .max = UINT32_MAX}})
+
+OPERATION(BACKUP_RENEW, 124, step, op_renew_backup, .need = NEED_LOGIN,
+    .method = "POST", .path = "/api/_backup_hold", .handler_audits = true,
+    .parameters = {NAME_PARAMETER, {"first_table", NULL, OP_NUMBER, .max = INT64_MAX}})
+
+OPERATION(SKIP_IDS, 125, step, op_skip_ids, .need = PRIV_ADMIN,
+    .method = "POST", .path = "/api/_skip_ids",
+    .parameters = {
+        {"cluster", NULL, OP_NUMBER, .max = INT64_MAX},
+        {"next_txn", NULL, OP_NUMBER, .rule = OP_REQUIRED, .max = INT64_MAX},
+        {"next_object", NULL, OP_NUMBER, .max = INT64_MAX}})
+
+OPERATION(TABLE_IMPORT, 126, step, op_import_table, .need = PRIV_ADMIN,
+    .method = "POST", .path = "/api/{db}/_table", .takes_body = true)
 
 OPERATION(LABELS_LIST, 24, step, op_list_labels, .need = PRIV_SELECT,
     .method = "GET", .path = "/api/{db}/_labels",
     .parameters = {
         {"first_txn", NULL, OP_NUMBER, .max = INT64_MAX},
+        {"database_id", NULL, OP_NUMBER, .max = INT64_MAX},
         {"time_us", NULL, OP_NUMBER, .max = INT64_MAX, .fallback = UINT64_MAX}})
 
 OPERATION(LABELS_IMPORT, 25, step, op_import_labels, .need = PRIV_ADMIN,
@@ -399,7 +422,9 @@ OPERATION(LABELS_IMPORT, 25, step, op_import_labels, .need = PRIV_ADMIN,
 /* It exports password hashes and credentials, so it is a POST, which the audit trail records. */
 OPERATION(CLUSTER_BACKUP, 100, step, op_backup_cluster, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/_backup",
-    .parameters = {{"users_only", NULL, .type = OP_SWITCH}})
+    .parameters = {
+        {"users_only", NULL, .type = OP_SWITCH},
+        {"hold", .type = OP_NAME}, {"skip_unsettled", .type = OP_SWITCH}})
 
 OPERATION(JOB_IMPORT, 101, step, op_import_job, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/{db}/_job", .takes_body = true)

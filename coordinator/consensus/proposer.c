@@ -116,6 +116,17 @@ static int proposer_admit(const struct proposer *proposer, const struct command 
     return 0;
 }
 
+static size_t size_limit(const struct proposer *proposer, const struct command *command)
+{
+    const bool is_import =
+        command->type == COMMAND_LOAD_JOB_IMPORT ||
+        (command->type == COMMAND_CREATE_TABLE && command->create_table.is_import);
+
+    return is_import && proposer->state != NULL && proposer->state->feature_level >= 3
+               ? COMMAND_LARGE_BYTES_MAX
+               : proposer->batch_bytes_max - PROPOSER_BATCH_OVERHEAD_BYTES;
+}
+
 void proposer_add_command(struct proposer *proposer, const struct command *command,
                           struct consensus_request *request)
 {
@@ -135,7 +146,7 @@ void proposer_add_command(struct proposer *proposer, const struct command *comma
     size_t size = bytes->len - before;
     if (bytes->err != 0)
         err = TG_NOMEM;
-    else if (size > proposer->batch_bytes_max - PROPOSER_BATCH_OVERHEAD_BYTES)
+    else if (size > size_limit(proposer, command))
         err = TG_TOO_LARGE;
     else if (proposer->state != NULL && proposer->state->feature_level < FEATURE_LEVEL_MAX)
         err = state_require_level(proposer->state, command_level(command), "the request", &msg);
@@ -232,7 +243,7 @@ static size_t proposer_take_commands(struct proposer *proposer, struct proposer_
     uint64_t work = 0;
     while (proposer_command_ready(proposer, now) && work < BATCH_WORK_MAX &&
            batch->commands.count < proposer->batch_commands_max &&
-           bytes + proposer->waiting.first->encoded_bytes <= bytes_max) {
+           (bytes == 0 || bytes + proposer->waiting.first->encoded_bytes <= bytes_max)) {
         struct consensus_request *request = request_list_take(&proposer->waiting);
         bytes += request->encoded_bytes;
         work += request->work;

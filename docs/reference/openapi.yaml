@@ -425,6 +425,14 @@ paths:
           in: query
           description: With format=arrow, adds hidden rows and tombstones
           schema: {type: boolean}
+        - name: table_id
+          in: query
+          description: With for_backup and version, reads this table; needs SELECT_PRIV on its database
+          schema: {type: integer, format: int64}
+        - name: partition_id
+          in: query
+          description: With table_id, reads only this partition
+          schema: {type: integer, format: int64}
       responses:
         '200': {$ref: '#/components/responses/Rows'}
         default: {$ref: '#/components/responses/Error'}
@@ -1340,7 +1348,16 @@ paths:
       tags: [Backup]
       summary: Describe all tables at one instant
       x-requires: [SELECT_PRIV]
-      parameters: [{$ref: '#/components/parameters/db'}]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - name: hold
+          in: query
+          description: Gives every table a hold of this name
+          schema: {type: string}
+        - name: skip_unsettled
+          in: query
+          description: Gives a table whose last commit is not visible a `problem`, instead of failing
+          schema: {type: boolean}
       responses:
         '200':
           description: Success if `code` is 0
@@ -1368,6 +1385,14 @@ paths:
           in: query
           description: Leave out the databases and jobs
           schema: {type: boolean}
+        - name: hold
+          in: query
+          description: Gives every table a hold of this name
+          schema: {type: string}
+        - name: skip_unsettled
+          in: query
+          description: Gives a table whose last commit is not visible a `problem`, instead of failing
+          schema: {type: boolean}
       responses:
         '200':
           description: Success if `code` is 0
@@ -1380,6 +1405,135 @@ paths:
                       data:
                         anyOf:
                           - $ref: '#/components/schemas/ClusterBackupPlan'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_backup_piece:
+    get:
+      operationId: getBackupPiece
+      tags: [Backup]
+      summary: Get a piece of the caller's plan that exceeds 8 MiB
+      x-requires: [LOGIN]
+      parameters:
+        - name: time_us
+          in: query
+          required: true
+          description: From the response that has `pieces`
+          schema: {type: integer, format: int64}
+        - name: piece
+          in: query
+          description: From 0; the last one ends the transfer
+          schema: {type: integer, format: int64}
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/BackupPiece'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_backup_hold:
+    post:
+      operationId: renewBackup
+      tags: [Backup]
+      summary: Renew the holds of the caller's backup
+      x-requires: [LOGIN]
+      parameters:
+        - name: name
+          in: query
+          required: true
+          example: backup-1
+          description: Of the holds
+          schema: {type: string}
+        - name: first_table
+          in: query
+          description: Drops the holds of tables with lower ids
+          schema: {type: integer, format: int64}
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/StatementResult'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_skip_ids:
+    post:
+      operationId: skipIds
+      tags: [Backup]
+      summary: Raise the cluster's ids far above those of a backup
+      x-requires: [ADMIN_PRIV]
+      parameters:
+        - name: cluster
+          in: query
+          description: From the plan
+          schema: {type: integer, format: int64}
+        - name: next_txn
+          in: query
+          required: true
+          example: 1
+          description: From the plan
+          schema: {type: integer, format: int64}
+        - name: next_object
+          in: query
+          description: From the plan
+          schema: {type: integer, format: int64}
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/StatementResult'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/_table:
+    post:
+      operationId: importTable
+      tags: [Backup]
+      summary: Add an empty table from a backup
+      x-requires: [ADMIN_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+      requestBody:
+        required: true
+        description: The replication_num or 0 for the default, a space, and the `record` of a table
+        content:
+          text/plain:
+            schema: {type: string}
+            example: 0 DJ+gpGNvcHnClQEBAQKRmwGhawQAAADDwwDAwJAKAMLCwJAAAACUw84ACTqAAcM=
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/StatementResult'
                           - $ref: '#/components/schemas/Message'
         default: {$ref: '#/components/responses/Error'}
 
@@ -1480,6 +1634,10 @@ paths:
         - name: first_txn
           in: query
           description: The next_txn of the previous page
+          schema: {type: integer, format: int64}
+        - name: database_id
+          in: query
+          description: The `id` in the plan, in case the database has lost its name
           schema: {type: integer, format: int64}
         - name: time_us
           in: query
@@ -3076,9 +3234,17 @@ components:
         damaged: {type: integer, format: int64}
         last_pass_ms: {type: integer, format: int64}
         last_pass_bytes: {type: integer, format: int64}
+    BackupPiece:
+      type: object
+      properties:
+        base64: {type: string, description: Part of the plan's JSON text}
     BackupPlan:
       type: object
       properties:
+        pieces: {type: integer, description: 'If present, get the plan from `_backup_piece`'}
+        cluster: {type: integer, format: int64}
+        next_object: {type: integer, format: int64}
+        id: {type: integer, format: int64}
         database: {type: string}
         time_us: {type: integer, format: int64}
         first_txn: {type: integer, format: int64}
@@ -3106,6 +3272,10 @@ components:
     ClusterBackupPlan:
       type: object
       properties:
+        pieces: {type: integer, description: 'If present, get the plan from `_backup_piece`'}
+        cluster: {type: integer, format: int64}
+        next_object: {type: integer, format: int64}
+        next_txn: {type: integer, format: int64}
         time_us: {type: integer, format: int64}
         time_zone: {type: string}
         requested_by: {type: string}
@@ -3147,10 +3317,13 @@ components:
         definition: {type: string}
         properties: {type: string}
         dynamic_properties: {type: string}
+        record: {type: string, description: For `_table`}
+        problem: {type: string, description: Present if the table cannot be backed up}
         partitions: {type: array, items: {$ref: '#/components/schemas/BackupPartition'}}
     BackupPartition:
       type: object
       properties:
+        id: {type: integer, format: int64}
         name: {type: string}
         written_version: {type: integer, format: int64}
         definition: {type: string}

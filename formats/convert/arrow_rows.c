@@ -323,6 +323,25 @@ static void localize_instant(struct arrow_rows *a, size_t begin, bool with_offse
                    abs((int)offset) / 60 % 60);
 }
 
+/* Partial updates can build a row that is longer than ARROW_TEXT_BYTES_MAX, and its backup must load.
+ * So in a long row that limit applies to each value. Binary values double as text. */
+static int print_value(struct arrow_rows *a, const struct source *source)
+{
+    struct buf value = BUF_INIT;
+    struct buf *out = a->text.len < ARROW_TEXT_BYTES_MAX / 2 ? &a->text : &value;
+
+    if (a->text.len > 2 * (size_t)ARROW_BODY_BYTES_MAX)
+        return TG_TOO_LARGE;
+    const int result = source->as_binary
+                           ? arrow_field_print_binary(source->column, a->row, out)
+                           : arrow_field_print(source->column, a->row, source->as_json, out);
+    if (out == &value) {
+        buf_append(&a->text, value.data, value.len);
+        buf_close(&value);
+    }
+    return a->text.err != 0 ? a->text.err : result;
+}
+
 /* Fails as arrow_field_print does. */
 static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
 {
@@ -332,10 +351,7 @@ static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
 
     if (source->column == NULL)
         buf_append_str(&a->text, source->absent);
-    else if ((result = source->as_binary
-                           ? arrow_field_print_binary(source->column, a->row, &a->text)
-                           : arrow_field_print(source->column, a->row, source->as_json, &a->text)) >
-             0)
+    else if ((result = print_value(a, source)) > 0)
         buf_append_str(&a->text, "\\N");
     else if (result == 0 && source->digits_column != NULL)
         buf_append(&a->changes, &(struct field_change){row, true, source->digits_column},

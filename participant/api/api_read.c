@@ -181,6 +181,7 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
     read->guard = is_feed ? guard : NULL;
     read_stream_record(read->stream, is_feed ? NULL : history);
     memcpy(read->user, params->user, sizeof read->user);
+    memcpy(read->request.by_id.user, params->user, sizeof read->user);
     read_stream_list(read->stream, guard_processes(guard), read->user, read->request.db,
                      api_respond_error);
     struct read_sink sink = {.describe = set_headers,

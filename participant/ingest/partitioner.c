@@ -157,7 +157,7 @@ static const struct partition *define(const struct partitioner *p, const struct 
     return added;
 }
 
-/* A backup is restored with SQL, so a load may create only partitions that SQL can define. */
+/* A dump is restored with SQL, so a load may create only partitions that SQL can define. */
 static bool is_definable(const struct partition_map *map, const struct row_batch *batch,
                          uint32_t row)
 {

@@ -9,6 +9,7 @@
 #include "common/base/json.h"
 #include "participant/read/arrow_result.h"
 #include "participant/read/parallel_read.h"
+#include "participant/read/sum_parts.h"
 #include "participant/storage/rowset/apply_row.h"
 
 enum { SMALL_READ_ROWS = 65536 };
@@ -74,6 +75,47 @@ static int add_arrow_rows(struct output *out, const struct vector *columns, uint
         vector_close(&copy[i]);
     free(copy);
     free(kept);
+    return err;
+}
+
+static int write_sum_parts(void *data, const struct vector *columns, const struct vector *versions,
+                           uint32_t rows)
+{
+    struct output *out = data;
+    const struct schema *schema = &out->point->schema;
+    int16_t places[COLUMN_IDS_MAX];
+    int err = 0;
+
+    (void)versions;
+    schema_locate_ids(schema, places);
+    for (uint32_t row = 0; row < rows && err == 0; row++) {
+        bool has_more = true;
+
+        for (uint64_t part = 0; has_more && err == 0; part++) {
+            has_more = false;
+            for (uint32_t i = 0; i < out->terms->column_count && err == 0; i++)
+                err = sum_parts_append(&schema->columns[places[out->terms->ids[i]]], &columns[i],
+                                       row, part, &out->arrow.pending[i], &has_more);
+            if (err != 0)
+                return err;
+            arrow_result_appended(&out->arrow);
+            err = flush(out);
+        }
+    }
+    return err;
+}
+
+static int read_sum_parts(struct output *out, const struct table_reader_context *context,
+                          struct table_read read, struct tg_errmsg *msg)
+{
+    struct msg_read_point_reply point = *out->point;
+
+    schema_init(&point.schema);
+    read.point = &point;
+    int err = schema_copy(&out->point->schema, &point.schema);
+    if (err == 0 && (err = sum_parts_widen(&point.schema)) == 0)
+        err = table_reader_run(context, &read, write_sum_parts, out, msg);
+    schema_close(&point.schema);
     return err;
 }
 
@@ -147,8 +189,11 @@ static int run_rows(struct output *out, const struct table_reader_context *conte
         .stop = out->sink->stop,
     };
 
-    int err = request->parallel ? parallel_read_run(context, &read, write_rows, out, msg)
-                                : table_reader_run(context, &read, write_rows, out, msg);
+    const bool copies_sums = request->for_backup && request->format == RESULT_ARROW &&
+                             out->point->schema.key_model == KEY_AGGREGATE;
+    int err = copies_sums         ? read_sum_parts(out, context, read, msg)
+              : request->parallel ? parallel_read_run(context, &read, write_rows, out, msg)
+                                  : table_reader_run(context, &read, write_rows, out, msg);
 
     if (err == TG_LIMIT && out->overflow != NULL)
         *out->overflow = true;

@@ -311,6 +311,14 @@ static int get_backup(struct parser *p, struct read_request *request)
                                 request->include_deleted))
         return tg_fail(p->msg, TG_INVALID,
                        "for_backup needs format=arrow, and excludes where and include_deleted");
+    if (err == 0)
+        err = get_number(p, "table_id", UINT64_MAX, &request->by_id.table);
+    if (err == 0)
+        err = get_number(p, "partition_id", UINT64_MAX, &request->by_id.partition);
+    if (request->by_id.table != 0 ? !request->for_backup || request->bound.at != READ_VERSION
+                                  : request->by_id.partition != 0)
+        return tg_fail(p->msg, TG_INVALID,
+                       "table_id needs for_backup and version, and partition_id needs table_id");
     return err;
 }
 
@@ -395,7 +403,7 @@ static int get_all(struct parser *p, struct read_request *request)
 
 const char *const *read_request_parameters(enum read_kind kind, size_t *count)
 {
-    static const char *const scan[] = {ROW_PARAMETERS, "for_backup"};
+    static const char *const scan[] = {ROW_PARAMETERS, "for_backup", "table_id", "partition_id"};
     static const char *const get[] = {ROW_PARAMETERS, "key"};
     static const char *const range[] = {ROW_PARAMETERS, "from", "to"};
     static const char *const changes[] = {COMMON_PARAMETERS, "after", "until", "token",
@@ -470,6 +478,8 @@ void read_request_point(const struct read_request *request, struct msg_read_poin
     memcpy(message->table, request->table, sizeof message->table);
     message->bound = request->bound;
     message->local = request->local;
+    if (request->by_id.table != 0)
+        message->by_id = request->by_id;
     message->with_changes = request->kind == READ_CHANGES;
     message->after = request->after;
     if (request->mode == FEED_NET || request->mode == FEED_KEYS)

@@ -642,7 +642,7 @@ static void resolve(struct read_work *work)
     TG_CHECK(loop_is_current_thread(work->service->loop));
     read_request_point(work->request, &message);
     message.read_epoch = read_pins_epoch(work->service->pins);
-    message.wants_lease = may_share && !message.with_changes &&
+    message.wants_lease = may_share && !message.with_changes && message.by_id.table == 0 &&
                           (message.bound.at == READ_VERSION || message.bound.at == READ_TIME);
     message.wants_outline = message.wants_outline && !work->outlined;
     message.ranges = work->ranges;

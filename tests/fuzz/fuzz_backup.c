@@ -36,7 +36,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     input = slice_of(data, size);
     if (backup_get_manifest(&storage, &manifest, NULL) == 0)
-        backup_verify(&storage, &manifest, NULL, NULL);
+        backup_verify(&storage, &manifest, NULL, NULL, NULL);
     json_doc_close(manifest.doc);
     return 0;
 }

@@ -209,7 +209,7 @@ def test_labels_match_the_rows(cluster):
     assert c.load("t", "a\tb\n", {"label": "aborted"})["Status"] == "Fail"
     with background.Loads(c, "t", threads=1) as loads:
         loads.wait_progress()
-        with proxy(c, once("_hold", loads.wait_progress)) as url:
+        with proxy(c, once("/d/_backup", loads.wait_progress)) as url:
             assert "not visible yet: pending" in backup(url, "create", folder, "-D", "d")
     backup(c.address(), "restore", folder, "-D", "e")
 
@@ -225,8 +225,8 @@ def test_labels_match_the_rows(cluster):
 
 
 @pytest.mark.long
-def test_changes_during_a_backup(cluster):
-    c, folder = start(cluster, coordinator=tide.AGGRESSIVE_EXPIRY)
+def test_changes_during_a_backup_at_level_2(cluster):
+    c, folder = start(cluster, coordinator=[*tide.AGGRESSIVE_EXPIRY, "hold_feature_level=true"])
     c.create_table("a", "k INT, v INT")
     c.sql("CREATE TABLE d.b (k INT, v INT) PARTITION BY LIST(k) (PARTITION p VALUES IN (1))")
 
@@ -245,7 +245,7 @@ def test_changes_during_a_backup(cluster):
         write_both("third")
 
     write_both("first")
-    expire, later = once("/_backup", lambda: write_both("second")), once("/_labels", change)
+    expire, later = once("/d/_backup", lambda: write_both("second")), once("/_labels", change)
     with proxy(c, lambda request: expire(request) or later(request)) as url:
         backup(url, "create", folder, "-D", "d")
     assert call(c, "GET", "d/b/_hold").json()["data"]["holds"] == []
@@ -260,7 +260,7 @@ def test_changes_during_a_backup(cluster):
 
     with proxy(c, once("/_labels", replace)) as url:
         assert "was replaced" in backup(url, "create", f"{folder}2", "-D", "e", status=1)
-    assert "not a complete backup" in backup(c.address(), "verify", f"{folder}2", status=1)
+    assert "table e.a" in backup(c.address(), "verify", f"{folder}2", status=1)
     assert call(c, "GET", "e/b/_hold").json()["data"]["holds"] == []
 
 
@@ -288,12 +288,11 @@ def test_failures(cluster):
     files = json.loads((folder / "manifest.json").read_text())["files"]
     assert sum(file["table"] == "t" for file in files) > 1
     last = folder / files[-1]["name"]
-    intact, requests = last.read_bytes(), []
+    intact = last.read_bytes()
     last.write_bytes(intact[:-1])
-    with proxy(c, requests.append) as url:
-        for verb, *flags in ["verify"], ["restore", "-D", "f"]:
-            assert f"{last.name} is corrupt" in backup(url, verb, folder, *flags, status=1)
-    assert not requests
+    for verb, *flags in ["verify"], ["restore", "-D", "f"]:
+        assert f"{last.name} is corrupt" in backup(c.address(), verb, folder, *flags, status=1)
+    assert databases(c) == {"d", "e"}
     last.write_bytes(intact)
 
     with proxy(c, once("_stream_load", lambda: process.kill())) as url:
@@ -351,7 +350,7 @@ def test_dropped_tables_reverts_and_replication(cluster):
     c.sql('ALTER TABLE d.keys SET ("replication_num" = "2")')
 
     # What counts is the instant of the backup, not the time at which its labels are listed.
-    with proxy(c, once("/_backup", lambda: c.sql("RECOVER TABLE d.gone"))) as url:
+    with proxy(c, once("/d/_backup", lambda: c.sql("RECOVER TABLE d.gone"))) as url:
         backup(url, "create", folder, "-D", "d")
     backup(c.address(), "restore", folder, "-D", "e")
     backup(c.address(), "create", f"{folder}2", "-D", "e")
@@ -377,6 +376,203 @@ def test_dropped_tables_reverts_and_replication(cluster):
         assert (
             tide.request(c.address(), "POST", "/api/f/_labels", body.encode()).json()["code"] != 0
         )
+
+
+def run_script(c, script, db="d"):
+    for statement in script.split(";"):
+        c.sql(statement, db)
+
+
+def copy_database(c, folder):
+    backup(c.address(), "create", folder, "-D", "d", "--retry", 10)
+    backup(c.address(), "restore", folder, "-D", "e", "--retry", 10)
+
+
+def test_sums_that_outgrew_their_types(cluster):
+    c, folder = start(cluster, 1, 2)
+    columns = "k INT, i INT SUM, t TINYINT SUM, d DECIMAL(3,1) SUM, f DOUBLE SUM, s STRING MAX"
+    c.create_table("t", columns, "AGGREGATE", replicas=1, buckets=4)
+    c.create_table("wide", "k INT, d DECIMAL(38,0) SUM, l LARGEINT SUM", "AGGREGATE")
+    rows = "".join(f"{k}\t2000000000\t-128\t99.9\t0.5\ts\n" * k for k in range(9))
+    big = f"1\t{6 * 10**37}\t{2**126 + 1}\n"
+    for _ in range(2):
+        call(c, "POST", "d/t/_compact")
+        c.load_ok("t", rows + "9\t\\N\t-64\t0\t\\N\t\\N\n")
+        c.load_ok("wide", big)
+    c.sql("ALTER TABLE d.t ADD COLUMN added INT SUM DEFAULT '7'")
+    copy_database(c, folder)
+    for db in "de":
+        assert "does not fit" in c.sql("SELECT i FROM t", db, fails=True)
+        for column in "i BIGINT", "t INT", "d DECIMAL(9,1)":
+            c.sql(f"ALTER TABLE t MODIFY COLUMN {column} SUM", db)
+        c.load_ok("wide", big, {"negative": "true"}, db=db)
+        assert c.scan("wide", "&columns=d", db) == [[str(6 * 10**37)]]
+        assert "no wider one" in c.sql("SELECT l FROM wide", db, fails=True)
+    assert c.scan("t", db="e") == c.scan("t")
+    assert c.scan("t")[0] == ["1", "4000000000", "-256", "199.8", "1", "s", "7"]
+
+
+@pytest.mark.long
+def test_definitions_that_only_alter_can_make(cluster):
+    c, folder = start(cluster, 3)
+    for table in "a_", "b_":  # together they need more than one response
+        c.create_table(table, "k INT, gone INT, s STRING")
+        c.sql(f"ALTER TABLE d.{table} DROP COLUMN gone")
+        for i in range(8):
+            added = ", ".join(f"c{i}_{j} INT COMMENT '{'x' * 4000}'" for j in range(60))
+            c.sql(f"ALTER TABLE d.{table} ADD COLUMN ({added})")
+        c.sql(f"CREATE INDEX i ON d.{table} (concat({', '.join('s' * 70)})) USING INVERTED")
+        c.sql(f"ALTER TABLE d.{table} RENAME COLUMN s {'s' * 64}")
+        c.sql(f"INSERT INTO d.{table} (k, c7_59) VALUES (1, 2)")
+    copy_database(c, folder)
+    assert (folder / "manifest.json").stat().st_size > 8 << 20
+    leader = c.leader()
+    leader.kill()
+    leader.start()
+    c.leader()
+    assert contents(c, "e") == contents(c, "d")
+
+
+@pytest.mark.slow
+def test_row_that_only_partial_updates_can_make(cluster):
+    c, folder = start(cluster)
+    names = [f"c{i}" for i in range(34)]
+    c.sql(f"CREATE TABLE d.t (k INT PRIMARY KEY, {', '.join(f'{n} STRING' for n in names)})")
+    for name in names:
+        c.load_ok("t", f"1\t{'x' * 2**20}\n", {"partial_columns": "true", "columns": f"k,{name}"})
+    copy_database(c, folder)
+    assert c.sql("SELECT length(c0), length(c33) FROM e.t")["data"] == [[2**20] * 2]
+
+
+@pytest.mark.long
+def test_unusual_views_names_and_tombstones(cluster):
+    c, folder = start(cluster)
+    for name in "..", "_table", "t@version=1", "a%2F?b#":
+        run_script(c, f"CREATE TABLE `{name}` (k INT); INSERT INTO `{name}` VALUES (1)")
+    run_script(
+        c,
+        """CREATE TABLE t (k INT, s INT, e ENUM('a') NOT NULL MYSQL, t TIME NOT NULL MYSQL,
+            id BIGINT NOT NULL AUTO_INCREMENT) UNIQUE KEY(k)
+            PROPERTIES ("function_column.sequence_col" = "s");
+        INSERT INTO t (k, s, e, t) VALUES (2, NULL, 'a', '1:00:00');
+        CREATE VIEW past AS SELECT * FROM t FOR TIME AS OF now(6) + INTERVAL floor(rand()) SECOND;
+        CREATE TABLE gone (k INT); CREATE VIEW orphan AS SELECT k, '' FROM gone; DROP TABLE gone""",
+    )
+    c.load_ok("t", "1\t1\n", {"columns": "k,s", "merge_type": "DELETE"})
+    copy_database(c, folder)
+    for view in "past", "orphan":
+        show = f"SHOW CREATE VIEW {view}"
+        assert c.sql(show, "e")["data"] == c.sql(show, "d")["data"]
+        run_script(c, f"DROP VIEW d.{view}; DROP VIEW e.{view}")
+    assert contents(c, "e") == contents(c, "d")
+
+
+@pytest.mark.long
+def test_readers_cannot_take_all_holds(cluster):
+    c, folder = start(cluster, coordinator=tide.AGGRESSIVE_EXPIRY)
+    run_script(c, "CREATE TABLE t (k INT); INSERT INTO t VALUES (1)")
+    run_script(c, "CREATE USER ann IDENTIFIED BY 'pw'; GRANT SELECT_PRIV ON d.* TO ann")
+    ann = {"Authorization": tide.basic_auth("ann", "pw")}
+    for i in range(512):
+        call(c, "POST", f"d/t/_hold?name=h{i}")
+    for i in range(40):
+        tide.request(c.address(), "GET", f"/api/d/_backup?hold=b{i}", None, ann)
+    assert "too many holds" in c.sql("CREATE HOLD more ON d.t", fails=True)
+    with proxy(c, once("/_labels", lambda: c.sql("DROP TABLE d.t"))) as url:
+        assert "d.t: 1 row" in backup(url, "create", folder, "-D", "d")
+
+
+def test_tables_are_replaced_during_a_backup(cluster):
+    c, folder = start(cluster, coordinator=[*tide.AGGRESSIVE_EXPIRY, "recycle_bin_keep_s=0"])
+    for i, table in enumerate("abcde"):
+        c.sql(f"CREATE TABLE d.{table} (k INT) AUTO PARTITION BY LIST(k) ()")
+        c.load_ok(table, f"{i}\n", {"label": table})
+    expected = contents(c, "d")
+    script = """ALTER TABLE a REPLACE WITH TABLE b; RENAME TABLE c TO old, d TO c; DROP TABLE old;
+        CREATE TABLE d (k INT); INSERT INTO d VALUES (9); TRUNCATE TABLE e; CLEAN TABLE e KEEP 1;
+        DROP DATABASE d FORCE; CREATE DATABASE d; CREATE TABLE a (k INT)"""
+    with proxy(c, once("/d/_backup", lambda: run_script(c, script))) as url:
+        backup(url, "create", folder, "-D", "d")
+    backup(c.address(), "restore", folder, "-D", "e")
+    assert contents(c, "e") == expected
+    assert c.load_state("c", "e") == "VISIBLE"
+
+    # An id gives no access to a dropped table without a hold, nor with a grant on another table.
+    run_script(c, "CREATE USER ann IDENTIFIED BY 'pw'; GRANT SELECT_PRIV ON e.b TO ann")
+    dropped = json.loads((folder / "manifest.json").read_text())["snapshot"]["tables"][0]["id"]
+    live = call(c, "GET", "e/_backup").json()["data"]["tables"][0]["id"]
+    ann = {"Authorization": tide.basic_auth("ann", "pw")}
+    for table, headers, status in (live, {}, 200), (live, ann, 404), (dropped, {}, 404):
+        path = f"/api/e/b/_scan?format=arrow&for_backup=true&version=1&table_id={table}"
+        assert tide.request(c.address(), "GET", path, None, headers).status == status
+
+
+def test_an_object_that_fails_is_left_out(cluster):
+    c, folder = start(cluster)
+    for table in "purged", "damaged", "good":
+        c.sql(f"CREATE TABLE d.{table} (k INT) AUTO PARTITION BY LIST(k) ()")
+        c.load_ok(table, "1\n2\n", {"label": table})
+    purge = once("/_scan", lambda: run_script(c, "DROP TABLE purged; PURGE TABLE purged"))
+    with proxy(c, purge) as url:
+        assert "table d.purged" in backup(url, "create", folder, "-D", "d", status=1)
+    assert "table d.purged" in backup(c.address(), "verify", folder, status=1)
+    assert call(c, "GET", "d/good/_hold").json()["data"]["holds"] == []
+    files = json.loads((folder / "manifest.json").read_text())["files"]
+    (folder / [file["name"] for file in files if file["table"] == "damaged"][1]).unlink()
+    for verb, *flags in ["verify"], ["restore", "-D", "e"]:
+        output = backup(c.address(), verb, folder, *flags, status=1)
+        assert re.findall(r"table \w\.(\w+)", output) == ["purged", "damaged"]
+    assert contents(c, "e") == {"good": contents(c, "d")["good"]}
+    for label in "purged", "damaged":
+        assert c.load("good", "1\n", {"label": label}, "e")["Status"] == "Fail"
+
+
+@pytest.mark.long
+def test_ids_and_tokens_of_another_cluster_are_refused(cluster):
+    c, folder = start(cluster)
+    c.create_table("t", "k INT")
+    ids = [c.load_ok("t", "1\n", {"label": f"l{i}"})["TxnId"] for i in range(3)]
+    ids.append(c.load_ok("t", "2\n", {"two_phase_commit": "true"})["TxnId"])
+    backup(c.address(), "create", folder, "--all")
+    feeds = []
+    # Two clusters restore one backup, and a third restores that of the second.
+    for i, source in enumerate([folder, folder, f"{folder}1"]):
+        ids.append(c.load_ok("t", "3\n")["TxnId"])
+        for feed in "d/t/_changes", "d/_changes":
+            token = call(c, "GET", f"{feed}?after=earliest").headers["x-tidegate-token"]
+            feeds.append(f"/api/{feed}?token={token}")
+        c = cluster(coordinator=tide.AGGRESSIVE_EXPIRY)
+        if i == 1:
+            run_script(c, "CREATE DATABASE e; CREATE TABLE t (k INT)", "e")
+            own = c.load_ok("t", "1\n", {"two_phase_commit": "true"}, db="e")["TxnId"]
+        backup(c.address(), "restore", source, *(["--only", "d"] if i == 1 else ["--all"]))
+        for _ in range(6):
+            assert 2**39 < c.load_ok("t", "4\n")["TxnId"] < 2**53
+        for txn in ids:
+            commit = {"txn_operation": "commit", "txn_id": txn}
+            response = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", commit)
+            assert f"transaction [{txn}] not found" in response.json()["msg"]
+        for feed in feeds:
+            response = tide.request(c.address(), "GET", feed)
+            assert response.status in (400, 404) and "to another" in response.text()
+        assert c.load_state("l0") == "VISIBLE"
+        if i == 1:
+            backup(c.address(), "create", f"{folder}1", "--all")
+            c.commit(own, db="e")
+
+
+@pytest.mark.long
+def test_labels_are_listed_across_a_recovery(cluster):
+    c, folder = start(cluster)
+    call(c, "POST", "d/_labels", "before")
+    (node,) = c.coordinators
+    node.kill()
+    tide.run("tidegate-coordinator", "--config", node.conf, "--recover-alone", "--accept-loss")
+    node.start()
+    c.leader()
+    call(c, "POST", "d/_labels", "after")
+    assert call(c, "GET", "d/_labels?first_txn=1").json()["data"]["next_txn"] > 2**28
+    assert "labels 2" in backup(c.address(), "create", folder, "-D", "d")
 
 
 def add_users(c):
@@ -427,7 +623,7 @@ def test_whole_cluster_under_loads(cluster):
                 loads.wait_progress()
                 c.sql("DROP USER ann")
 
-            with proxy(c, once("/api/_backup", go_on)) as url:
+            with proxy(c, once("/api/_backup?", go_on)) as url:
                 assert "databases 3, users 2, jobs 1" in backup(url, "create", folder, "--all")
         assert not loads.failed and not loads.unknown
         assert {path.stat().st_mode & 0o777 for path in folder.iterdir()} == {0o600}
@@ -464,7 +660,7 @@ def test_whole_cluster_under_loads(cluster):
     assert "ADMIN_PRIV" in backup(new.address(), "create", f"{folder}2", *flags, status=1)
     events = call(new, "GET", "_audit").json()["data"]["events"]
     details = {event["action"]: event["detail"] for event in events}
-    assert {"create_table", "create_user", "grant", "set_time_zone"} <= set(details)
+    assert {"table_import", "create_user", "grant", "set_time_zone"} <= set(details)
     assert details["cluster_restore"] == "a b, d, e" and details["job_import"] == "open"
     assert SECRET not in str(events) + output + new.leader().log()
     assert "cluster_backup" in call(c, "GET", "_audit?limit=1000").text()

@@ -90,7 +90,7 @@ def c(cluster):
 ROUTES = {
     "public": "/ /ui/ metrics bootstrap health live ready _load_error_log",
     "login": "backends frontends status query ui _whoami _tables _transactions _load_errors "
-    "GET:_recycle_bin config /iceberg/v1/namespaces",
+    "GET:_recycle_bin config _backup_piece _backup_hold /iceberg/v1/namespaces",
     "any": "_schema _timeline get_load_state enable_light_schema_change GET:_savepoint GET:_hold "
     "GET:_replication namespaces /iceberg/v1/namespaces/{db}/tables",
     "SELECT": "_scan _get _range _changes _history _count _hold _query_plan tables",
@@ -102,7 +102,7 @@ ROUTES = {
     "DROP *": "/api/{db}/_recover /api/{db}/_purge",
     "LOAD ALTER": "_restore _revert",
     "ADMIN": "cluster coordinators nodes state _replicas _declare_lost _tablets _rowsets _scrub "
-    "_labels _load_stats _recycle_bin _audit /api/_backup _job _finish_restore",
+    "_labels _load_stats _recycle_bin _audit /api/_backup _job _finish_restore _table _skip_ids",
 }
 
 STATEMENTS = {

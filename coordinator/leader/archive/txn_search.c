@@ -168,7 +168,7 @@ static bool search_memory(struct search *s, const struct state *state)
         return s->lowest_id < query->id + query->limit;
     }
     for (uint32_t page = txns->by_id.page_count; page-- > 0;) {
-        for (uint32_t i = TXN_PAGE; txns->by_id.pages[page] != NULL && i > 0; i--)
+        for (uint32_t i = TXN_PAGE; i > 0; i--)
             copy_if_match(s, txns->by_id.pages[page]->txns[i - 1]);
     }
     return !query->unfinished_only && filter->count > 0;

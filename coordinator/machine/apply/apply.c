@@ -92,7 +92,8 @@ void state_apply(struct state *state, const struct command *command, struct appl
             .key = *key, .table = result->table, .txn = result->txn, .time_us = result->time_us};
     /* Loads add partitions without a key. */
     if (result->err == 0 && !result->repeated &&
-        (key != NULL || command->type == COMMAND_PARTITION_ADD))
+        (key != NULL || command->type == COMMAND_PARTITION_ADD ||
+         command->type == COMMAND_BACKUP_HOLD))
         state->growth_steps++;
     if (result->err == 0)
         load_leases_end_after(state, command, state->catalog.lagging_count > lagging);
@@ -152,6 +153,8 @@ uint64_t state_estimate_work(const struct state *state, const struct command *co
     case COMMAND_PARTITION_ADD:
     case COMMAND_LOAD_JOB_COMMIT:
     case COMMAND_RECYCLE_EXPIRE:
+    case COMMAND_BACKUP_HOLD:
+    case COMMAND_BACKUP_RENEW:
         return BATCH_WORK_MAX;
     default: /* Statements are rare, and many of them visit a whole table. */
         return command_statement_key(command) != NULL ? BATCH_WORK_MAX : 0;

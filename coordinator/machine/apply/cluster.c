@@ -121,6 +121,9 @@ int apply_recover(struct state *state, const struct command_recover *command,
                             &state->read_epoch,     &state->participants.next_epoch};
 
     (void)result;
+    if (state->feature_level >= 3)
+        id_skips_add(&state->txn_skips,
+                     (struct id_skip){state->next_txn, state->next_txn + command->skipped_ids});
     for (size_t i = 0; i < sizeof counters / sizeof counters[0]; i++)
         *counters[i] += command->skipped_ids;
     for (struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {

@@ -258,6 +258,8 @@ bool command_changes_past_reads(const struct command *command)
     case COMMAND_ARCHIVE_EXPIRE:
     case COMMAND_AUDIT:
     case COMMAND_HOLD_SET:
+    case COMMAND_BACKUP_HOLD:
+    case COMMAND_BACKUP_RENEW:
     case COMMAND_LOAD_JOB_ADVANCE:
     case COMMAND_EXPORT_ADVANCE:
         return false;

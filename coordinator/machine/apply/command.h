@@ -27,6 +27,9 @@
 #include "coordinator/machine/state/request_key.h"
 
 enum { BATCH_COMMANDS_MAX = 4096, BATCH_BYTES_MAX = 256 * 1024, COMMAND_REASON_BYTES = 256 };
+/* From feature level 3, a command that imports a table or a job may be this large, because
+ * a backup has what many commands have built up. Such a command is alone in its batch. */
+enum { COMMAND_LARGE_BYTES_MAX = 6 * 1024 * 1024 };
 
 /* ---- Cluster and membership ---- */
 
@@ -61,6 +64,18 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
 /* RECOVER is written by --recover-alone: participants and clients may have seen entries that this log
  * lacks. It skips the ids that those can have used, and has every replica verified. */
 #define COMMAND_RECOVER_FIELDS(F) F(UINT(uint32_t), skipped_ids)
+
+/* SKIP_IDS raises the counters far above those of the cluster that a backup is from. */
+#define COMMAND_SKIP_IDS_FIELDS(F)                                                           \
+    F(UINT(txn_id), next_txn)                                                                \
+    F(UINT(uint64_t), next_object) /* above its databases, tables, partitions and tablets */ \
+    F(UINT(uint64_t), random)
+
+/* BACKUP_HOLD gives every table a hold of its latest version. BACKUP_RENEW renews those holds. */
+#define COMMAND_BACKUP_HOLD_FIELDS(F)                           \
+    F(CHARS(NAME_BYTES), name)                                  \
+    F(UINT(db_id), db)             /* BACKUP_HOLD: 0 for all */ \
+    F(UINT(table_id), first_table) /* BACKUP_RENEW drops the holds of lower ids */
 
 /* PARTICIPANT_REGISTER starts a new epoch of a participant. PARTICIPANT_REJOIN does so for one whose data
  * directory is lost or outdated; its replicas lag until they are verified. */
@@ -169,7 +184,8 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(ADDED(RECORD(dynamic_properties)), dynamic)                                             \
     F(ADDED(RECORD(partition_map)), window) /* the dynamic partitions for the current date */ \
     F(ADDED(RECORD(index_list)), indexes)                                                     \
-    F(SINCE(2, BOOL), replication_grows)
+    F(SINCE(2, BOOL), replication_grows)                                                      \
+    F(SINCE(3, BOOL), is_import)
 
 /* Adds, drops or truncates partitions, all or none. The last two use only their names and, if set,
  * their ids. */
@@ -492,6 +508,11 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(SET_TIME_ZONE, 170, time_zone, apply_set_time_zone, 2, STATEMENT(time_zone))             \
     BODY(recover, COMMAND_RECOVER_FIELDS, )                                                        \
         X(RECOVER, 71, recover, apply_recover, 1)                                                  \
+    BODY(skip_ids, COMMAND_SKIP_IDS_FIELDS, )                                                      \
+        X(SKIP_IDS, 212, skip_ids, apply_skip_ids, 3)                                              \
+    BODY(backup_hold, COMMAND_BACKUP_HOLD_FIELDS, )                                                \
+        X(BACKUP_HOLD, 213, backup_hold, apply_backup_hold, 3)                                     \
+        X(BACKUP_RENEW, 214, backup_hold, apply_backup_renew, 3, FREES_SPACE)                      \
     BODY(feature_level, COMMAND_FEATURE_LEVEL_FIELDS, )                                            \
         X(RAISE_FEATURE_LEVEL, 79, feature_level, apply_raise_feature_level, 1)                    \
     BODY(participant, COMMAND_PARTICIPANT_FIELDS, )                                                          \

@@ -101,7 +101,7 @@ int export_check_new(const struct state *state, const struct job *job, struct tg
                        "could not export table %s: it has a row TTL, and " TTL_REASON
                        "; drop old partitions instead",
                        table->name);
-    if (table->retention.hold_count == HOLDS_MAX)
+    if (table->retention.hold_count >= HOLDS_MAX)
         return tg_fail(msg, TG_REFUSED, "table %s has too many holds (limit %d); drop one first",
                        table->name, HOLDS_MAX);
     return export_check_location(state, job, msg);

@@ -115,22 +115,25 @@ static void begin_attempt(struct state *state, struct database *db, struct job *
     job->txn = txn->id;
 }
 
-static bool can_add(const struct state *state, const char *owner)
+/* Jobs from a backup got their shares in another order, and may have lost their owners. */
+static bool can_add(const struct state *state, const char *owner, bool is_import)
 {
     const struct jobs *jobs = &state->jobs;
     uint32_t held = 0;
 
+    if (is_import && state->feature_level >= 3)
+        return jobs->count < JOBS_MAX;
     for (uint32_t i = 0; i < jobs->count; i++)
         held += state_replays_level_1(state) || strcmp(jobs->list[i].owner, owner) == 0;
     return fair_share_available(JOBS_LIMIT, jobs->count, held) > 0;
 }
 
 static int check_new_job(const struct state *state, const struct job *job,
-                         const struct database *db, struct tg_errmsg *msg)
+                         const struct database *db, bool is_import, struct tg_errmsg *msg)
 {
     if (db == NULL || db->id == SYSTEM_DB_ID)
         return tg_fail(msg, TG_NOT_FOUND, "the database was dropped or is read-only");
-    if (!can_add(state, job->owner))
+    if (!can_add(state, job->owner, is_import))
         return tg_fail(msg, TG_LIMIT,
                        "the cluster already has %u load jobs; stop some or wait for them to finish",
                        state->jobs.count);
@@ -165,7 +168,7 @@ int apply_load_job_create(struct state *state, const struct command_job *command
                           struct apply_result *result)
 {
     const struct database *db = catalog_database_by_id(&state->catalog, command->job.db);
-    int err = check_new_job(state, &command->job, db, &result->msg);
+    int err = check_new_job(state, &command->job, db, false, &result->msg);
     if (err == 0)
         err = command->job.kind == BROKER_LOAD ? begin_first_attempt(state, db, command, result)
                                                : check_name(state, &command->job, db, &result->msg);
@@ -207,7 +210,7 @@ int apply_load_job_import(struct state *state, const struct command_job *command
     result->repeated = old != NULL && is_import_of(old, *given);
     if (result->repeated)
         return 0;
-    int err = check_new_job(state, given, db, &result->msg);
+    int err = check_new_job(state, given, db, true, &result->msg);
     if (err != 0 || (err = check_name(state, given, db, &result->msg)) != 0)
         return err;
     if (given->kind == BROKER_LOAD) {

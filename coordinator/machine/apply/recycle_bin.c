@@ -17,6 +17,7 @@
 #include "coordinator/machine/apply/names.h"
 #include "coordinator/machine/apply/restore.h"
 #include "coordinator/machine/apply/txn_transition.h"
+#include "coordinator/machine/state/backup_holds.h"
 #include "coordinator/machine/state/partitions.h"
 #include "coordinator/machine/state/recycle_bin.h"
 
@@ -67,6 +68,10 @@ static void purge_database(struct state *state, struct database *database)
 void recycle_database(struct state *state, struct database *database, uint64_t time_us,
                       uint32_t keep_s)
 {
+    for (const struct table *table = state->catalog.tables;
+         table != NULL && keep_s < BACKUP_HOLD_TTL_S; table = table->hh.next)
+        if (table->db == database->id && !table->purged && backup_holds_table(state, table, NULL))
+            keep_s = BACKUP_HOLD_TTL_S;
     if (keep_s == 0) {
         purge_database(state, database);
         return;
@@ -78,6 +83,8 @@ void recycle_database(struct state *state, struct database *database, uint64_t t
 
 void recycle_table(struct state *state, struct table *table, uint64_t time_us, uint32_t keep_s)
 {
+    if (keep_s < BACKUP_HOLD_TTL_S && backup_holds_table(state, table, NULL))
+        keep_s = BACKUP_HOLD_TTL_S;
     if (keep_s == 0) {
         purge_table(state, table);
         return;

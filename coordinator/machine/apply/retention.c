@@ -123,7 +123,7 @@ int apply_hold_set(struct state *state, const struct command_keep *command,
     struct hold hold = {.version = table->visible, .ttl_s = HOLD_TTL_S_DEFAULT};
     if (existing != NULL)
         hold = *existing;
-    else if (retention->hold_count == HOLDS_MAX)
+    else if (retention->hold_count >= HOLDS_MAX)
         return tg_fail(&result->msg, TG_REFUSED,
                        "table %s has too many holds (limit %d); drop one first", table->name,
                        HOLDS_MAX);

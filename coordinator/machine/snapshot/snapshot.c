@@ -53,7 +53,8 @@ static bool validate_header(void *record)
     F(ADDED(UINT(txn_id)), txns.expired)                \
     F(ADDED(UINT(uint64_t)), timeline.expired_us)       \
     F(ADDED(RECORD(log_gaps)), gaps)                    \
-    F(ADDED(RECORD(name_history)), names)
+    F(ADDED(RECORD(name_history)), names)               \
+    F(ADDED(RECORD(id_skips)), txn_skips)
 static RECORD_DEFINE_AS(header_record, struct state, HEADER_FIELDS, .validate = validate_header);
 
 /* ---- Participants and coordinators: an array of a few fields, then one record per node ---- */

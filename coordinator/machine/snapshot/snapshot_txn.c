@@ -10,8 +10,6 @@
 #include "common/codec/msgpack.h"
 
 enum { TABLE_PARTS = 7 };
-/* Bounds the id index that a corrupt snapshot can make us allocate. */
-#define ID_SPAN_MAX (UINT64_C(1) << 34)
 
 static void encode_list(const struct txn_list *list, struct buf *out)
 {
@@ -39,10 +37,6 @@ static bool is_consistent(const struct state *state, const struct txn *txn,
                           const struct txn_list *list)
 {
     if (txn->id >= state->next_txn || txn_table_find(&state->txns, txn->id) != NULL)
-        return false;
-    const struct txn_ids *ids = &state->txns.by_id;
-    uint64_t first = ids->first_page * TXN_PAGE;
-    if (ids->page_count > 0 && (txn->id > first + ID_SPAN_MAX || txn->id + ID_SPAN_MAX < first))
         return false;
     if (list == &state->txns.open)
         return (txn->state == TXN_PREPARE || txn->state == TXN_PRECOMMITTED) &&

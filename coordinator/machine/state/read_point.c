@@ -11,6 +11,7 @@
 #include "common/base/log.h"
 #include "common/base/time_text.h"
 #include "common/catalog/key_prefix.h"
+#include "coordinator/machine/state/backup_holds.h"
 #include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/table_schemas.h"
 #include "coordinator/machine/state/views.h"
@@ -356,6 +357,8 @@ static int fill_partitions(const struct table *table, const struct msg_read_poin
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
 
+        if (message->by_id.partition != 0 && message->by_id.partition != partition->id)
+            continue;
         if (high.len > 0 && !partition_overlaps(partition, buf_slice(&low), buf_slice(&high)))
             continue;
         if (ranges->is_set && !partition_overlaps_any(partition, ranges->bounds, ranges->count))
@@ -404,17 +407,34 @@ static uint64_t time_of_read(const struct read_bound *bound, uint64_t version_us
     return bound->at == READ_LATEST ? now_us : version_us;
 }
 
+static int find_table(const struct state *state, const struct msg_read_point *message,
+                      struct table **table, struct tg_errmsg *msg)
+{
+    const struct read_by_id *ids = &message->by_id;
+    struct database *database;
+    int err;
+
+    if (ids->table == 0) {
+        err = catalog_find_any_db(&state->catalog, message->db, &database, msg);
+        if (err == 0 && message->bound.at == READ_TIME &&
+            views_find(database, message->table) != NULL)
+            err = name_history_check(&state->names, database, message->table, message->bound.value,
+                                     msg);
+        return err != 0 ? err : catalog_find_table(database, message->table, table, msg);
+    }
+    err = backup_find_table(state, ids->table, ids->user, table, msg);
+    if (err == 0 && ids->partition != 0 &&
+        partition_by_id(&(*table)->partitions, ids->partition) == NULL)
+        return tg_fail(msg, TG_NOT_FOUND, "table %s has no partition %" PRIu64, (*table)->name,
+                       ids->partition);
+    return err;
+}
+
 int catalog_read_point(const struct state *state, const struct msg_read_point *message,
                        uint64_t now_us, struct msg_read_point_reply *reply, struct tg_errmsg *msg)
 {
-    struct database *database;
-    struct table *table;
-    int err = catalog_find_any_db(&state->catalog, message->db, &database, msg);
-    if (err == 0 && message->bound.at == READ_TIME && views_find(database, message->table) != NULL)
-        err =
-            name_history_check(&state->names, database, message->table, message->bound.value, msg);
-    if (err == 0)
-        err = catalog_find_table(database, message->table, &table, msg);
+    struct table *table = NULL;
+    int err = find_table(state, message, &table, msg);
     if (err == 0)
         err = resolve(state, table, message->bound, false, now_us, &reply->version, msg);
     if (err == 0 && message->with_changes)

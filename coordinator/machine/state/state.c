@@ -40,6 +40,7 @@ void state_close(struct state *state)
     record_close(jobs_record, &state->jobs);
     record_close(name_history_record, &state->names);
     record_close(load_leases_record, &state->load_leases);
+    record_close(id_skips_record, &state->txn_skips);
     memset(state, 0, sizeof *state);
 }
 

@@ -18,6 +18,7 @@
 #include "coordinator/machine/state/age_map.h"
 #include "coordinator/machine/state/catalog.h"
 #include "coordinator/machine/state/coordinators.h"
+#include "coordinator/machine/state/id_skips.h"
 #include "coordinator/machine/state/jobs.h"
 #include "coordinator/machine/state/load_leases.h"
 #include "coordinator/machine/state/log_gaps.h"
@@ -52,8 +53,9 @@ struct state {
     txn_id txn_low_water;   /* all lower transactions are finished */
     uint64_t next_db, next_table, next_partition, next_tablet, next_txn, next_rowset;
     struct age_map ages;
-    struct age_map txn_ages; /* the same for transaction ids, from feature level 2 */
-    struct log_gaps gaps;    /* from feature level 2 */
+    struct age_map txn_ages;   /* the same for transaction ids, from feature level 2 */
+    struct log_gaps gaps;      /* from feature level 2 */
+    struct id_skips txn_skips; /* from feature level 3 */
     struct state_limits limits;
     struct participants participants;
     struct coordinators coordinators;

@@ -16,6 +16,7 @@ enum {
     HOLD_TTL_S_DEFAULT = 24 * 3600,
     SAVEPOINTS_MAX = 512, /* this and the following are per table */
     HOLDS_MAX = 512,
+    HOLDS_RESERVED = 32, /* further ones, for backups */
     RESTORES_MAX = 4096,
     REVERTS_MAX = 4096,
     ACTIONS_PER_KIND_MAX = 32
@@ -31,12 +32,13 @@ enum {
 RECORD_DECLARE(savepoint, SAVEPOINT_FIELDS);
 
 /* Keeps a version, all later ones and their changes for a consumer of the change feed. */
-#define HOLD_FIELDS(F)                                      \
-    F(CHARS(NAME_BYTES), name)                              \
-    F(UINT(version_t), version)                             \
-    F(UINT(uint32_t), ttl_s)                                \
-    F(UINT(uint64_t), expires_ms)     /* in elapsed time */ \
-    F(ADDED(CHARS(NAME_BYTES)), user) /* who created it; empty if scans share it */
+#define HOLD_FIELDS(F)                                                              \
+    F(CHARS(NAME_BYTES), name)                                                      \
+    F(UINT(version_t), version)                                                     \
+    F(UINT(uint32_t), ttl_s)                                                        \
+    F(UINT(uint64_t), expires_ms)     /* in elapsed time */                         \
+    F(ADDED(CHARS(NAME_BYTES)), user) /* who created it; empty if scans share it */ \
+    F(ADDED(BOOL), for_backup)        /* see backup_holds.h */
 RECORD_DECLARE(hold, HOLD_FIELDS);
 
 /* `version` has the content of `parent`, which is stored for as long as the version is in changelogs. */
@@ -101,7 +103,7 @@ RECORD_DECLARE(table_action, TABLE_ACTION_FIELDS);
     F(UINT(uint64_t), read_epoch) /* the state's, when a version last expired */                             \
     F(RECORD(retention), issued)                                                                             \
     F(LIST(RECORD(savepoint), savepoint_count, SAVEPOINTS_MAX), savepoints)                                  \
-    F(LIST(RECORD(hold), hold_count, HOLDS_MAX), holds)                                                      \
+    F(LIST(RECORD(hold), hold_count, HOLDS_MAX + HOLDS_RESERVED), holds)                                     \
     F(LIST(RECORD(table_action), action_count, (ACTION_KINDS)*ACTIONS_PER_KIND_MAX), actions)                \
     /* The restores above issued.horizon. */                                                                 \
     F(ADDED(LIST(RECORD(restore), restore_count, RESTORES_MAX)), restores)                                   \

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/search.h"
 
 void txn_ids_close(struct txn_ids *ids)
 {
@@ -15,86 +16,64 @@ void txn_ids_close(struct txn_ids *ids)
     *ids = (struct txn_ids){0};
 }
 
+/* The position of the page of this id, or of the next one. */
+static uint32_t seek_page(const struct txn_ids *ids, txn_id id)
+{
+    uint32_t at;
+
+    BINARY_SEARCH(at, ids->page_count, ids->pages[at]->number < id / TXN_PAGE);
+    return at;
+}
+
+static bool is_page_of(const struct txn_ids *ids, uint32_t at, txn_id id)
+{
+    return at < ids->page_count && ids->pages[at]->number == id / TXN_PAGE;
+}
+
 struct txn *txn_ids_find(const struct txn_ids *ids, txn_id id)
 {
-    uint64_t page = id / TXN_PAGE;
-    if (page < ids->first_page || page - ids->first_page >= ids->page_count)
-        return NULL;
-    const struct txn_page *at = ids->pages[page - ids->first_page];
-    return at == NULL ? NULL : at->txns[id % TXN_PAGE];
+    const uint32_t at = seek_page(ids, id);
+    return is_page_of(ids, at, id) ? ids->pages[at]->txns[id % TXN_PAGE] : NULL;
 }
 
 txn_id txn_ids_next(const struct txn_ids *ids, txn_id from)
 {
-    txn_id id = from / TXN_PAGE < ids->first_page ? ids->first_page * TXN_PAGE : from;
-    while (id / TXN_PAGE - ids->first_page < ids->page_count) {
-        const struct txn_page *page = ids->pages[id / TXN_PAGE - ids->first_page];
-        if (page != NULL && page->txns[id % TXN_PAGE] != NULL)
-            return id;
-        id += page != NULL ? 1 : TXN_PAGE - id % TXN_PAGE;
-    }
+    for (uint32_t at = seek_page(ids, from); at < ids->page_count; at++)
+        for (uint64_t i = is_page_of(ids, at, from) ? from % TXN_PAGE : 0; i < TXN_PAGE; i++)
+            if (ids->pages[at]->txns[i] != NULL)
+                return ids->pages[at]->number * TXN_PAGE + i;
     return UINT64_MAX;
-}
-
-/* Extends the page directory to cover [from, from + count). */
-static void cover(struct txn_ids *ids, uint64_t from, uint64_t count)
-{
-    TG_CHECK(count <= UINT32_MAX / 2);
-    if (count > ids->page_capacity) {
-        uint32_t capacity = ids->page_capacity > 0 ? ids->page_capacity : 16;
-        while (capacity < count)
-            capacity *= 2;
-        ids->pages = tg_must_reallocarray(ids->pages, capacity, sizeof *ids->pages);
-        ids->page_capacity = capacity;
-    }
-    uint64_t front = ids->page_count > 0 ? ids->first_page - from : 0;
-    if (front > 0) {
-        memmove(ids->pages + front, ids->pages, ids->page_count * sizeof *ids->pages);
-        memset(ids->pages, 0, front * sizeof *ids->pages);
-    }
-    uint64_t filled = front + ids->page_count;
-    memset(ids->pages + filled, 0, (count - filled) * sizeof *ids->pages);
-    ids->first_page = from;
-    ids->page_count = (uint32_t)count;
 }
 
 void txn_ids_add(struct txn_ids *ids, txn_id id, struct txn *txn)
 {
-    uint64_t page = id / TXN_PAGE;
-    if (ids->page_count == 0)
-        cover(ids, page, 1);
-    else if (page < ids->first_page)
-        cover(ids, page, ids->first_page + ids->page_count - page);
-    else if (page - ids->first_page >= ids->page_count)
-        cover(ids, ids->first_page, page - ids->first_page + 1);
+    const uint32_t at = seek_page(ids, id);
 
-    struct txn_page **at = &ids->pages[page - ids->first_page];
-    if (*at == NULL)
-        *at = tg_must_calloc(1, sizeof **at);
-    TG_CHECK((*at)->txns[id % TXN_PAGE] == NULL);
-    (*at)->txns[id % TXN_PAGE] = txn;
-    (*at)->count++;
+    if (!is_page_of(ids, at, id)) {
+        if (ids->page_count == ids->page_capacity) {
+            ids->page_capacity = 2 * ids->page_capacity + 16;
+            ids->pages = tg_must_reallocarray(ids->pages, ids->page_capacity, sizeof *ids->pages);
+        }
+        memmove(ids->pages + at + 1, ids->pages + at,
+                (ids->page_count++ - at) * sizeof *ids->pages);
+        ids->pages[at] = tg_must_calloc(1, sizeof **ids->pages);
+        ids->pages[at]->number = id / TXN_PAGE;
+    }
+    TG_CHECK(ids->pages[at]->txns[id % TXN_PAGE] == NULL);
+    ids->pages[at]->txns[id % TXN_PAGE] = txn;
+    ids->pages[at]->count++;
 }
 
 void txn_ids_remove(struct txn_ids *ids, txn_id id)
 {
-    uint64_t page = id / TXN_PAGE;
-    TG_CHECK(txn_ids_find(ids, id) != NULL);
-    struct txn_page **at = &ids->pages[page - ids->first_page];
-    (*at)->txns[id % TXN_PAGE] = NULL;
-    if (--(*at)->count > 0)
-        return;
-    free(*at);
-    *at = NULL;
+    const uint32_t at = seek_page(ids, id);
 
-    uint32_t empty = 0;
-    while (empty < ids->page_count && ids->pages[empty] == NULL)
-        empty++;
-    if (empty == 0)
+    TG_CHECK(txn_ids_find(ids, id) != NULL);
+    ids->pages[at]->txns[id % TXN_PAGE] = NULL;
+    if (--ids->pages[at]->count > 0)
         return;
-    ids->page_count -= empty;
-    ids->first_page += empty;
-    memmove(ids->pages, ids->pages + empty, ids->page_count * sizeof *ids->pages);
+    free(ids->pages[at]);
+    memmove(ids->pages + at, ids->pages + at + 1, (--ids->page_count - at) * sizeof *ids->pages);
 }
 
 void txn_index_close(struct txn_index *index)

@@ -12,17 +12,17 @@
 struct txn;
 
 /* A paged array by id. Ids are assigned in order, so pages fill at the back and empty at the
- * front. */
+ * front. Only pages with a transaction exist, so skipped ids cost nothing. */
 enum { TXN_PAGE = 1024 };
 struct txn_page {
+    uint64_t number; /* id / TXN_PAGE */
     uint32_t count;
     struct txn *txns[TXN_PAGE];
 };
 struct txn_ids {
-    uint64_t first_page; /* page number of pages[0] */
     uint32_t page_count;
     uint32_t page_capacity;
-    struct txn_page **pages; /* NULL for an empty page */
+    struct txn_page **pages; /* ascending */
 };
 
 void txn_ids_close(struct txn_ids *ids);

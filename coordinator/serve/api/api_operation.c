@@ -152,7 +152,8 @@ static void handle(void *ctx, struct http_exchange *exchange, const struct http_
         api_respond_failure(request, TG_INVALID, "database or table name is too long");
     } else if (op->takes_body) {
         request->query.text = http->query;
-        api_request_read(request, QUERY_TEXT_MAX, send_body);
+        api_request_read(
+            request, op->kind == QUERY_TABLE_IMPORT ? QUERY_RECORD_MAX : QUERY_TEXT_MAX, send_body);
     } else {
         send_query(request, slice_str(http->query));
     }

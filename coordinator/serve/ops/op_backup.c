@@ -10,12 +10,40 @@
 
 #include "common/base/base64.h"
 #include "common/base/check.h"
+#include "common/base/random.h"
 #include "common/proto/txn_2pc_response.h"
 #include "common/types/time_zone.h"
+#include "coordinator/machine/state/backup_holds.h"
+#include "coordinator/machine/state/replication.h"
 #include "coordinator/serve/ops/op_call.h"
+#include "coordinator/serve/ops/table_record.h"
 #include "coordinator/serve/ops/table_text.h"
 
-enum { IDS_PER_PAGE = 8192 };
+enum {
+    IDS_PER_PAGE = 8192,
+    /* These bound the turn of the loop that prints a snapshot. */
+    SNAPSHOT_BYTES_MAX = 32 << 20,
+    ADMIN_SNAPSHOT_BYTES_MAX = 256 << 20,
+    PIECE_BYTES = 3 << 20,
+    PIECE_WAIT_MS = 30000 /* for the request of the next piece */
+};
+
+static bool is_admin(const struct op_call *call)
+{
+    return users_allow(&op_state(call)->users, call->user, PRIV_ADMIN, "", "");
+}
+
+/* Tells clusters apart, and is exact in JSON. */
+static uint64_t cluster_number(const struct state *state)
+{
+    return state_log_point(state).cluster >> 11;
+}
+
+static uint64_t next_object(const struct state *state)
+{
+    return MAX(MAX(state->next_db, state->next_table),
+               MAX(state->next_partition, state->next_tablet));
+}
 
 /* Otherwise it belongs to a statement such as ALTER, a rebucketing or a Routine Load. */
 static bool is_from_client(const struct txn *txn)
@@ -46,38 +74,27 @@ static int check_jobs_settled(const struct state *state, struct tg_errmsg *msg)
     return 0;
 }
 
-/* Appends the table's name and the statement that a restore would run, each followed by a NUL. */
-static void append_statement(const struct database *db, const struct table *table, struct buf *out)
+static size_t snapshot_limit(const struct op_call *call)
 {
-    buf_printf(out, "%s.", db->name);
-    buf_append(out, table->name, strlen(table->name) + 1);
-    buf_append_str(out, "CREATE TABLE t");
-    table_text_print_definition(table, out);
-    buf_append_str(out, "PROPERTIES (");
-    table_text_print_properties(table, out);
-    buf_append(out, ")", sizeof ")");
-    TG_CHECK_MEMORY(out->err == 0);
+    return is_admin(call) ? ADMIN_SNAPSHOT_BYTES_MAX : SNAPSHOT_BYTES_MAX;
 }
 
-/* ALTER may have made a table that CREATE refuses. That must not first show during a restore. */
-static int check_restorable(struct op_call *call, struct tg_errmsg *msg)
+static bool has_room(const struct op_call *call)
 {
-    for (size_t at = 0; at < call->text.len;) {
-        const char *name = (const char *)call->text.data + at;
-        const char *text = name + strlen(name) + 1;
-        const size_t len = strlen(text);
-        struct statement stmt;
-        int err =
-            len > BATCH_BYTES_MAX
-                ? tg_fail(msg, TG_TOO_LARGE, "its definition is too long; shorten its comments")
-                : statement_parse(text, len, &stmt, msg);
+    return call->draft.response.len <= SNAPSHOT_BYTES_MAX ||
+           call->draft.response.len <= snapshot_limit(call);
+}
 
-        if (err != 0)
-            return tg_wrap(msg, err, "a restore could not create table %s", name);
-        statement_close(&stmt);
-        at += strlen(name) + len + 2;
-    }
-    return 0;
+static bool skips_unsettled(const struct op_call *call)
+{
+    return op_call_arg(call, "skip_unsettled")->number != 0;
+}
+
+static void print_counters(const struct state *state, struct json_writer *out)
+{
+    json_member_uint(out, "cluster", cluster_number(state));
+    json_member_uint(out, "next_txn", state->next_txn);
+    json_member_uint(out, "next_object", next_object(state));
 }
 
 /* Frees the text. */
@@ -101,6 +118,7 @@ static void print_partitions(const struct table *table, struct json_writer *out)
             continue;
         json_writer_object(out);
         json_member_str(out, "name", partition->name);
+        json_member_uint(out, "id", partition->id);
         json_member_uint(out, "written_version", partition->written);
         if (table->partitions.kind != PARTITION_NONE)
             table_text_print_partition(table, partition, &text);
@@ -110,7 +128,8 @@ static void print_partitions(const struct table *table, struct json_writer *out)
     json_writer_array_end(out);
 }
 
-static void print_table(const struct table *table, struct json_writer *out)
+static void print_table(const struct op_call *call, const struct table *table,
+                        struct json_writer *out)
 {
     struct buf text = BUF_INIT;
 
@@ -130,6 +149,12 @@ static void print_table(const struct table *table, struct json_writer *out)
     print_text(out, "properties", &text);
     table_text_print_dynamic(table, &text);
     print_text(out, "dynamic_properties", &text);
+    table_record_print(table, &text);
+    if (skips_unsettled(call) && table->committed > table->visible)
+        json_member_str(out, "problem", "its last commit is not visible; see SHOW CLUSTER STATUS");
+    else if (text.len + strlen("3 ") > QUERY_RECORD_MAX)
+        json_member_str(out, "problem", "its definition exceeds 6 MiB; shorten its comments");
+    print_text(out, "record", &text);
     print_partitions(table, out);
     json_writer_object_end(out);
 }
@@ -171,12 +196,13 @@ static void print_routine_loads(const struct jobs *jobs, db_id db, struct json_w
 }
 
 /* The member is left out if there are none. */
-static void print_views(const struct database *db, struct json_writer *out)
+static void print_views(const struct op_call *call, const struct database *db,
+                        struct json_writer *out)
 {
     if (db->view_count == 0)
         return;
     json_member_array(out, "views");
-    for (uint32_t i = 0; i < db->view_count && out->out->len <= QUERY_DATA_MAX; i++) {
+    for (uint32_t i = 0; i < db->view_count && has_room(call); i++) {
         struct buf bytes = BUF_INIT, text = BUF_INIT;
 
         record_encode(view_def_record, &db->views[i], &bytes);
@@ -191,15 +217,14 @@ static void print_views(const struct database *db, struct json_writer *out)
     json_writer_array_end(out);
 }
 
-/* Also leaves the statements to check in call->text. */
 static int print_database(struct op_call *call, const struct database *db, struct json_writer *out,
                           struct tg_errmsg *msg)
 {
     const struct state *state = op_state(call);
     const struct txn_table *txns = &state->txns;
-    const txn_id in_memory =
-        txns->by_id.page_count > 0 ? txns->by_id.first_page * TXN_PAGE : state->next_txn;
-    int err = check_settled(state, db->id, msg);
+    const char *hold = op_call_arg(call, "hold")->text;
+    const txn_id in_memory = MIN(txn_ids_next(&txns->by_id, 0), state->next_txn);
+    int err = skips_unsettled(call) ? 0 : check_settled(state, db->id, msg);
 
     if (err != 0)
         return err;
@@ -208,57 +233,119 @@ static int print_database(struct op_call *call, const struct database *db, struc
     json_member_uint(out, "time_us", state->timestamp_us);
     json_member_uint(out, "first_txn",
                      MIN(in_memory, label_filter_lowest_id(&txns->evicted_labels)));
-    json_member_uint(out, "next_txn", state->next_txn);
+    json_member_uint(out, "id", db->id);
+    print_counters(state, out);
     json_member_array(out, "unfinished");
     print_labels_in(&txns->open, db->id, TXN_PRECOMMITTED, out);
     print_labels_in(&txns->publishing, db->id, TXN_COMMITTED, out);
     json_writer_array_end(out);
     print_routine_loads(&state->jobs, db->id, out);
-    print_views(db, out);
+    print_views(call, db, out);
     json_member_array(out, "tables");
-    for (const struct table *t = db->tables; t != NULL && err == 0; t = t->hh_name.next) {
-        print_table(t, out);
-        append_statement(db, t, &call->text);
-        if (out->out->len > QUERY_DATA_MAX)
-            err = tg_fail(msg, TG_TOO_LARGE,
-                          "the definitions of the tables and partitions of %s exceed %d bytes; "
-                          "%s",
-                          call->db[0] != '\0' ? db->name : "the cluster", QUERY_DATA_MAX,
-                          call->db[0] != '\0' ? "split the database"
-                                              : "back up each database by itself");
+    for (const struct table *t = db->tables; t != NULL && has_room(call); t = t->hh_name.next) {
+        if (hold[0] != '\0' && backup_hold_is_due(state, t, 0, hold, call->user))
+            err = tg_fail(msg, TG_BUSY, "table %s was just created; retry later", t->name);
+        print_table(call, t, out);
     }
     json_writer_array_end(out);
     json_writer_object_end(out);
     return err;
 }
 
+/* If the snapshot is too large for a response, keeps it and responds with the number of its pieces. */
 static int respond_backup(struct op_call *call, struct tg_errmsg *msg)
 {
-    (void)msg;
-    op_respond(call, &call->draft.response);
+    struct buf *json = &call->draft.response;
+
+    TG_CHECK_MEMORY(json->err == 0);
+    if (!has_room(call))
+        return tg_fail(msg, TG_TOO_LARGE, "the definitions exceed %zu bytes; %s",
+                       snapshot_limit(call),
+                       !is_admin(call)       ? "back up as an administrator"
+                       : call->db[0] != '\0' ? "split the database"
+                                             : "back up each database by itself");
+    if (json->len > QUERY_DATA_MAX && call->context.waits != NULL) {
+        struct kept_snapshot *kept = &call->context.waits->snapshots[is_admin(call)];
+
+        if (kept->json.len > 0)
+            return tg_fail(msg, TG_BUSY, "another large backup is starting; retry later");
+        *kept = (struct kept_snapshot){.time_us = op_state(call)->timestamp_us,
+                                       .until_ms = op_now_ms(call) + PIECE_WAIT_MS,
+                                       .json = *json};
+        memcpy(kept->user, call->user, sizeof kept->user);
+        buf_init(json);
+        buf_printf(json, "{\"time_us\":%" PRIu64 ",\"pieces\":%zu}", kept->time_us,
+                   howmany(kept->json.len, PIECE_BYTES));
+    }
+    op_respond(call, json);
     return 0;
 }
 
-static int finish_backup(struct op_call *call, op_step *respond, struct tg_errmsg *msg)
+int op_print_backup_piece(const struct op_call *call, struct json_writer *out,
+                          struct tg_errmsg *msg)
 {
-    int err = op_check_size(&call->draft.response, msg);
+    struct op_waits *waits = call->context.waits;
+    struct kept_snapshot *kept = waits != NULL ? &waits->snapshots[is_admin(call)] : NULL;
+    const size_t at = op_call_arg(call, "piece")->number * PIECE_BYTES;
+    struct buf text = BUF_INIT;
 
+    if (kept == NULL || at >= kept->json.len || strcmp(kept->user, call->user) != 0 ||
+        kept->time_us != op_call_arg(call, "time_us")->number)
+        return tg_fail(msg, TG_EXPIRED, "the leader no longer has the snapshot; request a new one");
+    base64_encode(slice_of(kept->json.data + at, MIN(kept->json.len - at, PIECE_BYTES)), &text);
+    json_writer_object(out);
+    print_text(out, "base64", &text);
+    json_writer_object_end(out);
+    kept->until_ms = op_now_ms(call) + PIECE_WAIT_MS;
+    if (at + PIECE_BYTES >= kept->json.len)
+        buf_close(&kept->json);
+    return 0;
+}
+
+/* The holds come first, so that no version or table of the snapshot can be gone. */
+static int hold_and_print(struct op_call *call, db_id db, op_step *print, struct tg_errmsg *msg)
+{
+    struct command command = {.type = COMMAND_BACKUP_HOLD, .backup_hold.db = db};
+
+    if (!op_call_arg(call, "hold")->given)
+        return print(call, msg);
+    memcpy(command.backup_hold.name, op_call_arg(call, "hold")->text, NAME_BYTES);
+    call->is_change = false; /* see record_export */
+    const int err = op_begin_growth(call, msg);
     if (err == 0)
-        op_offload(call, check_restorable, respond);
+        op_propose(call, &command, print);
     return err;
 }
 
-int op_backup(struct op_call *call, struct tg_errmsg *msg)
+static int snapshot_database(struct op_call *call, struct tg_errmsg *msg)
 {
     struct json_writer out;
     struct database *db;
     int err = catalog_find_db(&op_state(call)->catalog, call->db, &db, msg);
 
-    buf_clear(&call->text);
     json_writer_init(&out, &call->draft.response, 0);
     if (err == 0)
         err = print_database(call, db, &out, msg);
-    return err != 0 ? err : finish_backup(call, respond_backup, msg);
+    return err != 0 ? err : respond_backup(call, msg);
+}
+
+int op_backup(struct op_call *call, struct tg_errmsg *msg)
+{
+    struct database *db;
+    int err = catalog_find_db(&op_state(call)->catalog, call->db, &db, msg);
+
+    return err != 0 ? err : hold_and_print(call, db->id, snapshot_database, msg);
+}
+
+int op_renew_backup(struct op_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {.type = COMMAND_BACKUP_RENEW,
+                              .backup_hold.first_table = op_call_arg(call, "first_table")->number};
+
+    (void)msg;
+    memcpy(command.backup_hold.name, op_call_arg(call, "name")->text, NAME_BYTES);
+    op_propose(call, &command, NULL);
+    return 0;
 }
 
 /* ---- The whole cluster ---- */
@@ -352,7 +439,7 @@ static void print_job(const struct state *state, const struct job *original,
 static int print_contents(struct op_call *call, struct json_writer *out, struct tg_errmsg *msg)
 {
     const struct state *state = op_state(call);
-    int err = check_jobs_settled(state, msg);
+    int err = skips_unsettled(call) ? 0 : check_jobs_settled(state, msg);
 
     json_member_array(out, "databases");
     for (const struct database *db = state->catalog.databases; db != NULL && err == 0;
@@ -361,14 +448,9 @@ static int print_contents(struct op_call *call, struct json_writer *out, struct 
             err = print_database(call, db, out, msg);
     json_writer_array_end(out);
     json_member_array(out, "jobs");
-    for (uint32_t i = 0; i < state->jobs.count && out->out->len <= QUERY_DATA_MAX; i++)
+    for (uint32_t i = 0; i < state->jobs.count && has_room(call); i++)
         print_job(state, &state->jobs.list[i], out);
     json_writer_array_end(out);
-    if (err == 0 && out->out->len > QUERY_DATA_MAX)
-        err = tg_fail(msg, TG_TOO_LARGE,
-                      "the definitions of the tables, users and %u load jobs exceed %d bytes; stop "
-                      "the largest jobs, or back up each database by itself",
-                      state->jobs.count, QUERY_DATA_MAX);
     return err;
 }
 
@@ -376,22 +458,23 @@ static int print_contents(struct op_call *call, struct json_writer *out, struct 
 static int record_export(struct op_call *call, struct tg_errmsg *msg)
 {
     (void)msg;
+    call->is_change = true;
     op_propose(call, &(struct command){.type = COMMAND_AUDIT, .audit.key = call->key},
                respond_backup);
     return 0;
 }
 
-int op_backup_cluster(struct op_call *call, struct tg_errmsg *msg)
+static int snapshot_cluster(struct op_call *call, struct tg_errmsg *msg)
 {
     const struct state *state = op_state(call);
     struct json_writer out;
 
-    buf_clear(&call->text);
     json_writer_init(&out, &call->draft.response, 0);
     json_writer_object(&out);
     json_member_uint(&out, "time_us", state->timestamp_us);
     json_member_str(&out, "time_zone",
                     state->time_zone[0] != '\0' ? state->time_zone : TIME_ZONE_LEGACY);
+    print_counters(state, &out);
     json_member_str(&out, "requested_by", call->user);
     json_member_array(&out, "users");
     for (uint32_t i = 0; i < state->users.count; i++)
@@ -399,7 +482,73 @@ int op_backup_cluster(struct op_call *call, struct tg_errmsg *msg)
     json_writer_array_end(&out);
     int err = op_call_arg(call, "users_only")->number != 0 ? 0 : print_contents(call, &out, msg);
     json_writer_object_end(&out);
-    return err != 0 ? err : finish_backup(call, record_export, msg);
+    return err != 0 ? err : record_export(call, msg);
+}
+
+int op_backup_cluster(struct op_call *call, struct tg_errmsg *msg)
+{
+    return hold_and_print(call, 0, snapshot_cluster, msg);
+}
+
+/* ---- _skip_ids and _table ---- */
+
+int op_skip_ids(struct op_call *call, struct tg_errmsg *msg)
+{
+    const struct state *state = op_state(call);
+    struct command command = {.type = COMMAND_SKIP_IDS,
+                              .skip_ids = {.next_txn = op_call_arg(call, "next_txn")->number,
+                                           .next_object = op_call_arg(call, "next_object")->number,
+                                           .random = random_u64(random_system())}};
+
+    (void)msg;
+    /* A cluster does not reuse its own ids, unless it was started from older directories. */
+    if (op_call_arg(call, "cluster")->number == cluster_number(state) &&
+        command.skip_ids.next_txn <= state->next_txn &&
+        command.skip_ids.next_object <= next_object(state))
+        op_finish(call);
+    else
+        op_propose(call, &command, NULL);
+    return 0;
+}
+
+static int decode_table(struct op_call *call, struct tg_errmsg *msg)
+{
+    const struct buf *text = &call->text;
+
+    if (text->len < 2 || text->data[0] < '0' || text->data[0] > '0' + REPLICATION_MAX ||
+        text->data[1] != ' ')
+        return tg_fail(msg, TG_INVALID, "invalid body; expected REPLICATION_NUM RECORD");
+    return table_record_parse(slice_of(text->data + 2, text->len - 2), call->draft.import, msg);
+}
+
+static int propose_table(struct op_call *call, struct tg_errmsg *msg)
+{
+    const struct state *state = op_state(call);
+    struct command_create_table *create = &call->draft.import->create_table;
+    const uint8_t replication = (uint8_t)(call->text.data[0] - '0');
+
+    memcpy(create->db, call->db, sizeof create->db);
+    create->key = call->key;
+    create->is_import = true;
+    create->if_not_exists = true; /* a restore may repeat the request */
+    create->replication_grows = replication == 0;
+    create->replication = replication != 0 ? replication : replication_of_cluster(state);
+    create->candidate_count =
+        health_candidates(call->context.health, &state->participants, op_now_ms(call),
+                          create->replication, create->candidates);
+    audit_note_init(&call->note, call->args.op->name, call->client, call->db, create->table);
+    const int err = op_begin_growth(call, msg);
+    if (err == 0)
+        op_propose(call, call->draft.import, NULL);
+    return err;
+}
+
+int op_import_table(struct op_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
+    call->draft.import = tg_must_calloc(1, sizeof *call->draft.import);
+    op_offload(call, decode_table, propose_table);
+    return 0;
 }
 
 /* ---- _finish_restore ---- */
@@ -509,7 +658,9 @@ static int print_labels(const struct op_call *call, struct json_writer *out, str
 {
     (void)msg;
     json_writer_object(out);
-    json_member_uint(out, "next_txn", call->search.id + call->search.limit);
+    json_member_uint(
+        out, "next_txn",
+        id_skips_next(&op_state(call)->txn_skips, call->search.id + call->search.limit));
     json_member_array(out, "labels");
     for (const struct txn *txn = call->txns; txn != NULL; txn = txn->older_label) {
         char line[LABEL_BYTES + NAME_BYTES];
@@ -526,13 +677,22 @@ static int print_labels(const struct op_call *call, struct json_writer *out, str
 
 int op_list_labels(struct op_call *call, struct tg_errmsg *msg)
 {
-    (void)msg;
+    const db_id id = op_call_arg(call, "database_id")->number;
+    const struct database *db = NULL;
+    /* The privilege of other users is on the name. */
+    const int err = id != 0 && is_admin(call) ? 0 : op_find_db(call, &db, msg);
+
+    if (err != 0)
+        return err;
+    if (db != NULL && id != 0 && db->id != id)
+        return tg_fail(msg, TG_NOT_FOUND, "database %s was replaced", call->db);
     call->search = (struct txn_query){.kind = TXN_SEARCH_RANGE,
+                                      .db = db != NULL ? db->id : id,
                                       .id = op_call_arg(call, "first_txn")->number,
                                       .limit = IDS_PER_PAGE,
                                       .matches = was_visible};
     call->print = print_labels;
-    op_search(call, op_print_found);
+    txn_search(call->context.archive, op_state(call), &call->search, op_print_found, call);
     return 0;
 }
 

@@ -177,6 +177,9 @@ static void op_free(struct op_call *call)
         schema_close(&call->draft.sources[i].schema);
     }
     free(call->draft.sources);
+    if (call->draft.import != NULL)
+        command_close(call->draft.import);
+    free(call->draft.import);
     op_end_growth(call);
     record_close(job_record, &call->draft.job);
     msg_declare_lost_reply_close(&call->lost);

@@ -67,7 +67,9 @@ struct op_call {
         char name[NAME_BYTES]; /* of the object, for the response */
         uint32_t distribution_count, distribution[DISTRIBUTION_COLUMNS_MAX];
         bool replication_grows;
+        bool by_admin;
         struct job job;
+        struct command *import; /* of a table */
         uint32_t source_count;
         struct view_source *sources;
         struct buf response;

@@ -68,18 +68,36 @@ static void no_scan(void *data, const struct sql_scan *scan)
     TG_NOT_REACHED();
 }
 
+struct view_check {
+    struct sql_session session;
+    struct memory_budget memory;
+    struct sql_context ctx;
+};
+
+/* CREATE VIEW and a restore must parse alike. Close the result with sql_context_close. */
+static struct sql_context *begin_check(struct view_check *check, const struct op_call *call)
+{
+    const char *db = call->request_db[0] != '\0' ? call->request_db : call->db;
+
+    *check = (struct view_check){
+        .memory = {.parent = call->context.memory,
+                   .limit = CHECK_MEMORY_BYTES,
+                   .holders = "the checks of a view",
+                   .advice = "simplify its query"},
+        .ctx = {.session = &check->session,
+                .env.random = random_system(),
+                .memory = &check->memory,
+                .deadline_ms = clock_monotonic_ms(clock_system()) + CHECK_S * 1000}};
+    memcpy(check->session.db, db, sizeof check->session.db);
+    memcpy(check->session.user, call->user, sizeof call->user);
+    return &check->ctx;
+}
+
 /* Worker. The statement's tables are found in the same order each time, so `sources` is parallel to them. */
 static int check_query(struct op_call *call, struct tg_errmsg *msg)
 {
-    struct sql_session session = {.db = ""};
-    struct memory_budget memory = {.parent = call->context.memory,
-                                   .limit = CHECK_MEMORY_BYTES,
-                                   .holders = "the checks of a view",
-                                   .advice = "simplify its query"};
-    struct sql_context ctx = {.session = &session,
-                              .env.random = random_system(),
-                              .memory = &memory,
-                              .deadline_ms = clock_monotonic_ms(clock_system()) + CHECK_S * 1000};
+    struct view_check check;
+    struct sql_context *ctx = begin_check(&check, call);
     struct sql_source_table tables[SQL_TABLES_MAX] = {{0}};
     struct sql_source_column *columns[SQL_TABLES_MAX] = {0};
     const uint32_t copied = call->draft.source_count;
@@ -87,12 +105,9 @@ static int check_query(struct op_call *call, struct tg_errmsg *msg)
     struct view_def view;
 
     record_copy(view_def_record, &call->stmt.view, &view);
-    memcpy(session.user, call->user, sizeof session.user);
-    memcpy(session.db, call->request_db[0] != '\0' ? call->request_db : call->db,
-           sizeof session.db);
-    struct memory_account *outer = sql_enter(&ctx);
-    sql_parse_view(&ctx, buf_slice(&view.query), &statement);
-    for (uint32_t i = 0; i < statement.table_count && ctx.err == 0; i++) {
+    struct memory_account *outer = sql_enter(ctx);
+    sql_parse_view(ctx, buf_slice(&view.query), &statement);
+    for (uint32_t i = 0; i < statement.table_count && ctx->err == 0; i++) {
         struct view_source *source = &call->draft.sources[i];
 
         if (i >= copied) {
@@ -100,17 +115,17 @@ static int check_query(struct op_call *call, struct tg_errmsg *msg)
             memcpy(source->definition.name, statement.tables[i].table, NAME_BYTES);
             call->draft.source_count++;
         } else if (source->definition.query.len > 0) {
-            sql_expand_view(&ctx, &statement, i, &source->definition);
+            sql_expand_view(ctx, &statement, i, &source->definition);
         } else {
-            columns[i] = columns_of(&ctx, &source->schema);
+            columns[i] = columns_of(ctx, &source->schema);
             tables[i] =
                 (struct sql_source_table){.column_count = schema_visible_count(&source->schema),
                                           .columns = columns[i],
                                           .scan = no_scan};
         }
     }
-    const bool is_defined = ctx.err == 0 && call->draft.source_count == copied &&
-                            sql_define_view(&ctx, &statement, tables, call->db, &view);
+    const bool is_defined = ctx->err == 0 && call->draft.source_count == copied &&
+                            sql_define_view(ctx, &statement, tables, call->db, &view);
     sql_statement_close(&statement);
     memory_account_enter(outer);
     if (is_defined) { /* this copy is not charged to the account */
@@ -120,13 +135,13 @@ static int check_query(struct op_call *call, struct tg_errmsg *msg)
     record_close(view_def_record, &view);
     for (uint32_t i = 0; i < copied; i++)
         memory_free(columns[i]);
-    sql_context_close(&ctx);
-    if (ctx.err == TG_TIMEOUT)
+    sql_context_close(ctx);
+    if (ctx->err == TG_TIMEOUT)
         return tg_fail(msg, TG_TOO_LARGE,
                        "checking view '%s' takes longer than %d s; simplify its query", call->table,
                        CHECK_S);
-    *msg = ctx.msg;
-    return ctx.err;
+    *msg = ctx->msg;
+    return ctx->err;
 }
 
 static int propose_view(struct op_call *call, struct tg_errmsg *msg)
@@ -239,28 +254,31 @@ int op_show_create_view(const struct op_call *call, struct result *out, struct t
 
 /* ---- Restoring ---- */
 
-static int check_syntax(struct slice query, const char *db, struct tg_errmsg *msg)
+static int check_syntax(struct slice query, const struct op_call *call, struct tg_errmsg *msg)
 {
-    struct sql_session session = {.db = ""};
-    struct sql_context ctx = {.session = &session};
+    struct view_check check;
+    struct sql_context *ctx = begin_check(&check, call);
+    struct memory_account *outer = sql_enter(ctx);
     struct sql_statement statement;
 
-    strcpy(session.db, db);
-    sql_parse_view(&ctx, query, &statement);
+    sql_parse_view(ctx, query, &statement);
     sql_statement_close(&statement);
-    sql_context_close(&ctx);
-    *msg = ctx.msg;
-    return ctx.err;
+    memory_account_enter(outer);
+    sql_context_close(ctx);
+    *msg = ctx->msg;
+    return ctx->err;
 }
 
 /* Any user who may create a view can send a record, and its text ends up in the dumps that an administrator runs.
- * So it must be one that CREATE VIEW accepts, and loses its comments in the same way. */
-static int reparse(struct view_def *view, const char *db, struct tg_errmsg *msg)
+ * So it must be one that CREATE VIEW accepts, and loses its comments in the same way. But parsing also
+ * evaluates times and applies this release's limits, which must not keep an administrator from restoring a view. */
+static int reparse(struct view_def *view, const struct op_call *call, struct tg_errmsg *msg)
 {
     struct statement *stmt = tg_must_malloc(sizeof *stmt);
     struct buf text = BUF_INIT;
 
-    print_statement(view, &text);
+    buf_append_str(&text, "CREATE VIEW v AS ");
+    buf_append(&text, view->query.data, view->query.len);
     TG_CHECK_MEMORY(text.err == 0);
     int err = statement_parse((const char *)text.data, text.len, stmt, msg);
     if (err == 0) {
@@ -268,7 +286,9 @@ static int reparse(struct view_def *view, const char *db, struct tg_errmsg *msg)
         view->query = stmt->view.query;
         buf_init(&stmt->view.query);
         statement_close(stmt);
-        err = check_syntax(buf_slice(&view->query), db, msg);
+        err = check_syntax(buf_slice(&view->query), call, msg);
+        if (call->draft.by_admin && err != TG_SYNTAX)
+            err = 0;
     }
     buf_close(&text);
     free(stmt);
@@ -286,13 +306,14 @@ static int decode_view(struct op_call *call, struct tg_errmsg *msg)
     call->stmt.view_mode = VIEW_CREATE_IF_MISSING; /* a restore may repeat the request */
     memcpy(call->table, call->stmt.view.name, sizeof call->table);
     return err != 0 ? tg_fail(msg, TG_INVALID, "the body is not the record of a view in a backup")
-                    : reparse(&call->stmt.view, call->db, msg);
+                    : reparse(&call->stmt.view, call, msg);
 }
 
 /* Its tables may be in databases that are restored later, or not at all. */
 int op_import_view(struct op_call *call, struct tg_errmsg *msg)
 {
     (void)msg;
+    call->draft.by_admin = users_allow(&op_state(call)->users, call->user, PRIV_ADMIN, "", "");
     op_offload(call, decode_view, propose_view);
     return 0;
 }

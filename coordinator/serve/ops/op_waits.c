@@ -23,6 +23,9 @@ void op_waits_run(struct op_waits *waits, uint64_t now_ms)
 {
     struct op_call *next;
 
+    for (size_t i = 0; i < KEPT_SNAPSHOTS; i++)
+        if (now_ms >= waits->snapshots[i].until_ms)
+            buf_close(&waits->snapshots[i].json);
     for (struct op_call *call = waits->first; call != NULL; call = next) {
         next = call->next;
         if (call->is_pending(call) && now_ms < call->until_ms)
@@ -40,6 +43,8 @@ void op_waits_end(struct op_waits *waits)
         DL_DELETE(waits->first, call);
         op_finish(call);
     }
+    for (size_t i = 0; i < KEPT_SNAPSHOTS; i++)
+        buf_close(&waits->snapshots[i].json);
     *waits = (struct op_waits){0};
 }
 

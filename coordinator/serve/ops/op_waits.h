@@ -20,12 +20,23 @@ struct users_lease {
 
 enum { USERS_LEASES_MAX = NODES_MAX + COORDINATORS_MAX };
 
+/* The snapshot of a backup that is too large for one response, while its user fetches the pieces. */
+struct kept_snapshot {
+    char user[NAME_BYTES];
+    uint64_t time_us; /* identifies it */
+    uint64_t until_ms;
+    struct buf json; /* empty if there is none */
+};
+
+enum { KEPT_SNAPSHOTS = 2 }; /* one for administrators, and one for the other users */
+
 struct op_waits {
     struct op_call *first;
     /* These cover the current leadership. */
     uint64_t first_poll_ms;
     struct users_lease leases[USERS_LEASES_MAX];
     uint64_t password_due_ms[USERS_MAX]; /* by position in the table of users; see op_users.c */
+    struct kept_snapshot snapshots[KEPT_SNAPSHOTS];
 };
 
 /* Completes the queries that are done or have timed out. Call after every applied batch and

@@ -43,7 +43,8 @@ static const struct table *find_table(const struct state *state,
 {
     const struct database *db = catalog_database(&state->catalog, message->db);
 
-    return db != NULL ? catalog_table(db, message->table) : NULL;
+    /* A read by id takes no shortcut: it gets no lease, no shared point and no follower. */
+    return db != NULL && message->by_id.table == 0 ? catalog_table(db, message->table) : NULL;
 }
 
 static void grant_lease(struct dispatch_request *request, struct msg_read_point_reply *reply)

@@ -19,7 +19,7 @@ static int verify(struct storage *storage)
     int err = backup_get_manifest(storage, &manifest, &msg);
 
     if (err == 0)
-        err = backup_verify(storage, &manifest, NULL, &msg);
+        err = backup_verify(storage, &manifest, NULL, NULL, &msg);
     json_doc_close(manifest.doc);
     return err;
 }

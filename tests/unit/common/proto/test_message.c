@@ -253,9 +253,9 @@ static void test_out_of_range(void **state)
     ASSERT_REJECTS(msg_clone_reply_record, cloned, cloned.err, 1);
     struct msg_coordinator_reply members = {0};
     ASSERT_REJECTS(msg_coordinator_reply_record, members, members.coordinators.count, 1);
-    static uint8_t text[QUERY_TEXT_MAX + 1];
+    static uint8_t text[QUERY_RECORD_MAX + 1];
     struct msg_query query = {.kind = QUERY_STATEMENT,
-                              .text = {.data = text, .len = QUERY_TEXT_MAX}};
+                              .text = {.data = text, .len = QUERY_RECORD_MAX}};
     ASSERT_REJECTS(msg_query_record, query, query.kind, QUERY_KIND_END);
     ASSERT_REJECTS(msg_query_record, query, query.text.len, sizeof text);
 }

@@ -122,9 +122,13 @@ static void test_empty_pages_are_freed(void **state)
         if (id != 4 * TXN_PAGE + 3)
             txn_ids_remove(&ids, id);
     }
-    /* An old unfinished transaction pins the directory, but not the later pages. */
-    assert_int_equal(ids.page_count, 6);
-    assert_null(ids.pages[1]);
+    assert_int_equal(ids.page_count, 2);
+    const txn_id far = UINT64_C(1) << 52;
+    txn_ids_add(&ids, far, const_of(1));
+    assert_int_equal(ids.page_count, 3);
+    assert_int_equal(txn_ids_next(&ids, 10 * TXN_PAGE), far);
+    assert_int_equal(txn_ids_next(&ids, far + 1), UINT64_MAX);
+    txn_ids_remove(&ids, far);
     txn_ids_remove(&ids, 4 * TXN_PAGE + 3);
     assert_int_equal(ids.page_count, 1);
     txn_ids_close(&ids);

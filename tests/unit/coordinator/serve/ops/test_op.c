@@ -372,6 +372,7 @@ static void test_backup_waits_for_statements(void **state)
                                                        .name = {.db = "d", .table = "t"}});
     expect_error(f, QUERY_BACKUP, "", "", "", TG_BUSY,
                  "truncate_1 is not visible yet; retry later");
+    expect_part(f, QUERY_BACKUP, "", "skip_unsettled=true", "\"problem\":");
 }
 
 /* The job has ended, so a backup would have neither it nor its rows. */
@@ -390,7 +391,7 @@ static void test_backup_waits_for_broker_loads(void **state)
                  "files is not visible yet; retry later");
 }
 
-static void test_backup_says_when_jobs_are_too_large(void **state)
+static void test_large_snapshot_comes_in_pieces(void **state)
 {
     enum { PATHS = 30, JOBS = 60 };
     static char url[JOB_URL_BYTES_MAX - 1];
@@ -408,9 +409,11 @@ static void test_backup_says_when_jobs_are_too_large(void **state)
         paths[i].url = url;
     for (size_t i = 0; i < JOBS; i++)
         jobs_add(&cluster->jobs, &job);
+    expect_part(f, QUERY_CLUSTER_BACKUP, "", "", "\"pieces\":");
     start(f, QUERY_CLUSTER_BACKUP, "", "", "", &response);
-    assert_int_equal(response.err, TG_TOO_LARGE);
-    assert_non_null(strstr(response.error, "60 load jobs exceed"));
+    assert_int_equal(response.err, TG_BUSY);
+    op_waits_run(&f->waits, UINT64_MAX); /* its client has gone */
+    expect_part(f, QUERY_CLUSTER_BACKUP, "", "", "\"pieces\":");
 }
 
 static void test_restore_renames_all_or_nothing(void **state)
@@ -678,7 +681,7 @@ int main(void)
         TEST(test_labels_of_an_instant),
         TEST(test_backup_waits_for_statements),
         TEST(test_backup_waits_for_broker_loads),
-        TEST(test_backup_says_when_jobs_are_too_large),
+        TEST(test_large_snapshot_comes_in_pieces),
         TEST(test_restore_renames_all_or_nothing),
         TEST(test_rename_database),
         TEST(test_scan_hold_never_advances),

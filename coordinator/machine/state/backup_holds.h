@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The holds of a backup, from feature level 3. They are taken on all tables at once and have a
+ * reserve. If such a table is dropped, it stays in the recycle bin until its hold would expire, and
+ * the user of the hold can still read it by its id. */
+#ifndef TG_COORDINATOR_MACHINE_STATE_BACKUP_HOLDS_H
+#define TG_COORDINATOR_MACHINE_STATE_BACKUP_HOLDS_H
+
+#include "coordinator/machine/state/state.h"
+
+enum { BACKUP_HOLD_TTL_S = 3600 };
+
+/* Whether a backup of `db` (0 for all) includes the table, which lacks its hold and has room for it. */
+bool backup_hold_is_due(const struct state *state, const struct table *table, db_id db,
+                        const char *name, const char *user);
+/* Whether a backup by this user, or by anyone if it is NULL, holds the table. */
+bool backup_holds_table(const struct state *state, const struct table *table, const char *user);
+/* Finds a table for a backup by this user, whatever its name is now. Errors: TG_NOT_FOUND. */
+int backup_find_table(const struct state *state, table_id id, const char *user,
+                      struct table **table, struct tg_errmsg *msg);
+
+#endif

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Columns keep their ids, by which indexes and the row TTL refer to them. */
+#include "coordinator/serve/ops/table_record.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/base64.h"
+#include "common/base/check.h"
+#include "common/catalog/row_ttl.h"
+#include "coordinator/machine/state/auto_increment.h"
+#include "sql/parser/ddl_index.h"
+
+static void copy_lists(const struct table *table, struct command_create_table *create)
+{
+    const struct partition_map *map = &table->partitions;
+
+    TG_CHECK_MEMORY(schema_copy(&table->schema, &create->schema) == 0);
+    for (uint32_t i = 0; i < create->schema.column_count; i++)
+        if (create->schema.columns[i].default_kind == DEFAULT_AUTO_INCREMENT)
+            create->schema.columns[i].auto_start = MIN(auto_increment_next(table), INT64_MAX);
+    for (uint32_t i = 0; i < table->indexes.count; i++) {
+        struct index_def index = table->indexes.list[i];
+
+        index.action = 0;
+        if (index_applies(&index, &table->schema))
+            TG_CHECK_MEMORY(index_list_add(&create->indexes, &index) == 0);
+    }
+    for (uint32_t i = 0; map->kind != PARTITION_NONE && i < map->count; i++)
+        if (map->list[i].dropped == 0)
+            TG_CHECK_MEMORY(partition_map_append(&create->partitions, &map->list[i]) != NULL);
+}
+
+void table_record_print(const struct table *table, struct buf *out)
+{
+    struct command command = {
+        .type = COMMAND_CREATE_TABLE,
+        .create_table = {.distribution_count = table->distribution_count,
+                         .bucket_count = table->default_buckets,
+                         .write_all = table->write_all,
+                         .occ = table->occ,
+                         .comment = table->comment != NULL ? tg_must_strdup(table->comment) : NULL,
+                         .retention = {.has_seconds = true,
+                                       .seconds = table->retention.seconds,
+                                       .versions = table->retention.versions,
+                                       .has_clustering = true,
+                                       .clustering_loads = table->retention.clustering_loads},
+                         .partitions = partition_map_like(&table->partitions)}};
+    struct command_create_table *create = &command.create_table;
+    struct buf bytes = BUF_INIT;
+
+    memcpy(create->table, table->name, sizeof create->table);
+    for (uint32_t i = 0; i < table->distribution_count; i++)
+        create->distribution[i] = table->distribution[i];
+    copy_lists(table, create);
+    command_encode(&command, &bytes);
+    TG_CHECK_MEMORY(bytes.err == 0);
+    base64_encode(buf_slice(&bytes), out);
+    buf_close(&bytes);
+    command_close(&command);
+}
+
+/* What holds for every table, and applying the command leaves to the parser. */
+static bool is_well_formed(const struct command_create_table *create)
+{
+    const struct schema *schema = &create->schema;
+    bool is_valid = schema->id > 0 && schema->id < INT32_MAX / 2;
+
+    for (uint32_t i = 0; i < create->distribution_count; i++)
+        is_valid &=
+            schema->key_model == KEY_DUPLICATE || create->distribution[i] < schema->key_count;
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        is_valid &= schema->columns[i].typed_by <= schema->id;
+    for (uint32_t i = 0; is_valid && i < create->indexes.count; i++) {
+        struct buf terms = BUF_INIT;
+
+        if (create->indexes.list[i].terms == NULL)
+            return false;
+        ddl_index_print_terms(&create->indexes.list[i], schema, &terms);
+        is_valid = terms.err == 0;
+        buf_close(&terms);
+    }
+    return is_valid;
+}
+
+int table_record_parse(struct slice text, struct command *command, struct tg_errmsg *msg)
+{
+    struct buf bytes = BUF_INIT;
+    struct cursor cursor;
+    int err = base64_decode(text, &bytes);
+
+    cursor_init(&cursor, bytes.data, bytes.len);
+    if (err == 0)
+        err = command_decode(&cursor, command);
+    buf_close(&bytes);
+    if (err != 0 || command->type != COMMAND_CREATE_TABLE ||
+        !is_well_formed(&command->create_table))
+        return tg_fail(msg, TG_INVALID,
+                       "invalid body; expected the record of a table from a backup of this or an "
+                       "earlier release");
+    struct schema *schema = &command->create_table.schema;
+    err = schema_validate(schema, msg);
+    return err != 0 ? err : row_ttl_apply(&(struct row_ttl_change){0}, schema, msg);
+}
