@@ -88,10 +88,10 @@ static int declare_type(struct survey *s, int column, const struct arrow_field *
 {
     char **declared = &s->table->declared[column];
     struct buf text = BUF_INIT;
-    int err = 0;
+    int err = arrow_reader_check_column(field, s->msg);
 
-    if (field->value_type.kind == ARROW_NULL) /* fits any type */
-        return 0;
+    if (err != 0 || field->value_type.kind == ARROW_NULL) /* fits any type */
+        return err;
     print_type(field, false, &text);
     TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
     if (*declared == NULL)

@@ -92,7 +92,29 @@ static size_t print_float(const struct arrow_type *type, const uint8_t *from, ch
                       to);
 }
 
-/* Returns 0 outside the years 0 to 9999, or outside a day. */
+/* Undoes the writer's calendar and zone. Returns false if there is no such time, or it is unknown. */
+static bool rebase(const struct arrow_type *type, int64_t *seconds)
+{
+    const int64_t day = calendar_floor_div(*seconds, SECONDS_PER_DAY);
+
+    if (type->first_day != 0 && day < type->first_day)
+        return false;
+    if (type->zone != NULL)
+        *seconds += time_zone_offset(type->zone, *seconds);
+    if (!type->is_julian || day >= ARROW_GREGORIAN_DAY)
+        return true;
+    /* Every four Julian years have the dates of the four Gregorian ones from 0000-03-01. */
+    const int64_t cycle_days = 4 * 365 + 1, days = day + CALENDAR_EPOCH_DAY + 2;
+    const int64_t cycles = calendar_floor_div(days, cycle_days);
+    const struct calendar_date date =
+        calendar_date_of(days - cycles * cycle_days - CALENDAR_EPOCH_DAY);
+    const int64_t rebased = calendar_days(date.year + 4 * cycles, date.month, date.day);
+
+    *seconds += (rebased - day) * SECONDS_PER_DAY;
+    return calendar_date_of(rebased).day == date.day; /* not 1500-02-29 */
+}
+
+/* Returns 0 outside the years 0 to 9999, or outside a day, and SIZE_MAX if rebase fails. */
 static size_t print_time(const struct arrow_type *type, int64_t value, char *to)
 {
     static const int64_t PER_SECOND[] = {1, 1000, 1000000, 1000000000};
@@ -104,8 +126,11 @@ static size_t print_time(const struct arrow_type *type, int64_t value, char *to)
                           : calendar_floor_div(value, unit);
     union type_value time;
 
-    if (seconds < INT64_MIN / 2000000 || seconds > INT64_MAX / 2000000 ||
-        (type->kind == ARROW_TIME && (seconds < 0 || seconds >= SECONDS_PER_DAY)) ||
+    if (seconds < INT64_MIN / 2000000 || seconds > INT64_MAX / 2000000)
+        return 0;
+    if (!rebase(type, &seconds))
+        return SIZE_MAX;
+    if ((type->kind == ARROW_TIME && (seconds < 0 || seconds >= SECONDS_PER_DAY)) ||
         !type_from_instant((struct column_type){.kind = TYPE_DATETIME}, seconds * 1000000, NULL,
                            &time))
         return 0;
@@ -172,7 +197,9 @@ static int find_view(const struct arrow_field *f, const uint8_t *view, struct sl
 static int find_scalar(const struct arrow_field *f, uint64_t row, char scratch[SCALAR_BYTES],
                        struct slice *text)
 {
-    const uint8_t *value = f->values + row * f->type.width;
+    const uint64_t counted = f->first + row * f->step;
+    const uint8_t *value =
+        f->is_range ? (const uint8_t *)&counted : f->values + row * f->type.width;
     uint64_t begin, end;
 
     if (f->has_dictionary) {
@@ -205,7 +232,7 @@ static int find_scalar(const struct arrow_field *f, uint64_t row, char scratch[S
         return find_view(f, value, text);
     default:
         *text = slice_of(scratch, print_time(&f->type, load_integer(&f->type, value), scratch));
-        return 0;
+        return text->len == SIZE_MAX ? TG_UNSUPPORTED : 0;
     }
 }
 
@@ -402,6 +429,11 @@ static bool copy_numbers(const struct copy *c)
     }
 }
 
+static int32_t first_copied_day(const struct arrow_type *type)
+{
+    return type->is_julian || type->first_day != 0 ? ARROW_1900_DAY : COPIED_DAY_MIN;
+}
+
 static bool read_time(const struct copy *c, int64_t time, union type_value *value)
 {
     const struct arrow_type *type = &c->field->type;
@@ -417,7 +449,7 @@ static bool read_time(const struct copy *c, int64_t time, union type_value *valu
     else if (__builtin_mul_overflow(time, (int64_t)TYPE_POW10[DATETIME_SCALE_MAX - type->scale],
                                     &us))
         return false;
-    return us >= COPIED_DAY_MIN * day_us && us <= COPIED_DAY_MAX * day_us &&
+    return us >= first_copied_day(type) * day_us && us <= COPIED_DAY_MAX * day_us &&
            !time_zone_repeats(zone, calendar_floor_div(us, 1000000)) && /* that is a loss */
            type_from_instant(c->out->type, us, zone, value);
 }
@@ -426,13 +458,14 @@ static bool copy_dates(const struct copy *c)
 {
     const struct vector out = *c->out;
     const uint8_t *from = c->field->values + c->row * sizeof(int32_t);
+    const int32_t first_day = first_copied_day(&c->field->type);
 
     for (uint32_t i = 0; i < out.rows; i++, from += sizeof(int32_t)) {
         const int32_t day = (int32_t)load_u32le(from);
         uint32_t packed = 0;
 
         if (!vector_is_null(&out, i)) {
-            if (day < COPIED_DAY_MIN || day > COPIED_DAY_MAX)
+            if (day < first_day || day > COPIED_DAY_MAX)
                 return false;
             const struct calendar_date date = calendar_date_of(day);
             packed = type_pack_date((uint32_t)date.year, date.month, date.day);
@@ -563,7 +596,7 @@ bool arrow_field_copy(const struct arrow_field *field, uint64_t row, uint32_t co
         return false;
     if (out->width == 0)
         return copy_strings(field, row, count, bytes_left, out);
-    if (field->has_dictionary)
+    if (field->has_dictionary || field->is_range || field->type.zone != NULL)
         return false;
     out->rows = count;
     for (uint32_t i = 0; field->validity != NULL && i < count; i++) {

@@ -12,6 +12,15 @@ enum {
     ARROW_PAIR_BYTES = 16 /* of the structs Buffer and FieldNode */
 };
 
+/* 1582-10-15 and 1900-01-01, in days since 1970. */
+enum { ARROW_GREGORIAN_DAY = -141427, ARROW_1900_DAY = -25567 };
+
+#define ARROW_OLD_TIME_ERROR                                                                       \
+    "has a date or time before 1900 that cannot be converted from its writer's calendar; rewrite " \
+    "the file with Spark's rebase modes set to CORRECTED"
+
+struct time_zone;
+
 enum arrow_kind {
     ARROW_NULL,
     ARROW_BOOL,
@@ -37,13 +46,21 @@ struct arrow_type {
     bool is_binary;
     bool is_unsigned;
     bool is_utc; /* a timestamp with a time zone */
+    /* Dates and timestamps, as their writer's metadata describes them. */
+    bool is_julian;               /* before ARROW_GREGORIAN_DAY */
+    int32_t first_day;            /* unless 0, the meaning of earlier values is unknown */
+    const struct time_zone *zone; /* unless NULL, values are its local times, stored in UTC */
 };
 
 /* Fields form arrays in preorder, like struct type_node. */
 struct arrow_field {
     struct slice name;
     uint32_t size;
-    struct arrow_type type; /* of the indexes, if there is a dictionary */
+    struct arrow_type type;  /* of the indexes, if there is a dictionary */
+    const char *unsupported; /* NULL, or the type that the stored values only encode */
+
+    bool is_range; /* it has no buffers: row i of the batch is first + i * step, as an int64_t */
+    uint64_t first, step;
 
     bool has_dictionary;
     uint64_t dictionary_id;
@@ -62,7 +79,7 @@ enum { ARROW_IS_NULL = 1 };
 
 /* Appends a value's text. Nested values are JSON; with as_json, so are all others except strings.
  * Returns 0, ARROW_IS_NULL (nothing is appended), TG_INVALID (not UTF-8), TG_LIMIT (a date or time
- * is out of range), TG_CORRUPT (an offset or
+ * is out of range), TG_UNSUPPORTED (ARROW_OLD_TIME_ERROR), TG_CORRUPT (an offset or
  * index is out of range), TG_TOO_LARGE (`out` would exceed ARROW_TEXT_BYTES_MAX) or TG_NOMEM. */
 int arrow_field_print(const struct arrow_field *field, uint64_t row, bool as_json, struct buf *out);
 /* The same, but a string or a binary value becomes the text form of a VARBINARY with its bytes. */

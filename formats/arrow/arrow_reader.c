@@ -65,7 +65,8 @@ void arrow_reader_close(struct arrow_reader *r)
         vector_close(&r->fields[i].dictionary);
     free(r->fields);
     buf_close(&r->schema);
-    *r = (struct arrow_reader){0};
+    arrow_metadata_close(&r->metadata);
+    *r = (struct arrow_reader){.assumed_zone = r->assumed_zone};
 }
 
 size_t arrow_reader_memory(const struct arrow_reader *r)
@@ -82,6 +83,15 @@ static int unsupported(struct tg_errmsg *msg, const char *type)
 {
     return tg_fail(msg, TG_UNSUPPORTED,
                    "type %s is not supported; cast the column to another type, or drop it", type);
+}
+
+int arrow_reader_check_column(const struct arrow_field *column, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < column->size; i++)
+        if (column[i].unsupported != NULL)
+            return tg_wrap(msg, unsupported(msg, column[i].unsupported), "column '%.*s'",
+                           (int)column->name.len, column->name.data);
+    return 0;
 }
 
 /* ---- Schemas ---- */
@@ -178,14 +188,10 @@ static int check_children(const struct arrow_field *f, uint32_t count, struct tg
     return f[3].size == f->size - 3 ? 0 : malformed(msg, "map type");
 }
 
-static int read_field(struct arrow_reader *r, struct flat_table t, unsigned depth,
-                      struct tg_errmsg *msg)
+static int add_field(struct arrow_reader *r, struct arrow_field field)
 {
-    uint32_t at = r->field_count, children = flat_count(t, FIELD_CHILDREN);
+    const uint32_t at = r->field_count;
 
-    if (at == ARROW_FIELDS_MAX || depth == ARROW_DEPTH_MAX)
-        return tg_fail(msg, TG_TOO_LARGE, "the schema exceeds %d fields or %d levels of nesting",
-                       ARROW_FIELDS_MAX, ARROW_DEPTH_MAX);
     if (at == r->field_capacity) {
         struct arrow_field *grown = realloc(r->fields, (2 * at + 16) * sizeof *grown);
 
@@ -194,8 +200,22 @@ static int read_field(struct arrow_reader *r, struct flat_table t, unsigned dept
         r->fields = grown;
         r->field_capacity = 2 * at + 16;
     }
-    r->fields[r->field_count++] = (struct arrow_field){.name = flat_vector(t, FIELD_NAME, 1)};
+    r->fields[r->field_count++] = field;
     vector_init(&r->fields[at].dictionary, (struct column_type){.kind = TYPE_STRING});
+    return 0;
+}
+
+static int read_field(struct arrow_reader *r, struct flat_table t, unsigned depth,
+                      struct tg_errmsg *msg)
+{
+    uint32_t at = r->field_count, children = flat_count(t, FIELD_CHILDREN);
+
+    if (at == ARROW_FIELDS_MAX || depth == ARROW_DEPTH_MAX)
+        return tg_fail(msg, TG_TOO_LARGE, "the schema exceeds %d fields or %d levels of nesting",
+                       ARROW_FIELDS_MAX, ARROW_DEPTH_MAX);
+    if (add_field(r, (struct arrow_field){.name = flat_vector(t, FIELD_NAME, 1),
+                                          .unsupported = arrow_metadata_unsupported(t)}) != 0)
+        return TG_NOMEM;
     int err = read_type(t, &r->fields[at], msg);
     for (uint32_t i = 0; err == 0 && i < children; i++)
         err = read_field(r, flat_element(t, FIELD_CHILDREN, i), depth + 1, msg);
@@ -220,7 +240,19 @@ static int read_schema(struct arrow_reader *r, struct flat_table schema, struct 
     for (uint32_t i = 0; err == 0 && i < flat_count(schema, SCHEMA_FIELDS); i++)
         err = read_field(r, flat_element(schema, SCHEMA_FIELDS, i), 0, msg);
     r->in_stream = true;
-    return err;
+    if (err == 0)
+        err = arrow_metadata_read(&r->metadata, schema, r->assumed_zone, r->fields, r->field_count,
+                                  msg);
+    if (err != 0 || r->metadata.index_name.len == 0)
+        return err;
+    const struct arrow_type int64 = {.kind = ARROW_NUMBER, .width = sizeof(int64_t)};
+    return add_field(r, (struct arrow_field){.name = buf_slice(&r->metadata.index_name),
+                                             .size = 1,
+                                             .type = int64,
+                                             .value_type = int64,
+                                             .is_range = true,
+                                             .first = (uint64_t)r->metadata.index_start,
+                                             .step = (uint64_t)r->metadata.index_step});
 }
 
 /* ---- Batches ---- */
@@ -288,6 +320,12 @@ static int bind_batch(struct flat_table t, struct slice body, struct arrow_field
         return tg_fail(msg, TG_UNSUPPORTED,
                        "compressed buffers are not supported; write the stream without "
                        "compression, or compress the whole body and set compress_type");
+    if (count > 0 && fields[count - 1].is_range) {
+        struct arrow_field *index = &fields[--count];
+
+        index->first += index->length * index->step;
+        index->length = MIN(rows, INT32_MAX);
+    }
     for (uint32_t i = 0; i < count; i++)
         bind_field(&b, &fields[i]);
     for (uint32_t i = 0; i < count; i += fields[i].size)
@@ -324,6 +362,8 @@ static int fill_dictionary(struct arrow_reader *r, const struct arrow_field *val
     if (err == TG_TOO_LARGE)
         return tg_fail(msg, err, "the dictionaries need over %d MiB; send their columns as strings",
                        ARROW_DICTIONARY_BYTES_MAX >> 20);
+    if (err == TG_UNSUPPORTED)
+        return tg_fail(msg, err, "a dictionary " ARROW_OLD_TIME_ERROR);
     return err == TG_CORRUPT ? malformed(msg, "dictionary") : err;
 }
 
@@ -364,6 +404,7 @@ static int read_message(struct arrow_reader *r, struct flat_table message, struc
         return tg_fail(msg, TG_CORRUPT, "expected %s",
                        r->in_stream ? "a batch or the end-of-stream marker" : "a schema");
     r->rows = flat_uint(header, BATCH_LENGTH, 8, 0);
+    r->stream_rows += r->rows;
     return bind_batch(header, body, r->fields, r->field_count, msg);
 }
 

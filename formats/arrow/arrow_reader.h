@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decodes untrusted Arrow IPC streams, one message at a time. Streams may follow each other, as they
- * do in the loads of the Flink and Spark connectors. No I/O; one thread at a time.
+ * do in the loads of the Flink and Spark connectors. One thread at a time. The only I/O is
+ * reading the file of a writer's time zone.
  *
  * nanoarrow 0.6 cannot do this: its decoder refuses dictionaries and string views, which pandas and
  * Polars send by default, and does not check the offsets of buffers for overflow. */
 #ifndef TG_FORMATS_ARROW_ARROW_READER_H
 #define TG_FORMATS_ARROW_ARROW_READER_H
 
-#include "formats/arrow/arrow_field.h"
+#include "formats/arrow/arrow_metadata.h"
 
 enum {
     ARROW_METADATA_BYTES_MAX = 4 * 1024 * 1024,
@@ -17,8 +18,9 @@ enum {
     ARROW_DEPTH_MAX = 32
 };
 
-/* Starts as all zero. Read-only for the caller. */
+/* Starts as all zero. Read-only for the caller, except assumed_zone. */
 struct arrow_reader {
+    const char *assumed_zone;   /* see arrow_metadata_read */
     struct arrow_field *fields; /* the columns, each followed by its descendants */
     uint32_t field_count;
     uint32_t field_capacity;
@@ -26,6 +28,10 @@ struct arrow_reader {
     bool in_stream;    /* between a schema and its end marker */
     struct buf schema; /* holds the names */
     size_t dictionary_bytes;
+    /* A pandas RangeIndex becomes the last column. Its values are right only if stream_rows equals
+     * metadata.index_rows at the end of the stream. */
+    struct arrow_metadata metadata;
+    uint64_t stream_rows;
 };
 
 void arrow_reader_close(struct arrow_reader *reader);
@@ -36,5 +42,7 @@ size_t arrow_reader_memory(const struct arrow_reader *reader);
  * TG_TOO_LARGE, which set `msg`, and after TG_NOMEM, the reader can only be closed. */
 int arrow_reader_next(struct arrow_reader *reader, struct slice input, size_t *used,
                       struct tg_errmsg *msg);
+/* For a column that is to be loaded. Returns 0, or TG_UNSUPPORTED; see arrow_field.unsupported. */
+int arrow_reader_check_column(const struct arrow_field *column, struct tg_errmsg *msg);
 
 #endif

@@ -68,6 +68,7 @@ struct arrow_rows *arrow_rows_open(const struct row_mapping *mapping,
     a->values = tg_must_calloc(mapping->field_count, sizeof *a->values);
     a->mapping = mapping;
     a->options = options;
+    a->reader.assumed_zone = options->zone.name;
     a->chunk_bytes = chunk_bytes;
     a->batch_rows = row_mapping_batch_rows(mapping, options);
     if (a->batch_rows > BATCH_ROWS)
@@ -246,6 +247,8 @@ static int match_columns(struct arrow_rows *a)
         if (source != NULL && source->column != NULL)
             return tg_fail(&a->reason, TG_INVALID, "it has two columns named '%.*s'", (int)name.len,
                            name.data);
+        if (source != NULL && arrow_reader_check_column(column, &a->reason) != 0)
+            return TG_UNSUPPORTED;
         if (source != NULL)
             source->column = column;
         else if (m->unique && !a->options->delete_rows && load_text_is_sign_name(name))
@@ -375,8 +378,9 @@ static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
     return tg_fail(&a->reason, result, "column(%s) %s", a->mapping->fields[field].name,
                    result == TG_INVALID
                        ? "is not valid UTF-8; load binary values into a VARBINARY column"
-                   : result == TG_CORRUPT ? "has an offset or index that is out of range"
-                                          : "makes its row too long");
+                   : result == TG_UNSUPPORTED ? ARROW_OLD_TIME_ERROR
+                   : result == TG_CORRUPT     ? "has an offset or index that is out of range"
+                                              : "makes its row too long");
 }
 
 /* Sets a->values for the next `count` rows, and returns the number of fields that it has. */
@@ -481,6 +485,21 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
     return a->bad_line.err;
 }
 
+/* pyarrow keeps the metadata of a table whose rows are filtered, split or appended to. */
+static int check_index(struct arrow_rows *a)
+{
+    const struct arrow_reader *r = &a->reader;
+    const struct slice name = buf_slice(&r->metadata.index_name);
+
+    if (r->in_stream || name.len == 0 || (r->stream_rows == 0 && r->field_count > 1) ||
+        r->stream_rows == r->metadata.index_rows || find_source(a, name) == NULL)
+        return 0;
+    return tg_fail(&a->reason, TG_INVALID,
+                   "it has %" PRIu64 " rows, but its pandas index '%.*s' has %" PRIu64
+                   "; call reset_index() before writing it",
+                   r->stream_rows, (int)name.len, name.data, r->metadata.index_rows);
+}
+
 static int next_message(struct arrow_rows *a, bool final, bool *done)
 {
     struct slice input = slice_of(a->input.data + a->input_at, a->input.len - a->input_at);
@@ -491,7 +510,7 @@ static int next_message(struct arrow_rows *a, bool final, bool *done)
     a->row = 0;
     if (err == 0) {
         a->input_at += used;
-        return starts_stream ? match_columns(a) : 0;
+        return starts_stream ? match_columns(a) : check_index(a);
     }
     if (err == TG_CORRUPT && starts_stream && input.data[0] != 0xFF) {
         const char *other_format = body_signature_error(input, false);

@@ -13,6 +13,7 @@
 #include <arrow/ipc/writer.h>
 #include <arrow/record_batch.h>
 #include <arrow/util/byte_size.h>
+#include <arrow/util/key_value_metadata.h>
 #include <arrow/util/ubsan.h>
 #include <parquet/arrow/reader.h>
 #include <parquet/arrow/schema.h>
@@ -288,6 +289,40 @@ static bool remove_dictionaries(parquet::arrow::SchemaField &node)
     return true;
 }
 
+/* Appends 'z' for each leaf that is a timestamp with a zone, and 't' for any other. */
+static void mark_zones(const arrow::FieldVector &fields, std::string &marks)
+{
+    for (const auto &field : fields) {
+        const auto *time = dynamic_cast<arrow::TimestampType *>(field->type().get());
+
+        if (field->type()->num_fields() == 0)
+            marks += time != nullptr && !time->timezone().empty() ? 'z' : 't';
+        mark_zones(field->type()->fields(), marks);
+    }
+}
+
+/* The part of the footer that formats/arrow/arrow_metadata.h interprets. */
+static auto writer_metadata(const parquet::FileMetaData &footer, const arrow::Schema *stored)
+{
+    const auto &all = footer.key_value_metadata();
+    auto kept = std::make_shared<arrow::KeyValueMetadata>();
+    std::string marks;
+
+    for (int64_t i = 0; all && i < all->size(); i++)
+        for (const char *prefix : {"pandas", "org.apache.spark.", "writer."})
+            if (all->key(i).starts_with(prefix))
+                kept->Append(all->key(i), all->value(i));
+    if (stored != nullptr)
+        mark_zones(stored->fields(), marks);
+    if (std::ssize(marks) != footer.num_columns())
+        marks.assign(footer.num_columns(), 't');
+    for (int i = 0; i < footer.num_columns(); i++)
+        if (footer.schema()->Column(i)->physical_type() != parquet::Type::INT96)
+            marks[i] = '-';
+    kept->Append("tidegate.int96", marks);
+    return kept;
+}
+
 /* Passes the schema of a file to sink.open, and then its rows to sink.add. */
 template <typename Sink>
 static Status read_file(std::shared_ptr<arrow::io::RandomAccessFile> input, Sink &sink)
@@ -332,7 +367,8 @@ static Status read_file(std::shared_ptr<arrow::io::RandomAccessFile> input, Sink
     for (auto &node : reader->manifest().schema_fields)
         remove_dictionaries(const_cast<parquet::arrow::SchemaField &>(node));
     ARROW_ASSIGN_OR_RAISE(auto batches, reader->GetRecordBatchReader());
-    ARROW_RETURN_NOT_OK(sink.open(batches->schema()));
+    const auto metadata = writer_metadata(*footer, reader->manifest().origin_schema.get());
+    ARROW_RETURN_NOT_OK(sink.open(batches->schema()->WithMetadata(metadata)));
     for (auto next : *batches) {
         ARROW_ASSIGN_OR_RAISE(auto batch, next);
         ARROW_RETURN_NOT_OK(batch->Validate());
@@ -351,8 +387,8 @@ struct arrow_sink {
         auto options = arrow::ipc::IpcWriteOptions::Defaults();
 
         options.use_threads = false;
-        return arrow::ipc::MakeStreamWriter(std::make_shared<arrow::io::StdoutStream>(),
-                                            schema->RemoveMetadata(), options)
+        return arrow::ipc::MakeStreamWriter(std::make_shared<arrow::io::StdoutStream>(), schema,
+                                            options)
             .Value(&writer);
     }
 

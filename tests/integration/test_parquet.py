@@ -5,6 +5,7 @@ import contextlib
 import gzip
 import http.client
 import io
+import json
 import os
 import random
 import re
@@ -22,7 +23,7 @@ import pytest
 
 import tide
 import wire
-from arrow_streams import PARQUET, parquet, stream
+from arrow_streams import ARROW, PARQUET, parquet, stream
 from test_arrow import TYPES
 
 pytestmark = pytest.mark.parquet
@@ -301,3 +302,91 @@ def test_merge_keeps_field_ids_and_required_flags():
     assert re.findall(r"field_id=(\d)", str(merged.schema)) == list("12345")
     failed = merge(files[0], parquet({"k": [1]}))
     assert b"differ" in failed.stderr and failed.returncode == 1
+
+
+# ---- The writer's metadata ----
+
+
+def test_range_index_of_pandas(c, tmp_path):
+    def frame(name):
+        index = {"kind": "range", "name": name, "start": 101, "stop": -8898, "step": -3}
+        metadata = json.dumps({"index_columns": [index], "attributes": float("nan")})
+        return pa.table({"v": range(101, -8898, -3)}, metadata={"pandas": metadata})
+
+    table = frame("k")
+    c.load_ok("t", parquet(table, row_group_size=700), PARQUET)
+    c.load_ok("t", stream(table[:5], table[5:]) * 2, ARROW)
+    for body, headers in (parquet(table[1:]), PARQUET), (stream(table, table), ARROW):
+        assert "pandas index 'k' has 3000" in c.load("t", body, headers)["Message"]
+    rows = read(c, "t/_scan?").to_pylist()
+    assert len(rows) == 9000 and all(str(row["k"]) == row["v"] for row in rows)
+    c.load_ok("t", parquet(frame("unused")[1:]), PARQUET | {"columns": "v"})
+    for i, name in enumerate(["id", None, "v"]):
+        path = tmp_path / "f.parquet"
+        path.write_bytes(parquet(frame(name)))
+        tide.run("tidegate", "load", "--url", c.address(), f"d.n{i}", path, "--create", "--strict")
+        stored = read(c, f"n{i}/_scan?")
+        assert set(stored.column_names) == {name or "v", "v"} and stored[0] == stored["v"]
+
+
+def spark(version, *flags, **keys):
+    keys |= {"version": version} | dict.fromkeys(flags, "")
+    return {f"org.apache.spark.{key}": value for key, value in keys.items()}
+
+
+YEAR_1 = -719164  # in the Julian calendar
+LEGACY = spark("3.5.3", "legacyDateTime", timeZone="UTC")
+HIVE = {"writer.time.zone": "Asia/Tokyo", "writer.date.proleptic": "false"}
+SPARK_SCHEMA = "org.apache.spark.sql.parquet.row.metadata"
+
+
+@pytest.mark.parametrize(
+    "metadata, kind, day, expected",
+    [
+        (LEGACY, "date", YEAR_1, "0001-01-01"),
+        (LEGACY, "date", -141428, "1582-10-04"),
+        (LEGACY, "date", -141427, "1582-10-15"),
+        (LEGACY, "date", -171596, None),  # 1500-02-29
+        (LEGACY, "instant", -141428, "1582-10-04 14:00:00"),
+        (LEGACY, "local", YEAR_1 + 2, "0001-01-01 12:00:00"),
+        (LEGACY, "int96", YEAR_1 + 2, "0001-01-01 14:00:00"),
+        (spark("3.5.3", "legacyINT96", timeZone="UTC"), "int96", YEAR_1, "0001-01-01 14:00:00"),
+        (spark("3.5.3", "legacyINT96", timeZone="Asia/Tokyo"), "int96", -30000, None),
+        (spark("3.0.1"), "int96", YEAR_1, None),
+        (spark("3.0.1"), "int96", 0, "1970-01-01 14:00:00"),
+        (spark("3.0.1"), "date", YEAR_1 + 2, "0001-01-01"),
+        (spark("2.4.8"), "date", YEAR_1, "0001-01-01"),
+        ({SPARK_SCHEMA: "{}"}, "date", YEAR_1, None),
+        (HIVE, "date", YEAR_1, "0001-01-01"),
+        (HIVE, "int96", 0, "1970-01-01 21:00:00"),
+        ({}, "int96", 0, "1970-01-01 12:00:00"),
+        ({}, "int96 instant", 0, "1970-01-01 14:00:00"),
+    ],
+)
+def test_calendar_and_zone_of_the_writer(c, metadata, kind, day, expected):
+    name, value, of = "DATE", day, pa.date32()
+    if kind != "date":
+        name, value = "DATETIME", (day * 24 + 12) * 3600_000
+        of = pa.timestamp("ms", "UTC" if "instant" in kind else None)
+    c.create_table("a", f"k INT, m MAP<INT, {name}>, v {name}")
+    nested = pa.array([[(1, value)]], pa.map_(pa.int32(), of))
+    table = pa.table({"k": [1], "m": nested, "v": pa.array([value], of)}, metadata=metadata)
+    body = parquet(table, use_deprecated_int96_timestamps="int96" in kind)
+    response = c.load("a", body, PARQUET | {"timezone": "+02:00", "max_filter_ratio": "1"})
+    if expected is None:
+        assert "writer's calendar" in response["Message"]
+    else:
+        assert str(c.sql("SELECT m, v FROM d.a")["data"]).count(expected) == 2
+
+
+def test_numbers_that_encode_other_types(c, tmp_path):
+    period = pa.field("v", pa.int64(), metadata={"ARROW:extension:name": "pandas.period"})
+    interval = {SPARK_SCHEMA: json.dumps({"fields": [{"name": "v", "type": "interval day"}]})}
+    for field, metadata in (period, None), (period.remove_metadata(), interval):
+        table = pa.table([[1], [648]], schema=pa.schema([("k", pa.int32()), field], metadata))
+        for body, headers in (parquet(table), PARQUET), (stream(table), ARROW):
+            assert "column 'v': type" in c.load("t", body, headers)["Message"]
+            c.load_ok("t", body, headers | {"columns": "k"})
+            (path := tmp_path / "f").write_bytes(body)
+            tide.run("tidegate", "load", "--url", c.address(), "d.n", path, "--create", status=1)
+    assert c.sql("SHOW TABLES FROM d")["data"] == [["t"]]

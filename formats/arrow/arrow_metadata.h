@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Interprets the untrusted metadata with which pandas, Spark and Hive change what values mean.
+ *
+ * tidegate-parquet copies those keys from a footer, and adds "tidegate.int96" with a character for
+ * each leaf field: 't' for INT96, 'z' for INT96 that had a time zone in Arrow, and '-' otherwise. */
+#ifndef TG_FORMATS_ARROW_ARROW_METADATA_H
+#define TG_FORMATS_ARROW_ARROW_METADATA_H
+
+#include "common/types/time_zone.h"
+#include "formats/arrow/arrow_field.h"
+#include "formats/arrow/flatbuf.h"
+
+/* Starts as all zero. Fields point into it. */
+struct arrow_metadata {
+    struct time_zone writer_zone;
+    struct buf index_name; /* of a pandas RangeIndex; empty if no column is to be added */
+    int64_t index_start, index_step;
+    uint64_t index_rows;
+};
+
+/* Reads a Schema table and adjusts the types of its fields. `assumed_zone` is the name of Spark's
+ * zone if that is not recorded, or NULL. Returns 0, TG_NOMEM, or with a message TG_CORRUPT or
+ * TG_UNSUPPORTED. Close the metadata even after an error. */
+int arrow_metadata_read(struct arrow_metadata *metadata, struct flat_table schema,
+                        const char *assumed_zone, struct arrow_field *fields, uint32_t count,
+                        struct tg_errmsg *msg);
+void arrow_metadata_close(struct arrow_metadata *metadata);
+/* The extension type of a Field table if its storage would be a wrong value, or NULL. */
+const char *arrow_metadata_unsupported(struct flat_table field);
+
+#endif
