@@ -44,6 +44,14 @@ bool password_hash_equal(const struct password_hash *a, const struct password_ha
     return CRYPTO_memcmp(a, b, sizeof *a) == 0;
 }
 
+/* Some drivers handle the nonce as an ASCII string. */
+void password_make_nonce(struct random_source *random, uint8_t nonce[PASSWORD_NONCE_BYTES])
+{
+    random_fill(random, nonce, PASSWORD_NONCE_BYTES);
+    for (size_t i = 0; i < PASSWORD_NONCE_BYTES; i++)
+        nonce[i] = (uint8_t)('0' + nonce[i] % 64);
+}
+
 struct password_hash password_hash_of_response(const struct password_hash *stored,
                                                const uint8_t nonce[PASSWORD_NONCE_BYTES],
                                                struct slice response)

@@ -24,6 +24,7 @@ struct password_hash password_hash_of(const char *password);
 bool password_hash_parse(const char *text, struct password_hash *hash);
 bool password_hash_equal(const struct password_hash *a, const struct password_hash *b);
 
+void password_make_nonce(struct random_source *random, uint8_t nonce[PASSWORD_NONCE_BYTES]);
 /* The hash that a MySQL client's response proves: `stored` if it used the right password. The
  * response is SHA1(password) XOR SHA1(nonce, stored), or empty for an empty password. */
 struct password_hash password_hash_of_response(const struct password_hash *stored,

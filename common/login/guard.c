@@ -2,7 +2,10 @@
 /* The only place where a password is checked.
  *
  * A salted hash is too slow to check for each request, so a login only looks at what guard_hash has found out.
- * A wrong password needs that work even if the right one is known: an unknown user must take as long. */
+ * A wrong password needs that work even if the right one is known: an unknown user must take as long.
+ *
+ * A throttled login fails even with the right password, or the refusals would tell a guesser which
+ * passwords are wrong. Instead, clients that repeat a wrong password do not fill the throttle. */
 #include "common/login/guard.h"
 
 #include <inttypes.h>
@@ -30,6 +33,7 @@ struct guard {
     struct clock *clock;
     struct user root;
     struct password_digest hash_key;
+    uint8_t fixed_nonce[PASSWORD_NONCE_BYTES];
     struct metric *failures, *throttled;
     struct process_list processes;
     struct hash_wait *hash_waits;
@@ -47,9 +51,10 @@ struct guard {
 
 struct attempt {
     const char *user, *peer;
-    struct slice secret;  /* a NUL-terminated password, or the response to the nonce */
-    const uint8_t *nonce; /* MySQL only */
-    uint64_t id;          /* the result */
+    struct slice secret;       /* a NUL-terminated password, or the response to the nonce */
+    const uint8_t *nonce;      /* MySQL only */
+    const struct slice *fixed; /* the response to the fixed nonce, or NULL */
+    uint64_t id;               /* the result */
 };
 
 struct guard *guard_open(const char *root_password, struct clock *clock)
@@ -60,6 +65,7 @@ struct guard *guard_open(const char *root_password, struct clock *clock)
     if (!password_hash_parse(root_password, &guard->root.password))
         guard->root.password = password_hash_of(root_password);
     random_fill(random_system(), &guard->hash_key, sizeof guard->hash_key);
+    password_make_nonce(random_system(), guard->fixed_nonce);
     guard->failures = metric_counter("tidegate_login_failures_total",
                                      "Logins with an unknown user or a wrong password.", NULL, 0);
     guard->throttled = metric_counter("tidegate_logins_throttled_total",
@@ -102,6 +108,7 @@ static uint64_t keyed_hash(const struct guard *guard, const void *bytes, size_t 
     return password_keyed_hash(&guard->hash_key, slice_of(bytes, len));
 }
 
+/* For passwords. Responses to a nonce are counted under the complement of this key. */
 static uint64_t throttle_key(const struct guard *guard, const struct attempt *attempt)
 {
     const uint64_t parts[] = {keyed_hash(guard, attempt->user, strlen(attempt->user)),
@@ -212,13 +219,14 @@ bool guard_login_cached(struct guard *guard, const char *name,
     pthread_mutex_lock(&guard->lock);
     const struct known_password *known =
         find_user(guard, name, &user, NULL) == 0 ? known_of(guard, user) : NULL;
-    if (known != NULL && known->is_set && throttle_wait_ms(&guard->throttle, key, now_ms) == 0 &&
-        throttle_wait_ms(&guard->throttle, ~key, now_ms) == 0) {
+    if (known != NULL && known->is_set &&
+        throttle_wait_ms(&guard->throttle, key, false, now_ms) == 0 &&
+        throttle_wait_ms(&guard->throttle, ~key, false, now_ms) == 0) {
         passes = password_digest_proves(&known->digest, nonce, response);
         if (passes)
             *id = user->id;
         else
-            throttle_fail(&guard->throttle, ~key, true, random_u64(random_system()), now_ms);
+            throttle_fail(&guard->throttle, ~key, true, 0, now_ms);
     }
     pthread_mutex_unlock(&guard->lock);
     return passes;
@@ -257,8 +265,10 @@ static int verify(struct guard *guard, struct attempt *attempt, const struct use
                   struct tg_errmsg *msg)
 {
     const uint64_t now_ms = clock_monotonic_ms(guard->clock);
-    const uint64_t key = throttle_key(guard, attempt);
-    const uint64_t wait_ms = throttle_wait_ms(&guard->throttle, key, now_ms);
+    const uint64_t key = throttle_key(guard, attempt) ^ (attempt->nonce != NULL ? UINT64_MAX : 0);
+    const bool is_opaque =
+        attempt->nonce != NULL && attempt->secret.len > 0 && attempt->fixed == NULL;
+    const uint64_t wait_ms = throttle_wait_ms(&guard->throttle, key, is_opaque, now_ms);
 
     if (wait_ms > 0)
         return tg_fail(msg, CAUSE_LOGIN_THROTTLED,
@@ -268,7 +278,13 @@ static int verify(struct guard *guard, struct attempt *attempt, const struct use
     const struct password_hash given =
         attempt->nonce != NULL ? password_hash_of_response(&stored, attempt->nonce, attempt->secret)
                                : password_hash_of((const char *)attempt->secret.data);
-    int err = password_hash_equal(&given, &stored) ? 0 : TG_DENIED;
+    const struct password_hash fixed =
+        attempt->fixed != NULL
+            ? password_hash_of_response(&stored, guard->fixed_nonce, *attempt->fixed)
+            : given;
+    /* The outcome depends on `given` only if `fixed` is right, so the first wrong one is the guess. */
+    const struct password_hash guess = password_hash_equal(&fixed, &stored) ? given : fixed;
+    int err = password_hash_equal(&guess, &stored) ? 0 : TG_DENIED;
     if (is_salted(guard, attempt->user, user))
         err = attempt->nonce != NULL
                   ? TG_DENIED
@@ -280,8 +296,8 @@ static int verify(struct guard *guard, struct attempt *attempt, const struct use
         attempt->id = user->id;
         return 0;
     }
-    throttle_fail(&guard->throttle, key, user != NULL, keyed_hash(guard, &given, sizeof given),
-                  now_ms);
+    throttle_fail(&guard->throttle, key, user != NULL,
+                  is_opaque ? 0 : keyed_hash(guard, &guess, sizeof guess), now_ms);
     return tg_fail(msg, TG_DENIED, "Access denied for user '%s@%s' (using password: %s)",
                    attempt->user, attempt->peer, attempt->secret.len > 0 ? "YES" : "NO");
 }
@@ -327,11 +343,24 @@ int guard_login_id(struct guard *guard, const char *user, const char *password, 
     return err;
 }
 
+const uint8_t *guard_fixed_nonce(struct guard *guard, const char *user, const char *peer)
+{
+    const uint64_t key = throttle_key(guard, &(struct attempt){.user = user, .peer = peer});
+
+    pthread_mutex_lock(&guard->lock);
+    const uint64_t wait_ms =
+        throttle_wait_ms(&guard->throttle, ~key, true, clock_monotonic_ms(guard->clock));
+    pthread_mutex_unlock(&guard->lock);
+    return wait_ms > 0 ? guard->fixed_nonce : NULL;
+}
+
 int guard_login_mysql(struct guard *guard, const char *user,
                       const uint8_t nonce[PASSWORD_NONCE_BYTES], struct slice response,
-                      const char *peer, uint64_t *id, struct tg_errmsg *msg)
+                      const struct slice *fixed, const char *peer, uint64_t *id,
+                      struct tg_errmsg *msg)
 {
-    struct attempt attempt = {.user = user, .peer = peer, .secret = response, .nonce = nonce};
+    struct attempt attempt = {
+        .user = user, .peer = peer, .secret = response, .nonce = nonce, .fixed = fixed};
     int err = log_in(guard, &attempt, msg);
 
     *id = attempt.id;

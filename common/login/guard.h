@@ -32,10 +32,14 @@ int guard_login_id(struct guard *guard, const char *user, const char *password, 
 bool guard_login_cached(struct guard *guard, const char *user,
                         const uint8_t nonce[PASSWORD_NONCE_BYTES], struct slice response,
                         const char *peer, uint64_t *id);
-/* For mysql_native_password. */
+/* For mysql_native_password. `fixed` is the response to guard_fixed_nonce(), or NULL. */
 int guard_login_mysql(struct guard *guard, const char *user,
                       const uint8_t nonce[PASSWORD_NONCE_BYTES], struct slice response,
-                      const char *peer, uint64_t *id, struct tg_errmsg *msg);
+                      const struct slice *fixed, const char *peer, uint64_t *id,
+                      struct tg_errmsg *msg);
+/* NULL, or after several failures a second nonce that the client must answer, owned by the guard.
+ * It never changes, which reveals a repeated wrong password. The first nonce prevents a replay. */
+const uint8_t *guard_fixed_nonce(struct guard *guard, const char *user, const char *peer);
 /* Whether the user has a salted hash. Unknown names have one as often as users do. */
 bool guard_is_salted(struct guard *guard, const char *user);
 /* Checks a password against a salted hash, and remembers the result. Slow, unless it is

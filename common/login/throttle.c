@@ -2,7 +2,7 @@
 /* The table is searched linearly, because it is empty unless logins fail. */
 #include "common/login/throttle.h"
 
-#include <stddef.h>
+#include <string.h>
 
 /* Also removes expired entries. */
 static struct throttle_entry *find(struct throttle *throttle, uint64_t key, uint64_t now_ms)
@@ -35,10 +35,11 @@ static struct throttle_entry *allocate(struct throttle *throttle)
     return victim;
 }
 
-uint64_t throttle_wait_ms(struct throttle *throttle, uint64_t key, uint64_t now_ms)
+uint64_t throttle_wait_ms(struct throttle *throttle, uint64_t key, bool is_opaque, uint64_t now_ms)
 {
     const struct throttle_entry *entry = find(throttle, key, now_ms);
-    const uint64_t limit_ms = now_ms + (uint64_t)(THROTTLE_BURST - 1) * THROTTLE_INTERVAL_MS;
+    const uint64_t burst = is_opaque ? THROTTLE_OPAQUE_BURST : THROTTLE_BURST;
+    const uint64_t limit_ms = now_ms + (burst - 1) * THROTTLE_INTERVAL_MS;
 
     return entry != NULL && entry->expires_ms > limit_ms ? entry->expires_ms - limit_ms : 0;
 }
@@ -49,10 +50,15 @@ void throttle_fail(struct throttle *throttle, uint64_t key, bool user_exists, ui
     struct throttle_entry *entry = find(throttle, key, now_ms);
 
     if (entry == NULL) {
-        *allocate(throttle) =
-            (struct throttle_entry){key, guess, now_ms + THROTTLE_INTERVAL_MS, user_exists};
-    } else if (entry->last_guess != guess) {
-        entry->last_guess = guess;
-        entry->expires_ms += THROTTLE_INTERVAL_MS;
+        entry = allocate(throttle);
+        *entry = (struct throttle_entry){key, {0}, now_ms, user_exists};
     }
+    if (guess != 0) {
+        for (size_t i = 0; i < THROTTLE_GUESSES; i++)
+            if (entry->guesses[i] == guess)
+                return;
+        memmove(entry->guesses + 1, entry->guesses, sizeof entry->guesses - sizeof guess);
+        entry->guesses[0] = guess;
+    }
+    entry->expires_ms += THROTTLE_INTERVAL_MS;
 }

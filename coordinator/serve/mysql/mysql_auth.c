@@ -52,10 +52,15 @@ enum mysql_auth_step mysql_auth_receive(struct mysql_auth *a, struct slice paylo
 
     if (a->wants_password || (a->is_salted && payload.len == 0))
         return take_password(a, payload, out);
+    if (a->sent_fixed_nonce)
+        return conclude(guard_login_mysql(a->guard, a->user, a->nonce,
+                                          slice_of(a->first_response, sizeof a->first_response),
+                                          &payload, a->peer, &a->user_id, &msg),
+                        &msg, out);
     if (!a->is_salted)
-        return conclude(
-            guard_login_mysql(a->guard, a->user, a->nonce, payload, a->peer, &a->user_id, &msg),
-            &msg, out);
+        return conclude(guard_login_mysql(a->guard, a->user, a->nonce, payload, NULL, a->peer,
+                                          &a->user_id, &msg),
+                        &msg, out);
     if (guard_login_cached(a->guard, a->user, a->nonce, payload, a->peer, &a->user_id)) {
         mysql_write_packet(out, slice_str(FAST_AUTH_SUCCESS));
         return MYSQL_AUTH_PASSED;
@@ -78,8 +83,17 @@ enum mysql_auth_step mysql_auth_begin(struct mysql_auth *a, const char *plugin,
     a->is_salted = guard_is_salted(a->guard, a->user);
     a->wants_password = false;
     const char *needed = a->is_salted ? PASSWORD_PLUGIN_SALTED : PASSWORD_PLUGIN_NATIVE;
-    if (strcmp(plugin, needed) == 0)
+    /* In COM_CHANGE_USER, a client may have answered the last nonce that it got. */
+    if (strcmp(plugin, needed) != 0 || a->sent_fixed_nonce) {
+        a->sent_fixed_nonce = false;
+        mysql_write_auth_switch(out, needed, a->nonce); /* clients accept only one switch */
+        return MYSQL_AUTH_READS;
+    }
+    const uint8_t *fixed = guard_fixed_nonce(a->guard, a->user, a->peer);
+    if (fixed == NULL || a->is_salted || response.len != sizeof a->first_response)
         return mysql_auth_receive(a, response, out);
-    mysql_write_auth_switch(out, needed, a->nonce);
+    a->sent_fixed_nonce = true;
+    memcpy(a->first_response, response.data, response.len);
+    mysql_write_auth_switch(out, needed, fixed);
     return MYSQL_AUTH_READS;
 }

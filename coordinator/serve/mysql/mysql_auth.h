@@ -26,6 +26,8 @@ struct mysql_auth {
     uint64_t user_id;
     /* Private. */
     bool is_salted, wants_password;
+    bool sent_fixed_nonce; /* see guard_fixed_nonce */
+    uint8_t first_response[PASSWORD_HASH_BYTES];
 };
 
 /* `response` is to the nonce, by the plugin that the client has chosen. */

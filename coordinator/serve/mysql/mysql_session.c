@@ -871,10 +871,7 @@ void mysql_session_init(struct mysql_session *s, uint32_t id, const struct mysql
     s->task.request.memory = host->request_memory;
     s->task.prepared.memory = host->prepared_memory;
     s->auth = (struct mysql_auth){.guard = host->guard, .peer = host->peer};
-    /* Some drivers handle the nonce as an ASCII string. */
-    random_fill(random, s->auth.nonce, sizeof s->auth.nonce);
-    for (size_t i = 0; i < sizeof s->auth.nonce; i++)
-        s->auth.nonce[i] = (uint8_t)('0' + s->auth.nonce[i] % 64);
+    password_make_nonce(random, s->auth.nonce);
     mysql_write_greeting(&s->out, host->version != NULL ? host->version : VARIABLES_MYSQL_VERSION,
                          id, s->auth.nonce, host->start_tls != NULL);
 }

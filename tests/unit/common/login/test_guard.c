@@ -87,7 +87,7 @@ static void test_salted_hash(void **state)
     assert_int_equal(log_in(state, "ann", "pw"), TG_INCOMPLETE);
     guard_hash(*state, "ann", "pw");
     assert_int_equal(log_in(state, "ann", "pw"), 0);
-    assert_int_equal(guard_login_mysql(*state, "ann", nonce, slice_str(""), "::1", &id, NULL),
+    assert_int_equal(guard_login_mysql(*state, "ann", nonce, slice_str(""), NULL, "::3", &id, NULL),
                      TG_DENIED);
 
     /* A wrong password and an unknown user take the same steps. */
@@ -146,9 +146,10 @@ static void test_session_ends_with_its_user(void **state)
     uint64_t id;
 
     deliver(*state, "", 1);
-    assert_int_equal(guard_login_mysql(*state, "ann", nonce, slice_str("x"), "::1", &id, NULL),
-                     TG_DENIED);
-    assert_int_equal(guard_login_mysql(*state, "ann", nonce, slice_str(""), "::1", &id, NULL), 0);
+    assert_int_equal(
+        guard_login_mysql(*state, "ann", nonce, slice_str("x"), NULL, "::1", &id, NULL), TG_DENIED);
+    assert_int_equal(guard_login_mysql(*state, "ann", nonce, slice_str(""), NULL, "::1", &id, NULL),
+                     0);
     assert_int_equal(guard_check_session(*state, "ann", id, NULL), 0);
     deliver(*state, "", 2);
     assert_int_equal(guard_check_session(*state, "ann", id, NULL), TG_DENIED);
@@ -194,6 +195,20 @@ static void test_throttle(void **state)
     assert_int_equal(log_in(state, "root", "mypass"), TG_LIMIT);
 }
 
+/* Either right response alone would allow a replay, or guesses that are not counted. */
+static void test_both_nonces_must_be_answered(void **state)
+{
+    const uint8_t nonce[PASSWORD_NONCE_BYTES] = {0};
+    const struct slice responses[] = {slice_str("wrong"), slice_str("")};
+    uint64_t id;
+
+    deliver(*state, "", 1);
+    for (int i = 0; i < 4; i++)
+        assert_int_equal(guard_login_mysql(*state, "ann", nonce, responses[i / 2],
+                                           &responses[i % 2], "::1", &id, NULL),
+                         i == 3 ? 0 : TG_DENIED);
+}
+
 static void test_invented_names_do_not_displace_a_user(void **state)
 {
     char text[16];
@@ -222,6 +237,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_session_ends_with_its_user, setup, teardown),
         cmocka_unit_test_setup_teardown(test_undeclared_need_denies, setup, teardown),
         cmocka_unit_test_setup_teardown(test_check_says_that_a_user_is_gone, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_both_nonces_must_be_answered, setup, teardown),
         cmocka_unit_test_setup_teardown(test_throttle, setup, teardown),
         cmocka_unit_test_setup_teardown(test_invented_names_do_not_displace_a_user, setup,
                                         teardown),
