@@ -127,3 +127,15 @@ int users_check(const struct users *users, const char *name, uint32_t need, cons
                    name,
                    grant_describe(need == NEED_LOAD_IN_DB ? PRIV_LOAD : need, db, table, text));
 }
+
+int users_check_new_name(const struct users *users, const char *name, uint32_t held, const char *db,
+                         const char *table, struct tg_errmsg *msg)
+{
+    const uint32_t redefine = PRIV_CREATE | PRIV_DROP; /* as a view, which can have any rows */
+    uint32_t need = PRIV_CREATE | (held & PRIV_LOAD);
+
+    if ((held & (redefine | PRIV_LOAD)) == redefine &&
+        !users_allow(users, name, PRIV_LOAD, db, table))
+        need = redefine;
+    return users_check(users, name, need, db, table, msg);
+}

@@ -70,6 +70,11 @@ bool users_allow(const struct users *users, const char *name, uint32_t need, con
 int users_check(const struct users *users, const char *name, uint32_t need, const char *db,
                 const char *table, struct tg_errmsg *msg);
 
+/* The same, for moving a table or view on which the user holds `held` to the name db.table. Whoever
+ * could choose its rows must be allowed to choose those under the new name. */
+int users_check_new_name(const struct users *users, const char *name, uint32_t held, const char *db,
+                         const char *table, struct tg_errmsg *msg);
+
 /* "SELECT_PRIV", for a single privilege. */
 const char *privilege_name(uint32_t privilege);
 

@@ -3,7 +3,9 @@
 #include "common/catalog/job.h"
 
 #include <string.h>
+#include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 
 static bool has_url(void *record)
@@ -74,15 +76,62 @@ void job_counts_add(struct job_counts *sum, const struct job_counts *counts)
     sum->bytes += counts->bytes;
 }
 
+bool job_property_was_secret(const char *name)
+{
+    return !ascii_list_has("kafka_broker_list kafka_topic property.group.id property.client.id "
+                           "property.security.protocol property.sasl.mechanism "
+                           "property.sasl.mechanisms",
+                           ' ', slice_str(name));
+}
+
 bool job_property_is_secret(const char *name)
 {
-    static const char *const harmless[] = {"kafka_broker_list",          "kafka_topic",
-                                           "property.group.id",          "property.client.id",
-                                           "property.security.protocol", "property.sasl.mechanism",
-                                           "property.sasl.mechanisms"};
+    static const char harmless[] =
+        "s3.endpoint aws_endpoint s3.region aws_region use_path_style s3.use_path_style provider "
+        "s3.connection.maximum s3.connection.timeout s3.connection.request.timeout "
+        "aws_max_connections aws_connection_timeout_ms aws_request_timeout_ms "
+        "property.client.rack property.broker.address.family property.isolation.level "
+        "property.ssl.endpoint.identification.algorithm";
 
-    for (size_t i = 0; i < sizeof harmless / sizeof harmless[0]; i++)
-        if (strcmp(name, harmless[i]) == 0)
-            return false;
-    return true;
+    return job_property_was_secret(name) && !ascii_list_has(harmless, ' ', slice_str(name));
+}
+
+const char *job_endpoint(const struct job *job)
+{
+    const char *endpoint = properties_get(
+        &job->source, job->kind == ROUTINE_LOAD ? "kafka_broker_list" : "s3.endpoint");
+
+    return endpoint != NULL ? endpoint : properties_get(&job->source, "aws_endpoint");
+}
+
+static void add_place(const char *place, size_t len, struct buf *out)
+{
+    enum { SEARCHED_BYTES = 2048 }; /* bounds the work */
+    const size_t at = out->len;
+
+    buf_printf(out, " %.*s ", (int)len, place);
+    TG_CHECK_MEMORY(out->err == 0);
+    const bool is_repeated =
+        memmem(out->data, MIN(at + 1, SEARCHED_BYTES), out->data + at, len + 2) != NULL;
+    out->len = is_repeated ? at : out->len - 1;
+}
+
+const char *job_print_places(const struct job *job, struct buf *out)
+{
+    for (const char *at = job_endpoint(job); at != NULL && *(at += strspn(at, ", ")) != '\0';
+         at += strcspn(at, ", "))
+        add_place(at, strcspn(at, ", "), out);
+    const char *name =
+        job->kind == EXPORT_JOB ? job->lake.location : properties_get(&job->source, "kafka_topic");
+    if (name != NULL)
+        add_place(name, strlen(name), out);
+    for (uint32_t t = 0; t < job->target_count; t++)
+        for (uint32_t i = 0; i < job->targets[t].path_count; i++) {
+            const char *url = job->targets[t].paths[i].url, *host = strstr(url, "://");
+
+            if (host != NULL)
+                add_place(url, (size_t)(host + 3 - url) + strcspn(host + 3, "/?#"), out);
+        }
+    TG_CHECK_MEMORY(buf_cstr(out) != NULL);
+    return (const char *)out->data;
 }

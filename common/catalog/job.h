@@ -164,5 +164,12 @@ bool job_is_positioned(const struct job *job);
 void job_counts_add(struct job_counts *sum, const struct job_counts *counts);
 /* True for every source property that is not known to be harmless. */
 bool job_property_is_secret(const char *name);
+/* The same before feature level 3, which knew fewer harmless ones. */
+bool job_property_was_secret(const char *name);
+/* The S3 endpoint or the list of Kafka brokers; NULL if there is none. */
+const char *job_endpoint(const struct job *job);
+/* Prints where a valid job reads or writes into an empty buffer, and returns the text: endpoints,
+ * the location or topic, and the buckets and hosts of files, each after a space. */
+const char *job_print_places(const struct job *job, struct buf *out);
 
 #endif

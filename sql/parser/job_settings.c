@@ -43,6 +43,15 @@ bool job_property_is_header(enum job_kind kind, const char *name)
     return is_in(name, FLAGS " " HEADERS) || (kind == BROKER_LOAD && is_in(name, FILE_HEADERS));
 }
 
+bool job_property_gives_access(const char *name)
+{
+    if (strstr(name, "ssl.ca.pem") != NULL)
+        return false;
+    return is_in(name, "s3.endpoint kafka_broker_list") ||
+           ((is_in(name, STORE_PROPERTIES) || kafka_settings_client_name(name) != NULL) &&
+            job_property_is_secret(name));
+}
+
 static int parse_number(const char *name, const char *text, uint64_t min, uint64_t max,
                         uint64_t *value, struct tg_errmsg *msg)
 {
@@ -129,6 +138,8 @@ static int set_property(const struct statement *stmt, const struct named_text *p
         if (numbers[i].kind == job->kind && strcmp(numbers[i].name, name) == 0)
             return parse_number(name, property->value, numbers[i].min, numbers[i].max,
                                 numbers[i].value, msg);
+    if (strcmp(name, "owner") == 0) /* the caller knows the user */
+        return 0;
     if (job->kind == EXPORT_JOB)
         return set_export_property(property, job, msg);
     if (strcmp(name, "max_filter_ratio") == 0)

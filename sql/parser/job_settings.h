@@ -12,5 +12,7 @@ int job_settings_apply(const struct statement *stmt, struct job *job, struct tg_
 int job_settings_check(struct job *job, struct tg_errmsg *msg);
 /* True if the property is passed on as the Stream Load header of the same name. */
 bool job_property_is_header(enum job_kind kind, const char *name);
+/* Whether a property of an export or a Routine Load is its endpoint or a credential. */
+bool job_property_gives_access(const char *name);
 
 #endif

@@ -85,7 +85,7 @@ def test_job_and_catalog(cluster):
     tide.wait_until("the lag is gone", lambda: lags() == (0, 0))
 
     audit = json.dumps(c.sql("SHOW AUDIT"))
-    assert f"TO 'file://{lake}/t' PROPERTIES ('interval'='***')" in audit
+    assert f"TO 'file://{lake}/t' PROPERTIES ('interval'='1')" in audit
     export("stop", "d.t")
     assert c.sql("SHOW HOLDS FROM d.u")["data"] == []
     get("namespaces/d/tables/u", "root:", 404)

@@ -263,6 +263,7 @@ def test_listings_and_names(c):
     assert ann.get(f"d/t/_changes?token={token}").status != 200
 
     c.sql("GRANT ALTER_PRIV, CREATE_PRIV ON d.* TO ann")
+    c.sql("GRANT LOAD_PRIV ON d.old TO ann")
     assert not denied(ann.sql("ALTER TABLE t RENAME old"))
     assert denied(ann.get("d/old/_scan"))
     assert denied(ann.sql("ALTER TABLE secret RENAME t"))
@@ -279,6 +280,32 @@ def test_listings_and_names(c):
     ann.request("DELETE", "/api/d/t/_savepoint?name=s")
     instants = ann.get("d/t/_timeline").json()["data"]["instants"]
     assert [i["user"] for i in instants if not i.get("automatic")] == ["ann"] * 7
+
+
+@pytest.mark.long
+def test_a_new_name_gives_no_way_to_replace_rows(c):
+    ann = User(c, "ann", "ALTER_PRIV, CREATE_PRIV ON d.*", "ALL ON d.t", "DROP_PRIV ON d.v")
+    assert denied(ann.sql("RENAME TABLE secret TO old, t TO secret"))
+    for allowed, refused in (
+        ("RENAME TABLE secret TO old", "ALTER TABLE t RENAME secret"),
+        ("INSERT INTO t VALUES (1)", "RENAME TABLE t TO step"),
+        ("DROP TABLE t", "RECOVER TABLE t AS secret"),
+        ("CREATE VIEW v AS SELECT 1 k", "RENAME TABLE v TO secret"),
+        ("RECOVER TABLE t", "CREATE VIEW secret AS SELECT 1 k"),
+    ):
+        assert ann.sql(allowed).json()["code"] == 0
+        assert denied(ann.sql(refused)), refused
+
+
+@pytest.mark.long
+def test_recovering_a_database_opens_no_table(c):
+    ann = User(c, "ann", "DROP_PRIV ON *.*", "SELECT_PRIV ON d.t")
+    for statement in "DROP DATABASE d FORCE", "RECOVER DATABASE d", "DROP DATABASE d FORCE":
+        assert ann.sql(statement).json()["code"] == 0
+    bob = User(c, "bob", "DROP_PRIV ON *.*", "SELECT_PRIV ON d.t", "LOAD_PRIV ON d.new")
+    assert denied(bob.sql("RECOVER DATABASE d"))
+    c.sql("REVOKE SELECT_PRIV ON d.t FROM bob")
+    assert bob.sql("RECOVER DATABASE d").json()["code"] == 0
 
 
 def test_transactions(cluster):
@@ -415,7 +442,27 @@ def test_mysql_sessions(c):
         second.query("SET PASSWORD = PASSWORD('new')")
     assert denied(bob.sql("SELECT 1"))
     bob.mysql("new").close()
-    tide.wait_until("guesses are throttled", lambda: mysql_error(bob.mysql, "x") == 1129, every=0)
+
+
+def test_outdated_passwords_block_nobody(c):
+    ann = User(c, "ann", "LOAD_PRIV ON d.t")
+    for i in range(14):
+        outdated = tide.basic_auth("ann", f"old{i % 3}")
+        assert mysql_error(ann.mysql, f"old{i % 3}") == 1045
+        for node in c.nodes():
+            assert tide.request(node.http, "GET", "/api/d/t/_scan", auth=outdated).status != 429
+        ann.mysql().close()
+        assert ann.load("t").json()["Status"] == "Success"
+
+    def hides_the_right_guess():
+        mysql_error(ann.mysql, os.urandom(8).hex())
+        try:
+            return ann.mysql().close()
+        except pymysql.Error as error:
+            return error.args[0] == 1129
+
+    tide.wait_until("guesses are throttled", hides_the_right_guess, every=0)
+    assert ann.load("t").json()["Status"] == "Success"
 
 
 @pytest.mark.long
@@ -514,6 +561,71 @@ def test_audit_trail(cluster):
     assert [row[3:6] for row in rows] == [["savepoint_create", "d.t", "name=s"]]
     lines = tide.run("tidegate", "audit", "--by", "ann", "--limit", "1", "--url", c.address())
     assert re.search(r"drop_table +d.t +DROP TABLE d.t\nfor older events, add --cursor \d+", lines)
+
+
+def test_events_are_found_under_every_object(c):
+    User(c, "ann")
+    for statement, objects in (
+        ("GRANT LOAD_PRIV ON d.t TO ann", "user:ann d d.t"),
+        ("ALTER TABLE t REPLACE WITH TABLE secret", "d d.t d.secret"),
+        (f"DROP TABLE IF EXISTS {'d.u, ' * 250} t, secret FORCE", "d d.t d.secret"),
+        ("RECOVER TABLE t AS u", "d d.t d.u"),
+        ("ALTER TABLE u RENAME secret", "d d.u d.secret"),
+        ("GRANT LOAD_PRIV ON e.* TO ann", "user:ann e.secret"),
+        ("ALTER DATABASE d RENAME e", "d d.t d.u d.secret e.secret"),
+        ("DROP DATABASE e FORCE", "e.secret"),
+    ):
+        before = c.status("/api/_audit?limit=1")["events"][0]["time"]
+        c.sql(statement, "d")
+        for name in "user:ann", "d", "d.t", "d.u", "d.secret", "e.secret":
+            events = c.status(f"/api/_audit?object={name}")["events"]
+            found = any(event["time"] > before for event in events)
+            assert found == (name in objects.split()), (statement, name)
+
+
+ENDPOINT = "http://127.0.0.2:1"
+STORE = f"'s3.endpoint' = '{ENDPOINT}', 's3.access_key' = hunter2, 'S3.Secret_Key' = 'hunter2'"
+
+
+def test_jobs_show_their_endpoints(c):
+    hosts = [f"127.0.0.{i}:1" for i in range(3, 200)]
+    urls = ", ".join(f"'http://{host}/a?sig=hunter2'" for host in hosts)
+    padding = f"'keep_seconds' = '{'0' * 1100}1'"
+    kafka = f"'kafka_broker_list' = '{',' * 1100}127.0.0.1:2', 'kafka_topic' = 'x'"
+    for statement, shown in (
+        (f"CREATE EXPORT e ON t TO 's3://b/t' PROPERTIES ({padding}, {STORE})", [ENDPOINT]),
+        (f"LOAD LABEL a (DATA INFILE ('s3://b/a') INTO TABLE t) WITH S3 ({STORE})", ["s3://b/a"]),
+        (f"LOAD LABEL b (DATA INFILE ({urls}) INTO TABLE t)", hosts),
+        (f"CREATE ROUTINE LOAD r ON t FROM KAFKA ({kafka})", ["127.0.0.1:2"]),
+    ):
+        c.sql(statement, "d")
+        audit = str(c.sql("SHOW AUDIT OBJECT 'd.t'"))
+        assert all(text in audit for text in shown) and "hunter2" not in audit
+    running = str(c.sql("SHOW EXPORT"))
+    c.sql("STOP EXPORT d.e")
+    for text in running, str(c.sql("SHOW ALL EXPORT")), str(c.sql("SHOW LOAD")), c.leader().log():
+        assert ENDPOINT in text and "hunter2" not in text
+
+
+@pytest.mark.long
+def test_tuning_a_job_keeps_its_owner(c):
+    ann = User(c, "ann", "ALL ON d.t")
+    export = "EXPORT", f"TO 's3://b/t' PROPERTIES ({STORE})"
+    routine = "ROUTINE LOAD", "FROM KAFKA ('kafka_broker_list'='127.0.0.1:1', 'kafka_topic'='x')"
+    for (kind, definition), change, owner in (
+        (export, f"PROPERTIES ('keep_seconds' = '3600', 's3.region' = 'r', {STORE})", "ann"),
+        (export, "PROPERTIES ('s3.secret_key' = 'new')", "root"),
+        (export, "PROPERTIES ('s3.endpoint' = '127.0.0.1:1')", "root"),
+        (export, "PROPERTIES ('owner' = 'root')", "root"),
+        (routine, "PROPERTIES ('max_batch_rows'='9') FROM KAFKA ('property.client.id'='c')", "ann"),
+        (routine, "FROM KAFKA ('kafka_broker_list' = '127.0.0.1:2')", "root"),
+    ):
+        assert ann.sql(f"CREATE {kind} j ON t {definition}").json()["code"] == 0
+        c.sql(f"PAUSE {kind} FOR d.j")
+        c.sql(f"ALTER {kind} FOR d.j {change}")
+        assert ann.column(f"SHOW {kind} FOR j", -2) == [owner], change
+        assert "another" in c.sql(f"ALTER {kind} FOR d.j PROPERTIES ('owner'='ann')", fails=True)
+        c.sql(f"STOP {kind} FOR d.j")
 
 
 def test_passwords_are_not_kept_or_echoed(cluster):

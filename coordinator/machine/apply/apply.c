@@ -3,8 +3,8 @@
 #include "coordinator/machine/apply/apply.h"
 
 #include "common/base/check.h"
+#include "coordinator/machine/apply/audit_events.h"
 #include "coordinator/machine/apply/handlers.h"
-#include "coordinator/machine/apply/instants.h"
 #include "coordinator/machine/apply/load_lease.h"
 #include "coordinator/machine/apply/users.h"
 #include "coordinator/machine/state/archive_table.h"
@@ -73,6 +73,9 @@ void state_apply(struct state *state, const struct command *command, struct appl
     uint32_t lagging = state->catalog.lagging_count;
     txn_id txn = command_client_txn(command);
     memcpy(state->acting_user, command->user, sizeof state->acting_user);
+    struct buf objects = BUF_INIT;
+    if (audit_note_is_set(&command->note))
+        audit_events_find_objects(state, command, &objects);
     if (txn != 0)
         result->err =
             command_authorize(state, command, txn_table_find(&state->txns, txn), &result->msg);
@@ -81,7 +84,8 @@ void state_apply(struct state *state, const struct command *command, struct appl
     if (result->err != 0 && txn != 0)
         command_redact_error(state, command, txn_table_find(&state->txns, txn), &result->msg);
     if (result->err == 0 && !result->repeated && audit_note_is_set(&command->note))
-        instant_add_event(state, &command->note);
+        audit_events_add(state, command, &objects);
+    buf_close(&objects);
     /* A refused command has no effect. Most effects consume a timestamp or a rowset id. */
     TG_CHECK(result->err == 0 ||
              (state->batch_next_us == next_us && state->next_rowset == next_rowset));

@@ -219,9 +219,27 @@ static uint32_t body_timestamps(const struct command *command)
     return 1;
 }
 
+const struct job *command_job(const struct command *command)
+{
+    return info_of(command)->record == command_job_record ? &command->job.job : NULL;
+}
+
+/* The most events that audit_events_add makes of a note. */
+static uint32_t event_timestamps(const struct command *command)
+{
+    if (command->type == COMMAND_CHANGE_TABLES)
+        return 2 * command->change_tables.changes.count + 1;
+    if (command->type == COMMAND_RENAME_DBS)
+        return command->rename_dbs.count + 1;
+    if (command->type == COMMAND_LOAD_JOB_CONTROL)
+        return command->job_control.count * TABLES_PER_TXN_MAX + 1;
+    return command_job(command) != NULL ? TABLES_PER_TXN_MAX + AUDIT_PLACE_EVENTS_MAX : 2;
+}
+
 uint32_t command_timestamps(const struct command *command)
 {
-    return body_timestamps(command) + audit_note_is_set(&command->note);
+    return body_timestamps(command) +
+           (audit_note_is_set(&command->note) ? event_timestamps(command) : 0);
 }
 
 bool command_frees_space(const struct command *command)

@@ -661,6 +661,9 @@ enum command_type { COMMANDS(COMMAND_IGNORE, COMMAND_ENUMERATOR) };
 
 COMMANDS(COMMAND_STRUCT, COMMAND_IGNORE)
 
+/* Events that list the places of one job. Each is at least half full. */
+enum { AUDIT_PLACE_EVENTS_MAX = JOB_BYTES_MAX / (AUDIT_DETAIL_BYTES / 2) };
+
 struct command {
     enum command_type type;
     union {
@@ -686,6 +689,8 @@ int command_check(struct slice encoded, struct tg_errmsg *msg);
 /* Appends one line for an operator: the type, the user, and the top-level names and numbers. Those
  * include no password or credential. */
 void command_print(const struct command *command, struct buf *out);
+/* The job that the command creates, alters or imports, or NULL. */
+const struct job *command_job(const struct command *command);
 /* Frees what the command owns. Accepts a zeroed command. */
 void command_close(struct command *command);
 

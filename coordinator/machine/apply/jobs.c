@@ -51,7 +51,7 @@ static void set_state(struct state *state, struct job *job, enum job_state to, c
     if (job_has_ended(job) && job->kind == EXPORT_JOB)
         export_drop_hold(state, job);
     if (job_has_ended(job))
-        jobs_retire(&state->jobs, job);
+        jobs_retire(&state->jobs, job, state->feature_level);
     else
         job->generation++;
 }

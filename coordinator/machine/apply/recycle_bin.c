@@ -178,6 +178,23 @@ int recycle_find(const struct state *state, const struct command_recycled *comma
 
 /* ---- Recovering ---- */
 
+/* What the user's grants on single tables would give in a dropped database. Grants have no time, so
+ * they are known to be meant for these tables only if no user has changed since the drop. */
+static uint32_t gained_on_tables(const struct state *state, const struct recycle_entry *entry,
+                                 const char *db)
+{
+    const struct user *user = users_find(&state->users, state->acting_user);
+    uint32_t gained = 0;
+
+    if (user == NULL || state->users.version < entry->recycled->dropped_us)
+        return 0;
+    for (uint32_t i = 0; i < user->grant_count; i++)
+        if (strcmp(user->grants[i].db, db) == 0 &&
+            catalog_has_name(entry->database, user->grants[i].table))
+            gained |= user->grants[i].privileges;
+    return gained;
+}
+
 /* Grants follow names, so recovering an object must not give the user more access to its rows. Another
  * name needs what renaming it would. */
 static int authorize_name(const struct state *state, const struct recycle_entry *entry,
@@ -192,8 +209,14 @@ static int authorize_name(const struct state *state, const struct recycle_entry 
         if (users_check(&state->users, user, is_table ? PRIV_CREATE : PRIV_ADMIN, db, table, msg) !=
             0)
             return TG_REFUSED;
+        const uint32_t held = users_privileges(&state->users, user, db, entry->name);
+        if (is_table && state->feature_level >= 3 &&
+            users_check_new_name(&state->users, user, held, db, table, msg) != 0)
+            return TG_REFUSED;
         need |= PRIV_ALTER;
     }
+    if (!is_table && state->feature_level >= 3)
+        need |= gained_on_tables(state, entry, db) & (PRIV_SELECT | PRIV_LOAD);
     const uint32_t missing = need & ~recycle_entry_privileges(state, entry, user);
     if (missing != 0)
         return tg_fail(msg, CAUSE_NO_PRIVILEGE,

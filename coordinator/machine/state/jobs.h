@@ -27,6 +27,6 @@ uint64_t jobs_bytes(const struct jobs *jobs);
 /* Adds a copy. There must be room. */
 struct job *jobs_add(struct jobs *jobs, const struct job *job);
 /* Moves a job to the ended ones, without its secrets, paths and headers. */
-void jobs_retire(struct jobs *jobs, struct job *job);
+void jobs_retire(struct jobs *jobs, struct job *job, uint32_t feature_level);
 
 #endif

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "coordinator/leader/archive/timeline_scan.h"
 #include "coordinator/serve/ops/op_call.h"
 
@@ -16,6 +17,7 @@ enum {
 
 struct listing {
     struct op_call *call;
+    struct audit_note wanted; /* its object, spelled as in events */
     uint64_t count;
     struct result result;
     struct timeline_scan scan;
@@ -30,6 +32,29 @@ static bool is_within(const char *object, const char *wanted)
            (strncmp(object, wanted, len) == 0 && (object[len] == '\0' || object[len] == '.'));
 }
 
+static bool concerns(const struct audit_note *note, const char *wanted)
+{
+    static const char on_all_tables[] =
+        "drop_db rename_db recover_database purge_database purge_all cluster_restore";
+    const char *on = strstr(note->detail, " ON "); /* see grant_describe */
+    char scope[AUDIT_OBJECT_BYTES];
+
+    if (is_within(note->object, wanted))
+        return true;
+    if (wanted[strcspn(wanted, ":")] == ':' &&
+        ascii_list_has("user participant coordinator", ' ', slice_of(wanted, strcspn(wanted, ":"))))
+        return false;
+    if (ascii_list_has(on_all_tables, ' ', slice_str(note->action)))
+        return is_within(wanted, note->object);
+    if (on == NULL || !ascii_list_has("grant revoke", ' ', slice_str(note->action)))
+        return false;
+    ascii_copy(scope, sizeof scope, slice_str(on + strlen(" ON ")));
+    char *last = strrchr(scope, '.');
+    if (last != NULL && strcmp(last, ".*") == 0)
+        *last = '\0';
+    return strcmp(scope, "*") == 0 || is_within(scope, wanted) || is_within(wanted, scope);
+}
+
 /* Leaves out NextCursor, which is known only with the next row or at the end. */
 static bool add_event(void *data, const struct instant *event)
 {
@@ -39,7 +64,7 @@ static bool add_event(void *data, const struct instant *event)
     const struct op_value *user = op_call_arg(call, "by");
 
     if ((user->given && strcmp(user->text, event->user) != 0) ||
-        !is_within(event->note.object, op_call_arg(call, "object")->text))
+        !concerns(&event->note, listing->wanted.object))
         return true;
     if (listing->count == op_call_arg(call, "limit")->number || out->bytes.len > AUDIT_DATA_MAX)
         return false;
@@ -85,6 +110,7 @@ int op_audit(struct op_call *call, struct tg_errmsg *msg)
 
     (void)msg;
     listing->call = call;
+    audit_note_init(&listing->wanted, "", "", op_call_arg(call, "object")->text, "");
     listing->scan = (struct timeline_scan){
         .timeline = TIMELINE_AUDIT,
         .from_us = MAX(op_call_arg(call, "from")->number, op_state(call)->timeline.expired_us + 1),

@@ -85,14 +85,14 @@ void op_begin_rpc(struct op_call *call, const struct requester *requester)
 }
 
 /* A statement is named after its command. */
-static void describe(struct op_call *call, const char *command)
+static void describe(struct op_call *call, const char *command, const struct job *job)
 {
     if (call->args.op != NULL && call->args.op->takes_body && audit_note_is_set(&call->note))
         return; /* the handler has described the body */
     if (call->args.op != NULL)
         note_operation(&call->note, call->client, call->db, call->table, &call->args);
     else if (call->has_ddl)
-        note_statement(&call->note, command, call->client, call->db, &call->stmt,
+        note_statement(&call->note, command, call->client, call->db, &call->stmt, job,
                        buf_slice(&call->text));
 }
 
@@ -112,7 +112,7 @@ void op_submit(struct op_call *call, struct command *command)
 {
     memcpy(command->user, call->user, sizeof command->user);
     if (call->is_change)
-        describe(call, command_type_name(command->type));
+        describe(call, command_type_name(command->type), command_job(command));
     command->note = call->note;
     call->submitted = call->request.done;
     call->request.done = on_submitted;
@@ -195,7 +195,7 @@ void op_fail(struct op_call *call, int err, const struct tg_errmsg *msg)
     /* The error is left out, because it may quote a secret. */
     if (call->is_change && !call->is_logged && err != TG_NOT_LEADER) {
         if (!audit_note_is_set(&call->note))
-            describe(call, "statement");
+            describe(call, "statement", NULL);
         if (audit_note_is_set(&call->note))
             audit_note_log(&call->note, call->user, err);
     }

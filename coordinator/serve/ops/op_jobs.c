@@ -135,6 +135,37 @@ static int build_alter(const struct op_call *call, const struct database *db, st
     return op_owns_job(call, old) ? 0 : op_authorize(call, PRIV_ADMIN, "", "", msg);
 }
 
+/* Whether the properties give the job another endpoint or other credentials. */
+static bool redirects(const struct job *job, const struct properties *given)
+{
+    for (uint32_t i = 0; i < given->count; i++) {
+        const char *name = given->list[i].name, *old = properties_get(&job->source, name);
+
+        if (job_property_gives_access(name) &&
+            strcmp(old != NULL ? old : "", given->list[i].value) != 0)
+            return true;
+    }
+    return false;
+}
+
+/* An administrator who only tunes a job must not make it outlive its owner. One who enters
+ * credentials must not leave them to that owner, who could send them elsewhere. */
+static int choose_owner(const struct op_call *call, struct job *job, struct tg_errmsg *msg)
+{
+    const struct statement *stmt = &call->stmt;
+    const char *asked = properties_get(&stmt->job_properties, "owner");
+
+    if (asked != NULL && strcmp(asked, call->user) != 0)
+        return tg_fail(
+            msg, TG_INVALID,
+            "job %s cannot be given to another user; to take it over, set 'owner' to '%s'",
+            job->name, call->user);
+    if (stmt->kind == STATEMENT_CREATE_JOB || asked != NULL || stmt->job.lake.location != NULL ||
+        redirects(job, &stmt->job_properties) || redirects(job, &stmt->source_properties))
+        memcpy(job->owner, call->user, sizeof job->owner);
+    return 0;
+}
+
 static int build_control(const struct op_call *call, const struct database *db,
                          struct command_job_control *control, struct tg_errmsg *msg)
 {
@@ -241,8 +272,7 @@ static int propose(struct op_call *call, struct tg_errmsg *msg)
     record_close(job_record, job); /* of an attempt that needed the archive */
     err =
         (call->stmt.kind == STATEMENT_CREATE_JOB ? build_create : build_alter)(call, db, job, msg);
-    memcpy(job->owner, call->user, sizeof job->owner);
-    if (err == 0)
+    if (err == 0 && (err = choose_owner(call, job, msg)) == 0)
         op_offload(call, apply_settings, propose_job);
     return err;
 }

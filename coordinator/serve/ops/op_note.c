@@ -1,16 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A statement is printed token by token, which leaves out its comments. Its strings are hidden unless
- * its kind is known to have no secret, so that a new kind cannot leak one. */
+ * its kind is known to have no secret, so that a new kind cannot leak one. Where the secrets
+ * of a job are is known only once the job has proved valid. */
 #include "coordinator/serve/ops/op_note.h"
 
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/source/object_url.h"
 #include "sql/expr/sql_lexer.h"
 
-enum { PARTIAL_TOKENS = 2 };
+enum { PARTIAL_TOKENS = 2, PLACES_BYTES_MAX = 800 };
 
 bool note_is_change(const struct op_args *args)
 {
@@ -56,12 +60,35 @@ static bool has_no_secrets(enum statement_kind kind)
            kind == STATEMENT_SET_TIME_ZONE || kind == STATEMENT_CONTROL_JOBS;
 }
 
-static void print_statement(const struct statement *stmt, struct slice text, struct buf *out)
+static bool names_secret(const struct job *job, const char *name)
 {
-    const bool hides = !has_no_secrets(stmt->kind);
+    for (uint32_t i = 0; i < job->source.count; i++)
+        if (strcasecmp(job->source.list[i].name, name) == 0)
+            return job_property_is_secret(name);
+    return false;
+}
+
+/* Cuts the statement short to make room, so that padding cannot hide the places. */
+static void append_places(const struct job *job, struct buf *detail)
+{
+    struct buf places = BUF_INIT;
+    const char *text = job_print_places(job, &places);
+
+    if (places.len <= PLACES_BYTES_MAX) { /* more get events of their own */
+        detail->len = MIN(detail->len, AUDIT_DETAIL_BYTES - sizeof " --" - places.len);
+        buf_printf(detail, " --%s", text);
+    }
+    buf_close(&places);
+}
+
+static void print_statement(const struct statement *stmt, const struct job *job, struct slice text,
+                            struct buf *out)
+{
+    const bool hides = job == NULL && !has_no_secrets(stmt->kind);
     const char *location = stmt->job.lake.location; /* of an export */
     const char *end = NULL;                         /* of the previous token */
     unsigned value = UINT_MAX;                      /* the token that is the value of a property */
+    bool is_secret = false;                         /* that value */
     struct sql_lexer lexer;
     struct tg_errmsg msg;
 
@@ -70,19 +97,29 @@ static void print_statement(const struct statement *stmt, struct slice text, str
                          (!stmt->is_partial || n < PARTIAL_TOKENS);
          n++) {
         const struct sql_token token = lexer.token;
+        const bool is_job_text = job != NULL && token.kind == SQL_STRING;
+        const bool precedes_secret = is_job_text && names_secret(job, token.text);
+        char url[AUDIT_DETAIL_BYTES] = ""; /* up to its query, if it has one */
 
+        if (is_job_text && token.text[object_url_shown(token.text)] != '\0')
+            snprintf(url, sizeof url, "%.*s", object_url_shown(token.text), token.text);
         sql_lexer_step(&lexer);
         if (end != NULL && end != token.at)
             buf_append_u8(out, ' ');
         end = token.at + token.raw_len;
         const bool is_name = n != value && token.kind == SQL_STRING && sql_lexer_is(&lexer, "=");
-        if (is_name)
+        if (is_name) {
             value = n + 2;
+            is_secret = precedes_secret;
+        }
         if (token.kind == SQL_STRING && location != NULL) { /* it is the first string */
             buf_printf(out, "'%s'", location);
             location = NULL;
-        } else if (hides && !is_name && (token.kind == SQL_STRING || n == value)) {
+        } else if (n == value ? hides || is_secret
+                              : hides && !is_name && token.kind == SQL_STRING) {
             buf_append_str(out, "'***'");
+        } else if (url[0] != '\0') {
+            buf_printf(out, "'%s?***'", url);
         } else {
             buf_append(out, token.at,
                        token.raw_len < AUDIT_DETAIL_BYTES ? token.raw_len : AUDIT_DETAIL_BYTES);
@@ -109,7 +146,7 @@ static void note_user_change(struct audit_note *note, const char *client,
 }
 
 void note_statement(struct audit_note *note, const char *action, const char *client, const char *db,
-                    const struct statement *stmt, struct slice text)
+                    const struct statement *stmt, const struct job *job, struct slice text)
 {
     const bool is_on_user =
         stmt->kind == STATEMENT_CHANGE_USER || stmt->kind == STATEMENT_SET_PASSWORD;
@@ -119,7 +156,9 @@ void note_statement(struct audit_note *note, const char *action, const char *cli
         note_user_change(note, client, &stmt->user);
         return;
     }
-    print_statement(stmt, text, &detail);
+    print_statement(stmt, job, text, &detail);
+    if (job != NULL)
+        append_places(job, &detail);
     finish(note, action, client, is_on_user || stmt->kind == STATEMENT_SET_TIME_ZONE ? "" : db,
            stmt->table, &detail);
 }

@@ -13,8 +13,9 @@ bool note_is_change(const struct op_args *args);
 /* `db` and `table` are those that the request names, or "". */
 void note_operation(struct audit_note *note, const char *client, const char *db, const char *table,
                     const struct op_args *args);
-/* `stmt` was parsed from `text`. If that was only in part, the note has just the first words. */
+/* `stmt` was parsed from `text`. If that was only in part, the note has just the first words.
+ * `job` is the valid job that the statement has created or altered, or NULL. */
 void note_statement(struct audit_note *note, const char *action, const char *client, const char *db,
-                    const struct statement *stmt, struct slice text);
+                    const struct statement *stmt, const struct job *job, struct slice text);
 
 #endif

@@ -355,8 +355,10 @@ static const struct statement_handler {
 static int authorize_rename(const struct op_call *call, const char *db, const char *from,
                             const char *to, struct tg_errmsg *msg)
 {
-    const uint32_t after = users_privileges(&op_state(call)->users, call->user, db, to);
-    int err = op_authorize(call, PRIV_CREATE, db, to, msg);
+    const struct users *users = &op_state(call)->users;
+    const uint32_t before = users_privileges(users, call->user, db, from);
+    const uint32_t after = users_privileges(users, call->user, db, to);
+    int err = db[0] != '\0' ? users_check_new_name(users, call->user, before, db, to, msg) : 0;
 
     return err != 0
                ? err
@@ -404,6 +406,11 @@ static int authorize(struct op_call *call, struct tg_errmsg *msg)
 
     if (err == 0 && stmt->assumed_db[0] != '\0' && strcmp(stmt->assumed_db, call->request_db) != 0)
         return tg_fail(msg, TG_UNSUPPORTED, DDL_MOVE_ERROR);
+    /* This user can rename a table away, and the view would then replace its rows. */
+    if (err == 0 && stmt->kind == STATEMENT_CREATE_VIEW &&
+        users_allow(&op_state(call)->users, call->user, PRIV_ALTER, call->db, stmt->table))
+        return users_check_new_name(&op_state(call)->users, call->user, PRIV_CREATE | PRIV_DROP,
+                                    call->db, stmt->table, msg);
     if (err == 0 && stmt->kind == STATEMENT_RENAME_TABLE)
         return authorize_rename(call, call->db, stmt->table, stmt->new_name, msg);
     return err == 0 ? authorize_steps(call, msg) : err;

@@ -301,6 +301,8 @@ static void details(const struct row *row, struct json_writer *out)
     json_member_uint(out, "TaskNumber", job_planner_task_count(row->planner));
     json_member_uint(out, "Attempt", row->job->generation);
     json_member_uint(out, "ChangedValues", counts.changed);
+    if (job_endpoint(row->job) != NULL)
+        json_member_str(out, "Endpoint", error_text(row, job_endpoint(row->job)));
 }
 
 static const struct result_heading load_columns[] = {
@@ -366,7 +368,10 @@ static void export_properties(const struct row *row, struct json_writer *out)
     for (uint32_t i = 0; i < headers->count; i++)
         json_member_str(out, headers->list[i].name, headers->list[i].value);
     for (uint32_t i = 0; i < job->source.count; i++)
-        json_member_str(out, job->source.list[i].name, "******");
+        json_member_str(out, job->source.list[i].name,
+                        job_property_is_secret(job->source.list[i].name)
+                            ? "******"
+                            : error_text(row, job->source.list[i].value));
 }
 
 static const struct result_heading export_columns[] = {

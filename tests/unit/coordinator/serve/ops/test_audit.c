@@ -162,8 +162,8 @@ static void test_each_change_is_one_event_without_secrets(void **unused)
         {"CREATE ROUTINE LOAD j ON t FROM KAFKA ('kafka_broker_list' = 'h:1', 'kafka_topic' = 'x', "
          "'property.security.protocol' = 'SASL_PLAINTEXT', 'property.sasl.mechanism' = 'PLAIN', "
          "'property.sasl.username' = 'u', 'property.sasl.password' = \"" SECRET "\")",
-         "'property.sasl.username' = '***', 'property.sasl.password' = '***')"},
-        {"STOP ROUTINE LOAD FOR j", EVENT("load_job_control", "d", "STOP ROUTINE LOAD FOR j")},
+         "'property.sasl.username' = '***', 'property.sasl.password' = '***') -- h:1 x"},
+        {"STOP ROUTINE LOAD FOR j", EVENT("load_job_control", "d.t", "STOP ROUTINE LOAD FOR j")},
         {"CREATE SAVEPOINT s ON t", EVENT("savepoint_create", "d.t", "name=s")},
         {"CREATE HOLD h ON t", NULL},
         {"DROP HOLD h ON t", NULL},
@@ -174,7 +174,7 @@ static void test_each_change_is_one_event_without_secrets(void **unused)
          EVENT("set_time_zone", "", "SET GLOBAL time_zone = 'UTC'")},
         {"DROP TABLE d.t FORCE", EVENT("drop_table", "d.t", "DROP TABLE d.t FORCE")},
         {"DROP TABLE IF EXISTS t", NULL},
-        {"RECOVER TABLE t AS u", EVENT("recover_table", "d.t", "as=u")},
+        {"RECOVER TABLE t AS u", EVENT("recover_table", "d.u", "as=u")},
         {"DROP TABLE u", EVENT("drop_table", "d.u", "DROP TABLE u")},
         {"PURGE TABLE u", "\"object\":\"d.u\",\"detail\":\"id="},
         {"DROP DATABASE e", EVENT("drop_db", "e", "DROP DATABASE e")},
@@ -190,7 +190,7 @@ static void test_each_change_is_one_event_without_secrets(void **unused)
         if (cases[i].event != NULL) {
             f.key--; /* a retry */
             run(QUERY_STATEMENT, cases[i].statement);
-            expected++;
+            expected += 1 + count_of(cases[i].statement, " AS "); /* one for each name */
         }
         if (count_events("") != expected ||
             (cases[i].event != NULL && strstr(events("limit=1"), cases[i].event) == NULL))
@@ -225,6 +225,10 @@ static void test_a_refusal_is_only_logged(void **unused)
             fail_msg("%s: %s", cases[i][0], buf_cstr(&f.log));
     }
     f.user = "root";
+    assert_int_equal(run(QUERY_STATEMENT,
+                         "CREATE EXPORT e ON t TO 's3://b/t' PROPERTIES ('s3.endpoint' = 'u:" SECRET
+                         "@h')"),
+                     TG_INVALID);
     assert_int_equal(run(QUERY_STATEMENT, "CREATE DATABASE d"), TG_EXISTS); /* by state_apply */
     assert_non_null(strstr(buf_cstr(&f.log), "refused action=create_db"));
     assert_int_equal(count_events(""), 1);
@@ -279,12 +283,12 @@ static void test_only_holds_of_others_are_recorded(void **unused)
         sql(own[i]);
     f.user = "root";
     sql("CREATE HOLD `scan:0` ON t");
-    assert_int_equal(count_events("object=d.t"), 0);
+    assert_int_equal(count_events("object=d.t"), 1); /* the grant */
     sql("CREATE HOLD h ON t TTL 1");
     assert_non_null(strstr(events("limit=1"), EVENT("hold_set", "d.t", "name=h ttl=1")));
     sql("DROP HOLD h ON t");
     sql("DROP HOLD `scan:0` ON t");
-    assert_int_equal(count_events("object=d.t"), 3);
+    assert_int_equal(count_events("object=d.t"), 4);
 }
 
 static int set_password(const char *user, const char *statement)
@@ -330,6 +334,7 @@ static void test_events_outlive_their_table_and_a_flood(void **unused)
     unsigned total = 0;
 
     (void)unused;
+    sql("RENAME TABLE t TO u, u TO v");
     sql("DROP DATABASE d FORCE");
     sql("CREATE DATABASE dd");
     flood(1000, "");
@@ -338,8 +343,9 @@ static void test_events_outlive_their_table_and_a_flood(void **unused)
     fake_consensus_run(f.scene.fake);
     assert_true(f.state->timeline.bytes <= TIMELINE_PAGE_BYTES);
 
-    assert_int_equal(count_events("by=root"), 2);
-    assert_int_equal(count_events("object=d"), 1);
+    assert_int_equal(count_events("by=root"), 5);
+    assert_int_equal(count_events("object=d"), 4);
+    assert_int_equal(count_events("object=d.v"), 2);
     assert_int_equal(count_events("object=user:an"), 0);
     assert_int_equal(count_events("to=1"), 0);
     for (const char *cursor = ""; cursor != NULL;) {
