@@ -82,7 +82,10 @@ static int heap_parse(struct json_doc *doc, char *text, size_t len, yyjson_read_
 {
     if (len > UNCHARGED_LENGTH_MAX && !memory_charge_set(&doc->charge, parsed_bytes(text, len)))
         return TG_NOMEM;
+    /* The audit of the account would count the untouched memory too. */
+    struct memory_account *account = memory_account_enter(NULL);
     doc->doc = yyjson_read_opts(text, len, read_flags, NULL, failure);
+    memory_account_enter(account);
     return 0;
 }
 

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/memory_account.h"
 #include "formats/convert/json_flat.h"
 
 enum { MEMBERS_MAX = 2048, PADDING = 64, REASON_MAX = 4096 };
@@ -167,12 +168,16 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
     r->seen = tg_must_calloc(r->columns, sizeof *r->seen);
     r->name_len = tg_must_calloc(r->columns, sizeof *r->name_len);
     r->slots = tg_must_calloc((size_t)r->slot_mask + 1, sizeof *r->slots);
-    r->begins = malloc(entries * sizeof *r->begins);
-    r->ends = malloc(entries * sizeof *r->ends);
-    r->lines = malloc(r->rows_max * sizeof *r->lines);
-    r->line_at = malloc(r->rows_max * sizeof *r->line_at);
-    r->bad = malloc(r->bad_max * sizeof *r->bad);
-    r->bad_memory = malloc(r->bad_max * sizeof *r->bad_memory);
+    /* A load of a few rows touches little of these arrays, and must not be refused for them. */
+    enum { FEW_ROWS_BYTES = 32 * 1024 };
+    struct memory_account *account = memory_account_enter(text_bytes > FEW_ROWS_BYTES ? memory_account_current() : NULL);
+    r->begins = memory_alloc(entries * sizeof *r->begins);
+    r->ends = memory_alloc(entries * sizeof *r->ends);
+    r->lines = memory_alloc(r->rows_max * sizeof *r->lines);
+    r->line_at = memory_alloc(r->rows_max * sizeof *r->line_at);
+    r->bad = memory_alloc(r->bad_max * sizeof *r->bad);
+    r->bad_memory = memory_alloc(r->bad_max * sizeof *r->bad_memory);
+    memory_account_enter(account);
     r->members = tg_must_malloc(MEMBERS_MAX * sizeof *r->members);
     if (r->begins == NULL || r->ends == NULL || r->lines == NULL || r->line_at == NULL ||
         r->bad == NULL || r->bad_memory == NULL) {
@@ -212,12 +217,12 @@ void json_rows_close(struct json_rows *rows)
     free(rows->seen);
     free(rows->name_len);
     free(rows->slots);
-    free(rows->begins);
-    free(rows->ends);
-    free(rows->lines);
-    free(rows->line_at);
-    free(rows->bad);
-    free(rows->bad_memory);
+    memory_free(rows->begins);
+    memory_free(rows->ends);
+    memory_free(rows->lines);
+    memory_free(rows->line_at);
+    memory_free(rows->bad);
+    memory_free(rows->bad_memory);
     buf_close(&rows->unmatched_reason);
     free(rows->members);
     free(rows->literals);

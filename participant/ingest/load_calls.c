@@ -2,6 +2,8 @@
 /* The production implementation of struct load_calls. */
 #include "participant/ingest/load_calls.h"
 
+#include "common/base/memory_account.h"
+
 #include "common/leader/leader_client.h"
 #include "participant/storage/store/rowset_store.h"
 
@@ -16,7 +18,11 @@ static void call_store(void *ctx, const struct msg_replicate *message, struct sl
                        void (*done)(void *data, int err), void *data)
 {
     struct load_services *services = ctx;
+    /* The store charges its own memory, as for the load of a peer. */
+    struct memory_account *account = memory_account_enter(NULL);
+
     rowset_store_replicate_load(services->store, message, payload, done, data);
+    memory_account_enter(account);
 }
 
 static void call_peer(void *ctx, struct peer_call *call)

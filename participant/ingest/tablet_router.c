@@ -64,6 +64,7 @@ void tablet_router_close(struct tablet_router *router)
         struct tablet_output *output = r->outputs[r->touched[i]];
         memtable_close(&output->memtable);
         rowset_writer_close(&output->writer);
+        (void)memory_charge_set(&output->charge, 0);
         free(output);
     }
     buf_close(&r->shared);
@@ -99,11 +100,14 @@ static int open_output(struct tablet_router *r, uint32_t bucket)
 {
     if (r->touched_count == r->outputs_max)
         return TG_LIMIT;
-    struct tablet_output *output = r->outputs[bucket] = tg_must_malloc(sizeof *output);
+    struct tablet_output *output = r->outputs[bucket] = tg_must_calloc(1, sizeof *output);
     r->touched[r->touched_count++] = bucket;
-    output->flushing = false;
     memtable_init(&output->memtable, &r->plan->schema);
-    return open_writer(r, r->plan->tablets[bucket].tablet, &output->writer);
+    const int err = open_writer(r, r->plan->tablets[bucket].tablet, &output->writer);
+    const struct rowset_meta *meta = &output->writer.meta;
+    enum { WRITER_BYTES = 1536 }; /* its digest, keys and first block references */
+    const size_t bytes = sizeof *output + WRITER_BYTES + meta->columns.len + meta->rules.len;
+    return err != 0 || memory_charge_set(&output->charge, bytes) ? err : TG_NOMEM;
 }
 
 /* ---- Flushing ---- */

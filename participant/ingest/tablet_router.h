@@ -23,7 +23,8 @@ typedef int tablet_router_emit(void *ctx, uint32_t bucket, uint64_t offset, stru
 struct tablet_output {
     struct memtable memtable;
     struct rowset_writer writer;
-    bool flushing; /* a task is using the writer */
+    bool flushing;               /* a task is using the writer */
+    struct memory_charge charge; /* for this struct and the writer */
 };
 
 enum { ROUTER_FLUSHES_MAX = 4 /* running on helpers; enough to keep up with routing */ };

@@ -413,8 +413,8 @@ static int reader_open(struct reader *r, const struct table_reader_context *cont
     *r = (struct reader){
         .context = context, .read = read, .left = read->limit != 0 ? read->limit : UINT64_MAX};
     columns_open(&r->columns, read);
-    int err = 0;
-    r->inputs = tg_must_calloc(count + 1, sizeof *r->inputs);
+    r->inputs = memory_calloc((count + 1) * sizeof *r->inputs);
+    int err = r->inputs != NULL ? 0 : TG_NOMEM;
     for (uint32_t i = 0; i < count && err == 0; i++)
         err = tablet_source_open(
             &r->inputs[r->input_count++].source, context, read,
@@ -431,7 +431,7 @@ static void reader_close(struct reader *r)
     }
     close_vectors(r->merged, &r->columns);
     free(r->heap);
-    free(r->inputs);
+    memory_free(r->inputs);
     columns_close(&r->columns);
 }
 

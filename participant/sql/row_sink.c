@@ -245,7 +245,10 @@ bool row_sink_check_load(struct sql_context *ctx, const struct row_sink_options 
     if (result->first_error[0] != 0 &&
         (options->max_filter_ratio == 0 || result->err == TG_DATA_QUALITY))
         return sql_fail(ctx, TG_DATA_QUALITY, "nothing was written: %s", result->first_error);
-    return sql_fail(ctx, TG_TXN_ABORTED, "nothing was written: %s", reason);
+    /* Within a transaction, the code must say that the earlier writes are lost too. */
+    const bool lacks_memory = result->err == TG_NOMEM && ctx->session->step == SQL_TXN_NONE;
+    return sql_fail(ctx, lacks_memory ? TG_NOMEM : TG_TXN_ABORTED, "nothing was written: %s",
+                    reason);
 }
 
 static bool send_rows(struct row_sink *s, bool is_last)

@@ -35,6 +35,7 @@ static void parse_column(struct sql_lexer *lexer, struct column_change start,
         return;
     *change = start;
     ddl_column_parse_change(lexer, stmt, change);
+    statement_charge(lexer, stmt, record_memory(schema_column_record, &change->column));
     if (change->action == COLUMN_DROP && !sql_lexer_take(lexer, "CASCADE"))
         sql_lexer_take(lexer, "RESTRICT"); /* as in MariaDB, neither has an effect */
     if (change->action != COLUMN_ADD && change->action != COLUMN_MODIFY)

@@ -303,6 +303,7 @@ int ddl_partition_parse(struct sql_lexer *lexer, struct statement *stmt)
         while (sql_lexer_take(lexer, ","));
         sql_lexer_expect(lexer, ")");
     }
+    statement_charge(lexer, stmt, record_memory(partition_record, partition));
     if (sql_lexer_take(lexer, "BUCKETS")) { /* not in Doris; SHOW CREATE TABLE needs it */
         uint64_t buckets = 0;
         if (sql_lexer_uint(lexer, "the number of buckets", BUCKETS_MAX, &buckets) == 0 &&

@@ -22,6 +22,7 @@
 
 void statement_close(struct statement *stmt)
 {
+    (void)memory_charge_set(&stmt->charge, 0);
     schema_close(&stmt->schema);
     record_close(schema_change_record, &stmt->change);
     record_close(table_changes_record, &stmt->tables);

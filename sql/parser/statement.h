@@ -9,6 +9,7 @@
 
 #include "common/access/user_change.h"
 #include "common/base/err.h"
+#include "common/base/memory_account.h"
 #include "common/catalog/dynamic_partition.h"
 #include "common/catalog/index.h"
 #include "common/catalog/job.h"
@@ -127,6 +128,7 @@ struct statement {
     uint64_t retention_versions; /* 0 = not given */
     struct buf no_effect;        /* ignored clauses and properties, each followed by a NUL; owned */
     void *no_effect_set;         /* the same, as a tree of <search.h>; owned */
+    struct memory_charge charge; /* see statement_charge */
     char timestamp_column[NAME_BYTES]; /* the last that was declared as TIMESTAMP, or "" */
     uint32_t ignored_columns;          /* that those clauses have named */
     /* CREATE TABLE and statements on indexes */
@@ -176,6 +178,10 @@ int statement_parse_added(const char *text, size_t len, struct statement *stmt,
 void statement_close(struct statement *stmt);
 /* The bytes of heap memory that it holds. */
 size_t statement_memory(const struct statement *stmt);
+/* For the parsers of lists whose elements take far more memory than text: charges one element to
+ * the thread's account, or fails the lexer. */
+struct sql_lexer;
+void statement_charge(struct sql_lexer *lexer, struct statement *stmt, size_t bytes);
 
 /* Parts of statements, for other parsers. They return lexer->err. */
 struct sql_lexer;

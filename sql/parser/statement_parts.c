@@ -73,3 +73,14 @@ bool statement_take_if_exists(struct sql_lexer *lexer, bool negated)
     sql_lexer_expect(lexer, "EXISTS");
     return true;
 }
+
+void statement_charge(struct sql_lexer *lexer, struct statement *stmt, size_t bytes)
+{
+    enum { BYTES_MAX = 8 << 20 }; /* more than any definitions that fit in a log entry */
+    const size_t total = stmt->charge.bytes + bytes;
+
+    if (total > BYTES_MAX || !memory_charge_set(&stmt->charge, total))
+        sql_lexer_fail_at(lexer, TG_TOO_LARGE,
+                          "the definitions do not fit in one log entry; add some of the "
+                          "partitions or columns with another statement");
+}

@@ -263,6 +263,34 @@ def test_views_with_many_references_to_a_wide_table(cluster):
     assert flood(c, 1, create) == {0}
 
 
+@pytest.mark.long
+def test_selects_with_many_references_to_a_wide_table(cluster):
+    c = start_small(cluster)
+    for _ in range(63):
+        c.load_ok("w", b"1\n", {"columns": "k"})
+    assert flood(c, 12, union_of_versions(64)) <= {0, 1041}
+    assert_near_budget(c)
+    assert flood(c, 1, union_of_versions(64)) == {0}
+
+
+@pytest.mark.long
+def test_definitions_that_expand(cluster):
+    c = start_small(cluster)
+    partitions = ",".join(f"PARTITION p{i} VALUES IN ({'1,' * 4000}1)" for i in range(100))
+    create = f"CREATE TABLE d.p (k INT) PARTITION BY LIST(k) ({partitions}) DISTRIBUTED BY HASH(k)"
+    assert flood(c, 4, create) == {1041}
+    assert_near_budget(c)
+
+
+@pytest.mark.long
+def test_insert_whose_load_is_refused_memory(cluster):
+    c = cluster(1, 1, participant=["loads_memory_bytes=16m"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, " + ", ".join(f"c{i} STRING" for i in range(12)))
+    values = ", repeat('x', 1000000)" * 12
+    assert flood(c, 1, f"INSERT INTO d.t VALUES (1{values})") == {1041}
+
+
 @pytest.mark.slow
 @pytest.mark.unsanitized
 def test_all_at_once(cluster):

@@ -26,7 +26,8 @@ enum { STAGED_RECORD_BYTES = 64 };
 
 enum {
     OPEN_BUCKETS = 8192,
-    OPEN_HELD_MAX = 16, /* tablets being cloned at once */
+    OPEN_ROWSET_BYTES = 1024, /* of the struct and its digest */
+    OPEN_HELD_MAX = 16,       /* tablets being cloned at once */
     /* Dead transactions remembered. Late pieces of an evicted one are garbage-collected again. */
     OPEN_DEAD_MAX = 8192
 };
@@ -105,6 +106,7 @@ static struct open_rowset *new_rowset(struct open_table *table, txn_id txn, rows
                                       table_id of_table, tablet_id tablet)
 {
     struct open_rowset *open = tg_must_calloc(1, sizeof *open);
+    memory_budget_force(table->memory, OPEN_ROWSET_BYTES);
     open->table = table;
     open->tablet = tablet;
     open->rowset = rowset;
@@ -232,6 +234,7 @@ void open_rowset_release(struct open_rowset *open)
         return;
     TG_CHECK(open->pending == 0 && open->waiter == NULL);
     count_tail(open->table, open->tail.len, 0);
+    memory_budget_release(open->table->memory, OPEN_ROWSET_BYTES);
     digest_stream_close(open->digest);
     buf_close(&open->tail);
     pthread_cond_destroy(&open->staged_changed);
