@@ -97,12 +97,18 @@ void rowset_range_add(struct rowset_meta *meta, struct rowset_range range);
 bool rowset_meta_view(const struct rowset_meta *meta, tablet_id tablet, struct rowset_meta *view,
                       struct rowset_block_ref *block);
 
+static inline bool rowset_is_copied(struct slice rules, uint32_t column_id)
+{
+    return column_id > 0 && column_id <= rules.len && (rules.data[column_id - 1] & RULE_COPIED);
+}
+
 static inline enum column_rule rowset_rule(struct slice rules, uint32_t column_id)
 {
     if (rules.len > 0 && column_id >= rules.len && column_id < COLUMN_IDS_MAX &&
         rules.data[rules.len - 1] == RULE_KEEP_ADDED)
         return RULE_KEEP;
-    return column_id > 0 && column_id <= rules.len ? rules.data[column_id - 1] : RULE_REPLACE;
+    return column_id > 0 && column_id <= rules.len ? rules.data[column_id - 1] & ~RULE_COPIED
+                                                   : RULE_REPLACE;
 }
 
 void rowset_meta_init(struct rowset_meta *meta);

@@ -40,6 +40,9 @@ enum column_rule {
     RULE_EXACT_SUBTRACT,
     RULE_END
 };
+/* A flag of a rule in COLUMN_ID_RULES: an UPDATE did not assign the column, and copied the stored
+ * value. Only a revert heeds it. Since feature level 3. */
+#define RULE_COPIED 0x80
 
 /* Column ids of hidden columns, in rowsets of UNIQUE and AGGREGATE tables. */
 #define COLUMN_ID_DELETE_SIGN 0xFFFFFF01u /* TINYINT NOT NULL: 1 = this row deletes its key */

@@ -1041,7 +1041,7 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
     if (rows->rows == 0)
         return 0;
     int err = reserve_rows(c, rows->rows);
-    if (err == 0 && c->mapping->by_row)
+    if (err == 0 && (c->mapping->by_row || c->mapping->marks_copies))
         err = row_rules_fill(c->mapping, rows, rules_of(c));
     if (err == 0 && c->mapping->program != NULL)
         err = feed_program(c, rows);

@@ -14,7 +14,7 @@
 #include "formats/text/field_rows.h"
 #include "formats/text/load_options.h"
 
-/* Converted rows: stored columns in stored order. If the mapping is by_row, the rules of the rows
+/* Converted rows: stored columns in stored order. Any rules of the rows
  * (row_rules.h) are one further vector. */
 struct row_batch {
     struct vector *columns;

@@ -193,6 +193,8 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
                        DORIS_ANALYSIS
                        "columns: no name matches a column of the table (the first name is '%s')",
                        mapping->fields[0].name);
+    if (options->marks_copies)
+        return add_field(schema, options, mapping, "", msg);
     if (has_sign ||
         !(options->hidden_delete_sign || (is_flexible && options->delete_when.root == NULL)))
         return 0;
@@ -347,7 +349,8 @@ uint32_t row_mapping_rule_bytes(const struct row_mapping *mapping)
 {
     uint32_t bytes = 0;
 
-    for (uint32_t i = 0; mapping->by_row && i + 1 < mapping->target_count; i++)
+    for (uint32_t i = 0;
+         (mapping->by_row || mapping->marks_copies) && i + 1 < mapping->target_count; i++)
         if (mapping->targets[i].column_id >= bytes)
             bytes = mapping->targets[i].column_id + 1;
     return bytes;
@@ -415,6 +418,7 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
                        DORIS_ANALYSIS
                        "load by MERGE or DELETE is only supported in unique tables.");
     mapping->by_row = options->partial && options->format == LOAD_JSON && mapping->unique;
+    mapping->marks_copies = options->marks_copies;
     uint32_t capacity =
         (options->columns.count > 0 ? options->columns.count : schema->column_count) +
         options->path_columns.count + 1;

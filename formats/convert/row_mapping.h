@@ -57,8 +57,9 @@ struct row_mapping {
     /* The last field is a delete sign that hidden_columns announces but `columns` does not list.
      * Connectors send that combination both with and without the field. */
     bool sign_optional;
-    bool by_row; /* a partial update from JSON, whose rows can omit fields; see row_rules.h */
-    bool *reads; /* the memory of row_target.reads */
+    bool by_row;       /* a partial update from JSON, whose rows can omit fields; see row_rules.h */
+    bool marks_copies; /* as in the options; such rows also have rules of their own */
+    bool *reads;       /* the memory of row_target.reads */
     /* The column of the row TTL, and its latest value that has expired; -1 without one. */
     int ttl_target;
     union type_value ttl_bound;
@@ -75,7 +76,7 @@ static inline bool row_target_is_loaded(const struct row_target *target)
  * mapping. Fails as expr_program_error; the caller closes `mapping` in either case. */
 int row_mapping_build(const struct schema *schema, const struct load_options *options,
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg);
-/* The size of the rules of one row; 0 unless the mapping is by_row. */
+/* The size of the rules of one row; 0 if rows have none of their own. */
 uint32_t row_mapping_rule_bytes(const struct row_mapping *mapping);
 /* Whether a JSON or Arrow boolean in this field is the text true or false, rather than 1 or 0. */
 bool row_mapping_spells_booleans(const struct row_mapping *mapping, uint32_t field);

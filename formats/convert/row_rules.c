@@ -27,6 +27,17 @@ bool row_rules_omits(const struct vector *rules, uint32_t row, const struct row_
     return target->is_optional && *rule_of(rules, row, target) != target->rule;
 }
 
+static void mark_copies(const struct row_mapping *mapping, const struct field_rows *rows,
+                        uint32_t row, struct vector *rules)
+{
+    const size_t last = ((size_t)row + 1) * rows->columns - 1;
+    const uint32_t len = rows->ends[last] - rows->begins[last];
+
+    for (uint32_t i = 0; i < len && i + 1 < mapping->target_count; i++)
+        if (rows->text[rows->begins[last] + i] == '1')
+            *rule_of(rules, row, &mapping->targets[i]) |= RULE_COPIED;
+}
+
 int row_rules_fill(const struct row_mapping *mapping, const struct field_rows *rows,
                    struct vector *rules)
 {
@@ -37,11 +48,14 @@ int row_rules_fill(const struct row_mapping *mapping, const struct field_rows *r
     memset(common, RULE_REPLACE, len);
     for (uint32_t i = 0; i < columns; i++)
         common[mapping->targets[i].column_id - 1] = mapping->targets[i].rule;
-    common[len - 1] = RULE_KEEP_ADDED;
+    if (mapping->by_row)
+        common[len - 1] = RULE_KEEP_ADDED;
     vector_clear(rules);
     int err = vector_reserve(rules, rows->rows, (size_t)rows->rows * len);
     for (uint32_t row = 0; err == 0 && row < rows->rows; row++) {
         vector_push_bytes(rules, common, len);
+        if (mapping->marks_copies)
+            mark_copies(mapping, rows, row, rules);
         for (const struct row_target *t = mapping->targets; t < mapping->targets + columns; t++)
             if (t->is_optional && t->field >= 0 && is_absent(rows, row, (uint32_t)t->field))
                 omit(rules, row, t);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rules of each row of a partial update from JSON, in which a column keeps its value if the row
  * lacks its field (docs/guide/key-models.md#partial-updates). They are a STRING vector whose values have the
- * form of rowset_meta.rules. For mappings that are by_row. Pure. */
+ * form of rowset_meta.rules. For mappings with by_row or marks_copies. Pure. */
 #ifndef TG_FORMATS_CONVERT_ROW_RULES_H
 #define TG_FORMATS_CONVERT_ROW_RULES_H
 

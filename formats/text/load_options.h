@@ -53,7 +53,10 @@ struct load_options {
     double max_filter_ratio;
     bool strict_mode;
     bool zero_is_auto; /* a 0 in an AUTO_INCREMENT column gets a value; not a header */
-    bool is_sql;       /* integers are rounded, and declared lengths hold; not a header */
+    /* Each row ends with a further field, which has a character for each column of the schema: 1
+     * for RULE_COPIED, otherwise 0. Not a header. */
+    bool marks_copies;
+    bool is_sql; /* integers are rounded, and declared lengths hold; not a header */
     const struct auto_own *own_keys; /* of its SQL transaction, or NULL; borrowed; not a header */
     bool report_conversions;
     bool has_zone; /* from a header */

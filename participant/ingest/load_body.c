@@ -392,18 +392,19 @@ static uint8_t stored_rule(const struct row_target *target)
 static void apply_rules(struct load_pipeline *pipeline)
 {
     struct schema *schema = &pipeline->plan.schema;
+    const bool marks_copies = pipeline->mapping.marks_copies;
 
     for (uint32_t i = 0; i < schema->column_count; i++) {
         const struct row_target *target = &pipeline->mapping.targets[i];
         const uint8_t rule = stored_rule(target);
 
-        if (schema->columns[i].rule != rule) {
+        if (schema->columns[i].rule != rule || marks_copies) {
             if (pipeline->table_schema.column_count == 0)
                 pipeline->table_schema = schema_share(schema);
             schema_unshare(schema);
             schema->columns[i].rule = rule;
         }
-        schema->has_row_rules |= rule == RULE_BY_ROW;
+        schema->has_row_rules |= rule == RULE_BY_ROW || marks_copies;
     }
     schema->keeps_added = pipeline->options->partial || schema->key_model == KEY_AGGREGATE;
 }

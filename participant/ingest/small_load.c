@@ -92,10 +92,11 @@ bool small_load_fits(const struct load_options *options, const struct msg_txn_be
 {
     const struct schema *schema = &plan->schema;
     const uint64_t rows = most_rows(options, body);
-    /* A partial update from JSON stores a rule for each column id with every row. */
+    /* A partial update from JSON, or an UPDATE, stores a rule for each column id with every row. */
     uint64_t rule_bytes = 0;
 
-    for (uint32_t i = 0; options->partial && i < schema->column_count; i++)
+    for (uint32_t i = 0; (options->partial || options->marks_copies) && i < schema->column_count;
+         i++)
         rule_bytes = MAX(rule_bytes, schema->columns[i].id);
     return rows <= SMALL_LOAD_ROWS &&
            rows * (added_bytes(schema) + rule_bytes) <= SMALL_LOAD_ROWS_BYTES &&

@@ -32,7 +32,6 @@
 enum { BATCH_BYTES = 4 * 1024 * 1024, END_READ = 1 };
 
 enum verdict {
-    KEY_SKIPPED,  /* a later load has replaced its whole row */
     KEY_REVERTED, /* it returns to its image at the base, or in a recount has returned */
     KEY_REPLAYED  /* only a replay can tell */
 };
@@ -346,9 +345,8 @@ static int add_key(struct walk *w, struct entry *unused, const struct vector *co
         chunk->keys.len + chunk->entries.len > w->scan->chunk_bytes / 2)
         return set_next(chunk, buf_slice(&w->key)) != 0 ? chunk->next.err : END_READ;
     buf_append(&chunk->keys, w->key.data, w->key.len);
-    const struct entry entry = {.key_end = chunk->keys.len,
-                                .verdict = w->schema->has_sequence ? KEY_REPLAYED : KEY_SKIPPED,
-                                .is_loaded = is_written};
+    const struct entry entry = {
+        .key_end = chunk->keys.len, .verdict = KEY_REPLAYED, .is_loaded = is_written};
     buf_append(&chunk->entries, &entry, sizeof entry);
     if (chunk->keys.err != 0 || chunk->entries.err != 0)
         return TG_NOMEM;
@@ -367,15 +365,7 @@ static int judge_key(struct walk *w, struct entry *entry, const struct vector *c
     (void)row;
     if (w->made != 0 ? latest == w->made : latest == written && w->base + 1 == written)
         entry->verdict = KEY_REVERTED;
-    else if (latest <= written || is_passed(w, latest) || w->schema->merge_on_write)
-        entry->verdict = KEY_REPLAYED;
     return 0;
-}
-
-static int start_key(struct walk *w, struct entry *entry, const struct vector *columns,
-                     uint32_t row, version_t version)
-{
-    return entry->verdict != KEY_SKIPPED ? set_image(w, entry, columns, row, version) : 0;
 }
 
 static int replay_row(struct walk *w, struct entry *entry, const struct vector *columns,
@@ -385,12 +375,19 @@ static int replay_row(struct walk *w, struct entry *entry, const struct vector *
     if (entry->verdict != KEY_REPLAYED || is_passed(w, version))
         return 0;
     const struct slice rules = vector_bytes(&columns[w->stored], row);
+    bool is_update = false;
 
     for (uint32_t i = 0; i < w->stored; i++) {
         vector_clear(&w->image.values[i]);
         w->loaded[i] =
             (struct loaded_value){&columns[i], row, rowset_rule(rules, w->ids[i]), columns[i].type};
+        if (rowset_is_copied(rules, w->ids[i])) {
+            w->loaded[i].rule = RULE_KEEP;
+            is_update = true;
+        }
     }
+    if (is_update && (entry->image == NULL || entry->image[entry->image_len - 1] != 0))
+        return 0; /* the UPDATE would have found no row */
     w->image.exists = entry->image != NULL;
     int result = w->image.exists ? decode_image(w, entry, w->image.values) : 0;
     if (result == 0)
@@ -488,8 +485,6 @@ static int finish_key(struct walk *w, struct entry *entry, const struct vector *
 
     if (!entry->is_loaded)
         return 0;
-    if (entry->verdict == KEY_SKIPPED)
-        return count_skipped(w, columns, row, latest, false);
     if (entry->verdict == KEY_REPLAYED) {
         if (encode_image(w, columns, row) != 0)
             return w->encoded.err;
@@ -524,7 +519,7 @@ static int visit_chunk(struct walk *w, struct slice from)
     const bool needs_images = has_verdict(&w->chunk, KEY_REPLAYED) ||
                               (w->reply == NULL && has_verdict(&w->chunk, KEY_REVERTED));
     if (err == 0 && needs_images)
-        err = read_keys(w, from, READ_TABLET_ROWS, w->base, true, start_key);
+        err = read_keys(w, from, READ_TABLET_ROWS, w->base, true, set_image);
     if (err == 0 && has_verdict(&w->chunk, KEY_REPLAYED))
         err = read_keys(w, from, READ_TABLET_CHANGES, latest, true, replay_row);
     /* A key is missing only if its partition was emptied, for which the leader refuses the plan. */

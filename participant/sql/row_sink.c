@@ -27,8 +27,8 @@ struct row_sink {
     struct sql_work *work;
     struct sql_context *ctx;
     struct row_sink_options options;
-    struct row_buffer times; /* of the columns that follow the statement's; see add_times() */
-    struct vector *all;      /* borrows the vectors of both */
+    struct row_buffer constants; /* the fields that follow the statement's in every row */
+    struct vector *all;          /* borrows the vectors of both */
     bool needs_own_load;
     struct buf names; /* the header `columns` */
     struct result_writer writer;
@@ -162,6 +162,7 @@ static bool set_options(struct row_sink *s)
     load->commit_options.condition = o->condition;
     load->zero_is_auto = o->generates_for_zero;
     load->is_sql = !o->has_stored_keys; /* stored text may exceed its declared length */
+    load->marks_copies = o->copied != NULL;
     load->max_filter_ratio = o->max_filter_ratio;
     load->timeout_ms = o->timeout_ms != 0 ? o->timeout_ms : ROW_SINK_TIMEOUT_MS;
     return true;
@@ -173,9 +174,10 @@ static bool collect(struct row_sink *s)
     const struct row_sink_options *o = &s->options;
     struct buf form = BUF_INIT;
 
-    buf_printf(&form, "%d %d %d %d %d %a %s %s\n%s", o->has_stored_keys, o->partial, o->deletes,
-               o->lenient, o->generates_for_zero, o->max_filter_ratio, s->ctx->zone.name,
-               o->partitions != NULL ? o->partitions : "", (const char *)s->names.data);
+    buf_printf(&form, "%d %d %d %d %d %d %a %s %s\n%s", o->copied != NULL, o->has_stored_keys,
+               o->partial, o->deletes, o->lenient, o->generates_for_zero, o->max_filter_ratio,
+               s->ctx->zone.name, o->partitions != NULL ? o->partitions : "",
+               (const char *)s->names.data);
     const bool has_result = sql_check(s->ctx, form.err) &&
                             sql_txn_collect(s->work, o->table, buf_slice(&form), &s->load_options,
                                             buf_slice(&s->csv), &s->result);
@@ -273,7 +275,7 @@ static bool send_rows(struct row_sink *s, bool is_last)
 static void open_writer(struct row_sink *s, const struct vector *columns)
 {
     const struct schema *schema = &s->options.table->pinned.point.schema;
-    struct result_column types[COLUMNS_MAX] = {{0}};
+    struct result_column types[COLUMNS_MAX + 1] = {{0}};
 
     /* Text and binary values keep their bytes, so the target decides in which form they are written. */
     for (uint32_t i = 0; i < s->options.column_count; i++) {
@@ -283,23 +285,23 @@ static void open_writer(struct row_sink *s, const struct vector *columns)
         if (columns[i].width == 0)
             types[i].type.kind = target.kind == TYPE_VARBINARY ? TYPE_VARBINARY : TYPE_STRING;
     }
-    for (uint32_t i = 0; i < s->times.column_count; i++)
-        types[s->options.column_count + i].type = s->times.columns[i].type;
+    for (uint32_t i = 0; i < s->constants.column_count; i++)
+        types[s->options.column_count + i].type = s->constants.columns[i].type;
     sql_check(s->ctx, result_writer_open(&s->writer, RESULT_CSV, types,
-                                         s->options.column_count + s->times.column_count));
+                                         s->options.column_count + s->constants.column_count));
     /* A byte order mark, so that the first value is not taken for a file signature. */
     buf_append_str(&s->csv, "\xef\xbb\xbf");
     s->has_rows = true;
 }
 
-/* Returns the statement's vectors followed by the times, which are repeated for at least `rows`. */
-static const struct vector *with_times(struct row_sink *s, const struct vector *columns,
-                                       uint32_t rows)
+/* Returns the statement's vectors followed by the constants, which are repeated for at least `rows`. */
+static const struct vector *with_constants(struct row_sink *s, const struct vector *columns,
+                                           uint32_t rows)
 {
-    for (uint32_t i = 0; i < s->times.column_count; i++) {
-        struct vector *column = &s->times.columns[i];
+    for (uint32_t i = 0; i < s->constants.column_count; i++) {
+        struct vector *column = &s->constants.columns[i];
         const struct slice first = vector_bytes(column, 0);
-        char text[TYPE_TEXT_MAX];
+        char text[TYPE_TEXT_MAX + COLUMNS_MAX];
 
         memcpy(text, first.data, first.len);
         while (column->rows < rows && s->ctx->err == 0)
@@ -312,8 +314,8 @@ static const struct vector *with_times(struct row_sink *s, const struct vector *
 
 bool row_sink_push(struct row_sink *s, const struct vector *columns, uint32_t rows)
 {
-    if (s->times.column_count > 0 && s->ctx->err == 0)
-        columns = with_times(s, columns, rows);
+    if (s->constants.column_count > 0 && s->ctx->err == 0)
+        columns = with_constants(s, columns, rows);
     if (rows > 0 && !s->has_rows)
         open_writer(s, columns);
     for (uint32_t row = 0; row < rows && s->ctx->err == 0;) {
@@ -379,6 +381,13 @@ bool row_sink_finish(struct row_sink *s, struct msg_sql_reply *reply)
     return true;
 }
 
+static void add_constant(struct row_sink *s, const char *text, size_t len)
+{
+    if (row_buffer_add_column(s->ctx, &s->constants, (struct column_type){.kind = TYPE_STRING}))
+        sql_check(s->ctx, vector_append_bytes(&s->constants.columns[s->constants.column_count - 1],
+                                              text, len));
+}
+
 static void add_time(struct row_sink *s, const struct schema_column *column)
 {
     const struct table_zones *zones = &s->options.table->pinned.point.zones;
@@ -389,10 +398,8 @@ static void add_time(struct row_sink *s, const struct schema_column *column)
     union type_value now;
 
     ctx->err = time_zone_open_recorded(table_zones_for_timestamps(zones), &zone, &ctx->msg);
-    if (ctx->err == 0 && type_from_instant(type, (int64_t)ctx->env.now_us, &zone, &now) &&
-        row_buffer_add_column(ctx, &s->times, (struct column_type){.kind = TYPE_STRING})) {
-        sql_check(ctx, vector_append_bytes(&s->times.columns[s->times.column_count - 1], text,
-                                           type_print(column->type, &now, text)));
+    if (ctx->err == 0 && type_from_instant(type, (int64_t)ctx->env.now_us, &zone, &now)) {
+        add_constant(s, text, type_print(column->type, &now, text));
         buf_append_u8(&s->names, ',');
         ascii_backquote(column->name, &s->names);
     }
@@ -419,8 +426,6 @@ static void add_times(struct row_sink *s)
         else /* only a new row gets the default */
             s->needs_own_load |= column->rule == RULE_SEQUENCE;
     }
-    if (s->times.column_count > 0)
-        s->all = sql_alloc(s->ctx, o->column_count + s->times.column_count, sizeof *s->all);
 }
 
 /* An UPDATE never writes a key that the transaction has deleted, and a partial row without a
@@ -457,6 +462,11 @@ struct row_sink *row_sink_open(struct sql_work *work, const struct row_sink_opti
         sql_txn_set_sequence_use(work, sequence_use_of(options));
     if (work->txn != NULL && !options->deletes)
         add_times(s);
+    if (options->copied != NULL)
+        add_constant(s, options->copied, strlen(options->copied));
+    if (s->constants.column_count > 0)
+        s->all =
+            sql_alloc(s->ctx, options->column_count + s->constants.column_count, sizeof *s->all);
     buf_cstr(&s->names);
     sql_check(s->ctx, s->names.err);
     return s;
@@ -473,7 +483,7 @@ void row_sink_close(struct row_sink *s)
     }
     load_options_close(&s->load_options);
     result_writer_close(&s->writer);
-    row_buffer_close(&s->times);
+    row_buffer_close(&s->constants);
     memory_free(s->all);
     buf_close(&s->names);
     buf_close(&s->csv);

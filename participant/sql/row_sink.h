@@ -26,6 +26,7 @@ struct row_sink_options {
     bool even_if_empty;      /* commit also without rows, which records the label */
     bool lenient;            /* as a load without strict_mode */
     bool generates_for_zero; /* a 0 in an AUTO_INCREMENT column stands for NULL */
+    const char *copied; /* NULL, or the last field of each row; see load_options.marks_copies */
     double max_filter_ratio;
     uint64_t timeout_ms; /* 0 for the default */
 };

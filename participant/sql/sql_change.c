@@ -28,6 +28,7 @@ struct change {
     struct sql_term items[COLUMNS_MAX + 1]; /* the same, and one for a DELETE with a row TTL */
     struct row_sink *sink;
     struct assigner assigner;
+    char copied[COLUMNS_MAX + 1];
     uint64_t matched; /* without the expired rows that a DELETE removes */
 };
 
@@ -63,6 +64,18 @@ static bool add_images(void *data, const struct vector *columns, uint32_t rows)
     return c->ctx->err == 0;
 }
 
+/* For row_sink_options.copied. NULL if the statement replaces or deletes whole rows. */
+static const char *mark_copies(struct change *c)
+{
+    const struct msg_read_point_reply *point = &c->table.pinned.point;
+
+    if (c->statement->kind != SQL_UPDATE || point->feature_level < 3)
+        return NULL;
+    for (uint32_t i = 0; i < point->schema.column_count; i++)
+        c->copied[i] = i >= point->schema.key_count && c->assigner.values[i] == NULL ? '1' : '0';
+    return strchr(c->copied, '1') != NULL ? c->copied : NULL;
+}
+
 /* Selects the items, and commits what the output makes of them. */
 static bool load_rows(struct change *c, const struct sql_output *output,
                       struct msg_sql_reply *reply)
@@ -77,6 +90,7 @@ static bool load_rows(struct change *c, const struct sql_output *output,
         .condition = sql_reads_condition(&c->table),
         .deletes = c->statement->kind == SQL_DELETE,
         .has_stored_keys = true,
+        .copied = mark_copies(c),
         /* Otherwise a retry with the client's label could change newer rows. */
         .even_if_empty = c->statement->label[0] != 0};
 

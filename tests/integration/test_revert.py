@@ -11,6 +11,7 @@ import pytest
 
 import background
 import tide
+from mysql_client import connect
 from tide import wait_until
 
 LAYOUT = "PARTITION BY RANGE(k) (FROM (0) TO (20) INTERVAL 10) DISTRIBUTED BY HASH(k) BUCKETS 2"
@@ -273,6 +274,46 @@ def test_partial_update_does_not_keep_a_reverted_value(c):
     for version, a, b in (6, 7, 7), (7, 3, -2):  # the first one writes nothing
         revert(c, "kept", f"version={version}")
         assert scan(c, "kept") == [(1, a, b)]
+
+
+@pytest.mark.parametrize("autocommit", [True, False])
+@pytest.mark.parametrize("kind", ["plain", "unique", "sequence"])
+def test_update_does_not_keep_a_reverted_value(c, kind, autocommit):
+    table = f"updated_{kind}_{autocommit}"
+    c.sql(
+        f"CREATE TABLE d.{table} (k INT, a INT NOT NULL, b INT) UNIQUE KEY(k) {LAYOUT} "
+        f"PROPERTIES ({MODELS.get(kind, MODELS['duplicate'])[1]})"
+    )
+    c.sql(f"INSERT INTO d.{table} VALUES (1, 3, 0), (2, 3, 0), (3, 3, 0)")
+    c.sql(f"INSERT INTO d.{table} VALUES (1, 300, 9), (2, 300, 9), (3, 300, 9), (4, 300, 9)")
+    with connect(c.coordinators[0], autocommit=autocommit) as session:
+        for k, assignments in enumerate(["b = 1", "a = 400", "a = 500, b = 5", "b = 1"], 1):
+            session.cursor().execute(f"UPDATE d.{table} SET {assignments} WHERE k = {k}")
+        session.commit()
+    updated = [(1, 300, 1), (2, 400, 9), (3, 500, 5), (4, 300, 1)]
+    assert scan(c, table) == updated
+    if autocommit:
+        maintain(c, table, "_compact")
+    done = revert(c, table, "version=2")
+    assert scan(c, table) == [(1, 3, 1), (2, 400, 0), (3, 500, 5)]
+    assert (done["reverted_rows"], done["skipped_rows"], done["inexact_rows"]) == (3, 1, 0)
+    revert(c, table, f"version={done['version']}")
+    assert scan(c, table) == updated
+
+
+@pytest.mark.long
+def test_large_update_does_not_keep_a_reverted_value(c):
+    c.sql(
+        "CREATE TABLE d.bulk_update (k INT, a INT, b INT) UNIQUE KEY(k) "
+        "DISTRIBUTED BY HASH(k) BUCKETS 1"
+    )
+    for a in 3, 300:
+        c.load_ok("bulk_update", "".join(f"{k}\t{a}\t0\n" for k in range(300000)))
+    c.sql("UPDATE d.bulk_update SET b = 1")
+    maintain(c, "bulk_update", "_compact")
+    assert revert(c, "bulk_update", "version=2")["reverted_rows"] == 300000
+    (row,) = c.sql("SELECT sum(a), sum(b) FROM d.bulk_update")["data"]
+    assert [*map(int, row)] == [900000, 300000]
 
 
 def test_rows_that_lost_to_the_reverted_load_return(c):

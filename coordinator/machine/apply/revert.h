@@ -6,7 +6,8 @@
 #include "coordinator/machine/state/revert.h"
 
 /* Records the version that the table has just committed. The plan must have passed revert_check_plan. */
-void revert_commit(struct table *table, const struct revert_options *plan);
+void revert_commit(const struct state *state, struct table *table,
+                   const struct revert_options *plan);
 /* Forgets what only versions outside the issued retention record need. */
 void revert_forget(struct table *table);
 

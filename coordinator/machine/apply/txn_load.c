@@ -261,7 +261,7 @@ static int record_done(struct state *state, struct txn *txn,
         if (load->commit_options.staged != 0)
             rebucket_swap(state, table, txn);
         if (load->commit_options.revert.version != 0)
-            revert_commit(table, &load->commit_options.revert);
+            revert_commit(state, table, &load->commit_options.revert);
     } else if (message->finish == LOAD_FINISH_PRECOMMIT) {
         txn_set_precommitted(state, txn);
     }

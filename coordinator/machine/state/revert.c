@@ -37,7 +37,7 @@ static bool may_be_inexact(const struct table *table, version_t version)
     const struct revert *revert = revert_find(&table->retention, version);
 
     return revert != NULL && revert->read + 1 < version &&
-           (table->schema.has_sequence || table->schema.merge_on_write);
+           (revert->replays_updates || table->schema.has_sequence || table->schema.merge_on_write);
 }
 
 version_t revert_base(const struct table *table, version_t target, version_t at)

@@ -48,11 +48,12 @@ RECORD_DECLARE(hold, HOLD_FIELDS);
 RECORD_DECLARE(restore, RESTORE_FIELDS);
 
 /* `version` undoes `target`. */
-#define REVERT_FIELDS(F)                                                                      \
-    F(UINT(version_t), version)                                                               \
-    F(UINT(version_t), target)                                                                \
-    F(UINT(version_t), load) /* DUPLICATE: whose rows it hides or shows again; otherwise 0 */ \
-    F(UINT(version_t), read) /* UNIQUE: its rows depend on the tombstones above this version */
+#define REVERT_FIELDS(F)                                                                        \
+    F(UINT(version_t), version)                                                                 \
+    F(UINT(version_t), target)                                                                  \
+    F(UINT(version_t), load) /* DUPLICATE: whose rows it hides or shows again; otherwise 0 */   \
+    F(UINT(version_t), read) /* UNIQUE: its rows depend on the tombstones above this version */ \
+    F(ADDED(BOOL), replays_updates) /* they have RULE_COPIED; since feature level 3 */
 RECORD_DECLARE(revert, REVERT_FIELDS);
 
 enum action_kind {
