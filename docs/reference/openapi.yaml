@@ -991,7 +991,7 @@ paths:
           schema: {type: integer, format: int64}
         - name: force
           in: query
-          description: Proceeds even if a precommitted transaction then cannot commit
+          description: Proceeds even if precommitted transactions or jobs lose rows by it
           schema: {type: boolean}
       responses:
         '200':

@@ -118,23 +118,61 @@ static int choose_schema(struct iceberg_state *state, struct iceberg_contents *c
     return err;
 }
 
-/* Returns whether the old files give the field its values. */
+/* A sum depends on the type in which it is read. */
+static bool gives_values(const struct iceberg_field *field, const struct schema_column *column)
+{
+    return (column->rule == RULE_SUM ? type_equal : is_promotion)(field->type, column->type);
+}
+
+/* The field of a column, or NULL. The search starts at index `hint`, where it usually ends. */
+static const struct iceberg_field *find_field(const struct iceberg_field *fields, uint32_t count,
+                                              uint32_t column, uint32_t hint)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (fields[(hint + i) % count].column == column)
+            return &fields[(hint + i) % count];
+    return NULL;
+}
+
+/* The same in the files of the newest kept partition that has the column. */
+static const struct iceberg_field *find_kept_field(const struct iceberg_contents *contents,
+                                                   uint32_t column, uint32_t hint)
+{
+    const struct iceberg_field *field = NULL;
+
+    for (uint32_t i = contents->partition_count; field == NULL && i-- > 0;) {
+        const struct iceberg_partition *p = &contents->partitions[i];
+
+        if ((field = find_field(p->fields, p->field_count, column, hint)) == NULL)
+            field = find_field(p->former, p->former_count, column, 0);
+    }
+    return field;
+}
+
+/* Returns whether the old files give the field its values. `kept` is the column's field in kept
+ * files, or NULL. Those cannot be rewritten, so a restored column or type returns to that id. */
 static bool map_column(struct iceberg_state *state, const struct iceberg_contents *old,
-                       const struct schema_column *column, struct iceberg_field *field)
+                       const struct schema_column *column, const struct iceberg_field *kept,
+                       struct iceberg_field *field)
 {
     const struct iceberg_field *before = NULL;
 
     for (uint32_t i = 0; i < old->field_count; i++)
-        if (old->fields[i].column == column->id)
+        if (old->fields[i].column == column->id && is_promotion(old->fields[i].type, column->type))
             before = &old->fields[i];
     *field = (struct iceberg_field){
         .column = column->id, .type = column->type, .required = !column->nullable};
     memcpy(field->name, column->name, sizeof field->name);
-    if (before != NULL && is_promotion(before->type, column->type)) {
+    if (kept != NULL && is_promotion(kept->type, column->type)) {
+        field->id = kept->id;
+        field->required &= kept->required;
+        if (before == NULL || before->id != kept->id)
+            return false;
+    }
+    if (before != NULL) {
         field->id = before->id;
         field->required &= before->required;
-        /* A sum depends on the type in which it is read. */
-        return column->rule != RULE_SUM || type_equal(before->type, column->type);
+        return gives_values(before, column);
     }
     field->id = state->last_field_id + 1;
     state->last_field_id += column->tree != NULL ? column->tree->size : 1;
@@ -143,13 +181,39 @@ static bool map_column(struct iceberg_state *state, const struct iceberg_content
 }
 
 /* Some readers match a file's columns or statistics by name. */
-static bool reuses_name(const struct iceberg_contents *contents, const struct iceberg_field *field)
+static bool reuses_name(const struct iceberg_field *others, uint32_t count,
+                        const struct iceberg_field *field)
 {
-    for (uint32_t i = 0; i < contents->former_count; i++)
-        if (contents->former[i].id != field->id &&
-            strcasecmp(contents->former[i].name, field->name) == 0)
+    for (uint32_t i = 0; i < count; i++)
+        if (others[i].id != field->id && strcasecmp(others[i].name, field->name) == 0)
             return true;
     return false;
+}
+
+const char *iceberg_schema_conflict(const struct iceberg_contents *contents,
+                                    const struct schema *schema,
+                                    const struct iceberg_partition *kept)
+{
+    for (uint32_t i = 0; i < contents->field_count; i++) {
+        const struct schema_column *column = &schema->columns[schema_declared(schema, i)];
+        const struct iceberg_field *field = &contents->fields[i];
+        const struct iceberg_field *old =
+            find_field(kept->fields, kept->field_count, column->id, i);
+        const bool in_all_files = old != NULL;
+
+        if (old == NULL)
+            old = find_field(kept->former, kept->former_count, column->id, 0);
+        if (!in_all_files && (!column->nullable || column->has_initial))
+            return column->name;
+        if (old != NULL && (old->id != field->id || !gives_values(old, column) ||
+                            (field->required && !old->required)))
+            return column->name;
+        if ((!in_all_files || strcmp(old->name, field->name) != 0) &&
+            (reuses_name(kept->fields, kept->field_count, field) ||
+             reuses_name(kept->former, kept->former_count, field)))
+            return column->name;
+    }
+    return NULL;
 }
 
 int iceberg_schema_evolve(struct iceberg_state *state, struct iceberg_contents *contents,
@@ -162,7 +226,8 @@ int iceberg_schema_evolve(struct iceberg_state *state, struct iceberg_contents *
     for (uint32_t i = 0; i < count; i++) {
         const struct schema_column *column = &schema->columns[schema_declared(schema, i)];
 
-        if (!map_column(state, contents, column, &fields[i]))
+        if (!map_column(state, contents, column, find_kept_field(contents, column->id, i),
+                        &fields[i]))
             *cause = column->name;
     }
     for (uint32_t i = 0; i < contents->field_count; i++) {
@@ -175,7 +240,8 @@ int iceberg_schema_evolve(struct iceberg_state *state, struct iceberg_contents *
             *ICEBERG_APPEND(contents->former, contents->former_count) = *old;
     }
     for (uint32_t i = 0; i < count; i++)
-        if (reuses_name(contents, &fields[i]) || contents->former_count > ICEBERG_FORMER_NAMES_MAX)
+        if (reuses_name(contents->former, contents->former_count, &fields[i]) ||
+            contents->former_count > ICEBERG_FORMER_NAMES_MAX)
             *cause = schema->columns[schema_declared(schema, i)].name;
     if (*cause != NULL)
         contents->former_count = 0;

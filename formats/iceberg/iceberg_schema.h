@@ -6,10 +6,15 @@
 #include "formats/iceberg/iceberg_state.h"
 
 /* Gives `contents` the visible columns of `schema`, in their declared order, and adds its Iceberg schema to
- * the state. Sets *cause to a column for which all files must be rewritten, or to NULL. Returns 0 or
+ * the state. Sets *cause to a column for which the live partitions must be rewritten, or to NULL. Returns 0 or
  * TG_NOMEM. */
 int iceberg_schema_evolve(struct iceberg_state *state, struct iceberg_contents *contents,
                           const struct schema *schema, const char **cause);
+/* After that, returns a column for which the files of a kept partition with fields would have to be
+ * rewritten, or NULL. */
+const char *iceberg_schema_conflict(const struct iceberg_contents *contents,
+                                    const struct schema *schema,
+                                    const struct iceberg_partition *kept);
 /* Appends the JSON object of a schema. */
 void iceberg_schema_print(const struct iceberg_schema *schema, struct buf *out);
 

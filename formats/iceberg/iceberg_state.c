@@ -241,6 +241,12 @@ bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_
     return kept < before;
 }
 
+void iceberg_remove_saved(struct iceberg_state *state, uint32_t index)
+{
+    record_close(iceberg_partition_record, &state->saved[index]);
+    state->saved[index] = state->saved[--state->saved_count];
+}
+
 uint64_t iceberg_next_expiry(const struct iceberg_state *state, uint64_t keep_us)
 {
     uint64_t next = UINT64_MAX;
@@ -275,6 +281,9 @@ int iceberg_index_objects(const struct iceberg_state *state, struct buf *live)
         for (uint32_t j = 0; j < partition->file_count; j++)
             buf_append(live, &partition->files[j].object, size);
     }
+    for (uint32_t i = 0; i < state->saved_count; i++)
+        for (uint32_t j = 0; j < state->saved[i].file_count; j++)
+            buf_append(live, &state->saved[i].files[j].object, size);
     if (live->err == 0)
         qsort(live->data, live->len / size, size, compare_objects);
     return live->err;

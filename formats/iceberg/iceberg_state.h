@@ -66,18 +66,22 @@ RECORD_DECLARE(iceberg_schema, ICEBERG_SCHEMA_FIELDS);
     F(BUF(ICEBERG_STATS_BYTES_MAX), stats) /* iceberg_stats.h */
 RECORD_DECLARE(iceberg_file, ICEBERG_FILE_FIELDS);
 
-#define ICEBERG_PARTITION_FIELDS(F)                                                \
-    F(UINT(partition_id), id)                                                      \
-    F(UINT(uint64_t), losses) /* the sum of its tablets' loss generations */       \
-    F(LIST(RECORD(iceberg_file), file_count, ICEBERG_FILES_MAX), files)            \
-    F(RAW(struct iceberg_object), manifest) /* none while it must be written */    \
-    F(UINT(uint64_t), manifest_bytes)                                              \
-    F(UINT(version_t), manifest_snapshot)                                          \
-    F(BOOL, kept) /* it was dropped; the name and ranges are set then, and stay */ \
-    F(CHARS(NAME_BYTES), name)                                                     \
-    /* Pairs of msgpack bins. As a list, they could take 30 times their size. */   \
-    F(BUF(ICEBERG_STATE_BYTES_MAX), ranges)                                        \
-    F(UINT(partition_id), origin) /* see partition_origin() */
+#define ICEBERG_PARTITION_FIELDS(F)                                                        \
+    F(UINT(partition_id), id)                                                              \
+    F(UINT(uint64_t), losses) /* the sum of its tablets' loss generations */               \
+    F(LIST(RECORD(iceberg_file), file_count, ICEBERG_FILES_MAX), files)                    \
+    F(RAW(struct iceberg_object), manifest) /* none while it must be written */            \
+    F(UINT(uint64_t), manifest_bytes)                                                      \
+    F(UINT(version_t), manifest_snapshot)                                                  \
+    F(BOOL, kept) /* it was dropped; the name and ranges are set then, and stay */         \
+    F(CHARS(NAME_BYTES), name)                                                             \
+    /* Pairs of msgpack bins. As a list, they could take 30 times their size. */           \
+    F(BUF(ICEBERG_STATE_BYTES_MAX), ranges)                                                \
+    F(UINT(partition_id), origin) /* see partition_origin() */                             \
+    /* Since feature level 3. If kept, these two are those of the contents at its drop. */ \
+    F(ADDED(LIST(RECORD(iceberg_field), field_count, COLUMNS_MAX)), fields)                \
+    F(ADDED(LIST(RECORD(iceberg_field), former_count, ICEBERG_FORMER_NAMES_MAX)), former)  \
+    F(ADDED(UINT(version_t)), saved_at) /* in state.saved: the first snapshot without it */
 RECORD_DECLARE(iceberg_partition, ICEBERG_PARTITION_FIELDS);
 
 /* The files of one snapshot, and what they were written from. */
@@ -133,21 +137,23 @@ RECORD_DECLARE(iceberg_tag, ICEBERG_TAG_FIELDS);
     F(UINT(uint64_t), until)
 RECORD_DECLARE(iceberg_retired, ICEBERG_RETIRED_FIELDS);
 
-#define ICEBERG_STATE_FIELDS(F)                                                       \
-    F(CHARS(NAME_BYTES), cluster)                                                     \
-    F(UINT(table_id), table)                                                          \
-    F(TEXT(4096), location)                                                           \
-    F(CHARS(UUID_TEXT_SIZE), uuid)                                                    \
-    F(RAW(struct iceberg_object), self)                                               \
-    F(UINT(uint64_t), updated_us)                                                     \
-    F(RANGE(uint32_t, 0, ICEBERG_FIELD_ID_MAX), last_field_id)                        \
-    F(RANGE(uint32_t, 0, INT32_MAX), next_schema_id)                                  \
-    F(LIST(RECORD(iceberg_schema), schema_count, 2 * ICEBERG_SNAPSHOTS_MAX), schemas) \
-    F(RECORD(iceberg_contents), current)                                              \
-    F(LIST(RECORD(iceberg_snapshot), snapshot_count, ICEBERG_SNAPSHOTS_MAX),          \
-      snapshots) /* by number */                                                      \
-    F(LIST(RECORD(iceberg_tag), tag_count, ICEBERG_TAGS_MAX), tags)                   \
-    F(LIST(RECORD(iceberg_retired), retired_count, 8 * ICEBERG_FILES_MAX), retired)
+#define ICEBERG_STATE_FIELDS(F)                                                                  \
+    F(CHARS(NAME_BYTES), cluster)                                                                \
+    F(UINT(table_id), table)                                                                     \
+    F(TEXT(4096), location)                                                                      \
+    F(CHARS(UUID_TEXT_SIZE), uuid)                                                               \
+    F(RAW(struct iceberg_object), self)                                                          \
+    F(UINT(uint64_t), updated_us)                                                                \
+    F(RANGE(uint32_t, 0, ICEBERG_FIELD_ID_MAX), last_field_id)                                   \
+    F(RANGE(uint32_t, 0, INT32_MAX), next_schema_id)                                             \
+    F(LIST(RECORD(iceberg_schema), schema_count, 2 * ICEBERG_SNAPSHOTS_MAX), schemas)            \
+    F(RECORD(iceberg_contents), current)                                                         \
+    F(LIST(RECORD(iceberg_snapshot), snapshot_count, ICEBERG_SNAPSHOTS_MAX),                     \
+      snapshots) /* by number */                                                                 \
+    F(LIST(RECORD(iceberg_tag), tag_count, ICEBERG_TAGS_MAX), tags)                              \
+    F(LIST(RECORD(iceberg_retired), retired_count, 8 * ICEBERG_FILES_MAX), retired)              \
+    /* Kept partitions that the table has again, and a restore could remove. Feature level 3. */ \
+    F(ADDED(LIST(RECORD(iceberg_partition), saved_count, ICEBERG_PARTITIONS_MAX)), saved)
 RECORD_DECLARE(iceberg_state, ICEBERG_STATE_FIELDS);
 
 /* Appends a zeroed element to a list of these records, and returns it. */
@@ -179,6 +185,8 @@ void iceberg_totals_add(struct iceberg_totals *totals, const struct iceberg_file
 void iceberg_retire(struct iceberg_state *state, struct iceberg_object object, uint64_t until);
 /* Removes the snapshots that have expired, and what only they needed. Returns whether there were any. */
 bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_us);
+/* Removes state->saved[index], and moves the last one there. */
+void iceberg_remove_saved(struct iceberg_state *state, uint32_t index);
 /* When the next one expires, or 0. */
 uint64_t iceberg_next_expiry(const struct iceberg_state *state, uint64_t keep_us);
 

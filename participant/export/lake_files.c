@@ -153,19 +153,42 @@ bool lake_files_is_small(const struct lake_files *f, const struct iceberg_file *
            file->arrow_bytes < FILE_ARROW_BYTES / SMALL_FRACTION;
 }
 
-static int send_file(struct lake_files *f, const struct iceberg_file *file)
+/* Into f->input. */
+static int fetch_file(struct lake_files *f, const struct iceberg_file *file)
 {
     char name[ICEBERG_NAME_BYTES];
-    uint8_t size[8];
 
     iceberg_object_name(file->object, ICEBERG_DATA, name);
-    int err = object_store_get(f->location->store, name, FILE_ARROW_BYTES, &f->input, f->msg);
+    int err = object_store_get(f->location->store, name, MAX(file->bytes, FILE_ARROW_BYTES),
+                               &f->input, f->msg);
     if (err == 0 && f->input.len != file->bytes)
         err =
             tg_fail(f->msg, TG_CORRUPT,
                     "the size of \"%s/%s\" has changed since it was exported; restore the file, or "
                     "export to a new location",
                     object_store_url(f->location->store), name);
+    return err;
+}
+
+int lake_files_copy(struct lake_files *f, const struct iceberg_file *input)
+{
+    struct iceberg_file *copy = ICEBERG_APPEND(f->list, f->count);
+    int err = fetch_file(f, input);
+
+    record_copy(iceberg_file_record, input, copy);
+    copy->object = lake_location_name(f->location);
+    copy->snapshot = f->snapshot;
+    if (err == 0)
+        err = lake_location_add(f->location, copy->object, ICEBERG_DATA, &f->input, f->msg);
+    buf_close(&f->input);
+    return err;
+}
+
+static int send_file(struct lake_files *f, const struct iceberg_file *file)
+{
+    uint8_t size[8];
+    int err = fetch_file(f, file);
+
     store_u64le(size, f->input.len);
     if (err == 0)
         err = converter_write(f->converter, slice_of(size, sizeof size), f->msg);

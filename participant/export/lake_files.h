@@ -43,5 +43,7 @@ bool lake_files_is_small(const struct lake_files *files, const struct iceberg_fi
 /* Writes one file with the rows of the first few of *count small files of the present schema, and sets
  * *count to how many. */
 int lake_files_merge(struct lake_files *files, const struct iceberg_file *inputs, uint32_t *count);
+/* Writes a copy of a file, of any schema. May precede lake_files_open. */
+int lake_files_copy(struct lake_files *files, const struct iceberg_file *input);
 
 #endif

@@ -22,8 +22,9 @@ struct exporter {
     const struct lake_round *round;
     struct lake_location location;
     struct pinned_read latest;
-    bool *unreadable;  /* parallel to the round's tags */
-    version_t skipped; /* no step stops for a drop at this version or before */
+    bool *unreadable;   /* parallel to the round's tags */
+    version_t skipped;  /* no step stops for a drop at this version or before */
+    bool skips_changes; /* for the next step */
     struct lake_result *result;
     struct tg_errmsg *msg;
 };
@@ -138,6 +139,7 @@ static int add_snapshot(struct exporter *r, struct iceberg_contents *contents, v
                              .contents = contents,
                              .point = is_latest ? &r->latest.point : &older.point,
                              .changes = changes,
+                             .skips_changes = r->skips_changes,
                              .result = r->result,
                              .msg = r->msg};
     int err = is_latest ? 0 : pin(r, scan_of(version), &older);
@@ -202,7 +204,7 @@ static int skip_gap(const struct exporter *r, version_t *target)
 
 /* Lowers *target so that the step passes over no drop of a partition. Only the changes show those, so a step
  * without them has one version, or skips a gap. Then it sets *known to false. */
-static int stop_at_drop(const struct exporter *r, version_t *target, struct pinned_read *changes,
+static int stop_at_drop(struct exporter *r, version_t *target, struct pinned_read *changes,
                         bool *known)
 {
     const version_t current = r->location.state.current.version;
@@ -217,7 +219,8 @@ static int stop_at_drop(const struct exporter *r, version_t *target, struct pinn
         *target = stop;
     }
     *known = err == 0;
-    if (err == TG_EXPIRED)
+    r->skips_changes = err == TG_EXPIRED;
+    if (r->skips_changes)
         return skip_gap(r, target);
     return err == TG_INVALID ? 0 : err;
 }
@@ -369,6 +372,23 @@ static int add_next_snapshot(struct exporter *r)
     return err != 0 ? err : move_forward(r, tagged != 0 ? tagged : latest->version);
 }
 
+/* Releases the saved files of partitions that every readable version has. Returns whether any. */
+static bool release_saved(struct exporter *r)
+{
+    struct iceberg_state *state = &r->location.state;
+    const uint32_t before = state->saved_count;
+    version_t earliest = r->latest.point.after; /* the horizon */
+
+    if (state->current.version != r->latest.point.version) /* a restore may be on the way */
+        return false;
+    for (uint32_t i = 0; i < r->round->tag_count; i++)
+        earliest = MIN(earliest, r->round->tags[i].version);
+    for (uint32_t i = before; i-- > 0;)
+        if (state->saved[i].saved_at <= earliest)
+            iceberg_remove_saved(state, i);
+    return state->saved_count < before;
+}
+
 /* Changes the state for the next commit, if one is needed. */
 static int prepare(struct exporter *r, bool *changed)
 {
@@ -385,6 +405,7 @@ static int prepare(struct exporter *r, bool *changed)
             state->snapshots[i].superseded_us = now_us;
     *changed = state->self.number == 0 || state->snapshot_count > before;
     *changed |= set_tags(r);
+    *changed |= release_saved(r);
     *changed |= iceberg_expire(state, now_us, keep_us(r));
     state->updated_us = MAX(MAX(state->updated_us, state->current.time_us), now_us);
     return 0;

@@ -296,10 +296,9 @@ static int update_partition(struct work *w, const struct partition *partition,
     /* Declaring data lost changes rows without a version. */
     for (uint32_t i = 0; i < partition->bucket_count; i++)
         losses += w->step->point->tablets[partition->first_tablet + i].loss_generation;
-    must_rewrite |= changed == NULL || p->file_count == 0 || p->kept || p->losses != losses;
+    must_rewrite |= changed == NULL || p->file_count == 0 || p->losses != losses;
     p->losses = losses;
     p->origin = partition_origin(partition);
-    p->kept = false;
     if (must_rewrite)
         return rewrite(w, partition, p, 0, p->file_count);
     if (changed->bucket_count == 0)
@@ -308,7 +307,10 @@ static int update_partition(struct work *w, const struct partition *partition,
                        : update_duplicate(w, partition, changed, p);
 }
 
-/* ---- Partitions that are gone ---- */
+/* ---- Partitions that are gone ----
+ *
+ * While the table lacks a partition, the Iceberg table keeps the files that the partition had at
+ * its last drop. While the table has it again, those files are saved outside the snapshots. */
 
 bool lake_version_drops(const struct msg_read_point_reply *changes,
                         const struct read_point_version *version)
@@ -326,6 +328,8 @@ bool lake_version_drops(const struct msg_read_point_reply *changes,
 static const struct partition *find_dropped(const struct msg_read_point_reply *changes,
                                             partition_id origin)
 {
+    if (changes == NULL)
+        return NULL;
     const struct partition_map *map = &changes->partitions;
 
     for (const struct partition *old = map->list; old < map->list + map->count; old++)
@@ -365,6 +369,14 @@ static const struct partition *find_overlap(const struct lake_step *step,
     }
 }
 
+static bool is_saved(const struct iceberg_state *state, partition_id origin)
+{
+    for (uint32_t i = 0; i < state->saved_count; i++)
+        if (state->saved[i].origin == origin)
+            return true;
+    return false;
+}
+
 /* Sets p->kept for a partition that is gone. A drop has a step of its own unless the
  * user has skipped it, so the files are those of the version before it. */
 static int decide_kept(const struct work *w, struct iceberg_partition *p)
@@ -372,19 +384,18 @@ static int decide_kept(const struct work *w, struct iceberg_partition *p)
     const struct lake_step *step = w->step;
     const struct msg_read_point_reply *changes = step->changes;
 
-    if (changes == NULL)
+    if (step->skips_changes)
         return tg_fail(step->msg, TG_EXPIRED,
                        "a partition was dropped, but the changes after version %" PRIu64
                        " are no longer available, so it may lack its last rows; export to a new "
                        "location",
                        step->contents->version);
-    if (partition_by_id(&changes->partitions, p->id) == NULL && w->has_drop)
+    if (w->has_drop && partition_by_id(&changes->partitions, p->id) == NULL)
         return tg_fail(step->msg, TG_STALE, "a dropped partition is no longer known");
     const struct partition *gone = find_dropped(changes, p->origin);
-    const bool was_kept = p->ranges.len > 0;
 
-    /* A restore that removes a once dropped partition repeats the drop. */
-    p->kept = gone != NULL || was_kept;
+    /* Feature level 2 saves no files. The last exported rows then stand for those of the drop. */
+    p->kept = gone != NULL || (p->ranges.len > 0 && !is_saved(&step->location->state, p->origin));
     if (gone == NULL)
         return 0;
     memcpy(p->name, gone->name, sizeof p->name);
@@ -394,6 +405,111 @@ static int decide_kept(const struct work *w, struct iceberg_partition *p)
         mp_bin(&p->ranges, gone->ranges[i].to.data, gone->ranges[i].to.len);
     }
     return p->ranges.err;
+}
+
+static void record_fields(const struct iceberg_contents *contents, struct iceberg_partition *p)
+{
+    for (uint32_t i = 0; i < contents->field_count; i++)
+        *ICEBERG_APPEND(p->fields, p->field_count) = contents->fields[i];
+    for (uint32_t i = 0; i < contents->former_count; i++)
+        *ICEBERG_APPEND(p->former, p->former_count) = contents->former[i];
+}
+
+/* Keeps, saves or removes the files of a partition, unless it was and stays in the table. */
+static int update_presence(struct work *w, struct iceberg_partition *p)
+{
+    const struct lake_step *step = w->step;
+    struct iceberg_state *state = &step->location->state;
+    const struct partition *live = partition_by_id(&step->point->partitions, p->id);
+    int err = 0;
+
+    if (live != NULL && !p->kept)
+        return 0;
+    live = find_origin(&step->point->partitions, p->origin);
+    if (live == NULL && !p->kept && step->round->keep_dropped_partitions)
+        err = decide_kept(w, p);
+    if (p->kept && p->field_count == 0 && step->point->feature_level >= 3)
+        record_fields(step->contents, p);
+    if (err != 0 || (live == NULL && p->kept))
+        return err;
+    if (p->field_count > 0) {
+        struct iceberg_partition *saved = ICEBERG_APPEND(state->saved, state->saved_count);
+
+        record_copy(iceberg_partition_record, p, saved);
+        saved->saved_at = step->point->version;
+    }
+    if (live != NULL)
+        p->id = live->id;
+    p->kept = false;
+    p->field_count = p->former_count = 0;
+    replace_files(w, p, 0, p->file_count);
+    return 0;
+}
+
+/* Copies the files, because only the commit of a file's number can add it to the table. */
+static int keep_again(struct work *w, const struct iceberg_partition *saved)
+{
+    struct iceberg_contents *contents = w->step->contents;
+    struct iceberg_partition empty = *saved;
+    uint32_t at = 0;
+    int err = 0;
+
+    for (uint32_t i = 0; i < saved->file_count && err == 0; i++)
+        err = lake_files_copy(&w->files, &saved->files[i]);
+    if (err != 0)
+        return err;
+    while (at < contents->partition_count && contents->partitions[at].origin != saved->origin)
+        at++;
+    struct iceberg_partition *p =
+        at < contents->partition_count
+            ? &contents->partitions[at]
+            : ICEBERG_APPEND(contents->partitions, contents->partition_count);
+
+    empty.file_count = 0;
+    empty.manifest = (struct iceberg_object){0};
+    record_close(iceberg_partition_record, p);
+    record_copy(iceberg_partition_record, &empty, p);
+    replace_files(w, p, 0, 0);
+    return 0;
+}
+
+/* Comes before the change of the schema, which depends on the kept partitions. */
+static int update_kept(struct work *w)
+{
+    const struct lake_step *step = w->step;
+    struct iceberg_state *state = &step->location->state;
+    int err = 0;
+
+    if (step->contents != &state->current) /* a detached snapshot keeps nothing */
+        return 0;
+    for (uint32_t i = 0; i < state->current.partition_count && err == 0; i++)
+        err = update_presence(w, &state->current.partitions[i]);
+    for (uint32_t i = state->saved_count; i-- > 0 && err == 0;) {
+        const struct iceberg_partition *saved = &state->saved[i];
+
+        if (find_origin(&step->point->partitions, saved->origin) != NULL)
+            continue;
+        if (step->round->keep_dropped_partitions &&
+            find_dropped(step->changes, saved->origin) == NULL)
+            err = keep_again(w, saved);
+        iceberg_remove_saved(state, i);
+    }
+    return err;
+}
+
+static int check_columns(struct lake_step *step, struct iceberg_partition *kept, const char *cause)
+{
+    if (cause != NULL) /* its bounds are in the types of the former schema */
+        retire_manifest(step, kept);
+    if (kept->field_count > 0)
+        cause = iceberg_schema_conflict(step->contents, &step->point->schema, kept);
+    if (cause == NULL)
+        return 0;
+    step->is_unexportable = true;
+    return tg_fail(step->msg, TG_UNSUPPORTED,
+                   "the change of column %s needs all files rewritten, but partition %s was "
+                   "dropped; undo the change, or export to a new location",
+                   cause, kept->name);
 }
 
 static int check_overlap(struct lake_step *step, const struct iceberg_partition *kept)
@@ -440,7 +556,6 @@ static void add_partitions(struct iceberg_contents *contents, const struct parti
     sort_partitions(contents);
 }
 
-/* The refusals come before anything is written. */
 static int update_partitions(struct work *w, const char *cause)
 {
     struct lake_step *step = w->step;
@@ -448,27 +563,9 @@ static int update_partitions(struct work *w, const char *cause)
     struct iceberg_contents *contents = step->contents;
     int err = 0;
 
-    for (uint32_t i = 0; i < contents->partition_count && err == 0; i++) {
-        struct iceberg_partition *p = &contents->partitions[i];
-
-        if (partition_by_id(map, p->id) != NULL)
-            continue;
-        const struct partition *rebucketed = find_origin(map, p->origin);
-        if (rebucketed != NULL) {
-            p->id = rebucketed->id;
-            p->kept = false;
-        } else if (step->round->keep_dropped_partitions && !p->kept) {
-            err = decide_kept(w, p);
-        }
-        if (err == 0 && !p->kept)
-            replace_files(w, p, 0, p->file_count);
-        step->is_unexportable = err == 0 && p->kept && cause != NULL;
-        if (step->is_unexportable)
-            err = tg_fail(step->msg, TG_UNSUPPORTED,
-                          "the change of column %s needs all files rewritten, but partition %s was "
-                          "dropped; undo the change, or export to a new location",
-                          cause, p->name);
-    }
+    for (uint32_t i = 0; i < contents->partition_count && err == 0; i++)
+        if (contents->partitions[i].kept)
+            err = check_columns(step, &contents->partitions[i], cause);
     add_partitions(contents, map);
     for (uint32_t i = 0; i < map->count && err == 0; i++)
         err = update_partition(w, &map->list[i], iceberg_find_partition(contents, map->list[i].id),
@@ -567,14 +664,11 @@ int lake_step_run(struct lake_step *step)
 {
     const struct msg_read_point_reply *point = step->point, *changes = step->changes;
     struct iceberg_contents *contents = step->contents;
-    const char *cause;
+    const char *cause = NULL;
 
     TG_CHECK(point->version > contents->version && point->schema.ttl.seconds == 0);
     TG_CHECK(changes == NULL ||
              (changes->after == contents->version && changes->version == point->version));
-    int err = iceberg_schema_evolve(&step->location->state, contents, &point->schema, &cause);
-    if (err != 0)
-        return err;
     struct work *w = open_work(step, point->version, point->time_us);
     w->only_loads = changes != NULL;
     for (uint32_t i = 0; changes != NULL && i < changes->version_count; i++) {
@@ -582,9 +676,14 @@ int lake_step_run(struct lake_step *step)
             changes->versions[i].kind <= VERSION_NO_ROWS && !changes->versions[i].replace;
         w->has_drop = w->has_drop || lake_version_drops(changes, &changes->versions[i]);
     }
+    int err = update_kept(w);
+    if (err == 0)
+        err = iceberg_schema_evolve(&step->location->state, contents, &point->schema, &cause);
+    step->snapshot.schema = contents->schema;
     for (uint32_t i = 0; i < contents->field_count; i++)
         w->ids[i] = contents->fields[i].column;
-    if ((err = lake_files_open(&w->files)) == 0 && (err = update_partitions(w, cause)) == 0) {
+    if (err == 0 && (err = lake_files_open(&w->files)) == 0 &&
+        (err = update_partitions(w, cause)) == 0) {
         remove_empty_partitions(contents);
         contents->version = point->version;
         contents->time_us = point->time_us;

@@ -14,6 +14,7 @@ struct lake_step {
     struct iceberg_contents *contents;          /* in the location's state, unless it is detached */
     const struct msg_read_point_reply *point;   /* of a scan of the new version */
     const struct msg_read_point_reply *changes; /* since contents->version; NULL if unknown */
+    bool skips_changes;                         /* they are gone, and may have dropped partitions */
     struct lake_result *result;                 /* what is written is added to its counts */
     struct tg_errmsg *msg;
     struct iceberg_snapshot snapshot; /* the result */

@@ -9,7 +9,7 @@ import threading
 import pytest
 
 import tide
-from export_history import PARTITIONED, RANGES, Export, start_histories
+from export_history import PARTITIONED, RANGES, Export, KeptHistory, start_histories
 from failpoints import EXPORT_POINTS
 from iceberg_table import Table, canonical
 from object_server import ObjectServer
@@ -42,6 +42,20 @@ def test_random_history(shared):
             print(history.export.name, history.log)
             history.log.clear()
             history.export.check(again=left == 0)
+
+
+@pytest.mark.long
+def test_random_restores_of_kept_partitions(shared):
+    random, histories = tide.seeded_random(), []
+    for i, model in enumerate(["UNIQUE", "DUPLICATE"] * 2):
+        definition = f"(k INT, v INT) {model} KEY(k) {PARTITIONED}"
+        export = Export(shared, f"undone{i}", definition, keep_dropped_partitions="true")
+        histories.append(KeptHistory(export.start(), random))
+    for _ in range(tide.scale(3, 3, 20)):
+        steps = {history: history.step() for history in histories}
+        while steps := {h: step for h, step in steps.items() if next(step, "end") != "end"}:
+            for history in steps:
+                history.check()
 
 
 @pytest.mark.long
@@ -408,6 +422,67 @@ def test_restore_that_repeats_a_truncation_keeps_nothing(shared):
     assert_keys(export, 1, 101, 201)
     export.sql(f"RESTORE TABLE @ TO VERSION {emptied}")
     assert_keys(export, 101, 201)
+
+
+@pytest.mark.long
+def test_undo_returns_a_kept_partition_that_was_empty(shared):
+    export = start_keeping(shared, "refilled")
+    export.sql("RESTORE TABLE @ TO VERSION 0")
+    assert_keys(export)
+    export.sql("RESTORE TABLE @ TO VERSION 2")
+    assert_keys(export, 1, 101, 201)
+
+
+@pytest.mark.long
+def test_undo_returns_rows_that_only_the_lake_has(shared):
+    definition = f"(k INT, v INT) DUPLICATE KEY(k) {PARTITIONED}"
+    export = Export(shared, "only", definition, keep_dropped_partitions="true", keep_seconds=0)
+    export.insert([201])
+    export.sql("CREATE SAVEPOINT early ON @")
+    export.sql("ALTER TABLE @ MODIFY COLUMN v BIGINT")
+    export.insert([101, 102])
+    export.start().sql("ALTER TABLE @ DROP PARTITION p1")
+    export.wait()
+    export.sql("PURGE PARTITION p1 FROM @")
+    export.sql("CLEAN TABLE @ KEEP 1")
+    assert "only export only" in str(export.sql("RESTORE TABLE @ TO VERSION 1", fails=True))
+    export.sql("RESTORE TABLE @ TO VERSION 1 FORCE")
+    wait_until("the restore is exported", lambda: int(export.job()["Version"]) == 5)
+    assert len(Table(export.objects()).garbage()) == 1  # the saved file
+    export.sql("RESTORE TABLE @ TO VERSION 4")
+    assert_keys(export, 101, 102, 201)
+
+    # The saved file is deleted once no restore can need it.
+    export.sql("RESTORE TABLE @ TO VERSION 5")
+    wait_until("the restore is exported", lambda: int(export.job()["Version"]) == 7)
+    export.sql("DROP SAVEPOINT early ON @")
+    export.sql("CLEAN TABLE @ KEEP 1")
+    export.insert([202])
+    assert_keys(export, 201, 202)
+
+
+@pytest.mark.long
+def test_restored_column_has_its_kept_values(shared):
+    export = start_keeping(shared, "revived")
+    export.sql("ALTER TABLE @ DROP COLUMN v")
+    export.wait()
+    export.sql("RESTORE TABLE @ TO VERSION 2")
+    assert_keys(export, 1, 101, 201)
+
+
+@pytest.mark.long
+def test_undo_resumes_the_export_that_a_restore_paused(shared):
+    definition = f"(k INT, v INT) DUPLICATE KEY(k) PARTITION BY RANGE(k) ({RANGES[0]})"
+    export = Export(shared, "resumed", definition, keep_dropped_partitions="true")
+    export.insert([1])
+    export.sql("ALTER TABLE @ MODIFY COLUMN v BIGINT")
+    export.sql(f"ALTER TABLE @ ADD {RANGES[1]}")
+    export.insert([101])
+    export.start().sql("ALTER TABLE @ DROP PARTITION p1")
+    export.sql("RESTORE TABLE @ TO VERSION 1")
+    export.wait_paused("column v needs all files rewritten")
+    export.sql("RESTORE TABLE @ TO VERSION 4")
+    assert_keys(export, 1, 101)
 
 
 def test_savepoint_that_cannot_be_exported_is_named(shared):

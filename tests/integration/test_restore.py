@@ -45,6 +45,53 @@ def partitions(c):
     return [row[1] for row in c.sql("SHOW PARTITIONS FROM d.t")["data"]]
 
 
+def test_undo_leaves_the_recycle_bin_as_it_was(cluster):
+    """The restore brings back one of two partitions, with fewer rows and a narrower type."""
+
+    def entries():
+        listed = c.status("/api/_recycle_bin")["entries"]
+        return sorted((entry["name"], entry["id"]) for entry in listed)
+
+    c = start(cluster)
+    c.sql(f"CREATE TABLE d.t (k INT NOT NULL, v INT) DUPLICATE KEY(k) {TENS}")
+    first = partitions(c)[0]
+    for statement in [
+        "INSERT INTO d.t VALUES (1, 1)",
+        "ALTER TABLE d.t MODIFY COLUMN v BIGINT",
+        "ALTER TABLE d.t ADD PARTITION late VALUES LESS THAN (30)",
+        f"INSERT INTO d.t VALUES (2, {2**40}), (22, {2**40})",
+        f"ALTER TABLE d.t DROP PARTITION {first}",
+        "ALTER TABLE d.t DROP PARTITION late",
+    ]:
+        c.sql(statement)
+    before = entries()
+    for _ in range(2):
+        restore(c, "version=1")
+        assert "other columns" in str(c.sql("RECOVER PARTITION late FROM d.t", fails=True))
+        restore(c, "version=5")
+        assert entries() == before and c.scan("t") == []
+    clean(c)
+    for name in first, "late":
+        c.sql(f"RECOVER PARTITION {name} FROM d.t")
+    assert sorted(c.scan("t")) == [["1", "1"], ["2", str(2**40)], ["22", str(2**40)]]
+
+
+def test_restore_that_dynamic_partitioning_would_make_permanent(cluster):
+    c = start(cluster)
+    c.sql(
+        "CREATE TABLE d.t (day DATE NOT NULL) DUPLICATE KEY(day) PARTITION BY RANGE(day) "
+        "(PARTITION old VALUES LESS THAN ('2001-01-01')) DISTRIBUTED BY HASH(day) BUCKETS 1"
+    )
+    for _ in range(2):
+        c.load_ok("t", "2000-01-01\n")
+    window = {"enable": "true", "time_unit": "DAY", "start": -1, "end": 1, "prefix": "p"}
+    pairs = ", ".join(f"'dynamic_partition.{name}' = '{value}'" for name, value in window.items())
+    c.sql(f"ALTER TABLE d.t SET ({pairs})")
+    wait_until("the partition is dropped", lambda: "old" not in partitions(c))
+    assert "would drop partition 'old' again" in post(c, "_restore?version=1").text()
+    restore(c, "version=2")
+
+
 def test_every_key_model(cluster):
     c = start(cluster)
     for name, (columns, setting, values) in MODELS.items():

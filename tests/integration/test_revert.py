@@ -301,7 +301,7 @@ def test_update_does_not_keep_a_reverted_value(c, kind, autocommit):
     assert scan(c, table) == updated
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_large_update_does_not_keep_a_reverted_value(c):
     c.sql(
         "CREATE TABLE d.bulk_update (k INT, a INT, b INT) UNIQUE KEY(k) "

@@ -56,6 +56,30 @@ def test_schema_changes_lose_no_values(cluster, broker):
     assert sorted(c.scan("t")) == [["1", "a"], ["2", "abcdefgh"], ["3", "c"]]
 
 
+@pytest.mark.long
+def test_restore_that_loses_messages_needs_force(cluster, broker):
+    def refusal(version):
+        return str(c.sql(f"RESTORE TABLE d.t TO VERSION {version}", fails=True))
+
+    c = cluster()
+    broker.produce("t", messages([1]))
+    job = start(c, broker.address, "t")
+    job.wait_keys([1])
+    c.sql("TRUNCATE TABLE d.t")
+    c.sql("RESTORE TABLE d.t TO VERSION 1")
+    broker.produce("t", messages([2]))
+    job.wait_keys([1, 2])
+    assert "Routine Load t would not read" in refusal(1)
+    c.sql("RESTORE TABLE d.t TO VERSION 1 FORCE")
+    c.sql("RESTORE TABLE d.t TO VERSION 4")
+    assert "Routine Load t would not read" in refusal(5)
+    assert job.wait_keys([1, 2])["State"] == "RUNNING"
+
+    c.sql("ALTER TABLE d.t ADD COLUMN n INT")
+    job.resume_with(max_error_number=0)
+    assert "job t could not continue" in refusal(6)
+
+
 def test_json_and_progress_without_versions(cluster, broker):
     c = cluster()
     broker.produce("t", ['{"id": 1,\n "a": {"b": "x"}}', '{"id": 9, "a":', '{"id": 2}'])

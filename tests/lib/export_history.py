@@ -207,6 +207,86 @@ class History:
             self.random.choice([self.load, self.change, self.change])()
 
 
+class KeptHistory(History):
+    """Drops, recovers and restores the partitions of a table whose export keeps the dropped ones.
+    The lake must have the rows of the table, and for each partition that the table lacks those of
+    its last drop. A restore and its undo must change nothing."""
+
+    def __init__(self, export, random):
+        super().__init__(export, random, [])
+        self.dropped, self.recoverable = {}, {}
+
+    def version(self):
+        return int(self.export.job()["LatestVersion"])
+
+    def partitions(self):
+        return {int(row[1][1:]) for row in self.export.sql("SHOW PARTITIONS FROM @")["data"]}
+
+    def table_rows(self, p=None):
+        rows = self.export.scan(self.version()).to_pylist()
+        return sorted((row for row in rows if p in (None, row["k"] // 100)), key=repr)
+
+    def bin(self):
+        entries = self.export.c.status("/api/_recycle_bin")["entries"]
+        return sorted((e["name"], e["id"]) for e in entries if e.get("table") == self.export.name)
+
+    def check(self):
+        table, columns, live = self.export.wait(), [*self.columns()], self.partitions()
+        kept = [row for p, rows in self.dropped.items() if p not in live for row in rows]
+        rows = sorted(repr(tuple(map(row.get, columns))) for row in self.table_rows() + kept)
+        assert table.read(table.version) == (columns, rows), self.log
+
+    def load(self):
+        keys = [p * 100 + self.random.randrange(9) for p in sorted(self.partitions())]
+        values = f", {self.version()}" * (len(self.columns()) - 1)
+        self.attempt(f"INSERT INTO @ VALUES {', '.join(f'({k}{values})' for k in keys)}")
+
+    def drop_or_recover(self):
+        p = self.random.randrange(3)
+        if p in self.partitions():
+            self.dropped[p] = self.recoverable[p] = self.table_rows(p)
+            self.attempt(f"ALTER TABLE @ DROP PARTITION p{p}")
+            return
+        self.attempt(f"RECOVER PARTITION p{p} FROM @")
+        if p in self.recoverable:
+            both = self.table_rows(p), self.recoverable.pop(p)
+            found, expected = (sorted((r["k"], r["v"]) for r in rows) for rows in both)
+            assert self.log[-1][1] and found == expected, self.log
+
+    def change(self):
+        p, version = self.random.randrange(3), self.version()
+        statements = [
+            "TRUNCATE TABLE @",
+            f"DELETE FROM @ WHERE k % 3 = {p}",
+            f"INSERT OVERWRITE TABLE @ SELECT * FROM @ WHERE k % 7 != {p}",
+            f"REVERT TABLE @ VERSION {version}",
+            f"CLUSTER TABLE @ BUCKETS {p + 1}",
+            "COMPACT TABLE @",
+            f"ALTER TABLE @ ADD COLUMN c{version} INT",
+        ]
+        self.attempt(self.random.choice(statements))
+
+    def restore(self, version):
+        self.attempt(f"RESTORE TABLE @ TO VERSION {version}")
+
+    def step(self):
+        """Yields where the caller should check(), so that histories share the wait for a round."""
+        for _ in range(4):
+            self.load()
+            self.random.choice([self.change, self.drop_or_recover])()
+        observers = self.table_rows, self.columns, self.partitions, self.bin
+        before, version = [observe() for observe in observers], self.version()
+        self.restore(self.random.randrange(version))
+        if self.random.randrange(4) > 0:
+            yield
+        if self.random.randrange(4) > 0:
+            self.restore(version)
+            assert [observe() for observe in observers] == before, self.log
+        else:
+            self.recoverable.clear()
+        yield
+
+
 def start_histories(create, random):
     """One for each key model, with and without partitions. create(name, definition) returns an Export."""
     histories, due = [], []

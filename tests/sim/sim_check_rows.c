@@ -114,7 +114,8 @@ static bool is_undone(const struct check_table *model, uint64_t tablet, version_
 {
     while (at > v) {
         const struct check_version *version = &model->versions[at - 1];
-        at = version->restore && (version->dropped & tablet) == 0 ? version->parent : at - 1;
+        const uint64_t included = ~version->dropped | version->emptied;
+        at = version->restore && (included & tablet) != 0 ? version->parent : at - 1;
     }
     return at < v;
 }
@@ -131,7 +132,9 @@ static bool is_reverted(const struct check_table *model, uint64_t tablet, versio
         const struct check_version *version = &model->versions[at - 1];
         const bool is_live = (version->dropped & tablet) == 0;
         reverted ^= is_live && version->toggles == v;
-        at = is_live && version->restore ? version->parent : at - 1;
+        /* A restore that drops it may put it back into the recycle bin, as it was at the parent. */
+        const bool was_live = (version[-1].dropped & tablet) == 0;
+        at = (is_live || was_live) && version->restore ? version->parent : at - 1;
     }
     return reverted;
 }

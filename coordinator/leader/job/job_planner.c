@@ -551,6 +551,12 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
 
     if (!is_ready(view, &planner->slots[0]))
         return;
+    /* The round could fail on a version that this restore undoes; see jobs_follow_undo(). */
+    if (retention->restore_count > 0 &&
+        retention->restores[retention->restore_count - 1].version > table->visible) {
+        planner->round.waits_ms = 0;
+        return;
+    }
     const uint64_t savepoints = sum_savepoints(retention);
     if (planner->round.is_done && planner->round.version == table->visible &&
         planner->round.savepoints == savepoints &&

@@ -216,13 +216,13 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(INLINE(request_key), key)
 
 /* Commits a version with the rows, partitions and schema of an earlier one. */
-#define COMMAND_RESTORE_FIELDS(F)                                                     \
-    F(CHARS(NAME_BYTES), db)                                                          \
-    F(CHARS(NAME_BYTES), table)                                                       \
-    F(RECORD(read_bound), to)                                                         \
-    F(BOOL, conditional)                                                              \
-    F(UINT(version_t), if_version) /* must then be the last committed version */      \
-    F(BOOL, force) /* even if a precommitted transaction can then no longer commit */ \
+#define COMMAND_RESTORE_FIELDS(F)                                                    \
+    F(CHARS(NAME_BYTES), db)                                                         \
+    F(CHARS(NAME_BYTES), table)                                                      \
+    F(RECORD(read_bound), to)                                                        \
+    F(BOOL, conditional)                                                             \
+    F(UINT(version_t), if_version) /* must then be the last committed version */     \
+    F(BOOL, force) /* despite precommitted transactions, jobs and kept partitions */ \
     F(INLINE(request_key), key)
 
 /* Raises the horizon as far as the properties or a requested clean ask, and holds and repair allow. */

@@ -14,6 +14,7 @@
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
+#include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/txn_access.h"
 
 enum { WINDOW_BATCHES = 10 }; /* of max_batch_rows, as in Doris */
@@ -44,6 +45,7 @@ static void set_state(struct state *state, struct job *job, enum job_state to, c
 {
     abort_attempt(state, job, reason);
     job->state = to;
+    job->failed_at = 0;
     job->changed_us = state->timestamp_us;
     job->changed_elapsed_ms = state->elapsed_ms;
     job->window_rows = job->window_errors = 0;
@@ -160,6 +162,7 @@ static void add_job(struct state *state, const struct job *given, enum job_state
     job->created_us = job->changed_us = state->timestamp_us;
     job->changed_elapsed_ms = state->elapsed_ms;
     job->txn = txn;
+    job->last_version = job->failed_at = 0; /* a backup has those of another cluster */
     if (job->kind == EXPORT_JOB)
         export_add_hold(state, job);
 }
@@ -190,6 +193,7 @@ static bool is_import_of(const struct job *job, struct job given)
     given.created_us = given.changed_us = job->created_us;
     given.changed_elapsed_ms = job->changed_elapsed_ms;
     given.txn = 0;
+    given.last_version = given.failed_at = 0;
     record_encode(job_record, job, &have);
     record_encode(job_record, &given, &want);
     TG_CHECK_MEMORY(have.err == 0 && want.err == 0);
@@ -334,6 +338,15 @@ static bool still_fits(const struct job_target *target, const struct schema *old
     return !(implicit && by_position && moved);
 }
 
+bool job_fits_schema(const struct job *job, table_id table, const struct schema *old,
+                     const struct schema *now, struct tg_errmsg *why)
+{
+    for (uint32_t i = 0; i < job->target_count; i++)
+        if (job->targets[i].table == table && !still_fits(&job->targets[i], old, now, why))
+            return false;
+    return true;
+}
+
 void jobs_follow_schema(struct state *state, const struct table *table)
 {
     const struct schema *old = &table->history.list[table->history.count - 1].schema;
@@ -343,14 +356,8 @@ void jobs_follow_schema(struct state *state, const struct table *table)
         const bool is_routine = job->kind == ROUTINE_LOAD;
         char reason[TG_ERRMSG_MAX];
         struct tg_errmsg why;
-        bool fits = true;
 
-        if (job->kind == EXPORT_JOB)
-            continue;
-        for (uint32_t t = 0; fits && t < job->target_count; t++)
-            fits = job->targets[t].table != table->id ||
-                   still_fits(&job->targets[t], old, &table->schema, &why);
-        if (fits)
+        if (job->kind == EXPORT_JOB || job_fits_schema(job, table->id, old, &table->schema, &why))
             continue;
         snprintf(reason, sizeof reason, "the job would lose values of table %s: %.200s; %s",
                  table->name, why.text,
@@ -411,8 +418,29 @@ int apply_load_job_fail(struct state *state, const struct command_job_step *comm
         return fail_stale(&result->msg);
     job->failed = true;
     keep_error_url(job, &command->batch);
+    const struct table *exported =
+        job->kind == EXPORT_JOB ? catalog_live_table(&state->catalog, job->targets[0].table) : NULL;
     set_state(state, job, job->kind == BROKER_LOAD ? JOB_CANCELLED : JOB_PAUSED, command->reason);
+    if (exported != NULL && state->feature_level >= 3)
+        job->failed_at = exported->committed;
     return 0;
+}
+
+void jobs_follow_undo(struct state *state, const struct table *table, version_t parent)
+{
+    for (struct dependent d = {0}; dependents_next(state, table, &d);) {
+        struct job *job = d.job;
+
+        if (d.kind != DEPENDENT_EXPORT)
+            continue;
+        if (job->state == JOB_RUNNING) {
+            job->generation++; /* its round may be about to fail */
+        } else if (job->failed_at > parent && job_allows(state, job, job->owner, PRIV_SELECT) &&
+                   users_is_owner(&state->users, job->owner, job->owner, job->changed_us)) {
+            job->failed = false;
+            set_state(state, job, JOB_RUNNING, "");
+        }
+    }
 }
 
 int apply_load_job_cancel(struct state *state, const struct command_job_step *command,
@@ -477,7 +505,7 @@ int job_check_batch(const struct state *state, const struct job_batch *batch, st
     return check_quality(job, &batch->counts, msg);
 }
 
-void job_add_batch(struct state *state, const struct job_batch *batch)
+void job_add_batch(struct state *state, const struct job_batch *batch, version_t version)
 {
     struct job *job = find_running(state, batch);
 
@@ -486,6 +514,8 @@ void job_add_batch(struct state *state, const struct job_batch *batch)
         cursor->offset = batch->ranges[i].to;
         cursor->last = batch->ranges[i].last;
     }
+    if (version != 0 && state->feature_level >= 3)
+        job->last_version = version;
     job->batches++;
     job_counts_add(&job->counts, &batch->counts);
     keep_error_url(job, batch);
@@ -503,7 +533,7 @@ int apply_load_job_advance(struct state *state, const struct command_job_step *c
 {
     int err = job_check_batch(state, &command->batch, &result->msg);
     if (err == 0)
-        job_add_batch(state, &command->batch);
+        job_add_batch(state, &command->batch, 0);
     return err;
 }
 

@@ -10,8 +10,8 @@
  * TG_DATA_QUALITY if the batch would exceed the job's error limits. */
 int job_check_batch(const struct state *state, const struct job_batch *batch,
                     struct tg_errmsg *msg);
-/* The batch must have passed the check. */
-void job_add_batch(struct state *state, const struct job_batch *batch);
+/* The batch must have passed the check. `version` has its rows, or is 0 if there are none. */
+void job_add_batch(struct state *state, const struct job_batch *batch, version_t version);
 
 /* Pauses the user's running Routine Loads and exports, and has the leader cancel their Broker Loads. */
 void jobs_suspend_owner(struct state *state, const char *owner);
@@ -20,6 +20,14 @@ void jobs_suspend_owner(struct state *state, const char *owner);
  * that knew it by that name, because their users now look at the other one. */
 void jobs_lose_name(struct state *state, const struct name_change *old);
 
+/* Call for a restore of `parent` that undoes another restore. Resumes the exports whose rounds
+ * have failed on the undone versions. */
+void jobs_follow_undo(struct state *state, const struct table *table, version_t parent);
+
+/* Whether a load job still reads the same input into the same columns if the table's schema goes
+ * from `old` to `now`. If not, sets `why`. */
+bool job_fits_schema(const struct job *job, table_id table, const struct schema *old,
+                     const struct schema *now, struct tg_errmsg *why);
 /* Call after table_set_schema. Marks the jobs whose fields would now be ignored or go to other columns as
  * outdated. That pauses a Routine Load. A Broker Load can no longer commit, and the leader cancels it. */
 void jobs_follow_schema(struct state *state, const struct table *table);

@@ -361,6 +361,7 @@ int apply_recycle_purge(struct state *state, const struct command_recycled *comm
         purge_table(state, entry.table);
     } else {
         table_unrecycle_partition(entry.table, entry.id);
+        recycle_forget_past(entry.table, state->elapsed_ms, entry.id);
         partitions_remove_unused(state, entry.table);
     }
     return 0;
@@ -375,6 +376,7 @@ static void expire_partitions(struct state *state, struct table *table, uint64_t
 {
     const uint32_t count = table->recycled_partition_count;
 
+    recycle_forget_past(table, now_ms, 0);
     table->recycled_partition_count = 0;
     for (uint32_t i = 0; i < count; i++)
         if (!has_expired(&table->recycled_partitions[i].recycled, now_ms))

@@ -3,6 +3,7 @@
 #include "coordinator/machine/apply/restore.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "coordinator/machine/apply/handlers.h"
@@ -10,16 +11,17 @@
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/auto_increment.h"
+#include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/partitions.h"
 #include "coordinator/machine/state/read_point.h"
+#include "coordinator/machine/state/recycle_bin.h"
 #include "coordinator/machine/state/table_schemas.h"
 
 static const struct txn *find_precommitted(const struct state *state, const struct table *table)
 {
-    for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
-        for (uint32_t i = 0; txn->state == TXN_PRECOMMITTED && i < txn->table_count; i++)
-            if (txn->tables[i].table == table->id)
-                return txn;
+    for (struct dependent d = {0}; dependents_next(state, table, &d);)
+        if (d.kind == DEPENDENT_PRECOMMITTED)
+            return d.txn;
     return NULL;
 }
 
@@ -44,6 +46,125 @@ static int check_precommitted(const struct state *state, const struct table *tab
                    "] has precommitted rows that do not fit the %s of version %" PRIu64
                    "; commit or abort it, or use force",
                    table->name, txn->id, narrows ? "columns" : "partitions", parent);
+}
+
+/* The last version up to `limit` on which `version` builds. A restore builds on its parent. */
+static version_t ancestor_of(const struct table *table, version_t version, version_t limit)
+{
+    const struct restore *restores = table->retention.restores;
+
+    for (uint32_t i = table->retention.restore_count; i-- > 0 && restores[i].version > limit;)
+        if (restores[i].version <= version)
+            version = restores[i].parent;
+    return MIN(version, limit);
+}
+
+/* Offsets belong to the job and not to a version, so a restore cannot move them back. */
+static int check_load_job(const struct table *table, const struct job *job, version_t parent,
+                          struct tg_errmsg *msg)
+{
+    const version_t last = job->last_version != 0 ? job->last_version : table->committed;
+    const version_t kept = ancestor_of(table, parent, last);
+    struct tg_errmsg why;
+
+    if (job->counts.loaded > 0 && kept < last && kept != ancestor_of(table, table->committed, last))
+        return tg_fail(
+            msg, TG_REFUSED,
+            "could not restore table %s: Routine Load %s would not read the messages again that "
+            "version %" PRIu64 " lacks; pause the job, restore with force, and set "
+            "its offsets back with ALTER ROUTINE LOAD",
+            table->name, job->name, parent);
+    if (!job->outdated &&
+        !job_fits_schema(job, table->id, &table->schema, table_schema_at(table, parent), &why))
+        return tg_fail(msg, TG_REFUSED,
+                       "could not restore table %s: job %s could not continue with the columns of "
+                       "version %" PRIu64 " (%.160s); stop the job, or use force",
+                       table->name, job->name, parent, why.text);
+    return 0;
+}
+
+/* Whether the parent may have other rows in a partition than were dropped with it. */
+static bool differs_from_drop(const struct table *table, const struct partition *partition,
+                              version_t parent)
+{
+    bool written = false;
+
+    for (uint32_t i = 0; i < partition->bucket_count; i++)
+        written |= tablet_last_touched(table->tablets[partition->first_tablet + i]) > parent;
+    /* A rebucketing leaves `changed` alone. The rows of its copy are unknown here. */
+    return partition->changed != partition->dropped ||
+           (written && parent + 1 != partition->dropped);
+}
+
+/* Apply reads no time zone files, so this takes the zone in which a day begins first. */
+static bool has_left_window(const struct state *state, const struct table *table,
+                            const struct dynamic_policy *policy, struct partition partition)
+{
+    struct partition_map one = table->partitions, expired = partition_map_like(&one);
+
+    partition.dropped = 0;
+    one.list = &partition;
+    one.count = 1;
+    TG_CHECK_MEMORY(dynamic_policy_expired(policy, &one, &(struct time_zone){.offset = 14 * 3600},
+                                           state->timestamp_us, &expired) == 0);
+    const bool has_left = expired.count > 0;
+    partition_map_close(&expired);
+    return has_left;
+}
+
+/* A partition that returns with earlier rows replaces the dropped ones in the recycle bin, and in
+ * the Iceberg table of `keeper`, which may be NULL. A second drop would make that permanent. */
+static int check_revived(const struct state *state, const struct table *table,
+                         const struct job *keeper, version_t parent, struct tg_errmsg *msg)
+{
+    const struct partition_map *map = &table->partitions;
+    struct partition_names names = {.map = map};
+    struct dynamic_policy policy;
+    const bool is_dynamic =
+        dynamic_policy_parse(&table->dynamic, map, &table->schema, &policy, NULL) == 0 &&
+        policy.enabled;
+
+    for (uint32_t i = 0; i < map->count; i++) {
+        const struct partition *p = &map->list[i];
+
+        if (p->dropped == 0 || !partition_exists_at(p, parent) ||
+            !differs_from_drop(table, p, parent))
+            continue;
+        const struct partition *live = partition_names_find(&names, p->name);
+        if (live != NULL && partition_origin(live) == partition_origin(p))
+            continue;
+        if (keeper != NULL && p->dropped <= table->retention.horizon)
+            return tg_fail(
+                msg, TG_REFUSED,
+                "could not restore table %s: earlier rows of partition '%s' would replace "
+                "those of its drop, which only export %s may still have; stop the export, or use "
+                "force",
+                table->name, p->name, keeper->name);
+        if (is_dynamic && (keeper != NULL || table_recycled_partition(table, p->id) != NULL) &&
+            has_left_window(state, table, &policy, *p))
+            return tg_fail(
+                msg, TG_REFUSED,
+                "could not restore table %s: dynamic partitioning would drop partition '%s' "
+                "again, without its later rows; lower dynamic_partition.start, or use force",
+                table->name, p->name);
+    }
+    return 0;
+}
+
+static int check_dependents(const struct state *state, const struct table *table, version_t parent,
+                            struct tg_errmsg *msg)
+{
+    const struct job *keeper = NULL;
+    int err = check_precommitted(state, table, parent, msg);
+
+    if (state->feature_level < 3)
+        return err;
+    for (struct dependent d = {0}; err == 0 && dependents_next(state, table, &d);)
+        if (d.kind == DEPENDENT_LOAD_JOB)
+            err = check_load_job(table, d.job, parent, msg);
+        else if (d.kind == DEPENDENT_EXPORT && d.job->lake.keep_dropped_partitions)
+            keeper = d.job;
+    return err != 0 ? err : check_revived(state, table, keeper, parent, msg);
 }
 
 static int check_limits(const struct state *state, const struct table *table, version_t parent,
@@ -98,14 +219,21 @@ static int check_restore(const struct state *state, const struct table *table,
         err = txn_check_state_growth(state, msg); /* the current schema joins the history */
     if (err == 0)
         err = table_check_schema_restore(table, parent, msg);
-    return err != 0 || command->force ? err : check_precommitted(state, table, parent, msg);
+    return err != 0 || command->force ? err : check_dependents(state, table, parent, msg);
 }
 
 /* Returns a dropped partition to the table's last committed version. */
 static void revive_partition(struct table *table, struct partition *partition)
 {
-    TG_CHECK_MEMORY(partition_add_gap(partition, (struct partition_gap){partition->dropped,
-                                                                        table->committed}) == 0);
+    const struct partition_gap gap = {partition->dropped, table->committed};
+    const struct recycled_partition *entry = table_recycled_partition(table, partition->id);
+
+    TG_CHECK_MEMORY(partition_add_gap(partition, gap) == 0);
+    if (entry != NULL && entry->schema_at != 0) {
+        table->past_recycled = tg_must_reallocarray(
+            table->past_recycled, table->past_recycled_count + 1u, sizeof *table->past_recycled);
+        table->past_recycled[table->past_recycled_count++] = (struct past_recycled){*entry, gap};
+    }
     partition->dropped = 0;
     partition->changed = table->committed;
     table_unrecycle_partition(table, partition->id);
@@ -135,13 +263,39 @@ static void mark_changed_since(struct table *table, version_t parent)
     }
 }
 
+/* Returns the index of the entry's partition if it was in the recycle bin at `parent`, or -1. */
+static int recycled_at(const struct table *table, const struct past_recycled *past,
+                       version_t parent)
+{
+    const struct partition *partition = partition_by_id(&table->partitions, past->entry.id);
+
+    return partition != NULL && past->gap.dropped <= parent && parent < past->gap.restored
+               ? (int)(partition - table->partitions.list)
+               : -1;
+}
+
+/* After a restore, history.narrowed no longer tells whether a partition can be recovered, because
+ * the next restore may undo the narrowing. */
+static void note_recycled_schemas(struct table *table)
+{
+    for (uint32_t i = 0; i < table->recycled_partition_count; i++) {
+        struct recycled_partition *entry = &table->recycled_partitions[i];
+        const version_t dropped = partition_by_id(&table->partitions, entry->id)->dropped;
+
+        if (entry->schema_at == 0 && table->history.narrowed < dropped)
+            entry->schema_at = dropped;
+    }
+}
+
 static void commit_restore(struct state *state, struct table *table, version_t parent,
-                           struct apply_result *result)
+                           const bool *recycled, struct apply_result *result)
 {
     struct table_retention *retention = &table->retention;
 
     TG_CHECK(retention_keeps(&retention->issued, parent));
-    const struct txn *txn = txn_commit_restore(state, table, parent);
+    if (state->feature_level >= 3)
+        note_recycled_schemas(table);
+    const struct txn *txn = txn_commit_restore(state, table, parent, recycled);
     retention->restores = tg_must_reallocarray(retention->restores, retention->restore_count + 1,
                                                sizeof *retention->restores);
     retention->restores[retention->restore_count++] = (struct restore){table->committed, parent};
@@ -157,9 +311,10 @@ static void commit_restore(struct state *state, struct table *table, version_t p
 int restore_dropped_partition(struct state *state, struct table *table, struct partition *partition,
                               struct apply_result *result)
 {
-    const version_t last = partition->dropped - 1;
+    const version_t schema_at = table_recycled_partition(table, partition->id)->schema_at;
+    const version_t last = (schema_at != 0 ? schema_at : partition->dropped) - 1;
 
-    if (table->history.narrowed > last)
+    if (table->history.narrowed > last && (schema_at == 0 || !table_schema_holds(table, schema_at)))
         return tg_fail(&result->msg, TG_REFUSED,
                        "could not recover partition '%s': version %" PRIu64
                        " restored other columns of table %s, which may not hold its rows; restore "
@@ -168,10 +323,41 @@ int restore_dropped_partition(struct state *state, struct table *table, struct p
     int err = check_limits(state, table, table->committed, &result->msg);
     if (err != 0)
         return err;
-    commit_restore(state, table, table->committed, result);
+    commit_restore(state, table, table->committed, NULL, result);
     revive_partition(table, partition);
+    recycle_forget_past(table, state->elapsed_ms, 0);
     auto_increment_restored(table, last);
     return 0;
+}
+
+/* Commits the restore. A partition that it removes, and that the parent had in the recycle bin,
+ * returns there with the rows that it had then. */
+static void restore_partitions(struct state *state, struct table *table, version_t parent,
+                               struct apply_result *result)
+{
+    bool recycled[PARTITIONS_MAX] = {0};
+
+    recycle_forget_past(table, state->elapsed_ms, 0);
+    for (uint32_t i = 0; i < table->past_recycled_count; i++) {
+        const int at = recycled_at(table, &table->past_recycled[i], parent);
+
+        if (at >= 0)
+            recycled[at] = table->partitions.list[at].dropped == 0;
+    }
+    commit_restore(state, table, parent, recycled, result);
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        struct partition *partition = &table->partitions.list[i];
+        restore_partition(table, partition, parent);
+        if (table->partitions.kind == PARTITION_NONE && partition->dropped == 0)
+            table->default_buckets = partition->bucket_count;
+    }
+    for (uint32_t i = 0; i < table->past_recycled_count; i++) {
+        const int at = recycled_at(table, &table->past_recycled[i], parent);
+
+        if (at >= 0 && recycled[at])
+            recycle_add_entry(table, table->past_recycled[i].entry);
+    }
+    recycle_forget_past(table, state->elapsed_ms, 0);
 }
 
 int apply_restore(struct state *state, const struct command_restore *command,
@@ -191,13 +377,9 @@ int apply_restore(struct state *state, const struct command_restore *command,
     if (err != 0)
         return err;
 
-    commit_restore(state, table, parent, result);
-    for (uint32_t i = 0; i < table->partitions.count; i++) {
-        struct partition *partition = &table->partitions.list[i];
-        restore_partition(table, partition, parent);
-        if (table->partitions.kind == PARTITION_NONE && partition->dropped == 0)
-            table->default_buckets = partition->bucket_count;
-    }
+    if (state->feature_level >= 3 && restore_find(&table->retention, parent + 1) != NULL)
+        jobs_follow_undo(state, table, parent);
+    restore_partitions(state, table, parent, result);
     const uint32_t schema_id = table->schema.id;
     table_restore_schema(table, parent);
     if (table->schema.id != schema_id)

@@ -257,7 +257,7 @@ static int record_done(struct state *state, struct txn *txn,
         }
         txn_set_committed(state, txn, NULL);
         if (command->batch.job != 0)
-            job_add_batch(state, &command->batch);
+            job_add_batch(state, &command->batch, table->committed);
         if (load->commit_options.staged != 0)
             rebucket_swap(state, table, txn);
         if (load->commit_options.revert.version != 0)

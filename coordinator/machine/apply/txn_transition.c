@@ -199,7 +199,8 @@ struct txn *txn_commit_drop(struct state *state, struct table *table, const bool
     return txn;
 }
 
-struct txn *txn_commit_restore(struct state *state, struct table *table, version_t parent)
+struct txn *txn_commit_restore(struct state *state, struct table *table, version_t parent,
+                               const bool *recycled)
 {
     struct txn *txn = txn_commit_statement(state, table, "restore", false);
     txn->tables[0].restore = true;
@@ -209,7 +210,7 @@ struct txn *txn_commit_restore(struct state *state, struct table *table, version
         const struct partition *partition = &table->partitions.list[i];
         struct tablet **tablets = table->tablets + partition->first_tablet;
         bool written = false;
-        if (!partition_exists_at(partition, parent))
+        if (!partition_exists_at(partition, parent) && (recycled == NULL || !recycled[i]))
             continue;
         for (uint32_t bucket = 0; bucket < partition->bucket_count; bucket++)
             written = written || tablet_last_touched(tablets[bucket]) > parent;

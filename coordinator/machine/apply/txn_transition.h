@@ -24,8 +24,10 @@ struct txn *txn_commit_statement(struct state *state, struct table *table, const
 struct txn *txn_commit_truncate(struct state *state, struct table *table, const bool *named);
 struct txn *txn_commit_drop(struct state *state, struct table *table, const bool *named);
 /* Likewise for a restore, which the caller then applies to the catalog. It is published to each
- * partition of version `parent` that has been written since. */
-struct txn *txn_commit_restore(struct state *state, struct table *table, version_t parent);
+ * partition of version `parent` that has been written since.
+ * That includes each partition i with recycled[i], which the parent lacks; it may be NULL. */
+struct txn *txn_commit_restore(struct state *state, struct table *table, version_t parent,
+                               const bool *recycled);
 /* Makes a COMMITTED transaction visible before it is published, and returns true, if rule 23 allows. */
 bool txn_set_visible_if_sealed(struct state *state, struct txn *txn,
                                const struct reachability *reachability);

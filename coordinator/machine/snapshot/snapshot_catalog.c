@@ -244,7 +244,8 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(ADDED(LIST(RECORD(recycled_partition), recycled_partition_count, PARTITIONS_MAX)),     \
       recycled_partitions)                                                                   \
     F(ADDED(BOOL), replication_grows)                                                        \
-    F(ADDED(UINT(uint64_t)), name_reused_us)
+    F(ADDED(UINT(uint64_t)), name_reused_us)                                                 \
+    F(ADDED(LIST(RECORD(past_recycled), past_recycled_count, PARTITIONS_MAX)), past_recycled)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)                                         \

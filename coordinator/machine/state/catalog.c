@@ -17,6 +17,7 @@ RECORD_DEFINE(auto_claim, AUTO_CLAIM_FIELDS, );
 RECORD_DEFINE(auto_tracking, AUTO_TRACKING_FIELDS, );
 RECORD_DEFINE(recycled, RECYCLED_FIELDS, );
 RECORD_DEFINE(recycled_partition, RECYCLED_PARTITION_FIELDS, );
+RECORD_DEFINE(past_recycled, PAST_RECYCLED_FIELDS, );
 
 struct database *catalog_database(const struct catalog *catalog, const char *name)
 {
@@ -230,14 +231,24 @@ void catalog_remove_database(struct catalog *catalog, struct database *database)
     free(database);
 }
 
+struct recycled_partition *table_recycled_partition(const struct table *table,
+                                                    partition_id partition)
+{
+    for (uint32_t i = 0; i < table->recycled_partition_count; i++)
+        if (table->recycled_partitions[i].id == partition)
+            return &table->recycled_partitions[i];
+    return NULL;
+}
+
 void table_unrecycle_partition(struct table *table, partition_id partition)
 {
-    struct recycled_partition *list = table->recycled_partitions;
-    uint32_t at = 0;
-    while (at < table->recycled_partition_count && list[at].id != partition)
-        at++;
-    if (at < table->recycled_partition_count)
-        memmove(list + at, list + at + 1, (--table->recycled_partition_count - at) * sizeof *list);
+    struct recycled_partition *entry = table_recycled_partition(table, partition);
+
+    if (entry == NULL)
+        return;
+    const struct recycled_partition *last =
+        &table->recycled_partitions[--table->recycled_partition_count];
+    memmove(entry, entry + 1, (size_t)(last - entry) * sizeof *entry);
 }
 
 void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet)
@@ -280,6 +291,7 @@ void table_strip(struct table *table)
 {
     partition_map_close(&table->partitions);
     free(table->recycled_partitions);
+    free(table->past_recycled);
     free(table->truncations);
     free(table->auto_ranges);
     record_close(auto_tracking_record, &table->auto_tracking);
@@ -292,6 +304,8 @@ void table_strip(struct table *table)
     record_close(schema_history_record, &table->history);
     table->recycled_partitions = NULL;
     table->recycled_partition_count = 0;
+    table->past_recycled = NULL;
+    table->past_recycled_count = 0;
     table->truncations = NULL;
     table->auto_ranges = NULL;
     table->distribution = NULL;
@@ -442,6 +456,7 @@ uint64_t catalog_bytes(const struct catalog *catalog)
                  table->truncation_count * sizeof(version_t) + time_index_bytes(&table->times) +
                  table_retention_bytes(&table->retention) + partitions_bytes(&table->partitions) +
                  table->auto_range_count * sizeof *table->auto_ranges +
+                 table->past_recycled_count * sizeof *table->past_recycled +
                  table->recycled_partition_count * sizeof *table->recycled_partitions;
         for (uint32_t i = 0; i < table->tablet_count; i++)
             bytes += sizeof(struct tablet) + table->tablets[i]->touched_count * sizeof(version_t) +

@@ -141,10 +141,18 @@ RECORD_DECLARE(schema_history, SCHEMA_HISTORY_FIELDS);
     F(UINT(uint32_t), privileges) /* that the user had on it */
 RECORD_DECLARE(recycled, RECYCLED_FIELDS);
 
-#define RECYCLED_PARTITION_FIELDS(F) \
-    F(UINT(partition_id), id)        \
-    F(RECORD(recycled), recycled)
+#define RECYCLED_PARTITION_FIELDS(F)                                                          \
+    F(UINT(partition_id), id)                                                                 \
+    F(RECORD(recycled), recycled)                                                             \
+    /* If not 0, a version whose schema holds its rows, and stays in the history. Level 3. */ \
+    F(ADDED(UINT(version_t)), schema_at)
 RECORD_DECLARE(recycled_partition, RECYCLED_PARTITION_FIELDS);
+
+/* The entry that a partition had during `gap`. A restore of such a version puts it back. */
+#define PAST_RECYCLED_FIELDS(F)          \
+    F(RECORD(recycled_partition), entry) \
+    F(RECORD(partition_gap), gap)
+RECORD_DECLARE(past_recycled, PAST_RECYCLED_FIELDS);
 
 static inline bool is_recycled(const struct recycled *recycled)
 {
@@ -169,7 +177,9 @@ struct table {
     struct recycled recycled;
     uint32_t recycled_partition_count;
     struct recycled_partition *recycled_partitions; /* owned */
-    struct partition_map partitions; /* includes dropped ones that a stored version has */
+    uint32_t past_recycled_count;
+    struct past_recycled *past_recycled; /* oldest first; owned */
+    struct partition_map partitions;     /* includes dropped ones that a stored version has */
     struct dynamic_properties dynamic;
     uint64_t dynamic_seq; /* incremented when they change */
     uint64_t created_us;
@@ -352,6 +362,9 @@ void catalog_recover_database(struct catalog *catalog, struct database *database
                               const char name[NAME_BYTES]);
 void catalog_recover_table(struct catalog *catalog, struct table *table,
                            const char name[NAME_BYTES]);
+/* The partition's entry in the recycle bin, or NULL. */
+struct recycled_partition *table_recycled_partition(const struct table *table,
+                                                    partition_id partition);
 /* Removes the partition's entry in the recycle bin, if it has one. */
 void table_unrecycle_partition(struct table *table, partition_id partition);
 /* Makes the last committed version lack the same reverted loads as `parent`; 0 is an empty table. */

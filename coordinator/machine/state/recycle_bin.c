@@ -112,15 +112,33 @@ struct recycled recycled_describe(const struct state *state, db_id db, const cha
     return recycled;
 }
 
+void recycle_add_entry(struct table *table, struct recycled_partition entry)
+{
+    TG_CHECK(table->recycled_partition_count < table->partitions.count);
+    table->recycled_partitions = tg_must_reallocarray(
+        table->recycled_partitions, table->recycled_partition_count + 1u, sizeof entry);
+    table->recycled_partitions[table->recycled_partition_count++] = entry;
+}
+
 void recycle_partition(struct state *state, struct table *table, partition_id partition,
                        uint64_t time_us, uint32_t keep_s)
 {
-    if (keep_s == 0)
-        return;
-    TG_CHECK(table->recycled_partition_count < table->partitions.count);
-    table->recycled_partitions =
-        tg_must_reallocarray(table->recycled_partitions, table->recycled_partition_count + 1u,
-                             sizeof *table->recycled_partitions);
-    table->recycled_partitions[table->recycled_partition_count++] = (struct recycled_partition){
-        partition, recycled_describe(state, table->db, table->name, time_us, keep_s)};
+    if (keep_s > 0)
+        recycle_add_entry(table, (struct recycled_partition){
+                                     .id = partition,
+                                     .recycled = recycled_describe(state, table->db, table->name,
+                                                                   time_us, keep_s)});
+}
+
+void recycle_forget_past(struct table *table, uint64_t now_ms, partition_id purged)
+{
+    const uint32_t count = table->past_recycled_count;
+
+    table->past_recycled_count = 0;
+    for (uint32_t i = count - MIN(count, PARTITIONS_MAX); i < count; i++) {
+        const struct past_recycled past = table->past_recycled[i];
+
+        if (past.entry.recycled.expires_ms > now_ms && past.entry.id != purged)
+            table->past_recycled[table->past_recycled_count++] = past;
+    }
 }

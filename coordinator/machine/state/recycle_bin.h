@@ -51,5 +51,10 @@ struct recycled recycled_describe(const struct state *state, db_id db, const cha
 /* Adds a partition that a version has just dropped, unless keep_s is 0. */
 void recycle_partition(struct state *state, struct table *table, partition_id partition,
                        uint64_t time_us, uint32_t keep_s);
+/* Adds the entry of a dropped partition that has none. */
+void recycle_add_entry(struct table *table, struct recycled_partition entry);
+/* Removes from table->past_recycled the entries that have expired at this elapsed time, those of
+ * the partition `purged` (0 for none), and the oldest beyond PARTITIONS_MAX. */
+void recycle_forget_past(struct table *table, uint64_t now_ms, partition_id purged);
 
 #endif

@@ -211,6 +211,22 @@ bool table_restore_narrows(const struct table *table, version_t version)
     return false;
 }
 
+bool table_schema_holds(const struct table *table, version_t version)
+{
+    const struct schema *past = table_schema_at(table, version);
+
+    for (uint32_t i = 0; i < table->schema.column_count; i++) {
+        const struct schema_column *column = &table->schema.columns[i];
+        const int at = schema_find_id(past, column->id);
+
+        if (at < 0 ? column->id < past->next_column_id
+                   : !type_widens(past->columns[at].type, column->type) ||
+                         past->columns[at].nullable > column->nullable)
+            return false;
+    }
+    return true;
+}
+
 void table_restore_schema(struct table *table, version_t version)
 {
     const struct schema *restored = table_schema_at(table, version);
@@ -262,12 +278,19 @@ static bool note_wider_types(const struct schema *schema, struct column_use *use
     return wider;
 }
 
+static void retain_schema_of(const struct table *table, const struct recycled_partition *entry,
+                             bool *retained)
+{
+    if (entry->schema_at != 0)
+        retained[position_of(table, entry->schema_at)] = true;
+}
+
 void table_expire_schemas(struct table *table)
 {
     struct schema_history *history = &table->history;
     struct buf *expired = &table->retention.issued.expired_columns;
     struct column_use *uses = tg_must_calloc(COLUMN_IDS_MAX, sizeof *uses);
-    bool retained[PAST_SCHEMAS_MAX];
+    bool retained[PAST_SCHEMAS_MAX + 1];
     uint32_t kept = 0;
 
     note_uses(&table->schema, uses);
@@ -278,6 +301,10 @@ void table_expire_schemas(struct table *table)
         if (retained[i])
             note_uses(&history->list[i].schema, uses);
     }
+    for (uint32_t i = 0; i < table->recycled_partition_count; i++)
+        retain_schema_of(table, &table->recycled_partitions[i], retained);
+    for (uint32_t i = 0; i < table->past_recycled_count; i++)
+        retain_schema_of(table, &table->past_recycled[i].entry, retained);
     for (uint32_t i = 0; i < history->count; i++) {
         struct past_schema past = history->list[i];
 

@@ -36,6 +36,8 @@ int table_check_schema_restore(const struct table *table, version_t version, str
 void table_restore_schema(struct table *table, version_t version);
 /* Whether that brings back a column or a type, so that open loads can no longer commit. */
 bool table_restore_narrows(const struct table *table, version_t version);
+/* Whether the current columns can hold every row of the version. */
+bool table_schema_holds(const struct table *table, version_t version);
 /* Forgets the schemas that the issued retention record does not keep, and sets its expired columns.
  * A schema stays if it gives the type of a dropped column that a restore can still return. */
 void table_expire_schemas(struct table *table);

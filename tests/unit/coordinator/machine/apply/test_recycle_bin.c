@@ -488,6 +488,16 @@ static void restore(version_t version)
     publish();
 }
 
+static void drop_column(void)
+{
+    struct column_change change = {.action = COLUMN_DROP, .column = find("t")->schema.columns[1]};
+    assert_int_equal(apply(&(struct command){
+                         .type = COMMAND_ALTER_COLUMNS,
+                         .alter_schema = {"d", "t", .change = {.count = 1, .list = &change}}}),
+                     0);
+    publish();
+}
+
 static void test_partition_and_restore(void **state)
 {
     (void)state;
@@ -496,15 +506,15 @@ static void test_partition_and_restore(void **state)
     assert_int_equal(recycle_bin_next_expiry(&b->state.catalog), UINT64_MAX);
 
     change_partition(COMMAND_PARTITION_DROP, "a");
-    struct column_change change = {.action = COLUMN_DROP, .column = find("t")->schema.columns[1]};
-    assert_int_equal(apply(&(struct command){
-                         .type = COMMAND_ALTER_COLUMNS,
-                         .alter_schema = {"d", "t", .change = {.count = 1, .list = &change}}}),
-                     0);
-    publish();
+    drop_column();
+    restore(4);
+    assert_int_equal(recover_partition("a", ""), 0); /* the columns are those of its drop */
+
+    drop_column();
+    change_partition(COMMAND_PARTITION_DROP, "a");
     restore(4);
     assert_int_equal(recover_partition("a", ""), TG_REFUSED);
-    assert_says("restore version 3 instead");
+    assert_says("restore version 8 instead");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
