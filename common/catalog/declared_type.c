@@ -9,12 +9,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/search.h"
+
 enum {
     YEAR_MIN = 1901,
     YEAR_MAX = 2155,
     TIME_HOURS_MAX = 838,
     SECOND_US = 1000000,
-    UUID_DIGITS = 32
+    UUID_DIGITS = 32,
+    BINARY_BYTES_MAX = 255 /* in MySQL */
 };
 
 static bool is_named(const char *text, const char *name)
@@ -69,6 +72,8 @@ struct declared_type declared_type_of(const struct schema_column *column)
         set_range(&type, bits, is_unsigned);
     else if (bits != 0 || (type.kind == DECLARED_UNSIGNED && !is_unsigned))
         type.kind = DECLARED_ANY;
+    else if (column->is_normalized && is_named(text, "binary"))
+        type.kind = DECLARED_PADDED;
     else if (type.kind == DECLARED_YEAR)
         type.max = YEAR_MAX;
     else if (type.kind == DECLARED_LENGTH && strchr(text, '(') != NULL)
@@ -87,6 +92,27 @@ bool declared_type_has_members(const struct schema_column *column)
     const char *text = column->mysql_type;
 
     return text != NULL && (is_named(text, "enum") || is_named(text, "set"));
+}
+
+bool declared_type_is_timestamp(const struct schema_column *column)
+{
+    return column != NULL && column->type.kind == TYPE_DATETIME && column->mysql_type != NULL &&
+           is_named(column->mysql_type, "timestamp");
+}
+
+bool declared_type_is_uuid(const struct schema_column *column)
+{
+    return column != NULL && column->is_normalized && column->mysql_type != NULL &&
+           is_named(column->mysql_type, "uuid");
+}
+
+bool declared_type_has_spellings(const struct schema_column *column)
+{
+    const char *text = column->mysql_type;
+
+    return text != NULL &&
+           (is_named(text, "uuid") || is_named(text, "set") || is_named(text, "char") ||
+            (is_named(text, "binary") && column->type.length <= BINARY_BYTES_MAX));
 }
 
 /* ---- Values ---- */
@@ -150,33 +176,74 @@ static bool next_member(const char **at)
     return quote != NULL;
 }
 
-/* From 1, or 0 if it is no member. */
-static unsigned position_of(const char *members, struct slice value)
+/* declared_type.members has them in the declared order, and then again sorted by name. */
+struct member {
+    struct slice name; /* in declared_type.names */
+    unsigned position; /* from 1 */
+};
+
+static struct member *members_of(const struct declared_type *type)
 {
-    unsigned position = 1;
-
-    for (const char *at = members; next_member(&at); position++) {
-        bool is_equal = true;
-        size_t len = 0;
-
-        for (int byte; (byte = next_byte(&at)) >= 0; len++)
-            is_equal = is_equal && len < value.len && value.data[len] == byte;
-        if (is_equal && len == value.len)
-            return position;
-    }
-    return 0;
+    return (struct member *)(void *)type->members.data;
 }
 
-/* Returns 0 unless all elements are members. Each costs a pass over the members, and a default is checked
- * on a coordinator's loop. */
-static uint64_t bits_of(const char *members, struct slice list)
+static int by_name(const void *a, const void *b)
+{
+    const struct member *x = a, *y = b;
+    const int order = slice_compare(x->name, y->name);
+
+    return order != 0 ? order : (int)x->position - (int)y->position;
+}
+
+int declared_type_open(struct declared_type *type, const struct schema_column *column)
+{
+    struct buf *names = &type->names, *members = &type->members;
+    unsigned count = 0;
+
+    *type = declared_type_of(column);
+    if (!declared_type_has_members(column) || buf_reserve(names, strlen(column->mysql_type)) != 0)
+        return names->err;
+    for (const char *at = column->mysql_type; next_member(&at);) {
+        struct member member = {slice_of(names->data + names->len, 0), ++count};
+
+        for (int byte; (byte = next_byte(&at)) >= 0; member.name.len++)
+            names->data[names->len++] = (uint8_t)byte;
+        buf_append(members, &member, sizeof member);
+    }
+    if (count > 0 && members->err == 0 && buf_reserve(members, members->len) == 0) {
+        memcpy(members->data + members->len, members->data, members->len);
+        members->len *= 2;
+        qsort(members_of(type) + count, count, sizeof(struct member), by_name);
+    }
+    return members->err;
+}
+
+void declared_type_close(struct declared_type *type)
+{
+    buf_close(&type->members);
+    buf_close(&type->names);
+}
+
+/* From 1, or 0 if it is no member. */
+static unsigned position_of(const struct declared_type *type, struct slice value)
+{
+    const struct member *all = members_of(type);
+    const uint32_t count = (uint32_t)(type->members.len / sizeof *all / 2);
+    uint32_t at;
+
+    BINARY_SEARCH(at, count, slice_compare(all[count + at].name, value) < 0);
+    return at < count && slice_equal(all[count + at].name, value) ? all[count + at].position : 0;
+}
+
+/* Returns 0 unless all elements are members. */
+static uint64_t bits_of(const struct declared_type *type, struct slice list)
 {
     uint64_t bits = 0;
 
     for (size_t begin = 0, end = 0, count = 0; end <= list.len; end++) {
         if (end < list.len && list.data[end] != ',')
             continue;
-        const unsigned position = position_of(members, slice_of(list.data + begin, end - begin));
+        const unsigned position = position_of(type, slice_of(list.data + begin, end - begin));
         if (++count > DECLARED_SET_MAX || position == 0 || position > DECLARED_SET_MAX)
             return 0;
         bits |= UINT64_C(1) << (position - 1);
@@ -185,11 +252,11 @@ static uint64_t bits_of(const char *members, struct slice list)
     return bits;
 }
 
-uint64_t declared_member_number(const struct schema_column *column, struct slice value)
+uint64_t declared_member_number(const struct declared_type *type, struct slice value)
 {
-    if (is_named(column->mysql_type, "enum"))
-        return position_of(column->mysql_type, value);
-    return value.len > 0 ? bits_of(column->mysql_type, value) : 0;
+    if (type->kind == DECLARED_ENUM)
+        return position_of(type, value);
+    return value.len > 0 ? bits_of(type, value) : 0;
 }
 
 /* Consumes the prefix, unless it is 0, and a number of at most so many digits. */
@@ -258,19 +325,6 @@ size_t declared_time_print(int64_t us, unsigned scale, char text[TYPE_TEXT_MAX])
     return len;
 }
 
-void declared_time_normalize(const struct schema_column *column, struct buf *text)
-{
-    char time[TYPE_TEXT_MAX];
-    int64_t us;
-
-    if (!declared_type_is_time(column) || text->err != 0 ||
-        !declared_time_parse(buf_slice(text), &us))
-        return;
-    const unsigned scale = declared_time_scale(column);
-    buf_clear(text);
-    buf_append(text, time, declared_time_print(declared_time_truncate(us, scale), scale, time));
-}
-
 /* Merges compare the text, which has the order of the times only with two digits of hours and no sign. */
 static bool is_merged_by_order(const struct schema_column *column)
 {
@@ -301,6 +355,7 @@ bool declared_type_holds(const struct declared_type *type, struct slice value)
 {
     switch (type->kind) {
     case DECLARED_ANY:
+    case DECLARED_PADDED:
         break;
     case DECLARED_RANGE:
         return integer_of(value) >= type->min && integer_of(value) <= type->max;
@@ -312,15 +367,150 @@ bool declared_type_holds(const struct declared_type *type, struct slice value)
     case DECLARED_LENGTH:
         return value.len <= type->max || count_characters(value) <= type->max;
     case DECLARED_ENUM: /* MySQL's can hold '', so dumps have it */
-        return value.len == 0 || position_of(type->column->mysql_type, value) != 0;
+        return value.len == 0 || position_of(type, value) != 0;
     case DECLARED_SET:
-        return value.len == 0 || bits_of(type->column->mysql_type, value) != 0;
+        return value.len == 0 || bits_of(type, value) != 0;
     case DECLARED_TIME:
         return holds_time(type->column, value);
     case DECLARED_UUID:
         return is_uuid(value);
     }
     return true;
+}
+
+/* ---- Spellings ---- */
+
+void declared_uuid_normalize(struct slice value, struct buf *out)
+{
+    char text[] = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx", *to = text;
+
+    if (is_uuid(value)) {
+        for (size_t i = 0; i < value.len; i++) {
+            to += *to == '-';
+            if (value.data[i] != '-')
+                *to++ = (char)tolower(value.data[i]);
+        }
+        value = slice_str(text);
+    }
+    buf_append(out, value.data, value.len);
+}
+
+static void append_set(const struct declared_type *type, struct slice value, struct buf *out)
+{
+    uint64_t bits = declared_member_number(type, value);
+
+    if (bits == 0)
+        buf_append(out, value.data, value.len);
+    while (bits != 0) {
+        const struct slice name = members_of(type)[__builtin_ctzll(bits)].name;
+
+        bits &= bits - 1;
+        buf_append(out, name.data, name.len);
+        buf_append_str(out, bits != 0 ? "," : "");
+    }
+}
+
+bool declared_type_normalize(const struct declared_type *type, struct slice value, struct buf *out)
+{
+    const enum declared_kind kind = type->column->is_normalized ? type->kind : DECLARED_ANY;
+    int64_t us;
+
+    if (type->kind == DECLARED_TIME && declared_time_parse(value, &us)) {
+        const unsigned scale = declared_time_scale(type->column);
+        const int64_t kept = declared_time_truncate(us, scale);
+        char text[TYPE_TEXT_MAX];
+
+        buf_append(out, text, declared_time_print(kept, scale, text));
+        return kept == us;
+    }
+    while (kind == DECLARED_LENGTH && value.len > 0 && value.data[value.len - 1] == ' ')
+        value.len--;
+    if (kind == DECLARED_UUID)
+        declared_uuid_normalize(value, out);
+    else if (kind == DECLARED_SET)
+        append_set(type, value, out);
+    else
+        buf_append(out, value.data, value.len);
+    for (size_t n = value.len; kind == DECLARED_PADDED && n < type->column->type.length; n++)
+        buf_append_u8(out, 0);
+    return true;
+}
+
+void declared_value_normalize(const struct schema_column *column, struct buf *value)
+{
+    struct declared_type type;
+    struct buf given = *value;
+
+    if (value->err != 0 || !(column->is_normalized || declared_type_is_time(column)))
+        return;
+    buf_init(value);
+    if ((value->err = declared_type_open(&type, column)) == 0)
+        declared_type_normalize(&type, buf_slice(&given), value);
+    declared_type_close(&type);
+    buf_close(&given);
+}
+
+int declared_vector_normalize(const struct declared_type *type, struct vector *values,
+                              uint8_t *marks, uint8_t mark)
+{
+    struct vector given = *values;
+    struct buf text = BUF_INIT;
+    int err = 0;
+
+    vector_init(values, given.type);
+    for (uint32_t row = 0; row < given.rows && err == 0; row++) {
+        const bool is_null = vector_is_null(&given, row);
+        const bool is_cut =
+            !is_null && !declared_type_normalize(type, vector_bytes(&given, row), &text);
+
+        if (is_cut && marks != NULL)
+            marks[row] = mark;
+        if (is_null || (is_cut && marks == NULL))
+            err = vector_append_row(values, &given, row);
+        else
+            err = buf_cstr(&text) != NULL ? vector_append_bytes(values, text.data, text.len)
+                                          : TG_NOMEM;
+        buf_clear(&text);
+    }
+    buf_close(&text);
+    vector_close(&given);
+    return err;
+}
+
+/* ---- Dialects ---- */
+
+/* The first column that the dialects record differently decides. Commands use this rule, so it must
+ * not change. */
+static bool implies_mysql(const struct schema *schema)
+{
+    bool has_mysql_type = false;
+
+    for (uint32_t i = schema_has_hidden_key(schema); i < schema->column_count; i++) {
+        const struct schema_column *column = &schema->columns[i];
+        const uint8_t kind = column->type.kind;
+
+        if (declared_type_is_time(column) || declared_type_has_members(column))
+            has_mysql_type = true;
+        else if (column->mysql_type != NULL)
+            return true;
+        else if ((kind <= TYPE_VARCHAR && kind != TYPE_LARGEINT) || kind == TYPE_VARBINARY)
+            return false; /* MySQL's dialect would have given it a mysql_type */
+    }
+    return has_mysql_type;
+}
+
+enum table_dialect declared_dialect(const struct schema *schema)
+{
+    if (schema->dialect != TABLE_DIALECT_IMPLIED)
+        return (enum table_dialect)schema->dialect;
+    return implies_mysql(schema) ? TABLE_DIALECT_MYSQL : TABLE_DIALECT_DORIS;
+}
+
+void declared_dialect_set(struct schema *schema, enum table_dialect dialect)
+{
+    const bool is_implied = implies_mysql(schema) == (dialect == TABLE_DIALECT_MYSQL);
+
+    schema->dialect = (uint8_t)(is_implied ? TABLE_DIALECT_IMPLIED : dialect);
 }
 
 /* ---- Types ---- */
@@ -356,6 +546,8 @@ bool declared_type_includes(const struct schema_column *to, const struct schema_
         set_range(&narrow, 8 * type_width(from->type), false);
     const bool has_range = narrow.kind == DECLARED_RANGE || narrow.kind == DECLARED_YEAR;
 
+    if (wide.kind == DECLARED_PADDED) /* the stored values would need more padding */
+        return from->mysql_type != NULL && strcmp(to->mysql_type, from->mysql_type) == 0;
     if (wide.kind == DECLARED_ANY || wide.kind == DECLARED_LENGTH)
         return true;
     if (wide.kind == DECLARED_RANGE)
@@ -369,16 +561,21 @@ bool declared_type_includes(const struct schema_column *to, const struct schema_
 
 int declared_type_check_default(const struct schema_column *column, struct tg_errmsg *msg)
 {
-    const struct declared_type type = declared_type_of(column);
     const char *text = column->default_text;
     const unsigned width = type_width(column->type);
+    struct declared_type type;
     union type_value value;
 
     /* Text that is no value at all is for the caller to report. */
-    if (type.kind == DECLARED_ANY || text == NULL ||
-        (width > 0 && type_parse(column->type, text, strlen(text), NULL, &value) != TYPE_PARSED) ||
-        declared_type_holds(&type, width > 0 ? slice_of(&value, width) : slice_str(text)))
+    if (text == NULL ||
+        (width > 0 && type_parse(column->type, text, strlen(text), NULL, &value) != TYPE_PARSED))
         return 0;
+    const int err = declared_type_open(&type, column);
+    const bool holds = err == 0 && declared_type_holds(&type, width > 0 ? slice_of(&value, width)
+                                                                        : slice_str(text));
+    declared_type_close(&type);
+    if (err != 0 || holds)
+        return err;
     return tg_fail(msg, TG_INVALID, "column '%s': its type cannot hold the default '%.64s'",
                    column->name, text);
 }
@@ -400,6 +597,6 @@ void declared_type_explain(const struct declared_type *type, struct buf *out)
         buf_printf(out, "%" PRIu64 " characters", type->max);
     else if (type->kind == DECLARED_TIME && is_merged_by_order(type->column))
         buf_append_str(out, "times from 00:00:00 to 99:59:59");
-    else if (type->kind != DECLARED_ANY)
+    else if (VALUES[type->kind] != NULL)
         buf_append_str(out, VALUES[type->kind]);
 }

@@ -23,14 +23,15 @@ enum index_method {
 };
 const char *index_method_name(enum index_method method);
 
-#define INDEX_DEF_FIELDS(F)                                                      \
-    F(CHARS(NAME_BYTES), name)                                                   \
-    F(RANGE(enum index_method, 0, INDEX_METHODS - 1), method)                    \
-    /* Comma-separated expressions that name columns by id, as in lower(`3`). */ \
-    F(TEXT(INDEX_TEXT_MAX), terms)                                               \
-    F(LIST(UINT(uint32_t), column_count, COLUMNS_MAX), columns) /* those ids */  \
-    F(TEXT(INDEX_TEXT_MAX), comment)                                             \
-    F(UINT(uint64_t), action) /* that builds it; 0 if it was created with the table */
+#define INDEX_DEF_FIELDS(F)                                                               \
+    F(CHARS(NAME_BYTES), name)                                                            \
+    F(RANGE(enum index_method, 0, INDEX_METHODS - 1), method)                             \
+    /* Comma-separated expressions that name columns by id, as in lower(`3`). */          \
+    F(TEXT(INDEX_TEXT_MAX), terms)                                                        \
+    F(LIST(UINT(uint32_t), column_count, COLUMNS_MAX), columns) /* those ids */           \
+    F(TEXT(INDEX_TEXT_MAX), comment)                                                      \
+    F(UINT(uint64_t), action)    /* that builds it; 0 if it was created with the table */ \
+    F(SINCE(3, BOOL), is_unique) /* as declared; not enforced */
 RECORD_DECLARE(index_def, INDEX_DEF_FIELDS);
 
 /* All zero is empty. Close it with record_close. */

@@ -10,6 +10,25 @@
 #include "common/catalog/row_key.h"
 #include "common/types/type_binary.h"
 
+static int append_bytes(const struct schema_column *column, struct slice text,
+                        struct vector *vector, struct tg_errmsg *msg)
+{
+    struct buf value = BUF_INIT;
+    int err = 0;
+
+    if (column->type.kind != TYPE_VARBINARY)
+        buf_append(&value, text.data, text.len);
+    else if (!binary_append_parsed(text, &value))
+        err = tg_fail(msg, TG_INVALID, "key column %s is binary; write its value as in 0x00FF",
+                      column->name);
+    declared_value_normalize(column, &value);
+    if (err == 0)
+        err = buf_cstr(&value) != NULL ? vector_append_bytes(vector, value.data, value.len)
+                                       : TG_NOMEM;
+    buf_close(&value);
+    return err;
+}
+
 /* Unlike in a load, a value is never rounded or truncated: that would select different rows. */
 static int append_value(const struct schema_column *column, const struct time_zone *zone,
                         const struct buf *text, struct vector *vector, struct tg_errmsg *msg)
@@ -20,14 +39,8 @@ static int append_value(const struct schema_column *column, const struct time_zo
 
     if (text->len == 2 && memcmp(bytes, "\\N", 2) == 0)
         return vector_append_null(vector);
-    if (column->type.kind == TYPE_VARBINARY) {
-        const int err = binary_append_value(buf_slice(text), vector);
-
-        return err != TG_INVALID
-                   ? err
-                   : tg_fail(msg, err, "key column %s is binary; write its value as in 0x00FF",
-                             column->name);
-    }
+    if (column->type.kind == TYPE_VARBINARY || column->is_normalized)
+        return append_bytes(column, buf_slice(text), vector, msg);
     if (declared_type_is_time(column)) {
         char time[TYPE_TEXT_MAX];
 

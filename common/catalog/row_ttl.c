@@ -147,12 +147,6 @@ const struct schema_column *row_ttl_column(const struct schema *schema)
     return column->type.kind == TYPE_DATE || column->type.kind == TYPE_DATETIME ? column : NULL;
 }
 
-bool row_ttl_needs_table_zone(const struct schema *schema, const struct schema_column *column)
-{
-    return column->default_kind == DEFAULT_NOW ||
-           (schema->ttl.seconds > 0 && column->id == schema->ttl.column);
-}
-
 bool row_ttl_sequence_defaults_to_now(const struct schema *schema)
 {
     const int at = schema->has_sequence ? schema_find_sequence(schema) : -1;

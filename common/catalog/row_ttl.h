@@ -35,8 +35,6 @@ void row_ttl_record_zone(const struct row_ttl_change *change, const char *zone,
 /* The zone of the TTL, even of one that was removed; "" if there never was one. */
 void row_ttl_zone(const struct row_ttl *ttl, char zone[NAME_BYTES]);
 
-/* Whether the column's times must be in the table's zone: it has the TTL or DEFAULT CURRENT_TIMESTAMP. */
-bool row_ttl_needs_table_zone(const struct schema *schema, const struct schema_column *column);
 /* Whether the sequence column has DEFAULT CURRENT_TIMESTAMP. In a zone further west, new rows would lose
  * to older ones, so such a table records its zone as if it had had a TTL. */
 bool row_ttl_sequence_defaults_to_now(const struct schema *schema);

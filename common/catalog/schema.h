@@ -96,6 +96,10 @@ struct schema_column {
     /* Of a column that was declared in MySQL's dialect: its type as MariaDB prints it, such as
      * "int(10) unsigned". Parsed in that dialect, it gives `type`. Otherwise NULL; owned. */
     char *mysql_type;
+    /* Since feature level 3. */
+    bool is_normalized;    /* see declared_type_normalize; older columns hold any spelling */
+    bool has_zero_default; /* DEFAULT '0000-00-00', which no row can get; with DEFAULT_NONE */
+    bool is_unique;        /* declared UNIQUE, without an index that records it; not enforced */
 };
 
 /* See row_ttl.h. `seconds` is 0 if rows do not expire. */
@@ -106,6 +110,9 @@ struct row_ttl {
     char zone[NAME_BYTES]; /* of those values; it stays when the TTL is removed */
 };
 
+/* Stored. Read it with declared_dialect. */
+enum table_dialect { TABLE_DIALECT_IMPLIED, TABLE_DIALECT_DORIS, TABLE_DIALECT_MYSQL };
+
 struct schema {
     uint32_t id;           /* 1 for a new table; increases with each change */
     uint8_t key_model;     /* enum key_model */
@@ -115,6 +122,7 @@ struct schema {
     atomic_uint *references;       /* to the columns; NULL if they are borrowed, or none */
     uint32_t next_column_id;
     struct row_ttl ttl;
+    uint8_t dialect; /* enum table_dialect; since feature level 3 */
     bool merge_on_write;
     bool has_sequence;  /* so tombstones never expire */
     bool keeps_added;   /* only in a load's copy: its rowsets get RULE_KEEP_ADDED */

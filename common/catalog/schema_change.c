@@ -106,11 +106,12 @@ static int freeze_default(struct schema_column *column, int64_t local_us, struct
     buf_clear(&column->initial);
     column->has_initial = text != NULL || column->default_kind == DEFAULT_NOW;
     if (!column->has_initial)
-        return column->nullable ? 0
-                                : tg_fail(msg, TG_INVALID,
-                                          "Field '%s' doesn't have a default value; existing rows "
-                                          "need one, or allow NULL",
-                                          column->name);
+        return column->nullable && !column->has_zero_default
+                   ? 0
+                   : tg_fail(msg, TG_INVALID,
+                             "Field '%s' doesn't have a default value; existing rows "
+                             "need one, or allow NULL",
+                             column->name);
     if (text == NULL)
         value = default_now(column, local_us);
     else if (type_is_nested(column->type))
@@ -122,6 +123,8 @@ static int freeze_default(struct schema_column *column, int64_t local_us, struct
     else
         type_parse(column->type, text, strlen(text), &rules, &value);
     buf_append(&column->initial, &value, type_width(column->type));
+    if (column->is_normalized)
+        declared_value_normalize(column, &column->initial);
     if (column->initial.len > SCHEMA_INITIAL_MAX)
         return tg_fail(msg, TG_INVALID,
                        "column '%s': the default of an added column is limited to %d bytes",
@@ -192,7 +195,7 @@ static int check_type(const struct schema_column *column, const struct schema_co
 }
 
 static const char *fixed_attribute(const struct schema_column *column,
-                                   const struct column_change *change)
+                                   const struct column_change *change, bool sets_default)
 {
     const struct schema_column *given = &change->column;
 
@@ -202,19 +205,21 @@ static const char *fixed_attribute(const struct schema_column *column,
         return "aggregation type";
     if (column->nullable && !given->nullable)
         return "from nullable to non-nullable";
-    if (given->default_kind != DEFAULT_NONE && (given->default_kind == DEFAULT_AUTO_INCREMENT) !=
-                                                   (column->default_kind == DEFAULT_AUTO_INCREMENT))
+    if (sets_default && (given->default_kind == DEFAULT_AUTO_INCREMENT) !=
+                            (column->default_kind == DEFAULT_AUTO_INCREMENT))
         return "AUTO_INCREMENT";
     return NULL;
 }
 
-/* Connectors send only the type, so an omitted default or comment stays. */
+/* Doris's connectors send only the type, so what is omitted stays, unless `replaces`. */
 static int modify(struct schema *schema, uint32_t at, const struct column_change *change,
-                  struct tg_errmsg *msg)
+                  bool replaces, struct tg_errmsg *msg)
 {
     struct schema_column *column = &schema->columns[at];
     const struct schema_column *given = &change->column;
-    const char *attribute = fixed_attribute(column, change);
+    const bool sets_default =
+        replaces || given->default_kind != DEFAULT_NONE || given->has_zero_default;
+    const char *attribute = fixed_attribute(column, change, sets_default);
 
     if (attribute != NULL)
         return tg_fail(msg, TG_UNSUPPORTED, "Can not change %s, in column '%s'", attribute,
@@ -224,18 +229,22 @@ static int modify(struct schema *schema, uint32_t at, const struct column_change
         err = schema_widen_column(column, given->type);
     column->typed_by = schema->id;
     column->bits = given->bits;
+    column->is_normalized &= declared_type_of(column).kind == declared_type_of(given).kind &&
+                             declared_type_has_spellings(given);
     set_text(&column->mysql_type, given->mysql_type);
-    column->updates_now |= given->updates_now;
+    column->is_unique |= given->is_unique;
+    column->updates_now = given->updates_now || (column->updates_now && !replaces);
     if (!column->is_key && column->default_kind != DEFAULT_AUTO_INCREMENT)
         column->nullable = given->nullable;
-    if (err == 0 && given->default_kind != DEFAULT_NONE) {
+    if (err == 0 && sets_default) {
+        column->has_zero_default = given->has_zero_default;
         column->default_kind = given->default_kind;
         column->default_scale = given->default_scale;
         set_text(&column->default_text, given->default_text);
     }
     if (err == 0)
         err = declared_type_check_default(column, msg);
-    if (err == 0 && given->comment != NULL)
+    if (err == 0 && (replaces || given->comment != NULL))
         set_text(&column->comment, given->comment);
     return err != 0 ? err : place(schema, at, change, msg);
 }
@@ -248,6 +257,7 @@ static int drop_default(struct schema_column *column, struct tg_errmsg *msg)
                        column->name);
     column->default_kind = DEFAULT_NONE;
     column->default_scale = 0;
+    column->has_zero_default = false;
     set_text(&column->default_text, NULL);
     return 0;
 }
@@ -264,7 +274,7 @@ static int rename_column(struct schema *schema, int at, const char name[NAME_BYT
 }
 
 static int apply_clause(struct schema *schema, int at, const struct column_change *change,
-                        int64_t local_us, bool *parsed, struct tg_errmsg *msg)
+                        bool replaces, int64_t local_us, bool *parsed, struct tg_errmsg *msg)
 {
     const char *name = change->column.name;
 
@@ -282,7 +292,7 @@ static int apply_clause(struct schema *schema, int at, const struct column_chang
     if (change->drops_default)
         return drop_default(&schema->columns[at], msg);
     if (change->action == COLUMN_MODIFY)
-        return modify(schema, (uint32_t)at, change, msg);
+        return modify(schema, (uint32_t)at, change, replaces, msg);
     if (change->action == COLUMN_COMMENT) {
         set_text(&schema->columns[at].comment, change->column.comment);
         return 0;
@@ -303,6 +313,8 @@ int schema_change_apply(const struct schema_change *change, uint64_t now_us, str
 {
     const int64_t offset = change->has_utc_offset ? change->utc_offset : TIME_ZONE_LEGACY_OFFSET;
     const int64_t local_us = (int64_t)now_us + offset * 1000000;
+    const enum table_dialect dialect = declared_dialect(schema);
+    const bool replaces = change->follows_dialect && dialect == TABLE_DIALECT_MYSQL;
     bool parsed[COLUMN_IDS_MAX] = {0}; /* see schema_revalidate */
     int applied = 0, err = 0;
 
@@ -312,9 +324,11 @@ int schema_change_apply(const struct schema_change *change, uint64_t now_us, str
 
         if (clause->if_exists && (at >= 0) == (clause->action == COLUMN_ADD))
             continue;
-        err = apply_clause(schema, at, clause, local_us, parsed, msg);
+        err = apply_clause(schema, at, clause, replaces, local_us, parsed, msg);
         applied++;
     }
+    if (err == 0 && change->follows_dialect)
+        declared_dialect_set(schema, dialect);
     applied += row_ttl_is_given(&change->ttl);
     if (err == 0)
         err = row_ttl_apply(&change->ttl, schema, msg);

@@ -46,7 +46,10 @@ static RECORD_DEFINE(type_node, TYPE_NODE_FIELDS, );
     F(SINCE(2, RANGE(uint32_t, 0, COLUMN_PLACE_HIDDEN)), place)           \
     F(SINCE(2, RANGE(uint8_t, 0, 64)), bits)                              \
     F(SINCE(2, BOOL), updates_now)                                        \
-    F(SINCE(2, TEXT(SCHEMA_MYSQL_TYPE_MAX)), mysql_type)
+    F(SINCE(2, TEXT(SCHEMA_MYSQL_TYPE_MAX)), mysql_type)                  \
+    F(SINCE(3, BOOL), is_normalized)                                      \
+    F(SINCE(3, BOOL), has_zero_default)                                   \
+    F(SINCE(3, BOOL), is_unique)
 RECORD_DEFINE(schema_column, COLUMN_FIELDS, .validate = validate_column);
 
 /* Whether schema_declared is a permutation. */
@@ -92,7 +95,8 @@ static bool validate_schema(void *record)
     F(ADDED(UINT(uint32_t)), ttl.column)                               \
     F(ADDED(UINT(uint32_t)), ttl.seconds)                              \
     F(ADDED(INT(int32_t)), ttl.offset)                                 \
-    F(SINCE(2, CHARS(NAME_BYTES)), ttl.zone)
+    F(SINCE(2, CHARS(NAME_BYTES)), ttl.zone)                           \
+    F(SINCE(3, RANGE(uint8_t, 0, TABLE_DIALECT_MYSQL)), dialect)
 RECORD_DEFINE(schema, SCHEMA_FIELDS, .version = 1, .validate = validate_schema,
               .release = schema_release);
 

@@ -111,8 +111,20 @@ MESSAGE_DECLARE(msg_sql_open, MSG_SQL_OPEN_FIELDS);
 #define MSG_SQL_CURSOR_FIELDS(F) F(CHARS(UUID_TEXT_SIZE), id)
 MESSAGE_DECLARE(msg_sql_cursor, MSG_SQL_CURSOR_FIELDS);
 
-/* Whether MySQL's dialect declared a BIGINT as a smaller integer, or a TINYINT as TINYINT(1). */
-enum mysql_int { MYSQL_INT_NONE, MYSQL_INT_SIGNED, MYSQL_INT_UNSIGNED, MYSQL_INT_BOOLEAN };
+/* How MySQL describes a column whose declared type is not its stored one. A receiver ignores the
+ * values that it does not know. */
+enum mysql_form {
+    MYSQL_FORM_NONE,
+    MYSQL_FORM_INT,          /* stored as BIGINT */
+    MYSQL_FORM_UNSIGNED_INT, /* likewise */
+    MYSQL_FORM_BOOLEAN,
+    MYSQL_FORM_UNSIGNED_BIGINT,
+    MYSQL_FORM_TIMESTAMP,
+    MYSQL_FORM_ENUM,
+    MYSQL_FORM_SET,
+    MYSQL_FORM_TIME = 16, /* plus the digits of the fraction */
+    MYSQL_FORM_BIT = 32   /* plus the bits, 1 to 64 */
+};
 
 /* A name and the fields of a struct column_type. */
 #define SQL_COLUMN_FIELDS(F)                   \
@@ -121,7 +133,7 @@ enum mysql_int { MYSQL_INT_NONE, MYSQL_INT_SIGNED, MYSQL_INT_UNSIGNED, MYSQL_INT
     F(UINT(uint8_t), precision)                \
     F(UINT(uint8_t), scale)                    \
     F(UINT(uint32_t), length)                  \
-    F(ADDED(UINT(uint8_t)), mysql_int) /* enum mysql_int; 0 in a view */
+    F(ADDED(UINT(uint8_t)), mysql_form) /* enum mysql_form; 0 in a view */
 RECORD_DECLARE(sql_column, SQL_COLUMN_FIELDS);
 
 /* The payload holds whole rows. */

@@ -347,3 +347,10 @@ int32_t time_zone_local_offset(const struct time_zone *zone, int64_t local)
 
     return time_zone_offset(zone, local - after) == after ? after : before;
 }
+
+bool time_zone_equal(const struct time_zone *a, const struct time_zone *b)
+{
+    const bool are_fixed = a->period_count + b->period_count == 0 && !a->has_dst && !b->has_dst;
+
+    return are_fixed ? a->offset == b->offset : strcasecmp(a->name, b->name) == 0;
+}

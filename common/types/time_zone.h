@@ -59,6 +59,8 @@ int time_zone_open_recorded(const char *name, struct time_zone *zone, struct tg_
 int time_zone_decode(struct slice file, struct time_zone *zone);
 void time_zone_close(struct time_zone *zone);
 
+/* Whether both have the same name, or the same fixed offset. */
+bool time_zone_equal(const struct time_zone *a, const struct time_zone *b);
 /* The offset in effect at an instant. A NULL zone is UTC. */
 int32_t time_zone_offset(const struct time_zone *zone, int64_t instant);
 /* The offset of a local time. One that is repeated or skipped has that from before the transition. */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/catalog/column_time.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_convert.h"
 #include "common/types/type_widen.h"
@@ -28,6 +29,7 @@ enum drop {
     DROP_KEY_LENGTH, /* the key columns together are too long */
     DROP_SEQUENCE, /* an invalid or rounded sequence value, which would change the order of rows */
     DROP_DECLARED, /* a value that the declared type lacks */
+    DROP_ZONE,     /* a TIMESTAMP that cannot be converted to the table's zone */
     DROP_OMITTED,  /* a condition would act on the default of a column that the row omits */
     DROP_NULL,     /* NULL in a NOT NULL column */
     DROP_SIGN      /* a delete in a DUPLICATE table */
@@ -583,30 +585,39 @@ static bool check_declared(struct row_converter *c, uint32_t rows, uint32_t inde
     return any;
 }
 
-/* Gives equal times equal text, and leaves other text to check_declared. Returns as convert_values does. */
-static int normalize_times(struct row_converter *c, uint32_t rows, uint32_t index)
+/* Converts a TIMESTAMP to the table's zone, after the conditions have seen it in the load's. Returns
+ * whether rows were dropped. */
+static bool shift_times(struct row_converter *c, const struct field_rows *rows, uint32_t index)
 {
     const struct row_target *target = &c->mapping->targets[index];
-    const unsigned scale = declared_time_scale(target->declared.column);
-    struct vector *column = &c->columns[index], given = *column;
-    int err = 0;
+    const bool is_given = has_field(c, rows, target->field);
+    const bool has_text = is_given && copied_values(rows, target->field) == NULL;
+    const bool is_default = !is_given && target->expr == NULL && target->absent != NULL;
+    struct vector *column = &c->columns[index];
+    bool any = false;
 
-    vector_init(column, given.type);
-    for (uint32_t r = 0; r < rows && err == 0; r++) {
-        char text[TYPE_TEXT_MAX];
-        int64_t us;
-
-        if (vector_is_null(&given, r) || !declared_time_parse(vector_bytes(&given, r), &us)) {
-            err = vector_append_row(column, &given, r);
+    for (uint32_t r = 0; r < rows->rows; r++) {
+        if (vector_is_null(column, r))
             continue;
+        const struct slice text = has_text ? field_text(c, rows, r, target->field)
+                                           : slice_str(is_default ? target->absent : "");
+        uint8_t *time = column->fixed + (size_t)r * column->width;
+        int64_t utc;
+        /* Its local time in the load's zone may occur twice. */
+        const bool is_instant = column_time_parse_instant(text, column->type.scale, &utc);
+
+        if (is_instant)
+            memcpy(time, &utc, sizeof utc);
+        const enum time_shift result =
+            column_time_shift(time, is_instant ? NULL : &c->options->zone, &c->options->now_zone);
+        if (result == SHIFT_AMBIGUOUS && is_instant && !is_exact(target)) {
+            note_change(c, r, index, CONVERT_BAD_ROUNDED); /* as in a load in the table's zone */
+        } else if (result != SHIFT_EXACT) {
+            drop(c, r, DROP_ZONE, index);
+            any = true;
         }
-        const int64_t kept = declared_time_truncate(us, scale);
-        if (kept != us)
-            c->bad[r] = is_exact(target) ? CONVERT_BAD_VALUE : CONVERT_BAD_ROUNDED;
-        err = vector_append_bytes(column, text, declared_time_print(kept, scale, text));
     }
-    vector_close(&given);
-    return err != 0 ? err : filter_column(c, rows, index);
+    return any;
 }
 
 /* 1 if rows were dropped, 0, or a negative error. */
@@ -649,12 +660,16 @@ static int convert_values(struct row_converter *c, const struct field_rows *rows
 
 static int convert_target(struct row_converter *c, const struct field_rows *rows, uint32_t index)
 {
+    const struct row_target *target = &c->mapping->targets[index];
     const int result = convert_values(c, rows, index);
 
-    if (result < 0 || c->mapping->targets[index].declared.kind != DECLARED_TIME)
+    if (result < 0 || target->declared.kind == DECLARED_ANY ||
+        (target->declared.kind != DECLARED_TIME && !target->declared.column->is_normalized))
         return result;
-    const int more = normalize_times(c, rows->rows, index);
-    return more != 0 ? more : result;
+    const int err =
+        declared_vector_normalize(&target->declared, &c->columns[index], c->bad,
+                                  is_exact(target) ? CONVERT_BAD_VALUE : CONVERT_BAD_ROUNDED);
+    return err != 0 ? err : filter_column(c, rows->rows, index) || result > 0;
 }
 
 /* A load's sign is only true or false. Another stored value could be DELETE_SIGN_ABSENT. */
@@ -930,6 +945,10 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
         buf_printf(out, ", src value is %.*s", len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX,
                    text);
         break;
+    case DROP_ZONE:
+        buf_printf(out, SHIFT_FAILED_FORMAT, target->name, c->options->zone.name,
+                   c->options->now_zone.name);
+        break;
     case DROP_OMITTED:
         buf_printf(out, "column(%s) is not in the row, and a condition cannot read stored values",
                    target->name);
@@ -1060,6 +1079,9 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
         err = apply_where(c, rows->rows);
         c->any_dropped |= err > 0;
     }
+    for (uint32_t i = 0; err >= 0 && i < count; i++)
+        if (c->mapping->targets[i].needs_shift)
+            c->any_dropped |= shift_times(c, rows, i);
     if (err >= 0 && c->mapping->by_row)
         c->any_dropped |= check_conditions(c, rows->rows);
     if (err >= 0 && has_field(c, rows, c->mapping->sign_field)) {

@@ -6,7 +6,7 @@
 #include <strings.h>
 
 #include "common/base/doris_status.h"
-#include "common/catalog/row_ttl.h"
+#include "common/catalog/column_time.h"
 
 struct scope {
     const struct schema *schema;
@@ -106,6 +106,8 @@ static struct expr *find_column(struct scope *s, const char *name)
     struct row_target *target = &s->mapping->targets[index];
     if (target->input == NULL)
         target->input = expr_input(s->mapping->program, target->type, target->tree);
+    if (!row_target_is_loaded(target) && !time_zone_equal(&s->options->zone, &s->options->now_zone))
+        expr_add_zones(target->input, expr_column_zones(s->schema, target->declared.column));
     return expr_declare(target->input, target->declared.column);
 }
 
@@ -175,7 +177,7 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
     const char *name = assignment->name;
     int index = schema_find(s->schema, name, strlen(name));
     const bool in_table_zone =
-        index >= 0 && row_ttl_needs_table_zone(s->schema, &s->schema->columns[index]);
+        index >= 0 && column_time_is_stamped(s->schema, &s->schema->columns[index]);
     struct expr *value = expr_bind_in_zone(m->program, assignment->value.root, resolve_field, s,
                                            in_table_zone ? &s->options->now_zone : NULL);
 

@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
+#include "common/catalog/column_time.h"
 #include "common/catalog/row_key.h"
 #include "common/catalog/row_ttl.h"
 #include "formats/convert/path_row.h"
@@ -18,8 +19,10 @@ enum { BATCH_ADDED_BYTES = 8 * 1024 * 1024 };
 
 void row_mapping_close(struct row_mapping *mapping)
 {
-    for (uint32_t i = 0; mapping->targets != NULL && i < mapping->target_count; i++)
+    for (uint32_t i = 0; mapping->targets != NULL && i < mapping->target_count; i++) {
         free(mapping->targets[i].absent);
+        declared_type_close(&mapping->targets[i].declared);
+    }
     expr_program_close(mapping->program);
     free(mapping->targets);
     free(mapping->fields);
@@ -29,20 +32,16 @@ void row_mapping_close(struct row_mapping *mapping)
 
 /* The text a column gets when the row omits it, or NULL if it is required. */
 static const char *default_text(const struct schema_column *column, bool decides, uint64_t now_us,
-                                const struct time_zone *zone, char buffer[TYPE_TEXT_MAX])
+                                const struct load_options *options, char buffer[TYPE_TEXT_MAX])
 {
-    struct column_type now_type = {.kind = column->type.kind, .scale = column->default_scale};
-    union type_value now;
+    const char *text =
+        column_time_default(column, now_us, &options->now_zone,
+                            options->has_zone ? &options->zone : &options->now_zone, buffer);
 
-    if (column->default_kind == DEFAULT_TEXT)
-        return column->default_text;
+    if (text != NULL || column->has_zero_default)
+        return text;
     if (column->default_kind == DEFAULT_AUTO_INCREMENT)
         return "\\N";
-    if (column->default_kind == DEFAULT_NOW &&
-        type_from_instant(now_type, (int64_t)now_us, zone, &now)) {
-        type_print(column->type, &now, buffer);
-        return buffer;
-    }
     /* An implicit NULL key would merge all rows whose key field is misspelled, and an implicit NULL
      * sequence value would make them lose to older rows. */
     return column->nullable && (!decides || column->default_kind == DEFAULT_NULL) ? "\\N" : NULL;
@@ -63,14 +62,17 @@ static int fill_targets(const struct schema *schema, const struct load_options *
             const struct schema_column *column = &schema->columns[i];
             target->name = column->name;
             target->tree = column->tree;
-            target->declared = declared_type_of(column);
+            if (declared_type_open(&target->declared, column) != 0)
+                return TG_NOMEM;
+            target->needs_shift = options->has_zone && declared_type_is_timestamp(column) &&
+                                  !time_zone_equal(&options->zone, &options->now_zone);
             target->is_auto = column->default_kind == DEFAULT_AUTO_INCREMENT;
             target->nullable = column->nullable || target->is_auto;
             target->is_unique_key = schema->key_model != KEY_DUPLICATE && i < schema->key_count;
             target->rule = column->rule;
             const bool decides =
                 target->is_unique_key || (column->rule == RULE_SEQUENCE && !options->partial);
-            absent = default_text(column, decides, now_us, &options->now_zone, now);
+            absent = default_text(column, decides, now_us, options, now);
         } else {
             target->name = COLUMN_NAME_DELETE_SIGN;
             target->is_sign = true;

@@ -24,13 +24,14 @@ struct row_field {
 struct row_target {
     struct column_type type;
     const struct type_node *tree;  /* of a nested type; points into the schema */
-    struct declared_type declared; /* likewise */
+    struct declared_type declared; /* open; likewise */
     uint32_t column_id;
     const char *name; /* points into the schema */
     bool nullable;
     bool is_unique_key; /* identifies the row, so it is never converted with loss */
     bool is_sign;       /* the delete sign */
     bool is_auto;       /* AUTO_INCREMENT: accepts NULL, which is then replaced */
+    bool needs_shift;   /* a TIMESTAMP, in a load that names another zone than the table's */
     bool is_optional;   /* a row may omit it, and its key then keeps the value */
     uint8_t rule;       /* enum column_rule, for this load */
     int field;          /* -1 if every row gets `absent` */

@@ -67,7 +67,7 @@ static void on_columns(void *data, const struct sql_source_column *columns, uint
         fields[i].name = columns[i].name;
         fields[i].type = type;
         s->columns[i] = (struct sql_column){"",         type.kind,   type.precision,
-                                            type.scale, type.length, MYSQL_INT_NONE};
+                                            type.scale, type.length, MYSQL_FORM_NONE};
         snprintf(s->columns[i].name, sizeof s->columns[i].name, "%s", columns[i].name);
     }
     if (sql_check(&s->cursor.work.ctx,

@@ -7,6 +7,8 @@
 #include <strings.h>
 #include <sys/param.h>
 
+enum { TYPE_BYTES_MAX = 4096 };
+
 /* Other zones may be read from a file. */
 static bool is_fixed_zone(const char *name)
 {
@@ -42,6 +44,8 @@ static uint64_t added_bytes(const struct schema *schema)
         const struct schema_column *column = &schema->columns[i];
 
         bytes += MAX(type_width(column->type), sizeof(uint32_t));
+        if (column->is_normalized && column->type.kind == TYPE_VARBINARY) /* padding */
+            bytes += column->type.length;
         if (column->default_kind == DEFAULT_TEXT)
             bytes += strlen(column->default_text);
     }
@@ -50,11 +54,17 @@ static uint64_t added_bytes(const struct schema *schema)
 
 static bool has_simple_columns(const struct schema *schema)
 {
+    size_t type_bytes = 0; /* each load indexes the members of an ENUM or a SET */
+
     if (schema->column_count > SMALL_LOAD_COLUMNS)
         return false;
-    for (uint32_t i = 0; i < schema->column_count; i++)
-        if (type_is_document(schema->columns[i].type))
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        const struct schema_column *column = &schema->columns[i];
+
+        type_bytes += column->mysql_type != NULL ? strlen(column->mysql_type) : 0;
+        if (type_is_document(column->type) || type_bytes > TYPE_BYTES_MAX)
             return false;
+    }
     return added_bytes(schema) <= SMALL_LOAD_ROWS_BYTES;
 }
 

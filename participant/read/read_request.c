@@ -364,6 +364,7 @@ static int get_all(struct parser *p, struct read_request *request)
         err = get_bool(p, "include_deleted", &request->include_deleted);
     if (err == 0)
         err = get_time_zone(p, &request->zone);
+    request->has_zone_parameter = request->zone.name[0] != '\0';
     if (err == 0)
         err = get_where(p, &request->where);
     if (err == 0)

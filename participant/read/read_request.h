@@ -62,7 +62,8 @@ struct read_request {
     uint32_t to_count;
     struct buf from[READ_KEYS_MAX]; /* unparsed values; owned */
     struct buf to[READ_KEYS_MAX];
-    struct time_zone zone; /* for keys and `where`; without a name, the table's; owned */
+    struct time_zone zone;   /* for keys and `where`; without a name, the table's; owned */
+    bool has_zone_parameter; /* unlike SQL, such a read cannot convert a TIMESTAMP */
 };
 
 /* Fetches the nth value of a query parameter: 0, TG_NOT_FOUND, TG_INVALID, TG_TOO_LARGE. */

@@ -10,6 +10,7 @@
 #include "common/catalog/row_key.h"
 #include "participant/read/read_request.h"
 #include "participant/read/where_prune.h"
+#include "sql/expr/schema_program.h"
 
 static int select_column(const struct schema *schema, const char *name, size_t len,
                          struct read_terms *terms, struct tg_errmsg *msg)
@@ -225,6 +226,53 @@ static int select_zone(const struct read_request *request, const struct msg_read
                : 0;
 }
 
+static struct expr *resolve_with_zones(void *program, const char *name)
+{
+    const struct schema *schema = ((struct schema_program *)program)->schema;
+    const int at = schema_find(schema, name, strlen(name));
+
+    return at < 0 ? NULL
+                  : expr_add_zones(schema_program_resolve(program, name),
+                                   expr_column_zones(schema, &schema->columns[at]));
+}
+
+/* Refuses what would mistake times of the table's zone for those of the request's. */
+static int check_zone(const struct read_request *request, const struct msg_read_point_reply *point,
+                      const struct read_terms *terms, struct tg_errmsg *msg)
+{
+    const struct expr_env env = {.zone = &request->zone, .now_us = request->now_us};
+    const struct schema *schema = &point->schema;
+    struct time_zone zone = {0};
+    struct schema_program p;
+    int err = time_zone_open_recorded(table_zones_for_timestamps(&point->zones), &zone, msg);
+    const bool differs = err == 0 && !time_zone_equal(&zone, env.zone);
+
+    schema_program_open(&p, schema, &env);
+    if (differs && request->where.root != NULL) {
+        expr_bind_predicate(
+            p.program, request->where.root,
+            expr_clocks_differ(&env, &zone) ? resolve_with_zones : schema_program_resolve, &p);
+        if ((err = expr_program_error(p.program, msg)) != 0)
+            tg_wrap(msg, err, "parameter where");
+    }
+    for (uint32_t i = 0; differs && err == 0 && i < schema->column_count; i++) {
+        bool is_used = p.inputs[i] != NULL || i < request->from_count || i < request->to_count;
+
+        if (!declared_type_is_timestamp(&schema->columns[i]))
+            continue;
+        for (uint32_t n = 0; n < terms->output_count; n++)
+            is_used |= terms->ids[n] == schema->columns[i].id;
+        if (is_used)
+            err = tg_fail(msg, TG_INVALID,
+                          "this read cannot convert TIMESTAMP column '%s' from time zone %s; omit "
+                          "timezone=, or use SELECT",
+                          schema->columns[i].name, zone.name);
+    }
+    schema_program_close(&p);
+    time_zone_close(&zone);
+    return err;
+}
+
 int read_terms_resolve(const struct read_request *request, const struct msg_read_point_reply *point,
                        struct read_terms *terms, struct tg_errmsg *msg)
 {
@@ -238,6 +286,8 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
         err = check_key_order(schema, msg);
     if (err == 0)
         err = select_columns(request, schema, terms, msg);
+    if (err == 0 && request->has_zone_parameter)
+        err = check_zone(request, point, terms, msg);
     if (err != 0)
         return err;
     terms->column_count = terms->output_count;

@@ -94,6 +94,8 @@ static void print_type(const struct insertion *in, const struct sql_source_colum
 {
     if (column->declared != NULL)
         buf_append_str(out, column->declared->mysql_type);
+    else if (column->mysql_form == MYSQL_FORM_TIMESTAMP)
+        buf_printf(out, "TIMESTAMP(%u)", (unsigned)column->type.scale);
     else if (type_is_nested(column->type) && column->tree != NULL)
         type_tree_print(column->tree, out);
     else if (type_is_nested(column->type))

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "common/catalog/declared_type.h"
 #include "sql/select/session_values.h"
 
 static const char *setting(const struct sql_context *ctx, const char *name, const char *initial)
@@ -47,6 +48,19 @@ bool insertion_open_table(struct insertion *in)
     return sql_table_open(in->work, &in->insert->target, &in->table, &unused) &&
            (in->statement->table_count > 0 || in->insert->creates ||
             sql_work_choose_zone(in->work, &in->table, 1));
+}
+
+void insertion_open_times(struct insertion *in)
+{
+    table_times_open(&in->table.times, in->ctx, &in->table.pinned.point, in->table.columns);
+}
+
+void insertion_check_zones(struct insertion *in, uint32_t n, uint8_t zones)
+{
+    const struct schema_column *column = &in->schema->columns[in->indexes[n]];
+
+    if (in->table.times.clocks_differ)
+        sql_check_zones(in->ctx, column, zones | expr_column_zones(in->schema, column));
 }
 
 int insertion_find(struct insertion *in, const char *name)
@@ -131,14 +145,53 @@ static void check_update(struct insertion *in)
     }
 }
 
+/* Whether rows that agree in these columns have the same key, and so are one row. */
+static bool includes_key(const struct schema *schema, const uint32_t *ids, uint32_t count)
+{
+    uint32_t keys = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        keys += (uint32_t)schema_find_id(schema, ids[i]) < schema->key_count;
+    return schema->key_model != KEY_DUPLICATE && keys == schema->key_count;
+}
+
+/* The name of a UNIQUE index or column that rows with different keys can violate, or NULL. */
+static const char *unenforced_unique(const struct insertion *in)
+{
+    const struct index_list *indexes = &in->table.pinned.point.indexes;
+    const struct schema *schema = in->schema;
+
+    for (uint32_t i = 0; i < indexes->count; i++) {
+        const struct index_def *index = &indexes->list[i];
+
+        if (index->is_unique && index_applies(index, schema) &&
+            (strchr(index->terms, '(') != NULL ||
+             !includes_key(schema, index->columns, index->column_count)))
+            return index->name;
+    }
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        if (schema->columns[i].is_unique && !includes_key(schema, &schema->columns[i].id, 1))
+            return schema->columns[i].name;
+    return NULL;
+}
+
 bool insertion_start(struct insertion *in)
 {
     const enum sql_duplicates duplicates = in->insert->duplicates;
     const uint8_t model = in->schema->key_model;
+    const char *unique = duplicates != SQL_DUPLICATES_AS_TABLE ? unenforced_unique(in) : NULL;
     struct row_sink_options *o = &in->options;
 
-    if (duplicates != SQL_DUPLICATES_AS_TABLE && (model == KEY_DUPLICATE || generates_keys(in)) &&
-        in->table.pinned.point.indexes.count > 0) /* that is what remains of a UNIQUE constraint */
+    o->generates_for_zero &= declared_dialect(in->schema) == TABLE_DIALECT_MYSQL;
+    if (unique != NULL)
+        sql_fail(in->ctx, TG_UNSUPPORTED,
+                 "the statement handles duplicates, but UNIQUE '%s' of table '%s' is not enforced; "
+                 "make the unique columns the PRIMARY KEY, or use a plain INSERT, which replaces "
+                 "the row with the same key",
+                 unique, in->table.name);
+    else if (duplicates != SQL_DUPLICATES_AS_TABLE &&
+             (model == KEY_DUPLICATE || generates_keys(in)) &&
+             in->table.pinned.point.indexes.count > 0) /* 0.2.0 did not record which are UNIQUE */
         sql_fail(in->ctx, TG_UNSUPPORTED,
                  "the statement handles duplicates, but no key of table '%s' can repeat in it, and "
                  "its indexes are not unique; make the unique columns the PRIMARY KEY, or use a "

@@ -35,4 +35,9 @@ bool insertion_start(struct insertion *in);
 /* Commits unless there is an error, and frees everything but `table`. */
 bool insertion_finish(struct insertion *in, struct msg_sql_reply *reply);
 
+/* Opens table.times, once the zone of the statement is final. */
+void insertion_open_times(struct insertion *in);
+/* After that: fails unless the nth written column can take a value with these expr_zones. */
+void insertion_check_zones(struct insertion *in, uint32_t n, uint8_t zones);
+
 #endif

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/base/utf8.h"
+#include "common/catalog/column_time.h"
 #include "sql/select/projection.h"
 
 static const struct column_type TEXT = {.kind = TYPE_STRING};
@@ -134,8 +135,16 @@ static bool bind_columns(struct mapping *m)
     for (; m->bound < m->assignments->count && in->ctx->err == 0; m->bound++) {
         const struct sql_term *term = &m->assignments->list[m->bound];
 
-        if (insertion_add_column(in, term->name))
-            projection_add_output(in->ctx, p, expr_bind(p->program, term->node, resolve, m));
+        if (!insertion_add_column(in, term->name))
+            break;
+        const bool in_table_zone =
+            in->table.times.clocks_differ &&
+            column_time_is_stamped(in->schema, &in->schema->columns[in->indexes[m->bound]]);
+        struct expr *value = expr_bind_in_zone(p->program, term->node, resolve, m,
+                                               in_table_zone ? &in->table.times.zone : NULL);
+
+        insertion_check_zones(in, m->bound, expr_zones(value));
+        projection_add_output(in->ctx, p, value);
     }
     m->read_count = p->in.column_count;
     for (uint32_t i = 0; i < m->field_count && in->ctx->err == 0; i++) {
@@ -231,6 +240,7 @@ void load_data_run(struct insertion *in)
     struct slice piece;
 
     set_properties(in);
+    insertion_open_times(in);
     bool more = in->ctx->err == 0 && bind_columns(&m) && insertion_start(in);
     while (more)
         more = in->work->read_input(in->work, (const char *)insert->file_name.data, &piece) &&

@@ -112,7 +112,9 @@ static bool prepare_copy(struct rewrite *r, struct sql_builder *b)
 {
     const struct schema *schema = &r->point->schema;
     const struct sql_node *const nodes[] = {
-        r->select->where != NULL ? r->select->where : r->unexpired, r->unexpired};
+        r->select->where != NULL ? table_times_rewrite(&r->table->times, b->tree, r->select->where)
+                                 : r->unexpired,
+        r->unexpired};
 
     projection_open(r->ctx, &r->tests);
     for (size_t i = 0; i < sizeof nodes / sizeof nodes[0] && r->ctx->err == 0; i++)

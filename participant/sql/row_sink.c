@@ -14,6 +14,7 @@
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
 #include "common/base/thread_pool.h"
+#include "common/catalog/column_time.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/sql/sql_reads.h"
 #include "participant/sql/sql_txn.h"
@@ -138,7 +139,7 @@ static const char *header(void *data, const char *name)
                                       {"enclose", "\""},
                                       {"trim_double_quotes", "true"},
                                       {"strict_mode", flag(!o->lenient)},
-                                      {"timezone", s->ctx->zone.name},
+                                      {"timezone", o->has_stored_keys ? NULL : s->ctx->zone.name},
                                       {"partitions", o->partitions},
                                       {"overwrite", flag(o->overwrite)},
                                       {"partial_columns", flag(o->partial)},
@@ -391,15 +392,14 @@ static void add_constant(struct row_sink *s, const char *text, size_t len)
 static void add_time(struct row_sink *s, const struct schema_column *column)
 {
     const struct table_zones *zones = &s->options.table->pinned.point.zones;
-    const struct column_type type = {.kind = column->type.kind, .scale = column->default_scale};
     struct sql_context *ctx = s->ctx;
     struct time_zone zone = {0};
     char text[TYPE_TEXT_MAX];
-    union type_value now;
 
     ctx->err = time_zone_open_recorded(table_zones_for_timestamps(zones), &zone, &ctx->msg);
-    if (ctx->err == 0 && type_from_instant(type, (int64_t)ctx->env.now_us, &zone, &now)) {
-        add_constant(s, text, type_print(column->type, &now, text));
+    if (ctx->err == 0 &&
+        column_time_default(column, ctx->env.now_us, &zone, &ctx->zone, text) != NULL) {
+        add_constant(s, text, strlen(text));
         buf_append_u8(&s->names, ',');
         ascii_backquote(column->name, &s->names);
     }

@@ -97,6 +97,15 @@ static bool load_rows(struct change *c, const struct sql_output *output,
     select.items = (struct sql_terms){c->count + c->table.include_expired, c->items};
     if (select.order.limit == SQL_NO_LIMIT)
         select.order.by.count = 0;
+    for (uint32_t i = 0; i < select.order.by.count; i++) {
+        const struct sql_node *node = select.order.by.list[i].node;
+
+        if (node->count > 0 && table_times_rewrite(&c->table.times, &c->tree, node) != node)
+            sql_fail(c->ctx, TG_UNSUPPORTED,
+                     "ORDER BY cannot compute with a TIMESTAMP here; order by the column, or use "
+                     "time zone %s",
+                     c->table.times.zone.name);
+    }
     if (!sql_check(c->ctx, c->builder.lexer.err))
         return false;
     c->sink = row_sink_open(c->table.work, &options);
@@ -156,6 +165,7 @@ static void change_table(struct change *c, struct msg_sql_reply *reply)
     const enum key_model model = point->schema.key_model;
     const bool updates = c->statement->kind == SQL_UPDATE;
 
+    c->table.keeps_stored_times = true;
     if (model == KEY_AGGREGATE || (updates && model != KEY_UNIQUE))
         sql_fail(c->ctx, TG_UNSUPPORTED,
                  "%s KEY table, but '%s' is not one; use INSERT OVERWRITE instead",

@@ -4,7 +4,7 @@
 
 #include <inttypes.h>
 
-#include "common/catalog/row_ttl.h"
+#include "common/catalog/column_time.h"
 #include "common/types/type_binary.h"
 #include "participant/sql/create_as.h"
 #include "participant/sql/load_data.h"
@@ -33,18 +33,15 @@ struct values {
 static int append_default(const struct values *v, const struct schema_column *column,
                           struct vector *out)
 {
-    const struct column_type now_type = {.kind = column->type.kind, .scale = column->default_scale};
-    char text[TYPE_TEXT_MAX];
-    union type_value now;
+    struct sql_context *ctx = v->in->ctx;
+    char buffer[TYPE_TEXT_MAX];
+    const char *text =
+        column_time_default(column, ctx->env.now_us, &v->now_zone, &ctx->zone, buffer);
 
-    if (column->default_kind == DEFAULT_TEXT && column->type.kind == TYPE_VARBINARY)
-        return binary_append_value(slice_str(column->default_text), out);
-    if (column->default_kind == DEFAULT_TEXT)
-        return vector_append_bytes(out, column->default_text, strlen(column->default_text));
-    if (column->default_kind == DEFAULT_NOW &&
-        type_from_instant(now_type, (int64_t)v->in->ctx->env.now_us, &v->now_zone, &now))
-        return vector_append_bytes(out, text, type_print(column->type, &now, text));
-    return vector_append_null(out);
+    if (!sql_check_default(ctx, column) || text == NULL)
+        return vector_append_null(out);
+    return column->type.kind == TYPE_VARBINARY ? binary_append_value(slice_str(text), out)
+                                               : vector_append_bytes(out, text, strlen(text));
 }
 
 /* VALUES () gives every column its default. */
@@ -62,7 +59,7 @@ static bool add_values(void *data, const struct sql_terms *values)
         struct vector *cell = &v->row.columns[i];
 
         vector_clear(cell);
-        in->ctx->now_zone = row_ttl_needs_table_zone(in->schema, column) ? &v->now_zone : NULL;
+        in->ctx->now_zone = column_time_is_stamped(in->schema, column) ? &v->now_zone : NULL;
         if (node == NULL)
             sql_check(in->ctx, append_default(v, column, cell));
         else if (!sql_column_constant(in->ctx, node, column, cell))
@@ -135,6 +132,9 @@ static void on_columns(void *data, const struct sql_source_column *columns, uint
     if (in->insert->creates ? create_as_begin(in, columns, count)
                             : insertion_add_columns(in) && check_width(in, count, 1)) {
         refuse_bytes_as_numbers(in, columns);
+        insertion_open_times(in);
+        for (uint32_t i = 0; i < in->count; i++)
+            insertion_check_zones(in, i, columns[i].zones);
         guard_overwrite(q);
         insertion_start(in);
     }

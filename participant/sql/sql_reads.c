@@ -142,13 +142,17 @@ static void add_keys(const struct sql_table *table, const char *partitions,
                      const struct sql_node *where, struct read_set_entry *read)
 {
     const struct partition_map *map = &table->pinned.point.partitions;
-    const struct read_request request = {
-        .where.root = where, .now_us = table->work->ctx.env.now_us, .zone = table->work->ctx.zone};
+    struct sql_tree tree = {0};
+    const struct read_request request = {.where.root =
+                                             table_times_rewrite(&table->times, &tree, where),
+                                         .now_us = table->work->ctx.env.now_us,
+                                         .zone = table->work->ctx.zone};
     struct read_ranges ranges = {0};
     bool named[PARTITIONS_MAX] = {0};
 
     if (where != NULL && map->kind != PARTITION_NONE)
         where_ranges(&request, &table->pinned.point, &ranges);
+    sql_tree_close(&tree);
     read->is_whole |= map->kind == PARTITION_NONE ||
                       (partitions != NULL ? partition_map_select(map, partitions, named, NULL) != 0
                                           : !ranges.is_set);

@@ -250,8 +250,10 @@ static void check_own_writes(struct sql_work *work, const struct sql_statement *
         if (!sql_name_is_latest_table(&statement->tables[i]))
             continue;
         if (txn != NULL)
-            written_tables_check_read(&work->ctx, txn->tables, &tables[i].pinned.point,
-                                      sql_table_condition(&builder, statement, i));
+            written_tables_check_read(
+                &work->ctx, txn->tables, &tables[i].pinned.point,
+                table_times_rewrite(&tables[i].times, builder.tree,
+                                    sql_table_condition(&builder, statement, i)));
         else
             check_without_keys(work, &tables[i]);
         sql_tree_close(&tree);

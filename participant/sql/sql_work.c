@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
 #include "common/catalog/declared_type.h"
+#include "sql/select/result_encoder.h"
 #include "sql/select/view.h"
 
 enum { LEADER_TIMEOUT_MS = 10000, INSTANT_ATTEMPTS_MAX = 64 };
@@ -57,16 +58,32 @@ struct scan {
     struct vector *view; /* the batch's vectors, at the indexes of their columns */
     struct memory_account *statement;
     bool has_enough;
+    const struct sql_table *table;
 };
+
+static bool is_converted(const struct sql_table *table, uint32_t column)
+{
+    return table->times.converts && !table->keeps_stored_times &&
+           declared_type_is_timestamp(table->columns[column].declared);
+}
 
 static int on_rows(void *data, const struct vector *columns, uint32_t count)
 {
     struct scan *s = data;
     struct memory_account *read = memory_account_enter(s->statement);
 
+    for (uint32_t i = 0; i < s->scan->column_count; i++) {
+        const uint32_t at = s->scan->columns[i];
+
+        s->view[at] = columns[i];
+        if (is_converted(s->table, at))
+            table_times_convert(&s->table->times, s->table->columns[at].name, &columns[i], count,
+                                &s->view[at]);
+    }
+    s->has_enough = s->table->work->ctx.err != 0 || !s->scan->rows(s->scan->data, s->view, count);
     for (uint32_t i = 0; i < s->scan->column_count; i++)
-        s->view[s->scan->columns[i]] = columns[i];
-    s->has_enough = !s->scan->rows(s->scan->data, s->view, count);
+        if (is_converted(s->table, s->scan->columns[i]))
+            vector_close(&s->view[s->scan->columns[i]]);
     memory_account_enter(read);
     return s->has_enough ? TG_CANCELED : 0;
 }
@@ -82,7 +99,7 @@ static uint32_t cheapest_column(const struct schema *schema, const struct sql_no
 }
 
 static void read_table(const struct sql_table *table, const struct sql_scan *scan,
-                       const bool *only_tablets)
+                       const struct sql_node *where, const bool *only_tablets)
 {
     const struct msg_read_point_reply *point = &table->pinned.point;
     struct sql_context *ctx = &table->work->ctx;
@@ -99,13 +116,13 @@ static void read_table(const struct sql_table *table, const struct sql_scan *sca
                                          .only_tablets = only_tablets,
                                          .include_expired = table->include_expired,
                                          .limit = scan->limit <= UINT32_MAX ? scan->limit : 0,
-                                         .where.root = scan->select->where,
+                                         .where.root = where,
                                          .now_us = ctx->env.now_us,
                                          .parallel = scan->any_order,
                                          .format = RESULT_CSV,
                                          .zone = ctx->zone};
     struct scan s = {scan, sql_alloc(ctx, point->schema.column_count, sizeof *s.view), ctx->account,
-                     false};
+                     false, table};
     const struct read_sink sink = {.rows = on_rows, .stop = ctx->stop, .data = &s};
     struct tg_errmsg msg = {0};
     struct buf no_text = BUF_INIT;
@@ -130,13 +147,15 @@ int sql_table_candidates(const struct sql_table *table, const struct sql_select 
 {
     const struct msg_read_point_reply *point = &table->pinned.point;
     const struct partition *partitions = point->partitions.list;
-    const struct read_request request = {.kind = READ_SCAN,
-                                         .partitions = (char *)select->partitions,
-                                         .include_expired = true,
-                                         .where.root = select->where,
-                                         .now_us = table->work->ctx.env.now_us,
-                                         .format = RESULT_CSV,
-                                         .zone = table->work->ctx.zone};
+    struct sql_tree tree = {0};
+    const struct read_request request = {
+        .kind = READ_SCAN,
+        .partitions = (char *)select->partitions,
+        .include_expired = true,
+        .where.root = table_times_rewrite(&table->times, &tree, select->where),
+        .now_us = table->work->ctx.env.now_us,
+        .format = RESULT_CSV,
+        .zone = table->work->ctx.zone};
     struct read_terms terms;
     const int err = read_terms_resolve(&request, point, &terms, msg);
 
@@ -146,6 +165,7 @@ int sql_table_candidates(const struct sql_table *table, const struct sql_select 
         candidates[at] = true;
     }
     read_terms_close(&terms);
+    sql_tree_close(&tree);
     return err;
 }
 
@@ -176,9 +196,12 @@ static void scan_table(void *data, const struct sql_scan *scan)
     const struct sql_table *table = data;
     const struct sql_node *ids = scan->select->tablets;
     bool *named = ids != NULL ? find_tablets(table, ids) : NULL;
+    struct sql_tree tree = {0};
+    const struct sql_node *where = table_times_rewrite(&table->times, &tree, scan->select->where);
 
     if (scan->limit > 0 && table->work->ctx.err == 0)
-        read_table(table, scan, named != NULL ? named : table->only_tablets);
+        read_table(table, scan, where, named != NULL ? named : table->only_tablets);
+    sql_tree_close(&tree);
     memory_free(named);
 }
 
@@ -252,18 +275,12 @@ static bool open_table(struct sql_work *work, const struct sql_table_name *name,
         return false;
     for (uint32_t i = 0; i < schema->column_count; i++) {
         const struct schema_column *column = &schema->columns[schema_declared(schema, i)];
-        const bool is_mysql_int =
-            column->type.kind == TYPE_BIGINT && column->mysql_type != NULL &&
-            strncmp(column->mysql_type, "bi", 2) != 0; /* neither bigint nor bit */
 
-        table->columns[i] = (struct sql_source_column){column->name, column->type, column->tree,
-                                                       MYSQL_INT_NONE, column};
-        if (declared_type_is_boolean(column))
-            table->columns[i].mysql_int = MYSQL_INT_BOOLEAN;
-        if (is_mysql_int)
-            table->columns[i].mysql_int = strstr(column->mysql_type, "unsigned") != NULL
-                                              ? MYSQL_INT_UNSIGNED
-                                              : MYSQL_INT_SIGNED;
+        table->columns[i] = (struct sql_source_column){.name = column->name,
+                                                       .type = column->type,
+                                                       .tree = column->tree,
+                                                       .mysql_form = mysql_form_of(column),
+                                                       .declared = column};
     }
     *description = (struct sql_source_table){.column_count = schema->column_count,
                                              .hidden_count = schema->column_count -
@@ -381,6 +398,12 @@ static bool open_view(struct sql_work *work, struct sql_statement *statement, ui
     return may_exist;
 }
 
+static void open_times(struct sql_table *table)
+{
+    if (table->columns != NULL) /* neither a view nor an error */
+        table_times_open(&table->times, &table->work->ctx, &table->pinned.point, table->columns);
+}
+
 /* A table is pruned in its own zone, but the statement has only one. */
 static bool is_pruned_in_zone(const struct sql_context *ctx, const struct sql_table *table)
 {
@@ -410,6 +433,7 @@ static void reopen_at_one_instant(struct sql_work *work, const struct sql_statem
                     : NULL;
             sql_table_close(&tables[i]);
             open_table(work, &statement->tables[i], where, time_us, &tables[i], &descriptions[i]);
+            open_times(&tables[i]);
             sql_tree_close(&tree);
         }
         if ((ctx->err != TG_NOT_FOUND && ctx->err != TG_EXPIRED) || n == INSTANT_ATTEMPTS_MAX)
@@ -445,14 +469,17 @@ bool sql_tables_pin(struct sql_work *work, struct sql_statement *statement,
             sql_blame_view(ctx, name->read_by);
     }
     sql_work_choose_zone(work, tables, statement->table_count);
-    /* A view that was expanded later may read other partitions. */
+    /* A view that was expanded later may read other partitions, as may a converted TIMESTAMP. */
     for (uint32_t i = 0; i < statement->table_count && work->ctx.err == 0; i++) {
         latest_count += sql_name_is_latest_table(&statement->tables[i]);
+        open_times(&tables[i]);
         if (!tables[i].pinned.point.ranges.is_set ||
-            ((statement->table_count == 1 || is_pruned_in_zone(ctx, &tables[i])) && i >= last_view))
+            ((statement->table_count == 1 || is_pruned_in_zone(ctx, &tables[i])) &&
+             i >= last_view && !tables[i].times.converts))
             continue;
         sql_table_close(&tables[i]);
         sql_table_open(work, &statement->tables[i], &tables[i], &descriptions[i]);
+        open_times(&tables[i]);
     }
     if (latest_count > 1 && snapshot_of(work) == 0 && !ctx->session->describes && ctx->err == 0)
         reopen_at_one_instant(work, statement, tables, descriptions);
@@ -463,6 +490,7 @@ void sql_table_close(struct sql_table *table)
 {
     pinned_read_close(&table->pinned);
     memory_free(table->columns);
+    table_times_close(&table->times);
 }
 
 /* ---- Requests to the leader ---- */

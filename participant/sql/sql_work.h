@@ -8,6 +8,7 @@
 #include "common/login/guard.h"
 #include "participant/ingest/load.h"
 #include "participant/read/read_service.h"
+#include "participant/sql/table_times.h"
 #include "sql/select/query.h"
 
 /* The pointers are borrowed. */
@@ -59,6 +60,8 @@ struct sql_table {
     struct sql_source_column *columns;
     const bool *only_tablets; /* as in a read_request */
     bool include_expired;     /* likewise */
+    struct table_times times;
+    bool keeps_stored_times; /* scans return a TIMESTAMP in the table's zone, to be written back */
 };
 
 /* Pins the version and describes it to the executor. Close the table even on failure. */

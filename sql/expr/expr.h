@@ -122,13 +122,13 @@ void expr_feed(struct expr *input, const struct vector *column);
 /* The result is valid for this batch; a constant one, until the next call of expr_eval. */
 const struct vector *expr_eval(struct expr_program *p, struct expr *e);
 
-/* ---- TIME, ENUM and SET ---- */
+/* ---- TIME, UUID, ENUM and SET ---- */
 
 struct schema_column;
 
 /* Says that an input has the values of `column`, which is borrowed, and returns it. Either may be NULL. */
 struct expr *expr_declare(struct expr *e, const struct schema_column *column);
-/* The TIME, ENUM or SET column whose type `e` has, or NULL. */
+/* The TIME, UUID, ENUM or SET column whose type `e` has, or NULL. */
 const struct schema_column *expr_declared(const struct expr *e);
 /* Replaces text such as "true" with "1" or "0", and keeps any other value. `e` may be NULL. */
 struct expr *expr_boolean_digit(struct expr_program *p, struct expr *e);
@@ -137,6 +137,27 @@ struct expr *expr_sort_key(struct expr_program *p, struct expr *e);
 /* The reverse, for a TIME column. */
 struct expr *expr_time_of_key(struct expr_program *p, struct expr *key,
                               const struct schema_column *column);
+
+/* ---- Time zones ----
+ *
+ * If a request has another zone than its table, local times of the two must not meet. An expression
+ * has the zones of the times that it is computed from, and binding fails if it would have both. */
+
+enum { EXPR_ZONE_REQUEST = 1, EXPR_ZONE_TABLE = 2, EXPR_ZONES_MIXED = 3 };
+#define EXPR_ZONES_MIXED_TEXT                                                                  \
+    "a column with CURRENT_TIMESTAMP or a row TTL is in its table's time zone, and cannot be " \
+    "combined with a time in this request's, such as now(); use the table's zone "             \
+    "(SET time_zone = DEFAULT), or convert_tz()"
+
+struct schema;
+
+/* Whether the current time differs between the program's zone and the table's. */
+bool expr_clocks_differ(const struct expr_env *env, const struct time_zone *table_zone);
+/* The zones of a column if it does. The caller converts a TIMESTAMP to the request's zone. */
+uint8_t expr_column_zones(const struct schema *schema, const struct schema_column *column);
+/* Both accept NULL. The first returns `e`. */
+struct expr *expr_add_zones(struct expr *e, uint8_t zones);
+uint8_t expr_zones(const struct expr *e);
 
 /* ---- Losses ----
  *

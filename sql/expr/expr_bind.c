@@ -513,6 +513,23 @@ static struct expr *apply_with_times(struct expr_program *p, const struct expr_f
     return uses_order(name) ? expr_time_of_key(p, e, time) : expr_declare(e, time);
 }
 
+/* If a UUID is compared or can be the result, so are the other such arguments. Returns the column
+ * whose type the result has, or NULL. */
+static const struct schema_column *make_uuids(struct expr_program *p, const struct expr_function *f,
+                                              struct expr **args, uint32_t count)
+{
+    const struct schema_column *uuid = NULL;
+
+    for (uint32_t i = 0; p->err == 0 && f->bind == NULL && i < count; i++)
+        if (declared_type_is_uuid(args[i]->declared) &&
+            strchr("=co", parameter(f->signature, i, count)) != NULL)
+            uuid = args[i]->declared;
+    for (uint32_t i = 0; uuid != NULL && i < count; i++)
+        if (strchr("=co", parameter(f->signature, i, count)) != NULL)
+            args[i] = expr_uuid_operand(p, args[i]);
+    return uuid != NULL && f->signature[0] != '=' ? uuid : NULL;
+}
+
 /* Returns the result of a clock function in p->now_zone. */
 static struct expr *in_now_zone(struct expr_program *p, struct expr *clock)
 {
@@ -560,8 +577,12 @@ static struct expr *bind_call(struct expr_program *p, const struct sql_node *nod
     for (uint32_t i = 0; i < count; i++)
         args[i] =
             expr_bind_in_zone(p, node->args[i], resolve, ctx, f->uses_time ? NULL : p->now_zone);
+    const uint8_t zones = expr_call_zones(p, f, node->text, args, count);
+    const struct schema_column *uuid = make_uuids(p, f, args, count);
     struct expr *e = p->err == 0 ? apply_with_times(p, f, node->text, args, count) : NULL;
     free(args);
+    if (e != NULL && e->type.kind != TYPE_BOOLEAN)
+        expr_add_zones(expr_declare(e, uuid), zones);
     if (e != NULL && f->is_random)
         e->random_call = node;
     return e != NULL && f->is_clock && p->now_zone != NULL ? in_now_zone(p, e) : e;
@@ -601,15 +622,16 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
         return e != NULL ? e
                          : expr_fail(p, TG_INVALID, "the number %.64s is out of range", node->text);
     case SQL_NODE_STRING:
-        return string_literal(p, node);
+        return expr_add_zones(string_literal(p, node), node->zones);
     case SQL_NODE_COLUMN:
         e = resolve(ctx, node->text);
         return e != NULL ? e
                          : expr_fail(p, CAUSE_UNKNOWN_COLUMN, "unknown column '%.64s'", node->text);
     case SQL_NODE_CAST:
         p->err = type_validate(node->type, &p->msg);
-        return expr_declare(expr_cast(p, expr_bind(p, node->args[0], resolve, ctx), node->type),
-                            node->declared);
+        e = expr_bind(p, node->args[0], resolve, ctx);
+        return expr_add_zones(expr_declare(expr_cast(p, e, node->type), node->declared),
+                              expr_zones(e) | node->zones);
     case SQL_NODE_CALL:
         /* Without its sign, this number would not fit a LARGEINT. */
         if (node->count == 1 && node->args[0]->kind == SQL_NODE_NUMBER &&

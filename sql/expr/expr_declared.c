@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* TIME, ENUM and SET values are stored as text, which has another order than the values. Equal times of one
  * precision have equal text, so a test for equality stays one on text and can use keys and indexes. */
+#include <stdlib.h>
+
+#include "common/base/check.h"
 #include "common/catalog/declared_type.h"
 #include "sql/expr/expr_node.h"
 
 struct expr *expr_declare(struct expr *e, const struct schema_column *column)
 {
     if (e != NULL && column != NULL &&
-        (declared_type_is_time(column) || declared_type_has_members(column)))
+        (declared_type_is_time(column) || declared_type_is_uuid(column) ||
+         declared_type_has_members(column)))
         e->declared = column;
     return e;
 }
@@ -37,9 +41,50 @@ static uint8_t print_time(struct expr *e, const struct expr_value *v, struct exp
     return expr_return_text(e, out);
 }
 
+static uint8_t normalize_uuid(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    declared_uuid_normalize(v[0].s, &e->program->text);
+    return expr_return_text(e, out);
+}
+
+struct expr *expr_uuid_operand(struct expr_program *p, struct expr *e)
+{
+    static const struct expr_function NORMALIZE = {"UUID", .row = normalize_uuid};
+
+    if (e->family != CLASS_TEXT || type_is_document(e->type) || declared_type_is_uuid(e->declared))
+        return e;
+    if (e->type.kind == TYPE_VARBINARY)
+        return expr_fail(p, TG_UNSUPPORTED,
+                         "a UUID cannot be compared with a binary value; use hex()");
+    if (e->is_constant) { /* a long IN list should not cost a call for each value */
+        const struct slice text = vector_bytes(e->column, 0);
+
+        buf_clear(&p->text);
+        declared_uuid_normalize(text, &p->text);
+        const bool is_normal = slice_equal(text, buf_slice(&p->text));
+        buf_clear(&p->text);
+        if (is_normal)
+            return e;
+    }
+    return expr_call(p, &NORMALIZE, EXPR_TYPE(STRING), &e, 1);
+}
+
+static void open_members(struct expr *e)
+{
+    e->data = tg_must_calloc(1, sizeof(struct declared_type));
+    if (declared_type_open(e->data, e->args[0]->declared) != 0)
+        expr_no_memory(e->program);
+}
+
+static void close_members(void *data)
+{
+    declared_type_close(data);
+    free(data);
+}
+
 static uint8_t member_number(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
-    out->i = declared_member_number(e->args[0]->declared, v[0].s);
+    out->i = declared_member_number(e->data, v[0].s);
     return EXPR_VALUE;
 }
 
@@ -65,11 +110,12 @@ struct expr *expr_boolean_digit(struct expr_program *p, struct expr *e)
 
 static const struct expr_function PARSE_TIME = {"TIME", .row = parse_time};
 static const struct expr_function PRINT_TIME = {"TIME", .row = print_time};
-static const struct expr_function MEMBER_NUMBER = {"ENUM", .row = member_number};
+static const struct expr_function MEMBER_NUMBER = {
+    "ENUM", .row = member_number, .prepare = open_members, .release = close_members};
 
 struct expr *expr_declared_key(struct expr_program *p, struct expr *e)
 {
-    if (expr_declared(e) == NULL)
+    if (expr_declared(e) == NULL || declared_type_is_uuid(e->declared))
         return e;
     return declared_type_is_time(e->declared)
                ? expr_call(p, &PARSE_TIME, EXPR_TYPE(BIGINT), &e, 1)
@@ -87,6 +133,10 @@ struct expr *expr_time_of_key(struct expr_program *p, struct expr *key,
 
 struct expr *expr_refuse_declared(struct expr_program *p, const struct schema_column *column)
 {
+    if (declared_type_is_uuid(column))
+        return expr_fail(p, TG_UNSUPPORTED,
+                         "UUID column '%s' is not a number; compare it with a string",
+                         column->name);
     if (declared_type_is_time(column))
         return expr_fail(
             p, TG_UNSUPPORTED,

@@ -117,6 +117,7 @@ struct expr {
     struct column_type type;
     const struct type_node *tree;         /* of a nested type, if its element types are known */
     const struct schema_column *declared; /* see expr_declared */
+    uint8_t zones;                        /* see expr_zones */
     enum expr_class family;
     enum expr_layout layout;
     __int128 min, max;   /* of expr_value.i */
@@ -211,6 +212,11 @@ struct expr *expr_time_operand(struct expr_program *p, struct expr *e,
                                const struct schema_column *column, bool as_key);
 /* Fails the program, because a TIME, ENUM or SET column is used as another type. Returns NULL. */
 struct expr *expr_refuse_declared(struct expr_program *p, const struct schema_column *column);
+/* Gives text that meets a UUID the spelling that a UUID column stores. */
+struct expr *expr_uuid_operand(struct expr_program *p, struct expr *e);
+/* Checks the zones of a call, and returns those of its result. */
+uint8_t expr_call_zones(struct expr_program *p, const struct expr_function *f, const char *name,
+                        struct expr *const *args, uint32_t count);
 /* Casts text for the signature letter 'h'. */
 struct expr *expr_cast_clock(struct expr_program *p, struct expr *text);
 /* The microseconds since midnight of such an argument. Those of a TIME may be negative or exceed a day. */

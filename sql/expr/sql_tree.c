@@ -169,3 +169,12 @@ struct sql_node *sql_node_interval(struct sql_builder *b, const char *function,
     snprintf(name, sizeof name, "%.32ss_%s", unit, add ? "add" : "sub");
     return sql_node_call(b, name, time, amount);
 }
+
+struct sql_node *sql_node_convert_tz(struct sql_builder *b, struct sql_node *time, const char *from,
+                                     const char *to)
+{
+    struct sql_node *call =
+        sql_node_call(b, "convert_tz", time, sql_node_new(b, SQL_NODE_STRING, from));
+
+    return sql_node_add(b, call, sql_node_new(b, SQL_NODE_STRING, to));
+}

@@ -25,6 +25,7 @@ struct sql_node {
     const struct sql_node *qualifier; /* SQL_NODE_COLUMN: the name before a dot, or NULL */
     /* SQL_NODE_CAST: the ENUM or SET column from which a subquery took the value, or NULL. */
     const struct schema_column *declared;
+    uint8_t zones; /* of the value of a subquery or a user variable; see expr_zones */
     uint32_t count;
     struct sql_node **args; /* a node may be an argument of several others */
     uint32_t depth;
@@ -66,6 +67,8 @@ struct sql_node *sql_node_call(struct sql_builder *b, const char *name, struct s
                                struct sql_node *second);
 struct sql_node *sql_node_cast(struct sql_builder *b, struct sql_node *value,
                                struct column_type type);
+struct sql_node *sql_node_convert_tz(struct sql_builder *b, struct sql_node *time, const char *from,
+                                     const char *to);
 /* name(), which may be a value of the session. */
 struct sql_node *sql_node_nullary(struct sql_builder *b, const char *name);
 /* COUNT(*) calls "count(*)", and SUM(DISTINCT x) calls "sum(DISTINCT)". */

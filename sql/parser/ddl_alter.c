@@ -161,48 +161,40 @@ int ddl_alter_parse(struct sql_lexer *lexer, enum alter_clause clause, struct st
     return lexer->err;
 }
 
-/* The dialect is read from the columns, because SHOW CREATE TABLE, LIKE and backups preserve their
- * mysql_type. The first column that the dialects record differently decides. That is usually a key
- * column, which cannot be dropped. */
-static bool has_mysql_dialect(const struct schema *schema)
-{
-    bool has_mysql_type = false;
-
-    for (uint32_t i = schema_has_hidden_key(schema); i < schema->column_count; i++) {
-        const struct schema_column *column = &schema->columns[i];
-        const uint8_t kind = column->type.kind;
-
-        if (declared_type_is_time(column) || declared_type_has_members(column))
-            has_mysql_type = true;
-        else if (column->mysql_type != NULL)
-            return true;
-        else if ((kind <= TYPE_VARCHAR && kind != TYPE_LARGEINT) || kind == TYPE_VARBINARY)
-            return false; /* MySQL's dialect would have given it a mysql_type */
-    }
-    return has_mysql_type;
-}
-
-/* Whether clause i modifies a column that has MySQL's meaning, as it can in any table. */
-static bool modifies_mysql_column(const struct schema *schema, const struct column_change *list,
-                                  uint32_t i)
+/* The existing column that clause i modifies, or NULL. */
+static const struct schema_column *modified_column(const struct schema *schema,
+                                                   const struct column_change *list, uint32_t i)
 {
     const char *name = list[i].column.name;
 
-    if (list[i].action != COLUMN_MODIFY)
-        return false;
+    if (list[i].action != COLUMN_MODIFY || list[i].drops_default)
+        return NULL;
     while (i-- > 0)
         if (list[i].action == COLUMN_RENAME && strcasecmp(list[i].new_name, name) == 0)
             name = list[i].column.name;
     const int index = schema_find(schema, name, strlen(name));
-    return index >= 0 && schema->columns[index].mysql_type != NULL;
+    return index >= 0 ? &schema->columns[index] : NULL;
+}
+
+static bool omits_attributes(const struct schema_column *given, const struct schema_column *old)
+{
+    return (given->default_kind == DEFAULT_NONE && old->default_kind != DEFAULT_NONE &&
+            old->default_kind != DEFAULT_NULL) ||
+           (old->updates_now && !given->updates_now);
 }
 
 void ddl_alter_choose_dialect(struct statement *stmt, const struct schema *schema)
 {
-    const bool is_mysql = has_mysql_dialect(schema);
+    const bool is_mysql = declared_dialect(schema) == TABLE_DIALECT_MYSQL;
     struct column_change *list = stmt->change.list;
 
-    for (uint32_t i = 0; i < stmt->change.count; i++)
+    for (uint32_t i = 0; i < stmt->change.count; i++) {
+        const struct schema_column *old = modified_column(schema, list, i);
+
+        /* A column can have MySQL's meaning in any table. */
         ddl_mysql_apply_dialect(&list[i].column, &stmt->forms[i],
-                                is_mysql || modifies_mysql_column(schema, list, i));
+                                is_mysql || (old != NULL && old->mysql_type != NULL));
+        stmt->change.follows_dialect |=
+            is_mysql && old != NULL && omits_attributes(&list[i].column, old);
+    }
 }

@@ -60,6 +60,12 @@ static void append_constant(struct sql_lexer *lexer, const struct schema_column 
     }
 }
 
+static bool is_zero_date(struct column_type type, const char *text)
+{
+    return (type.kind == TYPE_DATE || type.kind == TYPE_DATETIME) && text[0] == '0' &&
+           text[strspn(text, "0-:. ")] == '\0';
+}
+
 static int parse_constant(struct sql_lexer *lexer, struct schema_column *column)
 {
     bool minus = sql_lexer_take(lexer, "-");
@@ -71,11 +77,17 @@ static int parse_constant(struct sql_lexer *lexer, struct schema_column *column)
         return sql_lexer_fail(lexer, "a default value of the column's type");
     if (lexer->token.kind != SQL_STRING && declared_type_has_members(column))
         return sql_lexer_fail(lexer, "a member in quotes");
+    if (is_zero_date(column->type, text)) {
+        column->has_zero_default = true;
+        sql_lexer_step(lexer);
+        return lexer->err;
+    }
     struct buf stored = BUF_INIT;
     buf_append_str(&stored, minus ? "-" : "");
     append_constant(lexer, column, text, &stored);
     /* The rows that precede an added column get its default without a load. */
-    declared_time_normalize(column, &stored);
+    if (declared_type_is_time(column))
+        declared_value_normalize(column, &stored);
     if (buf_cstr(&stored) == NULL || (column->default_text = strdup(buf_cstr(&stored))) == NULL)
         sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
     buf_close(&stored);
@@ -187,7 +199,8 @@ static void parse_attributes(struct sql_lexer *lexer, struct statement *stmt,
             has_nullability = true;
             column->nullable = !sql_lexer_take(lexer, "NOT");
             sql_lexer_expect(lexer, "NULL");
-        } else if (column->default_kind == DEFAULT_NONE && sql_lexer_take(lexer, "DEFAULT")) {
+        } else if (column->default_kind == DEFAULT_NONE && !column->has_zero_default &&
+                   sql_lexer_take(lexer, "DEFAULT")) {
             const bool is_enclosed = sql_lexer_take(lexer, "(");
 
             if (parse_default(lexer, column) == 0 && is_enclosed)
@@ -227,13 +240,21 @@ static void parse_definition(struct sql_lexer *lexer, struct statement *stmt,
 {
     const bool is_bigint = sql_lexer_is(lexer, "BIGINT") || sql_lexer_is(lexer, "INT8") ||
                            sql_lexer_is(lexer, "SERIAL");
-    char timestamp_column[sizeof stmt->timestamp_column];
 
-    memcpy(timestamp_column, stmt->timestamp_column, sizeof timestamp_column);
     ddl_mysql_parse_type(lexer, stmt, column, form);
     parse_attributes(lexer, stmt, column, form);
-    if (form->is_marked) /* a copy of one of our tables, whose values need no conversion */
-        memcpy(stmt->timestamp_column, timestamp_column, sizeof timestamp_column);
+    /* A marked column is a copy of one of ours, whose values need no conversion. */
+    if (!form->is_marked) {
+        const enum declared_kind kind = declared_type_of(column).kind;
+        const struct schema_change *change = &stmt->change;
+        const bool modifies =
+            change->count > 0 && change->list[change->count - 1].action == COLUMN_MODIFY;
+
+        /* These do not depend on the dialect, and the values of partitions need them. */
+        column->is_normalized = kind == DECLARED_UUID || kind == DECLARED_SET;
+        if (declared_type_is_timestamp(column) && (modifies || column->default_text != NULL))
+            memcpy(stmt->timestamp_column, column->name, sizeof stmt->timestamp_column);
+    }
     if (column->default_kind == DEFAULT_AUTO_INCREMENT && column->bits == 0 &&
         declared_type_of(column).kind != DECLARED_YEAR)
         widen_auto_column(stmt, column, is_bigint && column->type.kind != TYPE_BIGINT);

@@ -64,10 +64,23 @@ void ddl_mysql_apply_dialect(struct schema_column *column, struct column_form *f
     if (is_mysql) {
         widen(column, form);
     } else if (!form->is_marked && !declared_type_is_time(column) &&
-               !declared_type_has_members(column)) {
+               !declared_type_has_members(column) && !declared_type_is_timestamp(column) &&
+               !declared_type_is_uuid(column)) {
         free(column->mysql_type);
         column->mysql_type = NULL;
     }
+    if (is_mysql && form->is_bare_decimal) {
+        struct written_type written = {.word = "decimal"};
+        char *wide = column->mysql_type;
+
+        column->type = (struct column_type){.kind = TYPE_DECIMAL, .precision = 10};
+        column->mysql_type =
+            ddl_type_name_finish(&written, column->type, strstr(wide, "unsigned") != NULL,
+                                 strstr(wide, "zerofill") != NULL);
+        free(wide);
+    }
+    column->is_normalized =
+        (column->is_normalized || !form->is_marked) && declared_type_has_spellings(column);
     char *text = column->default_text;
     union type_value value;
     if (form->was_boolean && text != NULL &&
@@ -129,16 +142,9 @@ static bool take_converted_type(struct sql_lexer *lexer, struct statement *stmt,
     } else if (sql_lexer_take(lexer, "TIME")) {
         column->type = text_of(strlen("-838:59:59.000000"));
         parse_parameter(lexer, "a precision", 0, DATETIME_SCALE_MAX);
-        ddl_warn(stmt, "Column '%s' is stored as text, and is returned as text.", column->name);
     } else if (sql_lexer_take(lexer, "TIMESTAMP")) {
-        memcpy(stmt->timestamp_column, column->name, sizeof stmt->timestamp_column);
         column->type.kind = TYPE_DATETIME;
         column->type.scale = (uint8_t)parse_parameter(lexer, "a precision", 0, DATETIME_SCALE_MAX);
-        ddl_warn(
-            stmt,
-            "Column '%s' is a DATETIME: its values are stored and returned as they are written, "
-            "in every time zone.",
-            column->name);
     } else if (sql_lexer_take(lexer, "BIT")) {
         parse_bit(lexer, column);
     } else if (sql_lexer_take(lexer, "SERIAL")) {
@@ -146,6 +152,7 @@ static bool take_converted_type(struct sql_lexer *lexer, struct statement *stmt,
         column->default_kind = DEFAULT_AUTO_INCREMENT;
         column->auto_start = 1;
         column->nullable = false;
+        column->is_unique = true;
     } else {
         return false;
     }
@@ -208,6 +215,9 @@ void ddl_mysql_parse_type(struct sql_lexer *lexer, struct statement *stmt,
     else
         sql_type_parse_tree(lexer, &column->type, &column->tree, &column->tree_size);
     const struct column_type parsed = column->type;
+    form->is_bare_decimal = !form->is_widened && parsed.kind == TYPE_DECIMAL &&
+                            written.number_count == 0 &&
+                            strncasecmp(written.word, "decimalv", strlen("decimalv")) != 0;
     if (is_national)
         widen(column, form);
     for (;;) {
@@ -308,9 +318,18 @@ static void parse_references(struct sql_lexer *lexer, struct statement *stmt)
     ddl_warn(stmt, "Foreign keys are not enforced, and deletes and updates do not cascade.");
 }
 
-void ddl_mysql_warn_unique(struct statement *stmt, const char *name)
+static void warn_unique(struct statement *stmt, const char *name)
 {
     ddl_warn(stmt, "UNIQUE '%s' is not enforced: only the table's key is unique.", name);
+}
+
+void ddl_mysql_mark_unique(struct statement *stmt)
+{
+    struct index_def *index = index_list_find(&stmt->indexes, stmt->index);
+
+    if (index != NULL)
+        index->is_unique = true;
+    warn_unique(stmt, stmt->index);
 }
 
 static void set_binary(struct sql_lexer *lexer, struct schema_column *column,
@@ -344,14 +363,20 @@ bool ddl_mysql_take_attribute(struct sql_lexer *lexer, struct statement *stmt,
         widen(column, form);
     } else if (sql_lexer_take(lexer, "MYSQL")) {
         form->is_marked = true;
+        column->is_normalized = sql_lexer_take(lexer, "NORMALIZED");
         widen(column, form);
     } else if (sql_lexer_take(lexer, "PRIMARY")) {
         form->is_primary = sql_lexer_expect(lexer, "KEY") == 0;
     } else if (sql_lexer_take(lexer, "UNIQUE")) {
         sql_lexer_take(lexer, "KEY");
-        if (stmt->kind == STATEMENT_CREATE_TABLE)
+        column->is_unique =
+            sql_lexer_take(lexer, "UNINDEXED") || stmt->kind != STATEMENT_CREATE_TABLE;
+        if (column->is_unique) {
+            warn_unique(stmt, column->name);
+        } else {
             ddl_index_add_column(lexer, stmt, column->name);
-        ddl_mysql_warn_unique(stmt, column->name);
+            ddl_mysql_mark_unique(stmt);
+        }
     } else if (sql_lexer_take(lexer, "CHECK")) {
         parse_check(lexer, stmt);
     } else if (sql_lexer_take(lexer, "REFERENCES")) {
@@ -436,7 +461,7 @@ void ddl_mysql_parse_index(struct sql_lexer *lexer, struct statement *stmt, bool
     if (!sql_lexer_is(lexer, "(") && !ddl_index_take_method(lexer))
         ddl_index_parse_name(lexer, stmt);
     if (ddl_index_parse_definition(lexer, stmt) == 0 && is_unique)
-        ddl_mysql_warn_unique(stmt, stmt->index);
+        ddl_mysql_mark_unique(stmt);
 }
 
 /* ---- Table options ---- */

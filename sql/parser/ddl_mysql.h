@@ -17,7 +17,7 @@ void ddl_mysql_parse_type(struct sql_lexer *lexer, struct statement *stmt,
 bool ddl_mysql_take_attribute(struct sql_lexer *lexer, struct statement *stmt,
                               struct schema_column *column, struct column_form *form);
 /* In MySQL's dialect, the length of text counts characters and BOOLEAN is TINYINT. In Doris's, only
- * ENUM, SET, TIME and a marked column keep their mysql_type. */
+ * ENUM, SET, TIME, TIMESTAMP, UUID and a marked column keep their mysql_type. */
 void ddl_mysql_apply_dialect(struct schema_column *column, struct column_form *form, bool is_mysql);
 
 /* Consumes [CONSTRAINT [name]] and the keywords that follow. Sets stmt->index to the name, or to "". */
@@ -31,7 +31,8 @@ enum constraint {
 enum constraint ddl_mysql_take_constraint(struct sql_lexer *lexer, struct statement *stmt);
 /* [name] (terms) [options], into stmt->indexes. */
 void ddl_mysql_parse_index(struct sql_lexer *lexer, struct statement *stmt, bool is_unique);
-void ddl_mysql_warn_unique(struct statement *stmt, const char *name);
+/* Records that the index stmt->index was declared UNIQUE. */
+void ddl_mysql_mark_unique(struct statement *stmt);
 
 /* CHARACTER SET or COLLATE, of a database or a table. */
 bool ddl_mysql_take_charset(struct sql_lexer *lexer, struct statement *stmt);

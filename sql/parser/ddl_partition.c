@@ -77,7 +77,7 @@ static void parse_literal(struct sql_lexer *lexer, const struct schema_column *c
         buf_append(&text, lexer->token.text, lexer->token.len);
     else
         sql_lexer_fail(lexer, "a partition value");
-    declared_time_normalize(column, &text);
+    declared_value_normalize(column, &text);
     check_memory(lexer, buf_cstr(&text) != NULL);
     if (lexer->err == 0 && !partition_key_parse(column->type, buf_slice(&text), key))
         sql_lexer_fail_at(lexer, TG_INVALID,

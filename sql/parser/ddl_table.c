@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "common/base/ascii.h"
+#include "common/catalog/declared_type.h"
 #include "sql/parser/ddl_column.h"
 #include "sql/parser/ddl_index.h"
 #include "sql/parser/ddl_key.h"
@@ -117,6 +118,11 @@ static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const
         if (strcasecmp(value, "majority") != 0 && strcasecmp(value, "all") != 0)
             return sql_lexer_fail_at(lexer, TG_INVALID, "write_quorum must be majority or all");
         stmt->write_all = strcasecmp(value, "all") == 0;
+    } else if (strcasecmp(name, "dialect") == 0) {
+        if (strcasecmp(value, "doris") != 0 && strcasecmp(value, "mysql") != 0)
+            return sql_lexer_fail_at(lexer, TG_INVALID, "dialect must be doris or mysql");
+        stmt->schema.dialect =
+            strcasecmp(value, "mysql") == 0 ? TABLE_DIALECT_MYSQL : TABLE_DIALECT_DORIS;
     } else if (strcasecmp(name, "concurrency") == 0) {
         if (strcasecmp(value, "nbcc") != 0 && strcasecmp(value, "occ") != 0)
             return sql_lexer_fail_at(lexer, TG_INVALID, "concurrency must be nbcc or occ");
@@ -374,6 +380,34 @@ static void apply_mysql_clauses(struct statement *stmt, const struct draft *draf
     }
 }
 
+/* In MySQL, the attribute KEY means PRIMARY KEY. Only Doris allows it on several columns. */
+static void apply_key_attribute(const struct schema *schema, struct draft *draft)
+{
+    uint32_t count = 0, last = 0;
+
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        count += schema->columns[i].is_key;
+        last = schema->columns[i].is_key ? i : last;
+    }
+    if (count == 1 && !draft->has_doris_clause && draft->primary.count == 0)
+        draft->primary.columns[draft->primary.count++] = last;
+}
+
+/* SHOW CREATE TABLE prints Doris's clauses for any table. It marks MySQL's columns, and names the
+ * dialect only if they do not imply it. */
+static void record_dialect(struct statement *stmt, const struct draft *draft)
+{
+    struct schema *schema = &stmt->schema;
+    bool is_copy = schema->dialect != TABLE_DIALECT_IMPLIED;
+
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        is_copy |= stmt->forms[i].is_marked;
+    if (!draft->has_doris_clause)
+        declared_dialect_set(schema, TABLE_DIALECT_MYSQL);
+    else
+        declared_dialect_set(schema, is_copy ? declared_dialect(schema) : TABLE_DIALECT_DORIS);
+}
+
 /* SHOW CREATE TABLE has both PRIMARY KEY and a key clause, and then only the latter counts. */
 static void apply_primary(struct sql_lexer *lexer, struct statement *stmt, struct draft *draft)
 {
@@ -403,6 +437,7 @@ static int resolve_key(struct sql_lexer *lexer, struct statement *stmt, struct d
     struct tg_errmsg reason = {0};
     int err = 0;
 
+    apply_key_attribute(schema, draft);
     if (draft->primary.count > 0)
         apply_primary(lexer, stmt, draft);
     if (schema->key_model == 0 && ddl_column_infer_aggregate(schema))
@@ -483,6 +518,9 @@ int ddl_table_parse(struct sql_lexer *lexer, struct statement *stmt)
         row_ttl_apply(&stmt->change.ttl, schema, &reason) != 0 ||
         ddl_index_resolve(stmt, &reason) != 0)
         return sql_lexer_fail_at(lexer, tg_cause(TG_INVALID, &reason), "%s", reason.text);
+    record_dialect(stmt, &draft);
+    if (schema->key_model == KEY_UNIQUE && schema->key_count == 1)
+        schema->columns[0].is_unique = false; /* the key enforces it */
     if (stmt->distribution_count == 0)
         default_distribution(stmt);
     if (stmt->bucket_count == 0)

@@ -65,6 +65,8 @@ const char *ddl_default_text(const struct schema_column *column)
 {
     if (column->default_kind == DEFAULT_NOW)
         return ddl_now_default_text(column);
+    if (column->has_zero_default)
+        return column->type.kind == TYPE_DATE ? "0000-00-00" : "0000-00-00 00:00:00";
     return column->default_kind == DEFAULT_TEXT ? column->default_text : NULL;
 }
 
@@ -100,7 +102,7 @@ static int parse_new_database(struct sql_lexer *lexer, char name[NAME_BYTES])
 static int parse_unique_index(struct sql_lexer *lexer, struct statement *stmt)
 {
     if (parse_index(lexer, stmt, STATEMENT_CREATE_INDEX) == 0)
-        ddl_mysql_warn_unique(stmt, stmt->index);
+        ddl_mysql_mark_unique(stmt);
     return lexer->err;
 }
 

@@ -85,7 +85,8 @@ struct column_form {
     bool is_widened;  /* its type already holds what MySQL's does */
     bool was_boolean; /* written as BOOLEAN, and stored as TINYINT(1) */
     bool is_primary;
-    bool is_marked; /* it has the attribute MYSQL, as SHOW CREATE TABLE prints it */
+    bool is_bare_decimal; /* without a precision, whose default depends on the dialect */
+    bool is_marked;       /* it has the attribute MYSQL, as SHOW CREATE TABLE prints it */
 };
 
 struct statement {
@@ -129,7 +130,7 @@ struct statement {
     struct buf no_effect;        /* ignored clauses and properties, each followed by a NUL; owned */
     void *no_effect_set;         /* the same, as a tree of <search.h>; owned */
     struct memory_charge charge; /* see statement_charge */
-    char timestamp_column[NAME_BYTES]; /* the last that was declared as TIMESTAMP, or "" */
+    char timestamp_column[NAME_BYTES]; /* the last TIMESTAMP that gets values, or "" */
     uint32_t ignored_columns;          /* that those clauses have named */
     /* CREATE TABLE and statements on indexes */
     char index[NAME_BYTES];

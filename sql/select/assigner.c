@@ -5,12 +5,68 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/catalog/column_time.h"
 #include "common/catalog/declared_type.h"
-#include "common/catalog/row_ttl.h"
 #include "common/types/type_binary.h"
 #include "common/types/type_widen.h"
 
 /* ---- Binding ---- */
+
+static struct expr *the_value(void *data, const char *name)
+{
+    (void)name;
+    return data;
+}
+
+static bool converts(const struct assigner *a, const struct schema_column *column)
+{
+    return declared_type_is_timestamp(column) && !time_zone_equal(a->table_zone, &a->ctx->zone);
+}
+
+static uint8_t zones_of(const struct assigner *a, const struct schema_column *column)
+{
+    return expr_clocks_differ(&a->ctx->env, a->table_zone) ? expr_column_zones(a->schema, column)
+                                                           : 0;
+}
+
+static struct expr *in_statement_zone(struct assigner *a, struct expr *stored)
+{
+    struct sql_tree tree = {0};
+    struct sql_builder b = {.tree = &tree};
+    const struct sql_node *call = sql_node_convert_tz(
+        &b, sql_node_new(&b, SQL_NODE_COLUMN, "value"), a->table_zone->name, a->ctx->zone.name);
+    struct expr *e = sql_check(a->ctx, b.lexer.err)
+                         ? expr_bind(a->projection.program, call, the_value, stored)
+                         : NULL;
+
+    sql_tree_close(&tree);
+    return e;
+}
+
+/* What the name of a column stands for, before any conversion between zones. */
+static struct expr *value_of(struct assigner *a, int at)
+{
+    const struct schema_column *column = &a->schema->columns[at];
+
+    if (a->values[at] == NULL || !a->is_sequential)
+        return expr_declare(
+            projection_input(a->ctx, &a->projection, (uint32_t)at, column->type, column->tree),
+            column);
+    /* Only the load brings the new value into its stored form. */
+    if (declared_type_is_time(column) || declared_type_has_members(column) ||
+        declared_type_is_uuid(column))
+        sql_fail(a->ctx, TG_UNSUPPORTED,
+                 "UPDATE cannot use %.*s column '%s' after assigning it; repeat its value",
+                 (int)strcspn(column->mysql_type, "("), column->mysql_type, column->name);
+    return a->values[at];
+}
+
+/* Whether value_of is a TIMESTAMP that is not in the statement's zone. */
+static bool is_unconverted(const struct assigner *a, int at)
+{
+    return at >= 0 && converts(a, &a->schema->columns[at]) &&
+           !(a->is_sequential && a->needs_shift[at]);
+}
 
 static struct expr *resolve(void *data, const char *name)
 {
@@ -19,29 +75,19 @@ static struct expr *resolve(void *data, const char *name)
 
     if (at < 0)
         return NULL;
-    const struct schema_column *column = &a->schema->columns[at];
-    /* Only the load brings the new value into its stored form. */
-    if (a->values[at] != NULL &&
-        (declared_type_is_time(column) || declared_type_has_members(column)))
-        sql_fail(
-            a->ctx, TG_UNSUPPORTED,
-            "UPDATE cannot use TIME, ENUM or SET column '%s' after assigning it; repeat its value",
-            column->name);
-    if (a->values[at] != NULL)
-        return a->values[at];
-    return expr_declare(
-        projection_input(a->ctx, &a->projection, (uint32_t)at, column->type, column->tree), column);
+    struct expr *e = value_of(a, at);
+    return expr_add_zones(is_unconverted(a, at) ? in_statement_zone(a, e) : e,
+                          zones_of(a, &a->schema->columns[at]));
 }
 
 static const struct sql_node *now_of(struct assigner *a, struct sql_builder *b,
-                                     struct column_type type, uint8_t scale,
-                                     const struct time_zone *table_zone)
+                                     struct column_type type, uint8_t scale)
 {
     const struct column_type now_type = {.kind = type.kind, .scale = scale};
     char text[TYPE_TEXT_MAX];
     union type_value now;
 
-    if (!type_from_instant(now_type, (int64_t)a->ctx->env.now_us, table_zone, &now))
+    if (!type_from_instant(now_type, (int64_t)a->ctx->env.now_us, a->table_zone, &now))
         return sql_node_new(b, SQL_NODE_NULL, "");
     return sql_node_string(b, slice_of(text, type_print(type, &now, text)));
 }
@@ -61,11 +107,11 @@ static const struct sql_node *binary_literal(struct assigner *a, struct sql_buil
 }
 
 static const struct sql_node *default_of(struct assigner *a, struct sql_builder *b,
-                                         const struct schema_column *column,
-                                         const struct time_zone *table_zone)
+                                         const struct schema_column *column)
 {
+    sql_check_default(a->ctx, column);
     if (column->default_kind == DEFAULT_NOW)
-        return now_of(a, b, column->type, column->default_scale, table_zone);
+        return now_of(a, b, column->type, column->default_scale);
     if (column->default_kind != DEFAULT_TEXT)
         return sql_node_new(b, SQL_NODE_NULL, "");
     return column->type.kind == TYPE_VARBINARY
@@ -88,12 +134,6 @@ static const struct sql_node *given_value(struct assigner *a, struct sql_builder
                : NULL;
     vector_close(&digits);
     return node;
-}
-
-static struct expr *the_value(void *data, const char *name)
-{
-    (void)name;
-    return data;
 }
 
 static bool is_integer(struct column_type type)
@@ -121,24 +161,33 @@ static struct expr *convert(struct expr_program *p, struct sql_builder *b, struc
 }
 
 static void assign(struct assigner *a, struct sql_builder *b, uint32_t at,
-                   const struct sql_node *node, const struct time_zone *table_zone)
+                   const struct sql_node *node, bool is_default)
 {
     struct expr_program *p = a->projection.program;
     const struct schema_column *column = &a->schema->columns[at];
-    const struct time_zone *zone = row_ttl_needs_table_zone(a->schema, column) ? table_zone : NULL;
-    struct expr *value = node != NULL ? expr_bind_in_zone(p, node, resolve, a, zone) : NULL;
+    const struct time_zone *zone = column_time_is_stamped(a->schema, column) ? a->table_zone : NULL;
+    const int source = node != NULL && node->kind == SQL_NODE_COLUMN
+                           ? schema_find(a->schema, node->text, node->len)
+                           : -1;
+    /* Converting there and back would change a time in the hour that repeats in autumn. */
+    const bool is_copy = converts(a, column) && is_unconverted(a, source);
+    struct expr *value = is_copy        ? value_of(a, source)
+                         : node != NULL ? expr_bind_in_zone(p, node, resolve, a, zone)
+                                        : NULL;
 
+    a->needs_shift[at] = converts(a, column) && !is_copy && !is_default;
+    sql_check_zones(a->ctx, column, zones_of(a, column) | expr_zones(value));
     if (value != NULL && node->kind != SQL_NODE_NULL)
         sql_check_member(a->ctx, column, expr_type(value));
     if (a->values[at] == NULL)
         a->targets[a->target_count++] = at;
-    a->values[at] = value != NULL ? convert(p, b, value, column) : NULL;
+    a->values[at] =
+        value != NULL ? expr_add_zones(convert(p, b, value, column), expr_zones(value)) : NULL;
     sql_check(a->ctx, b->lexer.err);
     sql_check_program(a->ctx, p);
 }
 
-static void assign_all(struct assigner *a, const struct sql_terms *assignments,
-                       const struct time_zone *table_zone)
+static void assign_all(struct assigner *a, const struct sql_terms *assignments)
 {
     const struct schema_column *columns = a->schema->columns;
     struct sql_tree tree = {0};
@@ -153,14 +202,13 @@ static void assign_all(struct assigner *a, const struct sql_terms *assignments,
         else
             assign(a, &b, (uint32_t)at,
                    term->node != NULL ? given_value(a, &b, &columns[at], term->node)
-                                      : default_of(a, &b, &columns[at], table_zone),
-                   table_zone);
+                                      : default_of(a, &b, &columns[at]),
+                   term->node == NULL);
     }
     a->named_count = a->target_count;
     for (uint32_t at = 0; at < a->schema->column_count && a->ctx->err == 0; at++)
         if (columns[at].updates_now && a->values[at] == NULL)
-            assign(a, &b, at, now_of(a, &b, columns[at].type, columns[at].type.scale, table_zone),
-                   table_zone);
+            assign(a, &b, at, now_of(a, &b, columns[at].type, columns[at].type.scale), true);
     sql_tree_close(&tree);
 }
 
@@ -169,12 +217,15 @@ bool assigner_open(struct sql_context *ctx, struct assigner *a, const struct sch
 {
     *a = (struct assigner){.ctx = ctx,
                            .schema = schema,
+                           .table_zone = table_zone,
+                           .is_sequential = declared_dialect(schema) == TABLE_DIALECT_MYSQL,
+                           .needs_shift = sql_alloc(ctx, schema->column_count, sizeof(bool)),
                            .values = sql_alloc(ctx, schema->column_count, sizeof(struct expr *)),
                            .targets = sql_alloc(ctx, schema->column_count, sizeof *a->targets)};
     if (!projection_open(ctx, &a->projection))
         return false;
     expr_program_track_losses(a->projection.program, true);
-    assign_all(a, assignments, table_zone);
+    assign_all(a, assignments);
     for (uint32_t i = 0; i < a->target_count && ctx->err == 0; i++)
         projection_add_output(ctx, &a->projection, a->values[a->targets[i]]);
     for (uint32_t i = 0; i < schema->column_count && ctx->err == 0; i++)
@@ -189,6 +240,7 @@ void assigner_close(struct assigner *a)
     projection_close(&a->projection);
     row_buffer_close(&a->changed);
     memory_free(a->values);
+    memory_free(a->needs_shift);
     memory_free(a->targets);
 }
 
@@ -222,6 +274,26 @@ static void check_losses(struct assigner *a, uint32_t at, uint32_t count)
                      a->schema->columns[at].name, (int)reason.len, (const char *)reason.data);
         buf_close(&reason);
     }
+}
+
+static void shift_times(struct assigner *a, uint32_t at, struct vector *times, uint32_t count)
+{
+    for (uint32_t row = 0; row < count && a->ctx->err == 0; row++)
+        if (!vector_is_null(times, row) &&
+            column_time_shift(times->fixed + (size_t)row * times->width, &a->ctx->zone,
+                              a->table_zone) != SHIFT_EXACT)
+            sql_fail(a->ctx, TG_DATA_QUALITY, "nothing was written: " SHIFT_FAILED_FORMAT,
+                     a->schema->columns[at].name, a->ctx->zone.name, a->table_zone->name);
+}
+
+/* Another spelling of the old value is no change. The load reports a TIME that loses digits. */
+static void normalize_values(struct assigner *a, uint32_t at, struct vector *values)
+{
+    struct declared_type type;
+
+    if (sql_check(a->ctx, declared_type_open(&type, &a->schema->columns[at])))
+        sql_check(a->ctx, declared_vector_normalize(&type, values, NULL, 0));
+    declared_type_close(&type);
 }
 
 /* By bytes, because 0 and -0 compare as equal. */
@@ -262,7 +334,7 @@ static bool check_change(struct assigner *a, struct declared_type type, const st
 
 bool assigner_run(struct assigner *a, const struct vector *columns, uint32_t begin, uint32_t count)
 {
-    const struct row_buffer *results = &a->projection.out;
+    struct row_buffer *results = &a->projection.out;
     bool differs[SQL_BATCH_ROWS] = {0};
     uint32_t rows[SQL_BATCH_ROWS];
 
@@ -275,6 +347,10 @@ bool assigner_run(struct assigner *a, const struct vector *columns, uint32_t beg
 
         TG_CHECK(results->columns[i].width == columns[at].width);
         check_losses(a, at, count);
+        if (a->needs_shift[at])
+            shift_times(a, at, &results->columns[i], count);
+        if (type.kind == DECLARED_TIME || type.column->is_normalized)
+            normalize_values(a, at, &results->columns[i]);
         for (uint32_t row = 0; row < count && a->ctx->err == 0; row++)
             if ((i < a->named_count || differs[row]) &&
                 !is_same(&results->columns[i], row, &columns[at], begin + row))

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Applies the SET clause of an UPDATE to rows of a UNIQUE table. Performs no I/O.
  *
- * As in MySQL, assignments take effect from left to right: an expression sees the converted values of
- * earlier ones. */
+ * In a table of MySQL's dialect, assignments take effect from left to right: an expression sees the
+ * converted values of earlier ones. In Doris's, all see the old row. Rows are taken and returned
+ * as they are stored, so a TIMESTAMP is in the table's zone. */
 #ifndef TG_SQL_SELECT_ASSIGNER_H
 #define TG_SQL_SELECT_ASSIGNER_H
 
@@ -14,8 +15,11 @@
 struct assigner {
     struct sql_context *ctx;
     const struct schema *schema;
+    const struct time_zone *table_zone;
+    bool is_sequential;
     struct projection projection; /* has an output for each column in `targets` */
     struct expr **values;         /* by column; NULL if it is not assigned */
+    bool *needs_shift;            /* by column: the value is a TIMESTAMP in the statement's zone */
     uint32_t *targets;
     uint32_t target_count;
     uint32_t named_count;      /* the other targets have ON UPDATE CURRENT_TIMESTAMP */

@@ -162,7 +162,7 @@ bool sql_constant(struct sql_context *ctx, const struct sql_node *node, struct v
     const size_t len = node->len;
 
     /* Fast path for the values of a long INSERT. */
-    if ((node->kind == SQL_NODE_STRING &&
+    if ((node->kind == SQL_NODE_STRING && node->zones == 0 &&
          (node->literal == SQL_LITERAL_TEXT || text->type.kind == TYPE_VARBINARY)) ||
         (node->kind == SQL_NODE_NUMBER && node->text[0] > '0' &&
          strspn(node->text, "0123456789.") == len && node->text[len - 1] != '.'))
@@ -173,8 +173,10 @@ bool sql_constant(struct sql_context *ctx, const struct sql_node *node, struct v
 
     expr_program_track_losses(p, false);
     expr_begin(p, 1);
-    e = expr_assign(p, expr_bind_in_zone(p, node, no_column, NULL, ctx->now_zone), text->type,
-                    false);
+    e = expr_bind_in_zone(p, node, no_column, NULL, ctx->now_zone);
+    if (ctx->now_zone != NULL && expr_clocks_differ(&ctx->env, ctx->now_zone))
+        expr_add_zones(e, EXPR_ZONE_TABLE);
+    e = expr_assign(p, e, text->type, false);
     value = expr_eval(p, e);
 
     if (sql_check_program(ctx, p) && value != NULL) {
@@ -216,6 +218,22 @@ bool sql_check_member(struct sql_context *ctx, const struct schema_column *colum
                  "a string",
                  column->name);
     return ctx->err == 0;
+}
+
+bool sql_check_default(struct sql_context *ctx, const struct schema_column *column)
+{
+    return !column->has_zero_default ||
+           sql_fail(
+               ctx, TG_DATA_QUALITY,
+               "the default of column '%s' is a zero date, which cannot be stored; give it a value",
+               column->name);
+}
+
+bool sql_check_zones(struct sql_context *ctx, const struct schema_column *column, uint8_t zones)
+{
+    return zones != EXPR_ZONES_MIXED ||
+           sql_fail(ctx, TG_UNSUPPORTED, "could not assign column '%s': " EXPR_ZONES_MIXED_TEXT,
+                    column->name);
 }
 
 static bool member_constant(struct sql_context *ctx, const struct sql_node *node,

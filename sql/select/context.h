@@ -72,4 +72,9 @@ bool sql_column_constant(struct sql_context *ctx, const struct sql_node *node,
 bool sql_check_member(struct sql_context *ctx, const struct schema_column *column,
                       struct column_type given);
 
+/* Fails if the default of the column is a zero date. */
+bool sql_check_default(struct sql_context *ctx, const struct schema_column *column);
+/* Fails if `zones`, those of a column and of a value for it, are EXPR_ZONES_MIXED. */
+bool sql_check_zones(struct sql_context *ctx, const struct schema_column *column, uint8_t zones);
+
 #endif

@@ -140,6 +140,8 @@ static const struct schema_column *common_declared(struct sql_context *ctx,
                                                    const struct sql_source_column *a,
                                                    const struct sql_source_column *b)
 {
+    if (declared_type_is_uuid(a->declared) && declared_type_is_uuid(b->declared))
+        return a->declared;
     if (!declared_type_is_time(a->declared) || !declared_type_is_time(b->declared))
         return NULL;
     if (declared_time_scale(a->declared) != declared_time_scale(b->declared))
@@ -153,7 +155,8 @@ static const struct schema_column *common_declared(struct sql_context *ctx,
 static bool compare_alike(const struct sql_source_column *a, const struct sql_source_column *b)
 {
     return type_equal(a->type, b->type) &&
-           declared_type_is_time(a->declared) == declared_type_is_time(b->declared);
+           declared_type_is_time(a->declared) == declared_type_is_time(b->declared) &&
+           declared_type_is_uuid(a->declared) == declared_type_is_uuid(b->declared);
 }
 
 /* A type's kind stays 0 while all branches have the literal NULL. */
@@ -177,8 +180,9 @@ static void unify_columns(struct source *s, const struct select_plan *plan)
         if (node != NULL && node->kind == SQL_NODE_NULL)
             continue;
         to->declared = to->type.kind == 0 ? from->declared : common_declared(s->ctx, to, from);
-        to->mysql_int =
-            to->type.kind == 0 || to->mysql_int == from->mysql_int ? from->mysql_int : 0;
+        to->mysql_form =
+            to->type.kind == 0 || to->mysql_form == from->mysql_form ? from->mysql_form : 0;
+        to->zones |= from->zones;
         to->tree = to->type.kind == 0 || to->tree == from->tree ? from->tree : NULL;
         to->type = to->type.kind == 0 ? from->type : expr_common_type(to->type, from->type);
     }

@@ -8,6 +8,7 @@
 
 #include "common/base/endian.h"
 #include "common/base/json.h"
+#include "common/catalog/declared_type.h"
 #include "common/types/type_binary.h"
 
 enum { MYSQL_NULL = 0xFB, MYSQL_LENGTH_2 = 0xFC, MYSQL_LENGTH_3 = 0xFD };
@@ -103,6 +104,29 @@ static bool on_rows(void *data, const struct vector *columns, uint32_t rows)
     return e->ctx->err == 0;
 }
 
+uint8_t mysql_form_of(const struct schema_column *column)
+{
+    const char *name = column->mysql_type;
+
+    if (name == NULL)
+        return MYSQL_FORM_NONE;
+    const enum declared_kind kind = declared_type_of(column).kind;
+    if (kind == DECLARED_TIME)
+        return (uint8_t)(MYSQL_FORM_TIME + declared_time_scale(column));
+    if (kind == DECLARED_RANGE && column->bits != 0)
+        return (uint8_t)(MYSQL_FORM_BIT + column->bits);
+    if (kind == DECLARED_RANGE && column->type.kind == TYPE_DECIMAL)
+        return MYSQL_FORM_UNSIGNED_BIGINT;
+    if (kind == DECLARED_ENUM || kind == DECLARED_SET)
+        return kind == DECLARED_ENUM ? MYSQL_FORM_ENUM : MYSQL_FORM_SET;
+    if (declared_type_is_timestamp(column))
+        return MYSQL_FORM_TIMESTAMP;
+    if (column->type.kind == TYPE_BIGINT &&
+        strncmp(name, "bi", 2) != 0) /* neither bigint nor bit */
+        return strstr(name, "unsigned") != NULL ? MYSQL_FORM_UNSIGNED_INT : MYSQL_FORM_INT;
+    return declared_type_is_boolean(column) ? MYSQL_FORM_BOOLEAN : MYSQL_FORM_NONE;
+}
+
 static void on_columns(void *data, const struct sql_source_column *columns, uint32_t count)
 {
     struct result_encoder *e = data;
@@ -112,7 +136,9 @@ static void on_columns(void *data, const struct sql_source_column *columns, uint
         const struct column_type type = columns[i].type;
 
         e->columns[e->column_count++] = (struct sql_column){
-            "", type.kind, type.precision, type.scale, type.length, columns[i].mysql_int};
+            "", type.kind, type.precision, type.scale, type.length, columns[i].mysql_form};
+        if (declared_type_is_time(columns[i].declared)) /* also a computed one */
+            e->columns[i].mysql_form = mysql_form_of(columns[i].declared);
         snprintf(e->columns[i].name, sizeof e->columns[i].name, "%s", columns[i].name);
     }
 }

@@ -21,4 +21,7 @@ struct result_encoder {
 struct sql_output result_encoder_output(struct result_encoder *encoder);
 void result_encoder_close(struct result_encoder *encoder);
 
+/* The enum mysql_form of a column of a table. */
+uint8_t mysql_form_of(const struct schema_column *column);
+
 #endif

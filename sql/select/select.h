@@ -9,8 +9,9 @@ struct sql_source_column {
     const char *name;
     struct column_type type;
     const struct type_node *tree; /* of a nested column of a table, from its schema; else NULL */
-    uint8_t mysql_int;            /* enum mysql_int of msg_sql.h */
+    uint8_t mysql_form;           /* enum mysql_form of msg_sql.h */
     const struct schema_column *declared; /* for expr_declare; may be NULL */
+    uint8_t zones;                        /* for expr_add_zones */
 };
 
 struct sql_scan {

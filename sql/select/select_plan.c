@@ -135,6 +135,8 @@ static struct expr *find_input(const struct scope *s, struct select_item item)
                                       grouped ? b->plan->groups.keys.columns[at].type
                                               : b->table->columns[at].type,
                                       tree_of(b, item));
+    expr_add_zones(e, grouped ? expr_zones(projection_output(&b->plan->arguments, (uint32_t)at))
+                              : b->table->columns[at].zones);
     return expr_declare(e, grouped
                                ? expr_declared(projection_output(&b->plan->arguments, (uint32_t)at))
                                : b->table->columns[at].declared);
@@ -190,15 +192,19 @@ static bool add_aggregate(struct binder *b, const struct sql_node *call)
         return sql_fail(b->ctx, TG_INVALID, "the statement has more than %d aggregates",
                         AGGREGATES_MAX);
     const enum aggregate_kind kind = aggregate_kind_of(call);
-    const struct schema_column *time = NULL;
+    const bool selects_value = kind == AGGREGATE_MIN || kind == AGGREGATE_MAX;
+    const struct schema_column *time = NULL, *uuid = NULL;
+    uint8_t zones = 0;
     for (uint32_t i = 0; i < call->count; i++) {
         struct expr *e =
             bind_item((struct scope){b, &plan->arguments, "another aggregate", NO_ALIASES},
                       item_of(b, call->args[i]));
 
+        zones |= selects_value ? expr_zones(e) : 0;
+        if (selects_value && declared_type_is_uuid(expr_declared(e)))
+            uuid = expr_declared(e);
         /* MIN and MAX compare an ENUM as text in MySQL too. */
-        if ((kind == AGGREGATE_MIN || kind == AGGREGATE_MAX) &&
-            declared_type_is_time(expr_declared(e)))
+        if (selects_value && declared_type_is_time(expr_declared(e)))
             time = expr_declared(e);
         if (time != NULL || (kind == AGGREGATE_GROUP_CONCAT && i > 0))
             e = expr_sort_key(plan->arguments.program, e);
@@ -217,6 +223,8 @@ static bool add_aggregate(struct binder *b, const struct sql_node *call)
     plan->aggregates = list;
     aggregate_open(b->ctx, &list[plan->aggregate_count], call,
                    call->count > 0 ? &plan->arguments.out.columns[first] : NULL);
+    list[plan->aggregate_count].zones = zones;
+    list[plan->aggregate_count].uuid = uuid;
     list[plan->aggregate_count++].time = time;
     return b->ctx->err == 0;
 }
@@ -239,6 +247,7 @@ static struct expr *bind_aggregate(const struct scope *s, const struct sql_node 
     const struct aggregate *a = &plan->aggregates[i];
     struct expr *e =
         projection_input(b->ctx, s->projection, b->select->group_by.count + i, a->result, NULL);
+    expr_add_zones(expr_declare(e, a->uuid), a->zones);
     return a->time != NULL ? expr_time_of_key(s->projection->program, e, a->time) : e;
 }
 
@@ -349,8 +358,8 @@ static bool expand_items(const struct binder *b)
         if (term->node != NULL) {
             plan->items[plan->column_count] = item_of(b, term->node);
             const int column = plan->items[plan->column_count].column;
-            plan->columns[plan->column_count].mysql_int =
-                column >= 0 ? b->table->columns[column].mysql_int : 0;
+            plan->columns[plan->column_count].mysql_form =
+                column >= 0 ? b->table->columns[column].mysql_form : 0;
             plan->columns[plan->column_count].tree = tree_of(b, plan->items[plan->column_count]);
             plan->columns[plan->column_count++].name = term->name;
         }
@@ -511,6 +520,7 @@ static void bind_items(struct binder *b, const struct sql_scan *outer, bool take
         if (projection_add_output(b->ctx, &plan->result, e)) {
             plan->columns[i].type = expr_type(b->values[i]);
             plan->columns[i].declared = expr_declared(e);
+            plan->columns[i].zones = expr_zones(b->values[i]);
         }
     }
 }

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "sql/expr/expr.h"
+
 const struct sql_variable *session_variable(const struct sql_session *session, const char *name)
 {
     for (uint32_t i = 0; i < session->variable_count; i++)
@@ -65,5 +67,14 @@ struct sql_node *session_value(struct sql_builder *b, const struct sql_session *
     const struct sql_variable *v = session_variable(session, name);
     if (v == NULL)
         return NULL;
-    return v->value != NULL && v->is_number ? number(b, v->value) : text_or_null(b, v->value);
+    struct sql_node *node =
+        v->value != NULL && v->is_number ? number(b, v->value) : text_or_null(b, v->value);
+    union type_value time;
+
+    /* It may have been computed from now(). */
+    if (node != NULL && node->kind == SQL_NODE_STRING &&
+        type_parse((struct column_type){.kind = TYPE_DATETIME}, node->text, node->len, NULL,
+                   &time) == TYPE_PARSED)
+        node->zones = EXPR_ZONE_REQUEST;
+    return node;
 }

@@ -26,6 +26,7 @@ struct result {
     const struct sql_node *parent; /* may be NULL */
     struct column_type type;
     const struct schema_column *declared; /* as in struct sql_node */
+    uint8_t zones;                        /* likewise */
     struct sql_node *values;              /* its arguments */
 };
 
@@ -43,6 +44,7 @@ static void on_columns(void *data, const struct sql_source_column *columns, uint
     if (r->is_exists)
         return;
     r->type = columns[0].type;
+    r->zones = columns[0].zones;
     if (!declared_type_is_time(columns[0].declared))
         r->declared = columns[0].declared;
     if (count > 1)
@@ -152,6 +154,7 @@ static void evaluate(const struct evaluation *e, struct sql_subquery *subquery,
                  SUBQUERY_VALUES_MAX);
     cast->type = r.type;
     cast->declared = r.declared;
+    cast->zones = r.zones;
     if (r.is_exists) {
         cast->type = (struct column_type){.kind = TYPE_BOOLEAN};
         cast->args[0] = sql_node_new(&r.builder, SQL_NODE_NUMBER, r.values->count > 0 ? "1" : "0");

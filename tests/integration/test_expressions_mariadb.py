@@ -264,6 +264,44 @@ def random_join(rng):
     return f"SELECT * FROM {joined} " + rng.choice(["", f"WHERE {condition('abc')}"])
 
 
+ZONE_STATEMENTS = """REPLACE INTO z (k, a, d) VALUES (@k, @t, @t);
+    REPLACE INTO z VALUES (@k, from_unixtime(1704067200), DEFAULT, from_unixtime(1704067200));
+    REPLACE INTO z SELECT k, d, a, b FROM z WHERE a < @t;
+    INSERT INTO z (k, a) VALUES (@k, @t) ON DUPLICATE KEY UPDATE a = VALUES(a);
+    UPDATE z SET a = @t, d = a WHERE k = @k; UPDATE z SET b = DEFAULT, d = b WHERE a > d;
+    UPDATE z SET b = a, a = b + INTERVAL 1 HOUR WHERE hour(a) < 12; UPDATE z SET a = d WHERE b < @t;
+    DELETE FROM z WHERE a BETWEEN @t AND @t ORDER BY a, k LIMIT 1;
+    SELECT date(a), count(*), max(b) FROM z GROUP BY 1 ORDER BY 1;
+    SELECT k, unix_timestamp(a), unix_timestamp(d) FROM z WHERE a IN (@t, @t, d) ORDER BY k;
+    SELECT * FROM v WHERE a >= @t ORDER BY k;
+    SELECT k FROM z WHERE a = (SELECT max(a) FROM v) OR d IN (SELECT b FROM z) ORDER BY k;
+    SELECT a FROM z UNION SELECT d FROM z ORDER BY 1"""
+
+
+def test_same_results_in_session_zones(cluster, mariadb):
+    rng = random.Random(12)
+    c = cluster()
+    c.sql("SET GLOBAL time_zone = 'Asia/Tokyo'")
+    script = """SET time_zone = '+09:00'; CREATE DATABASE zones; USE zones;
+        CREATE TABLE z (k INT PRIMARY KEY, a TIMESTAMP NULL,
+            b TIMESTAMP(3) NULL DEFAULT '2024-01-01 03:00:00', d DATETIME);
+        CREATE VIEW v AS SELECT k, a, hour(b) h FROM z""".split(";")
+
+    def value(match):
+        return str(rng.randrange(9)) if match[0] == "@k" else f"'2024-01-01 {rng.randrange(24)}:00'"
+
+    for _ in range(tide.scale(100, 300, 2000)):
+        script.append(re.sub("@.", value, rng.choice(ZONE_STATEMENTS.split(";"))))
+        script.append(f"SET time_zone = '{rng.choice(['+00:00', '+09:00', '-03:30', '+02:00'])}'")
+        script.append("SELECT * FROM z ORDER BY k")
+    with (
+        connect(c.coordinators[0], autocommit=True) as db,
+        mariadb.connect(autocommit=True) as other,
+    ):
+        for i, statement in enumerate(script):
+            assert query(db, statement) == query(other, statement), script[: i + 1][-5:]
+
+
 def test_same_join_results(cluster, mariadb):
     rng = random.Random(11)
     cases = [random_join(rng) for _ in range(tide.scale(150, 300, 3000))]

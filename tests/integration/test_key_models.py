@@ -240,7 +240,7 @@ def run_statement(table, images, random):
         effect = lambda row: {  # noqa: E731
             "s": row["s"] + step,
             "b": row["b"] + 1,
-            "a": row["b"] + 1 - row["s"] - step,
+            "a": row["b"] - row["s"],
         }
     statement = statement.format(f"{table.name} WITH LABEL {label}") + f"WHERE k % 3 = {rest}"
     assert table.c.sql(statement, "d")["affected_rows"] == len(matched)

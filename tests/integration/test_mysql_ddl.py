@@ -272,16 +272,8 @@ SOURCE = [
 
 
 def check_same_rows(db, source):
-    def comparable(value, field):
-        if value is not None and field[1] == pymysql.FIELD_TYPE.BIT:
-            return int.from_bytes(value, "big")
-        return value
-
-    source.decoders.pop(pymysql.FIELD_TYPE.TIME, None)
     for statement in "t ORDER BY id", "child", "keyless":
-        with source.cursor() as cursor:
-            cursor.execute(f"SELECT * FROM {statement}")
-            expected = [tuple(map(comparable, row, cursor.description)) for row in cursor]
+        expected = query(source, f"SELECT * FROM {statement}")
         for got, row in zip(query(db, f"SELECT * FROM {statement}"), expected, strict=True):
             assert len(got) == len(row)
             assert [i for i in range(len(row)) if got[i] != row[i]] == []
@@ -293,7 +285,7 @@ def test_types_round_trip(c, db):
     check_round_trip(c, db, "t")
     query(db, "INSERT INTO t (c0) VALUES (1)")
     (row,) = query(db, "SELECT id > 3, c3, c6, c7, c22, c29, c17 FROM t WHERE c0 = 1")
-    assert row[:-1] == (1, 16, 1, 0, "東京都東京", b"ab") and row[-1] > datetime.datetime(
+    assert row[:-1] == (1, 16, 1, b"\0", "東京都東京", b"ab") and row[-1] > datetime.datetime(
         2020, 1, 1
     )
     for column, value in ("c7", "'1'"), ("c26", "repeat('x', 1048577)"), ("c0", 2**15):
@@ -470,15 +462,16 @@ def test_dump_of_mariadb(c, db, mariadb, flags):
         check_same_rows(db, source)
 
 
-def test_timestamp_needs_the_zone_of_the_cluster(db):
+def test_the_default_of_a_timestamp_needs_the_zone_of_the_cluster(db):
     query(db, "SET time_zone = '+00:00'")
     query(db, "CREATE TABLE t (k INT, at TIMESTAMP)")
     query(db, "SET time_zone = 'Europe/London'")
-    query(db, "ALTER TABLE t ADD COLUMN timestamp DATETIME")
+    query(db, "ALTER TABLE t ADD COLUMN timestamp DATETIME, ADD ts TIMESTAMP")
     for statement in (
-        "CREATE TABLE u (k INT, at TIMESTAMP)",
-        "CREATE TABLE u (at TIMESTAMP) SELECT 1 k",
-        "ALTER TABLE t ADD COLUMN later TIMESTAMP",
+        "CREATE TABLE u (k INT, at TIMESTAMP DEFAULT '2024-07-01')",
+        "CREATE TABLE u (at TIMESTAMP DEFAULT '2024-07-01') SELECT 1 k",
+        "ALTER TABLE t ADD COLUMN later TIMESTAMP DEFAULT '2024-07-01'",
+        "ALTER TABLE t MODIFY timestamp TIMESTAMP",
     ):
         with pytest.raises(pymysql.Error, match="would not be converted"):
             query(db, statement)

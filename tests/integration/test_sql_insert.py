@@ -291,7 +291,7 @@ def test_privileges(c, db):
 
 
 def test_insert_id(db):
-    run(db, "CREATE TABLE t (id BIGINT NOT NULL AUTO_INCREMENT, v INT) UNIQUE KEY(id)")
+    run(db, "CREATE TABLE t (id BIGINT AUTO_INCREMENT PRIMARY KEY, v INT)")
     assert query(db, "SELECT last_insert_id()") == [(0,)]
     assert run(db, "INSERT INTO t VALUES (3, 0), (5, 0)").lastrowid == 5
     first = run(db, "INSERT INTO t VALUES (NULL, 1), (0, 2), (DEFAULT, 3), (NULL, 4)").lastrowid
@@ -435,7 +435,7 @@ def outcome(db, statement, table):
 def test_statements_like_mariadb(db, mariadb):
     other = in_new_database(mariadb)
     columns = "k BIGINT NOT NULL AUTO_INCREMENT, a INT DEFAULT 7, s VARCHAR(20)"
-    run(db, f"CREATE TABLE t ({columns}) {MERGES}")
+    run(db, f"CREATE TABLE t ({columns}, PRIMARY KEY (k))")
     run(other, f"CREATE TABLE t ({columns}, PRIMARY KEY (k))")
     update = "ON DUPLICATE KEY UPDATE"
     for statement in (

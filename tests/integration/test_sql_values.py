@@ -66,6 +66,7 @@ def db(c):
     c.sql("DROP DATABASE IF EXISTS d FORCE")
     c.sql("CREATE DATABASE d")
     with connect(c.coordinators[0], database="d", autocommit=True, local_infile=True) as db:
+        db.decoders.pop(pymysql.FIELD_TYPE.TIME)
         yield db
 
 
@@ -83,7 +84,7 @@ def check_cases(db, statement):
             assert expected is BAD, (column, value, error)
             continue
         ((stored,),) = query(db, f"SELECT {column} FROM t WHERE k = {k}")
-        if isinstance(stored, bytes) and not isinstance(expected, bytes):  # MariaDB's BIT
+        if isinstance(stored, bytes) and not isinstance(expected, bytes):  # a BIT
             stored = int.from_bytes(stored, "big")
         assert stored == expected, (column, value)
 
@@ -205,7 +206,7 @@ def test_a_select_does_not_store_bits_as_digits(db):
         assert error_of(query, db, f"INSERT INTO t SELECT {values}") == REFUSED
     query(db, "INSERT INTO t SELECT '1', CAST(0x31 AS INT)")
     query(db, "INSERT INTO t SELECT NULL, NULL")
-    assert query(db, "SELECT * FROM t ORDER BY i") == [(None, None), (1, 49)]
+    assert query(db, "SELECT * FROM t ORDER BY i") == [(None, None), (1, b"1")]
 
 
 def test_a_year_is_not_generated(db):

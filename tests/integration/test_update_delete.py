@@ -116,7 +116,7 @@ def test_matches_mariadb(cluster, mariadb):
     merge_on_write = "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')"
     differences = []
     for model, statements, flags in [
-        (f"UNIQUE KEY(k) {RANGES}", UPDATES + DELETES, 0),
+        (f"UNIQUE KEY(k) {RANGES} PROPERTIES ('dialect' = 'mysql')", UPDATES + DELETES, 0),
         (f"UNIQUE KEY(k) {merge_on_write}", UPDATES[:4], CLIENT.FOUND_ROWS),
         (f"DUPLICATE KEY(k) {RANGES}", DELETES, 0),
         ("DUPLICATE KEY(k)", DELETES, 0),

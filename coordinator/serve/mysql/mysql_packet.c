@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/catalog/declared_type.h"
 
 enum {
     CLIENT_LONG_PASSWORD = 1 << 0,
@@ -277,7 +278,37 @@ void mysql_write_eof(struct mysql_writer *out, struct mysql_status status)
 /* ---- Columns ---- */
 
 enum { DECIMALS_FLOATING = 31, UTF8_CHAR_BYTES = 4 };
-enum { FLAG_BLOB = 16, FLAG_UNSIGNED = 32, FLAG_BINARY = 128 };
+enum { FLAG_BLOB = 16, FLAG_UNSIGNED = 32, FLAG_BINARY = 128, FLAG_ENUM = 256, FLAG_SET = 2048 };
+/* Further values of column_type.kind. */
+enum {
+    KIND_UNSIGNED_BIGINT = TYPE_KIND_LAST + 1,
+    KIND_TIMESTAMP,
+    KIND_ENUM,
+    KIND_SET,
+    KIND_TIME,
+    KIND_BIT
+};
+
+struct column_type mysql_type_of(const struct sql_column *column)
+{
+    static const uint8_t KINDS[] = {[MYSQL_FORM_UNSIGNED_BIGINT] = KIND_UNSIGNED_BIGINT,
+
+                                    [MYSQL_FORM_TIMESTAMP] = KIND_TIMESTAMP,
+                                    [MYSQL_FORM_ENUM] = KIND_ENUM,
+                                    [MYSQL_FORM_SET] = KIND_SET};
+    const unsigned form = column->mysql_form;
+    struct column_type type = {column->kind, column->precision, column->scale, column->length};
+
+    if (form == MYSQL_FORM_BOOLEAN) /* drivers take a width of 1 for a boolean */
+        type.precision = 1;
+    else if (form < sizeof KINDS && KINDS[form] != 0)
+        type.kind = KINDS[form];
+    else if (form >= MYSQL_FORM_TIME && form - MYSQL_FORM_TIME <= DATETIME_SCALE_MAX)
+        type = (struct column_type){.kind = KIND_TIME, .scale = (uint8_t)(form - MYSQL_FORM_TIME)};
+    else if (form > MYSQL_FORM_BIT && form <= MYSQL_FORM_BIT + 64)
+        type = (struct column_type){.kind = KIND_BIT, .length = form - MYSQL_FORM_BIT};
+    return type;
+}
 
 struct field {
     enum mysql_field_type type;
@@ -299,6 +330,7 @@ static struct field field_of(struct column_type type)
     case TYPE_INT:
         return (struct field){FIELD_LONG, 11, 0};
     case TYPE_BIGINT:
+    case KIND_UNSIGNED_BIGINT:
         return (struct field){FIELD_LONGLONG, 20, 0};
     case TYPE_FLOAT:
         return (struct field){FIELD_FLOAT, 12, DECIMALS_FLOATING};
@@ -310,6 +342,14 @@ static struct field field_of(struct column_type type)
         return (struct field){FIELD_DATE, 10, 0};
     case TYPE_DATETIME:
         return (struct field){FIELD_DATETIME, 19 + point + type.scale, type.scale};
+    case KIND_TIMESTAMP:
+        return (struct field){FIELD_TIMESTAMP, 19 + point + type.scale, type.scale};
+    case KIND_TIME:
+        return (struct field){FIELD_TIME, 10 + point + type.scale, type.scale};
+    case KIND_BIT:
+        return (struct field){FIELD_BIT, type.length, 0};
+    case KIND_ENUM:
+    case KIND_SET:
     case TYPE_CHAR:
         return (struct field){FIELD_STRING, type.length, 0};
     case TYPE_VARCHAR:
@@ -332,6 +372,7 @@ void mysql_write_column_count(struct mysql_writer *out, size_t count)
     struct buf payload = BUF_INIT;
 
     buf_clear(&out->types);
+    out->has_bit_columns = false;
     append_length(&payload, count);
     mysql_write_buf(out, &payload);
 }
@@ -342,9 +383,11 @@ static struct buf column_definition(const char *db, const char *table, struct sl
     struct field field = field_of(type);
     bool is_text =
         type.kind != TYPE_VARBINARY && (field.type == FIELD_JSON || field.type >= FIELD_BLOB);
-    bool is_binary =
-        type.kind == TYPE_VARBINARY || field.type == FIELD_DATE || field.type == FIELD_DATETIME;
-    bool is_unsigned = type.kind == TYPE_INT && type.precision == MYSQL_UNSIGNED_INT.precision;
+    bool is_binary = type.kind == TYPE_VARBINARY || field.type == FIELD_DATE ||
+                     field.type == FIELD_DATETIME || field.type == FIELD_TIMESTAMP ||
+                     field.type == FIELD_TIME;
+    bool is_unsigned = (type.kind == TYPE_INT && type.precision == MYSQL_UNSIGNED_INT.precision) ||
+                       type.kind == KIND_UNSIGNED_BIGINT || type.kind == KIND_BIT;
     bool is_blob = field.type == FIELD_JSON || field.type == FIELD_BLOB;
     struct buf payload = BUF_INIT;
 
@@ -360,7 +403,9 @@ static struct buf column_definition(const char *db, const char *table, struct sl
     buf_append_u8(&payload, (uint8_t)field.type);
     /* MariaDB also marks text with a bytewise collation as binary, which some drivers then do not decode. */
     buf_append_u16le(&payload, (is_binary ? FLAG_BINARY : 0) | (is_blob ? FLAG_BLOB : 0) |
-                                   (is_unsigned ? FLAG_UNSIGNED : 0));
+                                   (is_unsigned ? FLAG_UNSIGNED : 0) |
+                                   (type.kind == KIND_ENUM ? FLAG_ENUM : 0) |
+                                   (type.kind == KIND_SET ? FLAG_SET : 0));
     buf_append_u8(&payload, field.decimals);
     buf_append_u16le(&payload, 0); /* reserved */
     return payload;
@@ -370,8 +415,8 @@ void mysql_write_column(struct mysql_writer *out, struct slice name, struct colu
 {
     struct buf payload = column_definition("", "", name, type);
 
-    if (out->has_binary_rows)
-        buf_append(&out->types, &type, sizeof type);
+    out->has_bit_columns |= type.kind == KIND_BIT;
+    buf_append(&out->types, &type, sizeof type);
     TG_CHECK_MEMORY(out->types.err == 0);
     mysql_write_buf(out, &payload);
 }
@@ -427,6 +472,45 @@ static void append_date(struct buf *out, uint32_t date, uint64_t us_of_day)
         buf_append_u32le(out, us);
 }
 
+static bool append_time(struct buf *out, struct slice text)
+{
+    int64_t time;
+
+    if (!declared_time_parse(text, &time))
+        return false;
+    const uint64_t size = (uint64_t)(time < 0 ? -time : time);
+    const uint32_t us = (uint32_t)(size % 1000000), seconds = (uint32_t)(size / 1000000);
+
+    buf_append_u8(out, us > 0 ? 12 : 8);
+    buf_append_u8(out, time < 0);
+    buf_append_u32le(out, seconds / 86400);
+    buf_append_u8(out, (uint8_t)(seconds / 3600 % 24));
+    buf_append_u8(out, (uint8_t)(seconds / 60 % 60));
+    buf_append_u8(out, (uint8_t)(seconds % 60));
+    if (us > 0)
+        buf_append_u32le(out, us);
+    return true;
+}
+
+/* For BIT and BIGINT UNSIGNED. A BIT is a big-endian string, also in a text row. */
+static bool append_unsigned(struct buf *out, struct column_type type, struct slice text)
+{
+    union type_value value;
+
+    if (type_parse((struct column_type){.kind = TYPE_LARGEINT}, (const char *)text.data, text.len,
+                   NULL, &value) != TYPE_PARSED)
+        return false;
+    if (type.kind != KIND_BIT) {
+        buf_append(out, value.bytes, sizeof(uint64_t));
+        return true;
+    }
+    uint32_t bytes = (type.length + 7) / 8;
+    append_length(out, bytes);
+    while (bytes > 0)
+        buf_append_u8(out, value.bytes[--bytes]);
+    return true;
+}
+
 static bool append_binary(struct buf *out, struct column_type type, struct slice text)
 {
     const enum mysql_field_type field = field_of(type).type;
@@ -436,11 +520,17 @@ static bool append_binary(struct buf *out, struct column_type type, struct slice
         mysql_append_text(out, text);
         return true;
     }
+    if (type.kind == KIND_TIME)
+        return append_time(out, text);
+    if (type.kind == KIND_TIMESTAMP)
+        type.kind = TYPE_DATETIME;
+    if (type.kind > TYPE_KIND_LAST)
+        return append_unsigned(out, type, text);
     if (type_parse(type, (const char *)text.data, text.len, NULL, &value) != TYPE_PARSED)
         return false;
     if (field == FIELD_DATE)
         append_date(out, (uint32_t)value.i32, 0);
-    else if (field == FIELD_DATETIME)
+    else if (type.kind == TYPE_DATETIME)
         append_date(out, type_datetime_date(value.i64), type_datetime_us(value.i64));
     else
         buf_append(out, value.bytes, type_width(type));
@@ -455,19 +545,24 @@ bool mysql_write_row(struct mysql_writer *out, struct slice row)
     struct buf payload = BUF_INIT;
     struct cursor in;
 
-    if (!out->has_binary_rows) {
+    if (!out->has_binary_rows && !out->has_bit_columns) {
         mysql_write_packet(out, row);
         return true;
     }
-    for (size_t bit = 0; bit < FIRST_NULL_BIT + count; bit += 8)
+    for (size_t bit = 0; out->has_binary_rows && bit < FIRST_NULL_BIT + count; bit += 8)
         buf_append_u8(&payload, 0);
     cursor_init(&in, row.data, row.len);
     for (size_t i = 0; i < count && in.err == 0 && payload.err == 0; i++) {
         const size_t bit = FIRST_NULL_BIT + i;
         struct slice text;
+        const bool is_null = !mysql_cell_decode(&in, &text);
 
-        if (!mysql_cell_decode(&in, &text))
+        if (is_null && out->has_binary_rows)
             payload.data[bit / 8] |= (uint8_t)(1 << bit % 8);
+        else if (is_null)
+            mysql_append_null(&payload);
+        else if (in.err == 0 && !out->has_binary_rows && types[i].kind != KIND_BIT)
+            mysql_append_text(&payload, text);
         else if (in.err == 0 && !append_binary(&payload, types[i], text))
             cursor_fail(&in, TG_CORRUPT);
     }

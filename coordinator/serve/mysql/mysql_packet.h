@@ -51,6 +51,7 @@ enum mysql_field_type {
     FIELD_TIME = 11,
     FIELD_DATETIME = 12,
     FIELD_YEAR = 13,
+    FIELD_BIT = 16,
     FIELD_JSON = 245,
     FIELD_NEWDECIMAL = 246,
     FIELD_TINY_BLOB = 249, /* the first of four sizes */
@@ -92,7 +93,8 @@ struct mysql_writer {
     bool has_failed;       /* set by mysql_write_error */
     bool has_more_results; /* is added to every status */
     bool has_binary_rows;
-    struct buf types; /* of the columns of binary rows; the owner closes it */
+    bool has_bit_columns;
+    struct buf types; /* of the columns of the result; the owner closes it */
 };
 
 struct mysql_status {
@@ -135,11 +137,7 @@ void mysql_write_field(struct mysql_writer *out, const char *db, const char *tab
 /* Only for mysql_write_column with text rows. */
 #define MYSQL_UNSIGNED_INT ((struct column_type){.kind = TYPE_INT, .precision = 10})
 
-static inline struct column_type mysql_type_of(const struct sql_column *column)
-{
-    if (column->mysql_int == MYSQL_INT_BOOLEAN) /* drivers take a width of 1 for a boolean */
-        return (struct column_type){.kind = column->kind, .precision = 1};
-    return (struct column_type){column->kind, column->precision, column->scale, column->length};
-}
+/* Only for mysql_write_column: the result may have a kind that only MySQL knows. */
+struct column_type mysql_type_of(const struct sql_column *column);
 
 #endif

@@ -142,6 +142,26 @@ static int check_booleans(struct op_call *call, struct tg_errmsg *msg)
     return 0;
 }
 
+static void omit_level_3_of_column(struct schema_column *column)
+{
+    column->is_normalized = column->is_unique = false;
+    column->has_zero_default &= column->nullable; /* otherwise it equals having no default */
+}
+
+/* Until the level rises, a definition is stored as 0.2.0 stored it. */
+static void omit_level_3(struct statement *stmt, struct command *command)
+{
+    if (command->type == COMMAND_CREATE_TABLE) {
+        command->create_table.schema.dialect = TABLE_DIALECT_IMPLIED;
+        for (uint32_t i = 0; i < stmt->schema.column_count; i++)
+            omit_level_3_of_column(&stmt->schema.columns[i]);
+    }
+    for (uint32_t i = 0; i < stmt->change.count; i++)
+        omit_level_3_of_column(&stmt->change.list[i].column);
+    for (uint32_t i = 0; i < stmt->indexes.count; i++)
+        stmt->indexes.list[i].is_unique = false;
+}
+
 /* Returns TG_BUSY if the command has to wait for others that grow the state. */
 static int propose(struct op_call *call, struct command *command, struct tg_errmsg *msg)
 {
@@ -150,6 +170,8 @@ static int propose(struct op_call *call, struct command *command, struct tg_errm
                        command->type == COMMAND_PARTITION_ADD || call->stmt.indexes.count > 0;
     int err = check_booleans(call, msg);
 
+    if (op_state(call)->feature_level < 3)
+        omit_level_3(&call->stmt, command);
     if (err == 0 && grows)
         err = op_begin_growth(call, msg);
     if (err == 0)
@@ -178,6 +200,8 @@ static int alter_columns(struct op_call *call, struct tg_errmsg *msg)
     if (err != 0 || (err = catalog_find_table(database, call->table, &table, msg)) != 0)
         return err;
     ddl_alter_choose_dialect(&call->stmt, &table->schema);
+    /* Before level 3, only a change that depends on it has the flag, and is refused. */
+    call->stmt.change.follows_dialect |= op_state(call)->feature_level >= 3;
     build_alter_schema(call, &command);
     return propose(call, &command, msg);
 }

@@ -87,8 +87,8 @@ static bool have_same_offsets(const struct time_zone *a, const struct time_zone 
     return true;
 }
 
-/* A TIMESTAMP becomes a DATETIME, whose values readers take for times in the cluster's zone. A session in
- * another zone, such as that of a dump, would fill it with other times than it means. */
+/* Writes convert the values of a TIMESTAMP, but nothing converts its literal default, or the stored
+ * values of a column that becomes one. */
 static int check_timestamp(const struct op_call *call, struct tg_errmsg *msg)
 {
     const char *cluster_name = op_state(call)->time_zone;
@@ -100,13 +100,12 @@ static int check_timestamp(const struct op_call *call, struct tg_errmsg *msg)
     if (err == 0)
         err = time_zone_open_recorded(call->time_zone, &session, msg);
     if (err == 0 && !have_same_offsets(&cluster, &session))
-        err =
-            tg_fail(msg, TG_UNSUPPORTED,
-                    "column '%s' cannot be a TIMESTAMP, because its values would not be converted "
-                    "from the session's time zone %.48s to the cluster's, %.48s; declare it as "
-                    "DATETIME, or write the values in the cluster's zone, as a dump does with "
-                    "--skip-tz-utc if its server has that zone",
-                    call->stmt.timestamp_column, session.name, cluster.name);
+        err = tg_fail(
+            msg, TG_UNSUPPORTED,
+            "the default or the stored values of TIMESTAMP column '%s' would not be converted "
+            "from the session's time zone %.48s to the cluster's, %.48s; run the statement "
+            "in the cluster's zone",
+            call->stmt.timestamp_column, session.name, cluster.name);
     time_zone_close(&cluster);
     time_zone_close(&session);
     return err;

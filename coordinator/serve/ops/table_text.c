@@ -85,6 +85,7 @@ static void print_column(const struct schema *schema, const struct schema_column
     buf_append_str(out, column->nullable ? " NULL" : " NOT NULL");
     switch ((enum schema_default)column->default_kind) {
     case DEFAULT_NONE:
+        print_default(column, ddl_default_text(column), mysql, out);
         break;
     case DEFAULT_TEXT:
         print_default(column, column->default_text, mysql, out);
@@ -106,7 +107,9 @@ static void print_column(const struct schema *schema, const struct schema_column
     if (has_rule && mysql)
         buf_printf(out, " %s", column_rule_name(column->rule));
     if (column->mysql_type != NULL) /* the rest of the statement is in Doris's dialect */
-        buf_append_str(out, " MYSQL");
+        buf_append_str(out, column->is_normalized ? " MYSQL NORMALIZED" : " MYSQL");
+    if (column->is_unique)
+        buf_append_str(out, " UNIQUE UNINDEXED");
 }
 
 static void print_key(const char *keywords, const struct schema *schema, bool mysql,
@@ -136,7 +139,7 @@ static void print_indexes(const struct table *table, bool mysql, struct buf *out
 
         if (!index_applies(index, &table->schema))
             continue;
-        buf_append_str(out, mysql ? ",\n  KEY " : ",\n  INDEX ");
+        buf_printf(out, ",\n  %s%s ", index->is_unique ? "UNIQUE " : "", mysql ? "KEY" : "INDEX");
         ascii_backquote(index->name, out);
         buf_append_str(out, " (");
         ddl_index_print_terms(index, &table->schema, out);
@@ -251,6 +254,9 @@ void table_text_print_properties(const struct table *table, struct buf *out)
     buf_printf(out, "\"write_quorum\" = \"%s\"", table->write_all ? "all" : "majority");
     buf_printf(out, ",\n\"concurrency\" = \"%s\"", table->occ ? "occ" : "nbcc");
     print_key_properties(&table->schema, out);
+    if (table->schema.dialect != TABLE_DIALECT_IMPLIED)
+        buf_printf(out, ",\n\"dialect\" = \"%s\"",
+                   table->schema.dialect == TABLE_DIALECT_MYSQL ? "mysql" : "doris");
     print_ttl(table, out);
     if (table->retention.clustering_loads == CLUSTERING_OFF)
         buf_append_str(out, ",\n\"clustering_loads\" = \"off\"");

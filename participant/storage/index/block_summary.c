@@ -164,6 +164,8 @@ uint64_t index_fingerprint(const struct index_def *index, const struct schema *s
         hash = mix(hash, type, sizeof type);
         if (declared_type_is_time(column)) /* it compares differently than its text */
             hash = mix(hash, "time", strlen("time"));
+        if (declared_type_is_uuid(column))
+            hash = mix(hash, "uuid", strlen("uuid"));
         if (column->has_initial)
             hash = mix(hash, column->initial.data, column->initial.len);
     }

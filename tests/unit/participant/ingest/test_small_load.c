@@ -191,6 +191,24 @@ static void test_what_may_block_needs_a_worker(void **state)
     teardown(&f);
 }
 
+static void test_many_members_need_a_worker(void **state)
+{
+    struct buf type = BUF_INIT;
+    struct fixture f;
+    (void)state;
+    setup(&f, KEY_DUPLICATE, 1, "k INT, v STRING", 1);
+    for (int bytes = 10; bytes <= 10000; bytes *= 1000) {
+        buf_clear(&type);
+        buf_printf(&type, "set('%0*d','z')", bytes, 0);
+        free(f.world.schema.columns[1].mysql_type);
+        f.world.schema.columns[1].mysql_type = strdup(buf_cstr(&type));
+        assert_int_equal(compare_with_loop(&f, "", "1\tz\n"), bytes == 10);
+        check_counts(&f, 1, 1, 0);
+    }
+    buf_close(&type);
+    teardown(&f);
+}
+
 /* Only the first load of a transaction shares one block among its tablets. */
 static void make_second_load(struct msg_txn_begin_reply *plan)
 {
@@ -518,6 +536,7 @@ int main(void)
         cmocka_unit_test(test_loop_writes_the_same_rows),
         cmocka_unit_test(test_worker_repeats_with_the_rules_of_the_table),
         cmocka_unit_test(test_what_may_block_needs_a_worker),
+        cmocka_unit_test(test_many_members_need_a_worker),
         cmocka_unit_test(test_long_work_needs_a_worker),
         cmocka_unit_test(test_loop_awaits_the_seals),
         cmocka_unit_test(test_small_load_waits_for_its_turn),

@@ -20,7 +20,10 @@ static void check(const char *text, const char *expected)
         {.name = "k", .type = type, .is_key = true},
         {.name = "v", .type = type, .default_kind = DEFAULT_TEXT, .default_text = "3"},
         {.name = "seq", .type = type, .nullable = true, .rule = RULE_SEQUENCE}};
-    const struct schema schema = {.column_count = COLUMNS, .key_count = 1, .columns = columns};
+    const struct schema schema = {.column_count = COLUMNS,
+                                  .key_count = 1,
+                                  .columns = columns,
+                                  .dialect = TABLE_DIALECT_MYSQL};
     struct sql_context ctx = {.session = &(struct sql_session){.db = "d"}};
     struct sql_statement statement;
     struct vector vectors[COLUMNS];

@@ -1,0 +1,341 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What MySQL's types, a table's dialect and a session's time zone mean for the stored values."""
+
+import subprocess
+from datetime import datetime, timedelta
+
+import mysql.connector
+import pymysql
+import pytest
+
+import tide
+from mysql_client import connect, query
+from test_backup import backup
+from test_mysql_ddl import check_round_trip, stored_types
+from test_time_zones import offsets
+
+UUID = "aaaaaaaa-0000-4000-8000-00000000000b"
+
+
+@pytest.fixture(scope="module")
+def c():
+    with tide.Cluster(1, 1) as c:
+        yield c
+
+
+@pytest.fixture
+def db(c):
+    c.sql("DROP DATABASE IF EXISTS d FORCE")
+    c.sql("CREATE DATABASE d")
+    with connect(c.coordinators[0], database="d", autocommit=True, local_infile=True) as db:
+        yield db
+
+
+def run(db, script):
+    """The first column of the last statement."""
+    for statement in script.split(";"):
+        rows = query(db, statement)
+    return [row[0] for row in rows]
+
+
+def refuse(db, message, script):
+    for statement in script.split(";"):
+        with pytest.raises(pymysql.Error, match=message):
+            query(db, statement)
+            pytest.fail(statement)
+
+
+def stored(c, column):
+    return [value for (value,) in c.sql(f"SELECT {column} FROM t ORDER BY k", "d")["data"]]
+
+
+def test_times_of_two_zones_never_meet(c, db, tmp_path):
+    (tmp_path / "f").write_text("3\n")
+    run(
+        db,
+        f"""CREATE TABLE t (k INT PRIMARY KEY, seen DATETIME DEFAULT NOW(), plain DATETIME,
+            ts TIMESTAMP NULL);
+        CREATE VIEW v (a, b) AS SELECT k, seen FROM t;
+        SET time_zone = '+02:00'; SET @now = now();
+        INSERT INTO t (k, seen) VALUES (1, now()), (2, DEFAULT);
+        LOAD DATA LOCAL INFILE '{tmp_path}/f' INTO TABLE t (k) SET seen = now();
+        UPDATE t SET plain = now(), seen = greatest(seen, now()) WHERE seen > '2000-01-01'""",
+    )
+    refuse(
+        db,
+        "in its table's time zone",
+        """DELETE FROM t WHERE seen < now() - INTERVAL 1 HOUR;
+        DELETE FROM t WHERE CAST(seen AS DATE) < curdate(); DELETE FROM t WHERE seen < @now;
+        DELETE FROM t WHERE seen < '2024-01-01T00:00:00Z'; DELETE FROM t WHERE seen = ts;
+        UPDATE t SET plain = now(), seen = plain; UPDATE t SET ts = seen;
+        INSERT INTO t (k, seen) SELECT 4, now(); INSERT INTO t (k, seen) VALUES (4, @now);
+        SELECT unix_timestamp(seen) FROM t; SELECT a FROM v WHERE b < now();
+        SELECT datediff(now(), max(seen)) FROM t; SELECT now() > (SELECT max(seen) FROM t);
+        SELECT seen s FROM t GROUP BY s HAVING s < now()""",
+    )
+    assert (
+        c.participants[0].get("/api/d/t/_scan?columns=k&timezone=-02:00&where=seen<now()").status
+        == 400
+    )
+    assert (offsets(c, "t"), offsets(c, "t", "plain")) == ([0] * 3, [2] * 3)
+    assert run(
+        db,
+        """SELECT k, seen, now() FROM t WHERE plain <= now() AND seen <= utc_timestamp()
+        AND seen <= convert_tz(now(), '+02:00', 'UTC') ORDER BY seen, k""",
+    ) == [1, 2, 3]
+    assert run(db, "SET time_zone = '+00:00'; SELECT count(*) FROM t WHERE seen <= now()") == [3]
+
+
+@pytest.mark.parametrize("clause", ["", "ENGINE=OLAP"])
+def test_a_timestamp_is_an_instant(c, db, clause, tmp_path):
+    noon, local = "2024-01-01 12:00:00", "2024-01-01 14:00:00"
+    (tmp_path / "f").write_text(f"4\t{local}\n")
+    run(
+        db,
+        f"""CREATE TABLE t (k INT PRIMARY KEY, at TIMESTAMP NULL DEFAULT '{noon}',
+            seen TIMESTAMP DEFAULT NOW() ON UPDATE NOW()) {clause};
+        SET time_zone = '+02:00';
+        INSERT INTO t VALUES (1, '{local}', now()), (2, DEFAULT, DEFAULT), (9, NULL, NULL);
+        BEGIN; INSERT INTO t (k) VALUES (3); COMMIT;
+        LOAD DATA LOCAL INFILE '{tmp_path}/f' INTO TABLE t (k, at);
+        UPDATE t SET at = '{local}' WHERE k = 9""",
+    )
+    zone = {"timezone": "+02:00"}
+    c.load_ok("t", f"5\t{local}\n6\t{noon}Z", zone | {"columns": "k,at", "where": "hour(at) = 14"})
+    c.load_ok("t", "7", zone | {"columns": "k,at=from_unixtime(1704110400),seen=now()"})
+    c.load_ok("t", '{"k": 8}', zone | {"format": "json"})
+    assert (stored(c, "at"), offsets(c, "t")) == ([noon] * 9, [0] * 9)
+    assert run(db, f"SELECT hour(at) FROM t WHERE at = '{local}'") == [14] * 9
+    assert c.participants[0].get("/api/d/t/_scan?timezone=-02:00").status == 400
+    assert len(c.scan("t", "&timezone=-02:00&columns=k")) == len(c.scan("t", "&timezone=UTC")) == 9
+    run(db, f"CREATE TABLE u AS SELECT k, at FROM t; DELETE FROM u WHERE k > 1 AND at = '{local}'")
+    assert c.scan("u") == [["1", noon]]
+
+
+@pytest.mark.slow
+def test_a_dump_has_its_timestamps_in_utc(cluster):
+    c = cluster()
+    c.sql("SET GLOBAL time_zone = 'Europe/Berlin'")
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE TABLE d.t (k TIMESTAMP, d DATETIME DEFAULT NOW(), b BIT(9), t TIME, s SET('a'))")
+    row = ["2024-07-01 14:00:00", "2024-07-01 14:00:00", "258", "-01:00:00", "a"]
+    c.load_ok("t", "\t".join(row))
+    host, port = tide.split_address(c.coordinators[0].mysql)
+    options = ["--no-defaults", f"-h{host}", f"-P{port}", "-uroot", "d"]
+    dump = subprocess.check_output(["mariadb-dump", *options])
+    assert b"'2024-07-01 12:00:00','2024-07-01 14:00:00'" in dump
+    subprocess.run(["mariadb", *options], input=dump, check=True)
+    assert c.scan("t") == [row]
+
+
+@pytest.mark.long
+def test_a_timestamp_survives_daylight_saving_time(c, db):
+    times = ["2024-10-27 00:30:00", "2024-10-27 01:30:00"]  # both 02:30 in Berlin
+    run(
+        db,
+        """CREATE TABLE t (k TIMESTAMP PRIMARY KEY, a TIMESTAMP NULL, n INT)
+            PARTITION BY RANGE(k) (FROM ('2024-10-27') TO ('2024-10-28') INTERVAL 1 HOUR)
+            DISTRIBUTED BY HASH(k) BUCKETS 6;
+        SET time_zone = 'Europe/Berlin';
+        INSERT INTO t (k) VALUES ('2024-10-27 02:30:00'), ('2024-10-27 05:00:00')""",
+    )
+    c.load_ok("t", times[1], {"columns": "k"})
+    run(db, "DELETE FROM t WHERE k = '2024-10-27 05:00:00'; UPDATE t SET a = k, n = hour(k)")
+    assert (stored(c, "k"), stored(c, "a"), stored(c, "n")) == (times, times, [2, 2])
+    refuse(db, "no unique local time", "CREATE TABLE u AS SELECT k FROM t")
+    refuse(
+        db,
+        "skips",
+        """UPDATE t SET a = '2024-03-31 02:30:00';
+        INSERT INTO t VALUES ('2024-10-27 05:00:00', '2024-03-31 02:30:00', 0)""",
+    )
+    run(db, "BEGIN; INSERT INTO t (k) VALUES ('2024-10-27 06:00:00')")
+    refuse(
+        db,
+        "COMMIT",
+        "DELETE FROM t WHERE k = '2024-10-27 06:00:00'",
+    )
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "CREATE TABLE t ({}, code INT UNIQUE)",
+        "CREATE TABLE t ({}, code SERIAL)",
+        "CREATE TABLE t ({}, code INT); CREATE UNIQUE INDEX i ON t (code)",
+        "CREATE TABLE t ({}, code INT); ALTER TABLE t ADD CONSTRAINT i UNIQUE (code)",
+        "CREATE TABLE t ({}); ALTER TABLE t ADD code INT UNIQUE",
+    ],
+)
+def test_an_upsert_cannot_rely_on_unique(c, db, script):
+    key = "k INT PRIMARY KEY" + ("" if "SERIAL" in script else " AUTO_INCREMENT")
+    run(db, script.format(key) + "; CREATE TABLE u LIKE t")
+    check_round_trip(c, db, "t")
+    refuse(
+        db,
+        "is not enforced",
+        """REPLACE INTO u VALUES (2, 1);
+        INSERT INTO t VALUES (NULL, 1) ON DUPLICATE KEY UPDATE code = VALUES(code)""",
+    )
+
+
+def test_an_upsert_ignores_other_indexes(db):
+    assert run(
+        db,
+        """CREATE TABLE t (n INT, k INT KEY, KEY (n), UNIQUE (n, k));
+        REPLACE INTO t VALUES (1, 1), (2, 1); SELECT n FROM t""",
+    ) == [2]
+
+
+@pytest.mark.parametrize(
+    "kind, given, value",
+    [
+        ("UUID", UUID.upper().replace("-", ""), UUID),
+        ("SET('b', 'a', 'c')", "a,b,a", "b,a"),
+        ("CHAR(3)", "a ", "a"),
+        ("BINARY(2)", "0x61", "0x6100"),
+    ],
+)
+def test_one_spelling_is_stored(c, db, kind, given, value):
+    a, b = (text if "BINARY" in kind else f"'{text}'" for text in (given, value))
+    run(
+        db,
+        f"""CREATE TABLE t (k {kind} PRIMARY KEY, at DATETIME ON UPDATE NOW());
+        REPLACE INTO t (k) VALUES ({a}), ({b})""",
+    )
+    c.load_ok("t", given, {"columns": "k"})
+    run(db, f"ALTER TABLE t ADD v {kind} DEFAULT {a}; UPDATE t SET k = {a}, v = {a}")
+    assert (stored(c, "k"), stored(c, "v"), stored(c, "at")) == ([value], [value], [None])
+    assert (
+        c.participants[0]
+        .get("/api/d/t/_get?key=" + given.replace(" ", "%20").replace(",", "%2C"))
+        .body
+    )
+    check_round_trip(c, db, "t")
+
+
+def test_a_uuid_equals_all_its_spellings(c, db):
+    upper = f"'{UUID.upper()}'"
+    run(
+        db,
+        f"""CREATE TABLE t (k UUID, s STRING) UNIQUE KEY(k);
+        INSERT INTO t VALUES ('{UUID}', {upper})""",
+    )
+    for where in f"k={upper}", f"k in('x',{upper})", "s=k", f"ifnull(k,'')={upper}":
+        assert run(db, f"SELECT k FROM (SELECT * FROM t) x WHERE {where} ORDER BY k") == [UUID]
+        assert len(c.scan("t", "&where=" + where.replace(" ", "%20"))) == 1
+    assert run(db, f"SELECT max(k) = {upper} FROM t") == [1]
+    assert run(db, "SELECT count(*) FROM t WHERE k IN (SELECT s FROM t)") == [1]
+
+
+def test_an_older_column_keeps_its_spellings(c, db):
+    assert run(
+        db,
+        f"""CREATE TABLE t (k uuid MYSQL, n INT) UNIQUE KEY(k);
+        INSERT INTO t VALUES ('{UUID}', 1), (upper('{UUID}'), 2); ALTER TABLE t MODIFY k UUID;
+        UPDATE t SET n = n * 10; DELETE FROM t WHERE k = upper('{UUID}'); SELECT n FROM t""",
+    ) == [10]
+    check_round_trip(c, db, "t")
+
+
+@pytest.mark.parametrize(
+    "clause, expected", [("", (2, 59, 59, 1, 0, 2)), ("ENGINE=OLAP", (0, 59, 10, 0, 1, 1.5))]
+)
+def test_writes_follow_the_dialect(db, clause, expected):
+    run(
+        db,
+        f"""CREATE TABLE t (k BIGINT AUTO_INCREMENT PRIMARY KEY, lat INT, lon INT,
+            at DATETIME DEFAULT NOW() ON UPDATE NOW(), n INT DEFAULT 1, d DECIMAL) {clause};
+        ALTER TABLE t MODIFY at DATETIME, CHANGE n m INT;
+        INSERT INTO t (k, lat, lon, at, d) SELECT 0, 10, 59, NULL, 1.5 UNION SELECT 1, 0, 0, NULL, 0;
+        UPDATE t SET lat = lon, lon = lat""",
+    )
+    assert query(db, "SELECT k, lat, lon, at IS NULL, m <=> 1, d FROM t WHERE k <> 1") == [expected]
+
+
+@pytest.mark.long
+def test_definitions_survive_changes_and_backups(c, db, tmp_path):
+    run(
+        db,
+        """CREATE TABLE a (k LARGEINT, s STRING); CREATE TABLE b (k ENUM('a')) ENGINE=OLAP;
+        CREATE TABLE c (k LARGEINT PRIMARY KEY, n INT); ALTER TABLE c DROP n;
+        CREATE TABLE d (k LARGEINT) ENGINE=OLAP; ALTER TABLE d ADD t TIME;
+        CREATE TABLE e AS SELECT * FROM b; CREATE TABLE f LIKE a;
+        CREATE TABLE t (k UUID PRIMARY KEY, n INT UNIQUE)""",
+    )
+    backup(c.address(), "create", tmp_path / "b", "-D", "d")
+    c.sql("DROP DATABASE d FORCE")
+    backup(c.address(), "restore", tmp_path / "b")
+    for table, length in zip("abcdef", (4, 1, 4, 1, 1, 4), strict=True):
+        query(db, f"ALTER TABLE {table} ADD v VARCHAR(1)")
+        assert stored_types(c, table)["v"] == f"varchar({length})", table
+    refuse(db, "is not enforced", f"REPLACE INTO t VALUES ('{UUID}', 1)")
+    assert run(db, f"INSERT INTO t VALUES (upper('{UUID}'), 1); SELECT k FROM t") == [UUID]
+
+
+@pytest.mark.long
+def test_definitions_before_feature_level_3(cluster):
+    held = cluster(coordinator=["hold_feature_level=true"])
+    with connect(held.coordinators[0], autocommit=True) as db:
+        run(
+            db,
+            """CREATE DATABASE d; USE d; CREATE TABLE u (k LARGEINT);
+            CREATE TABLE t (k UUID PRIMARY KEY, n INT UNIQUE DEFAULT 1, d DATE NOT NULL DEFAULT 0);
+            ALTER TABLE t ADD s CHAR(2) UNIQUE, MODIFY n BIGINT DEFAULT 2;
+            CREATE UNIQUE INDEX i ON t (s)""",
+        )
+        refuse(db, "feature level 3", "ALTER TABLE t MODIFY n BIGINT")
+
+
+@pytest.mark.parametrize("null", ["NULL", "NOT NULL"])
+def test_no_row_gets_a_zero_date(c, db, null):
+    run(
+        db,
+        f"""CREATE TABLE t (k INT KEY, at DATETIME {null} DEFAULT '0000-00-00 00:00:00');
+        INSERT INTO t VALUES (1, '2024-01-01')""",
+    )
+    check_round_trip(c, db, "t")
+    refuse(
+        db,
+        "default",
+        f"""INSERT INTO t (k) VALUES (2); INSERT INTO t VALUES (2, DEFAULT);
+        UPDATE t SET at = DEFAULT; ALTER TABLE t ADD d DATE {null} DEFAULT '0000-00-00'""",
+    )
+    assert stored(c, "at") == ["2024-01-01 00:00:00"]
+
+
+@pytest.mark.parametrize("prepared", [False, True])
+def test_results_have_the_declared_types(c, db, prepared):
+    run(
+        db,
+        """CREATE TABLE t (t TIME(3), at TIMESTAMP, y YEAR, u BIGINT UNSIGNED, e ENUM('a'),
+        b BIT(9), n TIME)""",
+    )
+    host, port = tide.split_address(c.coordinators[0].mysql)
+    row = (
+        timedelta(hours=100, milliseconds=5),
+        datetime(2024, 1, 1, 14),
+        2024,
+        2**64 - 1,
+        "a",
+        258,
+        -timedelta(hours=48),
+    )
+    with mysql.connector.connect(
+        host=host,
+        port=port,
+        user="root",
+        database="d",
+        autocommit=True,
+        time_zone="+02:00",
+        use_pure=True,
+    ) as other:
+        cursor = other.cursor(prepared=prepared)
+        cursor.execute(
+            "INSERT INTO t VALUES (%s, %s, %s, %s, %s, %s, %s)",
+            ("100:00:00.005", *row[1:-1], "-48:00"),
+        )
+        cursor.execute("SELECT *, nullif(n, n) FROM t WHERE at = %s", row[1:2])
+        assert cursor.fetchall() == [(*row[:5], b"\1\2" if prepared else 258, row[6], None)]
+        assert [column[1] for column in cursor.description] == [11, 7, 2, 8, 254, 16, 11, 11]
+    assert run(db, "SELECT b FROM t") == [b"\1\2"]
