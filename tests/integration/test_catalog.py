@@ -292,6 +292,7 @@ def tool(program, node, *args, script=None):
 def test_dump(c, db, mariadb):
     def contents(node):
         with connect(node, database="d", conv={}) as one:
+            query(one, "SET sql_quote_show_create = 1")  # as in a dump, a BIT is then an integer
             return [sorted(query(one, f"SELECT * FROM {name}"), key=repr) for name in tables(c)]
 
     node = c.coordinators[0]
