@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "coordinator/machine/apply/batch.h"
 
@@ -241,7 +242,7 @@ static size_t proposer_take_commands(struct proposer *proposer, struct proposer_
     size_t bytes = 0;
     size_t bytes_max = proposer->batch_bytes_max - PROPOSER_BATCH_OVERHEAD_BYTES;
     uint64_t work = 0;
-    while (proposer_command_ready(proposer, now) && work < BATCH_WORK_MAX &&
+    while (proposer_command_ready(proposer, now) && work < KNOB(BATCH_WORK_MAX) &&
            batch->commands.count < proposer->batch_commands_max &&
            (bytes == 0 || bytes + proposer->waiting.first->encoded_bytes <= bytes_max)) {
         struct consensus_request *request = request_list_take(&proposer->waiting);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
 #include "coordinator/consensus/raft_fsm.h"
@@ -98,6 +99,7 @@ int main(int argc, char **argv)
     if (log_configure("coordinator", options.log_level, options.log_format,
                       err == 0 ? &msg : NULL) != 0)
         err = TG_INVALID;
+    knobs_draw_from_environment();
     config_warn_of_typos(table, coordinator_option_count);
     if (err != 0) {
         config_name_variables(table, coordinator_option_count, &msg);

@@ -13,6 +13,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/codec/msgpack.h"
 #include "formats/iceberg/iceberg_metadata.h"
 #include "formats/iceberg/iceberg_schema.h"
@@ -254,9 +255,9 @@ static int merge_small_files(struct work *w, struct iceberg_partition *p)
             p->files[begin] = file;
         }
     }
-    if (p->file_count - begin < MERGE_FILES)
+    if (p->file_count - begin < KNOB(MERGE_FILES))
         return 0;
-    uint32_t count = MERGE_FILES;
+    uint32_t count = KNOB(MERGE_FILES);
     const int err = lake_files_merge(&w->files, p->files + begin, &count);
     if (err == 0)
         replace_files(w, p, begin, begin + count);

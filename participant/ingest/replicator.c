@@ -13,6 +13,7 @@
 #include "common/base/check.h"
 #include "common/base/cond.h"
 #include "common/base/doris_status.h"
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
 
@@ -521,7 +522,8 @@ static int add_piece(struct replicator *r, uint32_t link_index, uint32_t bucket,
     buf_append(&link->payload, content.data, content.len);
     if (link->payload.err != 0)
         return tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
-    if (link->payload.len < REPLICATOR_MESSAGE_BYTES && link->piece_count < REPLICATE_PIECES_MAX)
+    if (link->payload.len < KNOB(REPLICATOR_MESSAGE_BYTES) &&
+        link->piece_count < REPLICATE_PIECES_MAX)
         return 0;
     if (r->options.holds_pieces)
         return tg_fail(msg, TG_BUSY, DORIS_INTERNAL "the rows need more than one message");
@@ -538,8 +540,8 @@ int replicator_piece(struct replicator *replicator, uint32_t bucket, uint64_t of
 
     r->touched[bucket] = true;
     while (content.len > 0 && err == 0) {
-        size_t len =
-            content.len < REPLICATOR_MESSAGE_BYTES ? content.len : REPLICATOR_MESSAGE_BYTES;
+        size_t len = content.len < KNOB(REPLICATOR_MESSAGE_BYTES) ? content.len
+                                                                  : KNOB(REPLICATOR_MESSAGE_BYTES);
         for (uint32_t i = 0; i < tablet->replica_count && err == 0; i++)
             if (is_target(tablet, i))
                 err = add_piece(r, r->link_of[(size_t)bucket * REPLICAS_MAX + i], bucket, offset,

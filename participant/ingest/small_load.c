@@ -2,6 +2,7 @@
 /* Upper bounds on the work of a load. */
 #include "participant/ingest/small_load.h"
 
+#include "common/base/knob.h"
 #include "participant/ingest/tablet_router.h"
 #include <string.h>
 #include <strings.h>
@@ -71,7 +72,7 @@ static bool has_simple_columns(const struct schema *schema)
 bool small_load_qualifies(const struct load_options *options,
                           const struct msg_txn_begin_reply *plan, uint64_t bytes)
 {
-    return bytes > 0 && bytes <= SMALL_LOAD_BODY_BYTES && has_simple_options(options) &&
+    return bytes > 0 && bytes <= KNOB(SMALL_LOAD_BODY_BYTES) && has_simple_options(options) &&
            has_simple_plan(plan) && has_simple_columns(&plan->schema);
 }
 

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/catalog/row_key.h"
 #include "participant/storage/store/rowset_store.h"
 
@@ -177,7 +178,8 @@ static int complete_oldest(struct tablet_router *r)
 static int flush(struct tablet_router *r, uint32_t bucket)
 {
     const struct tablet_output *output = r->outputs[bucket];
-    const bool on_helper = r->helpers != NULL && output->memtable.memory >= HELPER_BYTES_MIN &&
+    const bool on_helper = r->helpers != NULL &&
+                           output->memtable.memory >= KNOB(HELPER_BYTES_MIN) &&
                            output->memtable.memory <= r->memory_limit / HELPER_LIMIT_DIVISOR;
     int err = 0;
 
@@ -221,7 +223,7 @@ static int append(struct tablet_router *r, uint32_t bucket, const struct vector 
 
     while (err == 0 && count > 0) {
         struct memtable *memtable = &r->outputs[bucket]->memtable;
-        uint32_t space = MEMTABLE_ROWS_MAX - memtable->rows;
+        uint32_t space = KNOB(MEMTABLE_ROWS_MAX) - memtable->rows;
         uint32_t take = count < space ? count : space;
         /* A NULL order always starts at row 0, so a split batch needs an explicit one. */
         if (order == NULL && take < count) {
@@ -232,7 +234,7 @@ static int append(struct tablet_router *r, uint32_t bucket, const struct vector 
         r->memory -= memtable->memory;
         err = memtable_append(memtable, columns, order, take);
         r->memory += memtable->memory;
-        if (err == 0 && memtable->rows == MEMTABLE_ROWS_MAX)
+        if (err == 0 && memtable->rows == KNOB(MEMTABLE_ROWS_MAX))
             err = flush(r, bucket);
         count -= take;
         if (order != NULL)
@@ -286,7 +288,8 @@ static void hash_rows(struct tablet_router *r, const struct row_batch *batch)
      * the golden ratio are spread evenly (Knuth, TAOCP 6.4). */
     for (uint32_t i = 0; i < batch->count; i++)
         r->hashes[batch->selected != NULL ? batch->selected[i] : i] =
-            (r->plan->rowset + (r->rows + i) / MEMTABLE_ROWS_MAX) * UINT64_C(0x9E3779B97F4A7C15);
+            (r->plan->rowset + (r->rows + i) / KNOB(MEMTABLE_ROWS_MAX)) *
+            UINT64_C(0x9E3779B97F4A7C15);
 }
 
 /* Sorts the selected rows by bucket: bucket b's are order[starts[b] .. starts[b + 1]). */

@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/completion.h"
+#include "common/base/knob.h"
 #include "common/base/thread_pool.h"
 
 enum { THREADS_MAX = 8, SMALL_READ_ROWS = 32768 };
@@ -35,7 +36,7 @@ static void start_helpers(const struct worker *w)
     struct parallel_read *p = w->shared;
 
     if (w != p->workers || p->context->helpers == NULL ||
-        (w->rows < SMALL_READ_ROWS && w->stats.rows_examined < SMALL_READ_ROWS))
+        (w->rows < KNOB(SMALL_READ_ROWS) && w->stats.rows_examined < KNOB(SMALL_READ_ROWS)))
         return;
     while (p->worker_count < THREADS_MAX && p->worker_count < p->read->tablet_count &&
            thread_pool_try_run(p->context->helpers, &p->workers[p->worker_count].work) == 0)

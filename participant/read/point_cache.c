@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 
 struct cached_point {
     atomic_uint refs;
@@ -83,7 +84,7 @@ struct cached_point *point_cache_add(struct point_cache *cache,
     if (point->lease.us == 0)
         return NULL;
     take_lease(cache, point->lease, asked_us);
-    if (last < first || bytes > POINT_CACHE_POINT_BYTES)
+    if (last < first || bytes > KNOB(POINT_CACHE_POINT_BYTES))
         return NULL;
     cached = point_cache_share(point, 2);
     cached->request = *request;

@@ -10,6 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/base/clock.h"
+#include "common/base/knob.h"
 #include "common/proto/message.h"
 
 enum { RESOLVE_TIMEOUT_MS = 10000, SHARED_TABLES = 32 };
@@ -192,7 +193,7 @@ static int decode_point(const struct point_call *calls, struct slice response,
                                            &resolved->point, response.len, calls->asked_us);
     } else if (table != NULL) {
         forget_point(table);
-        if (response.len <= POINT_CACHE_POINT_BYTES)
+        if (response.len <= KNOB(POINT_CACHE_POINT_BYTES))
             buf_append(&table->response, response.data, response.len);
         const bool keeps = table->response.len == response.len;
         resolved->shared = point_cache_share(&resolved->point, count + keeps);

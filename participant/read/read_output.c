@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/json.h"
+#include "common/base/knob.h"
 #include "participant/read/arrow_result.h"
 #include "participant/read/parallel_read.h"
 #include "participant/read/sum_parts.h"
@@ -184,7 +185,7 @@ static int run_rows(struct output *out, const struct table_reader_context *conte
         .to = slice_of(out->terms->to.data, out->terms->to.len),
         .condition = &out->terms->condition,
         .stats = &out->stats,
-        .examined_max = out->overflow != NULL ? SMALL_READ_ROWS : 0,
+        .examined_max = out->overflow != NULL ? KNOB(SMALL_READ_ROWS) : 0,
         .limit = request->limit,
         .stop = out->sink->stop,
     };

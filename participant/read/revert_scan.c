@@ -23,6 +23,7 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/base/knob.h"
 #include "common/base/search.h"
 #include "common/catalog/rowset.h"
 #include "participant/read/result_writer.h"
@@ -433,7 +434,7 @@ static int add_image(struct walk *w, const struct entry *entry, const struct vec
         entry->image != NULL ? decode_image(w, entry, w->batch) : append_deleted(w, columns, row);
 
     w->batch_bytes += entry->image_len + w->stored * sizeof(uint64_t);
-    return err == 0 && (w->batch[0].rows == BLOCK_ROWS || w->batch_bytes >= BATCH_BYTES)
+    return err == 0 && (w->batch[0].rows == KNOB(BLOCK_ROWS) || w->batch_bytes >= BATCH_BYTES)
                ? flush_batch(w)
                : err;
 }

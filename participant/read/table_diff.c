@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "participant/read/diff_tally.h"
 #include "participant/storage/block/rowset_block.h"
 
@@ -62,7 +63,7 @@ static int discard_rows(struct side *s)
 
     for (uint32_t i = 0; i < s->read.column_count; i++)
         bytes += s->columns[i].bytes_len + (size_t)s->columns[i].width * s->rows;
-    if (s->mark == 0 && (s->rows > REWIND_ROWS_MAX || bytes > REWIND_BYTES_MAX))
+    if (s->mark == 0 && (s->rows > KNOB(REWIND_ROWS_MAX) || bytes > REWIND_BYTES_MAX))
         s->marked = false;
     uint32_t kept = s->marked ? s->rows - s->mark : 0;
     for (uint32_t i = 0; i < s->read.column_count && kept < s->rows && err == 0; i++) {
@@ -141,7 +142,8 @@ static void side_open(struct side *s, const struct table_diff *diff, version_t v
 {
     const struct schema *schema = &diff->read.point->schema;
 
-    *s = (struct side){.point = *diff->read.point, .read = diff->read, .batch = FIRST_BATCH_ROWS};
+    *s = (struct side){
+        .point = *diff->read.point, .read = diff->read, .batch = KNOB(FIRST_BATCH_ROWS)};
     s->point.version = s->point.after = version;
     s->read.point = &s->point;
     s->read.mode = READ_TABLET_ROWS;

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "participant/read/feed_text.h"
 #include "participant/read/table_diff.h"
 
@@ -134,7 +135,7 @@ static int look_ahead(const struct table_feed *f, uint32_t tablet, struct lookah
     read.columns = &f->point->schema.columns[0].id;
     read.tablets = &tablet;
     /* Rows of one key are far apart, so do not search for more of them than can be kept. */
-    read.limit = read.from.len > 0 ? LOOKAHEAD_VERSIONS : LOOKAHEAD_ROWS;
+    read.limit = read.from.len > 0 ? LOOKAHEAD_VERSIONS : KNOB(LOOKAHEAD_ROWS);
     int err = read_changelog(f, read, f->before, f->point->version, collect_versions, ahead);
     ahead->complete = ahead->rows < read.limit && ahead->count < LOOKAHEAD_VERSIONS;
     return err;
@@ -195,7 +196,7 @@ static int write_loaded_rows(void *data, const struct vector *columns,
                              const struct vector *versions, uint32_t rows)
 {
     struct table_feed *f = data;
-    int err = (f->rows_read += rows) > SMALL_READ_ROWS ? feed_page_may_block(f->page) : 0;
+    int err = (f->rows_read += rows) > KNOB(SMALL_READ_ROWS) ? feed_page_may_block(f->page) : 0;
 
     f->ordinal += f->stats.rows_skipped;
     f->stats.rows_skipped = 0;

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/base/knob.h"
 #include "common/catalog/row_key.h"
 #include "participant/read/tablet_source.h"
 #include "participant/storage/block/rowset_block.h"
@@ -194,7 +195,8 @@ static int run_unordered(struct reader *r, struct tg_errmsg *msg)
         if (input->vectors == NULL)
             return TG_NOMEM;
         do {
-            err = refill(r, input, r->left < BLOCK_ROWS ? (uint32_t)r->left : BLOCK_ROWS, msg);
+            err = refill(r, input,
+                         r->left < KNOB(BLOCK_ROWS) ? (uint32_t)r->left : KNOB(BLOCK_ROWS), msg);
             if (err == 0 && input->rows > 0)
                 err = emit(r, input->vectors, input->rows);
         } while (err == 0 && input->rows > 0 && r->left > 0);
@@ -397,7 +399,7 @@ static int run_in_order(struct reader *r, struct tg_errmsg *msg)
 {
     for (;;) {
         uint32_t rows;
-        int err = merge_batch(r, BLOCK_ROWS, &rows, msg);
+        int err = merge_batch(r, KNOB(BLOCK_ROWS), &rows, msg);
 
         if (err != 0 || rows == 0 || (err = emit(r, r->merged, rows)) != 0)
             return err;

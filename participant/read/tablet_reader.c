@@ -12,6 +12,7 @@
 #include "common/base/checksum.h"
 #include "common/base/clock.h"
 #include "common/base/fair_share.h"
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 #include "participant/storage/block/rowset_block.h"
@@ -196,7 +197,7 @@ static int read_block(struct tablet_scan *cursor, const struct msg_read_tablet *
                       struct buf *payload, struct tg_errmsg *msg)
 {
     uint32_t columns = message->column_count;
-    uint32_t max = BLOCK_ROWS;
+    uint32_t max = KNOB(BLOCK_ROWS);
     uint32_t rows = 0;
 
     if (message->row_limit != 0 && message->row_limit < max)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/catalog/row_ttl.h"
 #include "sql/expr/schema_program.h"
 #include "sql/expr/sql_print.h"
@@ -85,7 +86,7 @@ static bool covers(const struct read_ranges *listed, const struct value_ranges *
 {
     const struct value_ranges set = {.count = listed->count & ~1u, .bounds = listed->bounds};
 
-    for (uint32_t i = 0; listed->is_set && !values->is_coarse && i < values->count; i += 2) {
+    for (uint32_t i = 0; !values->is_coarse && i < values->count; i += 2) {
         const struct slice from = buf_slice(&values->bounds[i]),
                            to = buf_slice(&values->bounds[i + 1]);
         const uint32_t at = value_ranges_seek(&set, from);
@@ -95,6 +96,13 @@ static bool covers(const struct read_ranges *listed, const struct value_ranges *
             return false;
     }
     return true;
+}
+
+/* A read that names its tablets took them from the point, so it misses nothing that the point omits. */
+static bool may_miss_partitions(const struct read_request *request,
+                                const struct msg_read_point_reply *point)
+{
+    return point->ranges.is_set && request->only_tablets == NULL;
 }
 
 static int fail_unlisted(struct tg_errmsg *msg)
@@ -115,7 +123,8 @@ static int prune(struct schema_program *p, const struct sql_node *where,
     int err =
         schema_program_ranges(p, condition, map->columns, map->column_count, &partition_values);
 
-    if (err == 0 && !covers(&point->ranges, &partition_values))
+    if (err == 0 && may_miss_partitions(request, point) &&
+        !covers(&point->ranges, &partition_values))
         err = fail_unlisted(msg);
     if (err == 0)
         err = schema_program_ranges(p, condition, point->distribution, point->distribution_count,
@@ -150,7 +159,7 @@ static int apply_condition(const struct sql_node *where, const struct read_reque
 
     if (!request->ignore_indexes && (where != NULL || request->kind == READ_GET))
         terms->condition.indexes = point->indexes;
-    if (point->ranges.is_set && (where == NULL || request->include_deleted))
+    if (may_miss_partitions(request, point) && (where == NULL || request->include_deleted))
         return fail_unlisted(msg);
     if (where == NULL)
         return 0;
@@ -206,7 +215,7 @@ static void copy_ranges(const struct value_ranges *values, struct read_ranges *r
 
     for (uint32_t i = 0; i < values->count; i++)
         bytes += values->bounds[i].len;
-    const bool spans = values->count > READ_BOUNDS_MAX || bytes > RANGES_BYTES_MAX;
+    const bool spans = values->count > READ_BOUNDS_MAX || bytes > KNOB(RANGES_BYTES_MAX);
     const uint32_t count = spans ? 2 : values->count;
 
     *ranges = (struct read_ranges){.is_set = true,

@@ -12,6 +12,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/proto/txn_2pc_response.h"
 #include "participant/read/where_prune.h"
 #include "participant/sql/row_sink.h"
@@ -170,7 +171,7 @@ static bool copy_rows(void *data, const struct vector *columns, uint32_t rows)
     bool more = true;
 
     for (uint32_t begin = 0, n; more && begin < rows; begin += n) {
-        n = expr_batch_rows(r->tests.program, MIN(rows - begin, SQL_BATCH_ROWS));
+        n = expr_batch_rows(r->tests.program, MIN(rows - begin, KNOB(SQL_BATCH_ROWS)));
         more = copy_batch(r, columns, begin, n);
     }
     return more;

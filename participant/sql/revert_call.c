@@ -13,10 +13,11 @@
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
 #include "common/base/fair_share.h"
+#include "common/base/knob.h"
 #include "participant/read/revert_scan.h"
 
 enum {
-    CHUNK_BYTES = 16 * 1024 * 1024,
+    REVERT_CHUNK_BYTES = 16 * 1024 * 1024,
     LOAD_MS = 24 * 3600 * 1000,
     /* Counts without a request: how many there may be, and how long each waits for one. */
     WAITING_COUNTS_MAX = 16,
@@ -99,7 +100,7 @@ static void run(struct sql_cursor *base)
     memcpy(request.db, message->db, sizeof request.db);
     memcpy(request.table, message->table, sizeof request.table);
     c->scan = (struct revert_scan){&base->work.node->reader, point, message, &base->work.stop,
-                                   CHUNK_BYTES};
+                                   KNOB(REVERT_CHUNK_BYTES)};
     if (sql_work_pin(&base->work, &request, &c->pinned) && point->table != message->id)
         sql_fail(ctx, TG_CONFLICT, "table %s was replaced meanwhile", message->table);
     if (ctx->err == 0 && point->changes_after > message->base)

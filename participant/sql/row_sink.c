@@ -13,6 +13,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
+#include "common/base/knob.h"
 #include "common/base/thread_pool.h"
 #include "common/catalog/column_time.h"
 #include "participant/ingest/body_queue.h"
@@ -21,7 +22,8 @@
 #include "sql/select/row_buffer.h"
 
 enum {
-    FIRST_BYTES = 1024 * 1024 /* a smaller write takes a slot for loads only once it is complete */
+    SMALL_WRITE_BYTES =
+        1024 * 1024 /* a smaller write takes a slot for loads only once it is complete */
 };
 
 struct row_sink {
@@ -322,7 +324,7 @@ bool row_sink_push(struct row_sink *s, const struct vector *columns, uint32_t ro
     for (uint32_t row = 0; row < rows && s->ctx->err == 0;) {
         row += result_writer_rows(&s->writer, columns, row, rows, NULL, &s->csv);
         if (sql_check(s->ctx, s->csv.err) &&
-            s->csv.len >= (s->has_started ? BODY_CHUNK_BYTES : FIRST_BYTES))
+            s->csv.len >= (s->has_started ? BODY_CHUNK_BYTES : KNOB(SMALL_WRITE_BYTES)))
             send_rows(s, false);
     }
     return s->ctx->err == 0;

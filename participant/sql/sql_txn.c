@@ -17,6 +17,7 @@
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
 #include "common/base/fair_share.h"
+#include "common/base/knob.h"
 #include "common/proto/msg_txn.h"
 #include "participant/ingest/load_preview.h"
 #include "participant/sql/sql_reads.h"
@@ -551,7 +552,7 @@ static size_t collected_bytes(const struct sql_txn *txn)
 
 static bool keep(struct sql_work *work, struct written_table *table, const struct txn_rows *rows)
 {
-    if (collected_bytes(work->txn) + rows->body.len <= COLLECTED_BYTES_MAX &&
+    if (collected_bytes(work->txn) + rows->body.len <= KNOB(COLLECTED_BYTES_MAX) &&
         written_table_add(table, rows))
         return true;
     return (table->batch_count == TXN_BATCHES_MAX ? flush(work, table) : flush_all(work)) &&

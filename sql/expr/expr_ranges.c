@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/knob.h"
 #include "common/base/search.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_widen.h"
@@ -258,7 +259,7 @@ static void extend(struct value_ranges *points, const struct value_ranges *next)
         for (uint32_t j = 0; j < next->count && product.err == 0; j++) {
             add_bound(&product, buf_slice(&points->bounds[i]), buf_slice(&next->bounds[j]));
             bytes += points->bounds[i].len + next->bounds[j].len;
-            if (product.count > 2 * PRODUCT_RANGES_MAX || bytes > PRODUCT_BYTES_MAX) {
+            if (product.count > 2 * KNOB(PRODUCT_RANGES_MAX) || bytes > PRODUCT_BYTES_MAX) {
                 value_ranges_close(&product);
                 points->are_points = false;
                 points->is_coarse = true;

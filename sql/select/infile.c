@@ -6,6 +6,8 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "common/base/knob.h"
+
 struct reader {
     const struct infile_format *format;
     struct slice text;
@@ -193,7 +195,7 @@ static bool add_row(struct infile *file, size_t count)
                            : vector_append_bytes(column, file->values.data + fields[i].begin,
                                                  fields[i].end - fields[i].begin));
     }
-    return ++file->batch.rows < SQL_BATCH_ROWS ? ctx->err == 0 : flush(file);
+    return ++file->batch.rows < KNOB(SQL_BATCH_ROWS) ? ctx->err == 0 : flush(file);
 }
 
 bool infile_add(struct infile *file, struct slice piece)

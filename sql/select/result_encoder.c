@@ -8,6 +8,7 @@
 
 #include "common/base/endian.h"
 #include "common/base/json.h"
+#include "common/base/knob.h"
 #include "common/catalog/declared_type.h"
 #include "common/types/type_binary.h"
 
@@ -99,7 +100,7 @@ static bool on_rows(void *data, const struct vector *columns, uint32_t rows)
     struct result_encoder *e = data;
 
     for (uint32_t row = 0; row < rows && put_row(e, columns, row); row++)
-        if (e->flush != NULL && e->rows.len >= RESULT_CHUNK_BYTES)
+        if (e->flush != NULL && e->rows.len >= KNOB(RESULT_CHUNK_BYTES))
             e->flush(e->data);
     return e->ctx->err == 0;
 }

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "sql/select/select_plan.h"
 
 struct run {
@@ -94,7 +95,7 @@ static bool add_rows(void *data, const struct vector *columns, uint32_t count)
 
     for (uint32_t begin = 0, n; more && begin < count; begin += n) {
         n = expr_batch_rows((r->plan.is_grouped ? &r->plan.arguments : &r->plan.result)->program,
-                            MIN(count - begin, SQL_BATCH_ROWS));
+                            MIN(count - begin, KNOB(SQL_BATCH_ROWS)));
         more = (r->plan.is_grouped ? add_to_groups : add_results)(r, columns, begin, n);
     }
     return more;
@@ -146,8 +147,8 @@ static void finish_groups(struct run *r)
     for (uint32_t i = 0; more && i < plan->aggregate_count; i++)
         more = aggregate_reserve(ctx, &plan->aggregates[i], group_count(r)) &&
                row_buffer_add_column(ctx, &rows, plan->aggregates[i].result);
-    for (uint32_t begin = 0; more && begin < group_count(r); begin += SQL_BATCH_ROWS) {
-        const uint32_t count = MIN(group_count(r) - begin, SQL_BATCH_ROWS);
+    for (uint32_t begin = 0; more && begin < group_count(r); begin += KNOB(SQL_BATCH_ROWS)) {
+        const uint32_t count = MIN(group_count(r) - begin, KNOB(SQL_BATCH_ROWS));
 
         row_buffer_clear(&rows);
         for (uint32_t i = 0; i < keys->column_count; i++)
@@ -166,10 +167,10 @@ static void finish_sort(struct run *r)
     struct sorter *sorter = &r->plan.sorter;
     bool more = sorter_sort(r->ctx, sorter);
 
-    for (uint32_t begin = 0; more && begin < sorter->rows.rows; begin += SQL_BATCH_ROWS) {
+    for (uint32_t begin = 0; more && begin < sorter->rows.rows; begin += KNOB(SQL_BATCH_ROWS)) {
         row_buffer_clear(&r->batch);
         more = row_buffer_gather(r->ctx, &r->batch, sorter->rows.columns, sorter->order + begin,
-                                 MIN(sorter->rows.rows - begin, SQL_BATCH_ROWS)) &&
+                                 MIN(sorter->rows.rows - begin, KNOB(SQL_BATCH_ROWS))) &&
                output_rows(r, &r->batch);
     }
 }

@@ -87,7 +87,7 @@ def wait_compacted(node):
 @pytest.mark.parametrize("key_model", ["UNIQUE", "DUPLICATE"])
 def test_all_versions_match_model(cluster, key_model):
     options = [*tide.AGGRESSIVE_COMPACTION, "compaction_flush_rowsets=0", "heartbeat_ms=100"]
-    c = cluster(1, 3, participant=options)
+    c = cluster(1, 3, participant=options, env=tide.small_knobs(1))
     first, second, _ = c.participants
     table = Table(c, key_model)
     table.load_many()

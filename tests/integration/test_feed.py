@@ -124,7 +124,9 @@ def make_history(t, model, random):
 @pytest.mark.parametrize("model", MODELS)
 @pytest.mark.long
 def test_changes_match_the_versions(cluster, model):
-    c = cluster(1, 3, participant=[*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"])
+    c = cluster(
+        1, 3, participant=[*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"], env=tide.small_knobs(2)
+    )
     c.participants[0].stop()
     c.participants[0].set_option("compaction_flush_rowsets", 0)
     c.participants[0].start()

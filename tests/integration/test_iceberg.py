@@ -33,8 +33,9 @@ def start(cluster, folder, **kwargs):
 
 
 @pytest.mark.long
-def test_random_history(shared):
-    histories = start_histories(functools.partial(Export, shared), tide.seeded_random())
+def test_random_history(cluster, tmp_path):
+    c = start(cluster, tmp_path, env=tide.small_knobs())
+    histories = start_histories(functools.partial(Export, c), tide.seeded_random())
     for left in reversed(range(tide.scale(3, 4, 60))):
         for history in histories:
             history.step()

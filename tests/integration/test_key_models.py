@@ -344,7 +344,13 @@ def run_insert(table, images, random):
 
 @pytest.mark.long
 def test_retained_versions_match_model(cluster):
-    c = cluster(1, 3, tide.WAIT_VISIBLE, [*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"])
+    c = cluster(
+        1,
+        3,
+        tide.WAIT_VISIBLE,
+        [*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"],
+        env=tide.small_knobs(3),
+    )
     random = tide.seeded_random()
     lazy, wiped, _ = c.participants
     aggregates = "a DOUBLE SUM, b INT MIN, c STRING MAX, d INT REPLACE, e INT REPLACE_IF_NOT_NULL"

@@ -23,12 +23,17 @@ MODELS = {
 }
 
 
-@pytest.fixture(scope="module")
-def c():
+def start(cluster, **kwargs):
     """Tables with one replica make the participants read from each other."""
     options = ["heartbeat_ms=50", "compaction_flush_rowsets=4"]
-    with tide.Cluster(1, 2, ["clean_interval_ms=50"], options) as cluster:
-        cluster.sql("CREATE DATABASE d")
+    c = cluster(1, 2, ["clean_interval_ms=50"], options, **kwargs)
+    c.sql("CREATE DATABASE d")
+    return c
+
+
+@pytest.fixture(scope="module")
+def c():
+    with start(tide.Cluster) as cluster:
         yield cluster
 
 
@@ -178,7 +183,8 @@ def check_difference(c, table, model, after, until):
 
 
 @pytest.mark.parametrize("kind", MODELS)
-def test_random_histories(c, kind):
+def test_random_histories(cluster, kind):
+    c = start(cluster, env=tide.small_knobs(1 + list(MODELS).index(kind)))
     random, model, restored = tide.seeded_random(1), Model(kind), 0
     c.sql(
         f'CREATE TABLE d.{kind} (k INT NOT NULL, a INT NOT NULL DEFAULT "0", b INT DEFAULT "0") '

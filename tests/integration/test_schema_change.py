@@ -332,7 +332,9 @@ class Model:
 @pytest.mark.parametrize("kind", ["DUPLICATE", "UNIQUE", "AGGREGATE"])
 @pytest.mark.long
 def test_retained_versions_match_model(cluster, kind):
-    c = cluster(1, 3, participant=[*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"])
+    c = cluster(
+        1, 3, participant=[*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"], env=tide.small_knobs(4)
+    )
     lazy, wiped, _ = c.participants
     model = Model(c, kind)
     lazy.stop()

@@ -317,13 +317,15 @@ class History(Model):
             self.publish(changes, logged=self.kind != "duplicate")
 
     def delete(self):
-        bound = self.random.randint(1, 9)
+        bound, p = self.random.randint(1, 9), self.random.randrange(3)
         rows = live(self.versions[-1].images)
         matched = [row for row in rows if row["n"] is not None and row["n"] % 10 < bound]
+        matched = [row for row in matched if row["p"] >= p]
         changes = [row | {"_op": "delete", "_omitted": []} for row in matched]
         if self.kind == "duplicate":
             changes = [{"_op": "truncate"}] + [row for row in rows if row not in matched]
-        self.change(f"DELETE FROM d.t WHERE n % 10 BETWEEN 0 AND {bound - 1}", matched, changes)
+        condition = f"p >= {p} AND n % 10 BETWEEN 0 AND {bound - 1}"
+        self.change(f"DELETE FROM d.t WHERE {condition}", matched, changes)
 
     def update(self):
         if self.kind == "duplicate":
@@ -512,8 +514,9 @@ class History(Model):
 @pytest.mark.parametrize("kind", TABLES)
 def test_history_matches_model(cluster, kind):
     expiry = [*tide.AGGRESSIVE_EXPIRY, "clean_interval_ms=50", "timeline_summary_s=1"]
-    c = cluster(3, 3, expiry, [*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"])
-    history = History(c, kind, tide.seeded_random(fixed=1 + list(TABLES).index(kind)))
+    options, seed = [*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"], 1 + list(TABLES).index(kind)
+    c = cluster(3, 3, expiry, options, env=tide.small_knobs(seed))
+    history = History(c, kind, tide.seeded_random(seed))
     for _ in range(tide.scale(1, 1, 6)):
         history.run_round()
     history.finish()

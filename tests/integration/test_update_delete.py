@@ -110,8 +110,9 @@ def outcome(connection, statement):
 
 
 @pytest.mark.slow
-def test_matches_mariadb(cluster, mariadb):
-    c = start(cluster)
+@pytest.mark.parametrize("knobs", [1, 2])
+def test_matches_mariadb(cluster, mariadb, knobs):
+    c = start(cluster, env=tide.small_knobs(knobs))
     mariadb.run(f"CREATE DATABASE d; CREATE TABLE d.t ({COLUMNS}, PRIMARY KEY (k))")
     merge_on_write = "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')"
     differences = []
@@ -130,6 +131,18 @@ def test_matches_mariadb(cluster, mariadb):
                 differences += [(model, statement, found, expected)] * (found != expected)
         c.sql("DROP TABLE d.t")
     assert not differences, "\n".join(map(str, differences))
+
+
+def test_delete_from_a_table_whose_partitions_are_listed_by_condition(cluster):
+    c = start(cluster)
+    c.sql(
+        """CREATE TABLE d.t (day DATE, n INT) DUPLICATE KEY(day)
+        PARTITION BY RANGE(day) (FROM ('2024-01-01') TO ('2025-02-01') INTERVAL 1 MONTH)
+        DISTRIBUTED BY HASH(n) BUCKETS 10"""
+    )
+    c.sql("INSERT INTO d.t VALUES ('2024-03-01', 1), ('2024-03-02', 2), ('2024-04-01', 3)")
+    assert affected(c, "DELETE FROM t WHERE day = '2024-03-01'") == 1
+    assert c.scan("t") == [["2024-03-02", "2"], ["2024-04-01", "3"]]
 
 
 def test_update(cluster):

@@ -17,6 +17,7 @@ Environment:
     TIDEGATE_TEST_FULL   many more iterations
     TIDEGATE_TEST_TLS    tls=True by default; tests with clients of their own then fail
     TIDEGATE_TEST_STOP   stop the nodes after a test instead of killing them, so that gcov records
+    TIDEGATE_TEST_KNOBS  a seed: every cluster has small_knobs(); tests that count work then fail
     SEED                 seed for seeded_random(): a number, or "random"
 """
 
@@ -44,6 +45,7 @@ os.environ["PATH"] += f":/usr/sbin:{DEPS}/bin"
 SHORT = bool(os.environ.get("TIDEGATE_TEST_SHORT"))
 FULL = bool(os.environ.get("TIDEGATE_TEST_FULL"))
 TLS = bool(os.environ.get("TIDEGATE_TEST_TLS"))
+RANDOM_SEED = random.randrange(1, 1 << 31)  # one, so that SEED=n repeats all choices of a test
 DEADLINE_S = 120  # detects hangs; a passing test never waits this long
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
 BUG_REPORT = re.compile("Sanitizer|runtime error:|check failed:")
@@ -113,13 +115,18 @@ def scale(short, default, full):
 def choose_seed(fixed=1):
     """The `fixed` seed applies unless SEED or TIDEGATE_TEST_FULL is set."""
     seed = os.environ.get("SEED") or ("random" if FULL else fixed)
-    seed = random.randrange(1 << 31) if seed == "random" else int(seed)
+    seed = RANDOM_SEED if seed == "random" else int(seed)
     print(f"SEED={seed}", flush=True)
     return seed
 
 
 def seeded_random(fixed=1):
     return random.Random(choose_seed(fixed))
+
+
+def small_knobs(fixed=1):
+    """The `env` of a cluster in which few rows cross internal thresholds; see common/base/knob.h."""
+    return {"TIDEGATE_TEST_KNOBS": str(choose_seed(fixed))}
 
 
 def write_atomically(path, text):

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "tests/sim/fiber.h"
 #include "tests/sim/fiber_pthread.h"
 #include "tests/sim/sim_archive.h"
@@ -138,6 +139,7 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
     cluster->net.options = options;
     cluster->net.result = result;
     cluster->net.delay_us_max = 3000;
+    knobs_draw(options->seed);
     sim_world_init(&cluster->net.world, options->seed);
     mem_raft_options_init(&raft);
     cluster->net.archive = sim_archive_open(&cluster->net);

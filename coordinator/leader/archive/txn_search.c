@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/base/metrics.h"
 #include "common/base/search.h"
 #include "coordinator/leader/archive/txn_rows.h"
@@ -197,7 +198,7 @@ static void scan_ids(struct search *s, txn_id low, txn_id high)
     s->by_id = true;
     s->scanned = 0;
     s->wanted_count = 0;
-    s->scan.read_limit = GROUP_ROWS_PER_READ;
+    s->scan.read_limit = KNOB(GROUP_ROWS_PER_READ);
     txn_rows_id_range(low, high, &s->scan.from, &s->scan.to);
     read_more(s);
 }
@@ -250,7 +251,7 @@ static void fetch_wanted(struct search *s)
     while (n < s->wanted_count && wanted[n - 1].id - wanted[n].id <= FETCH_GAP_MAX)
         n++;
     s->fetching = n;
-    s->fetch.read_limit = GROUP_ROWS_PER_READ;
+    s->fetch.read_limit = KNOB(GROUP_ROWS_PER_READ);
     txn_rows_id_range(wanted[n - 1].id, wanted[0].id, &s->fetch.from, &s->fetch.to);
     read_more(s);
 }

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "coordinator/leader/retention/clean_plan.h"
 #include "coordinator/leader/retention/clustering_plan.h"
@@ -116,7 +117,7 @@ static void run(struct daemon *daemon)
     const struct table *table = view.state->catalog.tables; /* in order of id */
     uint32_t tablets = 0;
 
-    for (; table != NULL && d->proposed < ROUND_COMMANDS && tablets < ROUND_TABLETS;
+    for (; table != NULL && d->proposed < ROUND_COMMANDS && tablets < KNOB(ROUND_TABLETS);
          table = table->hh.next) {
         bool automatic = is_due && table->id >= d->resume_at;
 

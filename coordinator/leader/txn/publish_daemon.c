@@ -18,6 +18,7 @@
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/hash.h"
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
 #include "coordinator/leader/txn/publish_message.h"
@@ -393,7 +394,7 @@ static bool add_txn(struct proposal *q, const struct txn *txn)
 {
     size_t bytes = q->bytes + txn->publish_count + VISIBLE_TXN_BYTES;
 
-    if (q->count == PUBLISH_VISIBLE_MAX || bytes > PUBLISH_VISIBLE_BYTES_MAX)
+    if (q->count == KNOB(PUBLISH_VISIBLE_MAX) || bytes > PUBLISH_VISIBLE_BYTES_MAX)
         return false;
     q->txns[q->count++] = txn;
     q->bytes = bytes;
@@ -480,7 +481,7 @@ static void propose_progress(struct publish_daemon *d)
                 frontier_of(&published, state, txn->tables[i].table)->version++;
     }
     free_frontiers(&published);
-    if (client_waits || is_due || q.count >= PUBLISH_BATCH_TXNS)
+    if (client_waits || is_due || q.count >= KNOB(PUBLISH_BATCH_TXNS))
         propose(d, &q, elapsed);
     if (client_waits)
         propose_sealed(d);
@@ -501,7 +502,8 @@ static bool collect_commits(struct publish_daemon *d, bool urgent)
     }
     if (last != NULL)
         d->seen_us = MAX(d->seen_us, last->commit_us);
-    if (d->batched == 0 || (!urgent && d->batched < PUBLISH_BATCH_TXNS && now < d->next_batch_ms))
+    if (d->batched == 0 ||
+        (!urgent && d->batched < KNOB(PUBLISH_BATCH_TXNS) && now < d->next_batch_ms))
         return false;
     d->due_us = d->seen_us;
     d->batched = 0;

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "coordinator/machine/state/auto_increment.h"
 #include "coordinator/machine/state/rebucket.h"
 
@@ -56,7 +57,7 @@ static int fill_tablets(const struct state *state, const struct table *table, pa
     bool unpartitioned = table->partitions.kind == PARTITION_NONE;
     partition_id hidden = all || unpartitioned ? 0 : rebucket_source(table);
     all |= staged != 0 || unpartitioned || table->partitions.count == 1 ||
-           table->tablet_count <= FULL_PLAN_TABLETS;
+           table->tablet_count <= KNOB(FULL_PLAN_TABLETS);
     reply->partitions = partition_map_like(&table->partitions);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
@@ -64,8 +65,8 @@ static int fill_tablets(const struct state *state, const struct table *table, pa
         if (staged != 0 ? partition->id != staged : partition->dropped != 0)
             continue;
         if (partition->id == hidden ||
-            (!all &&
-             (partition->written == 0 || table->visible - partition->written >= RECENT_VERSIONS))) {
+            (!all && (partition->written == 0 ||
+                      table->visible - partition->written >= KNOB(RECENT_VERSIONS)))) {
             reply->has_more_partitions = true;
             continue;
         }

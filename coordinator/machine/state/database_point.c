@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/base/time_text.h"
 #include "common/catalog/table_change.h"
 
@@ -181,8 +182,8 @@ static size_t find_changed(const struct database *database, uint64_t after_us, s
 
         if (after < table->visible)
             list[count++] = (struct changed){table, after, table_version_time(table, after + 1)};
-        if (after + VERSIONS_PER_TABLE_MAX < table->visible)
-            lower_end(reply, table_version_time(table, after + VERSIONS_PER_TABLE_MAX));
+        if (after + KNOB(VERSIONS_PER_TABLE_MAX) < table->visible)
+            lower_end(reply, table_version_time(table, after + KNOB(VERSIONS_PER_TABLE_MAX)));
     }
     return count;
 }

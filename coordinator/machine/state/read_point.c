@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/time_text.h"
 #include "common/catalog/key_prefix.h"
@@ -303,7 +304,7 @@ bool read_point_is_pruned(const struct table *table, const struct msg_read_point
                     message->wants_outline || message->ranges.is_set;
 
     return has_hint && !message->with_changes && table->partitions.kind != PARTITION_NONE &&
-           table->tablet_count > WHOLE_POINT_TABLETS;
+           table->tablet_count > KNOB(WHOLE_POINT_TABLETS);
 }
 
 /* Invalid keys select all partitions. The participant parses them again, and reports the error. */

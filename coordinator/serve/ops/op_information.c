@@ -13,6 +13,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/base/time_text.h"
 #include "common/catalog/partition_key.h"
 #include "coordinator/machine/state/auto_increment.h"
@@ -451,8 +452,8 @@ static bool list_chosen(struct listing *l)
     struct op_progress *progress = l->call->progress;
     const size_t end = l->out->bytes.len + TURN_BYTES;
 
-    for (int n = 0; progress->next < progress->names.len && !is_full(l); n++) {
-        if (n == TURN_TABLES || l->out->bytes.len >= end)
+    for (uint32_t n = 0; progress->next < progress->names.len && !is_full(l); n++) {
+        if (n == KNOB(TURN_TABLES) || l->out->bytes.len >= end)
             return false;
         l->db = (const char *)progress->names.data + progress->next;
         const char *name = l->db + strlen(l->db) + 1;

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/types/type_widen.h"
 #include "participant/storage/store/rowset_reader.h"
 
@@ -121,7 +122,7 @@ static int plan_input(struct block_copies *c, uint32_t input, struct tg_errmsg *
             return result;
         if (result > 0)
             buf_append(&c->list, &copy, sizeof copy);
-        else if (stretch < STRETCH_BLOCKS_MIN)
+        else if (stretch < KNOB(STRETCH_BLOCKS_MIN))
             c->list.len -= stretch * sizeof copy;
         stretch = result > 0 ? stretch + 1 : 0;
         own_rows += i < meta->block_count ? meta->blocks[i].rows : 0;

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "participant/storage/compact/run_builder.h"
 #include "participant/storage/store/rowset_reader.h"
 #include "participant/storage/tablet/changelog.h"
@@ -358,7 +359,7 @@ static int build_flush(struct compaction *work, uint32_t rowsets_max, bool recla
     build.part_failed = &part_failed;
     build.reclaims = reclaims;
     build.keeps_tombstones = edit->keyed && edit->run.base && awaits_revert(work, edit->flushed);
-    if (!inputs.cost.lookups && build.rows <= (uint64_t)build.input_count * BATCH_ROWSET_ROWS)
+    if (!inputs.cost.lookups && build.rows <= (uint64_t)build.input_count * KNOB(BATCH_ROWSET_ROWS))
         build.batch = work->batch;
     if (err == 0)
         err = version_map_chain(&state->map, edit->flushed, &edit->chain);
@@ -382,7 +383,7 @@ static int flush_expired(struct compaction *work)
 {
     int err = TG_NOSPACE;
 
-    for (uint32_t max = FLUSH_ROWSETS_MAX; err == TG_NOSPACE && max > 0; max /= 2) {
+    for (uint32_t max = KNOB(FLUSH_ROWSETS_MAX); err == TG_NOSPACE && max > 0; max /= 2) {
         struct flush flush = {0};
 
         err = build_flush(work, max, true, &flush);
@@ -397,10 +398,10 @@ void compaction_prepare_flush(struct compaction *work)
 {
     work->prepared = tg_must_calloc(1, sizeof *work->prepared);
     work->lacks_tail = changelog_tail_is_packed(&work->state);
-    work->err = changelog_load_tail(&work->state, work->state.visible, FLUSH_ROWSETS_MAX);
+    work->err = changelog_load_tail(&work->state, work->state.visible, KNOB(FLUSH_ROWSETS_MAX));
     if (work->err == 0)
         work->err = compaction_tail_has(&work->state, UINT64_MAX)
-                        ? build_flush(work, FLUSH_ROWSETS_MAX, false, work->prepared)
+                        ? build_flush(work, KNOB(FLUSH_ROWSETS_MAX), false, work->prepared)
                         : TG_STALE;
 }
 

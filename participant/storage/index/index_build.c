@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/base/memory_account.h"
 #include "common/types/type_widen.h"
 #include "participant/storage/index/block_summary.h"
@@ -72,7 +73,7 @@ static int write_summaries(struct index_build *build, struct summarizer *s,
             return err;
         bytes += s->summaries[count++].len;
         rows += s->run.rows;
-        if (count < WRITE_BLOCKS && rows < WRITE_ROWS && block + 1 < s->run.block_end)
+        if (count < KNOB(WRITE_BLOCKS) && rows < WRITE_ROWS && block + 1 < s->run.block_end)
             continue;
         if ((err = summary_store_put(build->store, group, block + 1 - count, s->summaries,
                                      count)) != 0)

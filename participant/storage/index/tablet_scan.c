@@ -12,6 +12,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "participant/storage/block/rowset_block.h"
 #include "participant/storage/index/scan_plan.h"
 #include "participant/storage/rowset/merge_cursor.h"
@@ -140,7 +141,7 @@ static int read_batch(struct tablet_scan *s, struct stream *stream, uint32_t max
 
 static bool must_return(const struct tablet_scan *s)
 {
-    return s->call_rows >= CALL_ROWS || s->call_bytes >= CALL_BYTES;
+    return s->call_rows >= KNOB(CALL_ROWS) || s->call_bytes >= CALL_BYTES;
 }
 
 /* ---- Candidates ---- */
@@ -185,7 +186,7 @@ static int read_candidates(struct tablet_scan *s)
 static int jump(struct tablet_scan *s)
 {
     struct stream *c = &s->candidates;
-    bool dense = ++s->jumps > DENSE_JUMPS && c->filter.skipped < c->filter.read;
+    bool dense = ++s->jumps > KNOB(DENSE_JUMPS) && c->filter.skipped < c->filter.read;
 
     while (!dense && (c->taken < c->selected_count || read_candidates(s) == 0)) {
         s->at_end = c->rows == 0;
@@ -266,7 +267,7 @@ static int read_matches(struct tablet_scan *s, uint32_t wanted, bool with_versio
     tablet_cursor_position(s->merged.cursor, &s->batch_position);
     if (s->batch_position.err != 0)
         return TG_NOMEM;
-    err = read_batch(s, &s->merged, s->candidates.cursor != NULL ? JUMP_ROWS : s->batch_rows,
+    err = read_batch(s, &s->merged, s->candidates.cursor != NULL ? KNOB(JUMP_ROWS) : s->batch_rows,
                      with_versions, &result, msg);
     if (err != 0)
         return err;

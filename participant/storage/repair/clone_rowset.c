@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "participant/storage/block/rowset_block.h"
 #include "participant/storage/store/rowset_drop.h"
@@ -152,7 +153,7 @@ static int store_from(struct fetch *f, struct clone_batch *batch, uint64_t offse
             return tg_fail(f->msg, err, "could not store rowset %" PRIu64 ": %s", f->rowset->rowset,
                            tg_strerror(err));
         offset += f->piece.len;
-        if (last || (err = fetch_piece(f, offset, CLONE_READ_BYTES_MAX)) != 0)
+        if (last || (err = fetch_piece(f, offset, KNOB(CLONE_READ_BYTES_MAX))) != 0)
             return err;
     }
 }
@@ -165,13 +166,13 @@ static int fetch_rowset(struct fetch *f, struct clone_batch *batch)
     if (rowset_store_resume(f->clone->store, f->entry->txn, request->table, request->tablet,
                             f->rowset->rowset, &f->resumed) != 0)
         f->resumed = 0;
-    int err = fetch_piece(f, 0, f->resumed > 0 ? 0 : CLONE_READ_BYTES_MAX);
+    int err = fetch_piece(f, 0, f->resumed > 0 ? 0 : KNOB(CLONE_READ_BYTES_MAX));
     if (err == 0 && f->resumed > f->meta.bytes)
         err = tg_fail(f->msg, TG_DIGEST,
                       "the local copy of rowset %" PRIu64 " is longer than the source's",
                       f->rowset->rowset);
     if (err == 0 && f->resumed > 0 && f->resumed < f->meta.bytes)
-        err = fetch_piece(f, f->resumed, CLONE_READ_BYTES_MAX);
+        err = fetch_piece(f, f->resumed, KNOB(CLONE_READ_BYTES_MAX));
     return err != 0 ? err : store_from(f, batch, f->resumed);
 }
 
@@ -182,7 +183,7 @@ static int verify_remote(struct fetch *f)
     uint64_t offset = 0;
     int err;
 
-    while ((err = fetch_piece(f, offset, CLONE_READ_BYTES_MAX)) == 0) {
+    while ((err = fetch_piece(f, offset, KNOB(CLONE_READ_BYTES_MAX))) == 0) {
         digest_stream_add(stream, f->piece.data, f->piece.len);
         if ((offset += f->piece.len) >= f->meta.bytes)
             break;
@@ -287,7 +288,7 @@ static int fetch_block(struct fetch *f, const struct rowset_block_ref *ref, stru
         uint32_t left = ref->len - (uint32_t)bytes->len;
 
         err = fetch_piece(f, ref->offset + bytes->len,
-                          left < CLONE_READ_BYTES_MAX ? left : CLONE_READ_BYTES_MAX);
+                          left < KNOB(CLONE_READ_BYTES_MAX) ? left : KNOB(CLONE_READ_BYTES_MAX));
         buf_append(bytes, f->piece.data, f->piece.len);
         err = err != 0 ? err : bytes->err;
     }

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "participant/storage/repair/clone_rowset.h"
 #include "participant/storage/repair/tablet_verify.h"
@@ -136,7 +137,7 @@ static int fetch_content(struct transfer *t, const struct rowset_meta *source,
     meta.rowset = part->pin->key.part;
     while (err == 0 && part->fetched < part->bytes) {
         struct msg_clone_read message = {
-            .rowset = source->rowset, .offset = part->fetched, .len = CLONE_READ_BYTES_MAX};
+            .rowset = source->rowset, .offset = part->fetched, .len = KNOB(CLONE_READ_BYTES_MAX)};
 
         if ((err = clone_call(t->clone, 0, MSG_CLONE_READ, &message.ref, NULL, &t->payload,
                               t->msg)) != 0)

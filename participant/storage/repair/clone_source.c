@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/base/thread_pool.h"
 #include "common/rpc/rpc.h"
 #include "participant/storage/repair/image_reader.h"
@@ -136,8 +137,8 @@ static int fill_binds(const struct tablet_state *state, version_t after,
 
     reply->binds = tg_must_calloc(CLONE_LIST_VERSIONS_MAX, sizeof *reply->binds);
     changelog_open(&cursor, state, after, UINT64_MAX);
-    while (err == 0 && reply->count < CLONE_LIST_VERSIONS_MAX && total < CLONE_LIST_ROWSETS_MAX &&
-           changelog_next(&cursor)) {
+    while (err == 0 && reply->count < KNOB(CLONE_LIST_VERSIONS_MAX) &&
+           total < CLONE_LIST_ROWSETS_MAX && changelog_next(&cursor)) {
         struct publish_bind *bind = &reply->binds[reply->count++];
         struct buf rowsets = BUF_INIT;
 

@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/base/knob.h"
 #include "common/catalog/column_set.h"
 #include "participant/storage/rowset/input_schema.h"
 #include "participant/storage/rowset/rowset_writer.h"
@@ -156,14 +157,15 @@ static int read_page(struct page *p, struct msg_clone_images_reply *reply, struc
     int err = 0;
 
     for (int i = 0;
-         i < PAGE_BATCHES_MAX && err == 0 && rows > 0 && blocks->len < CLONE_READ_BYTES_MAX; i++) {
+         i < PAGE_BATCHES_MAX && err == 0 && rows > 0 && blocks->len < KNOB(CLONE_READ_BYTES_MAX);
+         i++) {
         size_t bytes = 0;
 
         err = merge_cursor_next(p->cursor, block_rows - p->block[0].rows, p->batch,
                                 &p->batch[p->stored], &rows, NULL);
         if (err == 0)
             err = select_rows(p, rows, &bytes);
-        if (err == 0 && (p->block[0].rows > block_rows / 2 || bytes >= CLONE_READ_BYTES_MAX))
+        if (err == 0 && (p->block[0].rows > block_rows / 2 || bytes >= KNOB(CLONE_READ_BYTES_MAX)))
             err = write_block(p, blocks);
     }
     if (err != 0 || (err = write_block(p, blocks)) != 0)

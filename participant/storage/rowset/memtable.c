@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/base/memory_account.h"
 #include "common/catalog/row_key.h"
 #include "participant/storage/rowset/key_order.h"
@@ -214,7 +215,7 @@ static void sort_rows(struct memtable_scratch *s, const struct vector *const *ke
                       uint32_t key_count, uint32_t rows)
 {
     make_items(s, keys, key_count, rows);
-    if (rows <= INSERTION_ROWS_MAX)
+    if (rows <= KNOB(INSERTION_ROWS_MAX))
         insertion_sort(s->items, rows);
     else
         radix_sort(s, rows);

@@ -15,6 +15,7 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/base/knob.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_widen.h"
 #include "participant/storage/rowset/merge_internal.h"
@@ -208,7 +209,7 @@ static int gather_columns(const struct merge_cursor *c, struct vector *out)
     picks.count = 0;
     for (const struct merge_span *s = c->spans; s < c->spans + c->span_count && err == 0; s++) {
         const struct run_cursor *run = &c->runs[s->run];
-        bool is_long = s->count > SHORT_SPAN_ROWS;
+        bool is_long = s->count > KNOB(SHORT_SPAN_ROWS);
 
         if (is_long || picks.count + s->count > PICKS_MAX)
             err = flush_picks(c, &picks, out);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/catalog/column_set.h"
 #include "common/catalog/row_key.h"
 
@@ -62,7 +63,7 @@ void rowset_writer_close(struct rowset_writer *writer)
 static uint32_t block_rows(const struct vector *const *columns, uint32_t column_count,
                            uint32_t begin, uint32_t rows)
 {
-    uint32_t count = rows - begin < BLOCK_ROWS ? rows - begin : BLOCK_ROWS;
+    uint32_t count = rows - begin < KNOB(BLOCK_ROWS) ? rows - begin : KNOB(BLOCK_ROWS);
 
     for (;;) {
         size_t bytes = 0;

@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/search.h"
 #include "participant/storage/store/rowset_cache.h"
@@ -117,7 +118,7 @@ static int find_staged(struct store *store, txn_id txn_number, struct drop *drop
     if (lmdb_cursor_open(&cursor, &txn, store->db_staged)) {
         store_key_staged(&key, txn_number, 0, 0);
         bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
-        while (found && drop->count < DROP_ROWSETS) {
+        while (found && drop->count < KNOB(DROP_ROWSETS)) {
             if (!parse_staged_key(&cursor, numbers) || numbers[0] != txn_number)
                 break;
             if (staged_value_decode(cursor.key, cursor.value, &value) != 0)
@@ -245,8 +246,8 @@ int rowset_drop_marked(struct store *store, const struct dropped_rowset *victims
 {
     struct drop drop = {.store = store};
     int err = 0;
-    for (size_t at = 0; at < count && err == 0; at += DROP_ROWSETS) {
-        drop.count = count - at < DROP_ROWSETS ? (uint32_t)(count - at) : DROP_ROWSETS;
+    for (size_t at = 0; at < count && err == 0; at += KNOB(DROP_ROWSETS)) {
+        drop.count = count - at < KNOB(DROP_ROWSETS) ? (uint32_t)(count - at) : KNOB(DROP_ROWSETS);
         memcpy(drop.victims, victims + at, drop.count * sizeof *victims);
         pthread_mutex_lock(&store->drop_lock);
         err = delete_marked(&drop);
@@ -405,7 +406,7 @@ static int find_rowsets(struct tablet_drop *self)
     if (lmdb_cursor_open(&cursor, &txn, store->db_rowset)) {
         store_key_rowset(&key, self->tablet, 0);
         for (bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
-             found && drop->count < DROP_ROWSETS; found = lmdb_cursor_next(&cursor)) {
+             found && drop->count < KNOB(DROP_ROWSETS); found = lmdb_cursor_next(&cursor)) {
             if (store_key_parse(cursor.key, 2, numbers) != 0) /* it names no rowset */
                 continue;
             if (numbers[0] != self->tablet)

@@ -13,6 +13,7 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "participant/storage/store/pack_store.h"
 #include "participant/storage/store/rowset_cache.h"
@@ -647,7 +648,7 @@ static int collect_blocks(struct packing *p, version_t until)
     if (err != 0)
         return err;
     for (uint64_t at[3] = {p->place.table};
-         p->pack.count < SHARED_PACK_BLOCKS_MAX && p->bytes < PACK_TARGET_BYTES &&
+         p->pack.count < SHARED_PACK_BLOCKS_MAX && p->bytes < KNOB(PACK_TARGET_BYTES) &&
          p->later < PACK_LATER_MAX && seek_key(&txn, p->store->db_shared_block, at, NULL) &&
          at[0] == p->place.table && at[1] == 0;
          at[2]++)
@@ -705,7 +706,8 @@ int shared_store_pack(struct store *store, table_id table, version_t until, uint
         *p = (struct packing){.store = store, .place.table = table};
         p->pack.blocks = tg_must_malloc(SHARED_PACK_BLOCKS_MAX * sizeof *p->pack.blocks);
         err = collect_blocks(p, until);
-        more = err == 0 && (p->pack.count >= PACK_BLOCKS_MIN || p->bytes >= PACK_TARGET_BYTES);
+        more =
+            err == 0 && (p->pack.count >= PACK_BLOCKS_MIN || p->bytes >= KNOB(PACK_TARGET_BYTES));
         if (more && (err = frame_encode(shared_pack_record, &p->pack, &p->frame)) == 0 &&
             (err = store_writer_run(store->meta_writer, false, p->frame.len, apply_pack, p)) == 0) {
             *read += p->bytes;

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "participant/storage/store/rowset_reader.h"
 #include "participant/storage/store/rowset_store.h"
 
@@ -359,7 +360,7 @@ int changelog_next_pack(struct changelog_cursor *c, struct pack *pack, uint64_t 
     if (sparse)
         c->until = pack->trimmed = c->start;
     int err = changelog_find(c->state, sparse ? c->start : c->after, &pack->prev, &pack->chain);
-    while (err == 0 && pack->count < PACK_ENTRIES_MAX && *bytes < PACK_TARGET_BYTES &&
+    while (err == 0 && pack->count < PACK_ENTRIES_MAX && *bytes < KNOB(PACK_TARGET_BYTES) &&
            changelog_next(c)) {
         struct pack_entry *entry = &pack->entries[pack->count++];
 
@@ -381,7 +382,7 @@ static int embed_shared(struct changelog_cursor *c, struct pack *pack)
     uint32_t count = 0;
     int err = 0;
 
-    for (; count < pack->count && bytes < PACK_TARGET_BYTES && err == 0; count += err == 0) {
+    for (; count < pack->count && bytes < KNOB(PACK_TARGET_BYTES) && err == 0; count += err == 0) {
         struct pack_entry *entry = &pack->entries[count];
 
         for (uint32_t i = 0; i < entry->embedded_count && err == 0; i++) {

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "participant/storage/store/rowset_reader.h"
 #include "participant/storage/store/rowset_store.h"
@@ -164,9 +165,9 @@ static int plan_trim(const struct tablet_state *state, version_t through,
     int err = 0;
 
     /* Versions of an idle tablet can be far apart, so only limit the range if it is dense. */
-    if (checkpoint->version > checkpoint->trimmed + TRIM_VERSIONS ||
-        version_map_count(map, start) > checkpoint->resident + TRIM_VERSIONS)
-        start = MIN(start, checkpoint->trimmed + TRIM_VERSIONS);
+    if (checkpoint->version > checkpoint->trimmed + KNOB(TRIM_VERSIONS) ||
+        version_map_count(map, start) > checkpoint->resident + KNOB(TRIM_VERSIONS))
+        start = MIN(start, checkpoint->trimmed + KNOB(TRIM_VERSIONS));
     change->after = through != 0 ? 0 : referenced_prefix(state);
     change->until = checkpoint->trimmed = through > start ? through : start;
     TG_CHECK(change->until <= state->manifest->flushed); /* the tail is the only copy of its rows */

@@ -11,6 +11,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "participant/storage/rowset/merge_cursor.h"
 #include "participant/storage/store/rowset_reader.h"
 #include "participant/storage/tablet/changelog.h"
@@ -188,7 +189,7 @@ static int add_changes(struct tablet_cursor *c, struct tg_errmsg *msg)
     if (c->assigned < c->changes.after)
         return add_trimmed_changes(c, c->changes.after);
     c->assigned = UINT64_MAX;
-    while (c->sequential.len < CHANGES_PHASE_ROWSETS * sizeof(struct merge_input) &&
+    while (c->sequential.len < KNOB(CHANGES_PHASE_ROWSETS) * sizeof(struct merge_input) &&
            (c->more_changes = changelog_next(&c->changes)))
         for (uint32_t i = 0; i < entry->rowset_count; i++)
             add_input(&c->sequential, entry->version, entry->rowsets[i].rowset);
@@ -456,8 +457,9 @@ static int choose_added(struct tablet_cursor *c, bool *all, struct tg_errmsg *ms
     const version_t after = c->request.written_after, until = c->request.written_until;
     uint32_t end = manifest_count_runs(manifest, until);
     bool from_runs = after < changelog_start(&c->state);
-    int err =
-        from_runs ? 0 : list_written(c, after, WRITTEN_ROWSETS_MAX, &c->merged, &from_runs, msg);
+    int err = from_runs
+                  ? 0
+                  : list_written(c, after, KNOB(WRITTEN_ROWSETS_MAX), &c->merged, &from_runs, msg);
 
     if (err != 0 || !from_runs || (err = load_tail(c, until, msg)) != 0)
         return err;
@@ -479,9 +481,10 @@ static int open_written(struct tablet_cursor *c, struct tg_errmsg *msg)
         .schema = &r->schema, .merge = true, .from = buf_slice(&r->from), .to = buf_slice(&r->to)};
     struct buf inputs = BUF_INIT;
     bool all = false;
-    int err = r->written_after < changelog_start(&c->state)
-                  ? changelog_failed(c, TG_EXPIRED, msg)
-                  : list_written(c, r->written_after, WRITTEN_ROWSETS_MAX, &inputs, &all, msg);
+    int err =
+        r->written_after < changelog_start(&c->state)
+            ? changelog_failed(c, TG_EXPIRED, msg)
+            : list_written(c, r->written_after, KNOB(WRITTEN_ROWSETS_MAX), &inputs, &all, msg);
 
     if (err == 0 && !all)
         err = merge_cursor_open(c->store, r->tablet, (const void *)inputs.data,
