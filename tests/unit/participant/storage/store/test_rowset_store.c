@@ -306,7 +306,9 @@ static void test_open_rowsets_are_charged_but_never_refused(void **state)
         assert_int_equal(fixture_send(fixture, 10, 1, tablet, 0, buf_slice(&content), NULL), 0);
     rowset_store_open_count(fixture->store, &rowsets, &bytes);
     assert_in_range(bytes, LEN, LIMIT / 8);
-    assert_in_range(atomic_load(&memory.used) - LIMIT, bytes, TABLETS * LEN);
+    /* If the writer thread has not committed yet, all rows are still charged, with their rowsets. */
+    enum { ROWSET_BYTES = 1024 };
+    assert_in_range(atomic_load(&memory.used) - LIMIT, bytes, TABLETS * (LEN + ROWSET_BYTES));
     fixture_close(fixture);
     assert_int_equal(atomic_load(&memory.used), LIMIT);
     buf_close(&content);
