@@ -243,6 +243,8 @@ static void parse_definition(struct sql_lexer *lexer, struct statement *stmt,
 
     ddl_mysql_parse_type(lexer, stmt, column, form);
     parse_attributes(lexer, stmt, column, form);
+    if (lexer->err != 0)
+        return;
     /* A marked column is a copy of one of ours, whose values need no conversion. */
     if (!form->is_marked) {
         const enum declared_kind kind = declared_type_of(column).kind;

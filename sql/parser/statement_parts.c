@@ -79,8 +79,10 @@ void statement_charge(struct sql_lexer *lexer, struct statement *stmt, size_t by
     enum { BYTES_MAX = 8 << 20 }; /* more than any definitions that fit in a log entry */
     const size_t total = stmt->charge.bytes + bytes;
 
-    if (total > BYTES_MAX || !memory_charge_set(&stmt->charge, total))
+    if (total > BYTES_MAX)
         sql_lexer_fail_at(lexer, TG_TOO_LARGE,
                           "the definitions do not fit in one log entry; add some of the "
                           "partitions or columns with another statement");
+    else if (!memory_charge_set(&stmt->charge, total))
+        sql_lexer_fail_at(lexer, TG_NOMEM, "there is no memory for the definitions; retry later");
 }
