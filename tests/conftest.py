@@ -49,7 +49,7 @@ def mariadb(tmp_path_factory):
 @pytest.fixture
 def runs_kafka_client():
     """For tests that start a Routine Load, which crashes a participant under TSan."""
-    if b"__tsan_init" in Path(tide.BIN, "tidegate").read_bytes():
+    if tide.has_tsan():
         pytest.skip("TSan does not support the C11 threads of librdkafka")
 
 

@@ -1,17 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
 """Applies every timeline action to a partitioned table in random order, while nodes are killed, and
-compares each kind of read with a model. docs/internals/reliability.md lists the properties."""
+compares each kind of read with a model. Transactions, feeds, a load job and an export stay open
+meanwhile. docs/internals/reliability.md lists the properties."""
 
 import contextlib
 import dataclasses
 import itertools
 import json
 import urllib.parse
-from collections import Counter
+from collections import Counter, defaultdict
 
 import pytest
 
+import kafka_mock
 import tide
+from export_history import Export
+from iceberg_table import canonical
+from routine_load import Job
+from test_backup import backup, contents
 from test_feed import wait_for_jobs
 
 MERGE_ON_WRITE = "PROPERTIES ('enable_unique_key_merge_on_write' = 'true'"
@@ -24,6 +30,7 @@ TABLES = {
     "aggregate": "(p INT, k INT, n INT SUM, a ARRAY<INT> REPLACE_IF_NOT_NULL) AGGREGATE KEY(p, k)",
 }
 UPDATABLE = ("merge_on_write", "sequence")
+PERMANENT = tuple("pkna")  # the columns that every version has
 INITIAL = 7  # of added columns
 
 
@@ -61,7 +68,7 @@ def live(images):
 @dataclasses.dataclass
 class Version:
     images: dict
-    columns: tuple = tuple("pkna")
+    columns: tuple = PERMANENT
     logged: bool = True  # the log mode returns it as it was loaded
     revives: bool = False  # it brings back a dropped column
     receipts: int = 0  # rows of the table that some transactions also write
@@ -77,6 +84,42 @@ class Load:
     may_fail: bool = False
 
 
+class Consumer:
+    """Keeps copies of tables by following one feed, of a table or of the database, with its tokens."""
+
+    def __init__(self, model, table):
+        self.model, self.table = model, table
+        self.position = {"after": "earliest"}
+        self.copies = defaultdict(Counter)
+
+    def apply(self, changes):
+        renamed = {}
+        for change in changes:
+            name, op = change.get("_table", self.table), change["_op"]
+            if op == "rename_table":
+                renamed[change["_to"]] = self.copies.pop(name, Counter())
+            elif op == "drop_table":
+                self.copies.pop(name, None)
+            elif op == "recover_table":
+                rows = self.model.read("_scan", table=name, as_of=change["_time_us"])
+                self.copies[name] = bag(rows, PERMANENT)
+            else:
+                (row,) = bag([change], PERMANENT)
+                self.copies[name][row] += -1 if op in ("delete", "update_before") else 1
+                assert self.copies[name][row] >= 0, change
+        self.copies |= renamed
+
+    def check(self, rows):
+        """Reads to the end of the feed. The copy of t must then have `rows`."""
+        more = True
+        while more:
+            response = self.model.call("_changes", table=self.table, mode="cdc", **self.position)
+            self.apply(map(json.loads, response.body.splitlines()))
+            self.position = {"token": response.headers["x-tidegate-token"]}
+            more = "x-tidegate-more" in response.headers
+        assert +self.copies["t"] == bag(rows, PERMANENT), self.table
+
+
 class Model:
     """The expected contents of each version, and the checks against them."""
 
@@ -86,6 +129,7 @@ class Model:
         self.horizon = 0
         self.saved = set()
         self.instants = []
+        self.table_feed, self.database_feed = Consumer(self, "t"), Consumer(self, None)
 
     @property
     def latest(self):
@@ -101,9 +145,10 @@ class Model:
         """Repeats the request while the cluster is unavailable."""
         address = self.address(self.c.participants if method == "GET" else self.c.coordinators)
         text = urllib.parse.urlencode(query, doseq=True, quote_via=urllib.parse.quote)
+        path = f"/api/d/{table}/{route}" if table else f"/api/d/{route}"
 
         def attempt():
-            response = tide.request(address, method, f"/api/d/{table}/{route}?{text}")
+            response = tide.request(address, method, f"{path}?{text}")
             return response.status not in (503, 504) and response
 
         response = tide.wait_until(f"{route}?{text} is available", attempt)
@@ -208,7 +253,14 @@ class Model:
         expected = [(number, version.time_us) for number, version in enumerate(self.versions)]
         assert [(i["version"], i["completed_us"]) for i in commits] == expected[1:]
 
+    def check_feeds(self):
+        for consumer in self.table_feed, self.database_feed:
+            consumer.check(live(self.versions[-1].images))
+        assert set(self.database_feed.copies) <= {"t", "receipts"}
+
     def check(self):
+        if self.random.random() < 0.3:  # otherwise the consumers fall behind
+            self.check_feeds()
         self.check_timeline()
         self.check_version(self.latest)
         self.check_version(self.random.randint(0, self.latest))
@@ -218,18 +270,42 @@ class Model:
 class History(Model):
     """The actions, each of which changes both the table and the model."""
 
-    def __init__(self, c, kind, random):
+    def __init__(self, c, kind, random, broker):
+        """Without a Kafka `broker`, there is no load job."""
         super().__init__(c, kind, random)
         self.names = (f"x{i}" for i in itertools.count())
         self.pending = []
         self.outcomes = {}
         c.sql("CREATE DATABASE d")
         c.create_table("receipts", "k INT")
-        c.sql(
-            f"CREATE TABLE d.t {TABLES[kind]} AUTO PARTITION BY LIST(p) () "
-            "DISTRIBUTED BY HASH(k) BUCKETS 2"
-        )
+        self.export = Export(c, "t", f"{TABLES[kind]} AUTO PARTITION BY LIST(p) ()").start()
+        self.broker, self.offset = broker, 0
+        self.create_job()
         self.append(Version({}))
+        self.check_feeds()
+
+    # ---- jobs ----
+
+    def create_job(self):
+        if self.broker:
+            source = {"kafka_partitions": 0, "kafka_offsets": self.offset}
+            self.job = Job(self.c, self.broker.address, "t", "COLUMNS (p, k, n)", source)
+
+    @contextlib.contextmanager
+    def message(self):
+        """Produces a message, which must become the next version once the block has ended."""
+        if not self.broker:
+            yield
+            return
+        p, k, n = self.random.randrange(3), self.random.randrange(4), 9 + self.latest
+        self.broker.produce("t", [f"{p}\t{k}\t{n}"])
+        yield
+        self.offset += 1
+        self.publish([{"_op": "insert", "p": p, "k": k, "n": n, "a": None}])
+
+    def check_export(self):
+        lake = self.export.wait()
+        assert lake.read(lake.version) == canonical(self.export.scan(self.latest))
 
     # ---- transactions ----
 
@@ -281,14 +357,18 @@ class History(Model):
     def overwrite(self):
         self.load(overwrite=True)
 
-    def precommit(self):
+    def begin(self):
         load, body, headers = self.make_load(overwrite=self.random.random() < 0.1)
         join = {"two_phase_commit": "true", "txn_id": self.control("begin", load.label)["txn_id"]}
         del headers["label"]
         for table, *request in ("t", body, headers | join), ("receipts", "1", join):
             self.c.load_ok(table, *request, node=self.address(self.c.participants))
-        assert self.control("precommit", load.label)["status"] == "Success"
         load.receipts = 1
+        return load
+
+    def precommit(self, load=None):
+        load = load or self.begin()
+        assert self.control("precommit", load.label)["status"] == "Success"
         self.pending.append(load)
 
     def commit(self):
@@ -336,9 +416,16 @@ class History(Model):
         changes = [row | {"n": row["n"] + 1, "_omitted": []} for row in matched]
         self.change(f"UPDATE d.t SET n = n + 1 WHERE k <= {k}", matched, changes)
 
+    # ---- names ----
+
+    def force(self, statement):
+        """Runs a statement that a precommitted load must block unless it has FORCE."""
+        assert "has precommitted" in self.c.sql(statement, fails=True)
+        self.c.sql(f"{statement} FORCE")
+
     def swap(self):
-        """Puts a partial copy in the table's place and back. History and open transactions follow
-        the rows, which the checks and commits after this one show."""
+        """Puts a partial copy in the table's place and back. History and precommitted transactions
+        follow the rows, which the checks and commits after this one show."""
         other, version = next(self.names), self.versions[-1]
 
         def expect(table, rows, **bound):
@@ -355,11 +442,52 @@ class History(Model):
             copied *= 2
         elif self.kind == "aggregate":
             copied = [row | {"n": 2 * row["n"]} for row in copied]
-        self.c.sql(f"ALTER TABLE d.t REPLACE WITH TABLE {other}")
-        expect("t", copied)
-        expect(other, live(version.images), version=self.latest)
-        self.c.sql(f"ALTER TABLE d.t REPLACE WITH TABLE {other} PROPERTIES ('swap' = 'false')")
-        self.call("_scan", table=other, expect=[404])
+        self.precommit()
+        unfinished = self.begin()
+        self.force(f"ALTER TABLE d.t REPLACE WITH TABLE {other}")
+        assert "was replaced" in self.control("precommit", unfinished.label)["msg"]
+        self.control("abort", unfinished.label)
+        self.outcomes[unfinished.label] = "ABORTED"
+        with self.message():
+            self.export.wait_paused("now means another")
+            refusal = self.call(
+                "_changes", expect=[400, 404], mode="cdc", **self.table_feed.position
+            )
+            assert "another table" in refusal.text()
+            self.call("_scan", expect=[404, 410], as_of=version.time_us)
+            self.database_feed.check(copied)
+            expect("t", copied)
+            expect(other, live(version.images), version=self.latest)
+            self.force(f"ALTER TABLE d.t REPLACE WITH TABLE {other} PROPERTIES ('swap' = 'false')")
+            self.call("_scan", table=other, expect=[404])
+            self.export.sql("RESUME EXPORT FOR @")
+            if self.broker:
+                self.c.sql("ALTER ROUTINE LOAD FOR d.t COLUMNS (p, k, n)")
+                self.job.control("RESUME")
+
+    def rename(self):
+        """Transactions and jobs go on while the table has another name."""
+        other, unfinished = next(self.names), self.begin()
+        self.c.sql(f"RENAME TABLE d.t TO {other}")
+        self.precommit(unfinished)
+        assert "has precommitted" in self.c.sql("CREATE TABLE d.t (k INT)", fails=True)
+        with self.message():
+            if self.broker:
+                self.job.wait("it loads", lambda job: job["Progress"] == {"0": str(self.offset)})
+            self.c.sql(f"RENAME TABLE d.{other} TO t")
+
+    def drop_and_recover(self):
+        self.precommit()
+        self.force("DROP TABLE d.t")
+        with self.message():
+            self.call("_changes", expect=[404], mode="cdc", **self.table_feed.position)
+            if self.random.choice([0, 1]):
+                self.database_feed.check([])
+            if self.broker:
+                self.job.wait("the job is cancelled", lambda job: job["State"] == "CANCELLED")
+            self.c.sql("RECOVER TABLE d.t")
+            self.create_job()
+        self.check_feeds()
 
     # ---- other versions ----
 
@@ -404,8 +532,17 @@ class History(Model):
         self.publish(images=target.images, columns=target.columns, logged=False, revives=revives)
 
     def restore_and_undo(self):
+        def recycled():
+            entries = self.c.status("/api/_recycle_bin")["entries"]
+            return sorted((entry["name"], entry["id"]) for entry in entries)
+
+        before = recycled()
         self.restore()
         self.restore(self.latest - 1)
+        assert recycled() == before
+        with self.message():
+            pass
+        self.check_export()
 
     # ---- maintenance ----
 
@@ -416,6 +553,8 @@ class History(Model):
 
     def clean(self):
         self.c.wait_repaired()  # a repair holds the horizon back
+        self.check_export()  # and so does an export that lags
+        self.check_feeds()
         self.call("_clean", "POST", keep=3, wait_ms=0)
         wait_for_jobs(self.c)
         self.horizon = max(self.latest - 2, 0)
@@ -481,7 +620,7 @@ class History(Model):
         actions = [self.load] * 6 + [self.precommit, self.commit, self.alter, self.remove] * 2
         actions += [self.overwrite, self.abort, self.restore, self.restore_and_undo, self.save]
         actions += [self.clean, self.compact, self.cluster, self.index, self.rebucket]
-        actions += [self.update, self.delete, self.swap]
+        actions += [self.update, self.delete, self.swap, self.rename, self.drop_and_recover]
         failures = [self.kill_minority, self.random.choice([self.kill_all, self.wipe])]
         actions += failures[: tide.scale(1, 2, 2)]
         for action in [self.load, *self.random.sample(actions, len(actions))]:
@@ -499,7 +638,7 @@ class History(Model):
         for _ in range(len(self.pending) + 1):
             self.commit()
         expected = {"deltacommit", "replacecommit", "rollback", "savepoint", "restore", "clean"}
-        expected |= {"compaction", "logcompaction", "clustering", "indexing", "archive"}
+        expected |= {"compaction", "logcompaction", "clustering", "indexing", "archive", "export"}
         expected |= {"commit"} if self.kind in UPDATABLE else set()
         tide.wait_until("every action has completed", lambda: actions_after_load() == expected)
         for label, outcome in self.outcomes.items():
@@ -508,15 +647,30 @@ class History(Model):
                 assert self.c.load("t", "", {"label": label})["Status"] == "Label Already Exists"
         for number in range(self.latest + 1):
             self.check_version(number)
+        self.check_feeds()
+        self.check_export()
+        folder = f"{self.c.top}/backup"
+        backup(self.c.address(), "create", folder, "-D", "d")
+        backup(self.c.address(), "restore", folder, "-D", "restored")
+        assert contents(self.c, "restored") == contents(self.c, "d")
+
+
+@pytest.fixture
+def broker():
+    """None under TSan, which does not support the threads of librdkafka."""
+    with contextlib.closing(kafka_mock.Broker()) as mock:
+        mock.create_topic("t")
+        yield None if tide.has_tsan() else mock
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("kind", TABLES)
-def test_history_matches_model(cluster, kind):
+def test_history_matches_model(cluster, kind, broker, tmp_path):
     expiry = [*tide.AGGRESSIVE_EXPIRY, "clean_interval_ms=50", "timeline_summary_s=1"]
     options, seed = [*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"], 1 + list(TABLES).index(kind)
-    c = cluster(3, 3, expiry, options, env=tide.small_knobs(seed))
-    history = History(c, kind, tide.seeded_random(seed))
+    c = cluster(3, 3, expiry, [*options, f"export_folders={tmp_path}"], env=tide.small_knobs(seed))
+    c.lake = tmp_path
+    history = History(c, kind, tide.seeded_random(seed), broker)
     for _ in range(tide.scale(1, 1, 6)):
         history.run_round()
     history.finish()

@@ -124,6 +124,11 @@ def seeded_random(fixed=1):
     return random.Random(choose_seed(fixed))
 
 
+def has_tsan():
+    with open(os.path.join(BIN, "tidegate"), "rb") as program:
+        return b"__tsan_init" in program.read()
+
+
 def small_knobs(fixed=1):
     """The `env` of a cluster in which few rows cross internal thresholds; see common/base/knob.h."""
     return {"TIDEGATE_TEST_KNOBS": str(choose_seed(fixed))}
