@@ -170,7 +170,8 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
     r->slots = tg_must_calloc((size_t)r->slot_mask + 1, sizeof *r->slots);
     /* A load of a few rows touches little of these arrays, and must not be refused for them. */
     enum { FEW_ROWS_BYTES = 32 * 1024 };
-    struct memory_account *account = memory_account_enter(text_bytes > FEW_ROWS_BYTES ? memory_account_current() : NULL);
+    struct memory_account *account =
+        memory_account_enter(text_bytes > FEW_ROWS_BYTES ? memory_account_current() : NULL);
     r->begins = memory_alloc(entries * sizeof *r->begins);
     r->ends = memory_alloc(entries * sizeof *r->ends);
     r->lines = memory_alloc(r->rows_max * sizeof *r->lines);

@@ -339,7 +339,8 @@ static bool fits_first(const struct tablet_router *r, const struct row_batch *ba
 {
     size_t bytes = r->first.memory;
 
-    if (r->first.rows + batch->rows > FIRST_ROWS_MAX)
+    /* A shared rowset is one block. */
+    if (r->first.rows + batch->rows > MIN(FIRST_ROWS_MAX, KNOB(BLOCK_ROWS)))
         return false;
     for (uint32_t i = 0; i < r->first.column_count; i++)
         bytes += vector_memory(&batch->columns[i]);

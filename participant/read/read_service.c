@@ -585,8 +585,8 @@ static void on_resolved(struct read_work *work, int err, const struct tg_errmsg 
         finish(work, TG_CANCELED, TG_ERRMSG(""));
     else if (err == TG_NOT_YET && token_table != 0)
         finish(work, err,
-               TG_ERRMSG("the token is ahead of the table; it may belong to another table or a "
-                         "dropped one"));
+               TG_ERRMSG("the token is ahead of the table, so it may belong to another table or "
+                         "cluster; restart with after=earliest"));
     else if (err != 0)
         finish(work, err, msg);
     else if (token_table != 0 && token_table != work->point.table)

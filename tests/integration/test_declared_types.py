@@ -206,11 +206,9 @@ def test_one_spelling_is_stored(c, db, kind, given, value):
     c.load_ok("t", given, {"columns": "k"})
     run(db, f"ALTER TABLE t ADD v {kind} DEFAULT {a}; UPDATE t SET k = {a}, v = {a}")
     assert (stored(c, "k"), stored(c, "v"), stored(c, "at")) == ([value], [value], [None])
-    assert (
-        c.participants[0]
-        .get("/api/d/t/_get?key=" + given.replace(" ", "%20").replace(",", "%2C"))
-        .body
-    )
+    key = given.replace(" ", "%20").replace(",", "%2C")
+    response = c.participants[0].get(f"/api/d/t/_get?key={key}")
+    assert (response.status, len(response.body.splitlines())) == (200, 1)
     check_round_trip(c, db, "t")
 
 

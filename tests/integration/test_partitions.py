@@ -295,12 +295,13 @@ def test_leader_lists_the_partitions_of_a_condition(cluster):
     c.sql("SET GLOBAL time_zone = '+14:00'")
     assert sql(f"SELECT v FROM t WHERE {instant}") == ([2], 1)
 
-    # A table with a zone of its own is read in the cluster's if the statement has another table.
+    # A statement has the zone of its only table. With another table, it has the cluster's.
     c.sql("CREATE TABLE d.u (v INT)")
     ttl = "'row_ttl.column' = 'k', 'row_ttl.seconds' = '3000000000', 'row_ttl.time_zone' = 'UTC'"
     c.sql(f"ALTER TABLE d.t SET ({ttl})")
     assert sql(f"SELECT v FROM t WHERE {instant}") == ([1], 1)
-    assert sql(f"SELECT v FROM t WHERE {instant} UNION SELECT v FROM u")[0] == [2]
+    both = f"SELECT v FROM t WHERE {instant} UNION SELECT v FROM u"
+    assert "row TTL is in its table" in c.sql(both, "d", fails=True)
 
     past = "&version=" + get(c, "_scan?limit=1").headers["x-tidegate-version"]
     assert listed(c, lambda: c.sql("DELETE FROM d.t WHERE k >= '2024-01-06'"))[1] == 1
