@@ -13,7 +13,8 @@ enum {
 };
 #define VERSION_NOT_READ UINT64_MAX
 
-/* Partition keys stand for partitions, so that those which are created later count too. */
+/* Partition keys stand for partitions, so that those which are created later count too.
+ * A view has the table 0, and as its version a time in microseconds. */
 #define READ_SET_ENTRY_FIELDS(F)                                                           \
     F(UINT(table_id), table)                                                               \
     F(CHARS(NAME_BYTES), db) /* this and `name`: as the statements wrote them */           \

@@ -137,7 +137,8 @@ enum version_kind {
 RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_NOT_YET (no such version yet), TG_FUTURE (more than 500 ms ahead),
- * TG_EXPIRED (with CAUSE_HISTORY_EXPIRED or CAUSE_NAME_REUSED). */
+ * TG_EXPIRED (with CAUSE_HISTORY_EXPIRED or CAUSE_NAME_REUSED). The number of CAUSE_NOT_A_TABLE is
+ * the closed timestamp, or 0 from 0.2.0. */
 #define MSG_READ_POINT_REPLY_FIELDS(F)                                                            \
     F(UINT(table_id), table)                                                                      \
     F(UINT(version_t), version)                                                                   \
@@ -168,7 +169,11 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */                                  \
     /* If not 0, replicas may still be waiting for the binds of this version and later ones. */   \
     F(ADDED(UINT(version_t)), first_unpublished)                                                  \
-    F(ADDED(RECORD(hidden_loads)), hidden) /* those that any version being read lacks */
+    F(ADDED(RECORD(hidden_loads)), hidden) /* those that any version being read lacks */          \
+    /* If the name meant another table at time_us: a later time of the version, or 0. */          \
+    F(ADDED(UINT(uint64_t)), named_us)                                                            \
+    /* Without an upper bound: version `after` was superseded before the table got the name. */   \
+    F(ADDED(BOOL), after_precedes_name)
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

@@ -2527,7 +2527,9 @@ components:
         X-Tidegate-Version:
           description: The version that was read
           schema: {type: integer, format: int64}
-        X-Tidegate-As-Of: {description: Its completion time, schema: {type: integer, format: int64}}
+        X-Tidegate-As-Of:
+          description: Its completion time, or a later one if the name meant another table then
+          schema: {type: integer, format: int64}
         X-Tidegate-Token: {description: Where a feed continues, schema: {type: string}}
         X-Tidegate-More: {description: The page ended before until, schema: {type: boolean}}
       content:

@@ -82,7 +82,7 @@ static void set_headers(void *data, const struct msg_read_point_reply *point, co
             ? snprintf(headers, sizeof headers, "X-Tidegate-As-Of: %" PRIu64 "\r\n", point->time_us)
             : snprintf(headers, sizeof headers,
                        "X-Tidegate-Version: %" PRIu64 "\r\nX-Tidegate-As-Of: %" PRIu64 "\r\n",
-                       point->version, point->time_us);
+                       point->version, point->named_us != 0 ? point->named_us : point->time_us);
 
     if (token != NULL)
         snprintf(headers + len, sizeof headers - (size_t)len, "X-Tidegate-Token: %s\r\n%s", token,

@@ -500,6 +500,7 @@ static bool should_poll(const struct read_work *work)
 static void poll_later(struct read_work *work)
 {
     work->polled_table = work->point.table;
+    metric_add(work->service->listed_tablets, work->point.tablet_count);
     discard_point(work);
     work->poll_timer = loop_timer_open(work->service->loop, on_poll_timer, work);
     loop_timer_start(work->poll_timer, POLL_MS, 0);
@@ -601,7 +602,8 @@ static void on_resolved(struct read_work *work, int err, const struct tg_errmsg 
         finish(work, TG_EXPIRED,
                TG_ERRMSG("the name meant another database at the time of after or until; give "
                          "later times, or restart with after=earliest"));
-    else if (work->polled_table != 0 && work->polled_table != work->point.table)
+    else if ((work->polled_table != 0 && work->polled_table != work->point.table) ||
+             (token_table == 0 && work->point.after_precedes_name))
         finish(work, TG_EXPIRED,
                TG_ERRMSG("the table was replaced by another; restart with after=earliest"));
     else if (should_poll(work))

@@ -170,6 +170,15 @@ static void add_keys(const struct sql_table *table, const char *partitions,
     record_close(read_ranges_record, &ranges);
 }
 
+static void add_view(struct sql_work *work, const struct sql_table_name *name)
+{
+    struct read_set_entry read = {.version = work->views_us, .is_checked = true};
+
+    memcpy(read.db, name->db, sizeof read.db);
+    memcpy(read.name, name->table, sizeof read.name);
+    read_set_add(&work->reads, &read);
+}
+
 /* A table that CREATE TABLE … SELECT fills has no other user yet, so the statement may be taken to
  * have run at the instant at which it read. */
 void sql_reads_add_statement(struct sql_work *work, const struct sql_statement *statement,
@@ -180,6 +189,8 @@ void sql_reads_add_statement(struct sql_work *work, const struct sql_statement *
     if ((statement->kind == SQL_SELECT || statement->insert.creates) && !is_kept(work))
         return;
     for (uint32_t i = 0; i < statement->table_count && work->ctx.err == 0; i++) {
+        if (statement->tables[i].view != NULL && checks_all(work))
+            add_view(work, &statement->tables[i]);
         if (!sql_name_is_latest_table(&statement->tables[i]))
             continue;
         struct read_set_entry read = begin_read(

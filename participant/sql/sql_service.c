@@ -226,10 +226,31 @@ static void run_query(struct rpc_cursor *c, struct sql_statement *statement)
         sql_table_close(&tables[i]);
 }
 
+/* Each attempt parses the text again, because expanding a view changes the statement. */
+static void run_attempt(struct rpc_cursor *c, struct slice sql)
+{
+    struct sql_work *work = &c->base.work;
+    struct sql_statement statement = {0};
+
+    work->ctx.err = 0;
+    work->must_restart = false;
+    work->views_us = 0;
+    if (sql_work_parse(work, sql, &statement)) {
+        if (statement.kind == SQL_INSERT || statement.kind == SQL_SELECT)
+            work->ctx.env.random = random_system();
+        c->is_query = statement.kind == SQL_SELECT;
+        if (c->is_query)
+            run_query(c, &statement);
+        else
+            sql_write(work, &statement, c->open.id, &c->last);
+    }
+    sql_statement_close(&statement);
+}
+
 static void run_text(struct rpc_cursor *c)
 {
+    enum { ATTEMPTS_MAX = 64 };
     struct sql_context *ctx = &c->base.work.ctx;
-    struct sql_statement statement = {0};
     struct memory_charge text = {0};
     const size_t text_bytes = c->open_bytes;
     uint8_t *long_text = NULL;
@@ -239,17 +260,12 @@ static void run_text(struct rpc_cursor *c)
     memcpy(c->base.work.client, c->open.client, sizeof c->open.client);
     /* Only within their accounts does it show that statements wait for each other's memory. */
     (void)charge_text(c, c->base.work.node->memory, 0);
-    if (sql_charge(ctx, &text, text_bytes) && read_text(c, &long_text, &sql) &&
-        sql_work_parse(&c->base.work, sql, &statement)) {
-        if (statement.kind == SQL_INSERT || statement.kind == SQL_SELECT)
-            ctx->env.random = random_system();
-        c->is_query = statement.kind == SQL_SELECT;
-        if (c->is_query)
-            run_query(c, &statement);
-        else
-            sql_write(&c->base.work, &statement, c->open.id, &c->last);
+    bool runs =
+        sql_charge(ctx, &text, text_bytes) && read_text(c, &long_text, &sql) && ctx->err == 0;
+    for (unsigned n = 0; runs && n < ATTEMPTS_MAX; n++) {
+        run_attempt(c, sql);
+        runs = c->base.work.must_restart;
     }
-    sql_statement_close(&statement);
     memory_free(long_text);
     (void)memory_charge_set(&text, 0);
 }

@@ -250,6 +250,13 @@ static void check_own_writes(struct sql_work *work, const struct sql_statement *
 
         if (!sql_name_is_latest_table(&statement->tables[i]))
             continue;
+        for (const struct written_table *t = txn != NULL ? txn->tables : NULL; t != NULL;
+             t = t->next)
+            if (t->is_written && t->id != tables[i].pinned.point.table &&
+                strcmp(t->name, tables[i].name) == 0 && strcmp(txn->shared.db, tables[i].db) == 0)
+                sql_fail(&work->ctx, work->txn != NULL ? TG_CONFLICT : CAUSE_NAME_REUSED,
+                         "table '%s' was replaced during the transaction; roll back and repeat it",
+                         t->name);
         if (txn != NULL)
             written_tables_check_read(
                 &work->ctx, txn->tables, &tables[i].pinned.point,
@@ -305,7 +312,11 @@ static bool begin(struct sql_work *work)
     if (shared->db[0] == '\0')
         return sql_fail(&work->ctx, CAUSE_NO_DATABASE_SELECTED,
                         "no database selected for label %s; run USE first", shared->label);
-    const int err = ask_leader(work, "begin", &reply, &msg);
+    /* No statement may have needed the privilege, and a load with a taken label is skipped. */
+    int err =
+        guard_check(work->node->guard, work->txn->user, NEED_LOAD_IN_DB, shared->db, "", &msg);
+    if (err == 0)
+        err = ask_leader(work, "begin", &reply, &msg);
     if (err != 0)
         return sql_fail(&work->ctx, tg_cause(err, &msg), "could not begin the transaction: %s",
                         msg.text);

@@ -11,7 +11,7 @@
 #include "sql/select/result_encoder.h"
 #include "sql/select/view.h"
 
-enum { LEADER_TIMEOUT_MS = 10000, INSTANT_ATTEMPTS_MAX = 64 };
+enum { LEADER_TIMEOUT_MS = 10000 };
 
 bool sql_work_parse(struct sql_work *work, struct slice text, struct sql_statement *statement)
 {
@@ -219,6 +219,8 @@ bool sql_work_pin(struct sql_work *work, const struct read_request *request,
     const int err = read_pin_snapshot(work->node->reads, request, &sink, pinned, &msg);
     if (err != 0)
         sql_fail_with(&work->ctx, err, &msg);
+    if (tg_cause(err, &msg) == CAUSE_NOT_A_TABLE && work->views_us == 0)
+        work->views_us = msg.number;
     return work->ctx.err == 0;
 }
 
@@ -357,19 +359,30 @@ bool sql_name_is_taken(const struct sql_work *work, const struct sql_table_name 
     return is_taken;
 }
 
-/* The request for a read point fails if a view has changed since the snapshot. It is repeated here,
- * because the view may have changed between the first request and fetch_view. */
-static void check_view_at_snapshot(struct sql_work *work, const struct sql_table_name *name)
+/* Fails unless the view is unchanged since before it was fetched. If the tables are pinned, it then
+ * had its query at their instant. A changed view explains any error that its old query caused. */
+static void check_view(struct sql_work *work, const struct sql_table_name *name)
 {
-    struct sql_table table;
-    struct sql_source_table unused;
+    struct read_request request = {.kind = READ_SCAN,
+                                   .bound = {.at = READ_TIME, .value = work->views_us}};
+    const struct read_sink sink = {.user = fair_share_user(work->ctx.session->user),
+                                   .stop = &work->stop};
+    struct pinned_read pinned = {0};
+    struct tg_errmsg msg = {0};
 
-    if (!sql_table_open(work, name, &table, &unused) && work->ctx.err == TG_NOT_FOUND &&
-        work->ctx.msg.cause != CAUSE_UNKNOWN_TABLE) {
-        work->ctx.err = 0;
-        work->ctx.msg = (struct tg_errmsg){0};
-    }
-    sql_table_close(&table);
+    memcpy(request.db, name->db, sizeof request.db);
+    memcpy(request.table, name->table, sizeof request.table);
+    const int err = read_pin_snapshot(work->node->reads, &request, &sink, &pinned, &msg);
+    pinned_read_close(&pinned);
+    if (tg_cause(err, &msg) == CAUSE_NOT_A_TABLE)
+        return;
+    work->must_restart = err == 0 || err == TG_NOT_FOUND || err == TG_EXPIRED;
+    if (work->must_restart)
+        work->ctx.err =
+            tg_fail(&work->ctx.msg, CAUSE_NAME_REUSED,
+                    "view %s.%s has changed during the statement; retry", name->db, name->table);
+    else
+        sql_fail_with(&work->ctx, err, &msg);
 }
 
 /* Called when there is no such table, so that tables do not cost this request. Returns false, and keeps that
@@ -386,9 +399,9 @@ static bool open_view(struct sql_work *work, struct sql_statement *statement, ui
     if (may_exist) {
         ctx->err = err;
         ctx->msg = msg;
+    } else {
+        work->must_restart = ctx->msg.cause == CAUSE_NOT_A_TABLE;
     }
-    if (ctx->err == 0 && ctx->session->transaction.snapshot_us != 0)
-        check_view_at_snapshot(work, &statement->tables[table]);
     if (ctx->err == 0)
         sql_expand_view(ctx, statement, table, &view);
     for (uint32_t i = known; i < statement->table_count && ctx->err == 0; i++)
@@ -411,35 +424,30 @@ static bool is_pruned_in_zone(const struct sql_context *ctx, const struct sql_ta
            strcmp(table_zones_for_requests(&table->pinned.point.zones), ctx->zone.name) == 0;
 }
 
-/* The tables were resolved one after another, so a commit may be in only some of them. An attempt
- * fails if, right after its instant, a version expires or a name gets another table. */
+/* The tables were resolved one after another, so a commit may be in only some of them. This fails
+ * if, right after its instant, a version expires or a name gets another table. */
 static void reopen_at_one_instant(struct sql_work *work, const struct sql_statement *statement,
                                   struct sql_table *tables, struct sql_source_table *descriptions)
 {
     struct sql_context *ctx = &work->ctx;
+    const uint64_t time_us = sql_work_close_time(work);
 
-    for (unsigned n = 1;; n++) {
-        const uint64_t time_us = sql_work_close_time(work);
+    for (uint32_t i = 0; i < statement->table_count && ctx->err == 0; i++) {
+        struct sql_tree tree = {0};
+        struct sql_builder builder = {.tree = &tree};
 
-        for (uint32_t i = 0; i < statement->table_count && ctx->err == 0; i++) {
-            struct sql_tree tree = {0};
-            struct sql_builder builder = {.tree = &tree};
-
-            if (!sql_name_is_latest_table(&statement->tables[i]))
-                continue;
-            const struct sql_node *where =
-                tables[i].pinned.point.ranges.is_set && is_pruned_in_zone(ctx, &tables[i])
-                    ? sql_table_condition(&builder, statement, i)
-                    : NULL;
-            sql_table_close(&tables[i]);
-            open_table(work, &statement->tables[i], where, time_us, &tables[i], &descriptions[i]);
-            open_times(&tables[i]);
-            sql_tree_close(&tree);
-        }
-        if ((ctx->err != TG_NOT_FOUND && ctx->err != TG_EXPIRED) || n == INSTANT_ATTEMPTS_MAX)
-            return;
-        ctx->err = 0;
+        if (!sql_name_is_latest_table(&statement->tables[i]))
+            continue;
+        const struct sql_node *where =
+            tables[i].pinned.point.ranges.is_set && is_pruned_in_zone(ctx, &tables[i])
+                ? sql_table_condition(&builder, statement, i)
+                : NULL;
+        sql_table_close(&tables[i]);
+        open_table(work, &statement->tables[i], where, time_us, &tables[i], &descriptions[i]);
+        open_times(&tables[i]);
+        sql_tree_close(&tree);
     }
+    work->must_restart = ctx->err == TG_NOT_FOUND || ctx->err == TG_EXPIRED;
 }
 
 bool sql_tables_pin(struct sql_work *work, struct sql_statement *statement,
@@ -447,6 +455,7 @@ bool sql_tables_pin(struct sql_work *work, struct sql_statement *statement,
 {
     struct sql_context *ctx = &work->ctx;
     uint32_t last_view = 0, latest_count = 0;
+    bool precedes_view = false;
 
     for (uint32_t i = 0; i < statement->table_count; i++) {
         const struct sql_table_name *name = &statement->tables[i];
@@ -472,6 +481,7 @@ bool sql_tables_pin(struct sql_work *work, struct sql_statement *statement,
     /* A view that was expanded later may read other partitions, as may a converted TIMESTAMP. */
     for (uint32_t i = 0; i < statement->table_count && work->ctx.err == 0; i++) {
         latest_count += sql_name_is_latest_table(&statement->tables[i]);
+        precedes_view |= latest_count > 0 && i < last_view;
         open_times(&tables[i]);
         if (!tables[i].pinned.point.ranges.is_set ||
             ((statement->table_count == 1 || is_pruned_in_zone(ctx, &tables[i])) &&
@@ -481,8 +491,12 @@ bool sql_tables_pin(struct sql_work *work, struct sql_statement *statement,
         sql_table_open(work, &statement->tables[i], &tables[i], &descriptions[i]);
         open_times(&tables[i]);
     }
-    if (latest_count > 1 && snapshot_of(work) == 0 && !ctx->session->describes && ctx->err == 0)
+    if ((latest_count > 1 || precedes_view) && snapshot_of(work) == 0 && !ctx->session->describes &&
+        ctx->err == 0)
         reopen_at_one_instant(work, statement, tables, descriptions);
+    for (uint32_t i = 0; i < statement->table_count && work->views_us != 0; i++)
+        if (statement->tables[i].view != NULL && (ctx->err == 0 || ctx->err == TG_INVALID))
+            check_view(work, &statement->tables[i]);
     return work->ctx.err == 0;
 }
 

@@ -35,6 +35,8 @@ struct sql_work {
     struct read_set reads;         /* sql_reads.h; the session's and the statement's */
     bool can_check_reads;          /* the feature level allows it */
     uint64_t snapshot_us;          /* as in sql_transaction */
+    uint64_t views_us;             /* a closed time before the first view was fetched, or 0 */
+    bool must_restart;             /* sql_tables_pin() has failed because of a concurrent change */
     char unseen_table[NAME_BYTES]; /* as in msg_sql_reply */
     char client[CLIENT_ADDRESS_BYTES];
     /* Waits for the next piece of the client's file, which is empty at its end and valid until the next

@@ -257,6 +257,8 @@ def test_reads_under_a_lock_are_checked_until_it_ends(d, autocommit, write):
     s("DELETE FROM u", "ALTER TABLE u ENABLE KEYS", read, "COMMIT")
     d.other("LOCK TABLES t WRITE", "UPDATE t SET v = v + 1", "UNLOCK TABLES")
     assert s.error("TRUNCATE TABLE t") == REFUSED
+    assert s.error("ALTER TABLE t ADD COLUMN a INT NULL DEFAULT '1' COMMENT '', DROP v") == REFUSED
+    s("DROP INDEX IF EXISTS i ON t")
     for _ in range(2):
         assert not succeeds(s, write, "COMMIT")
     s("LOCK TABLES t WRITE", read, "UPDATE t SET v = @v + 1", "UNLOCK TABLES")
@@ -271,6 +273,36 @@ def test_a_transaction_that_changes_nothing_takes_its_label(d, first):
         s("BEGIN WITH LABEL cleanup", "DELETE FROM u")
     s("COMMIT")
     assert s.keys("u") == [1]
+
+
+def test_only_a_user_who_may_load_takes_a_label(d):
+    d.other("CREATE USER reader IDENTIFIED BY 'pw'", f"GRANT SELECT_PRIV ON {d.name}.* TO reader")
+    with pytest.raises(pymysql.Error, match="LOAD_PRIV"):
+        d.session(user="reader", password="pw")("BEGIN WITH LABEL tomorrow", "COMMIT")
+    d.other("INSERT INTO t WITH LABEL tomorrow VALUES (1, 1)")
+
+
+@pytest.mark.parametrize("start", [SERIALIZABLE, "LOCK TABLES u WRITE"])
+def test_a_read_of_a_view_is_checked(d, start):
+    d.other("CREATE VIEW w AS SELECT k FROM t")
+    s = d.session()
+    for source in "tu":
+        s(start, "SELECT * FROM w")
+        d.other(f"CREATE OR REPLACE VIEW w AS SELECT k FROM {source}")
+        assert succeeds(s, "INSERT INTO u VALUES (1, '')", "COMMIT") == (source == "t")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("drops", [False, True])
+def test_a_read_is_checked_after_its_version_has_expired(d, drops):
+    d.other(PARTITIONED.format("UNIQUE"), "ALTER TABLE p SET ('retention_seconds' = '0')")
+    d.other("INSERT INTO p VALUES (1, 1)")
+    s = d.session()
+    s("INSERT INTO u SELECT * FROM p WHERE k = 1", "INSERT INTO p VALUES (2, 0)")
+    if drops:
+        d.other("ALTER TABLE p DROP PARTITION p1", "PURGE PARTITION p1 FROM p")
+    d.other("INSERT INTO p VALUES (2, 2)", "CLEAN TABLE p")
+    assert succeeds(s, "COMMIT") != drops
 
 
 # ---- Retries ----
@@ -387,6 +419,19 @@ def test_a_statement_reads_its_tables_at_one_instant(d):
     with repeating(lambda: swapper("ALTER TABLE a REPLACE WITH TABLE b")):
         for _ in range(50):
             assert d.other("SELECT k FROM a UNION ALL SELECT k FROM b") == [(1,)]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("other", ["VIEW b AS SELECT k FROM u", "TABLE b (k INT)"])
+def test_a_statement_reads_its_views_at_that_instant(d, other):
+    d.other("INSERT INTO t VALUES (1, 1)", "CREATE VIEW a AS SELECT k FROM t", f"CREATE {other}")
+    swapper = d.session()
+    with ThreadPoolExecutor() as pool:
+        for _ in range(30):
+            swaps = pool.submit(swapper, *["RENAME TABLE a TO x, b TO a, x TO b"] * 3)
+            while not swaps.done():
+                assert d.other("SELECT k FROM a UNION ALL SELECT k FROM b") == [(1,)]
+            swaps.result()
 
 
 @pytest.mark.long

@@ -2,6 +2,8 @@
 """Loads, jobs, reads of the past and feeds while a name goes to another table (rule 15)."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from time import time_ns
 
 import pymysql
@@ -115,6 +117,8 @@ def test_buffered_rows_do_not_follow_a_swap(c):
     with connect(c.coordinators[0], database="d", autocommit=False) as session:
         query(session, "INSERT INTO t VALUES (2)")
         c.sql(SWAP)
+        with pytest.raises(pymysql.Error, match="1412.*was replaced"):
+            query(session, "SELECT * FROM t")
         with pytest.raises(pymysql.Error, match="1213.*was replaced"):
             query(session, "INSERT INTO s VALUES (3)")
 
@@ -145,7 +149,10 @@ def test_a_job_does_not_load_a_replaced_table(c, statements):
 
 
 @replacements(
-    view=VIEW, no_swap=NO_SWAP, new_query=["CREATE OR REPLACE VIEW d.v AS SELECT * FROM d.s"]
+    view=VIEW,
+    no_swap=NO_SWAP,
+    new_query=["CREATE OR REPLACE VIEW d.v AS SELECT * FROM d.s"],
+    new_columns=["CREATE OR REPLACE VIEW d.v (j) AS SELECT * FROM d.t"],
 )
 def test_a_snapshot_does_not_read_another_table(c, statements):
     run(c, [f"CREATE VIEW {db}.v AS SELECT * FROM {db}.t" for db in "de"])
@@ -181,6 +188,51 @@ def test_the_past_of_a_swapped_table_stays_readable(c):
     assert c.scan("s", "&version=1") == [["1"]]
     c.sql("RENAME TABLE d.s TO unused")
     assert c.scan("unused", f"&as_of={time}") == [["1"]]
+
+
+@pytest.mark.parametrize("name", ["swap", "databases"])
+def test_a_consumer_starts_again_from_a_scan(c, name):
+    run(c, [f"INSERT INTO {table} VALUES ({k})" for table in ("d.s", "e.t") for k in (2, 3)])
+    run(c, REPLACEMENTS[name])
+    rows, headers = fetch(c, "t/_scan?order=key")
+    time = headers["x-tidegate-as-of"]
+    c.load_ok("t", "4\n")
+    again, headers = fetch(c, f"t/_scan?order=key&as_of={time}")
+    assert (again, headers["x-tidegate-as-of"]) == (rows, time)
+    for after in time, headers["x-tidegate-version"]:
+        assert [row["k"] for row in fetch(c, f"t/_changes?after={after}")[0]] == [4]
+
+
+def test_a_feed_refuses_a_version_that_the_name_never_had(c):
+    run(c, ["INSERT INTO d.s VALUES (2)", "INSERT INTO d.s VALUES (3)", SWAP])
+    for mode in "log", "net":
+        fetch(c, f"t/_changes?mode={mode}&after=1", status=410)
+        assert len(fetch(c, f"t/_changes?mode={mode}&after=1&until=2")[0]) == 1
+    assert len(sum(pages(c, "t/_changes?limit=1", "after=0"), [])) == 2
+
+
+def test_a_waiting_feed_notices_a_swap(c):
+    c.load_ok("s", "2\n")
+    resolved = partial(c.participants[0].metric, "tidegate_read_point_tablets_total")
+    before = resolved()
+    with ThreadPoolExecutor() as pool:
+        feed = pool.submit(fetch, c, "t/_changes?after=1&wait_ms=20000", status=410)
+        tide.wait_until("the feed polls", lambda: resolved() > before)
+        c.sql(SWAP)
+        feed.result()
+
+
+@pytest.mark.long
+def test_a_job_notices_the_reuse_of_a_forgotten_name(cluster):
+    c = cluster()
+    source = "FROM KAFKA ('kafka_broker_list' = '127.0.0.1:1', 'kafka_topic' = 'x')"
+    run(c, ["CREATE DATABASE f", "CREATE TABLE f.t (k INT)"])
+    run(c, [f"CREATE ROUTINE LOAD f.j ON t {source}", "PAUSE ROUTINE LOAD FOR f.j"])
+    run(c, ["RENAME TABLE f.t TO old", *(f"CREATE VIEW f.v{i}_0 AS SELECT 1" for i in range(128))])
+    for n in range(65):
+        c.sql("RENAME TABLE " + ",".join(f"v{i}_{n} TO v{i}_{n + 1}" for i in range(128)), "f")
+    c.sql("CREATE TABLE f.t (k INT)")
+    assert "now means another" in c.sql("RESUME ROUTINE LOAD FOR f.j", fails=True)
 
 
 def brief(rows):

@@ -207,13 +207,13 @@ static int enqueue(struct reservations *all, const struct msg_reserve *message, 
     for (const struct reservation *r = all->list; r != NULL; r = r->next, total++)
         own += strcmp(r->request.user, message->user) == 0;
     for (uint32_t i = 0; i < reads->count; i++)
-        needed += reads->tables[i].is_checked;
+        needed += reads->tables[i].is_checked && reads->tables[i].table != 0;
     if (fair_share_available(RESERVATIONS_MAX, total, own) < MAX(needed, 1))
         return TG_LIMIT;
     if (needed == 0)
         append(all, *message, NULL);
     for (uint32_t i = 0; i < reads->count; i++)
-        if (reads->tables[i].is_checked)
+        if (reads->tables[i].is_checked && reads->tables[i].table != 0)
             append(all, *message, &reads->tables[i]);
     return 0;
 }

@@ -161,6 +161,22 @@ static void note_reuses(struct state *state, const struct change_index *index)
             jobs_lose_name(state, old);
         }
     }
+    /* The history lacks old renames and those at level 2, but a job has its table's first name. */
+    for (uint32_t i = 0; i < state->jobs.count; i++) {
+        const struct job *job = &state->jobs.list[i];
+
+        for (uint32_t t = 0; t < job->target_count; t++) {
+            const struct job_target *target = &job->targets[t];
+            const struct name_change *reuse =
+                find_reuse(index, job->db, target->name, target->table);
+
+            if (reuse == NULL || reused_us[reuse - index->by_new_name] != 0)
+                continue;
+            struct name_change old = name_change_of(job->db, target->table, target->name, "");
+            old.time_us = job->created_us;
+            jobs_lose_name(state, &old);
+        }
+    }
     for (uint32_t i = 0; i < index->count; i++)
         if (index->by_new_name[i].to[0] != '\0')
             set_reused(state, &index->by_new_name[i], reused_us[i]);

@@ -193,7 +193,7 @@ static int check_read(const struct catalog *catalog, const struct read_set_entry
     if (read->version == table->committed)
         return 0;
     /* A dropped partition is listed only while a stored version has it. */
-    if (table->partitions.kind != PARTITION_NONE &&
+    if (table->forgotten_drop > read->version &&
         !retention_keeps(&table->retention.issued, read->version))
         return tg_fail(msg, TG_CONFLICT, "that version has expired");
     for (uint32_t i = 0; i < table->partitions.count; i++) {
@@ -214,12 +214,18 @@ int txn_check_reads(const struct state *state, const struct read_set *reads, str
                        READ_SET_TABLES_MAX);
     for (uint32_t i = 0; i < reads->count; i++) {
         const struct read_set_entry *read = &reads->tables[i];
+        const struct database *db = catalog_database(&state->catalog, read->db);
+        const char *advice =
+            reads->is_locked ? "lock the tables and read them again" : "repeat the transaction";
         struct tg_errmsg detail;
-        if (read_set_entry_needs_check(read) && check_read(&state->catalog, read, &detail) != 0)
+        if (read->table == 0 && db != NULL &&
+            name_history_check(&state->names, db, read->name, read->version, NULL) != 0)
+            return tg_fail(msg, TG_CONFLICT, "view %s has changed since it was read; %s",
+                           read->name, advice);
+        if (read->table != 0 && read_set_entry_needs_check(read) &&
+            check_read(&state->catalog, read, &detail) != 0)
             return tg_fail(msg, TG_CONFLICT, "table %s was read at version %" PRIu64 ", but %s; %s",
-                           read->name, read->version, detail.text,
-                           reads->is_locked ? "lock the tables and read them again"
-                                            : "repeat the transaction");
+                           read->name, read->version, detail.text, advice);
     }
     return 0;
 }

@@ -36,9 +36,11 @@ int apply_set_view(struct state *state, const struct command_view *command,
             VIEWS_MAX);
     if ((err = txn_check_state_size(state, &result->msg)) != 0)
         return err;
-    /* With another query, the name means another view from now on. */
-    const bool is_same =
-        old != NULL && slice_equal(buf_slice(&old->query), buf_slice(&command->view.query));
+    /* With another query or other columns, the name means another view from now on. */
+    bool is_same = old != NULL && old->column_count == command->view.column_count &&
+                   slice_equal(buf_slice(&old->query), buf_slice(&command->view.query));
+    for (uint32_t i = 0; is_same && i < old->column_count; i++)
+        is_same = strcmp(old->columns[i].name, command->view.columns[i].name) == 0;
     const struct name_change change =
         old != NULL ? name_change_of(db->id, 0, name, "") : name_change_of(db->id, 0, "", name);
     if ((err = names_check(state, &change, 1, false, &result->msg)) != 0)

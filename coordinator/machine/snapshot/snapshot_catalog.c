@@ -210,42 +210,43 @@ static bool validate_table(void *record)
     F(ADDED(RECORD(auto_span)), supplied)
 static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
 
-#define TABLE_FIELDS(F)                                                                      \
-    F(UINT(table_id), id)                                                                    \
-    F(UINT(db_id), db)                                                                       \
-    F(CHARS(NAME_BYTES), name)                                                               \
-    F(RECORD(schema), schema)                                                                \
-    F(TEXT(TABLE_COMMENT_MAX), comment)                                                      \
-    F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)                   \
-    F(RANGE(uint32_t, 1, BUCKETS_MAX), default_buckets)                                      \
-    F(RANGE(uint8_t, 1, REPLICATION_MAX), replication)                                       \
-    F(BOOL, write_all)                                                                       \
-    F(BOOL, occ)                                                                             \
-    F(RECORD(table_retention), retention)                                                    \
-    F(BOOL, purged)                                                                          \
-    F(RECORD(partition_map), partitions)                                                     \
-    F(RECORD(dynamic_properties), dynamic)                                                   \
-    F(UINT(uint64_t), dynamic_seq)                                                           \
-    F(UINT(uint64_t), created_us)                                                            \
-    F(UINT(uint64_t), placement_epoch)                                                       \
-    F(LIST(CUSTOM(struct tablet *, tablet_hooks), tablet_count, TABLE_TABLETS_MAX), tablets) \
-    F(UINT(version_t), committed)                                                            \
-    F(UINT(version_t), visible)                                                              \
-    F(UINT(uint64_t), row_estimate)                                                          \
-    F(LIST(UINT(version_t), truncation_count, UINT32_MAX), truncations)                      \
-    F(UINT(version_t), times_dropped)                                                        \
-    F(CUSTOM(struct time_index, times_hooks), times)                                         \
-    F(ADDED(LIST(RECORD(auto_range), auto_range_count, AUTO_RANGES_MAX)), auto_ranges)       \
-    F(ADDED(RECORD(schema_history)), history)                                                \
-    F(ADDED(RECORD(index_list)), indexes)                                                    \
-    F(ADDED(RECORD(auto_tracking)), auto_tracking)                                           \
-    F(ADDED(UINT(version_t)), unpublished)                                                   \
-    F(ADDED(RECORD(recycled)), recycled)                                                     \
-    F(ADDED(LIST(RECORD(recycled_partition), recycled_partition_count, PARTITIONS_MAX)),     \
-      recycled_partitions)                                                                   \
-    F(ADDED(BOOL), replication_grows)                                                        \
-    F(ADDED(UINT(uint64_t)), name_reused_us)                                                 \
-    F(ADDED(LIST(RECORD(past_recycled), past_recycled_count, PARTITIONS_MAX)), past_recycled)
+#define TABLE_FIELDS(F)                                                                       \
+    F(UINT(table_id), id)                                                                     \
+    F(UINT(db_id), db)                                                                        \
+    F(CHARS(NAME_BYTES), name)                                                                \
+    F(RECORD(schema), schema)                                                                 \
+    F(TEXT(TABLE_COMMENT_MAX), comment)                                                       \
+    F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)                    \
+    F(RANGE(uint32_t, 1, BUCKETS_MAX), default_buckets)                                       \
+    F(RANGE(uint8_t, 1, REPLICATION_MAX), replication)                                        \
+    F(BOOL, write_all)                                                                        \
+    F(BOOL, occ)                                                                              \
+    F(RECORD(table_retention), retention)                                                     \
+    F(BOOL, purged)                                                                           \
+    F(RECORD(partition_map), partitions)                                                      \
+    F(RECORD(dynamic_properties), dynamic)                                                    \
+    F(UINT(uint64_t), dynamic_seq)                                                            \
+    F(UINT(uint64_t), created_us)                                                             \
+    F(UINT(uint64_t), placement_epoch)                                                        \
+    F(LIST(CUSTOM(struct tablet *, tablet_hooks), tablet_count, TABLE_TABLETS_MAX), tablets)  \
+    F(UINT(version_t), committed)                                                             \
+    F(UINT(version_t), visible)                                                               \
+    F(UINT(uint64_t), row_estimate)                                                           \
+    F(LIST(UINT(version_t), truncation_count, UINT32_MAX), truncations)                       \
+    F(UINT(version_t), times_dropped)                                                         \
+    F(CUSTOM(struct time_index, times_hooks), times)                                          \
+    F(ADDED(LIST(RECORD(auto_range), auto_range_count, AUTO_RANGES_MAX)), auto_ranges)        \
+    F(ADDED(RECORD(schema_history)), history)                                                 \
+    F(ADDED(RECORD(index_list)), indexes)                                                     \
+    F(ADDED(RECORD(auto_tracking)), auto_tracking)                                            \
+    F(ADDED(UINT(version_t)), unpublished)                                                    \
+    F(ADDED(RECORD(recycled)), recycled)                                                      \
+    F(ADDED(LIST(RECORD(recycled_partition), recycled_partition_count, PARTITIONS_MAX)),      \
+      recycled_partitions)                                                                    \
+    F(ADDED(BOOL), replication_grows)                                                         \
+    F(ADDED(UINT(uint64_t)), name_reused_us)                                                  \
+    F(ADDED(LIST(RECORD(past_recycled), past_recycled_count, PARTITIONS_MAX)), past_recycled) \
+    F(ADDED(UINT(version_t)), forgotten_drop)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)                                         \

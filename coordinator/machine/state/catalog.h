@@ -183,7 +183,8 @@ struct table {
     struct dynamic_properties dynamic;
     uint64_t dynamic_seq; /* incremented when they change */
     uint64_t created_us;
-    uint64_t name_reused_us; /* no other object has had its name since; see name_history.h */
+    uint64_t name_reused_us;  /* no other object has had its name since; see name_history.h */
+    version_t forgotten_drop; /* the last that dropped a partition that was removed at level 3 */
     struct table_retention retention;
     struct index_list indexes; /* may include some whose columns were dropped */
     uint64_t placement_epoch;

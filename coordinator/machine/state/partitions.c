@@ -2,8 +2,8 @@
 /* The end of a partition's life. */
 #include "coordinator/machine/state/partitions.h"
 
-#include "coordinator/machine/state/dependents.h"
 #include "common/base/check.h"
+#include "coordinator/machine/state/dependents.h"
 
 /* A partition's tablets have consecutive ids. */
 static bool load_writes(const struct txn_load *load, tablet_id first, uint32_t count)
@@ -99,7 +99,12 @@ void partitions_remove_unused(struct state *state, struct table *table)
         return;
     const struct txn *open[PARTITIONS_MAX] = {0};
     partitions_open_txns(state, table, false, open);
-    for (uint32_t i = 0; i < table->partitions.count; i++)
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        const version_t dropped = table->partitions.list[i].dropped;
+
         unused[i] = unused[i] && open[i] == NULL;
+        if (unused[i] && dropped > table->forgotten_drop && state->feature_level >= 3)
+            table->forgotten_drop = dropped;
+    }
     catalog_remove_partitions(&state->catalog, table, unused);
 }

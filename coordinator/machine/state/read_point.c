@@ -431,11 +431,36 @@ static int find_table(const struct state *state, const struct msg_read_point *me
     return err;
 }
 
+/* Whether the name of the table meant another when the version completed. */
+static bool precedes_name(const struct state *state, const struct table *table, version_t version)
+{
+    return version >= table->retention.horizon && version <= table->visible &&
+           table_check_name(state, table, table_version_time(table, version), NULL) != 0;
+}
+
+static void describe_name(const struct state *state, const struct table *table,
+                          const struct msg_read_point *message, struct msg_read_point_reply *reply)
+{
+    if (message->by_id.table != 0)
+        return;
+    if (message->bound.at == READ_TIME && precedes_name(state, table, reply->version))
+        reply->named_us = message->bound.value;
+    if (message->bound.at != READ_LATEST)
+        return;
+    if (reply->version == table->visible && precedes_name(state, table, reply->version))
+        reply->named_us = MAX(table->name_reused_us,
+                              catalog_stored_database(&state->catalog, table->db)->name_reused_us);
+    reply->after_precedes_name = message->with_changes && message->after.at == READ_VERSION &&
+                                 reply->after > 0 && precedes_name(state, table, reply->after + 1);
+}
+
 int catalog_read_point(const struct state *state, const struct msg_read_point *message,
                        uint64_t now_us, struct msg_read_point_reply *reply, struct tg_errmsg *msg)
 {
     struct table *table = NULL;
     int err = find_table(state, message, &table, msg);
+    if (err != 0 && msg != NULL && msg->cause == CAUSE_NOT_A_TABLE)
+        msg->number = state->timestamp_us;
     if (err == 0)
         err = resolve(state, table, message->bound, false, now_us, &reply->version, msg);
     if (err == 0 && message->with_changes)
@@ -457,6 +482,7 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
     }
     if (reply->version > table_published(table))
         reply->first_unpublished = table_published(table) + 1;
+    describe_name(state, table, message, reply);
     reply->read_epoch = state->read_epoch;
     reply->feature_level = state->feature_level;
     reply->zones = state_table_zones(state, table);

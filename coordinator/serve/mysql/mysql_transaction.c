@@ -226,20 +226,21 @@ struct mysql_verdict mysql_transaction_check_dbt(struct mysql_transaction *t,
                "+pre-hook: \"SET autocommit = 1\"; elsewhere, run that statement or BEGIN first");
 }
 
-/* Looks far enough for the action in ALTER TABLE catalog.db.table. */
+/* Only the leader parses DDL. A statement that is too long to scan on the loop may do anything. */
 static bool may_remove_rows(struct slice text)
 {
-    enum { TOKENS_MAX = 12 };
-    static const char *const WORDS[] = {"TRUNCATE", "DROP",    "REPLACE",
-                                        "RENAME",   "RESTORE", "REVERT"};
     struct sql_lexer lexer;
-    bool found = false;
 
     sql_lexer_open(&lexer, (const char *)text.data, text.len, NULL);
-    for (unsigned n = 0; n < TOKENS_MAX && !sql_lexer_is(&lexer, "CREATE"); n++) {
-        for (size_t i = 0; i < sizeof WORDS / sizeof WORDS[0]; i++)
-            found |= sql_lexer_is(&lexer, WORDS[i]);
-        sql_lexer_step(&lexer);
+    const bool creates = sql_lexer_is(&lexer, "CREATE");
+    bool found = !creates && text.len > SESSION_SET_BYTES_MAX;
+
+    while (!creates && !found && lexer.err == 0 && lexer.token.kind != SQL_END) {
+        found = statement_word_matches(&lexer, "TRUNCATE|REPLACE|RENAME|RESTORE|REVERT");
+        if (sql_lexer_take(&lexer, "DROP"))
+            found = !statement_word_matches(&lexer, "INDEX|KEY|DEFAULT");
+        else
+            sql_lexer_step(&lexer);
     }
     sql_lexer_close(&lexer);
     return found;
