@@ -293,6 +293,16 @@ static bool send_files(struct file_load *job)
     return sent;
 }
 
+/* A file that is refused whole also counts one bad row, whose error is that of the load. */
+static bool has_bad_rows(const struct json_value *response)
+{
+    const struct slice load = member_text(response, "Message");
+    const struct slice row = member_text(response, "FirstErrorMsg");
+
+    return row.len > 0 &&
+           (load.len < row.len || memmem(load.data, load.len, row.data, row.len) == NULL);
+}
+
 /* Prints what went wrong with a file. Returns whether any value was changed. */
 static bool report(const struct upload *upload, const struct json_value *response)
 {
@@ -307,7 +317,7 @@ static bool report(const struct upload *upload, const struct json_value *respons
     else if (skipped > 0)
         fprintf(stderr, "warning: %s: skipped %" PRIu64 " bad row%s\n", path, skipped,
                 skipped == 1 ? "" : "s");
-    if (member_text(response, "FirstErrorMsg").len > 0)
+    if (has_bad_rows(response))
         fprintf(stderr, "  first bad row: %.*s\n", MEMBER(response, "FirstErrorMsg"));
     if (member_text(response, "ErrorURL").len > 0)
         fprintf(stderr, "  bad rows: %.*s\n", MEMBER(response, "ErrorURL"));
@@ -358,8 +368,8 @@ static int run_transaction(struct file_load *job)
                                      .sa_flags = (int)SA_RESETHAND | SA_RESTART};
     const struct load_files_options *options = job->options;
     struct destination *d = &job->destination;
-    uint64_t rows = 0, bad_rows = 0;
-    bool changed = false;
+    uint64_t rows = 0;
+    bool changed = false, bad_rows = false;
 
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
@@ -371,15 +381,14 @@ static int run_transaction(struct file_load *job)
 
         changed |= report(upload, response);
         rows += client_json_uint(response, "NumberLoadedRows");
-        bad_rows += upload->err != 0 ? client_json_uint(response, "NumberFilteredRows") : 0;
+        bad_rows |= upload->err != 0 && has_bad_rows(response);
     }
     if (!sent || (changed && options->strict)) {
         destination_end(d, "abort"); /* otherwise the timeout or the next run does it */
         return tg_fail(&d->msg, TG_CANCELED, "nothing was loaded%s%s",
-                       sent ? ", because --strict allows no changed values"
-                       : bad_rows > 0
-                           ? "; correct the bad rows, or skip them with --max-filter-ratio"
-                           : "",
+                       sent       ? ", because --strict allows no changed values"
+                       : bad_rows ? "; correct the bad rows, or skip them with --max-filter-ratio"
+                                  : "",
                        job->columns.inferred ? "; the new table remains" : "");
     }
     int err = destination_end(d, options->two_phase ? "precommit" : "commit");

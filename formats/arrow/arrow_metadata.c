@@ -130,17 +130,17 @@ static int read_range(struct arrow_metadata *m, const struct json_value *range,
                       struct tg_errmsg *msg)
 {
     const struct slice name = member(range, "name");
+    struct arrow_range *r = &m->ranges[m->range_count++];
     int64_t stop;
 
-    if (!read_integer(range, "start", &m->index_start) || !read_integer(range, "stop", &stop) ||
-        !read_integer(range, "step", &m->index_step) || m->index_step == 0)
+    if (!read_integer(range, "start", &r->start) || !read_integer(range, "stop", &stop) ||
+        !read_integer(range, "step", &r->step) || r->step == 0)
         return tg_fail(msg, TG_CORRUPT,
                        "malformed pandas index; call reset_index() before writing");
-    const __int128 span =
-        (__int128)stop - m->index_start + m->index_step + (m->index_step > 0 ? -1 : 1);
-    m->index_rows = (uint64_t)MAX(span / m->index_step, 0);
-    buf_append(&m->index_name, name.data, name.len);
-    return m->index_name.err;
+    const __int128 span = (__int128)stop - r->start + r->step + (r->step > 0 ? -1 : 1);
+    r->rows = (uint64_t)MAX(span / r->step, 0);
+    buf_append(&r->name, name.data, name.len);
+    return r->name.err;
 }
 
 static int read_index(struct arrow_metadata *m, struct slice json, struct arrow_field *fields,
@@ -148,12 +148,25 @@ static int read_index(struct arrow_metadata *m, struct slice json, struct arrow_
 {
     struct json_doc *doc = NULL;
     int err = parse_member(json, "\"index_columns\":", &doc, msg);
-    const struct json_value *index = doc != NULL ? json_value_at(json_doc_root(doc), 0) : NULL;
-    const struct slice name = member(index, "name");
+    const struct json_value *level;
+    struct json_iter iter;
+    uint32_t ranges = 0;
 
-    if (slice_equal_str(member(index, "kind"), "range") && name.len > 0 &&
-        find_column(fields, count, name) == NULL)
-        err = read_range(m, index, msg);
+    if (doc == NULL)
+        return err;
+    json_iter_init(&iter, json_doc_root(doc));
+    while (err == 0 && json_iter_element(&iter, &level)) {
+        const struct slice name = member(level, "name");
+
+        if (!slice_equal_str(member(level, "kind"), "range") || name.len == 0)
+            continue;
+        if (++ranges > ARROW_RANGES_MAX)
+            err = tg_fail(msg, TG_UNSUPPORTED,
+                          "its pandas index has over %d ranges; call reset_index() before writing",
+                          ARROW_RANGES_MAX);
+        else if (find_column(fields, count, name) == NULL)
+            err = read_range(m, level, msg);
+    }
     json_doc_close(doc);
     return err;
 }
@@ -250,5 +263,6 @@ int arrow_metadata_read(struct arrow_metadata *m, struct flat_table schema,
 void arrow_metadata_close(struct arrow_metadata *m)
 {
     time_zone_close(&m->writer_zone);
-    buf_close(&m->index_name);
+    for (uint32_t i = 0; i < m->range_count; i++)
+        buf_close(&m->ranges[i].name);
 }

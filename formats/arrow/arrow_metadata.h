@@ -10,12 +10,20 @@
 #include "formats/arrow/arrow_field.h"
 #include "formats/arrow/flatbuf.h"
 
+enum { ARROW_RANGES_MAX = 32 };
+
+/* A named level of a pandas index, which no column stores. */
+struct arrow_range {
+    struct buf name;
+    int64_t start, step;
+    uint64_t rows;
+};
+
 /* Starts as all zero. Fields point into it. */
 struct arrow_metadata {
     struct time_zone writer_zone;
-    struct buf index_name; /* of a pandas RangeIndex; empty if no column is to be added */
-    int64_t index_start, index_step;
-    uint64_t index_rows;
+    struct arrow_range ranges[ARROW_RANGES_MAX];
+    uint32_t range_count;
 };
 
 /* Reads a Schema table and adjusts the types of its fields. `assumed_zone` is the name of Spark's

@@ -243,16 +243,19 @@ static int read_schema(struct arrow_reader *r, struct flat_table schema, struct 
     if (err == 0)
         err = arrow_metadata_read(&r->metadata, schema, r->assumed_zone, r->fields, r->field_count,
                                   msg);
-    if (err != 0 || r->metadata.index_name.len == 0)
-        return err;
-    const struct arrow_type int64 = {.kind = ARROW_NUMBER, .width = sizeof(int64_t)};
-    return add_field(r, (struct arrow_field){.name = buf_slice(&r->metadata.index_name),
-                                             .size = 1,
-                                             .type = int64,
-                                             .value_type = int64,
-                                             .is_range = true,
-                                             .first = (uint64_t)r->metadata.index_start,
-                                             .step = (uint64_t)r->metadata.index_step});
+    for (uint32_t i = 0; err == 0 && i < r->metadata.range_count; i++) {
+        const struct arrow_type int64 = {.kind = ARROW_NUMBER, .width = sizeof(int64_t)};
+        const struct arrow_range *range = &r->metadata.ranges[i];
+
+        err = add_field(r, (struct arrow_field){.name = buf_slice(&range->name),
+                                                .size = 1,
+                                                .type = int64,
+                                                .value_type = int64,
+                                                .is_range = true,
+                                                .first = (uint64_t)range->start,
+                                                .step = (uint64_t)range->step});
+    }
+    return err;
 }
 
 /* ---- Batches ---- */
@@ -320,7 +323,7 @@ static int bind_batch(struct flat_table t, struct slice body, struct arrow_field
         return tg_fail(msg, TG_UNSUPPORTED,
                        "compressed buffers are not supported; write the stream without "
                        "compression, or compress the whole body and set compress_type");
-    if (count > 0 && fields[count - 1].is_range) {
+    while (count > 0 && fields[count - 1].is_range) {
         struct arrow_field *index = &fields[--count];
 
         index->first += index->length * index->step;

@@ -28,8 +28,8 @@ struct arrow_reader {
     bool in_stream;    /* between a schema and its end marker */
     struct buf schema; /* holds the names */
     size_t dictionary_bytes;
-    /* A pandas RangeIndex becomes the last column. Its values are right only if stream_rows equals
-     * metadata.index_rows at the end of the stream. */
+    /* The ranges of a pandas index become the last columns. The values of a range are right only
+     * if it has stream_rows rows at the end of the stream. */
     struct arrow_metadata metadata;
     uint64_t stream_rows;
 };

@@ -489,15 +489,19 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
 static int check_index(struct arrow_rows *a)
 {
     const struct arrow_reader *r = &a->reader;
-    const struct slice name = buf_slice(&r->metadata.index_name);
 
-    if (r->in_stream || name.len == 0 || (r->stream_rows == 0 && r->field_count > 1) ||
-        r->stream_rows == r->metadata.index_rows || find_source(a, name) == NULL)
+    if (r->in_stream || (r->stream_rows == 0 && r->field_count > r->metadata.range_count))
         return 0;
-    return tg_fail(&a->reason, TG_INVALID,
-                   "it has %" PRIu64 " rows, but its pandas index '%.*s' has %" PRIu64
-                   "; call reset_index() before writing it",
-                   r->stream_rows, (int)name.len, name.data, r->metadata.index_rows);
+    for (uint32_t i = 0; i < r->metadata.range_count; i++) {
+        const struct arrow_range *range = &r->metadata.ranges[i];
+
+        if (r->stream_rows != range->rows && find_source(a, buf_slice(&range->name)) != NULL)
+            return tg_fail(&a->reason, TG_INVALID,
+                           "it has %" PRIu64 " rows, but its pandas index '%.*s' has %" PRIu64
+                           "; call reset_index() before writing it",
+                           r->stream_rows, (int)range->name.len, range->name.data, range->rows);
+    }
+    return 0;
 }
 
 static int next_message(struct arrow_rows *a, bool final, bool *done)

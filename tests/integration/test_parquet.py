@@ -329,6 +329,24 @@ def test_range_index_of_pandas(c, tmp_path):
         assert set(stored.column_names) == {name or "v", "v"} and stored[0] == stored["v"]
 
 
+def test_ranges_in_an_index_of_several_levels(c, tmp_path):
+    def load(name, rows, *levels, status=0):
+        metadata = {"pandas": json.dumps({"index_columns": levels})}
+        path = tmp_path / "f.parquet"
+        path.write_bytes(parquet(pa.table({"s": rows}, metadata=metadata), row_group_size=1))
+        flags = "--url", c.address(), "--create", "--strict"
+        return tide.run("tidegate", "load", *flags, f"d.{name}", path, status=status)
+
+    x = {"kind": "range", "name": "x", "start": 1, "stop": 3, "step": 1}
+    y = {"kind": "range", "name": "y", "start": 9, "stop": 5, "step": -2}
+    load("m", ["a", "b"], "s", x, x | {"name": None}, y)
+    assert c.sql("SELECT s, x, y FROM d.m ORDER BY s")["data"] == [["a", 1, 9], ["b", 2, 7]]
+    error = load("m", ["a", "b"], x, y | {"stop": 8}, status=1)
+    assert "index 'y' has 1" in error and "--max-filter-ratio" not in error
+    assert "--max-filter-ratio" in load("m", ["a" * (2 << 20), "b"], x, y, status=1)
+    assert "over 32 ranges" in load("n", ["a", "b"], *[x] * 33, status=1)
+
+
 def spark(version, *flags, **keys):
     keys |= {"version": version} | dict.fromkeys(flags, "")
     return {f"org.apache.spark.{key}": value for key, value in keys.items()}
