@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/memory_account.h"
 #include "common/base/search.h"
 
 enum {
@@ -177,19 +178,14 @@ static bool next_member(const char **at)
 }
 
 /* declared_type.members has them in the declared order, and then again sorted by name. */
-struct member {
-    struct slice name; /* in declared_type.names */
+struct declared_member {
+    struct slice name; /* in the same block, after the members */
     unsigned position; /* from 1 */
 };
 
-static struct member *members_of(const struct declared_type *type)
-{
-    return (struct member *)(void *)type->members.data;
-}
-
 static int by_name(const void *a, const void *b)
 {
-    const struct member *x = a, *y = b;
+    const struct declared_member *x = a, *y = b;
     const int order = slice_compare(x->name, y->name);
 
     return order != 0 ? order : (int)x->position - (int)y->position;
@@ -197,38 +193,42 @@ static int by_name(const void *a, const void *b)
 
 int declared_type_open(struct declared_type *type, const struct schema_column *column)
 {
-    struct buf *names = &type->names, *members = &type->members;
-    unsigned count = 0;
+    uint32_t count = 0;
 
     *type = declared_type_of(column);
-    if (!declared_type_has_members(column) || buf_reserve(names, strlen(column->mysql_type)) != 0)
-        return names->err;
-    for (const char *at = column->mysql_type; next_member(&at);) {
-        struct member member = {slice_of(names->data + names->len, 0), ++count};
+    if (!declared_type_has_members(column))
+        return 0;
+    for (const char *at = column->mysql_type; next_member(&at); count++)
+        while (next_byte(&at) >= 0)
+            continue;
+    struct declared_member *all =
+        memory_alloc(2 * sizeof *all * count + strlen(column->mysql_type));
+    if (all == NULL)
+        return TG_NOMEM;
+    uint8_t *names = (uint8_t *)(all + 2 * (size_t)count);
+    for (const char *at = column->mysql_type; next_member(&at); type->member_count++) {
+        struct declared_member member = {slice_of(names, 0), type->member_count + 1};
 
         for (int byte; (byte = next_byte(&at)) >= 0; member.name.len++)
-            names->data[names->len++] = (uint8_t)byte;
-        buf_append(members, &member, sizeof member);
+            *names++ = (uint8_t)byte;
+        all[type->member_count] = all[count + type->member_count] = member;
     }
-    if (count > 0 && members->err == 0 && buf_reserve(members, members->len) == 0) {
-        memcpy(members->data + members->len, members->data, members->len);
-        members->len *= 2;
-        qsort(members_of(type) + count, count, sizeof(struct member), by_name);
-    }
-    return members->err;
+    qsort(all + count, count, sizeof *all, by_name);
+    type->members = all;
+    return 0;
 }
 
 void declared_type_close(struct declared_type *type)
 {
-    buf_close(&type->members);
-    buf_close(&type->names);
+    memory_free(type->members);
+    type->members = NULL;
 }
 
 /* From 1, or 0 if it is no member. */
 static unsigned position_of(const struct declared_type *type, struct slice value)
 {
-    const struct member *all = members_of(type);
-    const uint32_t count = (uint32_t)(type->members.len / sizeof *all / 2);
+    const struct declared_member *all = type->members;
+    const uint32_t count = type->member_count;
     uint32_t at;
 
     BINARY_SEARCH(at, count, slice_compare(all[count + at].name, value) < 0);
@@ -402,7 +402,7 @@ static void append_set(const struct declared_type *type, struct slice value, str
     if (bits == 0)
         buf_append(out, value.data, value.len);
     while (bits != 0) {
-        const struct slice name = members_of(type)[__builtin_ctzll(bits)].name;
+        const struct slice name = type->members[__builtin_ctzll(bits)].name;
 
         bits &= bits - 1;
         buf_append(out, name.data, name.len);

@@ -26,9 +26,11 @@ enum declared_kind {
 struct declared_type {
     enum declared_kind kind;
     const struct schema_column *column;
-    int64_t min;               /* of an integer */
-    uint64_t max;              /* likewise; for DECLARED_LENGTH, in characters */
-    struct buf members, names; /* set by declared_type_open */
+    int64_t min;  /* of an integer */
+    uint64_t max; /* likewise; for DECLARED_LENGTH, in characters */
+    /* Set by declared_type_open, and charged to its thread's account. */
+    struct declared_member *members;
+    uint32_t member_count;
 };
 
 /* The result owns nothing, and cannot look at the values of an ENUM or a SET. */

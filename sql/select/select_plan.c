@@ -282,7 +282,7 @@ static struct expr *substitute(void *data, const struct sql_node *node)
     const struct binder *b = s->binder;
 
     /* A literal stays one even if it is a group key, because some arguments must be constant. */
-    if (b->ctx->err != 0 || node->kind < SQL_NODE_COLUMN)
+    if (node->kind < SQL_NODE_COLUMN || !sql_check(b->ctx, 0))
         return NULL;
     if (aggregate_kind_of(node) != AGGREGATE_NONE)
         return bind_aggregate(s, node);
@@ -452,7 +452,7 @@ static void bind_order_by(struct binder *b)
     if (__builtin_add_overflow(order->offset, order->limit, &sorter->limit))
         sorter->limit = SQL_NO_LIMIT;
     sorter->keys = sql_alloc(b->ctx, order->by.count, sizeof *sorter->keys);
-    for (uint32_t i = 0; i < order->by.count && b->ctx->err == 0; i++) {
+    for (uint32_t i = 0; i < order->by.count && sql_check(b->ctx, 0); i++) {
         const struct sql_term *term = &order->by.list[i];
         const struct select_item item = column_or_alias(b, term->node, true);
         int at = find_alias_or_position(b, term->node);
@@ -483,21 +483,28 @@ static bool mentions(const struct sql_node *node, const char *name)
     return node->kind == SQL_NODE_COLUMN && strcasecmp(node->text, name) == 0;
 }
 
-/* Whether the outer query or a later clause may use a result column. */
-static bool is_needed(const struct binder *b, const struct sql_scan *outer, uint32_t column)
+/* For each result column, whether the outer query or a later clause may use it. The caller frees
+ * the array, which is NULL after an error. */
+static bool *find_needed(const struct binder *b, const struct sql_scan *outer)
 {
     const struct sql_select *select = b->select;
-    const char *name = b->plan->columns[column].name;
-    bool needed = outer == NULL || select->distinct ||
-                  (select->having != NULL && mentions(select->having, name));
+    const struct select_plan *plan = b->plan;
+    bool *needed = sql_alloc(b->ctx, plan->column_count, sizeof *needed);
 
-    for (uint32_t i = 0; !needed && i < outer->column_count; i++)
-        needed = outer->columns[i] == column;
-    for (uint32_t i = 0; !needed && i < select->order.by.count; i++) {
+    for (uint32_t c = 0; c < plan->column_count && sql_check(b->ctx, 0); c++) {
+        needed[c] = outer == NULL || select->distinct ||
+                    (select->having != NULL && mentions(select->having, plan->columns[c].name));
+        for (uint32_t i = 0; !needed[c] && i < outer->column_count; i++)
+            needed[c] = outer->columns[i] == c;
+    }
+    for (uint32_t i = 0; outer != NULL && i < select->order.by.count && sql_check(b->ctx, 0); i++) {
         const struct sql_node *node = select->order.by.list[i].node;
+        const int at = find_alias_or_position(b, node);
+        const struct select_item item = column_or_alias(b, node, true);
 
-        needed = mentions(node, name) || find_alias_or_position(b, node) == (int)column ||
-                 same_item(b, b->plan->items[column], column_or_alias(b, node, true));
+        for (uint32_t c = 0; c < plan->column_count; c++)
+            needed[c] = needed[c] || at == (int)c || mentions(node, plan->columns[c].name) ||
+                        same_item(b, plan->items[c], item);
     }
     return needed;
 }
@@ -506,12 +513,13 @@ static void bind_items(struct binder *b, const struct sql_scan *outer, bool take
 {
     static const struct sql_node NO_VALUE = {.kind = SQL_NODE_NULL};
     struct select_plan *plan = b->plan;
+    bool *needed = find_needed(b, outer);
 
     b->values = sql_alloc(b->ctx, plan->column_count, sizeof(struct expr *));
     for (uint32_t i = 0; i < plan->column_count && b->ctx->err == 0; i++) {
         struct select_item item = {&NO_VALUE, -1};
 
-        if (is_needed(b, outer, i))
+        if (needed[i])
             item = plan->items[i];
         struct expr *e = b->values[i] =
             bind_item((struct scope){b, &plan->result, "SELECT", NO_ALIASES}, item);
@@ -523,6 +531,7 @@ static void bind_items(struct binder *b, const struct sql_scan *outer, bool take
             plan->columns[i].zones = expr_zones(b->values[i]);
         }
     }
+    memory_free(needed);
 }
 
 bool select_bind_on_join(struct sql_context *ctx, struct projection *p,

@@ -473,10 +473,13 @@ def test_readers_cannot_take_all_holds(cluster):
     run_script(c, "CREATE TABLE t (k INT); INSERT INTO t VALUES (1)")
     run_script(c, "CREATE USER ann IDENTIFIED BY 'pw'; GRANT SELECT_PRIV ON d.* TO ann")
     ann = {"Authorization": tide.basic_auth("ann", "pw")}
+    c.sql("CREATE TABLE d.u (k INT)")
     for i in range(512):
         call(c, "POST", f"d/t/_hold?name=h{i}")
     for i in range(40):
         tide.request(c.address(), "GET", f"/api/d/_backup?hold=b{i}", None, ann)
+    assert len(c.sql("SHOW HOLDS FROM d.u")["data"]) == 32
+    assert "reserved" in tide.request(c.address(), "GET", "/api/d/_backup?hold=scan:0").text()
     assert "too many holds" in c.sql("CREATE HOLD more ON d.t", fails=True)
     with proxy(c, once("/_labels", lambda: c.sql("DROP TABLE d.t"))) as url:
         assert "d.t: 1 row" in backup(url, "create", folder, "-D", "d")

@@ -345,6 +345,36 @@ def test_read_or_load_ends_when_its_client_leaves(cluster, kind):
     tide.wait_until("it has ended", has_ended)
 
 
+@pytest.mark.unsanitized
+def test_subquery_with_many_columns_and_sort_keys(cluster):
+    c = cluster(1, 1)
+    columns = ",".join(f"sum({i}) a{i}" for i in range(1000))
+    c.sql(f"SELECT 1 FROM (SELECT {columns} ORDER BY {'a0,' * 999} a0) x")
+    assert cpu_seconds(c.coordinators[0], loop_only=False) < 2
+
+
+@pytest.mark.long
+@pytest.mark.unsanitized
+def test_snapshots_of_backups_take_turns(cluster):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    for table in "abc":
+        c.create_table(table, "k INT" + "".join(f", c{i} INT" for i in range(1000)))
+    node = c.coordinators[0]
+    with contextlib.ExitStack() as stack:
+        waiting = [stack.enter_context(tide.connect(node.http)) for _ in range(100)]
+        times = [cpu_seconds(node)]
+        for sock in waiting:
+            sock.sendall(tide.request_header("GET", "/api/d/_backup", {}))
+        while waiting:
+            node.get("/api/live")
+            times.append(cpu_seconds(node))
+            for sock in select.select(waiting, [], [], 0)[0]:
+                assert sock.recv(12) == b"HTTP/1.1 200"
+                waiting.remove(sock)
+    assert max(b - a for a, b in itertools.pairwise(times)) < (times[-1] - times[0]) / 2
+
+
 def test_health_does_not_write_to_the_log(cluster):
     c = cluster(1, 1)
 

@@ -283,6 +283,26 @@ def test_definitions_that_expand(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.unsanitized
+def test_definitions_that_wait_for_the_loop(cluster):
+    c = start_small(cluster)
+    layout = "RANGE(k) (FROM (0) TO (4000) INTERVAL 1) DISTRIBUTED BY HASH(k) BUCKETS 1024"
+    assert flood(c, 150, f"CREATE TABLE d.p (k INT) PARTITION BY {layout}") <= {1041, 1105}
+    assert_near_budget(c)
+
+
+@pytest.mark.long
+def test_many_sort_keys_of_a_long_enum(cluster):
+    c = start_small(cluster)
+    members = ",".join(f"'{i:098}'" for i in range(300))
+    c.sql(f"CREATE TABLE d.e (k INT PRIMARY KEY, e ENUM({members}))")
+    names = [f"e{i}" for i in range(2000)]
+    select = f"SELECT 1 FROM (SELECT e {', e '.join(names)} FROM d.e) x ORDER BY {','.join(names)}"
+    assert flood(c, 1, select) == {1041}
+    assert_near_budget(c)
+
+
+@pytest.mark.long
 def test_insert_whose_load_is_refused_memory(cluster):
     c = cluster(1, 1, participant=["loads_memory_bytes=16m"])
     c.sql("CREATE DATABASE d")

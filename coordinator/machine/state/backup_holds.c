@@ -5,16 +5,22 @@
 #include <inttypes.h>
 #include <string.h>
 
-/* Half of the reserve is for administrators, so that no other user can keep their holds out. */
+/* Half of the reserve is for administrators, so that no other user can keep their holds out.
+ * Others also have a limit of their own, because each of their requests adds to every table. */
 bool backup_hold_is_due(const struct state *state, const struct table *table, db_id db,
                         const char *name, const char *user)
 {
     const uint32_t count = table->retention.hold_count;
+    uint32_t own = 0;
 
     if (!table_is_live(table) || table->db == SYSTEM_DB_ID || (db != 0 && table->db != db) ||
         hold_find(&table->retention, name) != NULL)
         return false;
-    return count < (state->limits.state_full ? 0u : HOLDS_MAX) + HOLDS_RESERVED / 2 ||
+    for (uint32_t i = 0; i < count; i++)
+        own += table->retention.holds[i].for_backup &&
+               strcmp(table->retention.holds[i].user, user) == 0;
+    return (own < HOLDS_RESERVED &&
+            count < (state->limits.state_full ? 0u : HOLDS_MAX) + HOLDS_RESERVED / 2) ||
            (count < HOLDS_MAX + HOLDS_RESERVED &&
             users_allow(&state->users, user, PRIV_ADMIN, "", ""));
 }

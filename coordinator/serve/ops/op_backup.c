@@ -310,6 +310,9 @@ static int hold_and_print(struct op_call *call, db_id db, op_step *print, struct
     if (!op_call_arg(call, "hold")->given)
         return print(call, msg);
     memcpy(command.backup_hold.name, op_call_arg(call, "hold")->text, NAME_BYTES);
+    if (hold_is_for_scans(command.backup_hold.name)) /* its owner could drop it under a scan */
+        return tg_fail(msg, TG_INVALID, "the hold \"%s\" is reserved for scans; use another name",
+                       command.backup_hold.name);
     call->is_change = false; /* see record_export */
     const int err = op_begin_growth(call, msg);
     if (err == 0)
@@ -329,12 +332,19 @@ static int snapshot_database(struct op_call *call, struct tg_errmsg *msg)
     return err != 0 ? err : respond_backup(call, msg);
 }
 
+/* Any reader of the database can ask for many snapshots at once. */
+static int queue_snapshot(struct op_call *call, struct tg_errmsg *msg)
+{
+    op_end_growth(call);
+    return op_in_own_turn(call, snapshot_database, msg);
+}
+
 int op_backup(struct op_call *call, struct tg_errmsg *msg)
 {
     struct database *db;
     int err = catalog_find_db(&op_state(call)->catalog, call->db, &db, msg);
 
-    return err != 0 ? err : hold_and_print(call, db->id, snapshot_database, msg);
+    return err != 0 ? err : hold_and_print(call, db->id, queue_snapshot, msg);
 }
 
 int op_renew_backup(struct op_call *call, struct tg_errmsg *msg)

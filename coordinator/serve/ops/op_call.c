@@ -292,11 +292,17 @@ int op_check_truncation(const struct op_call *call, uint64_t rows, const char *n
 
 /* ---- Workers ---- */
 
+/* Workers can be faster than the loop, so a result is charged or freed before it waits there. */
 static int run_work(void *data)
 {
     struct op_call *call = data;
+    int err = call->work(call, &call->work_msg);
 
-    return call->work(call, &call->work_msg);
+    if (err == 0)
+        err = hold(call, &call->work_msg);
+    if (err != 0 && call->has_ddl)
+        statement_close(&call->stmt);
+    return err;
 }
 
 static void on_worked(void *data, int err)
@@ -304,7 +310,7 @@ static void on_worked(void *data, int err)
     struct op_call *call = data;
     struct tg_errmsg msg = call->work_msg;
 
-    if (err != 0 || (err = hold(call, &msg)) != 0 || (err = call->after_work(call, &msg)) != 0)
+    if (err != 0 || (err = call->after_work(call, &msg)) != 0)
         op_fail(call, err, &msg);
 }
 
@@ -325,6 +331,21 @@ void op_offload(struct op_call *call, op_work *work, op_step *step)
         tg_fail(&msg, err, "too many statements are waiting; retry later");
     if (err != 0)
         op_fail(call, err, &msg);
+}
+
+static bool on_own_turn(void *data, int err)
+{
+    on_worked(data, err);
+    return false;
+}
+
+int op_in_own_turn(struct op_call *call, op_step *step, struct tg_errmsg *msg)
+{
+    if (call->context.workers == NULL)
+        return step(call, msg);
+    call->after_work = step;
+    const int err = op_workers_take_turns(call->context.workers, call->user, on_own_turn, call);
+    return err == TG_BUSY ? tg_fail(msg, err, "too many listings are waiting; retry later") : err;
 }
 
 /* ---- Reads ---- */

@@ -135,6 +135,8 @@ void op_begin_result(const struct op_call *call, struct result *out);
 void op_after_barrier(struct op_call *call, op_step *step);
 /* Runs `work` on a worker and then `step` on the loop, or fails the call. */
 void op_offload(struct op_call *call, op_work *work, op_step *step);
+/* For a step that may hold the loop for long: one of those runs per turn. Returns as a step does. */
+int op_in_own_turn(struct op_call *call, op_step *step, struct tg_errmsg *msg);
 /* Waits for a barrier, then responds with the function's output. */
 void op_list(struct op_call *call, op_lister *list);
 /* Waits for a barrier, runs call->search in the call's database, and passes the result to done, whose
