@@ -268,6 +268,21 @@ static int create_table(struct restore *r, const struct json_value *table)
     return err;
 }
 
+/* TIMESTAMP values are local times of the original cluster. */
+static int keep_timestamp_zone(struct restore *r, const struct json_value *table)
+{
+    const char *zone = backup_text(table, "timestamp_zone");
+
+    if (zone[0] == '\0')
+        return 0;
+    buf_printf(&r->sql, "SELECT 1 WHERE @@global.time_zone <> '%s'", zone);
+    const int err = backup_session_sql(&r->session, &r->sql);
+    if (err != 0 || json_value_count(json_value_get(r->session.data, "data")) == 0)
+        return err;
+    return on_table(r, "ALTER TABLE", table,
+                    " SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = '%s')", zone);
+}
+
 /* This comes last, or it could drop partitions that are still to be loaded. */
 static int resume_dynamic_partitions(struct restore *r, const struct json_value *table)
 {
@@ -389,6 +404,8 @@ static int restore_table(struct restore *r, const struct json_value *table)
     if (is_missing(r, name))
         return 0;
     int err = create_table(r, table);
+    if (err == 0)
+        err = keep_timestamp_zone(r, table);
     if (err == 0 && (err = load_table(r, table)) == 0) {
         r->tables_restored++;
         return resume_dynamic_partitions(r, table);
@@ -669,7 +686,7 @@ static int list_targets(struct restore *r)
         if (strlen(t->name) >= NAME_BYTES)
             return tg_fail(r->session.msg, TG_INVALID, "a database name has at most %d bytes",
                            NAME_BYTES - 1);
-        snprintf(prefix, sizeof prefix, "__restore_%016" PRIx64 "_",
+        snprintf(prefix, sizeof prefix, RESTORE_DB_PREFIX "%016" PRIx64 "_",
                  checksum64(t->name, strlen(t->name)));
         memcpy(t->prefix, prefix, sizeof prefix);
         snprintf(t->staging, sizeof t->staging, "%s%016" PRIx64, prefix, r->id);

@@ -26,7 +26,7 @@ struct file_load {
     struct destination destination;
     struct survey_options survey;
     struct time_zone zone; /* of the load, to infer types in */
-    bool has_csv, used_encoding, warned_of_path;
+    bool has_csv, used_encoding, has_path_field;
     struct column_list columns;
     struct upload *uploads;
     size_t count; /* of open files */
@@ -51,18 +51,16 @@ static int check_path_fields(struct file_load *job, const char *path, const stru
         const struct slice name = slice_of(at, strcspn(at, "=/"));
         const int column = column_list_find(&job->columns, name);
 
+        job->has_path_field |= at[name.len] == '=';
         if (name.len == 0 || at[name.len] != '=' ||
-            (column >= 0 ? found->has_column[column]
-                         : job->survey.ignore_unknown && !job->columns.inferred))
+            (column >= 0 ? found->has_column[column] : job->survey.ignore_unknown))
             continue;
-        tg_fail(msg, TG_INVALID,
-                "the value in the directory name \"%.*s\" is not loaded; set it with --columns, or "
-                "use Broker Load's COLUMNS FROM PATH",
-                (int)(end - at), at);
-        if (job->options->strict)
-            return TG_INVALID;
-        fprintf(stderr, "warning: %s: %s\n", path, msg->text);
-        job->warned_of_path = true;
+        return tg_fail(
+            msg, TG_INVALID,
+            "the value in the directory name \"%.*s\" is not loaded; set it with --columns, or "
+            "use %s",
+            (int)(end - at), at,
+            column >= 0 ? "Broker Load's COLUMNS FROM PATH" : "--ignore-unknown");
     }
     return 0;
 }
@@ -109,7 +107,7 @@ static int examine(struct file_load *job, const char *path)
         else
             fprintf(stderr, "warning: %s: %s; its first value is loaded\n", path, msg->text);
     }
-    if (err == 0 && found.has_fields && !job->survey.own_columns && !job->warned_of_path)
+    if (err == 0 && found.has_fields && !job->survey.own_columns)
         err = check_path_fields(job, path, &found);
     if (err == 0 && !job->options->quiet)
         printf("%s: %.*s\n", path, (int)found.description.len,
@@ -134,7 +132,7 @@ static void warn_of_unused_flags(const struct file_load *job)
                  {"header-lines", given->header_lines > 0, no_csv},
                  {"encoding", given->encoding != NULL,
                   job->used_encoding ? NULL : "the first bytes of each file show another encoding"},
-                 {"ignore-unknown", given->ignore_unknown,
+                 {"ignore-unknown", given->ignore_unknown && !job->has_path_field,
                   given->own_columns      ? "--columns names the fields"
                   : job->columns.inferred ? "the new table gets a column for every field"
                                           : NULL}};

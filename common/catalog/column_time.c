@@ -16,6 +16,14 @@ bool column_time_is_stamped(const struct schema *schema, const struct schema_col
            !declared_type_is_timestamp(column);
 }
 
+bool column_time_has_timestamp(const struct schema *schema)
+{
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        if (declared_type_is_timestamp(&schema->columns[i]))
+            return true;
+    return false;
+}
+
 enum time_shift column_time_shift(void *time, const struct time_zone *from,
                                   const struct time_zone *to)
 {

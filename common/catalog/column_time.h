@@ -11,6 +11,8 @@
  * row TTL. Such values are never converted. False for a TIMESTAMP, whose values are. */
 bool column_time_is_stamped(const struct schema *schema, const struct schema_column *column);
 
+bool column_time_has_timestamp(const struct schema *schema);
+
 enum time_shift {
     SHIFT_EXACT,
     SHIFT_AMBIGUOUS, /* an earlier instant has the same local time in `to` */

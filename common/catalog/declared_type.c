@@ -5,6 +5,7 @@
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -107,13 +108,23 @@ bool declared_type_is_uuid(const struct schema_column *column)
            is_named(column->mysql_type, "uuid");
 }
 
+/* The d of FLOAT(m,d) or DOUBLE(m,d), or -1. */
+static long real_decimals(const struct schema_column *column)
+{
+    const bool is_real = column->type.kind == TYPE_FLOAT || column->type.kind == TYPE_DOUBLE;
+    const char *comma =
+        is_real && column->mysql_type != NULL ? strchr(column->mysql_type, ',') : NULL;
+
+    return comma != NULL ? strtol(comma + 1, NULL, 10) : -1;
+}
+
 bool declared_type_has_spellings(const struct schema_column *column)
 {
     const char *text = column->mysql_type;
 
-    return text != NULL &&
-           (is_named(text, "uuid") || is_named(text, "set") || is_named(text, "char") ||
-            (is_named(text, "binary") && column->type.length <= BINARY_BYTES_MAX));
+    return text != NULL && (is_named(text, "uuid") || is_named(text, "set") ||
+                            is_named(text, "char") || real_decimals(column) >= 0 ||
+                            (is_named(text, "binary") && column->type.length <= BINARY_BYTES_MAX));
 }
 
 /* ---- Values ---- */
@@ -410,6 +421,30 @@ static void append_set(const struct declared_type *type, struct slice value, str
     }
 }
 
+/* Rounds a stored value in place, as MySQL does. Returns whether it has changed. */
+static bool round_real(const struct schema_column *column, void *stored)
+{
+    const bool is_float = column->type.kind == TYPE_FLOAT;
+    const long decimals = real_decimals(column);
+    const size_t width = type_width(column->type);
+    union type_value value;
+    double unit = 1;
+
+    if (decimals < 0 || decimals > 22) /* no greater power of ten is exact */
+        return false;
+    for (long i = 0; i < decimals; i++)
+        unit *= 10;
+    memcpy(&value, stored, width);
+    const double given = is_float ? (double)value.f32 : value.f64, whole = trunc(given);
+    if (!(fabs(given) * unit < 1e15))
+        return false;
+    value.f64 = (whole * unit + rint((given - whole) * unit)) / unit + 0.0; /* never -0 */
+    if (is_float)
+        value = (union type_value){.f32 = (float)value.f64};
+    memcpy(stored, &value, width);
+    return given != (is_float ? (double)value.f32 : value.f64);
+}
+
 bool declared_type_normalize(const struct declared_type *type, struct slice value, struct buf *out)
 {
     const enum declared_kind kind = type->column->is_normalized ? type->kind : DECLARED_ANY;
@@ -443,6 +478,8 @@ void declared_value_normalize(const struct schema_column *column, struct buf *va
 
     if (value->err != 0 || !(column->is_normalized || declared_type_is_time(column)))
         return;
+    if (value->len == type_width(column->type))
+        round_real(column, value->data);
     buf_init(value);
     if ((value->err = declared_type_open(&type, column)) == 0)
         declared_type_normalize(&type, buf_slice(&given), value);
@@ -457,6 +494,14 @@ int declared_vector_normalize(const struct declared_type *type, struct vector *v
     struct buf text = BUF_INIT;
     int err = 0;
 
+    if (values->width > 0) {
+        for (uint32_t row = 0; row < values->rows; row++)
+            if (!vector_is_null(values, row) &&
+                round_real(type->column, values->fixed + (size_t)row * values->width) &&
+                marks != NULL)
+                marks[row] = mark;
+        return 0;
+    }
     vector_init(values, given.type);
     for (uint32_t row = 0; row < given.rows && err == 0; row++) {
         const bool is_null = vector_is_null(&given, row);
@@ -546,6 +591,9 @@ bool declared_type_includes(const struct schema_column *to, const struct schema_
         set_range(&narrow, 8 * type_width(from->type), false);
     const bool has_range = narrow.kind == DECLARED_RANGE || narrow.kind == DECLARED_YEAR;
 
+    if ((to->is_normalized || from->is_normalized) && real_decimals(to) >= 0 &&
+        (real_decimals(from) < 0 || real_decimals(from) > real_decimals(to)))
+        return false;
     if (wide.kind == DECLARED_PADDED) /* the stored values would need more padding */
         return from->mysql_type != NULL && strcmp(to->mysql_type, from->mysql_type) == 0;
     if (wide.kind == DECLARED_ANY || wide.kind == DECLARED_LENGTH)

@@ -58,7 +58,7 @@ uint64_t declared_member_number(const struct declared_type *type, struct slice v
 
 /* ---- Values with several spellings ---- */
 
-/* Whether a new column of this type is normalized: UUID, SET, CHAR(n) and BINARY(n). */
+/* Whether a new column of this type is normalized: UUID, SET, CHAR(n), BINARY(n) and FLOAT(m,d). */
 bool declared_type_has_spellings(const struct schema_column *column);
 /* Appends the spelling that MySQL stores, if the column is a TIME or is normalized. Any other value,
  * and one that the type lacks, is appended as it is. Returns false if a TIME lost digits. */

@@ -225,6 +225,8 @@ static int modify(struct schema *schema, uint32_t at, const struct column_change
         return tg_fail(msg, TG_UNSUPPORTED, "Can not change %s, in column '%s'", attribute,
                        column->name);
     int err = check_type(column, given, msg);
+    /* A widened FLOAT has more decimals, which an UPDATE of another column must not change. */
+    column->is_normalized &= type_width(column->type) == type_width(given->type);
     if (err == 0)
         err = schema_widen_column(column, given->type);
     column->typed_by = schema->id;

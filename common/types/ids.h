@@ -39,4 +39,7 @@ enum {
     COORDINATORS_MAX = 9 /* including those that are joining or leaving */
 };
 
+/* Begins the name of a database while a backup is restored into it. */
+#define RESTORE_DB_PREFIX "__restore_"
+
 #endif

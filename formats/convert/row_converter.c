@@ -663,7 +663,7 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
     const struct row_target *target = &c->mapping->targets[index];
     const int result = convert_values(c, rows, index);
 
-    if (result < 0 || target->declared.kind == DECLARED_ANY ||
+    if (result < 0 || target->declared.column == NULL ||
         (target->declared.kind != DECLARED_TIME && !target->declared.column->is_normalized))
         return result;
     const int err =

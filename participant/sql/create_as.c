@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "common/base/ascii.h"
+#include "common/catalog/declared_type.h"
 #include "common/operation/result.h"
 
 /* Keeps those that fit. */
@@ -92,7 +93,8 @@ static bool is_in_clause(const struct sql_insert_statement *insert, const char *
 static void print_type(const struct insertion *in, const struct sql_source_column *column,
                        const char *name, struct buf *out)
 {
-    if (column->declared != NULL)
+    /* In Doris's dialect, the length of a CHAR would count bytes. */
+    if (column->declared != NULL && declared_type_of(column->declared).kind != DECLARED_LENGTH)
         buf_append_str(out, column->declared->mysql_type);
     else if (column->mysql_form == MYSQL_FORM_TIMESTAMP)
         buf_printf(out, "TIMESTAMP(%u)", (unsigned)column->type.scale);

@@ -144,6 +144,7 @@ static bool bind_columns(struct mapping *m)
                                                in_table_zone ? &in->table.times.zone : NULL);
 
         insertion_check_zones(in, m->bound, expr_zones(value));
+        value = expr_for_insert(p->program, value, in->schema->columns[in->indexes[m->bound]].type);
         projection_add_output(in->ctx, p, value);
     }
     m->read_count = p->in.column_count;

@@ -166,6 +166,9 @@ static void change_table(struct change *c, struct msg_sql_reply *reply)
     const bool updates = c->statement->kind == SQL_UPDATE;
 
     c->table.keeps_stored_times = true;
+    for (uint32_t i = 0; c->table.times.clocks_differ && i < point->schema.column_count; i++)
+        c->table.columns[i].zones =
+            expr_changed_column_zones(&point->schema, c->table.columns[i].declared);
     if (model == KEY_AGGREGATE || (updates && model != KEY_UNIQUE))
         sql_fail(c->ctx, TG_UNSUPPORTED,
                  "%s KEY table, but '%s' is not one; use INSERT OVERWRITE instead",

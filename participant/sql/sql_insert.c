@@ -129,8 +129,7 @@ static void on_columns(void *data, const struct sql_source_column *columns, uint
     struct query *q = data;
     struct insertion *in = q->in;
 
-    if (in->insert->creates ? create_as_begin(in, columns, count)
-                            : insertion_add_columns(in) && check_width(in, count, 1)) {
+    if (in->insert->creates ? create_as_begin(in, columns, count) : check_width(in, count, 1)) {
         refuse_bytes_as_numbers(in, columns);
         insertion_open_times(in);
         for (uint32_t i = 0; i < in->count; i++)
@@ -168,12 +167,19 @@ static void insert_query(struct insertion *in, struct sql_statement *statement)
 
     in->ctx->refuses_losses = !in->options.lenient;
     if (sql_tables_open(in->work, statement, q.tables, descriptions) &&
-        (in->insert->creates || insertion_open_table(in)))
+        (in->insert->creates || (insertion_open_table(in) && insertion_add_columns(in)))) {
+        struct column_type targets[COLUMNS_MAX] = {{0}};
+
+        for (uint32_t i = 0; i < in->count; i++)
+            targets[i] = in->schema->columns[in->indexes[i]].type;
         sql_run_query(in->ctx, statement, descriptions,
                       &(struct sql_output){.columns = on_columns,
                                            .rows = on_rows,
                                            .data = &q,
-                                           .takes_decimal_text = !in->insert->creates});
+                                           .takes_decimal_text = !in->insert->creates,
+                                           .targets = targets,
+                                           .target_count = in->count});
+    }
     for (uint32_t i = 0; i < statement->table_count; i++)
         sql_table_close(&q.tables[i]);
 }

@@ -3,6 +3,8 @@
 #include "sql/expr/decimal.h"
 
 #include <ctype.h>
+#include <string.h>
+#include <sys/param.h>
 
 typedef unsigned __int128 uint128;
 
@@ -101,6 +103,21 @@ bool decimal_scan(struct slice text, struct decimal_text *out)
                                      exponent + (int)(point - first) + (first > point),
                                      slice_of(first, (size_t)(last - first) + 1)};
     return true;
+}
+
+struct slice decimal_expand(struct slice text, char scratch[TYPE_TEXT_MAX])
+{
+    struct decimal_text number;
+    union type_value value;
+
+    if (!decimal_scan(text, &number) || number.exponent > DECIMAL_PRECISION_MAX ||
+        (memchr(text.data, 'e', text.len) == NULL && memchr(text.data, 'E', text.len) == NULL))
+        return text;
+    const int whole = MAX(number.exponent, 1);
+    const struct column_type type = decimal_type(whole, DECIMAL_PRECISION_MAX - whole);
+    return type_parse(type, (const char *)text.data, text.len, NULL, &value) == TYPE_PARSED
+               ? slice_of(scratch, type_print(type, &value, scratch))
+               : text;
 }
 
 int decimal_compare(__int128 a, int a_scale, __int128 b, int b_scale)

@@ -41,6 +41,10 @@ struct decimal_text {
  * if its exponent has more than nine digits. */
 bool decimal_scan(struct slice text, struct decimal_text *out);
 
+/* Writes a number such as 1e2 without its exponent, which no integer type reads, into `scratch`.
+ * Returns any other text as it is. */
+struct slice decimal_expand(struct slice text, char scratch[TYPE_TEXT_MAX]);
+
 /* -1, 0 or 1. */
 int decimal_compare(__int128 a, int a_scale, __int128 b, int b_scale);
 /* The digits before the point of a boolean, integer or decimal type. */

@@ -111,6 +111,9 @@ struct column_type expr_type(const struct expr *e);
 struct column_type expr_common_type(struct column_type a, struct column_type b);
 /* Converts a value to such a type. Unlike a cast, it neither rounds a DECIMAL nor unquotes JSON. */
 struct expr *expr_widen(struct expr_program *p, struct expr *value, struct column_type type);
+/* Prepares a computed value whose text an INSERT will load into a column of `type`. As in
+ * expr_assign, a quotient keeps its digits, and a DOUBLE that has lost some is a fault. */
+struct expr *expr_for_insert(struct expr_program *p, struct expr *value, struct column_type type);
 /* Whether `e` is a DECIMAL whose values may not fit its type. They are then faults, but a cast of
  * `e`, such as to STRING, sees all their digits. */
 bool expr_is_wide(const struct expr *e);
@@ -130,6 +133,8 @@ struct schema_column;
 struct expr *expr_declare(struct expr *e, const struct schema_column *column);
 /* The TIME, UUID, ENUM or SET column whose type `e` has, or NULL. */
 const struct schema_column *expr_declared(const struct expr *e);
+/* The same, or the CHAR or YEAR column whose values it has. Pass it on to expr_declare. */
+const struct schema_column *expr_source(const struct expr *e);
 /* Replaces text such as "true" with "1" or "0", and keeps any other value. `e` may be NULL. */
 struct expr *expr_boolean_digit(struct expr_program *p, struct expr *e);
 /* A value that sorts as MySQL sorts these types, JSON and wide decimals. For others, `e` itself. */
@@ -155,6 +160,8 @@ struct schema;
 bool expr_clocks_differ(const struct expr_env *env, const struct time_zone *table_zone);
 /* The zones of a column if it does. The caller converts a TIMESTAMP to the request's zone. */
 uint8_t expr_column_zones(const struct schema *schema, const struct schema_column *column);
+/* The same for UPDATE and DELETE, which assume that any other DATETIME has the request's now(). */
+uint8_t expr_changed_column_zones(const struct schema *schema, const struct schema_column *column);
 /* Both accept NULL. The first returns `e`. */
 struct expr *expr_add_zones(struct expr *e, uint8_t zones);
 uint8_t expr_zones(const struct expr *e);

@@ -220,6 +220,7 @@ static void convert_comparison(struct expr_program *p, struct expr **args, uint3
             (args[i] = expr_boolean_digit(p, args[i])) == NULL)
             return;
     make_comparable(p, args, count);
+    expr_adapt_constants(p, args, count);
     for (uint32_t i = 0; has_float && i < count && p->err == 0; i++)
         args[i] = round_to_float(p, args[i]);
 }
@@ -382,6 +383,32 @@ static bool compares_json(struct expr *const *args, uint32_t count)
     return false;
 }
 
+/* Equal nested values have the same text, except for the order in a MAP. Other text is compared as
+ * JSON, so a constant in another form would equal nothing. */
+static bool compares_nested_as_json(struct expr_program *p, struct expr *const *args,
+                                    uint32_t count)
+{
+    bool has_nested = false, has_spellings = false;
+
+    for (uint32_t i = 0; i < count; i++)
+        has_nested |= type_is_nested(args[i]->type);
+    for (uint32_t i = 0; has_nested && i < count; i++) {
+        const struct type_node *tree = args[i]->tree;
+
+        has_spellings |= tree == NULL && args[i]->family == CLASS_TEXT;
+        for (uint32_t n = 0; tree != NULL && n < tree->size; n++)
+            has_spellings |= tree[n].type.kind == TYPE_MAP;
+        if (tree != NULL || !p->refuses_nested_order || !is_constant_text(args[i]))
+            continue;
+        const struct expr *document = expr_cast(p, args[i], EXPR_TYPE(JSON));
+        if (document != NULL && vector_is_null(document->column, 0))
+            expr_fail(p, TG_INVALID,
+                      "an ARRAY, MAP or STRUCT is compared with text that is not JSON; "
+                      "write a literal such as ['a', 'b']");
+    }
+    return has_spellings;
+}
+
 static bool check_ordered(struct expr_program *p, const struct expr_function *f, const char *name,
                           struct expr *const *args, uint32_t count)
 {
@@ -417,6 +444,8 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
     const struct type_node *tree = unify_nested(p, f, args, count);
     if (p->err != 0)
         return NULL;
+    if (f->signature[0] == '=' && compares_nested_as_json(p, args, count))
+        return expr_compare_json(p, f, letter_type(result, common), args, count);
     if (f->signature[0] == '=')
         convert_comparison(p, args, count);
     else if (f->signature[0] == 'o')

@@ -150,6 +150,15 @@ static uint8_t unwrap(struct expr *e, const struct expr_value *v, struct expr_va
     out->s = v[0].s;
     if (e->function->variant == TYPE_BOOLEAN && decimal_scan(v[0].s, &number))
         out->s = slice_str(number.digits.len > 0 ? "1" : "0");
+    if (e->function->variant == TYPE_LARGEINT) {
+        char digits[TYPE_TEXT_MAX];
+        const struct slice plain = decimal_expand(v[0].s, digits);
+
+        if (plain.data != v[0].s.data) {
+            buf_append(&e->program->text, plain.data, plain.len);
+            return expr_return_text(e, out);
+        }
+    }
     if (out->s.len == 0 || strchr("\"tfn \t\r\n", out->s.data[0]) == NULL)
         return EXPR_VALUE;
     int err = json_doc_parse(out->s.data, out->s.len, NULL, &doc, NULL);
@@ -385,6 +394,20 @@ static uint8_t map_address(struct expr *e, const struct expr_value *v, struct ex
     return (unsigned __int128)v[0].i >> 32 == prefix >> 32 ? EXPR_VALUE : EXPR_MALFORMED;
 }
 
+static void quotient_batch(struct expr *e, uint32_t rows)
+{
+    for (uint32_t row = 0; row < rows && e->program->err == 0 && !expr_is_stopped(e->program);
+         row++)
+        expr_store_wide(e, row);
+}
+
+static uint8_t check_real(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    out->f = v[0].f;
+    return isfinite(out->f) && fabs(out->f) >= DOUBLE_EXACT_MAX ? EXPR_INEXACT : EXPR_VALUE;
+}
+
 /* `variant` is the state of a value that cannot be converted. */
 static const struct expr_function PRINT = {.batch = print_batch, .wide = WIDE_CAST};
 static const struct expr_function PARSE = {.batch = parse_batch, .variant = EXPR_MALFORMED};
@@ -412,6 +435,13 @@ static const struct expr_function UNWRAP_NUMBER = {
     .row = unwrap, .variant = TYPE_DOUBLE, .null_is_result = true};
 static const struct expr_function UNWRAP_TRUTH = {
     .row = unwrap, .variant = TYPE_BOOLEAN, .null_is_result = true};
+static const struct expr_function UNWRAP_INTEGER = {
+    .row = unwrap, .variant = TYPE_LARGEINT, .null_is_result = true};
+static const struct expr_function QUOTIENT = {
+    .batch = quotient_batch, .wide = WIDE_CAST, .divides_again = true};
+static const struct expr_function QUOTIENT_TO_KEY = {
+    .batch = quotient_batch, .wide = WIDE_CAST, .divides_again = true, .is_exact = true};
+static const struct expr_function CHECK_REAL = {.row = check_real};
 static const struct expr_function TRUTH_WORD = {.row = truth_word};
 static const struct expr_function WIDEN = {.batch = exact_to_exact_batch, .wide = WIDE_SAME};
 static const struct expr_function PARSE_WIDE = {.row = parse_wide, .wide = WIDE_PARSE};
@@ -430,8 +460,9 @@ static struct expr *as_text_for(struct expr_program *p, struct expr *value, stru
         return expr_call(p, &TRUTH_WORD, EXPR_TYPE(STRING), &value, 1);
     if (!json_key_applies(value->type) || type_is_document(type))
         return as_text(p, value);
-    if (type.kind == TYPE_BOOLEAN)
-        return expr_call(p, &UNWRAP_TRUTH, EXPR_TYPE(STRING), &value, 1);
+    if (type.kind <= TYPE_LARGEINT)
+        return expr_call(p, type.kind == TYPE_BOOLEAN ? &UNWRAP_TRUTH : &UNWRAP_INTEGER,
+                         EXPR_TYPE(STRING), &value, 1);
     return expr_call(p, expr_class_of(type) <= CLASS_REAL ? &UNWRAP_NUMBER : &UNWRAP,
                      EXPR_TYPE(STRING), &value, 1);
 }
@@ -473,6 +504,8 @@ struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column
 {
     if ((value = adapt(p, value, type)) == NULL)
         return NULL;
+    if (value->has_quotient && type.kind == TYPE_DECIMAL)
+        return expr_call(p, &QUOTIENT, type, &value, 1);
     if (type_equal(value->type, type) && !value->is_wide)
         return value;
     const enum expr_class from = value->family, to = expr_class_of(type);
@@ -520,6 +553,27 @@ struct expr *expr_parse_wide(struct expr_program *p, struct expr *text, int scal
     return expr_call(p, &PARSE_WIDE, type, &text, 1);
 }
 
+static bool needs_quotient(const struct expr *value, struct column_type type)
+{
+    return value->has_quotient && type.kind != TYPE_BOOLEAN && expr_class_of(type) <= CLASS_REAL &&
+           (value->family == CLASS_EXACT || expr_class_of(type) == CLASS_EXACT);
+}
+
+struct expr *expr_for_insert(struct expr_program *p, struct expr *value, struct column_type type)
+{
+    const bool to_exact = expr_class_of(type) == CLASS_EXACT;
+
+    if (p->err != 0)
+        return NULL;
+    if (needs_quotient(value, type))
+        return expr_call(p, &QUOTIENT, to_exact ? EXPR_TYPE(STRING) : type, &value, 1);
+    /* A constant such as -1e18 has lost nothing. */
+    if (to_exact && value->type.kind == TYPE_DOUBLE &&
+        (!value->is_constant || (value->count > 0 && value->function->wide == WIDE_ARITHMETIC)))
+        return expr_call(p, &CHECK_REAL, value->type, &value, 1);
+    return value;
+}
+
 struct expr *expr_assign(struct expr_program *p, struct expr *value, struct column_type type,
                          bool exact)
 {
@@ -537,6 +591,8 @@ struct expr *expr_assign(struct expr_program *p, struct expr *value, struct colu
         value->family <= CLASS_REAL)
         return expr_call(p, &TO_BOOLEAN_COLUMN, type, &value, 1);
     const bool to_exact = expr_class_of(type) == CLASS_EXACT && type.kind != TYPE_BOOLEAN;
+    if (needs_quotient(value, type))
+        return expr_call(p, exact ? &QUOTIENT_TO_KEY : &QUOTIENT, type, &value, 1);
     if (to_exact && exact && value->is_wide)
         return expr_call(p, &EXACT_TO_KEY, type, &value, 1);
     if (to_exact && value->family == CLASS_REAL) {

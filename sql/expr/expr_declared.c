@@ -9,11 +9,46 @@
 
 struct expr *expr_declare(struct expr *e, const struct schema_column *column)
 {
-    if (e != NULL && column != NULL &&
-        (declared_type_is_time(column) || declared_type_is_uuid(column) ||
-         declared_type_has_members(column)))
-        e->declared = column;
+    if (e == NULL || column == NULL || column->mysql_type == NULL)
+        return e;
+    if (declared_type_is_time(column) || declared_type_is_uuid(column) ||
+        declared_type_has_members(column)) {
+        e->source = e->declared = column;
+        return e;
+    }
+    const enum declared_kind kind = declared_type_of(column).kind;
+    if (kind == DECLARED_YEAR || (kind == DECLARED_LENGTH && column->is_normalized))
+        e->source = column;
     return e;
+}
+
+const struct schema_column *expr_source(const struct expr *e)
+{
+    return e != NULL ? e->source : NULL;
+}
+
+void expr_adapt_constants(struct expr_program *p, struct expr **args, uint32_t count)
+{
+    for (uint32_t i = 0; i < count && p->err == 0; i++) {
+        const struct expr *other = args[i == 0 && count == 2];
+
+        if (other->source == other->declared || !args[i]->is_constant ||
+            vector_is_null(args[i]->column, 0))
+            continue;
+        struct expr_value value = expr_constant(args[i]);
+        if (other->family == CLASS_TEXT && args[i]->type.kind != TYPE_VARBINARY) {
+            const size_t len = value.s.len;
+
+            while (value.s.len > 0 && value.s.data[value.s.len - 1] == ' ')
+                value.s.len--;
+            if (value.s.len < len)
+                args[i] = expr_literal(p, EXPR_TYPE(STRING), &value);
+        } else if (args[i]->type.kind <= TYPE_BIGINT && value.i > 0 && value.i < 100 &&
+                   p->refuses_nested_order) { /* MySQL would add a century */
+            expr_fail(p, TG_INVALID, "YEAR column '%s' is compared with %d; write all four digits",
+                      other->source->name, (int)value.i);
+        }
+    }
 }
 
 const struct schema_column *expr_declared(const struct expr *e)

@@ -360,6 +360,13 @@ static void find_wide(struct expr *e)
     for (uint32_t i = 0; kind != WIDE_FAULT && i < e->count; i++)
         e->has_wide |= e->args[i]->is_wide;
     e->is_wide = e->has_wide && is_decimal && kind >= WIDE_CHOICE;
+    e->is_rational = kind >= WIDE_CHOICE || (kind == WIDE_CAST && e->type.kind == TYPE_DOUBLE);
+    e->has_quotient = kind == WIDE_ARITHMETIC && e->function->variant == '/';
+    for (uint32_t i = 0; i < e->count; i++) {
+        e->is_rational &= e->args[i]->family == CLASS_EXACT || e->args[i]->is_rational;
+        e->has_quotient |= e->args[i]->has_quotient;
+    }
+    e->has_quotient &= e->is_rational;
 }
 
 struct expr *expr_call(struct expr_program *p, const struct expr_function *function,

@@ -96,6 +96,7 @@ struct expr_function {
     bool is_exact;       /* its EXPR_ROUNDED is the fault EXPR_INEXACT */
     enum expr_use use;
     enum expr_wide wide;
+    bool divides_again; /* expr_store_wide does not use the rounded quotients below it */
     bool is_random;
     bool decodes;   /* its text result may be binary instead, if that is what it is converted to */
     bool uses_time; /* the clock, the program's zone or the tz database */
@@ -117,6 +118,7 @@ struct expr {
     struct column_type type;
     const struct type_node *tree;         /* of a nested type, if its element types are known */
     const struct schema_column *declared; /* see expr_declared */
+    const struct schema_column *source;   /* see expr_source */
     uint8_t zones;                        /* see expr_zones */
     enum expr_class family;
     enum expr_layout layout;
@@ -127,6 +129,8 @@ struct expr {
     bool has_binary;     /* an argument is VARBINARY, so positions count bytes */
     bool is_wide;        /* see expr_is_wide */
     bool has_wide;       /* the function computes rows with faults again, by expr_store_wide */
+    bool is_rational;    /* expr_wide.c can compute it from exact numbers, even if it is a DOUBLE */
+    bool has_quotient;   /* it is rational, and a division below it has rounded */
     bool trims_fraction; /* as text, it has no fraction of only zeros */
     uint32_t depth;
     uint64_t batch;              /* for which `column` is valid */
@@ -212,6 +216,8 @@ struct expr *expr_time_operand(struct expr_program *p, struct expr *e,
                                const struct schema_column *column, bool as_key);
 /* Fails the program, because a TIME, ENUM or SET column is used as another type. Returns NULL. */
 struct expr *expr_refuse_declared(struct expr_program *p, const struct schema_column *column);
+/* Adapts the constants that are compared with a CHAR or a YEAR column. */
+void expr_adapt_constants(struct expr_program *p, struct expr **args, uint32_t count);
 /* Gives text that meets a UUID the spelling that a UUID column stores. */
 struct expr *expr_uuid_operand(struct expr_program *p, struct expr *e);
 /* Checks the zones of a call, and returns those of its result. */

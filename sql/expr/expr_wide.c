@@ -3,7 +3,10 @@
  *
  * Such a value is never rounded to fit: its node has a fault in that row. A function that can use the
  * value anyway computes it again from the nodes below, with OpenSSL's integers of any size. So
- * round(a * b, 2) and a * b > 1 are exact, and rows that fit cost nothing more. */
+ * round(a * b, 2) and a * b > 1 are exact, and rows that fit cost nothing more.
+ *
+ * A quotient is rounded to its type, which may have fewer digits than the column that stores it. So
+ * an assignment computes it again in the same way. */
 #include <math.h>
 #include <openssl/bn.h>
 #include <stdlib.h>
@@ -13,7 +16,9 @@
 #include "sql/expr/decimal.h"
 #include "sql/expr/expr_node.h"
 
-enum { DIGITS_MAX = 400 /* on each side of the point */, STEPS_MAX = 64 /* for one value */ };
+enum { DIGITS_MAX = 400 /* on each side of the point */, STEPS_MAX = 256 /* for one value */ };
+/* A result drops the last digits of its quotients, so that 1 / 3 * 3 is 1. */
+enum { QUOTIENT_SCALE = 90, RELIABLE_SCALE = 54 };
 
 struct number {
     BIGNUM *unscaled;
@@ -24,6 +29,7 @@ struct work {
     BN_CTX *numbers; /* owns them all */
     uint32_t row;
     int steps;
+    bool divides_again;
 };
 
 /* The numbers have a limited size, so a failed allocation is fatal; see base/check.h. */
@@ -72,8 +78,10 @@ static bool set_scale(struct number *n, int scale, double (*mode)(double))
 static void trim(struct number *n, int scale)
 {
     set_scale(n, MAX(n->scale, scale), trunc);
-    while (n->scale > scale && BN_mod_word(n->unscaled, 10) == 0)
-        set_scale(n, n->scale - 1, trunc);
+    for (int digits = 9; digits > 0; digits /= 3)
+        while (n->scale - digits >= scale &&
+               BN_mod_word(n->unscaled, (BN_ULONG)decimal_power(digits)) == 0)
+            set_scale(n, n->scale - digits, trunc);
 }
 
 /* Also brings both to one scale. */
@@ -151,13 +159,16 @@ static uint8_t arithmetic(struct work *w, const struct expr *e, struct number *a
         align(a, &b);
         must(BN_mod(a->unscaled, a->unscaled, b.unscaled, w->numbers));
     } else {
-        const int scale = a->scale + e->type.scale - e->args[0]->type.scale;
+        const int scale =
+            w->divides_again ? QUOTIENT_SCALE : a->scale + e->type.scale - e->args[0]->type.scale;
 
         set_scale(a, scale + 1 + b.scale, trunc);
         must(BN_div(a->unscaled, NULL, a->unscaled, b.unscaled, w->numbers));
         a->scale = scale + 1;
         set_scale(a, scale, round);
     }
+    if (w->divides_again)
+        set_scale(a, MIN(a->scale, QUOTIENT_SCALE), round);
     return EXPR_VALUE;
 }
 
@@ -200,6 +211,8 @@ static uint8_t compute(struct work *w, const struct expr *e, struct number *n)
     }
     if (kind == WIDE_NEGATIVE || kind == WIDE_ABS)
         BN_set_negative(n->unscaled, kind == WIDE_NEGATIVE && !BN_is_negative(n->unscaled));
+    if (w->divides_again && (kind == WIDE_ROUND || e->function->divides_again))
+        set_scale(n, MIN(n->scale, RELIABLE_SCALE), round);
     if (kind == WIDE_ROUND)
         set_scale(n, e->count > 1 ? (int)stored(w, e->args[1]).i : 0, e->function->math);
     return state;
@@ -211,7 +224,8 @@ static uint8_t value_of(struct work *w, const struct expr *e, struct number *n)
 
     if (++w->steps > STEPS_MAX)
         return EXPR_TOO_WIDE;
-    if (value.state == EXPR_VALUE) {
+    const bool is_rounded = w->divides_again && (e->has_quotient || e->family == CLASS_REAL);
+    if (value.state == EXPR_VALUE && !is_rounded) {
         const unsigned __int128 bits = (unsigned __int128)value.i,
                                 size = value.i < 0 ? -bits : bits;
 
@@ -219,7 +233,7 @@ static uint8_t value_of(struct work *w, const struct expr *e, struct number *n)
         BN_set_negative(n->unscaled, value.i < 0);
         n->scale = e->type.scale;
     }
-    if (!e->is_wide || !(value.state & EXPR_FAULTS))
+    if (!is_rounded && (!e->is_wide || !(value.state & EXPR_FAULTS)))
         return value.state;
     const uint8_t state = compute(w, e, n);
     trim(n, e->type.scale);
@@ -281,7 +295,8 @@ void expr_store_wide(struct expr *e, uint32_t row)
 
     if (p->wide_numbers == NULL)
         must((p->wide_numbers = BN_CTX_new()) != NULL);
-    struct work w = {.numbers = p->wide_numbers, .row = row};
+    struct work w = {
+        .numbers = p->wide_numbers, .row = row, .divides_again = e->function->divides_again};
     BN_CTX_start(w.numbers);
     struct number n = new_number(&w);
     uint8_t state = compute(&w, e, &n);

@@ -20,8 +20,21 @@ uint8_t expr_column_zones(const struct schema *schema, const struct schema_colum
     return column_time_is_stamped(schema, column) ? EXPR_ZONE_TABLE : 0;
 }
 
+uint8_t expr_changed_column_zones(const struct schema *schema, const struct schema_column *column)
+{
+    const uint8_t zones = expr_column_zones(schema, column);
+
+    return zones == 0 && column->type.kind == TYPE_DATETIME ? EXPR_ZONE_REQUEST : zones;
+}
+
 uint8_t expr_zones(const struct expr *e)
 {
+    int64_t utc;
+
+    /* A time with an offset will be converted to the request's zone. */
+    if (e != NULL && e->program->err == 0 && e->is_constant && e->family == CLASS_TEXT &&
+        column_time_parse_instant(vector_bytes(e->column, 0), 0, &utc))
+        return EXPR_ZONE_REQUEST;
     return e != NULL ? e->zones : 0;
 }
 
@@ -45,16 +58,13 @@ uint8_t expr_call_zones(struct expr_program *p, const struct expr_function *f, c
 {
     const bool is_unix_time = strcasecmp(name, "unix_timestamp") == 0;
     uint8_t zones = f->uses_time ? EXPR_ZONE_REQUEST : 0;
-    int64_t utc;
 
     if (p->err != 0 || strcasecmp(name, "convert_tz") == 0 || strncasecmp(name, "utc_", 4) == 0)
         return 0;
     for (uint32_t i = 0; i < count; i++)
         zones |= args[i]->zones;
     for (uint32_t i = 0; i < count && zones == EXPR_ZONE_TABLE; i++)
-        if (args[i]->is_constant && args[i]->family == CLASS_TEXT &&
-            column_time_parse_instant(vector_bytes(args[i]->column, 0), 0, &utc))
-            zones = EXPR_ZONES_MIXED;
+        zones |= expr_zones(args[i]);
     check(p, zones);
     return is_unix_time ? 0 : zones;
 }

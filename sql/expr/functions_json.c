@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/json_path.h"
+#include "sql/expr/decimal.h"
 #include "sql/expr/expr_node.h"
 #include "sql/expr/json_key.h"
 
@@ -39,7 +40,8 @@ static uint8_t parse(struct expr *e, struct slice text, struct json_doc **doc)
 static uint8_t convert(struct expr *e, const struct json_value *value, struct expr_value *out)
 {
     const enum json_kind kind = json_value_kind(value);
-    const struct slice text =
+    char digits[TYPE_TEXT_MAX];
+    struct slice text =
         kind == JSON_BOOL ? slice_str(json_value_bool(value) ? "1" : "0") : json_value_text(value);
     const struct column_type type = e->type.kind == TYPE_BIGINT ? EXPR_TYPE(LARGEINT) : e->type;
     union type_value parsed;
@@ -53,6 +55,8 @@ static uint8_t convert(struct expr *e, const struct json_value *value, struct ex
             json_value_print(value, &e->program->text);
         return expr_return_text(e, out);
     }
+    if (type.kind == TYPE_LARGEINT && kind == JSON_NUMBER)
+        text = decimal_expand(text, digits);
     const enum type_parse_result result =
         type_parse(type, (const char *)text.data, text.len,
                    &(struct type_rules){.notes_rounding = true}, &parsed);

@@ -176,6 +176,17 @@ static const struct schema_column *modified_column(const struct schema *schema,
     return index >= 0 ? &schema->columns[index] : NULL;
 }
 
+void ddl_alter_find_timestamp(struct statement *stmt, const struct schema *schema)
+{
+    for (uint32_t i = 0; i < stmt->change.count; i++) {
+        const struct schema_column *old = modified_column(schema, stmt->change.list, i);
+
+        if (old != NULL && declared_type_is_timestamp(old) !=
+                               declared_type_is_timestamp(&stmt->change.list[i].column))
+            memcpy(stmt->timestamp_column, old->name, sizeof stmt->timestamp_column);
+    }
+}
+
 static bool omits_attributes(const struct schema_column *given, const struct schema_column *old)
 {
     return (given->default_kind == DEFAULT_NONE && old->default_kind != DEFAULT_NONE &&

@@ -30,5 +30,7 @@ int ddl_alter_parse(struct sql_lexer *lexer, enum alter_clause clause, struct st
 /* Completes the types in stmt->change, in the dialect of the table that has `schema`. The change must
  * not be proposed without this. */
 void ddl_alter_choose_dialect(struct statement *stmt, const struct schema *schema);
+/* Sets stmt->timestamp_column if a column of the schema becomes a TIMESTAMP, or ceases to be one. */
+void ddl_alter_find_timestamp(struct statement *stmt, const struct schema *schema);
 
 #endif

@@ -248,13 +248,10 @@ static void parse_definition(struct sql_lexer *lexer, struct statement *stmt,
     /* A marked column is a copy of one of ours, whose values need no conversion. */
     if (!form->is_marked) {
         const enum declared_kind kind = declared_type_of(column).kind;
-        const struct schema_change *change = &stmt->change;
-        const bool modifies =
-            change->count > 0 && change->list[change->count - 1].action == COLUMN_MODIFY;
 
         /* These do not depend on the dialect, and the values of partitions need them. */
         column->is_normalized = kind == DECLARED_UUID || kind == DECLARED_SET;
-        if (declared_type_is_timestamp(column) && (modifies || column->default_text != NULL))
+        if (declared_type_is_timestamp(column) && column->default_text != NULL)
             memcpy(stmt->timestamp_column, column->name, sizeof stmt->timestamp_column);
     }
     if (column->default_kind == DEFAULT_AUTO_INCREMENT && column->bits == 0 &&

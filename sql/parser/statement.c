@@ -149,14 +149,19 @@ static bool take_added_constraint(struct sql_lexer *lexer, struct statement *stm
     return constraint != CONSTRAINT_NONE;
 }
 
+static void refuse_dropped_key(struct sql_lexer *lexer)
+{
+    sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                      "DROP PRIMARY KEY is not supported: a table's key cannot change; copy "
+                      "the rows to a new table");
+}
+
 static bool take_dropped_constraint(struct sql_lexer *lexer, struct statement *stmt)
 {
     char name[NAME_BYTES];
 
     if (sql_lexer_is(lexer, "PRIMARY"))
-        sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
-                          "DROP PRIMARY KEY is not supported: a table's key cannot change; copy "
-                          "the rows to a new table");
+        refuse_dropped_key(lexer);
     if (sql_lexer_take(lexer, "INDEX") || sql_lexer_take(lexer, "KEY")) {
         parse_index(lexer, stmt, STATEMENT_DROP_INDEX);
         return true;
@@ -166,8 +171,11 @@ static bool take_dropped_constraint(struct sql_lexer *lexer, struct statement *s
     else if (!sql_lexer_take(lexer, "CONSTRAINT") && !sql_lexer_take(lexer, "CHECK"))
         return false;
     statement_take_if_exists(lexer, false);
-    if (sql_lexer_name(lexer, "the name of a constraint", name, sizeof name) == 0)
-        ddl_no_effect(stmt, "DROP CONSTRAINT %s", name);
+    if (sql_lexer_name(lexer, "the name of a constraint", name, sizeof name) != 0)
+        return true;
+    if (strcasecmp(name, "PRIMARY") == 0)
+        refuse_dropped_key(lexer);
+    ddl_no_effect(stmt, "DROP CONSTRAINT %s", name);
     return true;
 }
 

@@ -25,8 +25,9 @@ static bool converts(const struct assigner *a, const struct schema_column *colum
 
 static uint8_t zones_of(const struct assigner *a, const struct schema_column *column)
 {
-    return expr_clocks_differ(&a->ctx->env, a->table_zone) ? expr_column_zones(a->schema, column)
-                                                           : 0;
+    return expr_clocks_differ(&a->ctx->env, a->table_zone)
+               ? expr_changed_column_zones(a->schema, column)
+               : 0;
 }
 
 static struct expr *in_statement_zone(struct assigner *a, struct expr *stored)

@@ -8,6 +8,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/fair_share.h"
+#include "common/catalog/column_time.h"
 #include "common/catalog/declared_type.h"
 #include "common/types/type_binary.h"
 #include "sql/expr/json_key.h"
@@ -157,12 +158,17 @@ static struct expr *no_column(void *data, const char *name)
     return NULL;
 }
 
-bool sql_constant(struct sql_context *ctx, const struct sql_node *node, struct vector *text)
+static bool constant_for(struct sql_context *ctx, const struct sql_node *node,
+                         struct column_type target, struct vector *text)
 {
+    const bool in_table_zone =
+        ctx->now_zone != NULL && expr_clocks_differ(&ctx->env, ctx->now_zone);
     const size_t len = node->len;
+    int64_t utc;
 
     /* Fast path for the values of a long INSERT. */
     if ((node->kind == SQL_NODE_STRING && node->zones == 0 &&
+         !(in_table_zone && column_time_parse_instant(slice_of(node->text, len), 0, &utc)) &&
          (node->literal == SQL_LITERAL_TEXT || text->type.kind == TYPE_VARBINARY)) ||
         (node->kind == SQL_NODE_NUMBER && node->text[0] > '0' &&
          strspn(node->text, "0123456789.") == len && node->text[len - 1] != '.'))
@@ -174,9 +180,9 @@ bool sql_constant(struct sql_context *ctx, const struct sql_node *node, struct v
     expr_program_track_losses(p, false);
     expr_begin(p, 1);
     e = expr_bind_in_zone(p, node, no_column, NULL, ctx->now_zone);
-    if (ctx->now_zone != NULL && expr_clocks_differ(&ctx->env, ctx->now_zone))
-        expr_add_zones(e, EXPR_ZONE_TABLE);
-    e = expr_assign(p, e, text->type, false);
+    if (in_table_zone)
+        expr_add_zones(e, expr_zones(e) | EXPR_ZONE_TABLE);
+    e = expr_assign(p, expr_for_insert(p, e, target), text->type, false);
     value = expr_eval(p, e);
 
     if (sql_check_program(ctx, p) && value != NULL) {
@@ -195,6 +201,11 @@ bool sql_constant(struct sql_context *ctx, const struct sql_node *node, struct v
     }
     expr_program_close(p);
     return ctx->err == 0;
+}
+
+bool sql_constant(struct sql_context *ctx, const struct sql_node *node, struct vector *text)
+{
+    return constant_for(ctx, node, text->type, text);
 }
 
 static bool binary_constant(struct sql_context *ctx, const struct sql_node *node,
@@ -265,7 +276,7 @@ bool sql_column_constant(struct sql_context *ctx, const struct sql_node *node,
         return member_constant(ctx, node, column, text);
     if (node->kind != SQL_NODE_STRING ||
         (bits == 0 && (node->literal != SQL_LITERAL_BITS || !type_json_is_bare(type))))
-        return sql_constant(ctx, node, text);
+        return constant_for(ctx, node, type, text);
     if (!binary_to_number(slice_of(node->text, node->len), &number) || number >> (width - 1) > 1)
         return sql_fail(ctx, TG_INVALID, "the value has more than %u bits", width);
     snprintf(digits, sizeof digits, "%" PRIu64, number);

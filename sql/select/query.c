@@ -233,7 +233,8 @@ static void describe_subquery(struct query *q, struct source *s, const struct sq
     for (struct input *in = s->inputs; in < s->inputs + s->input_count && q->ctx->err == 0; in++) {
         struct select_plan plan = {0};
 
-        if (select_plan_open(q->ctx, &plan, in->select, &in->source.table, NULL, false)) {
+        if (select_plan_open(q->ctx, &plan, in->select, &in->source.table, NULL,
+                             &(struct sql_output){0})) {
             unify_columns(s, &plan);
             find_filtered(q->ctx, in, &plan);
         }

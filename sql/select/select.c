@@ -188,8 +188,7 @@ bool sql_run_subquery(struct sql_context *ctx, const struct sql_select *select,
     r->output = output;
     r->to_skip = ctx->is_dry_run ? UINT64_MAX : select->order.offset;
     r->to_output = ctx->session->describes ? 0 : select->order.limit;
-    if (select_plan_open(ctx, &r->plan, select, table, outer, output->takes_decimal_text) &&
-        output->columns != NULL)
+    if (select_plan_open(ctx, &r->plan, select, table, outer, output) && output->columns != NULL)
         output->columns(output->data, r->plan.columns, r->plan.column_count);
     if (row_buffer_add_columns(ctx, &r->batch, results->columns, results->column_count) &&
         r->to_output > 0) {

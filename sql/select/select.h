@@ -58,6 +58,9 @@ struct sql_output {
     void *data;
     /* `rows` accepts a STRING vector for a DECIMAL column, which can then exceed its type. */
     bool takes_decimal_text;
+    /* Of the columns that will store the results; see expr_for_insert. Borrowed. */
+    const struct column_type *targets;
+    uint32_t target_count;
 };
 
 /* Runs a SELECT on the table or other source that it names. After a failure, rows that were output are a

@@ -138,7 +138,7 @@ static struct expr *find_input(const struct scope *s, struct select_item item)
     expr_add_zones(e, grouped ? expr_zones(projection_output(&b->plan->arguments, (uint32_t)at))
                               : b->table->columns[at].zones);
     return expr_declare(e, grouped
-                               ? expr_declared(projection_output(&b->plan->arguments, (uint32_t)at))
+                               ? expr_source(projection_output(&b->plan->arguments, (uint32_t)at))
                                : b->table->columns[at].declared);
 }
 
@@ -465,7 +465,7 @@ static void bind_order_by(struct binder *b)
             at >= 0 ? b->values[at]
                     : bind_item((struct scope){b, &plan->result, "ORDER BY", COLUMNS_FIRST}, item);
         struct expr *key = expr_sort_key(plan->result.program, value);
-        if (at < 0 || key != value) {
+        if (at < 0 || key != projection_output(&plan->result, (uint32_t)at)) {
             at = (int)plan->result.out.column_count;
             projection_add_output(b->ctx, &plan->result, key);
         }
@@ -509,7 +509,8 @@ static bool *find_needed(const struct binder *b, const struct sql_scan *outer)
     return needed;
 }
 
-static void bind_items(struct binder *b, const struct sql_scan *outer, bool takes_decimal_text)
+static void bind_items(struct binder *b, const struct sql_scan *outer,
+                       const struct sql_output *output)
 {
     static const struct sql_node NO_VALUE = {.kind = SQL_NODE_NULL};
     struct select_plan *plan = b->plan;
@@ -523,11 +524,13 @@ static void bind_items(struct binder *b, const struct sql_scan *outer, bool take
             item = plan->items[i];
         struct expr *e = b->values[i] =
             bind_item((struct scope){b, &plan->result, "SELECT", NO_ALIASES}, item);
-        if (e != NULL && takes_decimal_text && expr_is_wide(e))
+        if (e != NULL && i < output->target_count && item.column < 0)
+            e = expr_for_insert(plan->result.program, e, output->targets[i]);
+        if (e != NULL && output->takes_decimal_text && expr_is_wide(e))
             e = expr_cast(plan->result.program, e, (struct column_type){.kind = TYPE_STRING});
         if (projection_add_output(b->ctx, &plan->result, e)) {
             plan->columns[i].type = expr_type(b->values[i]);
-            plan->columns[i].declared = expr_declared(e);
+            plan->columns[i].declared = expr_source(e);
             plan->columns[i].zones = expr_zones(b->values[i]);
         }
     }
@@ -551,7 +554,7 @@ bool select_bind_on_join(struct sql_context *ctx, struct projection *p,
 
 bool select_plan_open(struct sql_context *ctx, struct select_plan *plan,
                       const struct sql_select *select, const struct sql_source_table *table,
-                      const struct sql_scan *outer, bool takes_decimal_text)
+                      const struct sql_scan *outer, const struct sql_output *output)
 {
     struct binder b = {.ctx = ctx, .plan = plan, .select = select, .table = table};
     const struct row_buffer *out = &plan->result.out;
@@ -564,7 +567,7 @@ bool select_plan_open(struct sql_context *ctx, struct select_plan *plan,
         return false;
     bind_where(&b);
     bind_group_by(&b);
-    bind_items(&b, outer, takes_decimal_text);
+    bind_items(&b, outer, output);
     add_condition((struct scope){&b, &plan->result, "HAVING",
                                  plan->is_grouped ? COLUMNS_FIRST : ALIASES_FIRST},
                   select->having);

@@ -35,7 +35,7 @@ struct select_plan {
  * plan even on failure. */
 bool select_plan_open(struct sql_context *ctx, struct select_plan *plan,
                       const struct sql_select *select, const struct sql_source_table *table,
-                      const struct sql_scan *outer, bool takes_decimal_text);
+                      const struct sql_scan *outer, const struct sql_output *output);
 void select_plan_close(struct sql_context *ctx, struct select_plan *plan);
 /* Adds an output to an open projection of the rows of a join. */
 bool select_bind_on_join(struct sql_context *ctx, struct projection *p,

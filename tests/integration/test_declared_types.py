@@ -69,6 +69,9 @@ def test_times_of_two_zones_never_meet(c, db, tmp_path):
         DELETE FROM t WHERE seen < '2024-01-01T00:00:00Z'; DELETE FROM t WHERE seen = ts;
         UPDATE t SET plain = now(), seen = plain; UPDATE t SET ts = seen;
         INSERT INTO t (k, seen) SELECT 4, now(); INSERT INTO t (k, seen) VALUES (4, @now);
+        DELETE FROM t WHERE seen < plain; UPDATE t SET plain = seen;
+        INSERT INTO t (k, seen) VALUES (4, '2024-01-01T00:00:00Z');
+        UPDATE t SET seen = '2024-01-01T00:00:00Z';
         SELECT unix_timestamp(seen) FROM t; SELECT a FROM v WHERE b < now();
         SELECT datediff(now(), max(seen)) FROM t; SELECT now() > (SELECT max(seen) FROM t);
         SELECT seen s FROM t GROUP BY s HAVING s < now()""",
@@ -110,6 +113,56 @@ def test_a_timestamp_is_an_instant(c, db, clause, tmp_path):
     assert len(c.scan("t", "&timezone=-02:00&columns=k")) == len(c.scan("t", "&timezone=UTC")) == 9
     run(db, f"CREATE TABLE u AS SELECT k, at FROM t; DELETE FROM u WHERE k > 1 AND at = '{local}'")
     assert c.scan("u") == [["1", noon]]
+
+
+@pytest.mark.long
+def test_a_change_of_zone_moves_no_timestamp(cluster, tmp_path):
+    c = cluster()
+    keep = "ALTER TABLE t SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = '{}')"
+    with connect(c.coordinators[0], autocommit=True) as db:
+        run(
+            db,
+            """CREATE DATABASE d; USE d; CREATE TABLE t (k INT KEY, at TIMESTAMP);
+            INSERT INTO t VALUES (1, from_unixtime(9));
+            CREATE TABLE p (k TIMESTAMP NOT NULL) PARTITION BY RANGE(k) () PROPERTIES (
+                'dynamic_partition.time_unit' = 'DAY', 'dynamic_partition.end' = '1')""",
+        )
+        backup(c.address(), "create", tmp_path / "b", "-D", "d")
+        refuse(
+            db,
+            "other instants",
+            f"""SET GLOBAL time_zone = '+05:00'; {keep.format("+05:00")};
+            ALTER TABLE p SET ('dynamic_partition.time_zone' = '+05:00')""",
+        )
+        run(db, keep.format("UTC") + "; SET GLOBAL time_zone = '+05:00'; SET time_zone = '+05:00'")
+        refuse(db, "would not be converted", "ALTER TABLE t MODIFY at DATETIME")
+        run(db, "ALTER TABLE t MODIFY at TIMESTAMP(3); RESTORE TABLE t TO VERSION 1")
+        backup(c.address(), "restore", tmp_path / "b", "-D", "e")
+        for table in "d.t", "e.t":
+            assert run(db, f"SELECT unix_timestamp(at) FROM {table}") == [9]
+
+
+def test_a_float_has_its_declared_decimals(c, db):
+    run(
+        db,
+        """CREATE TABLE t (k INT KEY, f FLOAT(5,2), d DOUBLE(9,2));
+        INSERT INTO t VALUES (1, 1.234, -1.236), (2, 1, NULL);
+        UPDATE t SET f = 1.234, d = -1.236 WHERE k = 2""",
+    )
+    c.load_ok("t", "3\t1.234\t-1.236")
+    run(db, "ALTER TABLE t ADD n DOUBLE(9,1) DEFAULT 0.26")
+    assert query(db, "SELECT f, d, n FROM t") == [(1.23, -1.24, 0.3)] * 3
+    refuse(db, "another precision", "ALTER TABLE t MODIFY d DOUBLE(9,1)")
+    check_round_trip(c, db, "t")
+
+
+def test_a_change_of_the_primary_key_is_never_ignored(db):
+    run(db, "CREATE TABLE t (k INT); CREATE TABLE u (k INT KEY)")
+    refuse(
+        db,
+        "PRIMARY KEY is not supported",
+        "ALTER TABLE t MODIFY k INT PRIMARY KEY; ALTER TABLE u DROP CONSTRAINT `PRIMARY`",
+    )
 
 
 @pytest.mark.slow

@@ -154,11 +154,11 @@ def test_paths(tool):
         return tide.run("tidegate", "load", f"d.{table}", path, *flags, status=status)
 
     lost = 'directory name "day=7" is not loaded'
-    assert lost in load("t", "day=7/a", "id,v\n1,1\n", "--create", "--strict", status=1)
-    assert lost in load("t", "day=7/a", "id,v\n1,1\n", "--create", "--key", "id")
+    assert lost in load("t", "day=7/a", "id,v\n1,1\n", "--create", status=1)
+    load("t", "day=7/a", "id,v\n1,1\n", "--create", "--key", "id", "--ignore-unknown")
     assert lost not in load("t", "day=7/b", "id,v\n1,1\n", "--ignore-unknown")
     tide.run("tidegate", "sql", "ALTER TABLE d.t ADD COLUMN day INT")
-    assert lost in load("t", "day=7/c", "id,v\n1,1\n", "--ignore-unknown")
+    assert lost in load("t", "day=7/c", "id,v\n1,1\n", "--ignore-unknown", status=1)
     load("t", "day=7/x=1", "id,v,DAY\n2,2,7\n", "--strict")
     load("t", "day=7/d", "3,3\n", "--strict", "--columns", "id, v, day = 7")
     assert tool.rows("t") == [[1, 1, None], [2, 2, 7], [3, 3, 7]]

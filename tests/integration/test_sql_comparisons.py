@@ -166,3 +166,44 @@ def test_a_hint_is_checked_wherever_it_is(db):
         assert error_of(query, db, statement.format(hint)) == 1235
     harmless = f"(SELECT /*+ SET_VAR(batch_size = 2) */ '{hint}') -- {hint}"
     assert column(db, harmless) == [hint]
+
+
+def test_a_stored_quotient_keeps_its_digits(c, db):
+    query(db, "CREATE TABLE t (k INT KEY, m DECIMAL(9,2), b BIGINT, r DECIMAL(38,18))")
+    m, b = "1.00", "1234567890999999999"
+    typed = {"m": "cast(m AS DECIMAL(9,2))", "b": "cast(b AS BIGINT)"}
+    for form, expected in {
+        "{m} / 1000000000": "1e-9",
+        "{b} / 1000000000": "1234567890.999999999",
+        "floor({b} / 1000000000) + floor({m} / 3 * 3)": "1234567891",
+        "if({m} > 0, -{b} * (1 / 2), NULL)": "-617283945499999999.5",
+        "round({m} / 3, 8)": "0.33333333",
+    }.items():
+        value = form.format(m="m", b="b")
+        query(db, f"REPLACE t VALUES (1, {m}, {b}, {form.format(m=m, b=b)}), (2, {m}, {b}, 0)")
+        query(db, f"UPDATE t SET r = {value} WHERE k = 2")
+        query(db, f"REPLACE t SELECT 3, m, b, {value} FROM t WHERE k = 1")
+        c.load_ok("t", f"4\t{m}\t{b}", {"columns": "k, m, b, r = " + form.format(**typed)})
+        rows = query(db, f"SELECT r, CAST({value} AS DECIMAL(38,18)) FROM t")
+        assert rows == [(Decimal(expected),) * 2] * 4, form
+    query(db, "INSERT INTO t (k, r) SELECT 5, k * 6 / 2 FROM t ORDER BY 2 DESC LIMIT 1")
+    assert keys(db, "r = 12") == [5]
+    for rows in "SELECT 6, b + '1' FROM t", f"VALUES (6, {b} + '1')", "SELECT 6, b / 0 FROM t":
+        assert error_of(query, db, f"INSERT INTO t (k, b) {rows}")
+
+
+def test_other_spellings_of_a_value_are_equal(c, db):
+    query(db, "CREATE TABLE t (k CHAR(3) KEY, a ARRAY<INT>, m MAP<INT,INT>, j JSON, y YEAR)")
+    insert(db, [("a ", "[1, 2]", "{1: 2, 3: 4}", "1.5e+16", 2024)])
+    for where in (
+        "k = 'a '",
+        "k IN ('b', 'a  ')",
+        "a = '[1, 2]'",
+        "m = {3: 4, 1: 2}",
+        "CAST(j AS BIGINT) = 15000000000000000",
+        "json_extract_bigint(j, '$') = 15000000000000000",
+    ):
+        assert column(db, f"SELECT k FROM (SELECT * FROM t) x WHERE {where}") == ["a"], where
+        assert len(c.scan("t", "&columns=k&where=" + quote(where))) == 1, where
+    for where in "y > 24", "m <> '{1: 2, 3: 4}'":
+        assert error_of(query, db, f"DELETE FROM t WHERE {where}")

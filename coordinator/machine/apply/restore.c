@@ -381,7 +381,7 @@ int apply_restore(struct state *state, const struct command_restore *command,
         jobs_follow_undo(state, table, parent);
     restore_partitions(state, table, parent, result);
     const uint32_t schema_id = table->schema.id;
-    table_restore_schema(table, parent);
+    table_restore_schema(table, parent, state->feature_level >= 3);
     if (table->schema.id != schema_id)
         jobs_follow_schema(state, table);
     auto_increment_restored(table, parent);

@@ -7,6 +7,8 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/catalog/column_time.h"
+#include "common/catalog/row_ttl.h"
 #include "common/types/type_widen.h"
 
 enum { HISTORY_BYTES_MAX = 32 * 1024 * 1024, RECOVERY_SKIPPED_IDS = 256 };
@@ -227,7 +229,7 @@ bool table_schema_holds(const struct table *table, version_t version)
     return true;
 }
 
-void table_restore_schema(struct table *table, version_t version)
+void table_restore_schema(struct table *table, version_t version, bool keeps_zone)
 {
     const struct schema *restored = table_schema_at(table, version);
     struct schema draft;
@@ -237,6 +239,10 @@ void table_restore_schema(struct table *table, version_t version)
     if (table_restore_narrows(table, version))
         table->history.narrowed = table->committed;
     table_draft_schema(table, restored, &draft);
+    /* The cluster's zone may have changed since the table got its own. */
+    if (keeps_zone && draft.ttl.seconds == 0 && draft.ttl.zone[0] == '\0' &&
+        column_time_has_timestamp(&draft))
+        row_ttl_zone(&table->schema.ttl, draft.ttl.zone);
     for (uint32_t i = 0; i < draft.column_count; i++)
         draft.columns[i].typed_by = draft.id;
     table_set_schema(table, &draft);

@@ -33,7 +33,8 @@ int table_check_schema_limits(const struct table *table, const struct schema *ne
 void table_set_schema(struct table *table, const struct schema *draft);
 /* The same two steps for returning to the schema of a readable version. */
 int table_check_schema_restore(const struct table *table, version_t version, struct tg_errmsg *msg);
-void table_restore_schema(struct table *table, version_t version);
+/* With `keeps_zone`, TIMESTAMP values keep a zone that was recorded after the version. */
+void table_restore_schema(struct table *table, version_t version, bool keeps_zone);
 /* Whether that brings back a column or a type, so that open loads can no longer commit. */
 bool table_restore_narrows(const struct table *table, version_t version);
 /* Whether the current columns can hold every row of the version. */

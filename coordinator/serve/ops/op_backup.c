@@ -11,6 +11,7 @@
 #include "common/base/base64.h"
 #include "common/base/check.h"
 #include "common/base/random.h"
+#include "common/catalog/column_time.h"
 #include "common/proto/txn_2pc_response.h"
 #include "common/types/time_zone.h"
 #include "coordinator/machine/state/backup_holds.h"
@@ -143,6 +144,10 @@ static void print_table(const struct op_call *call, const struct table *table,
     if (table->replication_grows)
         json_member_bool(out, "replication_grows", true);
     json_member_bool(out, "has_tombstones", table->schema.has_sequence);
+    const struct table_zones zones = state_table_zones(op_state(call), table);
+    if (zones.table[0] == '\0' && column_time_has_timestamp(&table->schema))
+        json_member_str(out, "timestamp_zone",
+                        zones.cluster[0] != '\0' ? zones.cluster : TIME_ZONE_LEGACY);
     table_text_print_definition(table, &text);
     print_text(out, "definition", &text);
     table_text_print_properties(table, &text);

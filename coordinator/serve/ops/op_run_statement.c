@@ -199,6 +199,11 @@ static int alter_columns(struct op_call *call, struct tg_errmsg *msg)
 
     if (err != 0 || (err = catalog_find_table(database, call->table, &table, msg)) != 0)
         return err;
+    for (uint32_t i = 0; i < call->stmt.change.count; i++)
+        if (call->stmt.forms[i].is_primary &&
+            (table->schema.key_model != KEY_UNIQUE || table->schema.key_count > 1))
+            return tg_fail(msg, TG_UNSUPPORTED,
+                           "adding a PRIMARY KEY is not supported; copy the rows to a new table");
     ddl_alter_choose_dialect(&call->stmt, &table->schema);
     /* Before level 3, only a change that depends on it has the flag, and is refused. */
     call->stmt.change.follows_dialect |= op_state(call)->feature_level >= 3;

@@ -5,7 +5,9 @@
  * SELECT without a table, so the statement responds only once those that are alive have applied it. */
 #include <string.h>
 
+#include "common/catalog/column_time.h"
 #include "coordinator/serve/ops/op_call.h"
+#include "sql/parser/ddl_alter.h"
 
 enum { FOLLOWERS_WAIT_MS = 4000 };
 
@@ -54,18 +56,16 @@ static void record_in_new_table(const struct state *state, struct statement *stm
 }
 
 /* Applying a command reads no files, so the offset goes into it. */
-static int record_offset(const struct op_call *call, struct schema_change *change,
-                         struct tg_errmsg *msg)
+static int record_offset(const struct op_call *call, const struct table *table,
+                         struct schema_change *change, struct tg_errmsg *msg)
 {
     const struct state *state = op_state(call);
-    const struct database *db = catalog_database(&state->catalog, call->db);
-    const struct table *table = db != NULL ? catalog_table(db, call->table) : NULL;
     struct time_zone zone;
     bool uses_now = false;
 
     for (uint32_t i = 0; i < change->count; i++)
         uses_now |= change->list[i].column.default_kind == DEFAULT_NOW;
-    if (!uses_now || table == NULL)
+    if (!uses_now)
         return 0;
     const struct table_zones zones = state_table_zones(state, table);
     int err = time_zone_open_recorded(table_zones_for_timestamps(&zones), &zone, msg);
@@ -78,48 +78,107 @@ static int record_offset(const struct op_call *call, struct schema_change *chang
     return 0;
 }
 
-/* Compares them four times a year, over the range of MySQL's TIMESTAMP. */
-static bool have_same_offsets(const struct time_zone *a, const struct time_zone *b)
+/* Compares them four times a year, over the range of MySQL's TIMESTAMP. A zone that cannot be read
+ * equals only itself. */
+static bool have_same_offsets(const char *first, const char *second)
 {
-    for (int64_t instant = 0; instant <= INT32_MAX; instant += 91 * 86400)
-        if (time_zone_offset(a, instant) != time_zone_offset(b, instant))
-            return false;
-    return true;
+    struct time_zone a = {0}, b = {0};
+
+    if (strcmp(first, second) == 0)
+        return true;
+    bool are_same = time_zone_open_recorded(first, &a, NULL) == 0 &&
+                    time_zone_open_recorded(second, &b, NULL) == 0;
+    for (int64_t instant = 0; are_same && instant <= INT32_MAX; instant += 91 * 86400)
+        are_same = time_zone_offset(&a, instant) == time_zone_offset(&b, instant);
+    time_zone_close(&a);
+    time_zone_close(&b);
+    return are_same;
+}
+
+static const char *shown(const char *zone)
+{
+    return zone[0] != '\0' ? zone : TIME_ZONE_LEGACY;
 }
 
 /* Writes convert the values of a TIMESTAMP, but nothing converts its literal default, or the stored
- * values of a column that becomes one. */
-static int check_timestamp(const struct op_call *call, struct tg_errmsg *msg)
+ * values of a column that becomes one or ceases to be one. */
+static int check_session_zone(const struct op_call *call, const struct table *table,
+                              struct tg_errmsg *msg)
 {
-    const char *cluster_name = op_state(call)->time_zone;
-    struct time_zone cluster = {0}, session = {0};
+    const struct table_zones zones = state_table_zones(op_state(call), table);
+    const char *column = call->stmt.timestamp_column, *zone = table_zones_for_timestamps(&zones);
 
-    if (call->stmt.timestamp_column[0] == '\0' || call->time_zone[0] == '\0')
+    if (column[0] == '\0' || call->time_zone[0] == '\0' || have_same_offsets(zone, call->time_zone))
         return 0;
-    int err = time_zone_open_recorded(cluster_name, &cluster, msg);
-    if (err == 0)
-        err = time_zone_open_recorded(call->time_zone, &session, msg);
-    if (err == 0 && !have_same_offsets(&cluster, &session))
-        err = tg_fail(
-            msg, TG_UNSUPPORTED,
-            "the default or the stored values of TIMESTAMP column '%s' would not be converted "
-            "from the session's time zone %.48s to the cluster's, %.48s; run the statement "
-            "in the cluster's zone",
-            call->stmt.timestamp_column, session.name, cluster.name);
-    time_zone_close(&cluster);
-    time_zone_close(&session);
-    return err;
+    return tg_fail(
+        msg, TG_UNSUPPORTED,
+        "the default or the stored values of TIMESTAMP column '%s' would not be converted "
+        "from the session's time zone %.48s to the table's, %.48s; run the statement "
+        "in the table's zone",
+        column, call->time_zone, shown(zone));
+}
+
+/* A TIMESTAMP is stored as a local time, so in another zone it would be another instant. */
+static int check_cluster_zone(const struct state *state, const char *zone, struct tg_errmsg *msg)
+{
+    if (have_same_offsets(state->time_zone, zone))
+        return 0;
+    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
+        if (!table->purged && column_time_has_timestamp(&table->schema) &&
+            state_table_zones(state, table).table[0] == '\0')
+            return tg_fail(
+                msg, TG_REFUSED,
+                "could not change the time zone: the TIMESTAMP values of table %s.%s would become "
+                "other instants; %slet it keep its zone with ALTER TABLE ... "
+                "SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = '%s')",
+                catalog_stored_database(&state->catalog, table->db)->name, table->name,
+                table->in_recycle_bin ? "PURGE it, or RECOVER it and " : "",
+                shown(state->time_zone));
+    return 0;
+}
+
+/* Likewise. The restore of a backup sets the zone after it has loaded the rows. */
+static int check_table_zone(const struct op_call *call, const struct table *table,
+                            struct tg_errmsg *msg)
+{
+    const struct table_zones zones = state_table_zones(op_state(call), table);
+    const char *old = table_zones_for_timestamps(&zones);
+    struct table changed = {.schema.ttl = table->schema.ttl, .dynamic = call->stmt.dynamic};
+
+    if (row_ttl_gives_zone(&call->stmt.change.ttl))
+        row_ttl_record_zone(&call->stmt.change.ttl, old, &changed.schema.ttl);
+    dynamic_properties_record_zone(&changed.dynamic, old);
+    const struct table_zones after = state_table_zones(op_state(call), &changed);
+    if (after.table[0] == '\0' || !column_time_has_timestamp(&table->schema) ||
+        strncmp(call->db, RESTORE_DB_PREFIX, strlen(RESTORE_DB_PREFIX)) == 0 ||
+        have_same_offsets(old, after.table))
+        return 0;
+    return tg_fail(msg, TG_REFUSED,
+                   "could not change the time zone of table %s from %s: its TIMESTAMP values would "
+                   "become other instants; copy the rows to a new table",
+                   table->name, shown(old));
 }
 
 int op_record_time_zone(struct op_call *call, struct tg_errmsg *msg)
 {
     const struct state *state = op_state(call);
-    const int err = check_timestamp(call, msg);
+    struct statement *stmt = &call->stmt;
 
-    if (err != 0)
-        return err;
-    if (call->stmt.kind == STATEMENT_CREATE_TABLE)
-        record_in_new_table(state, &call->stmt);
-    return call->stmt.kind == STATEMENT_ALTER_COLUMNS ? record_offset(call, &call->stmt.change, msg)
-                                                      : 0;
+    if (stmt->kind == STATEMENT_SET_TIME_ZONE)
+        return check_cluster_zone(state, stmt->time_zone, msg);
+    if (stmt->kind == STATEMENT_CREATE_TABLE) {
+        record_in_new_table(state, stmt);
+        return check_session_zone(
+            call, &(struct table){.schema.ttl = stmt->schema.ttl, .dynamic = stmt->dynamic}, msg);
+    }
+    const struct database *db = catalog_database(&state->catalog, call->db);
+    const struct table *table = db != NULL ? catalog_table(db, call->table) : NULL;
+    if (table == NULL ||
+        (stmt->kind != STATEMENT_ALTER_TABLE && stmt->kind != STATEMENT_ALTER_COLUMNS))
+        return 0;
+    ddl_alter_find_timestamp(stmt, &table->schema);
+    int err = check_session_zone(call, table, msg);
+    if (err == 0)
+        err = check_table_zone(call, table, msg);
+    return err != 0 ? err : record_offset(call, table, &stmt->change, msg);
 }

@@ -166,6 +166,8 @@ uint64_t index_fingerprint(const struct index_def *index, const struct schema *s
             hash = mix(hash, "time", strlen("time"));
         if (declared_type_is_uuid(column))
             hash = mix(hash, "uuid", strlen("uuid"));
+        else if (column->is_normalized && type_is_bytes(column->type))
+            hash = mix(hash, "normalized", strlen("normalized"));
         if (column->has_initial)
             hash = mix(hash, column->initial.data, column->initial.len);
     }
