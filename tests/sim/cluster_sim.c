@@ -139,7 +139,7 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
     cluster->net.options = options;
     cluster->net.result = result;
     cluster->net.delay_us_max = 3000;
-    knobs_draw(options->seed);
+    knobs_draw(options->small_knobs ? options->seed : 0);
     sim_world_init(&cluster->net.world, options->seed);
     mem_raft_options_init(&raft);
     cluster->net.archive = sim_archive_open(&cluster->net);

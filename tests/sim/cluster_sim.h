@@ -33,6 +33,7 @@ struct cluster_sim_options {
     bool exports;
     bool reservations;
     bool read_leases;
+    bool small_knobs;     /* drawn by the seed; see common/base/knob.h */
     bool load_leases;     /* adds streams of small loads, which take a lease after the first */
     bool short_archive;   /* labels and archived records are kept for SIM_ARCHIVE_KEEP_MS */
     bool failing_archive; /* participant 1 cannot load into the archive table */

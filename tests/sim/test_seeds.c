@@ -57,6 +57,7 @@ _Noreturn static void run_batch(uint64_t first, uint64_t last, int out)
                                               .exports = seed % 31 >= 23,
                                               .reservations = seed % 37 >= 28,
                                               .read_leases = seed % 19 >= 10,
+                                              .small_knobs = seed % 41 >= 14,
                                               .load_leases = seed % 23 >= 17,
                                               .short_archive = seed % 29 >= 20};
         struct report report = {.seed = seed};
