@@ -204,6 +204,31 @@ def test_dropped_partitions_are_kept(lake):
     export.sql("STOP EXPORT @")
 
 
+@pytest.mark.parametrize("change", ["DROP COLUMN v", "MODIFY COLUMN v BIGINT"])
+def test_restored_column_returns_to_the_field_of_kept_files(lake, change):
+    definition = f"(k INT, v INT) UNIQUE KEY(k) {PARTITIONED}"
+    name = "undone_" + change.split()[0].lower()
+    export = LakeExport(lake, name, definition, keep_dropped_partitions="true")
+    export.insert([1, 101], 5)
+    export.start().sql("ALTER TABLE @ DROP PARTITION p0")
+    export.sql(f"ALTER TABLE @ {change}")
+    export.sql(f"INSERT INTO @ VALUES (201{f', {2**40}' * ('BIGINT' in change)})")
+    export.wait()
+    original = export.scan(1)
+    changed = export.scan(4)
+    kept = original.filter(pc.field("k") == 1).select(changed.column_names).cast(changed.schema)
+    changed = pa.concat_tables([kept, changed])
+    for target, expected in (2, original), (4, changed):
+        export.sql(f"RESTORE TABLE @ TO VERSION {target}")
+        export.wait()
+        for version, rows in (None, expected), (4, changed):
+            lake.compare(name, version, rows)
+            last = rows.schema[-1]
+            for value in set(rows[last.name].to_pylist()):
+                lake.compare(name, version, rows, Filter(last.name, last.type, "=", value))
+    export.sql("STOP EXPORT @")
+
+
 def test_filters_on_widened_columns(lake):
     """Old files keep the narrow types, first in their own manifest and then in a newer one."""
     export = LakeExport(lake, "widened", "(k INT, f FLOAT, i INT, d DECIMAL(5,2)) DUPLICATE KEY(k)")
