@@ -283,18 +283,23 @@ static int keep_timestamp_zone(struct restore *r, const struct json_value *table
                     " SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = '%s')", zone);
 }
 
-/* This comes last, or it could drop partitions that are still to be loaded. */
+/* This comes last, or it could drop partitions that are still to be loaded. The time zone is always
+ * set, because it is also that of the table's values. */
 static int resume_dynamic_partitions(struct restore *r, const struct json_value *table)
 {
     const char *properties = backup_text(table, "dynamic_properties");
 
-    if (properties[0] == '\0' || r->options->without_dynamic_partitions)
+    if (properties[0] == '\0')
         return 0;
     /* Release 0.1 did not record its default zone. */
-    const bool has_zone = strstr(properties, "\"dynamic_partition.time_zone\" = ") != NULL;
-    const int err =
-        on_table(r, "ALTER TABLE", table, " SET (%s%s)", properties,
-                 has_zone ? "" : ", \"dynamic_partition.time_zone\" = \"" TIME_ZONE_LEGACY "\"");
+    const char *given = strstr(properties, "\"dynamic_partition.time_zone\" = ");
+    const char *zone =
+        given != NULL ? given : "\"dynamic_partition.time_zone\" = \"" TIME_ZONE_LEGACY "\"";
+
+    if (r->options->without_dynamic_partitions)
+        properties = "\"dynamic_partition.enable\" = \"false\"";
+    const int err = on_table(r, "ALTER TABLE", table, " SET (%s, %.*s)", properties,
+                             (int)strcspn(zone, ","), zone);
     return err != 0
                ? tg_wrap(r->session.msg, err, "could not resume the dynamic partitions of %s.%s",
                          r->target->name, backup_text(table, "name"))

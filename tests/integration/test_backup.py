@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """tidegate backup: what is restored, and what happens when something fails on the way."""
 
+import base64
 import contextlib
+import hashlib
 import http.server
 import json
 import os
@@ -190,7 +192,7 @@ def test_partitions_that_no_statement_created(cluster):
         )
         restored = contents(c, db)
         assert restored["t"] == contents(c, "d")["t"]
-        assert "VALUES" in restored["days"][0] and "dynamic" not in restored["days"][0]
+        assert "VALUES" in restored["days"][0] and 'enable" = "false"' in restored["days"][0]
         assert c.load_state("odd", db) == "UNKNOWN"
 
 
@@ -386,6 +388,82 @@ def run_script(c, script, db="d"):
 def copy_database(c, folder):
     backup(c.address(), "create", folder, "-D", "d", "--retry", 10)
     backup(c.address(), "restore", folder, "-D", "e", "--retry", 10)
+
+
+def test_declared_types_and_damaged_records(cluster):
+    c, folder = start(cluster)
+    run_script(
+        c,
+        """CREATE TABLE t (k UUID PRIMARY KEY, s SET('a','b'), b BINARY(2), t TIME, u INT UNIQUE,
+            d DATE DEFAULT '0000-00-00', y YEAR, f FLOAT UNSIGNED, i BIT(3), e ENUM('a'));
+        INSERT INTO t VALUES (repeat('A', 32), 'b,a', 'a', '1:2', 1, NULL, 2001, 1, 1, 'a');
+        ALTER TABLE t ADD c CHAR(3) DEFAULT 'a ' UNIQUE;
+        CREATE TABLE sums (k INT, v INT SUM, a ARRAY<INT> REPLACE) AGGREGATE KEY(k)""",
+    )
+    copy_database(c, folder)
+    assert contents(c, "e") == contents(c, "d")
+
+    c.sql("CREATE DATABASE f")
+    tables = call(c, "GET", "d/_backup").json()["data"]["tables"]
+    t, sums = (base64.b64decode(table["record"]) for table in tables)
+    for record in (
+        sums.replace(b"\xa1v\4\0\0", b"\xa1v\4\0\5"),  # an INT with a scale
+        sums.replace(b"\x96\4\0\0", b"\x96\4\0\5"),  # the same as an element
+        t.replace(b"year(4)", b"time(4)"),  # text in a SMALLINT
+        t.replace(b"\xa4uuid", b"\xa4year"),
+    ):
+        body = b"1 " + base64.b64encode(record)
+        assert tide.request(c.address(), "POST", "/api/f/_table", body).status == 400
+
+
+@pytest.mark.long
+def test_table_keeps_its_zone_without_dynamic_partitions(cluster):
+    c, folder = start(cluster)
+    run_script(
+        c,
+        """CREATE TABLE t (k DATE, t TIMESTAMP) PARTITION BY RANGE(k) () PROPERTIES (
+            'dynamic_partition.enable' = 'true', 'dynamic_partition.time_unit' = 'DAY',
+            'dynamic_partition.end' = '2', 'dynamic_partition.prefix' = 'p',
+            'dynamic_partition.time_zone' = '+05:00');
+        INSERT INTO t VALUES (curdate(), from_unixtime(1000000))""",
+    )
+    backup(c.address(), "create", folder, "-D", "d")
+    backup(c.address(), "restore", folder, "-D", "e", "--without-dynamic-partitions")
+    backup(c.address(), "create", f"{folder}2", "-D", "e")
+    backup(c.address(), "restore", f"{folder}2", "-D", "f")
+    backup(c.address(), "restore", folder, "-D", "g")
+    for db in "defg":
+        assert c.sql("SELECT unix_timestamp(t) FROM t", db)["data"] == [[1000000]]
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("runs_kafka_client")
+def test_user_grant_and_job_that_fail_are_left_out(cluster):
+    c, folder = start(cluster)
+    source = "'kafka_broker_list' = '127.0.0.1:1', 'kafka_topic' = 't'"
+    for name in "ann", "bob":
+        run_script(
+            c,
+            f"""CREATE TABLE {name} (k INT); CREATE USER {name} IDENTIFIED BY 'pw';
+            GRANT DROP_PRIV ON d.ann TO {name}; GRANT LOAD_PRIV ON d.bob TO {name};
+            CREATE ROUTINE LOAD {name} ON {name} FROM KAFKA ({source})""",
+        )
+    backup(c.address(), "create", folder, "--all")
+    *lines, last = (folder / "manifest.json").read_text().splitlines(keepends=True)
+    text = "".join(lines)
+    snapshot = json.loads(text + last)["snapshot"]
+    for part in snapshot["users"][0]["password_hash"], snapshot["jobs"][0]["record"]:
+        text = text.replace(part, "damaged", 1)
+    text = text.replace("DROP_PRIV", "NO_PRIV")
+    last = re.sub("[0-9a-f]{64}", hashlib.sha256(text.encode()).hexdigest(), last)
+    (folder / "manifest.json").write_text(text + last)
+    new = cluster()
+    output = backup(new.address(), "restore", folder, "--all", status=1)
+    failed = ["user ann", "a grant of user bob", "Routine Load d.ann"]
+    assert re.findall("could not restore (.*?):", output) == failed
+    assert contents(new, "d") == contents(c, "d")
+    assert "LOAD_PRIV" in str(new.sql("SHOW GRANTS FOR bob")["data"]).upper()
+    assert len(new.sql("SHOW ROUTINE LOAD", "d")["data"]) == 1
 
 
 def test_sums_that_outgrew_their_types(cluster):

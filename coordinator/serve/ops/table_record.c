@@ -7,6 +7,7 @@
 
 #include "common/base/base64.h"
 #include "common/base/check.h"
+#include "common/catalog/declared_type.h"
 #include "common/catalog/row_ttl.h"
 #include "coordinator/machine/state/auto_increment.h"
 #include "sql/parser/ddl_index.h"
@@ -60,6 +61,29 @@ void table_record_print(const struct table *table, struct buf *out)
     command_close(&command);
 }
 
+static bool has_only_own_parameters(struct column_type type)
+{
+    return (type.precision == 0 || type.kind == TYPE_DECIMAL) &&
+           (type.scale == 0 || type.kind == TYPE_DECIMAL || type.kind == TYPE_DATETIME) &&
+           (type.length == 0 || type_is_bytes(type));
+}
+
+/* Loads and reads take the values for text or for numbers by the declared type. */
+static bool has_consistent_type(const struct schema_column *column)
+{
+    const enum declared_kind kind = declared_type_of(column).kind;
+    const bool is_number =
+        kind == DECLARED_RANGE || kind == DECLARED_YEAR || kind == DECLARED_UNSIGNED;
+    const bool is_text = (kind != DECLARED_ANY && !is_number) || declared_type_is_time(column) ||
+                         declared_type_has_members(column) || declared_type_is_uuid(column);
+
+    for (uint32_t i = 0; i < column->tree_size; i++)
+        if (!has_only_own_parameters(column->tree[i].type))
+            return false;
+    return has_only_own_parameters(column->type) &&
+           (type_is_bytes(column->type) ? !is_number : !is_text);
+}
+
 /* What holds for every table, and applying the command leaves to the parser. */
 static bool is_well_formed(const struct command_create_table *create)
 {
@@ -70,12 +94,11 @@ static bool is_well_formed(const struct command_create_table *create)
         is_valid &=
             schema->key_model == KEY_DUPLICATE || create->distribution[i] < schema->key_count;
     for (uint32_t i = 0; i < schema->column_count; i++)
-        is_valid &= schema->columns[i].typed_by <= schema->id;
+        is_valid &=
+            schema->columns[i].typed_by <= schema->id && has_consistent_type(&schema->columns[i]);
     for (uint32_t i = 0; is_valid && i < create->indexes.count; i++) {
         struct buf terms = BUF_INIT;
 
-        if (create->indexes.list[i].terms == NULL)
-            return false;
         ddl_index_print_terms(&create->indexes.list[i], schema, &terms);
         is_valid = terms.err == 0;
         buf_close(&terms);
