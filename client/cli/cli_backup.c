@@ -79,9 +79,10 @@ static void print_unfinished(const struct json_value *database, bool with_name)
     for (size_t i = 0; i < count && i < UNFINISHED_SHOWN; i++) {
         const struct slice label = json_value_text(json_value_at(unfinished, i));
 
-        printf("not included, because it was not visible yet: %s%s%.*s\n",
-               with_name ? backup_text(database, "database") : "", with_name ? "." : "",
-               (int)label.len, (const char *)label.data);
+        printf("the load with label '%.*s'%s%s had not finished and is not in the backup; "
+               "send its rows again after a restore\n",
+               (int)label.len, (const char *)label.data, with_name ? " in database " : "",
+               with_name ? backup_text(database, "database") : "");
     }
     if (count > UNFINISHED_SHOWN)
         printf("and %zu more; see \"unfinished\" in " BACKUP_MANIFEST "\n",

@@ -73,7 +73,9 @@ RECORD_DECLARE(clustering, CLUSTERING_FIELDS);
     F(ADDED(LIST(RECORD(partition_gap), gap_count, UINT32_MAX)), gaps)                             \
     F(ADDED(RECORD(clustering)), clustering)                                                       \
     F(ADDED(BOOL), rebucketed) /* version `created` copied the rows of its predecessor into it */  \
-    F(ADDED(UINT(partition_id)), origin) /* if rebucketed, from level 2; also in read points */
+    F(ADDED(UINT(partition_id)), origin) /* if rebucketed, from level 2; also in read points */    \
+    /* The last `dropped` that was undone and was not itself a restore, or 0. From level 3. */     \
+    F(ADDED(UINT(version_t)), undone_drop)
 RECORD_DECLARE(partition, PARTITION_FIELDS);
 
 /* The id that the partition had before any rebucketing. No version has two partitions of one origin. */

@@ -3316,6 +3316,7 @@ components:
         replication_num: {type: integer, format: int64}
         replication_grows: {type: boolean, description: Present if the table has the default}
         has_tombstones: {type: boolean}
+        feature_level: {type: integer, description: The lowest that can store the definition}
         timestamp_zone: {type: string, description: The cluster's zone if TIMESTAMP values depend on it}
         definition: {type: string}
         properties: {type: string}

@@ -73,12 +73,14 @@ def contents(c, db):
 
 
 @contextlib.contextmanager
-def proxy(c, intercept):
+def proxy(c, intercept, unknown_route=None):
     """Calls intercept(request text) once the cluster has responded; true cuts the response short."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def relay(self):
             body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            if self.path.split("?")[0] == unknown_route:
+                self.path = "/unknown"
             response = tide.request(c.address(), self.command, self.path, body, self.headers)
             cut = intercept(f"{self.command} {self.path} {body[:100]}")
             with contextlib.suppress(OSError):
@@ -212,7 +214,7 @@ def test_labels_match_the_rows(cluster):
     with background.Loads(c, "t", threads=1) as loads:
         loads.wait_progress()
         with proxy(c, once("/d/_backup", loads.wait_progress)) as url:
-            assert "not visible yet: pending" in backup(url, "create", folder, "-D", "d")
+            assert "load with label 'pending'" in backup(url, "create", folder, "-D", "d")
     backup(c.address(), "restore", folder, "-D", "e")
 
     restored = {int(k) for (k,) in c.scan("t", db="e")}
@@ -388,6 +390,39 @@ def run_script(c, script, db="d"):
 def copy_database(c, folder):
     backup(c.address(), "create", folder, "-D", "d", "--retry", 10)
     backup(c.address(), "restore", folder, "-D", "e", "--retry", 10)
+
+
+@pytest.mark.long
+def test_level_2_refuses_definitions_that_it_would_change(cluster):
+    c, folder = start(cluster)
+    run_script(
+        c,
+        """CREATE TABLE plain (k INT); CREATE TABLE spelled (k UUID PRIMARY KEY);
+        CREATE TABLE marked (k INT PRIMARY KEY, u INT UNIQUE)""",
+    )
+    backup(c.address(), "create", folder, "-D", "d")
+    held = cluster(coordinator=["hold_feature_level=true"])
+    output = backup(held.address(), "restore", folder, status=1)
+    assert re.findall(r"table d\.(\w+): .* feature level 3", output) == ["spelled", "marked"]
+    assert contents(held, "d") == {"plain": contents(c, "d")["plain"]}
+
+
+@pytest.mark.long
+def test_route_that_a_proxy_refuses_is_not_taken_for_level_2(cluster):
+    c, folder = start(cluster)
+    backup(c.address(), "create", folder, "-D", "d")
+    with proxy(c, lambda _: False, unknown_route="/api/_backup_hold") as url:
+        assert "_backup_hold failed" in backup(url, "restore", folder, "-D", "e", status=1)
+    assert databases(c) == {"d"}
+
+
+@pytest.mark.long
+def test_renewal_without_a_hold_is_not_logged(cluster):
+    c, proposed = cluster(), "tidegate_raft_commands_proposed_total"
+    before = c.leader().metrics()[proposed]
+    for _ in range(50):
+        call(c, "POST", "_backup_hold?name=none")
+    assert c.leader().metrics()[proposed] < before + 50
 
 
 def test_declared_types_and_damaged_records(cluster):
@@ -633,6 +668,7 @@ def test_ids_and_tokens_of_another_cluster_are_refused(cluster):
             commit = {"txn_operation": "commit", "txn_id": txn}
             response = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", commit)
             assert f"transaction [{txn}] not found" in response.json()["msg"]
+            assert i > 0 or response.json()["status"] == "Fail"
         for feed in feeds:
             response = tide.request(c.address(), "GET", feed)
             assert response.status in (400, 404) and "to another" in response.text()

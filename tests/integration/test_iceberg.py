@@ -452,9 +452,14 @@ def test_undo_returns_rows_that_only_the_lake_has(shared):
     assert len(Table(export.objects()).garbage()) == 1  # the saved file
     export.sql("RESTORE TABLE @ TO VERSION 4")
     assert_keys(export, 101, 102, 201)
+    for keep in 3, 2:
+        export.sql(f"CLEAN TABLE @ KEEP {keep}")
+        for version in 1, 5:
+            error = export.sql(f"RESTORE TABLE @ TO VERSION {version}", fails=True)
+            assert "only export only" in str(error)
 
     # The saved file is deleted once no restore can need it.
-    export.sql("RESTORE TABLE @ TO VERSION 5")
+    export.sql("RESTORE TABLE @ TO VERSION 5 FORCE")
     wait_until("the restore is exported", lambda: int(export.job()["Version"]) == 7)
     export.sql("DROP SAVEPOINT early ON @")
     export.sql("CLEAN TABLE @ KEEP 1")

@@ -131,6 +131,10 @@ bool txn_2pc_resolve(const struct state *state, const struct msg_txn_2pc *messag
     if (db == NULL)
         return refuse(reply, "ANALYSIS_ERROR", DORIS_RELAYED "unknown database, database=%s",
                       message->db);
+    /* Connectors written for early releases of Doris take any other status for success. */
+    if (target->operation == TXN_2PC_COMMIT && target->by_id &&
+        id_skips_next(&state->txn_skips, target->txn) != target->txn)
+        return refuse(reply, "Fail", DORIS_RELAYED "transaction [%lu] not found", target->txn);
     target->db = db->id;
     if (target->operation == TXN_2PC_BEGIN || target->by_id)
         return true;

@@ -41,18 +41,27 @@ static void keep_until(struct recycled *recycled, uint64_t expires_ms)
         recycled->expires_ms = MAX(recycled->expires_ms, expires_ms);
 }
 
+static bool may_keep(const struct state *state, const struct recycled *recycled)
+{
+    return !is_recycled(recycled) ||
+           state->timestamp_us <
+               recycled->dropped_us + BACKUP_DROPPED_RENEW_S * UINT64_C(1000000) ||
+           users_allow(&state->users, state->acting_user, PRIV_ADMIN, "", "");
+}
+
 int apply_backup_renew(struct state *state, const struct command_backup_hold *command,
                        struct apply_result *result)
 {
     (void)result;
     for (struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
         struct table_retention *retention = &table->retention;
-        struct hold *hold = table->purged ? NULL : hold_find(retention, command->name);
+        struct hold *hold = backup_hold_find(table, command->name, state->acting_user);
 
-        if (hold == NULL || !hold->for_backup || strcmp(hold->user, state->acting_user) != 0)
+        if (hold == NULL)
             continue;
         struct database *db = catalog_stored_database(&state->catalog, table->db);
-        if (table->id < command->first_table ||
+        if (table->id < command->first_table || !may_keep(state, &table->recycled) ||
+            !may_keep(state, &db->recycled) ||
             !users_allow(&state->users, hold->user, PRIV_SELECT, db->name, "")) {
             retention->hold_count--;
             memmove(hold, hold + 1,

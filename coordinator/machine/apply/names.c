@@ -104,7 +104,7 @@ static int check_dependent(const struct state *state, const struct change_index 
     if (d->load == NULL)
         return 0;
     const struct name_change *reuse = find_reuse(index, table->db, d->load->table_name, table->id);
-    /* Another database would respond "transaction not found", which connectors take for success. */
+    /* Another database would respond "not found": a commit fails, and an abort seems to work. */
     if (reuse == NULL && (reuse = find_reuse(index, 0, d->load->db_name, table->db)) == NULL)
         return 0;
     snprintf(failure, sizeof failure, "could not reuse the name '%s' of a renamed %s", reuse->to,

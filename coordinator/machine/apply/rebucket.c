@@ -34,6 +34,7 @@ void rebucket_swap(struct state *state, struct table *table, struct txn *txn)
     action->version = source->dropped = staged->created = table->committed;
     staged->dropped = 0;
     staged->changed = source->changed; /* its rows are the same */
+    staged->undone_drop = source->undone_drop;
     if (!state_replays_level_1(state))
         staged->origin = partition_origin(source);
     action->copy = (struct rebucket){0};

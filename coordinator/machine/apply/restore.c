@@ -96,6 +96,20 @@ static bool differs_from_drop(const struct table *table, const struct partition 
            (written && parent + 1 != partition->dropped);
 }
 
+/* Whether an export may have rows of the dropped partition that the parent lacks and that have
+ * expired here. If a restore removed the partition, the export has the rows of the drop before. */
+static bool replaces_expired_rows(const struct table *table, const struct partition *p,
+                                  version_t parent)
+{
+    const struct table_retention *retention = &table->retention;
+
+    if (p->undone_drop != 0 && p->undone_drop <= retention->horizon &&
+        parent + 1 != p->undone_drop &&
+        (restore_find(retention, p->dropped) != NULL || p->dropped <= retention->expired_restore))
+        return true;
+    return p->dropped <= retention->horizon && differs_from_drop(table, p, parent);
+}
+
 /* Apply reads no time zone files, so this takes the zone in which a day begins first. */
 static bool has_left_window(const struct state *state, const struct table *table,
                             const struct dynamic_policy *policy, struct partition partition)
@@ -127,13 +141,12 @@ static int check_revived(const struct state *state, const struct table *table,
     for (uint32_t i = 0; i < map->count; i++) {
         const struct partition *p = &map->list[i];
 
-        if (p->dropped == 0 || !partition_exists_at(p, parent) ||
-            !differs_from_drop(table, p, parent))
+        if (p->dropped == 0 || !partition_exists_at(p, parent))
             continue;
         const struct partition *live = partition_names_find(&names, p->name);
         if (live != NULL && partition_origin(live) == partition_origin(p))
             continue;
-        if (keeper != NULL && p->dropped <= table->retention.horizon)
+        if (keeper != NULL && replaces_expired_rows(table, p, parent))
             return tg_fail(
                 msg, TG_REFUSED,
                 "could not restore table %s: earlier rows of partition '%s' would replace "
@@ -141,7 +154,7 @@ static int check_revived(const struct state *state, const struct table *table,
                 "force",
                 table->name, p->name, keeper->name);
         if (is_dynamic && (keeper != NULL || table_recycled_partition(table, p->id) != NULL) &&
-            has_left_window(state, table, &policy, *p))
+            differs_from_drop(table, p, parent) && has_left_window(state, table, &policy, *p))
             return tg_fail(
                 msg, TG_REFUSED,
                 "could not restore table %s: dynamic partitioning would drop partition '%s' "
@@ -223,7 +236,8 @@ static int check_restore(const struct state *state, const struct table *table,
 }
 
 /* Returns a dropped partition to the table's last committed version. */
-static void revive_partition(struct table *table, struct partition *partition)
+static void revive_partition(const struct state *state, struct table *table,
+                             struct partition *partition)
 {
     const struct partition_gap gap = {partition->dropped, table->committed};
     const struct recycled_partition *entry = table_recycled_partition(table, partition->id);
@@ -234,19 +248,24 @@ static void revive_partition(struct table *table, struct partition *partition)
             table->past_recycled, table->past_recycled_count + 1u, sizeof *table->past_recycled);
         table->past_recycled[table->past_recycled_count++] = (struct past_recycled){*entry, gap};
     }
+    /* A rebucketing stands for a possible drop of its copy, unless an earlier drop is known. */
+    if (state->feature_level >= 3 && restore_find(&table->retention, gap.dropped) == NULL &&
+        (partition->undone_drop == 0 || partition->changed == gap.dropped))
+        partition->undone_drop = gap.dropped;
     partition->dropped = 0;
     partition->changed = table->committed;
     table_unrecycle_partition(table, partition->id);
 }
 
-static void restore_partition(struct table *table, struct partition *partition, version_t parent)
+static void restore_partition(const struct state *state, struct table *table,
+                              struct partition *partition, version_t parent)
 {
     bool existed = partition_exists_at(partition, parent);
 
     if (existed == partition_exists_at(partition, table->committed))
         return;
     if (existed)
-        revive_partition(table, partition);
+        revive_partition(state, table, partition);
     else
         partition->dropped = partition->changed = table->committed;
 }
@@ -324,7 +343,7 @@ int restore_dropped_partition(struct state *state, struct table *table, struct p
     if (err != 0)
         return err;
     commit_restore(state, table, table->committed, NULL, result);
-    revive_partition(table, partition);
+    revive_partition(state, table, partition);
     recycle_forget_past(table, state->elapsed_ms, 0);
     auto_increment_restored(table, last);
     return 0;
@@ -347,7 +366,7 @@ static void restore_partitions(struct state *state, struct table *table, version
     commit_restore(state, table, parent, recycled, result);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         struct partition *partition = &table->partitions.list[i];
-        restore_partition(table, partition, parent);
+        restore_partition(state, table, partition, parent);
         if (table->partitions.kind == PARTITION_NONE && partition->dropped == 0)
             table->default_buckets = partition->bucket_count;
     }

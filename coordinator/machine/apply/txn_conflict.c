@@ -2,7 +2,8 @@
 /* Commit conditions and optimistic concurrency control.
  *
  * Doris's connectors take "transaction [N] is already ..." and "transaction [N] not found" for
- * success, so no message here may contain either. */
+ * the success of an abort, and some of the former for that of a commit, so no message here may
+ * contain either. */
 #include "coordinator/machine/apply/txn_conflict.h"
 
 #include <inttypes.h>

@@ -25,6 +25,13 @@ bool backup_hold_is_due(const struct state *state, const struct table *table, db
             users_allow(&state->users, user, PRIV_ADMIN, "", ""));
 }
 
+struct hold *backup_hold_find(const struct table *table, const char *name, const char *user)
+{
+    struct hold *hold = table->purged ? NULL : hold_find(&table->retention, name);
+
+    return hold != NULL && hold->for_backup && strcmp(hold->user, user) == 0 ? hold : NULL;
+}
+
 bool backup_holds_table(const struct state *state, const struct table *table, const char *user)
 {
     for (uint32_t i = 0; i < table->retention.hold_count; i++) {

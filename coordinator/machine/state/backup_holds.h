@@ -7,11 +7,16 @@
 
 #include "coordinator/machine/state/state.h"
 
-enum { BACKUP_HOLD_TTL_S = 3600 };
+enum {
+    BACKUP_HOLD_TTL_S = 3600,
+    BACKUP_DROPPED_RENEW_S = 12 * 3600 /* after a drop; then only administrators can renew */
+};
 
 /* Whether a backup of `db` (0 for all) includes the table, which lacks its hold and has room for it. */
 bool backup_hold_is_due(const struct state *state, const struct table *table, db_id db,
                         const char *name, const char *user);
+/* The table's hold of this backup, or NULL. */
+struct hold *backup_hold_find(const struct table *table, const char *name, const char *user);
 /* Whether a backup by this user, or by anyone if it is NULL, holds the table. */
 bool backup_holds_table(const struct state *state, const struct table *table, const char *user);
 /* Finds a table for a backup by this user, whatever its name is now. Errors: TG_NOT_FOUND. */

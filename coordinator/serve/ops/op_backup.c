@@ -10,6 +10,7 @@
 
 #include "common/base/base64.h"
 #include "common/base/check.h"
+#include "common/base/fair_share.h"
 #include "common/base/random.h"
 #include "common/catalog/column_time.h"
 #include "common/proto/txn_2pc_response.h"
@@ -25,6 +26,7 @@ enum {
     /* These bound the turn of the loop that prints a snapshot. */
     SNAPSHOT_BYTES_MAX = 32 << 20,
     ADMIN_SNAPSHOT_BYTES_MAX = 256 << 20,
+    SNAPSHOT_FREE_BYTES = 32 << 10, /* never refused for lack of memory */
     PIECE_BYTES = 3 << 20,
     PIECE_WAIT_MS = 30000 /* for the request of the next piece */
 };
@@ -80,10 +82,16 @@ static size_t snapshot_limit(const struct op_call *call)
     return is_admin(call) ? ADMIN_SNAPSHOT_BYTES_MAX : SNAPSHOT_BYTES_MAX;
 }
 
-static bool has_room(const struct op_call *call)
+/* Charges what has been printed, so call it after each object. A refusal sets the buf's error. */
+static bool has_room(struct op_call *call)
 {
-    return call->draft.response.len <= SNAPSHOT_BYTES_MAX ||
-           call->draft.response.len <= snapshot_limit(call);
+    struct buf *json = &call->draft.response;
+
+    if (json->len > SNAPSHOT_FREE_BYTES &&
+        !memory_budget_resize(call->context.memory, fair_share_user(call->user), &call->held,
+                              json->len))
+        json->err = TG_NOMEM;
+    return json->err == 0 && (json->len <= SNAPSHOT_BYTES_MAX || json->len <= snapshot_limit(call));
 }
 
 static bool skips_unsettled(const struct op_call *call)
@@ -154,7 +162,7 @@ static void print_table(const struct op_call *call, const struct table *table,
     print_text(out, "properties", &text);
     table_text_print_dynamic(table, &text);
     print_text(out, "dynamic_properties", &text);
-    table_record_print(table, &text);
+    json_member_uint(out, "feature_level", table_record_print(table, &text));
     if (skips_unsettled(call) && table->committed > table->visible)
         json_member_str(out, "problem", "its last commit is not visible; see SHOW CLUSTER STATUS");
     else if (text.len + strlen("3 ") > QUERY_RECORD_MAX)
@@ -201,8 +209,7 @@ static void print_routine_loads(const struct jobs *jobs, db_id db, struct json_w
 }
 
 /* The member is left out if there are none. */
-static void print_views(const struct op_call *call, const struct database *db,
-                        struct json_writer *out)
+static void print_views(struct op_call *call, const struct database *db, struct json_writer *out)
 {
     if (db->view_count == 0)
         return;
@@ -261,9 +268,15 @@ static int print_database(struct op_call *call, const struct database *db, struc
 static int respond_backup(struct op_call *call, struct tg_errmsg *msg)
 {
     struct buf *json = &call->draft.response;
+    const bool fits = has_room(call);
 
-    TG_CHECK_MEMORY(json->err == 0);
-    if (!has_room(call))
+    if (json->err != 0)
+        return tg_fail(
+            msg, TG_NOMEM,
+            "the leader has no memory for %zu or more bytes of definitions; retry later, "
+            "or raise memory_bytes of the coordinators",
+            json->len);
+    if (!fits)
         return tg_fail(msg, TG_TOO_LARGE, "the definitions exceed %zu bytes; %s",
                        snapshot_limit(call),
                        !is_admin(call)       ? "back up as an administrator"
@@ -276,7 +289,10 @@ static int respond_backup(struct op_call *call, struct tg_errmsg *msg)
             return tg_fail(msg, TG_BUSY, "another large backup is starting; retry later");
         *kept = (struct kept_snapshot){.time_us = op_state(call)->timestamp_us,
                                        .until_ms = op_now_ms(call) + PIECE_WAIT_MS,
-                                       .json = *json};
+                                       .json = *json,
+                                       .memory = call->context.memory,
+                                       .held = call->held};
+        call->held = 0;
         memcpy(kept->user, call->user, sizeof kept->user);
         buf_init(json);
         buf_printf(json, "{\"time_us\":%" PRIu64 ",\"pieces\":%zu}", kept->time_us,
@@ -303,7 +319,7 @@ int op_print_backup_piece(const struct op_call *call, struct json_writer *out,
     json_writer_object_end(out);
     kept->until_ms = op_now_ms(call) + PIECE_WAIT_MS;
     if (at + PIECE_BYTES >= kept->json.len)
-        buf_close(&kept->json);
+        kept_snapshot_close(kept);
     return 0;
 }
 
@@ -356,10 +372,17 @@ int op_renew_backup(struct op_call *call, struct tg_errmsg *msg)
 {
     struct command command = {.type = COMMAND_BACKUP_RENEW,
                               .backup_hold.first_table = op_call_arg(call, "first_table")->number};
+    const struct table *table = op_state(call)->catalog.tables;
 
-    (void)msg;
+    if (state_require_level(op_state(call), 3, "the hold of a backup", msg) != 0)
+        return TG_UNSUPPORTED;
     memcpy(command.backup_hold.name, op_call_arg(call, "name")->text, NAME_BYTES);
-    op_propose(call, &command, NULL);
+    while (table != NULL && backup_hold_find(table, command.backup_hold.name, call->user) == NULL)
+        table = table->hh.next;
+    if (table != NULL)
+        op_propose(call, &command, NULL);
+    else
+        op_finish(call);
     return 0;
 }
 

@@ -4,6 +4,7 @@
 
 #include <utlist.h>
 
+#include "common/base/fair_share.h"
 #include "coordinator/serve/ops/op_call.h"
 
 void op_wait(struct op_call *call, op_condition *is_pending, uint64_t timeout_ms)
@@ -19,13 +20,20 @@ void op_wait(struct op_call *call, op_condition *is_pending, uint64_t timeout_ms
     DL_PREPEND(waits->first, call);
 }
 
+void kept_snapshot_close(struct kept_snapshot *kept)
+{
+    buf_close(&kept->json);
+    if (kept->held > 0)
+        (void)memory_budget_resize(kept->memory, fair_share_user(kept->user), &kept->held, 0);
+}
+
 void op_waits_run(struct op_waits *waits, uint64_t now_ms)
 {
     struct op_call *next;
 
     for (size_t i = 0; i < KEPT_SNAPSHOTS; i++)
         if (now_ms >= waits->snapshots[i].until_ms)
-            buf_close(&waits->snapshots[i].json);
+            kept_snapshot_close(&waits->snapshots[i]);
     for (struct op_call *call = waits->first; call != NULL; call = next) {
         next = call->next;
         if (call->is_pending(call) && now_ms < call->until_ms)
@@ -44,7 +52,7 @@ void op_waits_end(struct op_waits *waits)
         op_finish(call);
     }
     for (size_t i = 0; i < KEPT_SNAPSHOTS; i++)
-        buf_close(&waits->snapshots[i].json);
+        kept_snapshot_close(&waits->snapshots[i]);
     *waits = (struct op_waits){0};
 }
 

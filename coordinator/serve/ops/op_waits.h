@@ -25,8 +25,12 @@ struct kept_snapshot {
     char user[NAME_BYTES];
     uint64_t time_us; /* identifies it */
     uint64_t until_ms;
-    struct buf json; /* empty if there is none */
+    struct buf json;              /* empty if there is none */
+    struct memory_budget *memory; /* borrowed; may be NULL */
+    size_t held;                  /* bytes charged to `memory` */
 };
+
+void kept_snapshot_close(struct kept_snapshot *kept);
 
 enum { KEPT_SNAPSHOTS = 2 }; /* one for administrators, and one for the other users */
 

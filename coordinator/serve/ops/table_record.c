@@ -32,7 +32,7 @@ static void copy_lists(const struct table *table, struct command_create_table *c
             TG_CHECK_MEMORY(partition_map_append(&create->partitions, &map->list[i]) != NULL);
 }
 
-void table_record_print(const struct table *table, struct buf *out)
+uint32_t table_record_print(const struct table *table, struct buf *out)
 {
     struct command command = {
         .type = COMMAND_CREATE_TABLE,
@@ -58,7 +58,9 @@ void table_record_print(const struct table *table, struct buf *out)
     TG_CHECK_MEMORY(bytes.err == 0);
     base64_encode(buf_slice(&bytes), out);
     buf_close(&bytes);
+    const uint32_t level = command_level(&command);
     command_close(&command);
+    return level;
 }
 
 static bool has_only_own_parameters(struct column_type type)

@@ -6,8 +6,9 @@
 
 #include "coordinator/machine/apply/command.h"
 
-/* Appends the record. It has no database, replication or dynamic partitioning. */
-void table_record_print(const struct table *table, struct buf *out);
+/* Appends the record, which has no database, replication or dynamic partitioning. Returns the
+ * feature level that the definition needs. */
+uint32_t table_record_print(const struct table *table, struct buf *out);
 /* Fills a zeroed command, which the caller always closes. Errors: TG_INVALID. */
 int table_record_parse(struct slice text, struct command *command, struct tg_errmsg *msg);
 

@@ -20,6 +20,7 @@ struct fixture {
     struct op_waits waits;
     const char *user; /* root if NULL */
     struct users_poll poll;
+    struct memory_budget *memory;
 };
 
 struct response {
@@ -83,6 +84,7 @@ static void start(struct fixture *f, enum query_kind kind, const char *table, co
                                  .health = &f->health,
                                  .clock = &f->scene.clock.clock,
                                  .waits = &f->waits,
+                                 .memory = f->memory,
                                  .self = FAKE_CONSENSUS_ID};
     struct msg_query message = {.kind = kind, .user = "root", .db = "d"};
 
@@ -409,10 +411,17 @@ static void test_large_snapshot_comes_in_pieces(void **state)
         paths[i].url = url;
     for (size_t i = 0; i < JOBS; i++)
         jobs_add(&cluster->jobs, &job);
+    static struct memory_budget memory = {.limit = 4 << 20, .holders = "calls", .advice = "wait"};
+    f->memory = &memory;
+    start(f, QUERY_CLUSTER_BACKUP, "", "", "", &response);
+    assert_int_equal(response.err, TG_NOMEM);
+    memory.limit = 64 << 20;
     expect_part(f, QUERY_CLUSTER_BACKUP, "", "", "\"pieces\":");
+    assert_true(atomic_load(&memory.used) > QUERY_DATA_MAX);
     start(f, QUERY_CLUSTER_BACKUP, "", "", "", &response);
     assert_int_equal(response.err, TG_BUSY);
     op_waits_run(&f->waits, UINT64_MAX); /* its client has gone */
+    assert_int_equal(atomic_load(&memory.used), 0);
     expect_part(f, QUERY_CLUSTER_BACKUP, "", "", "\"pieces\":");
 }
 
