@@ -295,6 +295,10 @@ def test_a_new_name_gives_no_way_to_replace_rows(c):
     ):
         assert ann.sql(allowed).json()["code"] == 0
         assert denied(ann.sql(refused)), refused
+    c.sql("RENAME TABLE v TO secret", "d")
+    (view,) = tide.request(c.address(), "GET", "/api/d/_backup").json()["data"]["views"]
+    c.sql("DROP VIEW d.secret")
+    assert denied(ann.request("POST", "/api/d/_view", view["record"]))
 
 
 @pytest.mark.long

@@ -435,11 +435,6 @@ static int authorize(struct op_call *call, struct tg_errmsg *msg)
 
     if (err == 0 && stmt->assumed_db[0] != '\0' && strcmp(stmt->assumed_db, call->request_db) != 0)
         return tg_fail(msg, TG_UNSUPPORTED, DDL_MOVE_ERROR);
-    /* This user can rename a table away, and the view would then replace its rows. */
-    if (err == 0 && stmt->kind == STATEMENT_CREATE_VIEW &&
-        users_allow(&op_state(call)->users, call->user, PRIV_ALTER, call->db, stmt->table))
-        return users_check_new_name(&op_state(call)->users, call->user, PRIV_CREATE | PRIV_DROP,
-                                    call->db, stmt->table, msg);
     if (err == 0 && stmt->kind == STATEMENT_RENAME_TABLE)
         return authorize_rename(call, call->db, stmt->table, stmt->new_name, msg);
     return err == 0 ? authorize_steps(call, msg) : err;

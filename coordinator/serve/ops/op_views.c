@@ -149,8 +149,15 @@ static int propose_view(struct op_call *call, struct tg_errmsg *msg)
     struct command command = {
         .type = COMMAND_SET_VIEW,
         .view = {.key = call->key, .mode = call->stmt.view_mode, .view = call->stmt.view}};
-    int err = op_begin_growth(call, msg);
+    const struct users *users = &op_state(call)->users;
+    int err = 0;
 
+    /* This user can rename a table away, and the view would then replace its rows. */
+    if (users_allow(users, call->user, PRIV_ALTER, call->db, call->table))
+        err = users_check_new_name(users, call->user, PRIV_CREATE | PRIV_DROP, call->db,
+                                   call->table, msg);
+    if (err == 0)
+        err = op_begin_growth(call, msg);
     memcpy(command.view.db, call->db, sizeof command.view.db);
     if (err == 0)
         op_propose(call, &command, NULL);
