@@ -76,7 +76,7 @@ void job_counts_add(struct job_counts *sum, const struct job_counts *counts)
     sum->bytes += counts->bytes;
 }
 
-bool job_property_was_secret(const char *name)
+bool job_property_is_secret_at_level_2(const char *name)
 {
     return !ascii_list_has("kafka_broker_list kafka_topic property.group.id property.client.id "
                            "property.security.protocol property.sasl.mechanism "
@@ -93,7 +93,8 @@ bool job_property_is_secret(const char *name)
         "property.client.rack property.broker.address.family property.isolation.level "
         "property.ssl.endpoint.identification.algorithm";
 
-    return job_property_was_secret(name) && !ascii_list_has(harmless, ' ', slice_str(name));
+    return job_property_is_secret_at_level_2(name) &&
+           !ascii_list_has(harmless, ' ', slice_str(name));
 }
 
 const char *job_endpoint(const struct job *job)
