@@ -137,7 +137,8 @@ static void refuse_locks(struct parser *p)
     if (sql_lexer_is_any(p->lexer, (const char *const[]){"UPDATE", "SHARE", "IN", NULL}))
         sql_lexer_fail_at(
             p->lexer, TG_UNSUPPORTED,
-            "a SELECT cannot lock rows; remove FOR UPDATE, FOR SHARE or LOCK IN SHARE MODE");
+            "a SELECT cannot lock rows; instead of FOR UPDATE, FOR SHARE or LOCK IN SHARE MODE, "
+            "use a SERIALIZABLE transaction, and repeat it after error 1213");
 }
 
 static void parse_as_of(struct parser *p, struct read_bound *bound)
