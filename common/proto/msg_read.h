@@ -173,7 +173,9 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     /* If the name meant another table at time_us: a later time of the version, or 0. */          \
     F(ADDED(UINT(uint64_t)), named_us)                                                            \
     /* Without an upper bound: version `after` was superseded before the table got the name. */   \
-    F(ADDED(BOOL), after_precedes_name)
+    F(ADDED(BOOL), after_precedes_name)                                                           \
+    /* A later version may have become visible out of commit order; see txn_note_delay. */        \
+    F(ADDED(BOOL), precedes_delayed)
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

@@ -96,7 +96,8 @@ static inline bool sql_txn_is_lost_after(int err)
     F(ADDED(RECORD(sql_transaction)), transaction)                                            \
     F(ADDED(RECORD(read_set)), reads)       /* of the transaction, or since the WRITE lock */ \
     F(ADDED(BOOL), is_serializable)         /* and not read-only */                           \
-    F(ADDED(UINT(uint32_t)), feature_level) /* as far as the coordinator knows */
+    F(ADDED(UINT(uint32_t)), feature_level) /* as far as the coordinator knows */             \
+    F(ADDED(BOOL), checks_snapshot)         /* a SERIALIZABLE read that no commit may check */
 RECORD_DECLARE(sql_session, SQL_SESSION_FIELDS);
 
 #define MSG_SQL_OPEN_FIELDS(F)                                                                  \

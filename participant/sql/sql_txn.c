@@ -238,7 +238,8 @@ static void check_without_keys(struct sql_work *work, const struct sql_table *ta
 }
 
 static void check_own_writes(struct sql_work *work, const struct sql_statement *statement,
-                             const struct sql_table *tables)
+                             const struct sql_table *tables,
+                             const struct sql_source_table *descriptions)
 {
     struct sql_txn *txn = work->txn != NULL ? work->txn : work->read_txn;
 
@@ -261,7 +262,9 @@ static void check_own_writes(struct sql_work *work, const struct sql_statement *
             written_tables_check_read(
                 &work->ctx, txn->tables, &tables[i].pinned.point,
                 table_times_rewrite(&tables[i].times, builder.tree,
-                                    sql_table_condition(&builder, statement, i)));
+                                    sql_table_condition(&builder, statement, i)),
+                statement->kind == SQL_SELECT && !tables[i].times.converts ? &descriptions[i]
+                                                                           : NULL);
         else
             check_without_keys(work, &tables[i]);
         sql_tree_close(&tree);
@@ -280,7 +283,7 @@ bool sql_tables_open(struct sql_work *work, struct sql_statement *statement,
     if (reads_rows)
         sql_reads_prepare(work, statement);
     if (sql_tables_pin(work, statement, tables, descriptions) && reads_rows) {
-        check_own_writes(work, statement, tables);
+        check_own_writes(work, statement, tables, descriptions);
         sql_reads_add_statement(work, statement, tables);
     }
     return work->ctx.err == 0;
@@ -473,6 +476,7 @@ static struct written_table *open_target(struct sql_work *work, const struct sql
         txn->table_count++;
     }
     memcpy(table->name, opened->name, sizeof table->name);
+    table->has_new_rows |= txn->statement->kind != SQL_DELETE;
     return table;
 }
 

@@ -263,6 +263,12 @@ static bool open_table(struct sql_work *work, const struct sql_table_name *name,
     if (name->bound.at == READ_LATEST && time_us != 0)
         request.bound = (struct read_bound){.at = READ_TIME, .value = time_us};
     sql_work_pin(work, &request, &table->pinned);
+    if (session->checks_snapshot && !session->describes && name->bound.at == READ_LATEST &&
+        time_us != 0 && table->pinned.point.precedes_delayed)
+        sql_fail(&work->ctx, TG_CONFLICT,
+                 "could not read table %s at SERIALIZABLE: the snapshot lacks a transaction that "
+                 "may precede others in it; roll back and repeat the transaction",
+                 name->table);
     /* A 0.2.0 coordinator that has just started may not have applied the entry that raised the level. */
     if (transaction->assumes_level_1)
         sql_fail(&work->ctx, TG_STALE,

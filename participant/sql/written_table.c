@@ -10,6 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/types/type_widen.h"
 
 static const char BYTE_ORDER_MARK[] = "\xef\xbb\xbf";
 
@@ -262,17 +263,19 @@ static bool is_call(const struct sql_node *node, const char *name)
     return node->kind == SQL_NODE_CALL && strcasecmp(node->text, name) == 0;
 }
 
-static bool depends_only_on_key(const struct schema *schema, const struct sql_node *node)
+/* Whether the first `count` columns determine the value of the node. */
+static bool depends_only_on(const struct schema *schema, uint32_t count,
+                            const struct sql_node *node)
 {
     if (is_call(node, "subquery")) /* it has no value yet */
         return false;
     if (node->kind == SQL_NODE_COLUMN) {
         const int index = schema_find(schema, node->text, node->len);
 
-        return index >= 0 && (uint32_t)index < schema->key_count;
+        return index >= 0 && (uint32_t)index < count;
     }
     for (uint32_t i = 0; i < node->count; i++)
-        if (!depends_only_on_key(schema, node->args[i]))
+        if (!depends_only_on(schema, count, node->args[i]))
             return false;
     return !is_call(node, "rand") && !is_call(node, "random") && !is_call(node, "uuid");
 }
@@ -299,7 +302,7 @@ static struct sql_node *key_condition(struct sql_builder *b, const struct schema
     const bool is_and = is_call(where, "and");
     struct sql_node *all = NULL;
 
-    if (depends_only_on_key(schema, where))
+    if (depends_only_on(schema, schema->key_count, where))
         return without_qualifiers(b, where);
     for (uint32_t i = 0; i < where->count && (is_and || is_call(where, "or")); i++) {
         struct sql_node *part = key_condition(b, schema, where->args[i]);
@@ -351,9 +354,65 @@ static bool may_match(struct sql_context *ctx, const struct written_table *table
     return matches;
 }
 
+struct key_union {
+    struct sql_context *ctx;
+    struct row_set keys;
+    struct row_buffer part;
+    bool may_repeat;
+};
+
+static bool add_to_union(void *data, const struct vector *columns, uint32_t rows)
+{
+    struct key_union *u = data;
+    const uint32_t expected = u->keys.keys.rows + rows;
+
+    u->may_repeat |= expected > TXN_KEYS_MAX;
+    for (uint32_t i = 0; i < u->part.column_count; i++)
+        u->may_repeat |= !type_equal(columns[i].type, u->part.columns[i].type);
+    for (uint32_t at = 0; at < rows && !u->may_repeat && u->ctx->err == 0; at += SQL_BATCH_ROWS)
+        if (row_buffer_set(u->ctx, &u->part, columns, at, MIN(rows - at, SQL_BATCH_ROWS)))
+            row_set_add(u->ctx, &u->keys, u->part.columns, u->part.rows, NULL);
+    u->may_repeat |= u->keys.keys.rows != expected;
+    return !u->may_repeat;
+}
+
+/* A deletion makes no row match, so it matters only if the stored row does. */
+static bool may_match_stored(struct sql_context *ctx, const struct written_table *table,
+                             const struct schema *schema, const struct sql_node *where,
+                             const struct sql_source_table *stored)
+{
+    if (stored == NULL || table->has_new_rows ||
+        !depends_only_on(schema, schema->column_count, where))
+        return true;
+    const struct row_buffer *keys = &table->keys.keys;
+    struct sql_term *items = sql_alloc(ctx, keys->column_count, sizeof *items);
+    struct sql_tree tree = {0};
+    struct sql_builder builder = {.tree = &tree};
+    const struct sql_select select = {.items = {keys->column_count, items},
+                                      .where =
+                                          without_qualifiers(&builder, (struct sql_node *)where),
+                                      .order.limit = SQL_NO_LIMIT};
+    struct key_union u = {.ctx = ctx};
+
+    for (uint32_t i = 0; items != NULL && i < keys->column_count; i++)
+        items[i] = (struct sql_term){
+            .node = sql_node_new(&builder, SQL_NODE_COLUMN, schema->columns[i].name), .name = ""};
+    row_buffer_add_columns(ctx, &u.keys.keys, keys->columns, keys->column_count);
+    row_buffer_add_columns(ctx, &u.part, keys->columns, keys->column_count);
+    if (sql_check(ctx, builder.lexer.err) && keys->rows > 0 &&
+        add_to_union(&u, keys->columns, keys->rows))
+        sql_run_select(ctx, &select, stored,
+                       &(struct sql_output){.rows = add_to_union, .data = &u});
+    row_set_close(&u.keys);
+    row_buffer_close(&u.part);
+    sql_tree_close(&tree);
+    memory_free(items);
+    return u.may_repeat;
+}
+
 bool written_tables_check_read(struct sql_context *ctx, const struct written_table *tables,
                                const struct msg_read_point_reply *point,
-                               const struct sql_node *where)
+                               const struct sql_node *where, const struct sql_source_table *stored)
 {
     const struct written_table *table = tables;
 
@@ -361,7 +420,8 @@ bool written_tables_check_read(struct sql_context *ctx, const struct written_tab
         table = table->next;
     if (ctx->err == 0 && table != NULL && table->is_written &&
         (where == NULL || table->has_unknown_keys || table->schema_id != point->schema.id ||
-         may_match(ctx, table, &point->schema, where)))
+         (may_match(ctx, table, &point->schema, where) &&
+          may_match_stored(ctx, table, &point->schema, where, stored))))
         sql_fail(ctx, TG_UNSUPPORTED, SQL_OWN_WRITES_ERROR "%s", table->name,
                  table->has_unknown_keys ? "" : ", or select other rows by their key");
     return ctx->err == 0;

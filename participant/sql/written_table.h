@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What an SQL transaction has written to one table: the keys, and the rows that are not loaded yet.
- * It does no I/O. One thread at a time. */
+ * It does no I/O of its own. One thread at a time. */
 #ifndef TG_PARTICIPANT_SQL_WRITTEN_TABLE_H
 #define TG_PARTICIPANT_SQL_WRITTEN_TABLE_H
 
@@ -31,6 +31,7 @@ struct written_table {
     char name[NAME_BYTES];
     bool is_keyed;
     bool is_written;
+    bool has_new_rows;     /* a statement other than DELETE has written */
     bool has_unknown_keys; /* `keys` lacks some, and is no longer kept */
     struct row_set keys;
     struct buf serials; /* uint32_t: for each key, the last batch that has it */
@@ -74,9 +75,10 @@ void written_table_clear_batches(struct written_table *table);
 void written_table_close(struct written_table *table);
 
 /* Fails with TG_UNSUPPORTED unless it is certain that the rows which match `where` (NULL for all) are the same
- * with and without the transaction's writes. `tables` is a list; `point` is what a statement has opened. */
+ * with and without the transaction's writes. `tables` is a list; `point` is what a statement has opened.
+ * Unless `stored` is NULL, it may scan that table, which blocks. */
 bool written_tables_check_read(struct sql_context *ctx, const struct written_table *tables,
                                const struct msg_read_point_reply *point,
-                               const struct sql_node *where);
+                               const struct sql_node *where, const struct sql_source_table *stored);
 
 #endif

@@ -86,6 +86,43 @@ class Row(Base):
     seen = sa.Column(mysql.DATETIME(fsp=6))
 
 
+def test_sqlalchemy_after_a_flush(db):
+    class Family(orm.DeclarativeBase):
+        id = sa.Column(sa.Integer, primary_key=True)
+
+    class Child(Family):
+        __tablename__ = "child"
+        parent = sa.Column(sa.ForeignKey("parent.id"))
+
+    class Parent(Family):
+        __tablename__ = "parent"
+        name = sa.Column(sa.Text)
+        children = orm.relationship(Child, cascade="all, delete-orphan")
+
+    Family.metadata.create_all(engine := sa.create_engine(db.url("mysql")))
+    with orm.Session(engine) as session:
+
+        def add_and_rename(step):
+            session.add(parent := Parent(children=[Child(), Child()]))
+            step()
+            parent.name = "renamed"
+            session.commit()
+
+        with pytest.raises(sa.exc.NotSupportedError, match="1235"):
+            add_and_rename(session.flush)
+        session.rollback()
+        for _ in range(3):
+            add_and_rename(session.commit)
+        with session.no_autoflush:
+            for parent in session.query(Parent).all():
+                parent.children.append(Child())
+        session.commit()
+        for parent in session.query(Parent).all()[1:]:
+            session.delete(parent)
+        session.commit()
+        assert (session.query(Parent).one().name, session.query(Child).count()) == ("renamed", 3)
+
+
 def test_sqlalchemy_orm(db):
     engine = sa.create_engine(db.url("mysql"))
     for _ in range(2):

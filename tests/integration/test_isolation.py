@@ -4,7 +4,9 @@
 import contextlib
 import itertools
 import re
+import signal
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pymysql
@@ -292,6 +294,43 @@ def test_a_read_of_a_view_is_checked(d, start):
         assert succeeds(s, "INSERT INTO u VALUES (1, '')", "COMMIT") == (source == "t")
 
 
+@pytest.mark.parametrize("start", [SERIALIZABLE, "LOCK TABLES u WRITE"])
+def test_a_read_conflicts_with_the_loss_of_a_column(d, start):
+    s = d.session()
+    for change in "ADD COLUMN a INT", "RENAME COLUMN v w", "DROP COLUMN w":
+        s(start, "SELECT * FROM t")
+        d.other(f"ALTER TABLE t {change}")
+        assert succeeds(s, "INSERT INTO u VALUES (1, '')", "COMMIT") == ("ADD" in change)
+
+
+@pytest.mark.long
+def test_a_serializable_snapshot_does_not_skip_an_earlier_commit(cluster):
+    """The overwrite has read t without the load, so no reader may see only the load."""
+    d = Database(c := cluster(1, 2))
+    writer, reader = (d.session(init_command=SERIALIZABLE) for _ in range(2))
+    start = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY"
+    label = writer.write("INSERT OVERWRITE TABLE u SELECT count(*), '' FROM t")
+    own = tide.wait_until(
+        "the load is logged", lambda: [p for p in c.participants if f"={d.name}.u" in p.log()]
+    )
+    (replica,) = (p for p in c.participants if p not in own)
+    load = c.precommit("t", "1\t1\n", db=d.name)
+    for _ in range(4):  # fills the caches of read points
+        assert reader(start, "SELECT * FROM u") == []
+    replica.signal(signal.SIGSTOP)
+    with ThreadPoolExecutor() as pool:
+        commit = pool.submit(writer, "COMMIT")
+        d.wait_state(label, "COMMITTED")
+        assert c.end_txn(load, "commit", d.name)["status"] == "Success"
+        reader(start)
+        replica.signal(signal.SIGCONT)
+        commit.result()
+    d.wait_state(label, "VISIBLE")
+    seen = reader.keys()
+    assert not succeeds(reader, "SELECT * FROM u"), (seen, reader.keys("u"))
+    assert reader.keys("u") == [0]
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("drops", [False, True])
 def test_a_read_is_checked_after_its_version_has_expired(d, drops):
@@ -333,31 +372,35 @@ def test_a_repeated_transaction_commits_beside_loads(d, start):
         with s.db:
             return succeeds(s, *start, *MOVE)
 
+    def commits(_):
+        """Five attempts are promised only to a transaction that takes less than 2 s."""
+        short = 0
+        while short < 5:
+            began = time.monotonic()
+            if attempt():
+                return True
+            short = short + 1 if time.monotonic() - began < 2 else 0
+        return False
+
     with repeating(*map(loader, "upu")), ThreadPoolExecutor(2) as pool:
-        assert all(pool.map(lambda _: any(attempt() for _ in range(5)), range(6)))
+        assert all(pool.map(commits, range(6)))
     stored = [int(v) for table in ("done", "u", "p") for (v,) in d.other(f"SELECT v FROM {table}")]
     assert sorted(stored) == list(range(next(numbers)))
 
 
-def test_a_reservation_spares_sources_and_ends_with_a_rollback(d):
+def test_a_reservation_spares_sources_and_other_partitions(d):
+    """Also holds if the reservation expires. test_txn_manager.c covers what depends on time."""
     d.other(PARTITIONED.format("UNIQUE"))
     s, work = d.session(), ["INSERT INTO u SELECT * FROM t", "DELETE FROM p WHERE k = 1"]
     for _ in range(2):
         s(*work)
         d.other("INSERT INTO p VALUES (1, 1)")
         assert not succeeds(s, "COMMIT")
-    metrics = "tidegate_reservations_total", "tidegate_commits_held_total"
-    reservations, held = map(d.node.metric, metrics)
+    held = d.node.metric("tidegate_commits_held_total")
     s(*work)
     d.other(*(f"INSERT INTO {table} VALUES (2, 2)" for table in "ptu"))
-    assert list(map(d.node.metric, metrics)) == [reservations + 1, held]
-    log = len(d.node.log())
-    with ThreadPoolExecutor() as pool:
-        insert = pool.submit(d.other, "INSERT INTO p VALUES (1, 2)")
-        tide.wait_until("the commit waits", lambda: d.node.metric(metrics[1]) > held)
-        s("ROLLBACK")
-        insert.result()
-    tide.wait_until("the release is logged", lambda: "end=released" in d.node.log()[log:])
+    assert d.node.metric("tidegate_commits_held_total") == held
+    s("ROLLBACK")
 
 
 # ---- What a statement sees ----
@@ -374,6 +417,19 @@ def test_a_read_that_needs_own_writes_is_refused(d):
     assert s("SELECT * FROM u LIMIT 0") == s("SELECT * FROM u FOR VERSION AS OF 0") == []
     s("COMMIT")
     assert s.keys() == [1, 2]
+
+
+@pytest.mark.parametrize("key", ["TINYINT", "CHAR(9)", "DECIMAL(9,2)"])
+def test_a_select_after_deletes_is_refused_only_if_it_matches_a_deleted_row(d, key):
+    d.other(f"CREATE TABLE c (v INT, k {key}, j INT, PRIMARY KEY (j, k))")
+    d.other("INSERT INTO c VALUES (1, 1, 2), (2, 2, 1), (2, 3, 2)")
+    s = d.session()
+    s("DELETE FROM c WHERE v = 1", "SET sql_select_limit = 1")
+    assert s("SELECT count(*) FROM c x WHERE x.v = 2") == [(2,)]
+    for where in "v = 1", "v > 0", "j = 2", "v = 2 OR rand() < 0.01", "v = (SELECT 1)":
+        assert s.error(f"SELECT count(*) FROM c WHERE {where}") == REFUSED
+    s("INSERT INTO c VALUES (2, 9, 9)")
+    assert s.error("SELECT count(*) FROM c WHERE v = 2") == REFUSED
 
 
 def test_nothing_commits_after_a_refused_rollback(d):
@@ -404,11 +460,22 @@ def test_an_insert_that_its_own_delete_would_hide_is_refused(d):
     assert s("SELECT v FROM q") == [(2026,)]
 
 
+def read_beside_swaps(d, swap):
+    """A statement restarts a limited number of times, so each meets only a few swaps."""
+    swapper = d.session()
+    with ThreadPoolExecutor() as pool:
+        for _ in range(30):
+            swaps = pool.submit(swapper, *[swap] * 3)
+            while not swaps.done():
+                assert d.other("SELECT k FROM a UNION ALL SELECT k FROM b") == [(1,)]
+            swaps.result()
+
+
 @pytest.mark.long
 def test_a_statement_reads_its_tables_at_one_instant(d):
     d.other("CREATE TABLE a (k INT)", "CREATE TABLE b (k INT)", "INSERT INTO a VALUES (1)")
     d.other("CREATE VIEW w AS SELECT * FROM u")
-    writer, swapper, keys = d.session(), d.session(), itertools.count()
+    writer, keys = d.session(), itertools.count()
     difference = "SELECT (SELECT count(*) FROM t) - (SELECT count(*) FROM w)"
 
     def write():
@@ -416,22 +483,14 @@ def test_a_statement_reads_its_tables_at_one_instant(d):
 
     with repeating(write):
         assert {d.other(difference)[0] for _ in range(200)} == {(0,)}
-    with repeating(lambda: swapper("ALTER TABLE a REPLACE WITH TABLE b")):
-        for _ in range(50):
-            assert d.other("SELECT k FROM a UNION ALL SELECT k FROM b") == [(1,)]
+    read_beside_swaps(d, "ALTER TABLE a REPLACE WITH TABLE b")
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("other", ["VIEW b AS SELECT k FROM u", "TABLE b (k INT)"])
 def test_a_statement_reads_its_views_at_that_instant(d, other):
     d.other("INSERT INTO t VALUES (1, 1)", "CREATE VIEW a AS SELECT k FROM t", f"CREATE {other}")
-    swapper = d.session()
-    with ThreadPoolExecutor() as pool:
-        for _ in range(30):
-            swaps = pool.submit(swapper, *["RENAME TABLE a TO x, b TO a, x TO b"] * 3)
-            while not swaps.done():
-                assert d.other("SELECT k FROM a UNION ALL SELECT k FROM b") == [(1,)]
-            swaps.result()
+    read_beside_swaps(d, "RENAME TABLE a TO x, b TO a, x TO b")
 
 
 @pytest.mark.long

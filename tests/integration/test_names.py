@@ -35,7 +35,7 @@ def replacements(**more):
 
 @pytest.fixture(scope="module")
 def shared():
-    with tide.Cluster(1, 1) as c:
+    with tide.Cluster(1, 1, tide.WAIT_VISIBLE) as c:
         yield c
 
 
@@ -92,6 +92,17 @@ def test_force_overrides_a_precommitted_load(c):
     assert c.scan("s") == [["1"], ["2"]]
     run(c, ["DROP TABLE d.t, d.s FORCE", "CREATE TABLE d.t (k INT)"])
     assert "table not found" in c.end_txn(second, "commit")["msg"]
+
+
+def test_a_load_commits_after_its_table_is_recovered(c):
+    txn = c.begin("explicit")
+    c.precommit("t", "2\n", {"txn_id": txn})
+    c.sql("DROP TABLE d.t")
+    message = c.end_txn(txn, "commit")["msg"]
+    assert "table not found, tableName=t" in message and "RECOVER TABLE" in message
+    c.sql("RECOVER TABLE d.t")
+    c.commit(txn)
+    assert c.scan("t") == [["1"], ["2"]]
 
 
 @replacements(view=VIEW)
@@ -203,6 +214,13 @@ def test_a_consumer_starts_again_from_a_scan(c, name):
         assert [row["k"] for row in fetch(c, f"t/_changes?after={after}")[0]] == [4]
 
 
+def test_the_command_line_resumes_with_a_time(c):
+    changes = "tidegate", "changes", "--url", c.address(), "d.t", "--after"
+    time = json.loads(tide.run(*changes, "0"))["_time_us"]
+    c.load_ok("t", "2\n")
+    assert json.loads(tide.run(*changes, str(time)))["k"] == 2
+
+
 def test_a_feed_refuses_a_version_that_the_name_never_had(c):
     run(c, ["INSERT INTO d.s VALUES (2)", "INSERT INTO d.s VALUES (3)", SWAP])
     for mode in "log", "net":
@@ -216,7 +234,7 @@ def test_a_waiting_feed_notices_a_swap(c):
     resolved = partial(c.participants[0].metric, "tidegate_read_point_tablets_total")
     before = resolved()
     with ThreadPoolExecutor() as pool:
-        feed = pool.submit(fetch, c, "t/_changes?after=1&wait_ms=20000", status=410)
+        feed = pool.submit(fetch, c, "t/_changes?after=1&wait_ms=60000", status=410)
         tide.wait_until("the feed polls", lambda: resolved() > before)
         c.sql(SWAP)
         feed.result()

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Changing the columns and the name of a table. Replicas are not involved. */
 #include <inttypes.h>
+#include <string.h>
 
 #include "common/base/check.h"
 #include "common/types/type_widen.h"
@@ -127,6 +128,11 @@ int apply_alter_columns(struct state *state, const struct command_alter_schema *
     }
     struct txn *txn = txn_commit_statement(state, table, "alter", false);
     txn->tables[0].truncate = false;
+    for (uint32_t i = 0; state->feature_level >= 3 && i < table->schema.column_count; i++) {
+        const int at = schema_find_id(&draft, table->schema.columns[i].id);
+        if (at < 0 || strcmp(draft.columns[at].name, table->schema.columns[i].name) != 0)
+            table->column_removed = table->committed;
+    }
     table_set_schema(table, &draft);
     jobs_follow_schema(state, table);
     txn_report(txn, result);

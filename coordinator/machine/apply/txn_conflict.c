@@ -193,6 +193,9 @@ static int check_read(const struct catalog *catalog, const struct read_set_entry
         return tg_fail(msg, TG_CONFLICT, "it was dropped or replaced");
     if (read->version == table->committed)
         return 0;
+    if (table->column_removed > read->version)
+        return tg_fail(msg, TG_CONFLICT, "version %" PRIu64 " dropped or renamed a column",
+                       table->column_removed);
     /* A dropped partition is listed only while a stored version has it. */
     if (table->forgotten_drop > read->version &&
         !retention_keeps(&table->retention.issued, read->version))

@@ -37,8 +37,11 @@ static int check_tables(const struct state *state, const struct txn *txn, struct
     for (uint32_t i = 0; i < txn->table_count; i++) {
         const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
         if (!table_is_live(table))
-            return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "table not found, tableName=%s",
-                           table != NULL ? table->name : "");
+            return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "table not found, tableName=%s%s",
+                           table != NULL ? table->name : "",
+                           table != NULL && !table->purged && state->feature_level >= 3
+                               ? "; it is in the recycle bin, so use RECOVER TABLE and retry"
+                               : "");
     }
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load *load = &txn->loads[i];
@@ -181,6 +184,7 @@ int apply_txn_commit(struct state *state, const struct command_finish *command,
         return err;
     txn_set_committed(state, txn, &command->key);
     txn_set_visible_if_sealed(state, txn, &command->reachability);
+    txn_note_delay(state, txn, &command->reads);
     txn_report(txn, result);
     result->time_us = txn->commit_us;
     return 0;

@@ -268,6 +268,7 @@ static int record_done(struct state *state, struct txn *txn,
     auto_increment_add_report(state, table, txn, load, command->auto_used, &command->auto_report);
     auto_increment_return(table, message->rowset, command->auto_used);
     txn_set_visible_if_sealed(state, txn, &command->reachability);
+    txn_note_delay(state, txn, &command->reads);
     txn_report(txn, result);
     result->time_us = state->timestamp_us;
     return 0;

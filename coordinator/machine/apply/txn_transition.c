@@ -313,6 +313,19 @@ static bool may_precede_publish(const struct state *state, const struct txn_tabl
            table->unpublished < state->limits.unpublished_per_table_max / 2;
 }
 
+void txn_note_delay(struct state *state, const struct txn *txn, const struct read_set *reads)
+{
+    if (state->feature_level < 3 || txn->state != TXN_COMMITTED || txn->table_count == 0)
+        return;
+    bool spans_tables = txn->table_count > 1;
+    for (uint32_t i = 0; i < reads->count; i++)
+        spans_tables |= read_set_entry_needs_check(&reads->tables[i]) &&
+                        reads->tables[i].table != txn->tables[0].table;
+    for (uint32_t i = 0; spans_tables && i < txn->table_count; i++)
+        catalog_table_by_id(&state->catalog, txn->tables[i].table)->delayed =
+            txn->tables[i].version;
+}
+
 bool txn_set_visible_if_sealed(struct state *state, struct txn *txn,
                                const struct reachability *reachability)
 {

@@ -31,6 +31,10 @@ struct txn *txn_commit_restore(struct state *state, struct table *table, version
 /* Makes a COMMITTED transaction visible before it is published, and returns true, if rule 23 allows. */
 bool txn_set_visible_if_sealed(struct state *state, struct txn *txn,
                                const struct reachability *reachability);
+/* Call last in a commit. If the transaction uses several tables and is not visible yet, a snapshot
+ * can lack it but have one that must follow it. Its versions are marked, so that a SERIALIZABLE
+ * SELECT refuses earlier ones. */
+void txn_note_delay(struct state *state, const struct txn *txn, const struct read_set *reads);
 /* A quorum has bound the transaction, which is next in all its tables. It becomes visible too. */
 void txn_set_published(struct state *state, struct txn *txn);
 void txn_set_aborted(struct state *state, struct txn *txn, const struct request_key *key,

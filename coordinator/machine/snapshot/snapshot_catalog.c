@@ -246,7 +246,9 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(ADDED(BOOL), replication_grows)                                                         \
     F(ADDED(UINT(uint64_t)), name_reused_us)                                                  \
     F(ADDED(LIST(RECORD(past_recycled), past_recycled_count, PARTITIONS_MAX)), past_recycled) \
-    F(ADDED(UINT(version_t)), forgotten_drop)
+    F(ADDED(UINT(version_t)), forgotten_drop)                                                 \
+    F(ADDED(UINT(version_t)), column_removed)                                                 \
+    F(ADDED(UINT(version_t)), delayed)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)                                         \

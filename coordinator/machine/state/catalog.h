@@ -185,6 +185,8 @@ struct table {
     uint64_t created_us;
     uint64_t name_reused_us;  /* no other object has had its name since; see name_history.h */
     version_t forgotten_drop; /* the last that dropped a partition that was removed at level 3 */
+    version_t column_removed; /* the last that dropped or renamed a column at level 3 */
+    version_t delayed;        /* the last that txn_note_delay marked */
     struct table_retention retention;
     struct index_list indexes; /* may include some whose columns were dropped */
     uint64_t placement_epoch;

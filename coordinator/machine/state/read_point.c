@@ -484,6 +484,7 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
         reply->first_unpublished = table_published(table) + 1;
     describe_name(state, table, message, reply);
     reply->read_epoch = state->read_epoch;
+    reply->precedes_delayed = reply->version < table->delayed;
     reply->feature_level = state->feature_level;
     reply->zones = state_table_zones(state, table);
     err = table_schema_between(table, message->with_changes ? reply->after : reply->version,

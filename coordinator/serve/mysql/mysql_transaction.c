@@ -470,6 +470,8 @@ struct mysql_verdict mysql_transaction_admit(struct mysql_transaction *t,
 
     t->sql->transaction.wants_snapshot = spans_statements(t) && is_repeatable(isolation);
     t->sql->is_serializable = is_serializable(isolation) && !is_read_only(t);
+    t->sql->checks_snapshot =
+        is_serializable(isolation) && statement->effect == STATEMENT_READS && !has_writes(t);
     if (statement->kind == STATEMENT_TRANSACTION)
         return control(t, &statement->transaction);
     if (statement->effect == STATEMENT_READS)
@@ -554,6 +556,8 @@ static struct mysql_verdict finish_other(struct mysql_transaction *t,
     t->follows_ddl |= statement->commits_first;
     if (outcome->transaction != NULL) /* a SELECT may have taken one */
         t->sql->transaction.snapshot_us = outcome->transaction->snapshot_us;
+    if (outcome->err == TG_CONFLICT && t->sql->checks_snapshot && spans_statements(t))
+        tg_fail(&t->loss, outcome->err, "%s", outcome->message);
     if (!wrote && !outcome->reads_tables)
         return proceed(SQL_TXN_NONE);
     if (!spans_statements(t)) {

@@ -14,6 +14,9 @@ public class Main {
         try (Connection db = DriverManager.getConnection(args[0], user, password)) {
             browse(db.getMetaData());
             generateKeys(db);
+            try (Connection other = afterFailedLogins(args[0], user, password)) {
+                checkReads(other, db);
+            }
             db.setAutoCommit(false);
             PreparedStatement insert = db.prepareStatement("INSERT INTO t VALUES (?,?,?,?,?,?,?)");
             for (String[] row : rows) {
@@ -73,6 +76,42 @@ public class Main {
             keys.add(result.getString(1));
         }
         expect(keys, column(statement.executeQuery("SELECT id FROM notes ORDER BY n"), "id"));
+    }
+
+    /** After five failures, the server sends a second challenge. */
+    static Connection afterFailedLogins(String url, String user, String password) throws SQLException {
+        for (int i = 0; i < 14; i++) {
+            expect(errorOf(() -> DriverManager.getConnection(url, user, "outdated")), 1045);
+        }
+        return DriverManager.getConnection(url, user, password);
+    }
+
+    /** A parameter selects the partition whose change is a conflict. */
+    static void checkReads(Connection db, Connection other) throws SQLException {
+        other.createStatement().execute("CREATE TABLE p (k INT NOT NULL) AUTO PARTITION BY LIST(k) ()");
+        db.setAutoCommit(false);
+        db.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
+        PreparedStatement read = db.prepareStatement("SELECT * FROM p WHERE k = ?");
+        for (int k = 1; k <= 3; k++) {
+            read.setInt(1, k);
+            read.executeQuery();
+            other.createStatement().execute("INSERT INTO p VALUES (2)");
+            db.prepareStatement("INSERT INTO notes (n) VALUES (0)").execute();
+            expect(errorOf(db::commit), k == 2 ? 1213 : 0);
+        }
+    }
+
+    interface Call {
+        void run() throws SQLException;
+    }
+
+    static int errorOf(Call call) {
+        try {
+            call.run();
+            return 0;
+        } catch (SQLException error) {
+            return error.getErrorCode();
+        }
     }
 
     static Object parse(int column, String text) {

@@ -119,7 +119,7 @@ static int check_read(const struct written_table *table, const char *condition)
     struct sql_tree tree;
 
     assert_int_equal(sql_parse_expression(condition, NULL, &tree, &ctx.msg), 0);
-    written_tables_check_read(&ctx, table, &point, tree.root);
+    written_tables_check_read(&ctx, table, &point, tree.root, NULL);
     sql_tree_close(&tree);
     sql_context_close(&ctx);
     return ctx.err;

@@ -729,6 +729,43 @@ static void test_reservation_spares_commits(void **state)
     assert_int_equal(committed(f), 3);
 }
 
+static void test_retry_reserves_only_its_checked_reads(void **state)
+{
+    struct fixture *f = *state;
+    const table_id t = coordinator_scene_table(&f->scene, "t")->id;
+    const struct read_set_entry uses[] = {
+        {.table = t, .is_whole = true},                                /* a source */
+        {.table = t, .is_checked = true, .version = VERSION_NOT_READ}, /* only written */
+        {.table = t, .is_checked = true, .is_whole = true}};
+    struct response response = {0};
+    uint64_t request = 1;
+
+    coordinator_scene_commit_visibly(&f->scene);
+    const txn_id txn = coordinator_scene_load(&f->scene, request++, "retry", LOAD_FINISH_PRECOMMIT);
+    for (uint64_t id = 1; id <= 3; id++) {
+        struct read_set_entry reads[] = {
+            uses[id - 1], {.table = t + 1000, .name = "dropped", .is_checked = true}};
+        const struct msg_reserve message = {
+            .id = id, .node = 1, .duration_ms = RESERVED_MS, .reads.fingerprint = id};
+        bool granted = false;
+
+        for (int conflicts = 1; conflicts <= RESERVATION_RETRY_CONFLICTS; conflicts++) {
+            struct msg_txn_2pc commit = two_phase("commit", txn, request++);
+
+            commit.reads = (struct read_set){.count = 2, .tables = reads, .fingerprint = id};
+            txn_manager_2pc(f->txns, &commit, ignore_header, &response);
+            fake_consensus_run(f->scene.fake);
+            txn_manager_reserve(f->txns, &message, on_reserved, &granted);
+            elapse(f, 0);
+            assert_int_equal(granted, conflicts == RESERVATION_RETRY_CONFLICTS);
+        }
+        commit_load(f, request++, (char[]){(char)('a' + id), '\0'}, 0, &response);
+        assert_int_equal(txn_manager_stats(f->txns).held, id == 3);
+        release(f, id);
+        assert_int_equal(committed(f), id);
+    }
+}
+
 static void test_reservations_leave_half_of_the_time(void **state)
 {
     struct fixture *f = *state;
@@ -792,6 +829,7 @@ int main(void)
         TEST(test_backlog_holds_back_leased_loads),
         TEST(test_reservation_holds_back_other_commits),
         TEST(test_reservation_spares_commits),
+        TEST(test_retry_reserves_only_its_checked_reads),
         TEST(test_reservations_leave_half_of_the_time),
         TEST(test_short_reservations_do_not_add_up),
     };

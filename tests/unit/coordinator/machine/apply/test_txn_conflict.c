@@ -83,6 +83,30 @@ static void test_conditions_count_unpublished_versions(void **state)
     assert_int_equal(state_builder_find(&b, "d", "t")->committed, 1);
 }
 
+static void test_reads_count_unpublished_versions(void **state)
+{
+    (void)state;
+    create("t", false);
+    struct read_set_entry read = {
+        .table = state_builder_find(&b, "d", "t")->id, .is_checked = true, .is_whole = true};
+    const txn_id txn = precommit((struct commit_options){0}, 1);
+    struct command command = {.type = COMMAND_TXN_COMMIT,
+                              .finish = {.txn = txn, .reads = {.count = 1, .tables = &read}}};
+    assert_int_equal(commit(precommit((struct commit_options){0}, 2)), 0);
+    assert_int_equal(state_builder_apply(&b, &command), TG_CONFLICT);
+    read.version = 1;
+    assert_int_equal(state_builder_apply(&b, &command), 0);
+    assert_int_equal(state_builder_find(&b, "d", "t")->delayed, 0);
+
+    create("source", false);
+    read.table = state_builder_find(&b, "d", "source")->id;
+    read.version = 0;
+    command.finish.txn = precommit((struct commit_options){0}, 1);
+    assert_int_equal(state_builder_apply(&b, &command), 0);
+    state_builder_restore(&b);
+    assert_int_equal(state_builder_find(&b, "d", "t")->delayed, 3);
+}
+
 static void test_occ_protects_overwritten_tablets(void **state)
 {
     (void)state;
@@ -225,6 +249,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_overwrite_covers_tablets_without_rows),
         TEST(test_conditions_count_unpublished_versions),
+        TEST(test_reads_count_unpublished_versions),
         TEST(test_occ_protects_overwritten_tablets),
         TEST(test_largest_instant_fits_a_page),
         TEST(test_commit_cost_does_not_multiply_loads_by_tablets),

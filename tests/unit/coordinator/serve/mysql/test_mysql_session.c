@@ -150,6 +150,28 @@ static void test_nothing_commits_after_writes_are_lost(void **state)
     guard_close(s.host.guard);
 }
 
+static void note_release(void *released, uint64_t reservation)
+{
+    *(uint64_t *)released = reservation;
+}
+
+static void test_rollback_releases_the_reservation(void **state)
+{
+    struct mysql_session s;
+    uint64_t released = 0;
+
+    (void)state;
+    assert_int_equal(log_in(&s, ""), 0);
+    s.transaction.host =
+        (struct mysql_transaction_host){.release = note_release, .data = &released};
+    assert_int_equal(run(&s, "\3BEGIN", 0), 0);
+    s.sql.reads.reservation = 7;
+    assert_int_equal(run(&s, "\3ROLLBACK", 0), 0);
+    assert_int_equal(released, 7);
+    mysql_session_close(&s);
+    guard_close(s.host.guard);
+}
+
 static void test_an_error_after_rows_is_not_an_end(void **state)
 {
     struct mysql_session s;
@@ -244,6 +266,7 @@ int main(void)
         cmocka_unit_test(test_nothing_runs_after_a_failed_login),
         cmocka_unit_test(test_error_tells_if_rows_may_be_stored),
         cmocka_unit_test(test_nothing_commits_after_writes_are_lost),
+        cmocka_unit_test(test_rollback_releases_the_reservation),
         cmocka_unit_test(test_an_error_after_rows_is_not_an_end),
         cmocka_unit_test(test_a_client_that_does_not_read_is_bounded),
         cmocka_unit_test(test_input_after_a_tls_request_is_not_plain_text),
