@@ -279,9 +279,9 @@ int row_exprs_bind(const struct schema *schema, const struct load_options *optio
     if (count == 0 && options->where.root == NULL && options->delete_when.root == NULL)
         return 0;
     struct scope scope = {schema, options, mapping, calloc(count + 1, sizeof(struct expr *)), 0};
-    mapping->program =
-        expr_program_open(&(struct expr_env){&options->zone, now_us, random_system()});
-    expr_program_refuse_nested_order(mapping->program);
+    mapping->program = expr_program_open(
+        &(struct expr_env){.zone = &options->zone, .now_us = now_us, .random = random_system()});
+    expr_program_refuse_ambiguous_comparisons(mapping->program);
     mapping->reads = calloc((size_t)count * mapping->field_count + 1, sizeof *mapping->reads);
     int err = scope.values != NULL && mapping->reads != NULL
                   ? bind_all(&scope, msg)

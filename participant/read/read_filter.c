@@ -57,8 +57,9 @@ int read_filter_open(const struct read_request *request, const struct schema *sc
     f->schema = schema;
     f->terms = terms;
     f->msg = msg;
-    f->program = expr_program_open(&(struct expr_env){&terms->zone, request->now_us, NULL});
-    expr_program_refuse_nested_order(f->program);
+    f->program =
+        expr_program_open(&(struct expr_env){.zone = &terms->zone, .now_us = request->now_us});
+    expr_program_refuse_ambiguous_comparisons(f->program);
     expr_program_watch(f->program, stop);
     f->condition = expr_bind_predicate(f->program, request->where.root, resolve, f);
     return check(f);

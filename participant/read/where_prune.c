@@ -165,8 +165,8 @@ static int apply_condition(const struct sql_node *where, const struct read_reque
         return 0;
     memcpy(terms->condition.time_zone, terms->zone.name, sizeof terms->condition.time_zone);
     schema_program_open(&program, &point->schema,
-                        &(struct expr_env){&terms->zone, request->now_us, NULL});
-    expr_program_refuse_nested_order(program.program);
+                        &(struct expr_env){.zone = &terms->zone, .now_us = request->now_us});
+    expr_program_refuse_ambiguous_comparisons(program.program);
     int err = prune(&program, where, request, point, terms, msg);
     if (err != 0 && expr_program_error(program.program, msg) != 0)
         tg_wrap(msg, err, "parameter where");
@@ -245,7 +245,8 @@ void where_ranges(const struct read_request *request, const struct msg_read_poin
     if (owns_zone &&
         time_zone_open_recorded(table_zones_for_requests(&outline->zones), &zone, NULL) != 0)
         return;
-    schema_program_open(&p, &outline->schema, &(struct expr_env){&zone, request->now_us, NULL});
+    schema_program_open(&p, &outline->schema,
+                        &(struct expr_env){.zone = &zone, .now_us = request->now_us});
     const struct expr *condition =
         expr_bind_predicate(p.program, request->where.root, schema_program_resolve, &p);
     if (schema_program_ranges(&p, condition, map->columns, map->column_count, &values) == 0 &&

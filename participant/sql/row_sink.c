@@ -393,19 +393,15 @@ static void add_constant(struct row_sink *s, const char *text, size_t len)
 
 static void add_time(struct row_sink *s, const struct schema_column *column)
 {
-    const struct table_zones *zones = &s->options.table->pinned.point.zones;
+    const struct time_zone *zone = &s->options.table->times.zone;
     struct sql_context *ctx = s->ctx;
-    struct time_zone zone = {0};
     char text[TYPE_TEXT_MAX];
 
-    ctx->err = time_zone_open_recorded(table_zones_for_timestamps(zones), &zone, &ctx->msg);
-    if (ctx->err == 0 &&
-        column_time_default(column, ctx->env.now_us, &zone, &ctx->zone, text) != NULL) {
+    if (column_time_default(column, ctx->env.now_us, zone, &ctx->zone, text) != NULL) {
         add_constant(s, text, strlen(text));
         buf_append_u8(&s->names, ',');
         ascii_backquote(column->name, &s->names);
     }
-    time_zone_close(&zone);
 }
 
 /* A transaction loads the rows later, with those of other statements. The time of that load would make their

@@ -131,21 +131,18 @@ static void delete_keys(struct change *c, struct msg_sql_reply *reply)
 static void update_rows(struct change *c, struct msg_sql_reply *reply)
 {
     const struct msg_read_point_reply *point = &c->table.pinned.point;
-    struct time_zone zone = {0};
 
     for (uint32_t i = 0; i < point->schema.column_count; i++)
         add_column(c, i);
-    c->ctx->err =
-        time_zone_open_recorded(table_zones_for_timestamps(&point->zones), &zone, &c->ctx->msg);
     c->ctx->env.random = random_system();
-    if (assigner_open(c->ctx, &c->assigner, &point->schema, &c->statement->assignments, &zone) &&
+    if (assigner_open(c->ctx, &c->assigner, &point->schema, &c->statement->assignments,
+                      &c->table.times.zone) &&
         load_rows(c, &(struct sql_output){.rows = add_images, .data = c}, reply)) {
         reply->is_update = true;
         reply->matched_rows = c->matched;
         reply->changed_values += c->assigner.rounded;
     }
     assigner_close(&c->assigner);
-    time_zone_close(&zone);
 }
 
 /* Reports the errors of WHERE and ORDER BY, whichever rows are read. */

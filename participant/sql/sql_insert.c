@@ -24,7 +24,7 @@ static bool check_width(struct insertion *in, uint32_t width, uint64_t row)
 
 struct values {
     struct insertion *in;
-    struct time_zone now_zone; /* of DEFAULT CURRENT_TIMESTAMP */
+    const struct time_zone *now_zone; /* of DEFAULT CURRENT_TIMESTAMP */
     struct row_buffer row;
     uint64_t rows;
 };
@@ -36,7 +36,7 @@ static int append_default(const struct values *v, const struct schema_column *co
     struct sql_context *ctx = v->in->ctx;
     char buffer[TYPE_TEXT_MAX];
     const char *text =
-        column_time_default(column, ctx->env.now_us, &v->now_zone, &ctx->zone, buffer);
+        column_time_default(column, ctx->env.now_us, v->now_zone, &ctx->zone, buffer);
 
     if (!sql_check_default(ctx, column) || text == NULL)
         return vector_append_null(out);
@@ -59,7 +59,7 @@ static bool add_values(void *data, const struct sql_terms *values)
         struct vector *cell = &v->row.columns[i];
 
         vector_clear(cell);
-        in->ctx->now_zone = column_time_is_stamped(in->schema, column) ? &v->now_zone : NULL;
+        in->ctx->now_zone = column_time_is_stamped(in->schema, column) ? v->now_zone : NULL;
         if (node == NULL)
             sql_check(in->ctx, append_default(v, column, cell));
         else if (!sql_column_constant(in->ctx, node, column, cell))
@@ -71,19 +71,17 @@ static bool add_values(void *data, const struct sql_terms *values)
 
 static void insert_values(struct insertion *in)
 {
-    struct values v = {.in = in};
+    struct values v = {.in = in, .now_zone = &in->table.times.zone};
 
+    insertion_open_times(in);
     if (!insertion_add_columns(in) || !insertion_start(in))
         return;
-    in->ctx->err = time_zone_open_recorded(
-        table_zones_for_timestamps(&in->table.pinned.point.zones), &v.now_zone, &in->ctx->msg);
     for (uint32_t i = 0; i < in->count; i++)
         row_buffer_add_column(in->ctx, &v.row, (struct column_type){.kind = TYPE_STRING});
     if (in->ctx->err == 0)
         sql_insert_values(in->ctx, in->statement, add_values, &v);
     row_buffer_close(&v.row);
     in->ctx->now_zone = NULL;
-    time_zone_close(&v.now_zone);
 }
 
 /* ---- SELECT ---- */

@@ -11,7 +11,7 @@ void table_times_open(struct table_times *times, struct sql_context *ctx,
     const char *name = table_zones_for_timestamps(&point->zones);
 
     *times = (struct table_times){.ctx = ctx, .schema = &point->schema};
-    if (ctx->err != 0 || columns == NULL || strcmp(name, ctx->zone.name) == 0)
+    if (ctx->err != 0 || columns == NULL)
         return;
     ctx->err = time_zone_open_recorded(name, &times->zone, &ctx->msg);
     if (ctx->err != 0 || time_zone_equal(&times->zone, &ctx->zone))
@@ -22,6 +22,8 @@ void table_times_open(struct table_times *times, struct sql_context *ctx,
         if (times->clocks_differ)
             columns[i].zones = expr_column_zones(times->schema, columns[i].declared);
     }
+    if (times->converts)
+        ctx->env.has_second_pass = &ctx->has_second_pass;
 }
 
 void table_times_close(struct table_times *times)
@@ -80,11 +82,14 @@ void table_times_convert(const struct table_times *times, const char *column,
     vector_init(out, stored->type);
     sql_check(ctx, vector_append_range(out, stored, 0, rows));
     for (uint32_t row = 0; row < rows && ctx->err == 0; row++) {
+        if (vector_is_null(out, row))
+            continue;
+        const enum time_shift shift =
+            column_time_shift(out->fixed + (size_t)row * out->width, &times->zone, &ctx->zone);
+
+        ctx->has_second_pass |= shift == SHIFT_AMBIGUOUS;
         /* A statement that stores the result would store another instant. */
-        if (!vector_is_null(out, row) &&
-            column_time_shift(out->fixed + (size_t)row * out->width, &times->zone, &ctx->zone) !=
-                SHIFT_EXACT &&
-            ctx->refuses_losses)
+        if (shift != SHIFT_EXACT && ctx->refuses_losses)
             sql_fail(ctx, TG_DATA_QUALITY,
                      "a value of TIMESTAMP column '%s' has no unique local time in %s; use time "
                      "zone %s",

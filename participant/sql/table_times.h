@@ -11,7 +11,7 @@
 struct table_times {
     struct sql_context *ctx;
     const struct schema *schema;
-    struct time_zone zone; /* the table's, unless the statement's has the same name */
+    struct time_zone zone; /* the table's */
     bool converts;         /* the zones differ, and the table has a TIMESTAMP */
     bool clocks_differ;    /* at the time of the statement */
 };

@@ -49,7 +49,17 @@ struct expr_env {
     const struct time_zone *zone; /* NULL is UTC */
     uint64_t now_us;              /* Unix time */
     struct random_source *random; /* if NULL, uuid() is refused */
+    /* NULL unless inputs can be TIMESTAMPs that were converted to `zone`. Whether one of them so far
+     * was in the second pass of a repeated hour, which its local time does not show. */
+    const bool *has_second_pass;
 };
+
+/* Whether the zone has this packed DATETIME twice, because its clocks are set back. */
+bool expr_time_repeats(const struct time_zone *zone, int64_t time);
+#define EXPR_REPEATED_HOUR_TEXT                                                             \
+    "the result depends on the instant of a time in the hour that the session's time zone " \
+    "repeats; "                                                                             \
+    "use a zone with a fixed offset, as in SET time_zone = '+00:00'"
 
 struct expr_program;
 struct expr; /* owned by its program */
@@ -79,7 +89,7 @@ typedef struct expr *expr_substitute(void *ctx, const struct sql_node *node);
 void expr_program_substitute(struct expr_program *p, expr_substitute *substitute);
 /* Refuses < and similar operators on nested values, whose text has another order than their elements, and
  * ambiguous comparisons of JSON values. Not for stored indexes, which must still bind. */
-void expr_program_refuse_nested_order(struct expr_program *p);
+void expr_program_refuse_ambiguous_comparisons(struct expr_program *p);
 
 /* `tree` has the element types of a nested type, and is borrowed. Without it, subscripts are refused. */
 struct expr *expr_input(struct expr_program *p, struct column_type type,
@@ -114,6 +124,10 @@ struct expr *expr_widen(struct expr_program *p, struct expr *value, struct colum
 /* Prepares a computed value whose text an INSERT will load into a column of `type`. As in
  * expr_assign, a quotient keeps its digits, and a DOUBLE that has lost some is a fault. */
 struct expr *expr_for_insert(struct expr_program *p, struct expr *value, struct column_type type);
+/* Gives a DECIMAL quotient more fractional digits, for an aggregate. Returns anything else as it is. */
+struct expr *expr_extend_quotient(struct expr_program *p, struct expr *value, uint8_t *digits);
+/* Rounds those digits off the aggregate's result. Arithmetic on the result still sees them. */
+struct expr *expr_shorten_quotient(struct expr_program *p, struct expr *value, uint8_t digits);
 /* Whether `e` is a DECIMAL whose values may not fit its type. They are then faults, but a cast of
  * `e`, such as to STRING, sees all their digits. */
 bool expr_is_wide(const struct expr *e);

@@ -398,7 +398,7 @@ static bool compares_nested_as_json(struct expr_program *p, struct expr *const *
         has_spellings |= tree == NULL && args[i]->family == CLASS_TEXT;
         for (uint32_t n = 0; tree != NULL && n < tree->size; n++)
             has_spellings |= tree[n].type.kind == TYPE_MAP;
-        if (tree != NULL || !p->refuses_nested_order || !is_constant_text(args[i]))
+        if (tree != NULL || !p->refuses_ambiguous_comparisons || !is_constant_text(args[i]))
             continue;
         const struct expr *document = expr_cast(p, args[i], EXPR_TYPE(JSON));
         if (document != NULL && vector_is_null(document->column, 0))
@@ -435,7 +435,7 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
     if (p->refuses_text_folding && !charge_nested(p, args, count))
         return expr_fail(p, TG_INVALID,
                          "the expression uses large nested values too often; simplify it");
-    if (p->refuses_nested_order && !check_ordered(p, f, name, args, count))
+    if (p->refuses_ambiguous_comparisons && !check_ordered(p, f, name, args, count))
         return NULL;
     if (f->bind != NULL)
         return f->bind(p, f, args, count);
@@ -624,9 +624,9 @@ struct expr *expr_sort_key(struct expr_program *p, struct expr *e)
     return expr_declared_key(p, e);
 }
 
-void expr_program_refuse_nested_order(struct expr_program *p)
+void expr_program_refuse_ambiguous_comparisons(struct expr_program *p)
 {
-    p->refuses_nested_order = true;
+    p->refuses_ambiguous_comparisons = true;
 }
 
 void expr_program_substitute(struct expr_program *p, expr_substitute *substitute)

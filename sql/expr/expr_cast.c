@@ -504,7 +504,8 @@ struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column
 {
     if ((value = adapt(p, value, type)) == NULL)
         return NULL;
-    if (value->has_quotient && type.kind == TYPE_DECIMAL)
+    if (value->has_quotient &&
+        (type.kind == TYPE_DECIMAL || (value->family == CLASS_EXACT && type.kind == TYPE_BOOLEAN)))
         return expr_call(p, &QUOTIENT, type, &value, 1);
     if (type_equal(value->type, type) && !value->is_wide)
         return value;
@@ -551,6 +552,37 @@ struct expr *expr_parse_wide(struct expr_program *p, struct expr *text, int scal
 
     text = as_text_for(p, adapt(p, text, type), type);
     return expr_call(p, &PARSE_WIDE, type, &text, 1);
+}
+
+static struct column_type with_digits(struct column_type type, int more)
+{
+    return decimal_type(decimal_whole_digits(type) + 1, type.scale + more);
+}
+
+struct expr *expr_extend_quotient(struct expr_program *p, struct expr *value, uint8_t *digits)
+{
+    enum { MORE_DIGITS = 9, SCALE_MAX = 18 };
+
+    if (p->err != 0 || value == NULL || !value->has_quotient || value->family != CLASS_EXACT ||
+        value->type.scale >= SCALE_MAX || value->function->wide == WIDE_ROUND)
+        return value;
+    *digits = (uint8_t)MIN(MORE_DIGITS, SCALE_MAX - value->type.scale);
+    if (value->refines || value->function->wide != WIDE_ARITHMETIC)
+        return expr_cast(p, value, with_digits(value->type, *digits));
+    /* A single division is much faster with a longer dividend. */
+    struct expr *args[] = {
+        expr_widen(p, value->args[0], with_digits(value->args[0]->type, *digits)), value->args[1]};
+    return expr_call(p, value->function, value->type, args, 2);
+}
+
+struct expr *expr_shorten_quotient(struct expr_program *p, struct expr *value, uint8_t digits)
+{
+    if (value == NULL || digits == 0 || value->family != CLASS_EXACT)
+        return value;
+    struct expr *e = expr_widen(p, value, with_digits(value->type, -digits));
+    if (e != NULL)
+        e->has_quotient = true;
+    return e;
 }
 
 static bool needs_quotient(const struct expr *value, struct column_type type)

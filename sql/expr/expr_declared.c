@@ -44,7 +44,7 @@ void expr_adapt_constants(struct expr_program *p, struct expr **args, uint32_t c
             if (value.s.len < len)
                 args[i] = expr_literal(p, EXPR_TYPE(STRING), &value);
         } else if (args[i]->type.kind <= TYPE_BIGINT && value.i > 0 && value.i < 100 &&
-                   p->refuses_nested_order) { /* MySQL would add a century */
+                   p->refuses_ambiguous_comparisons) { /* MySQL would add a century */
             expr_fail(p, TG_INVALID, "YEAR column '%s' is compared with %d; write all four digits",
                       other->source->name, (int)value.i);
         }

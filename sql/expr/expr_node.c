@@ -194,11 +194,16 @@ static void compute(struct expr *e, uint32_t rows)
         e->function->batch(e, rows);
     else
         expr_map(e, rows, e->function->row, e->values, e->count);
+    for (uint32_t row = 0; e->refines && row < rows && e->program->err == 0; row++)
+        if (expr_needs_quotients(e, row) && !expr_is_stopped(e->program))
+            expr_store_wide(e, row);
     /* Text can only be appended, so the cast to it does this itself. */
     if (e->has_wide && e->result.has_nulls && e->layout != LAYOUT_BYTES)
         for (uint32_t row = 0; row < rows && e->program->err == 0; row++)
             if ((e->result.nulls[row] & EXPR_FAULTS) && !expr_is_stopped(e->program))
                 expr_store_wide(e, row);
+    if (e->function->finish != NULL)
+        e->function->finish(e, rows);
     e->result.rows = rows;
 }
 
@@ -309,8 +314,10 @@ struct expr *expr_input(struct expr_program *p, struct column_type type,
 {
     struct expr *e = new_node(p, type, 0);
 
-    if (e != NULL)
+    if (e != NULL) {
         e->tree = tree;
+        e->has_instant = type.kind == TYPE_DATETIME && p->env.has_second_pass != NULL;
+    }
     return e;
 }
 
@@ -365,8 +372,12 @@ static void find_wide(struct expr *e)
     for (uint32_t i = 0; i < e->count; i++) {
         e->is_rational &= e->args[i]->family == CLASS_EXACT || e->args[i]->is_rational;
         e->has_quotient |= e->args[i]->has_quotient;
+        e->refines |= e->args[i]->has_quotient;
     }
     e->has_quotient &= e->is_rational;
+    e->refines &= e->is_rational &&
+                  (kind == WIDE_ROUND || kind == WIDE_CAST || (kind > WIDE_ROUND && is_decimal)) &&
+                  !e->function->divides_again;
 }
 
 struct expr *expr_call(struct expr_program *p, const struct expr_function *function,
@@ -389,6 +400,7 @@ struct expr *expr_call(struct expr_program *p, const struct expr_function *funct
     for (uint32_t i = 0; i < count; i++) {
         e->args[i] = args[i];
         e->is_constant &= args[i]->is_constant;
+        e->has_instant |= args[i]->has_instant && type.kind == TYPE_DATETIME;
         e->has_binary |= args[i]->type.kind == TYPE_VARBINARY;
         if (e->depth <= args[i]->depth)
             e->depth = args[i]->depth + 1;

@@ -57,6 +57,7 @@ enum expr_wide {
     WIDE_FAULT,
     WIDE_CAST,
     WIDE_COMPARE,
+    WIDE_NULL_SAFE_EQUAL,
     WIDE_IS_NULL,
     WIDE_CHOICE, /* from here on, the result is wide if an argument is */
     WIDE_EXTREME,
@@ -103,7 +104,8 @@ struct expr_function {
     bool is_clock;  /* its result is the current local time */
     void (*prepare)(struct expr *e); /* may refine e->type, set e->data or call expr_fail */
     void (*release)(void *data);
-    void (*batch)(struct expr *e, uint32_t rows); /* replaces the loop over `row` */
+    void (*batch)(struct expr *e, uint32_t rows);  /* replaces the loop over `row` */
+    void (*finish)(struct expr *e, uint32_t rows); /* may correct the results of a batch */
     /* Replaces the conversion of the arguments and the call. `args` has space for one more. */
     struct expr *(*bind)(struct expr_program *p, const struct expr_function *f, struct expr **args,
                          uint32_t count);
@@ -131,6 +133,8 @@ struct expr {
     bool has_wide;       /* the function computes rows with faults again, by expr_store_wide */
     bool is_rational;    /* expr_wide.c can compute it from exact numbers, even if it is a DOUBLE */
     bool has_quotient;   /* it is rational, and a division below it has rounded */
+    bool refines;        /* it computes rows again from the exact quotients in its arguments */
+    bool has_instant;    /* a DATETIME that may stem from an instant, in the program's zone */
     bool trims_fraction; /* as text, it has no fraction of only zeros */
     uint32_t depth;
     uint64_t batch;              /* for which `column` is valid */
@@ -156,7 +160,7 @@ struct expr_program {
     uint64_t nested_cost; /* with refuses_text_folding: element types that binding has visited */
     bool refuses_text_folding; /* binding then takes time in proportion to the expression */
     struct expr *newest;       /* owns all nodes, through `older` */
-    bool tracks_losses, is_strict, allows_empty, refuses_nested_order;
+    bool tracks_losses, is_strict, allows_empty, refuses_ambiguous_comparisons;
     uint64_t searches;
     uint32_t nodes;
     uint64_t batch;
@@ -201,6 +205,10 @@ const struct type_node *expr_unify_nested(struct expr_program *p, struct expr **
                                           uint32_t count);
 /* Computes and stores a row of a node that has_wide, from the exact values of its arguments. */
 void expr_store_wide(struct expr *e, uint32_t row);
+/* Whether the row of a node that refines could differ with exact quotients. */
+bool expr_needs_quotients(const struct expr *e, uint32_t row);
+/* Corrects or refuses the rows in which a comparison of local times is not that of their instants. */
+void expr_compare_instants(struct expr *e, uint32_t rows);
 /* Reads text as a DECIMAL(38, scale) that is wide instead of rounded. */
 struct expr *expr_parse_wide(struct expr_program *p, struct expr *text, int scale);
 /* The json_key.h key of a document, a number or text. */
@@ -286,12 +294,17 @@ static EXPR_INLINE void expr_load(const struct expr *e, uint32_t row, struct exp
     }
 }
 
-static inline struct expr_value expr_constant(const struct expr *e)
+static inline struct expr_value expr_at(const struct expr *e, uint32_t row)
 {
     struct expr_value value = {.i = 0};
 
-    expr_load(e, 0, &value);
+    expr_load(e, e->is_constant ? 0 : row, &value);
     return value;
+}
+
+static inline struct expr_value expr_constant(const struct expr *e)
+{
+    return expr_at(e, 0);
 }
 
 static EXPR_INLINE void expr_store(struct expr *e, uint32_t row, uint8_t state,

@@ -6,7 +6,7 @@
  * round(a * b, 2) and a * b > 1 are exact, and rows that fit cost nothing more.
  *
  * A quotient is rounded to its type, which may have fewer digits than the column that stores it. So
- * an assignment computes it again in the same way. */
+ * an assignment computes it again in the same way, as do arithmetic and rounding. */
 #include <math.h>
 #include <openssl/bn.h>
 #include <stdlib.h>
@@ -131,14 +131,6 @@ static void print(const struct number *n, struct buf *out)
 
 static uint8_t value_of(struct work *w, const struct expr *e, struct number *n);
 
-static struct expr_value stored(const struct work *w, const struct expr *e)
-{
-    struct expr_value value = {.i = 0};
-
-    expr_load(e, e->is_constant ? 0 : w->row, &value);
-    return value;
-}
-
 static uint8_t arithmetic(struct work *w, const struct expr *e, struct number *a)
 {
     const int64_t op = e->function->variant;
@@ -178,11 +170,11 @@ static uint8_t choice(struct work *w, const struct expr *e, struct number *n)
 
     for (uint32_t i = 0; i + 1 < e->count; i += 1 + has_conditions) {
         const uint8_t state =
-            has_conditions ? stored(w, e->args[i]).state : value_of(w, e->args[i], n);
+            has_conditions ? expr_at(e->args[i], w->row).state : value_of(w, e->args[i], n);
 
         if ((state & EXPR_FAULTS) || (state == EXPR_VALUE && !has_conditions))
             return state;
-        if (state == EXPR_VALUE && stored(w, e->args[i]).i != 0)
+        if (state == EXPR_VALUE && expr_at(e->args[i], w->row).i != 0)
             return value_of(w, e->args[i + 1], n);
     }
     return value_of(w, e->args[e->count - 1], n);
@@ -198,7 +190,7 @@ static uint8_t compute(struct work *w, const struct expr *e, struct number *n)
     if (kind == WIDE_CHOICE)
         return choice(w, e, n);
     if (kind == WIDE_PARSE) {
-        const struct expr_value text = stored(w, e->args[0]);
+        const struct expr_value text = expr_at(e->args[0], w->row);
         return text.state != EXPR_VALUE ? text.state : parse(text.s, n);
     }
     uint8_t state = value_of(w, e->args[0], n);
@@ -211,16 +203,16 @@ static uint8_t compute(struct work *w, const struct expr *e, struct number *n)
     }
     if (kind == WIDE_NEGATIVE || kind == WIDE_ABS)
         BN_set_negative(n->unscaled, kind == WIDE_NEGATIVE && !BN_is_negative(n->unscaled));
-    if (w->divides_again && (kind == WIDE_ROUND || e->function->divides_again))
+    if (w->divides_again && kind == WIDE_ROUND)
         set_scale(n, MIN(n->scale, RELIABLE_SCALE), round);
     if (kind == WIDE_ROUND)
-        set_scale(n, e->count > 1 ? (int)stored(w, e->args[1]).i : 0, e->function->math);
+        set_scale(n, e->count > 1 ? (int)expr_at(e->args[1], w->row).i : 0, e->function->math);
     return state;
 }
 
 static uint8_t value_of(struct work *w, const struct expr *e, struct number *n)
 {
-    const struct expr_value value = stored(w, e);
+    const struct expr_value value = expr_at(e, w->row);
 
     if (++w->steps > STEPS_MAX)
         return EXPR_TOO_WIDE;
@@ -263,6 +255,8 @@ static uint8_t compare(struct work *w, const struct expr *e, struct number *firs
 static uint8_t convert(const struct work *w, struct expr *e, struct number *n,
                        struct expr_value *out)
 {
+    if (w->divides_again)
+        set_scale(n, MIN(n->scale, RELIABLE_SCALE), round);
     if (e->family != CLASS_EXACT) {
         struct buf *text = &e->program->text;
 
@@ -282,10 +276,24 @@ static uint8_t convert(const struct work *w, struct expr *e, struct number *n,
     if (BN_bn2nativepad(n->unscaled, (void *)&out->i, sizeof out->i) < 0 || out->i < 0)
         return EXPR_OVERFLOW;
     out->i *= BN_is_negative(n->unscaled) ? -1 : 1;
-    if (is_exact)
+    if (is_exact || (e->refines && w->divides_again))
         return EXPR_VALUE;
     return e->function->wide == WIDE_CAST ? expr_state_of_call(e, w->row, EXPR_ROUNDED)
                                           : EXPR_TOO_WIDE;
+}
+
+bool expr_needs_quotients(const struct expr *e, uint32_t row)
+{
+    const struct expr *first = e->args[0];
+
+    if (e->result.nulls[row] & (EXPR_FAULTS | EXPR_NULL))
+        return false;
+    if (first->family == CLASS_REAL) /* as in floor(nanoseconds / 1000000000) */
+        return first->args[0]->family == CLASS_EXACT &&
+               fabs((double)expr_at(first->args[0], row).i) >= 0x1p53;
+    /* Rounding twice matters only if the first result is on a boundary of the second. */
+    return e->function->wide != WIDE_ROUND || first->type.scale <= e->type.scale ||
+           expr_at(first, row).i % (decimal_power(first->type.scale - e->type.scale) / 2) == 0;
 }
 
 void expr_store_wide(struct expr *e, uint32_t row)
@@ -295,8 +303,10 @@ void expr_store_wide(struct expr *e, uint32_t row)
 
     if (p->wide_numbers == NULL)
         must((p->wide_numbers = BN_CTX_new()) != NULL);
-    struct work w = {
-        .numbers = p->wide_numbers, .row = row, .divides_again = e->function->divides_again};
+    struct work w = {.numbers = p->wide_numbers,
+                     .row = row,
+                     .divides_again = e->function->divides_again ||
+                                      (e->refines && !(e->result.nulls[row] & EXPR_FAULTS))};
     BN_CTX_start(w.numbers);
     struct number n = new_number(&w);
     uint8_t state = compute(&w, e, &n);
@@ -304,6 +314,13 @@ void expr_store_wide(struct expr *e, uint32_t row)
     if (e->function->wide == WIDE_IS_NULL) {
         out.i = state != EXPR_VALUE;
         state &= EXPR_FAULTS;
+    } else if (e->function->wide == WIDE_NULL_SAFE_EQUAL) {
+        struct number other = new_number(&w);
+        const uint8_t second = value_of(&w, e->args[1], &other);
+
+        out.i = (state | second) == EXPR_VALUE ? align(&n, &other) == EXPR_EQUAL
+                                               : state != EXPR_VALUE && second != EXPR_VALUE;
+        state = (state | second) & EXPR_FAULTS;
     } else if (state == EXPR_VALUE) {
         state =
             e->function->wide == WIDE_COMPARE ? compare(&w, e, &n, &out) : convert(&w, e, &n, &out);

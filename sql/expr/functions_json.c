@@ -183,7 +183,8 @@ static void refuse_quoted(struct expr_program *p, const struct expr *text)
 {
     const struct slice s = text->is_constant ? expr_constant(text).s : slice_str("");
 
-    if (p->refuses_nested_order && s.len >= 2 && s.data[0] == '"' && s.data[s.len - 1] == '"')
+    if (p->refuses_ambiguous_comparisons && s.len >= 2 && s.data[0] == '"' &&
+        s.data[s.len - 1] == '"')
         expr_fail(p, TG_INVALID,
                   "a JSON value is compared with text in double quotes, which could be a document "
                   "or a string; remove those quotes, or CAST one side to the type of the other");
@@ -208,7 +209,7 @@ struct expr *expr_compare_json(struct expr_program *p, const struct expr_functio
         }
     }
     const bool is_mixed = documents > 1 || numbers != NULL || (at > 0 && count > 2);
-    if (texts > 0 && is_mixed && p->refuses_nested_order)
+    if (texts > 0 && is_mixed && p->refuses_ambiguous_comparisons)
         return expr_fail(p, TG_UNSUPPORTED,
                          "a list that is compared with JSON cannot mix text with other types; "
                          "write each comparison by itself");

@@ -272,18 +272,21 @@ static uint8_t position_in_list(struct expr *e, const struct expr_value *v, stru
     return faults;
 }
 
-#define CHOICE(used) .sees_nulls = true, .use = used, .wide = WIDE_CHOICE
+#define ORDERS(kind, set) .wide = kind, .variant = (set), .finish = expr_compare_instants
+#define CHOICE(used)      .sees_nulls = true, .use = used, .wide = WIDE_CHOICE
 
 const struct expr_function EXPR_LOGIC[] = {
-    {"= ==", "==:b", .batch = comparison, .wide = WIDE_COMPARE, .variant = EQUAL},
-    {"!= <>", "==:b", .batch = comparison, .wide = WIDE_COMPARE, .variant = LESS | GREATER},
-    {"<", "==:b", .batch = comparison, .wide = WIDE_COMPARE, .variant = LESS},
-    {"<=", "==:b", .batch = comparison, .wide = WIDE_COMPARE, .variant = LESS | EQUAL},
-    {">", "==:b", .batch = comparison, .wide = WIDE_COMPARE, .variant = GREATER},
-    {">=", "==:b", .batch = comparison, .wide = WIDE_COMPARE, .variant = GREATER | EQUAL},
-    {"<=>", "==:b", .row = null_safe_equal, .sees_nulls = true},
-    {"in", "==*:b", .row = in_list, .wide = WIDE_COMPARE, .variant = EQUAL, .sees_nulls = true},
-    {"field", "==*:i", .row = position_in_list, .sees_nulls = true},
+    {"= ==", "==:b", .batch = comparison, ORDERS(WIDE_COMPARE, EQUAL)},
+    {"!= <>", "==:b", .batch = comparison, ORDERS(WIDE_COMPARE, LESS | GREATER)},
+    {"<", "==:b", .batch = comparison, ORDERS(WIDE_COMPARE, LESS)},
+    {"<=", "==:b", .batch = comparison, ORDERS(WIDE_COMPARE, LESS | EQUAL)},
+    {">", "==:b", .batch = comparison, ORDERS(WIDE_COMPARE, GREATER)},
+    {">=", "==:b", .batch = comparison, ORDERS(WIDE_COMPARE, GREATER | EQUAL)},
+    {"<=>", "==:b", .row = null_safe_equal, ORDERS(WIDE_NULL_SAFE_EQUAL, EQUAL),
+     .sees_nulls = true},
+    {"in", "==*:b", .row = in_list, ORDERS(WIDE_COMPARE, EQUAL), .sees_nulls = true},
+    {"field", "==*:i", .row = position_in_list, .finish = expr_compare_instants,
+     .sees_nulls = true},
     {"and", "bb:b", .batch = and_or, .variant = false, .sees_nulls = true, .use = USE_DECISIVE},
     {"or", "bb:b", .batch = and_or, .variant = true, .sees_nulls = true, .use = USE_DECISIVE},
     {"xor", "bb:b", .batch = comparison, .variant = LESS | GREATER},
@@ -293,8 +296,8 @@ const struct expr_function EXPR_LOGIC[] = {
     {"if", "bcc:c", .row = choose, CHOICE(USE_BRANCH)},
     {"coalesce", "c*:c", .row = coalesce, CHOICE(USE_FIRST_VALUE)},
     {"ifnull nvl", "cc:c", .row = coalesce, CHOICE(USE_FIRST_VALUE)},
-    {"nullif", "cc:c", .row = null_if, .sees_nulls = true},
-    {"greatest", "o*:c", .row = extreme, .wide = WIDE_EXTREME, .variant = GREATER},
-    {"least", "o*:c", .row = extreme, .wide = WIDE_EXTREME, .variant = LESS},
+    {"nullif", "cc:c", .row = null_if, .finish = expr_compare_instants, .sees_nulls = true},
+    {"greatest", "o*:c", .row = extreme, ORDERS(WIDE_EXTREME, GREATER)},
+    {"least", "o*:c", .row = extreme, ORDERS(WIDE_EXTREME, LESS)},
     {0},
 };

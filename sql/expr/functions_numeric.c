@@ -8,7 +8,7 @@
 #include "sql/expr/expr_node.h"
 
 enum {
-    DIVISION_DIGITS = 4,   /* that a division adds to the scale */
+    DIVISION_DIGITS = 4,   /* that a division adds to the scale, at least */
     PRODUCT_SCALE_MIN = 18 /* of the type, when a product may have more than 38 digits */
 };
 
@@ -16,6 +16,17 @@ static void widen(struct expr *e)
 {
     if (e->type.kind < TYPE_BIGINT)
         e->type.kind++;
+}
+
+/* For the divisor `e`. A change of units, such as by the literal 1000000000, loses no digit. */
+static int division_digits(const struct expr *e)
+{
+    int digits = DIVISION_DIGITS;
+
+    while (e->is_constant && e->function == NULL && digits < DECIMAL_PRECISION_MAX &&
+           decimal_compare(decimal_power(digits), 0, expr_constant(e).i, e->type.scale) < 0)
+        digits++;
+    return digits;
 }
 
 static void arithmetic_type(struct expr *e)
@@ -35,7 +46,8 @@ static void arithmetic_type(struct expr *e)
         e->type = decimal_type(a_whole + b_whole, MIN(a.scale + b.scale, available));
     } else if (op == '/') {
         int available = DECIMAL_PRECISION_MAX - a.scale;
-        e->type = decimal_type(a_whole + b.scale, a.scale + MIN(DIVISION_DIGITS, available));
+        e->type =
+            decimal_type(a_whole + b.scale, a.scale + MIN(division_digits(e->args[1]), available));
     } else {
         e->type = decimal_type(MAX(a_whole, b_whole) + 1, MAX(a.scale, b.scale));
     }
@@ -214,13 +226,14 @@ static uint8_t sign(struct expr *e, const struct expr_value *v, struct expr_valu
 static void rounded_type(struct expr *e)
 {
     __int128 digits = e->count > 1 ? expr_constant(e->args[1]).i : 0;
+    const int scale_max = MAX(e->type.scale, e->args[0]->has_quotient ? PRODUCT_SCALE_MIN : 0);
 
     if (digits > DECIMAL_PRECISION_MAX || digits < e->type.scale - DECIMAL_PRECISION_MAX)
         expr_fail(e->program, TG_INVALID, "cannot round by more than %d digits",
                   DECIMAL_PRECISION_MAX);
     else if (e->type.kind == TYPE_DECIMAL)
         e->type = decimal_type(MAX(decimal_whole_digits(e->type), -(int)digits) + 1,
-                               MIN(MAX((int)digits, 0), e->type.scale));
+                               MIN(MAX((int)digits, 0), scale_max));
     else if (e->type.kind < TYPE_BIGINT)
         e->type = EXPR_TYPE(BIGINT);
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Date and time functions. Unix times are converted with the zone of the program. */
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -8,6 +7,7 @@
 #include "common/base/ascii.h"
 #include "common/base/calendar.h"
 #include "common/base/memory_account.h"
+#include "common/catalog/column_time.h"
 #include "sql/expr/civil_time.h"
 #include "sql/expr/decimal.h"
 #include "sql/expr/expr_node.h"
@@ -364,6 +364,11 @@ struct conversion {
     struct memory_charge periods;
 };
 
+static bool is_program_zone(const struct expr *e, const struct time_zone *zone)
+{
+    return e->program->env.zone != NULL && time_zone_equal(zone, e->program->env.zone);
+}
+
 static void open_zones(struct expr *e)
 {
     struct conversion *c = e->data = memory_calloc(sizeof *c);
@@ -382,6 +387,7 @@ static void open_zones(struct expr *e)
             expr_fail(e->program, TG_INVALID, "could not open time zone '%s': %s", name,
                       tg_strerror(err));
     }
+    e->has_instant = c != NULL && is_program_zone(e, &c->zones[1]);
     if (c == NULL ||
         !memory_charge_set(&c->periods, (c->zones[0].period_count + c->zones[1].period_count) *
                                             sizeof(struct time_zone_period)))
@@ -405,50 +411,122 @@ static uint8_t convert_tz(struct expr *e, const struct expr_value *v, struct exp
     return return_local(&c->zones[1], to_unix_us(&c->zones[0], us_of(&v[0])), out);
 }
 
-/* `text` is a valid time. Its date has no separator after the first 8 bytes. */
-static bool has_offset(struct slice text)
-{
-    size_t at = 0;
+/* ---- Instants ----
+ *
+ * A value is a local time, which stands for two instants in the hour that a zone repeats. The node
+ * that computed it may know which. */
 
-    while (at < text.len && isspace(text.data[at]))
-        at++;
-    for (at += strlen("2000-01-"); at < text.len; at++)
-        if (strchr("+-ZzUuGg", text.data[at]) != NULL)
-            return true;
-    return false;
+bool expr_time_repeats(const struct time_zone *zone, int64_t time)
+{
+    const int64_t local = calendar_floor_div(civil_to_us(time), US_PER_SECOND);
+    const int32_t later = time_zone_offset(zone, local + SECONDS_PER_DAY);
+
+    return time_zone_offset(zone, local - SECONDS_PER_DAY) > later &&
+           time_zone_offset(zone, local - later) == later && time_zone_repeats(zone, local - later);
 }
 
-/* For unix_timestamp and convert_tz. Text with a UTC offset names an instant, but their argument is its
- * local time in the program's zone. That may occur twice, and convert_tz would take it for a time in
- * another zone. Such rows are computed again from the text. */
+static bool repeats(const struct expr *e, uint32_t row)
+{
+    const struct expr_value v = expr_at(e, row);
+
+    return v.state == EXPR_VALUE && expr_time_repeats(e->program->env.zone, (int64_t)v.i);
+}
+
+/* Whether the time was parsed from text with a UTC offset. */
+static bool written_instant(const struct expr *e, uint32_t row, int64_t *unix_us)
+{
+    int64_t utc;
+
+    if (e->type.kind != TYPE_DATETIME || e->count != 1 || e->function->names != NULL ||
+        e->args[0]->family != CLASS_TEXT ||
+        !column_time_parse_instant(expr_at(e->args[0], row).s, e->type.scale, &utc))
+        return false;
+    *unix_us = civil_to_us(utc);
+    return true;
+}
+
+/* For a time that repeats. Returns false, with the first pass, if the node does not know its instant.
+ * That fails the program if it may be a TIMESTAMP of the second pass. */
+static bool find_instant(const struct expr *e, uint32_t row, int64_t *unix_us)
+{
+    const struct expr_env *env = &e->program->env;
+    expr_row *const function = e->function != NULL ? e->function->row : NULL;
+    const int64_t unit = (int64_t)decimal_power(DATETIME_SCALE_MAX - e->type.scale);
+
+    if (function == convert_tz && e->has_instant) {
+        const struct conversion *c = e->data;
+
+        if (!written_instant(e->args[0], row, unix_us))
+            *unix_us = to_unix_us(&c->zones[0], civil_to_us((int64_t)expr_at(e->args[0], row).i));
+    } else if (function == from_epoch) {
+        *unix_us = (int64_t)expr_at(e->args[0], row).i * unit;
+    } else if (function == now && e->function->variant != IN_UTC && e->type.kind != TYPE_DATE) {
+        *unix_us = (int64_t)env->now_us / unit * unit;
+    } else if (!written_instant(e, row, unix_us)) {
+        if (e->has_instant && (e->function != NULL || *env->has_second_pass))
+            expr_fail(e->program, TG_INVALID, "%s", EXPR_REPEATED_HOUR_TEXT);
+        *unix_us = to_unix_us(env->zone, civil_to_us((int64_t)expr_at(e, row).i));
+        return false;
+    }
+    return true;
+}
+
+static int order_of(__int128 a, __int128 b)
+{
+    return a < b ? EXPR_LESS : a == b ? EXPR_EQUAL : EXPR_GREATER;
+}
+
+static void compare_instants(struct expr *e, const struct expr *a, const struct expr *b,
+                             uint32_t row)
+{
+    const struct expr *other = a->has_instant ? b : a;
+    int64_t x, y;
+
+    /* As in MySQL, a comparison with a plain local time is one of local times. */
+    if (!other->has_instant && !find_instant(other, row, &y))
+        return;
+    const bool knows_a = find_instant(a, row, &x), knows_b = find_instant(b, row, &y);
+    if (order_of(x, y) == order_of(expr_at(a, row).i, expr_at(b, row).i))
+        return;
+    if (knows_a && knows_b && e->count == 2 && e->type.kind == TYPE_BOOLEAN)
+        e->result.fixed[row] = (order_of(x, y) & e->function->variant) != 0;
+    else
+        expr_fail(e->program, TG_INVALID, "%s", EXPR_REPEATED_HOUR_TEXT);
+}
+
+void expr_compare_instants(struct expr *e, uint32_t rows)
+{
+    for (uint32_t i = 1; i < e->count; i++) {
+        const struct expr *a = e->args[0], *b = e->args[i];
+
+        if (e->program->err != 0 || !(a->has_instant || b->has_instant) || a->family != b->family ||
+            (b->is_constant && !repeats(b, 0)))
+            continue;
+        for (uint32_t row = 0; row < rows && !expr_is_stopped(e->program); row++)
+            if (repeats(a, row) && repeats(b, row))
+                compare_instants(e, a, b, row);
+    }
+}
+
+/* For unix_timestamp and convert_tz, which compute a row again if they find its instant. Otherwise
+ * convert_tz would also take text with a UTC offset for a time in its first zone. */
 static void instant_batch(struct expr *e, uint32_t rows)
 {
     const struct conversion *c = e->data; /* NULL for unix_timestamp */
-    const struct time_zone *zone = e->program->env.zone;
 
     expr_map(e, rows, e->function->row, e->values, e->count);
     if (e->count == 0 || e->program->err != 0)
         return;
-    const struct expr *cast = e->args[0];
-    if (cast->type.kind != TYPE_DATETIME || cast->count != 1 || cast->function->names != NULL ||
-        cast->args[0]->family != CLASS_TEXT)
-        return;
-    for (uint32_t row = 0; row < rows; row++) {
-        const struct slice text = vector_bytes(cast->args[0]->column, row);
+    const struct expr *time = e->args[0];
+    const bool is_local = c == NULL || is_program_zone(e, &c->zones[0]);
+    for (uint32_t row = 0; row < rows && (time->function != NULL || time->has_instant); row++) {
         struct expr_value v = {.i = 0};
-        union type_value utc;
+        int64_t us;
 
-        expr_load(cast, row, &v);
-        if (expr_state_at(&e->result, row) != EXPR_VALUE)
+        if (expr_state_at(&e->result, row) != EXPR_VALUE ||
+            !(is_local ? repeats(time, row) && find_instant(time, row, &us)
+                       : written_instant(time, row, &us)))
             continue;
-        const int64_t second = us_of(&v) / US_PER_SECOND;
-        if (c == NULL && time_zone_offset(zone, second - SECONDS_PER_DAY) ==
-                             time_zone_offset(zone, second + SECONDS_PER_DAY))
-            continue;
-        if (!has_offset(text) ||
-            type_parse(cast->type, (const char *)text.data, text.len, NULL, &utc) != TYPE_PARSED)
-            continue;
-        const int64_t us = civil_to_us(utc.i64);
         v.i = calendar_floor_div(us, (int64_t)decimal_power(DATETIME_SCALE_MAX - e->type.scale));
         expr_store(e, row, c != NULL ? return_local(&c->zones[1], us, &v) : EXPR_VALUE, &v);
     }

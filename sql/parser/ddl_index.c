@@ -41,14 +41,15 @@ static bool continues_prefix(const struct sql_lexer *lexer, unsigned n)
 }
 
 /* Copies the text up to the next comma or closing parenthesis. A single word is a column even if it
- * is a keyword of expressions. The length of a prefix and the direction are left out: an index covers
- * whole values, and has no order. */
+ * is a keyword of expressions. The direction is left out, because an index has no order. A prefix
+ * s(9) becomes __prefix(s, 9), for rename_terms. */
 static void copy_term(struct sql_lexer *lexer, struct buf *terms)
 {
     const struct sql_token first = lexer->token;
     bool is_prefix = first.kind == SQL_WORD || first.kind == SQL_QUOTED_NAME;
     unsigned count = 0;
     int len = 0;
+    unsigned long prefix = 0;
 
     for (int depth = 0; lexer->err == 0 && lexer->token.kind != SQL_END; sql_lexer_step(lexer)) {
         if (depth == 0 && (sql_lexer_is(lexer, ",") || sql_lexer_is(lexer, ")")))
@@ -57,7 +58,8 @@ static void copy_term(struct sql_lexer *lexer, struct buf *terms)
             (sql_lexer_take(lexer, "ASC") || sql_lexer_take(lexer, "DESC")))
             break;
         is_prefix &= count == 0 || continues_prefix(lexer, count);
-        count++;
+        if (count++ == 2 && is_prefix)
+            prefix = strtoul(lexer->token.text, NULL, 10);
         depth += (int)sql_lexer_is(lexer, "(") - (int)sql_lexer_is(lexer, ")");
         len = (int)(lexer->token.at + lexer->token.raw_len - first.at);
     }
@@ -66,7 +68,11 @@ static void copy_term(struct sql_lexer *lexer, struct buf *terms)
     if (is_prefix && count == 4)
         len = (int)first.raw_len;
     const char *quote = first.kind == SQL_WORD && len == (int)first.raw_len ? "`" : "";
-    buf_printf(terms, "%s%s%.*s%s", terms->len > 0 ? ", " : "", quote, len, first.at, quote);
+    buf_append_str(terms, terms->len > 0 ? ", " : "");
+    if (is_prefix && count == 4)
+        buf_printf(terms, "__prefix(%s%.*s%s, %lu)", quote, len, first.at, quote, prefix);
+    else
+        buf_printf(terms, "%s%.*s%s", quote, len, first.at, quote);
 }
 
 /* Closes `terms`. */
@@ -210,6 +216,7 @@ int ddl_index_parse_bloom_columns(struct sql_lexer *lexer, struct statement *stm
 struct renaming {
     const struct schema *schema;
     const int16_t *places; /* for id_to_name; see schema_locate_ids */
+    bool is_unique;
     char id[sizeof "4294967295"];
     int err;
     struct tg_errmsg *msg;
@@ -243,7 +250,15 @@ static int rename_terms(const char *terms, sql_renamer *renamer, struct renaming
 
     for (size_t used; (r->err = sql_parse_expression(terms, &used, &tree, r->msg)) == 0;
          terms += used + 1) {
-        sql_print(tree.root, renamer, r, out);
+        const bool is_prefix = tree.root->count == 2 && strcmp(tree.root->text, "__prefix") == 0;
+        const struct sql_node *term = is_prefix ? tree.root->args[0] : tree.root;
+
+        /* An index covers whole values, but the key does not make its own prefix unique. */
+        if (is_prefix && r->is_unique &&
+            (uint32_t)schema_find(r->schema, term->text, term->len) < r->schema->key_count)
+            buf_printf(out, "left(`%s`, %s)", renamer(r, term->text), tree.root->args[1]->text);
+        else
+            sql_print(term, renamer, r, out);
         sql_tree_close(&tree);
         if (r->err != 0 || terms[used] == '\0')
             break;
@@ -286,7 +301,7 @@ static int resolve(struct index_def *index, struct statement *stmt, uint64_t *pa
 {
     struct schema_program program = {0};
     struct buf terms = BUF_INIT;
-    struct renaming renaming = {.schema = &stmt->schema, .msg = msg};
+    struct renaming renaming = {.schema = &stmt->schema, .is_unique = index->is_unique, .msg = msg};
     int err = rename_terms(index->terms, name_to_id, &renaming, &terms);
 
     free(index->terms);

@@ -65,8 +65,9 @@ static const struct schema_column *column_of(const struct statement *stmt, uint3
     return &stmt->schema.columns[stmt->partitions.columns[i]];
 }
 
-/* Appends a literal to the key, and stores it in *value unless that is NULL. */
-static void parse_literal(struct sql_lexer *lexer, const struct schema_column *column,
+/* Appends a literal to the key, and stores it in *value unless that is NULL. Returns whether
+ * a column that is_normalized gave it another spelling. */
+static bool parse_literal(struct sql_lexer *lexer, const struct schema_column *column,
                           struct buf *key, union type_value *value)
 {
     struct buf text = BUF_INIT;
@@ -78,6 +79,9 @@ static void parse_literal(struct sql_lexer *lexer, const struct schema_column *c
     else
         sql_lexer_fail(lexer, "a partition value");
     declared_value_normalize(column, &text);
+    const bool is_respelled =
+        lexer->err == 0 && column->is_normalized &&
+        !slice_equal(buf_slice(&text), slice_of(lexer->token.text, lexer->token.len));
     check_memory(lexer, buf_cstr(&text) != NULL);
     if (lexer->err == 0 && !partition_key_parse(column->type, buf_slice(&text), key))
         sql_lexer_fail_at(lexer, TG_INVALID,
@@ -87,10 +91,11 @@ static void parse_literal(struct sql_lexer *lexer, const struct schema_column *c
         type_parse(column->type, (const char *)text.data, text.len, NULL, value);
     sql_lexer_step(lexer);
     buf_close(&text);
+    return is_respelled;
 }
 
 /* Columns at their minimum are left off the end. As in Doris, NULL then counts as that minimum. */
-static void parse_bound(struct sql_lexer *lexer, const struct statement *stmt, struct buf *key)
+static void parse_bound(struct sql_lexer *lexer, struct statement *stmt, struct buf *key)
 {
     struct buf min = BUF_INIT;
     size_t significant = 0;
@@ -107,7 +112,7 @@ static void parse_bound(struct sql_lexer *lexer, const struct statement *stmt, s
         if (is_max)
             buf_append_u8(key, PARTITION_KEY_END);
         else
-            parse_literal(lexer, column_of(stmt, i), key, NULL);
+            stmt->respells_partition |= parse_literal(lexer, column_of(stmt, i), key, NULL);
         check_memory(lexer, key->err == 0 && min.err == 0);
         if (lexer->err == 0 && !ended &&
             !slice_equal(slice_of(key->data + start, key->len - start), buf_slice(&min)))
@@ -121,7 +126,7 @@ static void parse_bound(struct sql_lexer *lexer, const struct statement *stmt, s
 }
 
 /* LESS THAN bound | [bound, bound) */
-static void parse_range(struct sql_lexer *lexer, const struct statement *stmt,
+static void parse_range(struct sql_lexer *lexer, struct statement *stmt,
                         struct partition *partition)
 {
     struct partition_range range = {0};
@@ -147,7 +152,7 @@ static void parse_range(struct sql_lexer *lexer, const struct statement *stmt,
     record_close(partition_range_record, &range);
 }
 
-static void parse_list_value(struct sql_lexer *lexer, const struct statement *stmt,
+static void parse_list_value(struct sql_lexer *lexer, struct statement *stmt,
                              struct partition *partition)
 {
     struct buf key = BUF_INIT;
@@ -159,7 +164,7 @@ static void parse_list_value(struct sql_lexer *lexer, const struct statement *st
         if (sql_lexer_take(lexer, "NULL"))
             partition_key_add_null(&key);
         else
-            parse_literal(lexer, column_of(stmt, i), &key, NULL);
+            stmt->respells_partition |= parse_literal(lexer, column_of(stmt, i), &key, NULL);
     }
     if (is_tuple)
         sql_lexer_expect(lexer, ")");

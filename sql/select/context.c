@@ -109,7 +109,7 @@ struct expr_program *sql_program_open(struct sql_context *ctx)
 {
     struct expr_program *program = expr_program_open(&ctx->env);
 
-    expr_program_refuse_nested_order(program);
+    expr_program_refuse_ambiguous_comparisons(program);
     expr_program_watch(program, ctx->stop);
     expr_program_share_pattern_cost(program, &ctx->pattern_cost);
     return program;
@@ -137,6 +137,16 @@ void *sql_alloc(struct sql_context *ctx, size_t count, size_t size)
 bool sql_charge(struct sql_context *ctx, struct memory_charge *charged, size_t bytes)
 {
     return memory_charge_set(charged, bytes) ? ctx->err == 0 : sql_check(ctx, TG_NOMEM);
+}
+
+bool sql_check_instants(struct sql_context *ctx, const struct vector *values, uint32_t rows)
+{
+    if (ctx->has_second_pass && values->type.kind == TYPE_DATETIME)
+        for (uint32_t row = 0; row < rows && ctx->err == 0; row++)
+            if (!vector_is_null(values, row) &&
+                expr_time_repeats(&ctx->zone, *(const int64_t *)vector_fixed(values, row)))
+                sql_fail(ctx, TG_INVALID, "%s", EXPR_REPEATED_HOUR_TEXT);
+    return ctx->err == 0;
 }
 
 bool sql_json_key(struct sql_context *ctx, struct slice document, struct buf *key)

@@ -27,6 +27,7 @@ struct sql_context {
     struct time_zone zone;
     bool is_dry_run;       /* no SELECT outputs a row, so every scan that could run does */
     bool refuses_losses;   /* a projection fails instead of making NULL of a value it cannot read */
+    bool has_second_pass;  /* see struct expr_env */
     uint64_t joined_pairs; /* of rows that its joins have compared */
     uint64_t pattern_cost; /* of all its programs */
     int err;
@@ -60,6 +61,9 @@ bool sql_check_program(struct sql_context *ctx, const struct expr_program *progr
 void *sql_alloc(struct sql_context *ctx, size_t count, size_t size);
 /* Charges memory other than that of vectors and bufs. The owner must finally charge 0. */
 bool sql_charge(struct sql_context *ctx, struct memory_charge *charged, size_t bytes);
+/* Call it for values whose order or equality decides a result. Fails if one may be a TIMESTAMP whose
+ * local time does not tell its instant. */
+bool sql_check_instants(struct sql_context *ctx, const struct vector *values, uint32_t rows);
 /* Replaces `key` by that of a JSON value; see json_key.h. */
 bool sql_json_key(struct sql_context *ctx, struct slice document, struct buf *key);
 /* Appends the value of an expression without columns to a STRING vector. */

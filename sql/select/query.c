@@ -10,7 +10,6 @@
 
 #include "common/catalog/declared_type.h"
 #include "common/types/type_widen.h"
-#include "sql/expr/json_key.h"
 #include "sql/expr/sql_parse.h"
 #include "sql/select/join.h"
 #include "sql/select/pushdown.h"
@@ -201,7 +200,7 @@ static void find_filtered(struct sql_context *ctx, struct input *input,
         const uint8_t kind = plan->columns[i].type.kind;
         const bool is_merged =
             (plan->is_grouped || select->distinct) &&
-            (kind == TYPE_FLOAT || kind == TYPE_DOUBLE || json_key_applies(plan->columns[i].type));
+            (kind == TYPE_FLOAT || kind == TYPE_DOUBLE || type_is_document(plan->columns[i].type));
 
         input->filtered[i] = has_limit || is_merged ? -1 : plan->items[i].column;
     }

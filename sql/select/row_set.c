@@ -8,7 +8,6 @@
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_binary.h"
-#include "sql/expr/json_key.h"
 
 struct row_set_slot {
     uint32_t hash;
@@ -109,7 +108,7 @@ static bool add_by_value(struct sql_context *ctx, struct row_set *set, const str
     uint32_t found[SQL_BATCH_ROWS];
 
     for (uint32_t c = 0; c < set->keys.column_count; c++) {
-        const bool is_json = json_key_applies(columns[c].type);
+        const bool is_json = type_is_document(columns[c].type);
 
         if (!row_buffer_add_column(ctx, &values, is_json ? TYPE_BLOB : columns[c].type))
             break;
@@ -141,7 +140,7 @@ bool row_set_add(struct sql_context *ctx, struct row_set *set, const struct vect
 
     TG_CHECK(rows <= SQL_BATCH_ROWS);
     for (uint32_t c = 0; c < keys->column_count; c++)
-        if (json_key_applies(keys->columns[c].type))
+        if (type_is_document(keys->columns[c].type)) /* the entries of a MAP have no order either */
             return add_by_value(ctx, set, columns, rows, numbers);
     reserve(ctx, set, keys->rows + rows);
     const struct vector **pointers = sql_alloc(ctx, keys->column_count, sizeof(struct vector *));
@@ -149,6 +148,7 @@ bool row_set_add(struct sql_context *ctx, struct row_set *set, const struct vect
         return false;
     for (uint32_t c = 0; c < keys->column_count; c++) {
         normalize(&columns[c], rows);
+        sql_check_instants(ctx, &columns[c], rows);
         pointers[c] = &columns[c];
     }
     row_key_hash(pointers, keys->column_count, 0, rows, hashes);

@@ -30,6 +30,10 @@ static bool output_rows(struct run *r, const struct row_buffer *rows)
     r->to_output -= count;
     if (count == 0)
         return true;
+    for (uint32_t i = 0; i < r->plan.sorter.key_count; i++)
+        if (!sql_check_instants(r->ctx, &rows->columns[r->plan.sorter.keys[i].column],
+                                skipped + count))
+            return false;
     if (skipped > 0) {
         row_buffer_add_columns(r->ctx, &r->after_offset, rows->columns, r->plan.column_count);
         if (!row_buffer_set(r->ctx, &r->after_offset, rows->columns, skipped, count))
@@ -157,6 +161,8 @@ static void finish_groups(struct run *r)
             for (uint32_t group = begin; group < begin + count && ctx->err == 0; group++)
                 aggregate_result(ctx, &plan->aggregates[i], group,
                                  &rows.columns[keys->column_count + i]);
+        for (uint32_t i = keys->column_count; i < rows.column_count; i++)
+            sql_check_instants(ctx, &rows.columns[i], count);
         more = ctx->err == 0 && add_results(r, rows.columns, 0, count);
     }
     row_buffer_close(&rows);

@@ -194,12 +194,14 @@ static bool add_aggregate(struct binder *b, const struct sql_node *call)
     const enum aggregate_kind kind = aggregate_kind_of(call);
     const bool selects_value = kind == AGGREGATE_MIN || kind == AGGREGATE_MAX;
     const struct schema_column *time = NULL, *uuid = NULL;
-    uint8_t zones = 0;
+    uint8_t zones = 0, more_digits = 0;
     for (uint32_t i = 0; i < call->count; i++) {
         struct expr *e =
             bind_item((struct scope){b, &plan->arguments, "another aggregate", NO_ALIASES},
                       item_of(b, call->args[i]));
 
+        if (i == 0 && kind != AGGREGATE_COUNT && kind != AGGREGATE_GROUP_CONCAT)
+            e = expr_extend_quotient(plan->arguments.program, e, &more_digits);
         zones |= selects_value ? expr_zones(e) : 0;
         if (selects_value && declared_type_is_uuid(expr_declared(e)))
             uuid = expr_declared(e);
@@ -224,6 +226,7 @@ static bool add_aggregate(struct binder *b, const struct sql_node *call)
     aggregate_open(b->ctx, &list[plan->aggregate_count], call,
                    call->count > 0 ? &plan->arguments.out.columns[first] : NULL);
     list[plan->aggregate_count].zones = zones;
+    list[plan->aggregate_count].more_digits = more_digits;
     list[plan->aggregate_count].uuid = uuid;
     list[plan->aggregate_count++].time = time;
     return b->ctx->err == 0;
@@ -247,6 +250,7 @@ static struct expr *bind_aggregate(const struct scope *s, const struct sql_node 
     const struct aggregate *a = &plan->aggregates[i];
     struct expr *e =
         projection_input(b->ctx, s->projection, b->select->group_by.count + i, a->result, NULL);
+    e = expr_shorten_quotient(s->projection->program, e, a->more_digits);
     expr_add_zones(expr_declare(e, a->uuid), a->zones);
     return a->time != NULL ? expr_time_of_key(s->projection->program, e, a->time) : e;
 }

@@ -67,6 +67,8 @@ static bool on_rows(void *data, const struct vector *columns, uint32_t rows)
     struct result *r = data;
     char text[TYPE_TEXT_MAX];
 
+    if (!r->is_exists)
+        sql_check_instants(r->ctx, columns, rows);
     for (uint32_t i = 0; i < rows; i++) {
         struct sql_node *value;
 

@@ -3,6 +3,7 @@
 
 import functools
 import itertools
+import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
@@ -88,8 +89,10 @@ def tables(c):
     return [name for (name,) in c.sql("SHOW TABLES", "d")["data"]]
 
 
-def definitions(c, database):
-    return [c.sql(f"SHOW CREATE TABLE {name}", database)["data"] for name in tables(c)]
+def definitions(c, database, dumped):
+    texts = [c.sql(f"SHOW CREATE TABLE {name}", database)["data"][0][1] for name in tables(c)]
+    # The copy of a dumped table starts at the original's next value.
+    return [re.sub(r"(?<=AUTO_INCREMENT)\(\d+\)", "", text) if dumped else text for text in texts]
 
 
 def add_mysql_tables(db):
@@ -191,7 +194,7 @@ def test_definitions_round_trip(c, db):
         query(db, f"USE copy{dialect}")
         for name in tables(c):
             query(db, query(db, f"SHOW CREATE TABLE d.{name}")[0][1])
-        assert definitions(c, f"copy{dialect}") == definitions(c, "d")
+        assert definitions(c, f"copy{dialect}", dialect) == definitions(c, "d", dialect)
 
     # This name would end a comment, so that the rest of it would run as SQL.
     query(db, "CREATE TABLE marked (k INT, `*/ x` INT) DISTRIBUTED BY RANDOM BUCKETS 1")
@@ -289,22 +292,41 @@ def tool(program, node, *args, script=None):
 
 
 @pytest.mark.slow
+def test_a_dump_keeps_bits_and_the_next_id(c, db, mariadb):
+    node = c.coordinators[0]
+    query(db, "CREATE DATABASE ids")
+    query(db, "USE ids")
+    query(db, "CREATE TABLE t (k INT AUTO_INCREMENT KEY, b BIT(8) DEFAULT 7, w BIT(64))")
+    query(db, f"INSERT INTO t (b, w) VALUES (49, {2**64 - 1}), (0, 92), (1, 1)")
+    query(db, "DELETE FROM t WHERE b = 1")
+    query(db, "CREATE TABLE exhausted (k TINYINT AUTO_INCREMENT KEY)")
+    query(db, "INSERT INTO exhausted VALUES (127)")
+    dump = tool("mariadb-dump", node, "--databases", "ids")
+    for target in node, mariadb:
+        tool("mariadb", target, script=dump)
+        with connect(target, database="ids", autocommit=True) as one:
+            query(one, "INSERT INTO t (w) VALUES (0)")
+            rows = query(one, "SELECT k > 3, b + 0, w + 0 FROM t ORDER BY k")
+            assert [tuple(map(int, r)) for r in rows] == [(0, 49, 2**64 - 1), (0, 0, 92), (1, 7, 0)]
+    query(db, "DROP DATABASE ids FORCE")
+
+
+@pytest.mark.slow
 def test_dump(c, db, mariadb):
     def contents(node):
         with connect(node, database="d", conv={}) as one:
-            query(one, "SET sql_quote_show_create = 1")  # as in a dump, a BIT is then an integer
             return [sorted(query(one, f"SELECT * FROM {name}"), key=repr) for name in tables(c)]
 
     node = c.coordinators[0]
     add_mysql_tables(db)
     for name, rows in ROWS.items():
         query(db, f"INSERT INTO {name} VALUES {rows}")
-    expected = definitions(c, "d"), contents(node)
+    expected = definitions(c, "d", dumped=True), contents(node)
     for options in [], ["--single-transaction", "--routines", "--events", "--hex-blob"]:
         dump = tool("mariadb-dump", node, *options, "--databases", "d")
         query(db, "DROP DATABASE d FORCE")
         tool("mariadb", node, script=dump)
-        assert (definitions(c, "d"), contents(node)) == expected
+        assert (definitions(c, "d", dumped=True), contents(node)) == expected
         tool("mariadb", mariadb, script=dump)
         assert contents(mariadb) == expected[1]
 

@@ -335,7 +335,62 @@ def test_definitions_before_feature_level_3(cluster):
             ALTER TABLE t ADD s CHAR(2) UNIQUE, MODIFY n BIGINT DEFAULT 2;
             CREATE UNIQUE INDEX i ON t (s)""",
         )
-        refuse(db, "feature level 3", "ALTER TABLE t MODIFY n BIGINT")
+        refuse(
+            db,
+            "feature level 3",
+            f"""ALTER TABLE t MODIFY n BIGINT;
+            CREATE TABLE v (k INT) PROPERTIES ('dialect' = 'mysql');
+            CREATE TABLE v (k UUID) PARTITION BY LIST(k)
+                (PARTITION p VALUES IN ('{UUID.upper()}'))""",
+        )
+        swap = f"""CREATE TABLE v (k UUID, a INT, b INT) UNIQUE KEY(k);
+            ALTER TABLE v ADD at TIMESTAMP AFTER k; INSERT INTO v VALUES ('{UUID}', NULL, 1, 2);
+            UPDATE v SET a = b, b = a; SELECT b FROM v"""
+        assert run(db, swap) == [1]
+
+
+def test_a_unique_prefix_of_the_key_refuses_upserts(c, db):
+    run(
+        db,
+        """CREATE TABLE t (k VARCHAR(9) KEY, UNIQUE (k(2))); CREATE TABLE copied LIKE t;
+        CREATE TABLE u (k VARBINARY(9) KEY, s TEXT, UNIQUE (k, s(2)), KEY (k(2)));
+        REPLACE u (k) VALUES ('a'); CREATE UNIQUE INDEX i ON u (k(3))""",
+    )
+    for table in "t", "copied", "u":
+        refuse(db, "not enforced", f"REPLACE {table} (k) VALUES ('a')")
+
+
+def test_the_passes_of_a_repeated_hour_differ(db):
+    between = "'2026-10-25T01:00:00Z'"
+    run(
+        db,
+        """CREATE TABLE t (k INT KEY, at TIMESTAMP, n BIGINT); INSERT INTO t (k, at) VALUES
+            (1, '2026-10-25 00:30:00'), (2, '2026-10-25 01:30:00'), (3, '2026-10-25 02:00:00');
+        SET time_zone = 'Europe/Berlin'; UPDATE t SET n = unix_timestamp(at)""",
+    )
+    assert run(db, "SELECT n - 1792888200 FROM t ORDER BY k") == [0, 3600, 5400]
+    assert run(db, "SELECT hour(at) FROM t ORDER BY k") == [2, 2, 3]
+    assert run(db, "SELECT k FROM t ORDER BY at DESC LIMIT 1") == [3]
+    for where, expected in {
+        f"at >= {between}": [2, 3],
+        f"{between} > at": [1],
+        "at <=> from_unixtime(1792891800)": [2],
+        "unix_timestamp(at) = n": [1, 2, 3],
+        "hour(convert_tz(at, 'Europe/Berlin', 'UTC')) = 1": [2],
+        "at = '2026-10-25 02:30:00'": [1, 2],
+        "at = (SELECT max(at) FROM t)": [3],
+    }.items():
+        assert run(db, f"SELECT k FROM t WHERE {where} ORDER BY k") == expected, where
+    refuse(
+        db,
+        "zone repeats",
+        f"""SELECT unix_timestamp(at) FROM t; SELECT at >= {between} FROM t WHERE k = 1;
+        SELECT k FROM t ORDER BY at; SELECT min(at) FROM t; SELECT count(DISTINCT at) FROM t;
+        DELETE FROM t WHERE ifnull(at, now()) > {between};
+        DELETE FROM t WHERE at IN ('2026-10-25T01:30:00Z', '2020-01-01');
+        SELECT k FROM t WHERE at = (SELECT at FROM t WHERE k = 2)""",
+    )
+    assert run(db, f"DELETE FROM t WHERE at >= {between}; SELECT k FROM t") == [1]
 
 
 @pytest.mark.parametrize("null", ["NULL", "NOT NULL"])

@@ -323,6 +323,7 @@ WIDE_AND_JSON = """a * b; a * 1; a * b + a; a - b * n; -a * n * n; round(a * b, 
     coalesce(a * b, n); if(n > 0, a * b, b); greatest(a * b, n); nullif(a, b); a * b IS NULL;
     a + 100000000000000000000000000000.000000000000001; a / 7; a * b IN (a, b * a);
     cast(n / 7 AS DECIMAL(20,8)); cast(a * (k / 8) AS DECIMAL(38,21));
+    a * b <=> b * a; a * b <=> a; a * b <=> NULL;
     @s = 'paid'; @s <> 'é'; @s < 'b'; @s <= 'paid'; @s = s; @s <=> s; @s IS NULL; @n = 10; @n > n;
     @n IN (9, 2.5); @n BETWEEN 2 AND 9; NOT @n; @n + 1; cast(@n AS DECIMAL(9,2)); @s <> 1;
     CASE @n WHEN 9 THEN 1 ELSE 0 END; json_unquote(@s) = s"""

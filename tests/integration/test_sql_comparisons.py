@@ -207,3 +207,30 @@ def test_other_spellings_of_a_value_are_equal(c, db):
         assert len(c.scan("t", "&columns=k&where=" + quote(where))) == 1, where
     for where in "y > 24", "m <> '{1: 2, 3: 4}'":
         assert error_of(query, db, f"DELETE FROM t WHERE {where}")
+
+
+def test_a_quotient_is_rounded_once(db):
+    query(db, "CREATE TABLE t (k INT KEY, m DECIMAL(9,2), unit INT, b BIGINT)")
+    insert(db, [(k, 1, 10**9, 1234567890999999999) for k in (1, 2, 3)])
+    for value, expected in {
+        "sum(m / 1000000000)": "3e-9",
+        "(SELECT m / 1000000000 FROM t LIMIT 1)": "1e-9",
+        "sum(m / 3)": "1",
+        "sum(m / 3 + 1)": "4",
+        "avg(m / unit) * 1000": "1e-6",
+        "max(m / unit) * 1000": "1e-6",
+        "m / 3 * 3": "1",
+        "round(m / 3, 8)": "0.33333333",
+        "ceil(m / unit) + sign(m / unit) + (NOT m / unit)": "2",
+        "floor(b / unit)": "1234567890",
+    }.items():
+        assert column(db, f"SELECT {value} FROM t LIMIT 1") == [Decimal(expected)], value
+    assert keys(db, "m / 1000000000 IN (0, 5) OR m / 3 * 3 <> m") == []
+    assert keys(db, "m / 3 = (SELECT max(m / 3) FROM t)") == [1, 2, 3]
+
+
+def test_maps_are_grouped_by_value(db):
+    query(db, "CREATE TABLE t (k INT KEY, m MAP<INT,INT>)")
+    insert(db, [(1, "{1: 2, 3: 4}"), (2, "{3: 4, 1: 2}"), (3, "{1: 4, 3: 2}")])
+    assert column(db, "SELECT count(*) FROM t GROUP BY m ORDER BY 1") == [1, 2]
+    assert column(db, "SELECT count(DISTINCT [m]) FROM t") == [2]

@@ -350,6 +350,29 @@ def upgrade_at_once(c):
     tide.wait_until("the level rises", lambda: c.leader().metric("tidegate_feature_level") == LEVEL)
 
 
+def test_old_tables_get_the_new_checks(release, cluster):
+    c = cluster(1, 1, programs=release)
+    c.sql("CREATE DATABASE d")
+    for table in "inbox", "done":
+        c.sql(f"CREATE TABLE d.{table} (k UUID, a INT, b INT) UNIQUE KEY(k)")
+    c.sql("INSERT INTO d.done VALUES (uuid(), 1, 2)")
+    c.create_table("prepared", "k INT")
+    prepared = c.load_ok("prepared", b"1\n", {"two_phase_commit": "true"})["TxnId"]
+    upgrade_at_once(c)
+
+    assert "precommitted" in c.sql("DROP TABLE d.prepared", fails=True).lower()
+    c.commit(prepared)
+    with connect(c.leader(), database="d") as db:
+        query(db, "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+        assert query(db, "SELECT * FROM inbox") == []
+        query(db, "DELETE FROM done")
+        c.sql("INSERT INTO d.inbox VALUES (uuid(), 3, 4)")
+        with pytest.raises(pymysql.Error, match="1213"):
+            query(db, "COMMIT")
+    c.sql("UPDATE d.done SET a = b, b = a")
+    assert c.sql("SELECT a, b FROM d.done")["data"] == [[2, 1]]
+
+
 def test_backup_and_recycle_bin(release, cluster, s3, tmp_path):
     old, new = cluster(programs=release), cluster()
     old.sql("CREATE USER reader IDENTIFIED BY 'secret'")

@@ -346,9 +346,6 @@ static struct column_type announced_type(const struct mysql_session *s,
         return MYSQL_UNSIGNED_INT;
     if (is_text && column->mysql_form == MYSQL_FORM_INT)
         return (struct column_type){.kind = TYPE_INT};
-    if (is_dump &&
-        column->mysql_form > MYSQL_FORM_BIT) /* its definition for MariaDB is an integer */
-        return (struct column_type){.kind = column->kind, .precision = column->precision};
     return is_dump && (type.kind == TYPE_FLOAT || type.kind == TYPE_DOUBLE)
                ? (struct column_type){.kind = TYPE_VARCHAR, .length = TYPE_TEXT_MAX}
                : type;

@@ -25,7 +25,7 @@ void column_text_type(const struct schema_column *column, enum type_form form, s
         is_json && form == TYPE_AS_RESULT ? "json" : names[is_json ? TYPE_JSON : type.kind][form];
     bool is_quoted = false;
 
-    if (column->mysql_type != NULL && form != TYPE_AS_MARIADB) {
+    if (column->mysql_type != NULL && (form != TYPE_AS_MARIADB || column->bits != 0)) {
         const char *own = column->mysql_type;
 
         buf_append(out, own, form == TYPE_AS_DATA_TYPE ? strcspn(own, "( ") : strlen(own));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Executes SQL statements. Each kind has one row in the table at the end. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
@@ -142,24 +143,36 @@ static int check_booleans(struct op_call *call, struct tg_errmsg *msg)
     return 0;
 }
 
-static void omit_level_3_of_column(struct schema_column *column)
+static void omit_level_3_of_column(struct schema_column *column, const struct column_form *form)
 {
+    if (form->needs_dialect) {
+        free(column->mysql_type);
+        column->mysql_type = NULL;
+    }
     column->is_normalized = column->is_unique = false;
     column->has_zero_default &= column->nullable; /* otherwise it equals having no default */
 }
 
 /* Until the level rises, a definition is stored as 0.2.0 stored it. */
-static void omit_level_3(struct statement *stmt, struct command *command)
+static int omit_level_3(struct op_call *call, struct command *command, struct tg_errmsg *msg)
 {
+    struct statement *stmt = &call->stmt;
+
+    if (stmt->respells_partition) /* its rows would keep their spelling */
+        return state_require_level(op_state(call), 3, "normalizing a partition value", msg);
     if (command->type == COMMAND_CREATE_TABLE) {
+        if (stmt->names_dialect && stmt->schema.dialect != TABLE_DIALECT_IMPLIED)
+            return state_require_level(op_state(call), 3, "the property 'dialect'", msg);
         command->create_table.schema.dialect = TABLE_DIALECT_IMPLIED;
-        for (uint32_t i = 0; i < stmt->schema.column_count; i++)
-            omit_level_3_of_column(&stmt->schema.columns[i]);
+        for (uint32_t i = 0; i < schema_visible_count(&stmt->schema); i++)
+            omit_level_3_of_column(&stmt->schema.columns[schema_declared(&stmt->schema, i)],
+                                   &stmt->forms[i]);
     }
     for (uint32_t i = 0; i < stmt->change.count; i++)
-        omit_level_3_of_column(&stmt->change.list[i].column);
+        omit_level_3_of_column(&stmt->change.list[i].column, &stmt->forms[i]);
     for (uint32_t i = 0; i < stmt->indexes.count; i++)
         stmt->indexes.list[i].is_unique = false;
+    return 0;
 }
 
 /* Returns TG_BUSY if the command has to wait for others that grow the state. */
@@ -170,8 +183,8 @@ static int propose(struct op_call *call, struct command *command, struct tg_errm
                        command->type == COMMAND_PARTITION_ADD || call->stmt.indexes.count > 0;
     int err = check_booleans(call, msg);
 
-    if (op_state(call)->feature_level < 3)
-        omit_level_3(&call->stmt, command);
+    if (err == 0 && op_state(call)->feature_level < 3)
+        err = omit_level_3(call, command, msg);
     if (err == 0 && grows)
         err = op_begin_growth(call, msg);
     if (err == 0)

@@ -364,7 +364,10 @@ static void print_mariadb_column(const struct schema_column *column, struct buf 
         canonical[type_print(column->type, &value, canonical)] = '\0';
         text = canonical;
     }
-    print_default(column, text, true, out);
+    if (text != NULL && column->bits != 0) /* a string would be taken for bytes */
+        buf_printf(out, " DEFAULT %s", text);
+    else
+        print_default(column, text, true, out);
     if (column->default_kind == DEFAULT_NOW)
         buf_printf(out, " DEFAULT %s", ddl_now_default_text(column));
     if (column->default_kind == DEFAULT_AUTO_INCREMENT)
@@ -434,6 +437,11 @@ static void print_dump(const struct table *table, struct buf *out)
 
     print_table(table, false, &own);
     print_mariadb_table(table, &mariadb);
+    const uint64_t next = MIN(auto_increment_next(table), INT64_MAX);
+    if (next > 1) { /* the row with the last value may have been deleted */
+        buf_printf(&own, " AUTO_INCREMENT=%" PRIu64, next);
+        buf_printf(&mariadb, " AUTO_INCREMENT=%" PRIu64, next);
+    }
     if (own.err != 0 || mariadb.err != 0) {
         out->err = TG_NOMEM;
     } else if (!print_comment("!50799", &own, out) || !print_comment("M!100202", &mariadb, out)) {

@@ -362,7 +362,7 @@ static int bind_condition(struct tablet_scan *s, struct store *store, const stru
 {
     const struct read_condition *condition = &s->request.condition;
     const struct schema *schema = &s->request.schema;
-    const struct expr_env env = {&s->zone, condition->now_us, NULL};
+    const struct expr_env env = {.zone = &s->zone, .now_us = condition->now_us};
 
     if (condition->time_zone[0] != '\0' && time_zone_open(condition->time_zone, &s->zone) != 0)
         return tg_fail(msg, TG_IO, "could not read time zone '%s'; install tzdata",
