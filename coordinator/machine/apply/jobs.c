@@ -388,8 +388,8 @@ static bool has_lost_name(const struct state *state, const struct job *job,
 void jobs_lose_name(struct state *state, const struct name_change *old)
 {
     static const char *const advice[] = {
-        [ROUTINE_LOAD] = "stop the job and create it again, or ALTER and resume it to load the "
-                         "renamed one",
+        [ROUTINE_LOAD] =
+            "stop the job and create it again, or ALTER and resume it to load the renamed one",
         [BROKER_LOAD] = "submit the job again",
         [EXPORT_JOB] = "stop the job and create it again, or resume it to export the renamed one"};
 
