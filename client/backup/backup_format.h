@@ -34,9 +34,8 @@ int backup_put_manifest(struct storage *storage, const struct json_value *snapsh
 struct backup_manifest {
     struct json_doc *doc;
     const struct json_value *snapshot, *files;
-    const struct json_value
-        *missing;   /* elements have "database", "table" and "error"; may be NULL */
-    uint64_t bytes; /* of all files */
+    const struct json_value *missing; /* NULL, or objects with "database", "table" and "error" */
+    uint64_t bytes;                   /* of all files */
 };
 
 /* Errors: TG_CORRUPT, TG_UNSUPPORTED and the storage's. Close manifest->doc even on failure. */

@@ -21,10 +21,8 @@
 #include "participant/sql/sql_txn.h"
 #include "sql/select/row_buffer.h"
 
-enum {
-    SMALL_WRITE_BYTES =
-        1024 * 1024 /* a smaller write takes a slot for loads only once it is complete */
-};
+/* A smaller write takes a slot for loads only once it is complete. */
+enum { SMALL_WRITE_BYTES = 1024 * 1024 };
 
 struct row_sink {
     struct sql_work *work;

@@ -233,6 +233,72 @@ static uint8_t value_of(struct work *w, const struct expr *e, struct number *n)
                                                                               : state;
 }
 
+/* ---- Fractions ----
+ *
+ * Most arithmetic on quotients, such as a / b * 100, fits a fraction of two 128-bit integers, which
+ * is far cheaper. These functions return false for any other row, and for NULL and faults. */
+
+struct fraction {
+    __int128 numerator, denominator;
+};
+
+static bool fraction_of(struct work *w, const struct expr *e, struct fraction *f);
+
+static bool compute_fraction(struct work *w, const struct expr *e, struct fraction *a)
+{
+    const enum expr_wide kind = e->function->wide;
+    const int64_t op = e->function->variant;
+    struct fraction b;
+
+    if (kind == WIDE_CAST || kind == WIDE_SAME)
+        return fraction_of(w, e->args[0], a);
+    if (kind != WIDE_ARITHMETIC || op == '%' || !fraction_of(w, e->args[0], a) ||
+        !fraction_of(w, e->args[1], &b))
+        return false;
+    if (op == '/')
+        b = (struct fraction){b.denominator, b.numerator};
+    const bool fits =
+        op == '*' || op == '/'
+            ? decimal_multiply(a->numerator, b.numerator, &a->numerator)
+            : decimal_multiply(a->numerator, b.denominator, &a->numerator) &&
+                  decimal_multiply(b.numerator, a->denominator, &b.numerator) &&
+                  !(op == '+' ? __builtin_add_overflow(a->numerator, b.numerator, &a->numerator)
+                              : __builtin_sub_overflow(a->numerator, b.numerator, &a->numerator));
+    return fits && b.denominator != 0 &&
+           decimal_multiply(a->denominator, b.denominator, &a->denominator);
+}
+
+static bool fraction_of(struct work *w, const struct expr *e, struct fraction *f)
+{
+    if (++w->steps > STEPS_MAX)
+        return false;
+    if (e->has_quotient || e->family == CLASS_REAL)
+        return compute_fraction(w, e, f);
+    const struct expr_value value = expr_at(e, w->row);
+
+    *f = (struct fraction){value.i, decimal_power(e->type.scale)};
+    return value.state == EXPR_VALUE;
+}
+
+/* For a DECIMAL node that divides again. */
+static bool store_fraction(struct expr *e, uint32_t row)
+{
+    struct expr_value out = {.i = 0};
+    struct fraction f;
+    __int128 product;
+
+    if (!compute_fraction(&(struct work){.row = row}, e, &f) ||
+        !decimal_shift(f.numerator, e->type.scale, &f.numerator) ||
+        !decimal_multiply_divide(f.numerator, 1, f.denominator, &out.i) ||
+        !decimal_multiply(out.i, f.denominator, &product))
+        return false;
+    const bool is_loss = product != f.numerator && !e->refines;
+
+    e->result.nulls[row] = EXPR_VALUE;
+    expr_store(e, row, is_loss ? expr_state_of_call(e, row, EXPR_ROUNDED) : EXPR_VALUE, &out);
+    return true;
+}
+
 /* ---- Results ---- */
 
 /* Whether the first argument has the wanted order with any other. */
@@ -307,6 +373,8 @@ void expr_store_wide(struct expr *e, uint32_t row)
                      .row = row,
                      .divides_again = e->function->divides_again ||
                                       (e->refines && !(e->result.nulls[row] & EXPR_FAULTS))};
+    if (w.divides_again && e->type.kind == TYPE_DECIMAL && store_fraction(e, row))
+        return;
     BN_CTX_start(w.numbers);
     struct number n = new_number(&w);
     uint8_t state = compute(&w, e, &n);

@@ -4,6 +4,7 @@
 import decimal
 import random
 from decimal import Decimal
+from fractions import Fraction
 from urllib.parse import quote
 
 import pymysql
@@ -227,6 +228,27 @@ def test_a_quotient_is_rounded_once(db):
         assert column(db, f"SELECT {value} FROM t LIMIT 1") == [Decimal(expected)], value
     assert keys(db, "m / 1000000000 IN (0, 5) OR m / 3 * 3 <> m") == []
     assert keys(db, "m / 3 = (SELECT max(m / 3) FROM t)") == [1, 2, 3]
+
+
+def test_quotients_equal_exact_fractions(db):
+    """The sizes are on both sides of what 128-bit fractions hold."""
+    query(db, "CREATE TABLE t (k INT KEY, a DECIMAL(20,2), b DECIMAL(20,4))")
+    rng = random.Random(1)
+
+    def draw(scale):
+        return Decimal(rng.choice([-1, 1]) * rng.randint(1, 10 ** rng.randint(0, 19))).scaleb(
+            -scale
+        )
+
+    rows = [(k, draw(2), draw(4)) for k in range(300)]
+    insert(db, [*rows, (300, 1, 0), (301, None, 1)])
+    for form in "a / b", "a / b * 100", "a / b - b / a", "(a + b) / (b / 8) + a / 3":
+        found = column(db, f"SELECT CAST({form} AS DECIMAL(38,6)) FROM t ORDER BY k")
+        assert found[300:] == [None, None]
+        for (_, a, b), value in zip(rows, found):
+            exact = eval(form, {"a": Fraction(a), "b": Fraction(b)}) * 10**6
+            rounded = int(exact + Fraction(1 if exact > 0 else -1, 2))
+            assert Fraction(value) * 10**6 == rounded, (form, a, b)
 
 
 def test_maps_are_grouped_by_value(db):

@@ -292,7 +292,6 @@ enum {
 struct column_type mysql_type_of(const struct sql_column *column)
 {
     static const uint8_t KINDS[] = {[MYSQL_FORM_UNSIGNED_BIGINT] = KIND_UNSIGNED_BIGINT,
-
                                     [MYSQL_FORM_TIMESTAMP] = KIND_TIMESTAMP,
                                     [MYSQL_FORM_ENUM] = KIND_ENUM,
                                     [MYSQL_FORM_SET] = KIND_SET};
