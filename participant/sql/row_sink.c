@@ -315,6 +315,9 @@ static const struct vector *with_constants(struct row_sink *s, const struct vect
 
 bool row_sink_push(struct row_sink *s, const struct vector *columns, uint32_t rows)
 {
+    /* A transaction does not know the keys of a larger write, and so refuses more reads after it. */
+    const size_t small_bytes = s->work->txn != NULL ? SMALL_WRITE_BYTES : KNOB(SMALL_WRITE_BYTES);
+
     if (s->constants.column_count > 0 && s->ctx->err == 0)
         columns = with_constants(s, columns, rows);
     if (rows > 0 && !s->has_rows)
@@ -322,7 +325,7 @@ bool row_sink_push(struct row_sink *s, const struct vector *columns, uint32_t ro
     for (uint32_t row = 0; row < rows && s->ctx->err == 0;) {
         row += result_writer_rows(&s->writer, columns, row, rows, NULL, &s->csv);
         if (sql_check(s->ctx, s->csv.err) &&
-            s->csv.len >= (s->has_started ? BODY_CHUNK_BYTES : KNOB(SMALL_WRITE_BYTES)))
+            s->csv.len >= (s->has_started ? BODY_CHUNK_BYTES : small_bytes))
             send_rows(s, false);
     }
     return s->ctx->err == 0;

@@ -336,7 +336,7 @@ def test_clean_while_the_coordinator_is_full(cluster):
 
 
 def purge(c, table):
-    c.sql(f"DROP TABLE {table}", "d")
+    c.sql(f"DROP TABLE {table} FORCE", "d")
     c.sql(f"PURGE TABLE {table}", "d")
 
 
