@@ -301,7 +301,8 @@ class History(Model):
         self.broker.produce("t", [f"{p}\t{k}\t{n}"])
         yield
         self.offset += 1
-        self.publish([{"_op": "insert", "p": p, "k": k, "n": n, "a": None}])
+        defaults = dict.fromkeys(self.versions[-1].columns[4:], INITIAL) | {"a": None}
+        self.publish([{"_op": "insert", "p": p, "k": k, "n": n} | defaults])
 
     def check_export(self):
         lake = self.export.wait()
