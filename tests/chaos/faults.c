@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Preloaded into a node to offset or stop its clocks, fail its syncs or throttle its writes. */
+/* Preloaded into a node to offset or stop its clocks, and to make its disk slow, hang or fail. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/aio_abi.h>
+#include <stdarg.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -16,8 +18,9 @@
 #include <unistd.h>
 
 enum {
-    SLICE_MS = 20,
-    SYNC_BYTES = 4096, /* a sync takes as long as writing this much */
+    SLICE_NS = 20000000,  /* a sleeping thread notices within this time that a fault has ended */
+    CREDIT_NS = 10000000, /* lets the next writes make up for a sleep that took too long */
+    SYNC_BYTES = 4096,    /* a sync takes as long as writing this much */
 };
 
 /* Shared memory; FaultPage in tests/lib/faults.py has the same layout. */
@@ -30,7 +33,12 @@ struct faults {
     int64_t slowed;       /* number of delayed writes */
     int64_t stopped_ns;   /* if not 0, the monotonic time at which the clocks stop */
     int64_t skipped_ns;   /* added to the monotonic clock */
+    int64_t busy_ns;      /* the real monotonic time at which the writes so far are done */
+    int64_t sync_ns;      /* added to each sync */
+    int64_t hung;         /* if not 0, no sync returns */
 };
+
+#define FAULT(field) (faults != NULL ? __atomic_load_n(&faults->field, __ATOMIC_RELAXED) : 0)
 
 static struct faults *faults;
 static int (*real_clock_gettime)(clockid_t, struct timespec *);
@@ -51,11 +59,6 @@ __attribute__((constructor)) static void open_page(void)
         faults = page;
 }
 
-static int64_t clock_offset(void)
-{
-    return faults != NULL ? __atomic_load_n(&faults->clock_ns, __ATOMIC_RELAXED) : 0;
-}
-
 static int real_clock(clockid_t id, struct timespec *time)
 {
     return real_clock_gettime != NULL ? real_clock_gettime(id, time)
@@ -70,14 +73,14 @@ static int64_t nanoseconds(const struct timespec *time)
 static int faulty_clock(clockid_t id, struct timespec *time)
 {
     int result = real_clock(id, time);
-    int64_t stopped = faults != NULL ? __atomic_load_n(&faults->stopped_ns, __ATOMIC_RELAXED) : 0;
+    int64_t stopped = FAULT(stopped_ns);
     struct timespec now;
 
     if (result != 0)
         return result;
     int64_t ns = nanoseconds(time);
     if (id == CLOCK_REALTIME || id == CLOCK_REALTIME_COARSE) {
-        ns += clock_offset();
+        ns += FAULT(clock_ns);
         if (stopped != 0 && real_clock(CLOCK_MONOTONIC, &now) == 0 && nanoseconds(&now) > stopped)
             ns -= nanoseconds(&now) - stopped;
     } else if ((id == CLOCK_MONOTONIC || id == CLOCK_MONOTONIC_COARSE) && stopped != 0 &&
@@ -118,20 +121,56 @@ time_t time(time_t *out)
     return now.tv_sec;
 }
 
-/* Sleeps for the time `bytes` take at the current rate, or until the limit is removed. */
+static int64_t real_now(void)
+{
+    struct timespec now = {0};
+
+    (void)real_clock(CLOCK_MONOTONIC, &now);
+    return nanoseconds(&now);
+}
+
+/* Sleeps for one slice at most. Returns false if `end` has passed. */
+static bool sleep_towards(int64_t end)
+{
+    int64_t left = end - real_now();
+
+    if (left <= 0)
+        return false;
+    struct timespec slice = {.tv_nsec = left < SLICE_NS ? left : SLICE_NS};
+    (void)nanosleep(&slice, NULL);
+    return true;
+}
+
+/* Waits for the earlier writes of all threads and then for `bytes`, or until the rate changes. */
 static void throttle(size_t bytes)
 {
-    int64_t rate = faults != NULL ? __atomic_load_n(&faults->write_rate, __ATOMIC_RELAXED) : 0;
-    int64_t left_ms = rate > 0 ? (int64_t)bytes * 1000 / rate : 0;
+    int64_t rate = FAULT(write_rate);
 
-    if (left_ms == 0)
+    if (rate <= 0)
         return;
+    int64_t earliest = real_now() - CREDIT_NS;
+    int64_t busy = FAULT(busy_ns);
+    int64_t end;
+    do {
+        end = (busy > earliest ? busy : earliest) + (int64_t)bytes * 1000000000 / rate;
+    } while (!__atomic_compare_exchange_n(&faults->busy_ns, &busy, end, false, __ATOMIC_RELAXED,
+                                          __ATOMIC_RELAXED));
     __atomic_fetch_add(&faults->slowed, 1, __ATOMIC_RELAXED);
-    for (; left_ms > 0 && __atomic_load_n(&faults->write_rate, __ATOMIC_RELAXED) > 0;
-         left_ms -= SLICE_MS) {
-        struct timespec slice = {.tv_nsec = SLICE_MS * 1000000};
-        (void)nanosleep(&slice, NULL);
-    }
+    while (FAULT(write_rate) == rate && sleep_towards(end))
+        continue;
+}
+
+static void delay_sync(void)
+{
+    throttle(SYNC_BYTES);
+    int64_t begin = real_now();
+    while (sleep_towards(FAULT(hung) ? INT64_MAX : begin + FAULT(sync_ns)))
+        continue;
+}
+
+static bool disk_is_slow(void)
+{
+    return FAULT(write_rate) > 0 || FAULT(sync_ns) > 0 || FAULT(hung);
 }
 
 static bool is_file(int fd)
@@ -141,28 +180,81 @@ static bool is_file(int fd)
     return fd > STDERR_FILENO && fstat(fd, &stat) == 0 && S_ISREG(stat.st_mode);
 }
 
+static void delay_write(int fd, size_t len, bool syncs)
+{
+    if (FAULT(write_rate) > 0 && is_file(fd))
+        throttle(len);
+    if (!disk_is_slow())
+        return;
+    int flags = fcntl(fd, F_GETFL);
+    if (syncs || (flags >= 0 && (flags & O_DSYNC) != 0))
+        delay_sync();
+}
+
+static size_t total_length(const struct iovec *parts, size_t count)
+{
+    size_t len = 0;
+
+    for (size_t i = 0; i < count; i++)
+        len += parts[i].iov_len;
+    return len;
+}
+
 ssize_t pwrite(int fd, const void *data, size_t len, off_t at)
 {
-    throttle(len);
+    delay_write(fd, len, false);
     return syscall(SYS_pwrite64, fd, data, len, at);
+}
+
+ssize_t pwrite64(int fd, const void *data, size_t len, off64_t at)
+{
+    return pwrite(fd, data, len, at);
 }
 
 ssize_t write(int fd, const void *data, size_t len)
 {
-    if (faults != NULL && faults->write_rate > 0 && is_file(fd))
-        throttle(len);
+    delay_write(fd, len, false);
     return syscall(SYS_write, fd, data, len);
 }
 
 ssize_t writev(int fd, const struct iovec *parts, int count)
 {
-    size_t len = 0;
-
-    for (int i = 0; i < count; i++)
-        len += parts[i].iov_len;
-    if (faults != NULL && faults->write_rate > 0 && is_file(fd))
-        throttle(len);
+    delay_write(fd, total_length(parts, (size_t)count), false);
     return syscall(SYS_writev, fd, parts, count);
+}
+
+/* Delays a write of libraft, which submits one at a time. A slow disk does not block the loop that
+ * submits an asynchronous write, so this returns false for such a write: after EAGAIN, libraft
+ * submits it again from its thread pool. */
+static bool delay_submit(const struct iocb *request)
+{
+    if (!disk_is_slow() || request->aio_lio_opcode != IOCB_CMD_PWRITEV)
+        return true;
+    if ((request->aio_flags & IOCB_FLAG_RESFD) != 0)
+        return false;
+    size_t len = total_length((const struct iovec *)request->aio_buf, request->aio_nbytes);
+    delay_write((int)request->aio_fildes, len, (request->aio_rw_flags & RWF_DSYNC) != 0);
+    return true;
+}
+
+/* The C library has no function for io_submit. */
+long syscall(long number, ...)
+{
+    static long (*real_syscall)(long, ...);
+    long arg[6];
+    va_list list;
+
+    va_start(list, number);
+    for (int i = 0; i < 6; i++)
+        arg[i] = va_arg(list, long);
+    va_end(list);
+    if (real_syscall == NULL) /* other constructors may run before open_page */
+        *(void **)&real_syscall = dlsym(RTLD_NEXT, "syscall");
+    if (number == SYS_io_submit && arg[1] == 1 && !delay_submit(*(struct iocb **)arg[2])) {
+        errno = EAGAIN;
+        return -1;
+    }
+    return real_syscall(number, arg[0], arg[1], arg[2], arg[3], arg[4], arg[5]);
 }
 
 static int sync_fails(int fd)
@@ -183,12 +275,19 @@ static int sync_fails(int fd)
 
 int fsync(int fd)
 {
-    throttle(SYNC_BYTES);
+    delay_sync();
     return sync_fails(fd) ? -1 : (int)syscall(SYS_fsync, fd);
 }
 
 int fdatasync(int fd)
 {
-    throttle(SYNC_BYTES);
+    delay_sync();
     return sync_fails(fd) ? -1 : (int)syscall(SYS_fdatasync, fd);
+}
+
+int msync(void *memory, size_t len, int flags)
+{
+    if ((flags & MS_SYNC) != 0)
+        delay_sync();
+    return (int)syscall(SYS_msync, memory, len, flags);
 }

@@ -16,6 +16,14 @@ EXT4_IOC_SHUTDOWN = 0x8004587D  # XFS uses the same number
 EXT4_GOING_FLAGS_NOLOGFLUSH = 2
 
 
+def rig_file(name):
+    """The newest build of a file in bin/tests, since TIDEGATE_BIN may name an older release."""
+    paths = [os.path.join(top, "tests", name) for top in (tide.BIN, tide.SOURCE / "build/bin")]
+    paths = list(filter(os.path.exists, paths))
+    assert paths, f"{name} is missing; build the target python_test_deps"
+    return max(paths, key=os.path.getmtime)
+
+
 class FaultPage:
     """Shared memory that controls tests/chaos/faults.c in a node started with `env`."""
 
@@ -24,10 +32,9 @@ class FaultPage:
         with open(path, "w+b") as file:
             file.truncate(4096)
             self.map = mmap.mmap(file.fileno(), 4096)
-        library = os.path.join(tide.BIN, "tests", "libchaos_faults.so")
-        assert os.path.exists(library), "build the target chaos_faults first"
         self.env = {
-            "LD_PRELOAD": library,
+            "LD_PRELOAD": rig_file("libchaos_faults.so"),
+            "UV_USE_IO_URING": "0",  # would bypass the library
             "TIDEGATE_CHAOS_FAULTS": path,
             "ASAN_OPTIONS": "verify_asan_link_order=0:" + os.environ.get("ASAN_OPTIONS", ""),
         }
@@ -54,11 +61,20 @@ class FaultPage:
         return self.map[16:256].split(b"\0", 1)[0].decode(errors="replace")
 
     def slow_writes(self, bytes_per_s):
-        """0 removes the limit."""
+        """Limits the writes of all threads together. 0 removes the limit."""
+        struct.pack_into("q", self.map, 288, 0)
         struct.pack_into("q", self.map, 256, bytes_per_s)
 
     def writes_slowed(self):
         return struct.unpack_from("q", self.map, 264)[0]
+
+    def delay_syncs(self, ms):
+        """Adds `ms` to every sync and synchronous write, including those that are waiting."""
+        self.map[296:304] = struct.pack("q", int(ms * 1e6))  # pack_into would store 0 first
+
+    def hang_syncs(self, hung):
+        """While `hung`, no sync or synchronous write returns. The process can still exit."""
+        self.map[304] = bool(hung)
 
 
 class LoopDisk:
