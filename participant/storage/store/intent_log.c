@@ -26,11 +26,13 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/clock.h"
 #include "common/base/cond.h"
 #include "common/base/endian.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "common/base/memory_budget.h"
+#include "common/base/metrics.h"
 #include "common/base/random.h"
 #include "participant/storage/store/disk_reserve.h"
 #include "participant/storage/store/store_internal.h"
@@ -74,6 +76,7 @@ struct intent_log {
     uint8_t *replayed; /* the file as it was at startup, while entries may point into it */
     atomic_bool ready;
     atomic_uint_fast64_t syncs;
+    struct metric *write_duration;
     pthread_t thread;
 
     pthread_mutex_t lock; /* protects everything below; taken before the writer's */
@@ -222,12 +225,18 @@ bool intent_log_find(struct intent_log *log, rowset_id rowset, struct buf *messa
  * copy-on-write file system. Exits after any other error, for the reason given at lmdb_env_commit_err. */
 static int write_image(struct intent_log *log, uint64_t offset, uint64_t len)
 {
+    const uint64_t started_us = clock_monotonic_us(clock_system());
+
+    sync_watch_begin(&log->store->syncs, SYNC_SLOT_INTENTS, len, started_us);
     ssize_t written = pwrite(log->fd, log->image + offset, len, (off_t)offset);
 
     /* Some file systems accept O_DIRECT and then refuse it, or need larger blocks. */
     if (written < 0 && errno == EINVAL && fcntl(log->fd, F_SETFL, 0) == 0)
         written = pwrite(log->fd, log->image + offset, len, (off_t)offset);
     const int code = written < 0 ? errno : ENOSPC; /* a short write */
+    const uint64_t ended_us = clock_monotonic_us(clock_system());
+    sync_watch_end(&log->store->syncs, SYNC_SLOT_INTENTS, 1, ended_us);
+    metric_observe(log->write_duration, ended_us - started_us);
     atomic_fetch_add(&log->syncs, 1);
     if (written == (ssize_t)len)
         return 0;
@@ -511,6 +520,9 @@ struct intent_log *intent_log_open(struct store *store)
     TG_CHECK(log->bytes % INTENT_LOG_BLOCK_BYTES == 0 && log->bytes <= FILE_BYTES_MAX);
     (void)snprintf(log->path, sizeof log->path, "%s/" STORE_INTENT_LOG, store->dir);
     log->fd = -1;
+    log->write_duration = metric_histogram("tidegate_store_intent_duration_seconds",
+                                           "time of one synced write to the intent log",
+                                           &metric_buckets_latency, NULL, 0);
     log->acks_end = &log->acks;
     log->entries_end = &log->entries;
     pthread_mutex_init(&log->lock, NULL);

@@ -17,6 +17,7 @@ enum {
 
 struct disk_reserve;
 struct page_cache;
+struct sync_watch;
 
 struct lmdb_env {
     MDB_env *env;
@@ -29,6 +30,9 @@ struct lmdb_env {
     uint32_t page_bytes;
     uint32_t extent_pages; /* set by the owner if values have a fixed size; else 0 */
     bool is_sparse;        /* set by the owner if it may call lmdb_env_punch_holes */
+    /* Where the writer reports its commits; set by the owner. May be NULL. */
+    struct sync_watch *syncs;
+    unsigned sync_slot;
 };
 
 /* Opens dir/name, creating it durably if missing. map_bytes is the address space to reserve,

@@ -53,6 +53,11 @@ struct memory_budget *store_memory(const struct store *store)
     return store->options.memory;
 }
 
+const struct sync_watch *store_sync_watch(const struct store *store)
+{
+    return &store->syncs;
+}
+
 bool store_has_read_deadline(void)
 {
     return lmdb_txn_has_deadline();
@@ -363,9 +368,13 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
         return err;
     store->blocks[BLOCKS_256K].extent_pages = EXTENT_256K_BYTES / store->meta.page_bytes + 1;
     store->meta.disk = store->disk;
+    store->meta.syncs = &store->syncs;
+    store->meta.sync_slot = SYNC_SLOT_META;
     store->meta.page_cache = store->options.page_cache;
     for (int i = 0; i < BLOCK_CLASSES; i++) {
         store->blocks[i].disk = store->disk;
+        store->blocks[i].syncs = &store->syncs;
+        store->blocks[i].sync_slot = (unsigned)i;
         store->blocks[i].is_sparse = true;
         store->blocks[i].page_cache = store->options.page_cache;
     }

@@ -23,6 +23,7 @@
 struct memory_budget;
 struct page_cache;
 struct store;
+struct sync_watch;
 
 struct store_options {
     /* Maximum sizes. 0 chooses one from the size of the disk and the available address space. */
@@ -120,6 +121,8 @@ uint64_t store_reusable_bytes(struct store *store);
 uint64_t store_commits(const struct store *store);
 /* The syncs of the intent log since the store was opened. */
 uint64_t store_intent_syncs(const struct store *store);
+/* The syncs of the writers and the intent log, on the system's clock. Valid until the store closes. */
+const struct sync_watch *store_sync_watch(const struct store *store);
 
 /* Ids of run parts (run_store.h) are local to a store and never collide with load rowsets. */
 #define RUN_PART_ID_MIN (UINT64_C(1) << 63)

@@ -6,6 +6,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "common/base/sync_watch.h"
 #include "participant/storage/store/shared_store.h"
 #include "participant/storage/store/store.h"
 #include "participant/storage/store/store_writer.h"
@@ -16,6 +17,8 @@ struct rowset_cache;
 struct disk_reserve;
 
 enum block_class { BLOCKS_64K = 0, BLOCKS_256K = 1, BLOCK_CLASSES = 2 };
+/* Slots of store.syncs, after those of the block classes. */
+enum { SYNC_SLOT_META = BLOCK_CLASSES, SYNC_SLOT_INTENTS };
 
 /* Returns a block environment's free pages to the file system; see store_space.c. */
 struct space_return {
@@ -43,6 +46,7 @@ struct store {
     struct store_options options;
     struct disk_reserve *disk;
     atomic_uint_fast64_t run_bytes_in_flight; /* extents that passed or await the space check */
+    struct sync_watch syncs;
     struct lmdb_env meta;
     struct lmdb_env blocks[BLOCK_CLASSES];
     MDB_dbi db_meta;

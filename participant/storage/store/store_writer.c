@@ -18,6 +18,7 @@
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "common/base/metrics.h"
+#include "common/base/sync_watch.h"
 #include "participant/storage/store/disk_reserve.h"
 
 /* Pages of the map reserved for essential work items. LMDB is copy-on-write, so even deleting from a full
@@ -169,6 +170,27 @@ static uint64_t share_space(struct store_writer *writer, const struct store_work
     return available;
 }
 
+static int commit_timed(struct store_writer *writer, const struct store_work *list,
+                        struct lmdb_txn *txn)
+{
+    const struct lmdb_env *env = writer->env;
+    const uint64_t started_us = clock_monotonic_us(clock_system());
+    const size_t id = mdb_txn_id(txn->txn);
+    uint64_t bytes = 0;
+    MDB_envinfo info;
+
+    for (; list != NULL; list = list->next)
+        bytes += list->bytes;
+    sync_watch_begin(env->syncs, env->sync_slot, bytes, started_us);
+    const int err = lmdb_txn_commit(txn);
+    const uint64_t ended_us = clock_monotonic_us(clock_system());
+    /* LMDB syncs twice, or not at all if nothing has changed. */
+    const bool wrote = mdb_env_info(env->env, &info) == 0 && info.me_last_txnid == id;
+    sync_watch_end(env->syncs, env->sync_slot, wrote ? 2 : 0, ended_us);
+    metric_observe(writer->commit_duration, ended_us - started_us);
+    return err;
+}
+
 /* Runs the work items in one transaction. On success each has its result in `err`; on failure
  * nothing was written. */
 static int commit_list(struct store_writer *writer, struct store_work *list)
@@ -191,9 +213,7 @@ static int commit_list(struct store_writer *writer, struct store_work *list)
     }
     if (txn.err == 0)
         txn.err = FAILPOINT_ERROR("part.rowset_written_before_fsync", TG_NOSPACE);
-    uint64_t started_us = clock_monotonic_us(clock_system());
-    err = lmdb_txn_commit(&txn);
-    metric_observe(writer->commit_duration, clock_monotonic_us(clock_system()) - started_us);
+    err = commit_timed(writer, list, &txn);
     if (err != 0)
         writer->disk = (struct disk_estimate){0};
     return err;
