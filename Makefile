@@ -18,7 +18,7 @@
 ## make format        format the C and Python sources
 ## make docs          build the documentation site in build/docs/site
 ## make reference     regenerate the pages of options, commands and metrics
-## make bench         benchmarks; also bench-peers, bench-growth and bench-aging
+## make bench         benchmarks; also bench-peers, -growth, -aging and -faults
 ## make clean         remove the builds; distclean also removes the dependencies
 ##
 ## Every target installs what it needs. For the long runs (simulate, chaos, fuzz
@@ -46,7 +46,8 @@ PYTHON = $(VENV)/python
 
 .PHONY: all help install deb dist image setup setup-test setup-ci rigs demo playground check test ci \
 	nightly coverage docs reference format bench bench-aging bench-peers bench-growth tsan \
-	failpoints simulate chaos failover powercut sweep fuzz mutants clean distclean $(SUITES:%=suite-%)
+	bench-faults failpoints simulate chaos failover powercut sweep fuzz mutants clean distclean \
+	$(SUITES:%=suite-%)
 .NOTPARALLEL:
 .SILENT:
 
@@ -189,6 +190,11 @@ bench-peers bench-growth:
 	$(CONFIGURE) -DBENCH=ON
 	$(NINJA) programs bench
 	$(REPORT_PYTHON) bench/report/$(@:bench-%=%).py $(ARGS)
+
+bench-faults: setup-test all
+	scripts/setup plot
+	$(NINJA) python_test_deps
+	$(PYTHON) tests/chaos/bench_faults.py $(ARGS)
 
 tsan failpoints: setup-ci
 	$(PYTHON) tests/run.py $@

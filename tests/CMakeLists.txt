@@ -129,6 +129,12 @@ endfunction()
 tidegate_preload(chaos_faults chaos/faults.c)
 tidegate_preload(dns_shim integration/dns_shim.c)
 
+add_executable(chaos_forwarder chaos/forwarder.c)
+target_link_libraries(chaos_forwarder PRIVATE tidegate_flags)
+set_target_properties(chaos_forwarder PROPERTIES
+                      RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/bin/tests")
+add_dependencies(python_test_deps chaos_forwarder)
+
 # The sweeps replace malloc, as the sanitizers do.
 if(NOT SANITIZE AND NOT FUZZ)
   tidegate_preload(tidegate_shim sweep/shim.c)

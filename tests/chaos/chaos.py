@@ -334,6 +334,8 @@ def arguments():
     parser.add_argument("--kinds", help="fault kinds to use: " + ",".join(KINDS))
     parser.add_argument("--always", default="", help="kinds to include in every round, or 'all'")
     parser.add_argument("--slow", type=float, default=1, help="multiplier for all deadlines")
+    parser.add_argument("--link-ms", type=float, default=0.5, help="one-way delay between nodes")
+    parser.add_argument("--sync-ms", type=float, default=1, help="added to every sync")
     parser.add_argument("--features", action="store_true", help="add tests/lib/features.py")
     parser.add_argument("--tls", action="store_true", help="use TLS on all connections")
     parser.add_argument("--no-net", action="store_true", help="run on loopback, without root")
@@ -395,7 +397,7 @@ def main():
     begin = time.monotonic()
     total = {}
     bad = number = 0
-    network = None if options.no_net else net.Net()
+    network = None if options.no_net else net.ShapedNet(options.link_ms)
     with Cluster(
         network,
         options.seed,
@@ -403,6 +405,7 @@ def main():
         options.coordinators,
         options.participants,
         options.tls,
+        options.sync_ms,
     ) as cluster:
         kinds = kinds_for(options, cluster)
         always = kinds if options.always == "all" else options.always.split(",")

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Process, network and clock faults. As in Jepsen, a nemesis is a thread that injects faults."""
 
+import contextlib
 import random
 import signal
 import threading
@@ -252,7 +253,8 @@ class Flaky(NetworkFault):
         self.history.count("flaky links")
         share = self.random.randint(1, 30)
         pairs = both_ways(victims, self.names() + [CLIENTS])
-        self.cut(pairs, f"numgen random mod 100 < {share} drop", [1, 2, 4, 8])
+        with self.cluster.net.dropping(pairs, share):
+            self.hold([1, 2, 4, 8])
 
 
 class Reset(NetworkFault):
@@ -283,19 +285,30 @@ class Slow(NetworkFault):
 
     def throttle(self, victims):
         self.history.count("slow links")
-        rate = self.random.choice(["200kbit", "1mbit", "4mbit"])
-        for victim in victims:
-            self.cluster.net.throttle(victim, rate)
-        self.hold([1, 2, 4, 8])
-        for victim in victims:
-            self.cluster.net.unthrottle(victim)
+        rate = self.random.choice([25_000, 125_000, 500_000])
+        with contextlib.ExitStack() as stack:
+            for victim in victims:
+                stack.enter_context(self.cluster.net.throttling(victim, rate))
+            self.hold([1, 2, 4, 8])
 
 
 class Delay(NetworkFault):
-    """Delays packets by dropping them briefly, so that TCP retransmits. Not every kernel has
-    netem."""
+    """Delays packets, evenly or by dropping them briefly so that TCP retransmits."""
 
-    ACTIONS = {"stutter leader": 4, "stutter node": 5, "stutter all": 1}
+    ACTIONS = {
+        "stutter leader": 4,
+        "stutter node": 5,
+        "stutter all": 1,
+        "delay leader": 4,
+        "delay node": 5,
+        "delay all": 1,
+    }
+
+    def delay(self, victims):
+        self.history.count("delays")
+        delay_ms = self.random.choice([5, 25, 100, 400])
+        with self.cluster.net.shaping(both_ways(victims, self.names()), delay_ms):
+            self.hold([1, 2, 4, 8])
 
     def stutter(self, victims):
         self.history.count("delays")

@@ -19,10 +19,9 @@ from net import ADMIN_ADDRESS
 DISK_BYTES = 4 << 30  # a tmpfs, which uses memory only for its contents
 STARTUP_S = 15
 STOP_S = 30
+WATCHDOG_STATUS = 70  # the exit status of a node whose disk hangs
 DEFAULTS = {
     "coordinator": {
-        "bootstrap": "true",
-        "bootstrap_wait_s": 0,
         "drain_s": 1,
         "snapshot_bytes": "1m",
         "participant_lease_ms": 3000,
@@ -47,12 +46,13 @@ class Node(tide.Node):
         addresses = {name: f"{self.host}:{port}" for name, port in self.ports.items()}
         super().__init__(cluster, role, {"id": number, **addresses})
         cluster.by_name[self.name] = self
-        self.options = {**DEFAULTS[role], **cluster.options[role]}  # written at every start
+        self.options = {**cluster.defaults[role], **cluster.options[role]}  # written at every start
         if role == "participant":
             self.options["export_folders"] = os.path.join(cluster.folder, "exports")
             self.options["participant_id"] = number
         else:
             self.options.update(raft_port=self.ports["raft"], mysql_port=self.ports["mysql"])
+            self.options = {"bootstrap": "true", "bootstrap_wait_s": 0, **self.options}
         if cluster.tls:
             cluster.cert("create-node", "--name", self.name, "--overwrite", self.host)
             self.options["tls_ca_file"] = cluster.certs / "ca.crt"
@@ -66,6 +66,7 @@ class Node(tide.Node):
         os.makedirs(self.data)
         self.points = os.path.join(self.folder, "points")
         self.faults = FaultPage(self)
+        self.faults.delay_syncs(cluster.sync_ms)
         if own_disk:
             self.data = os.path.join(cluster.top, "mounts", self.name)
             os.makedirs(self.data)
@@ -147,7 +148,9 @@ class Node(tide.Node):
 class Cluster(tide.Cluster):
     """Other threads iterate over the node lists, so the lists are replaced, never modified."""
 
-    def __init__(self, net, seed, options, coordinators, participants, tls=False):
+    defaults = DEFAULTS
+
+    def __init__(self, net, seed, options, coordinators, participants, tls=False, sync_ms=1):
         """`net` may be None. `options` are strings of the form "role:name=value"."""
         super().__init__(start=False, tls=tls)
         if tls:
@@ -155,6 +158,7 @@ class Cluster(tide.Cluster):
             self.cert("create-ca")
         os.makedirs(os.path.join(self.folder, "exports"))
         self.net = net
+        self.sync_ms = sync_ms  # added to every sync of a healthy disk
         self.source_ip = ADMIN_ADDRESS if net else None
         self.secret = secrets.token_hex(16)
         self.port_blocks = [self.ports]

@@ -1,0 +1,300 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The scenarios of bench_faults.py and their targets. Each is a function of a Run."""
+
+import contextlib
+import datetime
+import math
+import time
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+import sickness
+from bench_clients import rows_of
+from checks import percentile
+
+HEALTHY_S = 8
+SETTLE_S = 10  # the cluster has this long to adapt to a fault
+SMALL = ("write", "read")
+NODE_VERDICTS = {"node_slow", "disk_stalled", "link_down"}
+
+
+def latency_ms(requests, share):
+    """A request that never succeeded took forever."""
+    times = [(r.end - r.begin) * 1000 if r.ok else math.inf for r in requests]
+    return percentile(times, share) if times else math.nan
+
+
+def failures(requests):
+    return sum(request.error is not None for request in requests)
+
+
+def sleep(seconds):
+    """Returns the period as (begin, end)."""
+    begin = time.monotonic()
+    time.sleep(seconds)
+    return begin, time.monotonic()
+
+
+@contextlib.contextmanager
+def together(contexts):
+    with contextlib.ExitStack() as stack:
+        for context in contexts:
+            stack.enter_context(context)
+        yield
+
+
+def workload(run, large=False):
+    """Per second: 8 loads and 4 two-phase loads of 100 rows, 8 gets and 2 scans. With `large`, also
+    21 MB every 12 s."""
+    clients = run.clients
+    run.create_table("t")
+    streams = [
+        clients.open_loop("write", 8, lambda: clients.load("t")),
+        clients.open_loop("write", 4, lambda: clients.load("t", two_phase=True)),
+        clients.open_loop("read", 8, lambda: clients.get("t")),
+        clients.open_loop("read", 2, lambda: clients.scan("t")),
+    ]
+    if large:
+        run.create_table("large")
+        rows_of(21000, 1000)  # generated now, so that no request waits for it
+        streams += [clients.open_loop("large", 1 / 12, lambda: clients.load("large", 21000, 1000))]
+    return together(streams)
+
+
+def report_latency(run, healthy, period, kind, targets=True):
+    before = [r for r in run.clients.between(*healthy, kind) if r.end < healthy[1]]
+    during = run.clients.between(*period, kind)
+    for name, share, factor, slack in (("p50", 0.5, 2, 0), ("p99", 0.99, 3, 50)):
+        normal = latency_ms(before, share)
+        limit = factor * normal + slack if targets else None
+        run.report(f"{kind} {name}, ms", latency_ms(during, share), limit, healthy=normal)
+
+
+def report_fault(run, healthy, period, first_s, targets=True):
+    begin, settled, end = period[0], period[0] + SETTLE_S, period[1]
+    run.clients.wait()
+    first = run.clients.between(begin, settled, *SMALL)
+    run.report("longest in the first 10 s, s", latency_ms(first, 1) / 1000, first_s)
+    later = run.clients.between(settled, end, *SMALL, "large")
+    run.report(f"failed of {len(later)} from 10 s on", failures(later), 0)
+    for kind in SMALL:
+        report_latency(run, healthy, (settled, end), kind, targets)
+    if large := run.clients.between(settled, end, "large"):
+        run.report("longest load of 21 MB, s", latency_ms(large, 1) / 1000)
+
+
+def sick_node(run, role, fault, first_s=5, or_named=()):
+    node = run.victim(role)
+    with contextlib.ExitStack() as stack, workload(run, large=role == "participant"):
+        healthy = sleep(HEALTHY_S)
+        stack.enter_context(fault(node))
+        period = run.hold_fault()
+        stack.callback(time.sleep, 1)  # the last requests must not profit from the end of the fault
+    report_fault(run, healthy, period, first_s)
+    share = run.named_share({node.name, *or_named}, period[0] + SETTLE_S, period[1])
+    run.report("statuses that name the node, %", 100 * share, at_least=90)
+
+
+def leader_clock(run, seconds):
+    def read_as_of_now():
+        now = datetime.datetime.now(datetime.timezone.utc)
+        return run.clients.scan("idle", f"&as_of={now:%Y-%m-%dT%H:%M:%S.%fZ}")
+
+    @contextlib.contextmanager
+    def fault(node):
+        with (
+            sickness.clock_behind(node, seconds),
+            run.clients.open_loop("as_of", 2, read_as_of_now),
+        ):
+            yield
+
+    run.create_table("idle")
+    sick_node(run, "leader", fault, first_s=10)
+    reads = run.clients.between(run.fault[0] + SETTLE_S, run.fault[1], "as_of")
+    run.report(f"failed of {len(reads)} reads as of now", failures(reads), 0)
+
+
+def second_failure(run, first, second):
+    """The slow participant is needed for a quorum again, so latency has no target."""
+    with contextlib.ExitStack() as stack, workload(run):
+        healthy = sleep(HEALTHY_S / 2)
+        stack.enter_context(first(run.victim("participant")))
+        sleep(SETTLE_S + 2)
+        stack.enter_context(second(run.cluster.participants[2]))
+        period = run.hold_fault()
+    report_fault(run, healthy, period, first_s=None, targets=False)
+
+
+def no_sick_node(run, conditions):
+    with contextlib.ExitStack() as stack, workload(run, large=True):
+        healthy = sleep(HEALTHY_S)
+        stack.enter_context(together(conditions(run)))
+        period = run.hold_fault()
+    report_fault(run, healthy, period, first_s=None, targets=False)
+    verdicts = [problems for _, problems in run.statuses if NODE_VERDICTS & problems.keys()]
+    run.report("statuses with a verdict", len(verdicts), 0)
+    run.changes_max = 0
+
+
+def all_syncs(run, ms):
+    return [sickness.slow_syncs(node, ms) for node in run.cluster.nodes()]
+
+
+def all_links(run):
+    nodes = run.cluster.nodes()
+    return [run.cluster.net.shaping(sickness.between(nodes, nodes), delay_ms=25)]
+
+
+def busy(run):
+    """Every participant uses all the CPU time that it has."""
+    run.create_table("busy")
+    writers = run.clients.closed_loop("busy", 16, lambda: run.clients.load("busy", 1000))
+    return [*(sickness.cpu_limit(node, 0.15) for node in run.cluster.participants), writers]
+
+
+def overload(run, limit, rows, width):
+    """Loads of 1 MB at 2.5 times the measured capacity, and at half of it before and after."""
+    clients = run.clients
+    run.create_table("t")
+    load = partial(clients.load, "t", rows, width, timeout=5)
+    offer = lambda share: clients.open_loop("write", share * capacity, load, retry=False)
+    with together(map(limit, run.cluster.participants)):
+        with clients.closed_loop("capacity", 8, load):
+            sleep(2)
+            capacity = clients.rate(*sleep(HEALTHY_S), "capacity")
+        clients.wait()
+        with offer(0.5):
+            healthy = sleep(HEALTHY_S - 2)
+            with offer(2):
+                begin, end = run.hold_fault()
+            sleep(SETTLE_S)
+            after = sleep(HEALTHY_S - 2)
+        clients.wait()
+    run.report("capacity, loads/s", capacity)
+    run.report("goodput / capacity", clients.rate(begin + 5, end, "write") / capacity, at_least=0.8)
+    later = clients.between(*after, "write")
+    run.report(f"failed of {len(later)} from 10 s after it", failures(later), 0)
+    report_latency(run, healthy, after, "write")
+
+
+def participant_away(run):
+    clients, participants = run.clients, run.cluster.participants
+    # With more participants than replicas, one bucket might have no replica on the victim.
+    run.create_table("t", buckets=1 if len(participants) == 3 else len(participants))
+    node = run.victim("participant")
+    # With redirects, these clients would be too slow to outrun any repair.
+    clients.nodes = [other for other in participants if other is not node]
+    with (
+        run.cluster.net.shaping(sickness.between(participants, participants), delay_ms=1),
+        clients.closed_loop("write", 32, lambda: clients.load("t", rows=10)),
+    ):
+        sleep(1)
+        normal = clients.rate(*sleep(HEALTHY_S / 2), "write")
+        with sickness.killed(node):
+            _, back = run.hold_fault(5)
+        left = run.wait_repaired(node, max(run.seconds, 16))
+        end = time.monotonic()
+    run.report("healthy after, s", math.inf if left else end - back, 15)
+    rate = clients.rate(back, end, "write")
+    run.report("loads/s during the repair", rate, at_least=normal / 2, healthy=normal)
+
+
+def many_lagging(run):
+    """The target is 20 times the 30 replicas a second of version 0.2.0."""
+    clients, node = run.clients, run.victim("participant")
+    tables = [f"t{n}" for n in range(run.replicas * len(run.cluster.participants) // 30)]
+    clients.nodes = [other for other in run.cluster.participants if other is not node]
+    with ThreadPoolExecutor(16) as pool:
+        list(pool.map(partial(clients.create_table, buckets=10), tables))
+        with sickness.killed(node):
+            list(pool.map(lambda table: clients.perform("write", clients.load(table)), tables))
+            run.cluster.wait_published()
+            lagging = run.cluster.leader().metric("tidegate_replicas_behind")
+    back = time.monotonic()
+    repaired = lagging - run.wait_repaired(node, max(run.seconds, 35))
+    run.report("lagging replicas", lagging)
+    run.report("repaired per second", repaired / (time.monotonic() - back), at_least=600)
+
+
+def latest_gets(run):
+    clients = run.clients
+    run.create_table("t")
+    run.create_table("idle")
+    with (
+        together(all_syncs(run, 20)),
+        clients.open_loop("write", 40, lambda: clients.load("t")),
+        clients.open_loop("read", 8, lambda: clients.get("t")),
+        clients.open_loop("idle", 8, lambda: clients.get("idle")),
+    ):
+        period = run.hold_fault()
+    clients.wait()
+    idle, loaded = (latency_ms(clients.between(*period, kind), 0.5) for kind in ("idle", "read"))
+    run.report("get p50 of an idle table, ms", idle)
+    run.report("get p50 beside loads, ms", loaded, 1.5 * idle)
+
+
+def all_disks_stall(run):
+    with workload(run):
+        healthy = sleep(HEALTHY_S)
+        with together(map(sickness.hung_disk, run.cluster.nodes())):
+            _, end = run.hold_fault(60)
+        sleep(SETTLE_S)
+        after = sleep(HEALTHY_S)
+    run.clients.wait()
+    ends = [r.end for r in run.clients.between(end, after[1], "write") if r.ok]
+    run.report("first new load after, s", min(ends, default=math.inf) - end)
+    later = run.clients.between(*after, *SMALL)
+    run.report(f"failed of {len(later)} from 10 s after it", failures(later), 0)
+    report_latency(run, healthy, after, "write")
+
+
+def sick_node_scenarios():
+    for role in ("participant", "follower", "leader"):
+        faults = {**sickness.OF_MACHINE, **sickness.OF_LINKS, "power-off": sickness.power_off}
+        if role != "leader":
+            faults["cut-leader"] = lambda node: sickness.cut(node, [node.cluster.leader()])
+        if role != "participant":  # a coordinator needs less than 1 MB/s here
+            del faults["disk-1mbs"], faults["link-1mbs"]
+        for name, fault in faults.items():
+            first_s = 3 if name == "power-off" else 10 if role == "leader" else 5
+            if (role, name) == ("participant", "hung-disk"):
+                first_s = 1.5
+            yield f"{role}-{name}", partial(sick_node, role=role, fault=fault, first_s=first_s)
+
+
+# These use much CPU time or measure a rate, so each runs alone.
+HEAVY = {
+    "busy": partial(no_sick_node, conditions=busy),
+    "overload-disk": partial(
+        overload, limit=partial(sickness.slow_writes, bytes_per_s=10**7), rows=1000, width=1000
+    ),
+    "overload-cpu": partial(
+        overload, limit=partial(sickness.cpu_limit, cores=0.1), rows=10000, width=96
+    ),
+    "repair-under-loads": participant_away,
+    "repair-many-replicas": many_lagging,
+}
+SCENARIOS = {
+    **dict(sick_node_scenarios()),
+    "participant-cut-one-peer": partial(
+        sick_node,
+        role="participant",
+        fault=lambda node: sickness.cut(node, node.cluster.participants[:1]),
+        or_named=["participant-1"],
+    ),
+    "leader-clock-3s": partial(leader_clock, seconds=3),
+    "leader-clock-5min": partial(leader_clock, seconds=300),
+    "slow-disk-then-kill": partial(
+        second_failure, first=sickness.OF_MACHINE["syncs-500ms"], second=sickness.killed
+    ),
+    "slow-link-then-power-off": partial(
+        second_failure, first=sickness.OF_LINKS["rtt-50ms"], second=sickness.power_off
+    ),
+    "healthy": partial(no_sick_node, conditions=lambda run: []),
+    "all-syncs-50ms": partial(no_sick_node, conditions=partial(all_syncs, ms=50)),
+    "all-syncs-500ms": partial(no_sick_node, conditions=partial(all_syncs, ms=500)),
+    "all-rtt-50ms": partial(no_sick_node, conditions=all_links),
+    "all-disks-stall": all_disks_stall,
+    "latest-gets": latest_gets,
+    **HEAVY,
+}
