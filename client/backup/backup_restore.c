@@ -216,10 +216,14 @@ static int prepare_cluster(struct restore *r)
     buf_close(&stale);
     if (err != 0 || (err = skip_ids(r)) != 0)
         return err;
-    backup_session_target(s, NULL, "backends");
-    if ((err = backup_session_call(s, "GET", slice_of(NULL, 0))) == 0)
-        r->participants = json_value_count(json_value_get(s->data, "backends"));
-    return err;
+    backup_session_target(s, NULL, "nodes"); /* a participant that is down counts too */
+    if ((err = backup_session_call(s, "GET", slice_of(NULL, 0))) != 0)
+        return err;
+    const struct json_value *node;
+    struct json_iter iter;
+    for (json_iter_init(&iter, json_value_get(s->data, "nodes")); json_iter_element(&iter, &node);)
+        r->participants += strcmp(backup_text(node, "state"), "active") == 0;
+    return 0;
 }
 
 static int create_staging(struct restore *r)

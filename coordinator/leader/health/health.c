@@ -416,6 +416,19 @@ uint32_t health_candidates(const struct health *health, const struct participant
     return count;
 }
 
+uint32_t health_placement(const struct health *health, const struct participants *participants,
+                          uint64_t now_ms, uint32_t replication, node_id out[NODES_MAX])
+{
+    uint32_t count = health_candidates(health, participants, now_ms, replication, out);
+
+    for (uint32_t i = 0; i < participants->count && count < replication && count > replication / 2;
+         i++)
+        if (!health_is_online(health, participants->list[i].node, now_ms) &&
+            !participants->list[i].decommissioning)
+            out[count++] = participants->list[i].node;
+    return count;
+}
+
 void health_exclude_target(struct health *health, node_id node, const char *reason, uint64_t now_ms)
 {
     struct health_node *n = (struct health_node *)health_find(health, node);

@@ -154,6 +154,10 @@ const char *health_target_error(const struct health *health, node_id node, uint6
  * listed only to reach `needed`. */
 uint32_t health_candidates(const struct health *health, const struct participants *participants,
                            uint64_t now_ms, uint32_t needed, node_id out[NODES_MAX]);
+/* The candidates for new tablets. If they are too few but a majority, participants that are down
+ * fill up the list. Their replicas lag once they miss a write. */
+uint32_t health_placement(const struct health *health, const struct participants *participants,
+                          uint64_t now_ms, uint32_t replication, node_id out[NODES_MAX]);
 /* Excludes a node on which a clone keeps failing, each time for twice as long. No effect if it is
  * already excluded. A restart of the node lifts the exclusion. */
 void health_exclude_target(struct health *health, node_id node, const char *reason,

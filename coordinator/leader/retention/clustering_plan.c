@@ -172,8 +172,8 @@ static void plan_rebucket(const struct plan *plan)
         return;
     struct command command = {.type = COMMAND_REBUCKET_STEP, .rebucket.table = plan->table->id};
     command.rebucket.candidate_count =
-        health_candidates(view->health, &view->state->participants, view->now_ms,
-                          plan->table->replication, command.rebucket.candidates);
+        health_placement(view->health, &view->state->participants, view->now_ms,
+                         plan->table->replication, command.rebucket.candidates);
     plan->emit(plan->data, &command);
 }
 

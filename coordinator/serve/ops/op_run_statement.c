@@ -14,8 +14,8 @@
 static uint32_t find_candidates(const struct op_call *call, uint32_t replication,
                                 node_id out[NODES_MAX])
 {
-    return health_candidates(call->context.health, &op_state(call)->participants, op_now_ms(call),
-                             replication, out);
+    return health_placement(call->context.health, &op_state(call)->participants, op_now_ms(call),
+                            replication, out);
 }
 
 /* A new table can be loaded at once. Invalid properties are reported when the command is applied. */
