@@ -36,6 +36,7 @@ enum { MESSAGE_VERSION = 2 };
     X(READ_POINT, 30, msg_read_point_record, msg_read_point_reply_record)             \
     X(QUERY, 31, msg_query_record, msg_query_reply_record)                            \
     /* From the leader to a participant. */                                           \
+    X(ANNOUNCE, 49, msg_publish_record, msg_publish_reply_record)                     \
     X(PUBLISH, 50, msg_publish_record, msg_publish_reply_record)                      \
     X(CLONE, 51, msg_clone_record, msg_clone_reply_record)                            \
     X(ARCHIVE_PUT, 55, msg_archive_put_record, NULL)                                  \

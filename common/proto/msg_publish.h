@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_PUBLISH: binds staged rowsets to versions. Binding alone makes nothing readable (rule 2). */
+/* MSG_PUBLISH: binds staged rowsets to versions. Binding alone makes nothing readable (rule 2).
+ *
+ * MSG_ANNOUNCE, from feature level 3, has the same fields. The receiver only keeps the binds in
+ * memory for reads (pending_binds.h), and responds at once, without statuses. */
 #ifndef TG_COMMON_PROTO_MSG_PUBLISH_H
 #define TG_COMMON_PROTO_MSG_PUBLISH_H
 

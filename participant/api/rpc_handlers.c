@@ -103,6 +103,13 @@ static void handle_publish(struct rpc_handlers *handlers, struct rpc_request *re
         return;
     }
     store_note_log_point(handlers->store, &message.applied);
+    if (rpc_request_type(request) == MSG_ANNOUNCE) {
+        pending_binds_set(tablet_set_pending(handlers->tablets), message.binds, message.bind_count,
+                          message.applied.recoveries);
+        msg_publish_close(&message);
+        published(new_response(handlers, request), 0, &(struct msg_publish_reply){0});
+        return;
+    }
     publish_apply(handlers->store, handlers->tablets, handlers->clock, &message, published,
                   new_response(handlers, request));
 }
@@ -300,6 +307,7 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
 
     switch (rpc_request_type(request)) {
     case MSG_PUBLISH:
+    case MSG_ANNOUNCE:
         handle_publish(handlers, request);
         break;
     case MSG_ARCHIVE_PUT:

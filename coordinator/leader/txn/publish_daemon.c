@@ -7,7 +7,11 @@
  *
  * A client waits for the binds of a COMMITTED transaction, so they are sent and logged at once. Those of
  * a VISIBLE one are sent in batches, unless a read needs them. The list is in commit order, so a commit
- * time separates the transactions that are due from those that wait for the next batch. */
+ * time separates the transactions that are due from those that wait for the next batch.
+ *
+ * A read needs no durable bind. While one waits, each participant is also sent its unbound binds as
+ * MSG_ANNOUNCE, which does not queue behind the MSG_PUBLISH in flight. Responses to those only
+ * release reads; they count for no quorum. */
 #include "coordinator/leader/txn/publish_daemon.h"
 
 #include <stdlib.h>
@@ -40,6 +44,7 @@ struct progress {
     uint64_t settling;      /* and those whose last request had all that they lack */
     bool proposed;          /* a TXN_VISIBLE for it is in flight */
     uint64_t confirm_by_ms; /* deadline for proposing the next; 0 if not ready */
+    uint64_t published_ms;  /* when this leader first saw it published, or 0 */
     UT_hash_handle hh;
 };
 
@@ -52,6 +57,10 @@ struct peer {
     uint64_t retry_ms;
     uint64_t sent_ms, sent_seq; /* of the last request */
     uint64_t failed_seq;        /* of the last completed one, unless it bound everything */
+    bool announcing;            /* an announcement is in flight */
+    uint64_t announced_ms;      /* when the last one was sent */
+    uint64_t announced_us;      /* the last commit at that time */
+    uint64_t received_us; /* it has the binds of commits up to this time, at least in memory */
 };
 
 /* The transactions of a TXN_VISIBLE that is being built. */
@@ -87,7 +96,9 @@ struct publish_daemon {
     uint64_t seen_us;       /* and up to this one, counted in `batched` */
     uint32_t batched;       /* commits that are not due */
     uint64_t next_batch_ms; /* when they are */
-    struct frontier *bound; /* bound on a majority, although not yet published */
+    uint64_t wanted_us;     /* commits up to this time are being announced */
+    uint64_t eager_until_ms;
+    struct frontier *bound; /* received by a majority, although not yet published */
     struct held_read *reads;
     uint32_t read_count;
     size_t read_bytes;
@@ -143,7 +154,7 @@ static struct peer *peer_of(struct publish_daemon *d, node_id node)
             return &d->peers[i];
     struct peer *peer = d->peer_count < NODES_MAX ? &d->peers[d->peer_count++] : NULL;
     for (uint32_t i = 0; i < NODES_MAX && peer == NULL; i++) /* reuse a dropped node's entry */
-        if (d->peers[i].sent.bind_count == 0 &&
+        if (d->peers[i].sent.bind_count == 0 && !d->peers[i].announcing &&
             participants_find(&daemon_state(&d->base)->participants, d->peers[i].node) == NULL)
             peer = &d->peers[i];
     if (peer == NULL)
@@ -309,6 +320,7 @@ static void on_response(struct daemon *daemon, const void *arg, int err, const c
     }
     peer->failed_seq = ok ? 0 : peer->sent_seq;
     if (!ok) {
+        peer->received_us = 0; /* it may have restarted */
         peer->not_before_ms = daemon_now_ms(daemon) + peer->retry_ms;
         peer->retry_ms = MIN(peer->retry_ms * 2, PUBLISH_RETRY_MS_MAX);
     }
@@ -457,6 +469,8 @@ static void propose_progress(struct publish_daemon *d)
         struct progress *p = progress_of(d, txn);
         bool is_published = txn_is_published(txn, &state->catalog);
 
+        if (is_published && p->published_ms == 0)
+            p->published_ms = now;
         if (!is_published && !is_next(&published, state, txn))
             continue;
         if (!p->proposed) {
@@ -487,6 +501,40 @@ static void propose_progress(struct publish_daemon *d)
         propose_sealed(d);
 }
 
+/* A replica that seals but does not bind, as one that only the leader cannot reach, would keep every
+ * transaction unfinished. It is left to repair, provided that a reachable majority has the version. */
+static void limit_backlog(struct publish_daemon *d)
+{
+    const struct state *state = daemon_state(&d->base);
+    const uint64_t now = daemon_now_ms(&d->base);
+    unsigned left = state->txns.publishing.count > PUBLISH_BACKLOG_TXNS ? PUBLISH_LAGGING_MAX : 0;
+
+    for (const struct txn *txn = state->txns.publishing.first;
+         left > 0 && txn != NULL && txn->commit_us <= d->due_us; txn = txn->next) {
+        const struct progress *p = progress_of(d, txn);
+
+        if (p->published_ms == 0)
+            continue;
+        if (now - p->published_ms < PUBLISH_BACKLOG_MS)
+            break;
+        for (uint32_t i = 0; left > 0 && i < txn->publish_count; i++) {
+            if (txn->tables[txn->publish[i].table_index].purged || txn->publish[i].lost)
+                continue;
+            const struct tablet *tablet = catalog_tablet(&state->catalog, txn->publish[i].tablet);
+            const unsigned behind = tablet_healthy(tablet) & ~(unsigned)p->bound[i];
+            uint8_t usable = p->bound[i];
+
+            for (unsigned slot = 0; behind != 0 && slot < tablet->replica_count; slot++)
+                if (!health_is_reachable(d->base.context->health, tablet->replicas[slot].node, now))
+                    usable &= (uint8_t) ~(1u << slot);
+            if (behind == 0 || !tablet_published(tablet, usable, false))
+                continue;
+            propose_lagging(d, tablet->id, tablet->replicas[__builtin_ctz(behind)].node, txn->id);
+            left--;
+        }
+    }
+}
+
 /* ---- Sending ---- */
 
 /* Visits only the commits since the last call. Returns true if a batch has become due. */
@@ -511,7 +559,8 @@ static bool collect_commits(struct publish_daemon *d, bool urgent)
     return true;
 }
 
-/* Adds the due binds that the peer lacks, as far as they fit. */
+/* Adds the due binds that the peer lacks, as far as they fit. The request replaces its pending
+ * binds, so it also has those that were announced before they were due. */
 static void add_binds(struct publish_daemon *d, struct peer *peer)
 {
     const struct state *state = daemon_state(&d->base);
@@ -519,7 +568,9 @@ static void add_binds(struct publish_daemon *d, struct peer *peer)
     uint32_t capacity = PUBLISH_ROWSETS_MAX;
 
     for (const struct txn *txn = state->txns.publishing.first;
-         txn != NULL && txn->commit_us <= d->due_us; txn = txn->next) {
+         txn != NULL &&
+         txn->commit_us <= MAX(d->due_us, peer->sent.bind_count > 0 ? peer->announced_us : 0);
+         txn = txn->next) {
         struct progress *p = progress_of(d, txn);
         uint32_t before = peer->sent.bind_count;
 
@@ -535,6 +586,55 @@ static void add_binds(struct publish_daemon *d, struct peer *peer)
     }
 }
 
+struct announcement {
+    uint64_t node;
+    uint64_t complete_us; /* it has all unbound binds of the commits up to this time */
+};
+
+static void on_announced(struct daemon *daemon, const void *arg, int err, const char *error,
+                         const void *record)
+{
+    const struct announcement *sent = arg;
+    struct peer *peer = peer_of((struct publish_daemon *)daemon, (node_id)sent->node);
+
+    (void)error, (void)record;
+    peer->announcing = false;
+    peer->received_us = err == 0 ? sent->complete_us : 0;
+    daemon_run(daemon);
+}
+
+/* After a failure, the repeated MSG_PUBLISH carries the binds. */
+static bool takes_announcements(const struct publish_daemon *d, const struct peer *peer)
+{
+    return daemon_state(&d->base)->feature_level >= 3 && peer->failed_seq == 0;
+}
+
+/* An announcement replaces the participant's pending binds, so it repeats those that are in flight. */
+static void announce(struct publish_daemon *d, const struct participant_info *to, struct peer *peer)
+{
+    const struct state *state = daemon_state(&d->base);
+    struct msg_publish message = {
+        .node = to->node, .epoch = to->epoch, .applied = state_log_point(state), .compact = true};
+    struct announcement sent = {.node = to->node};
+    uint32_t capacity = PUBLISH_ROWSETS_MAX;
+
+    for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
+        const struct progress *p = progress_of(d, txn);
+
+        if ((p->settled & peer_bit(d, peer)) == 0 &&
+            publish_message_add(state, txn, p->bound, &capacity, &message) == PUBLISH_MESSAGE_FULL)
+            break;
+        sent.complete_us = txn->commit_us;
+    }
+    peer->announced_us = d->seen_us;
+    peer->announced_ms = daemon_now_ms(&d->base);
+    peer->announcing = message.bind_count > 0;
+    if (peer->announcing)
+        daemon_send(&d->base, to, MSG_ANNOUNCE, &message, PUBLISH_RPC_MS, on_announced,
+                    DAEMON_ARG(sent));
+    msg_publish_close(&message);
+}
+
 static void send_requests(struct publish_daemon *d)
 {
     const struct state *state = daemon_state(&d->base);
@@ -544,6 +644,9 @@ static void send_requests(struct publish_daemon *d)
         const struct participant_info *participant = &state->participants.list[i];
         struct peer *peer = peer_of(d, participant->node);
 
+        if (peer != NULL && peer->announced_us < d->wanted_us && !peer->announcing &&
+            takes_announcements(d, peer))
+            announce(d, participant, peer);
         if (peer == NULL || peer->sent.bind_count > 0 || now < peer->not_before_ms)
             continue;
         peer->sent = (struct msg_publish){
@@ -572,6 +675,29 @@ static unsigned live_targets(const struct health *health, const struct tablet *t
         if (!health_is_alive(health, tablet->replicas[i].node, now))
             slots &= ~(1u << i);
     return slots;
+}
+
+/* Adds the replicas that have the transaction's bind in memory to *has. Returns whether another one
+ * is about to, if it is announced. */
+static bool add_received(struct publish_daemon *d, const struct txn *txn,
+                         const struct tablet *tablet, uint8_t *has)
+{
+    const uint64_t now = daemon_now_ms(&d->base);
+    bool expects = false;
+
+    for (unsigned slots = live_targets(d->base.context->health, tablet, now) & ~(unsigned)*has;
+         slots != 0; slots &= slots - 1) {
+        const struct peer *peer = peer_of(d, tablet->replicas[__builtin_ctz(slots)].node);
+
+        if (peer == NULL || !takes_announcements(d, peer))
+            continue;
+        if (peer->received_us >= txn->commit_us)
+            *has |= (uint8_t)(slots & -slots);
+        else
+            expects |= peer->announcing ? now - peer->announced_ms < PUBLISH_SLOW_MS
+                                        : peer->announced_us < txn->commit_us;
+    }
+    return expects;
 }
 
 /* Whether the read should wait for another replica of a tablet that lacks a majority. It never waits for a
@@ -619,16 +745,22 @@ static bool awaits_version(struct publish_daemon *d, const struct held_read *hel
         if (txn_table_version(txn, table->id) != version)
             continue;
         version--;
-        if (txn->commit_us > d->due_us)
-            *send |= collect_commits(d, true);
         const struct progress *p = progress_of(d, txn);
         for (uint32_t i = 0; i < txn->publish_count; i++) {
             if (txn->tables[txn->publish[i].table_index].table != table->id || txn->publish[i].lost)
                 continue;
             const struct tablet *tablet = catalog_tablet(&state->catalog, txn->publish[i].tablet);
-            if (tablet_published(tablet, p->bound[i], false))
+            uint8_t has = p->bound[i];
+            const bool expects = add_received(d, txn, tablet, &has);
+            if (tablet_published(tablet, has, false))
                 continue;
-            if (awaits_replica(d, held, tablet, p->bound[i], send))
+            if (txn->commit_us > d->due_us)
+                *send |= collect_commits(d, true);
+            if (expects && txn->commit_us > d->wanted_us) {
+                d->wanted_us = txn->commit_us;
+                *send = true;
+            }
+            if (awaits_replica(d, held, tablet, has, send) || expects)
                 return true;
             has_majority = false;
         }
@@ -657,6 +789,7 @@ void publish_daemon_await(struct daemon *daemon, const struct publish_read *read
                                .until_ms = daemon_now_ms(daemon) + read->timeout_ms,
                                .after_seq = d->request_seq};
     memcpy(held->versions, read->versions, read->count * sizeof *read->versions);
+    d->eager_until_ms = daemon_now_ms(daemon) + PUBLISH_EAGER_MS;
     bool waits = must_wait(d, held, &send);
     bool fits = d->read_count == 0 || (d->read_count < PUBLISH_READS_MAX &&
                                        d->read_bytes + read->bytes <= PUBLISH_READ_BYTES_MAX);
@@ -711,7 +844,7 @@ static void free_finished(struct publish_daemon *d)
     const struct state *state = daemon_state(&d->base);
     struct progress *p, *next;
 
-    /* Transactions that are not due have no progress. */
+    /* Transactions that are not due have no progress, unless they were announced. */
     if (HASH_COUNT(d->progress) + d->batched <= state->txns.publishing.count)
         return;
     free_frontiers(&d->bound);
@@ -731,6 +864,7 @@ static void run(struct daemon *daemon)
     collect_commits(d, false);
     struct held_read *ended = take_reads(d);
     propose_progress(d);
+    limit_backlog(d);
     send_requests(d);
     free_finished(d);
     answer_reads(ended);
@@ -739,7 +873,14 @@ static void run(struct daemon *daemon)
 /* Other changes of the state, such as a repaired replica, wait for the next tick. */
 static void after_batch(struct daemon *daemon)
 {
-    if (collect_commits((struct publish_daemon *)daemon, false))
+    struct publish_daemon *d = (struct publish_daemon *)daemon;
+    const bool is_due = collect_commits(d, false);
+    const bool is_eager = d->wanted_us < d->seen_us && d->batched <= PUBLISH_EAGER_TXNS &&
+                          daemon_now_ms(daemon) < d->eager_until_ms;
+
+    if (is_eager)
+        d->wanted_us = d->seen_us;
+    if (is_due || is_eager)
         run(daemon);
 }
 

@@ -11,13 +11,18 @@ enum {
     PUBLISH_RPC_MS = 10000,
     PUBLISH_RETRY_MS_MIN = 50,
     PUBLISH_RETRY_MS_MAX = 1000,
-    PUBLISH_BATCH_MS = 100,            /* between batches of binds that nobody waits for */
-    PUBLISH_BATCH_TXNS = 256,          /* so many are sent, or logged, without delay */
-    PUBLISH_CONFIRM_MS = 50,           /* how long such binds wait to share a log entry */
-    PUBLISH_SLOW_MS = 250,             /* then reads are not held for a replica */
-    PUBLISH_READS_MAX = 4096,          /* that wait */
-    PUBLISH_READ_BYTES_MAX = 64 << 20, /* of all those; the first may be larger */
-    PUBLISH_VISIBLE_MAX = 1024,        /* transactions per command */
+    PUBLISH_BATCH_MS = 100,      /* between batches of binds that nobody waits for */
+    PUBLISH_BATCH_TXNS = 256,    /* so many are sent, or logged, without delay */
+    PUBLISH_CONFIRM_MS = 50,     /* how long such binds wait to share a log entry */
+    PUBLISH_SLOW_MS = 250,       /* then reads are not held for a replica */
+    PUBLISH_EAGER_MS = 2000,     /* after a read, commits are announced before the next asks */
+    PUBLISH_EAGER_TXNS = 16,     /* but only so many of a batch */
+    PUBLISH_BACKLOG_TXNS = 1024, /* with more unfinished commits than this, a replica lags */
+    PUBLISH_BACKLOG_MS = 10000,  /* if it has not bound a published one of this age */
+    PUBLISH_LAGGING_MAX = 64,    /* such replicas per run */
+    PUBLISH_READS_MAX = 4096,    /* that wait */
+    PUBLISH_READ_BYTES_MAX = 64 << 20,              /* of all those; the first may be larger */
+    PUBLISH_VISIBLE_MAX = 1024,                     /* transactions per command */
     PUBLISH_VISIBLE_BYTES_MAX = BATCH_BYTES_MAX / 2 /* bytes per command */
 };
 
@@ -48,7 +53,7 @@ struct publish_read {
     void *data;
 };
 
-/* Publishes the versions at once, and waits until a majority of each tablet has bound them, or all of
+/* Publishes the versions at once, and waits until a majority of each tablet has received them, or all of
  * its replicas that respond in time. So success does not mean that any has: replicas check that (rule 1),
  * and the reader waits for the tablets that it needs. Only on the leader. */
 void publish_daemon_await(struct daemon *daemon, const struct publish_read *read);

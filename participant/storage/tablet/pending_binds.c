@@ -20,7 +20,7 @@ struct pending_rowset {
 
 struct pending_binds {
     pthread_mutex_t lock;
-    uint64_t number;
+    uint64_t number, recoveries;
     struct pending_rowset *rowsets;
     size_t count;
 };
@@ -41,7 +41,7 @@ void pending_binds_close(struct pending_binds *pending)
 }
 
 uint64_t pending_binds_set(struct pending_binds *pending, const struct publish_bind *binds,
-                           uint32_t count)
+                           uint32_t count, uint64_t recoveries)
 {
     size_t total = 0, used = 0;
 
@@ -57,6 +57,7 @@ uint64_t pending_binds_set(struct pending_binds *pending, const struct publish_b
     free(pending->rowsets);
     pending->rowsets = rowsets;
     pending->count = used;
+    pending->recoveries = recoveries;
     uint64_t number = ++pending->number;
     pthread_mutex_unlock(&pending->lock);
     return number;
@@ -105,10 +106,12 @@ int pending_binds_extend(struct pending_binds *pending, struct store *store, tab
                          version_t version, struct version_map *map, struct memory_charge *charge)
 {
     const version_t last = version_map_last(map);
+    const struct log_points seen = store_log_points(store);
+    const uint64_t recoveries = seen.count > 0 ? seen.list[seen.count - 1].recoveries : 0;
     struct buf found = BUF_INIT;
 
     pthread_mutex_lock(&pending->lock);
-    for (size_t i = 0; i < pending->count; i++) {
+    for (size_t i = 0; i < pending->count && pending->recoveries >= recoveries; i++) {
         const struct pending_rowset *r = &pending->rowsets[i];
 
         if (r->tablet == tablet && r->version > last && r->prev < version)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The binds of the last publish request, for as long as they are not durable.
+/* The binds of the last publish request or announcement, for as long as they are not durable.
  *
  * A version can be visible before it is bound (rule 23), so reading it must not depend on a write. Its
  * rowsets are sealed and the log has fixed the bind. A read may therefore add the bind to its own copy of
@@ -15,9 +15,11 @@ struct pending_binds;
 struct pending_binds *pending_binds_open(void);
 void pending_binds_close(struct pending_binds *pending);
 
-/* Replaces the binds with a copy of those that only add rows. Returns the copy's number, which is not 0. */
+/* Replaces the binds with a copy of those that only add rows. Returns the copy's number, which is not 0.
+ * `recoveries` is that of the sender's log point: --recover-alone may assign versions again, so
+ * the binds are ignored once the store has seen a later recovery. */
 uint64_t pending_binds_set(struct pending_binds *pending, const struct publish_bind *binds,
-                           uint32_t count);
+                           uint32_t count, uint64_t recoveries);
 /* Forgets the binds if they still have this number, or if it is 0. */
 void pending_binds_clear(struct pending_binds *pending, uint64_t number);
 

@@ -100,7 +100,8 @@ void publish_apply(struct store *store, struct tablet_set *set, struct clock *cl
     }
     memset(call->reply.status, PUBLISH_FAILED, count);
     call->reply.count = count;
-    call->pending = pending_binds_set(tablet_set_pending(set), call->message.binds, count);
+    call->pending = pending_binds_set(tablet_set_pending(set), call->message.binds, count,
+                                      call->message.applied.recoveries);
     int err = version_store_bind(store, call->message.binds, count, clock_wall_us(clock),
                                  publish_decide, call->reply.status, on_bound, call);
     if (err != 0)

@@ -31,6 +31,7 @@ struct fake_participants {
     struct network base;
     unsigned count;
     struct call calls[CALLS_MAX];
+    struct call announced[8]; /* by node; without `done` if none is in flight */
 };
 
 struct fixture {
@@ -48,9 +49,9 @@ static void publish(struct network *base, struct network_node to, uint16_t type,
 {
     struct fake_participants *fake = (struct fake_participants *)base;
 
-    TG_CHECK(type == MSG_PUBLISH && fake->count < CALLS_MAX && to.address[0] != '\0' &&
-             timeout_ms > 0);
-    struct call *call = &fake->calls[fake->count++];
+    TG_CHECK(fake->count < CALLS_MAX && to.address[0] != '\0' && timeout_ms > 0);
+    TG_CHECK(type == MSG_PUBLISH || (type == MSG_ANNOUNCE && fake->announced[to.id].done == NULL));
+    struct call *call = type == MSG_PUBLISH ? &fake->calls[fake->count++] : &fake->announced[to.id];
     *call = (struct call){.node = (node_id)to.id, .done = done, .data = data};
     TG_CHECK(msg_publish_decode(buf_slice(header), &call->message) == 0);
     buf_close(header);
@@ -101,6 +102,17 @@ static void respond(struct fixture *f, node_id node, int err, uint8_t status)
     respond_to_call(f, &call, err, status);
 }
 
+static void respond_to_announcement(struct fixture *f, node_id node, int err)
+{
+    struct call call = f->participants.announced[node];
+
+    assert_true(call.done != NULL);
+    f->participants.announced[node].done = NULL;
+    coordinator_scene_reply(MSG_ANNOUNCE, call.done, call.data, err,
+                            &(struct msg_publish_reply){0});
+    msg_publish_close(&call.message);
+}
+
 static void on_applied(void *data)
 {
     struct fixture *f = data;
@@ -147,6 +159,9 @@ static int teardown(void **state)
         coordinator_scene_reply(MSG_PUBLISH, call.done, call.data, TG_CANCELED, NULL);
         msg_publish_close(&call.message);
     }
+    for (node_id node = 1; node < 8; node++)
+        if (f->participants.announced[node].done != NULL)
+            respond_to_announcement(f, node, TG_CANCELED);
     coordinator_scene_close(&f->scene);
     health_close(&f->health);
     free(f);
@@ -582,6 +597,55 @@ static void test_read_waits_for_majority(void **state)
     assert_answers(f, 0, 0);
 }
 
+static void test_read_waits_for_no_durable_bind(void **state)
+{
+    struct fixture *f = *state;
+
+    load_visibly(f); /* its binds stay in flight, and the third node is silent */
+    for (unsigned versions = 2; versions <= 3; versions++) {
+        tick(f, PUBLISH_SLOW_MS);
+        load_visibly(f);
+        read_latest(f, 0);
+        assert_int_equal(f->participants.announced[1].message.bind_count, 2 * versions);
+        respond_to_announcement(f, 1, 0);
+        assert_answers(f, 0, 0);
+        respond_to_announcement(f, 2, 0);
+        assert_answers(f, 1, 0);
+    }
+    load_visibly(f); /* it is announced before the next read, and is not due */
+    respond_to_announcement(f, 1, 0);
+    respond_to_announcement(f, 2, 0);
+    read_latest(f, 0);
+    assert_answers(f, 1, 0);
+    respond(f, 1, 0, PUBLISH_BOUND);
+    struct call call = take(f, 1);
+    assert_int_equal(call.message.bind_count, 6); /* or the replica would forget the last */
+    respond_to_call(f, &call, 0, PUBLISH_BOUND);
+    confirm_late(f);
+    assert_int_equal(published(f), 0);
+}
+
+static void test_backlog_of_silent_replica_is_bounded(void **state)
+{
+    struct fixture *f = *state;
+    const struct state *replicated = coordinator_scene_state(&f->scene);
+
+    for (int i = 0; i <= PUBLISH_BACKLOG_TXNS; i++) {
+        if (i == PUBLISH_BACKLOG_TXNS) {
+            tick(f, PUBLISH_BACKLOG_MS);
+            assert_int_equal(replicated->catalog.lagging_count, 0);
+            assert_int_equal(replicated->txns.publishing.count, i);
+        }
+        load_visibly(f);
+        for (node_id node = 1; node <= 2; node++)
+            if (has_call(f, node))
+                respond(f, node, 0, PUBLISH_BOUND);
+    }
+    confirm_late(f);
+    assert_int_equal(replicated->catalog.lagging_count, 2);
+    assert_in_range(replicated->txns.publishing.count, 0, 1);
+}
+
 static void test_one_surviving_replica_serves_read(void **state)
 {
     struct fixture *f = *state;
@@ -701,6 +765,8 @@ static void test_new_leader_publishes_visible_versions(void **state)
     fake_consensus_set_leader(f->scene.fake, false);
     assert_answers(f, 1, TG_NOT_LEADER);
     bind_all(f); /* ignored */
+    for (node_id node = 1; node <= 3; node++)
+        respond_to_announcement(f, node, 0);
     fake_consensus_set_leader(f->scene.fake, true);
     read_latest(f, 0);
     assert_answers(f, 0, 0);
@@ -752,6 +818,8 @@ int main(void)
         TEST(test_binds_are_batched),
         TEST(test_commits_stop_waiting_after_a_slow_one),
         TEST(test_read_waits_for_majority),
+        TEST(test_read_waits_for_no_durable_bind),
+        TEST(test_backlog_of_silent_replica_is_bounded),
         TEST(test_one_surviving_replica_serves_read),
         TEST(test_read_retries_failed_replicas_once),
         TEST(test_read_ignores_bind_of_dead_replica),

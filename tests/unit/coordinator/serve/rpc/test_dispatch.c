@@ -360,7 +360,7 @@ struct binds {
     struct {
         rpc_done *done;
         void *data;
-    } calls[3];
+    } calls[6]; /* announcements first */
 };
 
 static void on_publish(struct network *base, struct network_node to, uint16_t type,
@@ -368,9 +368,11 @@ static void on_publish(struct network *base, struct network_node to, uint16_t ty
 {
     struct binds *binds = (struct binds *)base;
 
-    (void)type, (void)timeout_ms;
-    binds->calls[to.id - 1].done = done;
-    binds->calls[to.id - 1].data = data;
+    const uint64_t index = to.id - 1 + (type == MSG_PUBLISH ? 3 : 0);
+
+    (void)timeout_ms;
+    binds->calls[index].done = done;
+    binds->calls[index].data = data;
     buf_close(header);
 }
 
@@ -390,7 +392,7 @@ static void test_leader_holds_reads_until_bound(void **state)
     assert_int_equal(f->responses, 0);
     read_database(f, false);
     fake_consensus_run(f->scene.fake);
-    for (unsigned i = 0; i < 3; i++) {
+    for (unsigned i = 0; i < 6; i++) {
         assert_int_equal(f->responses, i < 2 ? 0 : 3);
         coordinator_scene_reply(MSG_PUBLISH, binds.calls[i].done, binds.calls[i].data, 0, &bound);
     }

@@ -292,7 +292,7 @@ static void test_read_of_pending_first_version_delays_trimming(void **state)
         .tablet = TABLET, .version = 1, .required_version = 1, .schema = world.schema};
     rowset_reader_close(&reader);
     tablet_set_remove(local->tablets, TABLET); /* as before its first bind */
-    pending_binds_set(tablet_set_pending(local->tablets), &bind, 1);
+    pending_binds_set(tablet_set_pending(local->tablets), &bind, 1, 0);
     assert_int_equal(tablet_cursor_open(local->store, local->tablets, &read, &cursor, NULL), 0);
     assert_int_equal(tablet_set_append(local->tablets, &bind), 0);
     int err = tablet_set_oldest_state(local->tablets, TABLET, &oldest);

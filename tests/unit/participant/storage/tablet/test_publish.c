@@ -137,11 +137,16 @@ static void test_pending_binds_are_checked_like_durable_ones(void **state)
         publish_bind_of(2, 5, 4, 11, &gap), publish_bind_of(3, 5, 0, 11, &wrong),
         publish_bind_of(1, 6, 5, 12, &missing)};
     publish_and_wait(fixture, set, binds, 1, &wait);
-    pending_binds_set(tablet_set_pending(set), binds, 5);
+    pending_binds_set(tablet_set_pending(set), binds, 5, 0);
     assert_int_equal(readable(fixture, set, 1), 5);
     assert_int_equal(readable(fixture, set, 2), 0);
     assert_int_equal(readable(fixture, set, 3), 0);
     assert_int_equal(tablet_set_last(set, 1), 4);
+    store_note_log_point(fixture->store,
+                         &(struct log_point){.cluster = 1, .recoveries = 1, .closed_us = 1});
+    assert_int_equal(readable(fixture, set, 1), 4);
+    pending_binds_set(tablet_set_pending(set), binds, 5, 1);
+    assert_int_equal(readable(fixture, set, 1), 5);
     assert_int_equal(tablet_set_note_loss(set, 1, 1), 0);
     assert_int_equal(readable(fixture, set, 1), 4);
     tablet_set_close(set);
@@ -163,7 +168,7 @@ static void test_event_loop_copies_no_long_map(void **state)
         assert_int_equal(version_map_append(&map, &bind), 0);
     }
     version_map_snapshot(&map, &snapshot);
-    pending_binds_set(tablet_set_pending(set), &pending, 1);
+    pending_binds_set(tablet_set_pending(set), &pending, 1, 0);
     for (int on_loop = 1; on_loop >= 0; on_loop--) {
         store_set_read_deadline(on_loop ? UINT64_MAX : 0);
         assert_int_equal(pending_binds_extend(tablet_set_pending(set), fixture->store, 1,
