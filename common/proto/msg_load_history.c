@@ -27,6 +27,15 @@ void load_interval_merge(struct load_interval *sum, const struct load_interval *
     sum->failed += part->failed;
     sum->rows += part->rows;
     sum->bytes += part->bytes;
+    sum->begin_ms += part->begin_ms;
+    sum->read_ms += part->read_ms;
+    sum->write_ms += part->write_ms;
+    sum->replica_ms += part->replica_ms;
+    sum->commit_ms += part->commit_ms;
+    if (part->slowest_ms > sum->slowest_ms) {
+        sum->slowest_ms = part->slowest_ms;
+        sum->slowest = part->slowest;
+    }
     sum->bucket_count = MAX(sum->bucket_count, part->bucket_count);
     for (uint32_t i = 0; i < part->bucket_count; i++)
         sum->latency[i] += part->latency[i];

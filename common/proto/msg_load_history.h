@@ -16,14 +16,23 @@ enum {
 
 /* The loads that ended within one interval, with their latency in milliseconds. Or the reads, with theirs
  * in microseconds, and without rows and bytes. */
-#define LOAD_INTERVAL_FIELDS(F)                                                    \
-    F(UINT(uint64_t), number) /* wall clock time divided by LOAD_INTERVAL_US */    \
-    F(UINT(uint64_t), succeeded)                                                   \
-    F(UINT(uint64_t), failed)                                                      \
-    /* The rest describes successful loads. The histogram omits trailing zeros. */ \
-    F(UINT(uint64_t), rows)                                                        \
-    F(UINT(uint64_t), bytes)                                                       \
-    F(ARRAY(UINT(uint32_t), bucket_count, LOAD_LATENCY_BUCKETS), latency)
+#define LOAD_INTERVAL_FIELDS(F)                                                              \
+    F(UINT(uint64_t), number) /* wall clock time divided by LOAD_INTERVAL_US */              \
+    F(UINT(uint64_t), succeeded)                                                             \
+    F(UINT(uint64_t), failed)                                                                \
+    /* The rest describes successful loads. The histogram omits trailing zeros. */           \
+    F(UINT(uint64_t), rows)                                                                  \
+    F(UINT(uint64_t), bytes)                                                                 \
+    F(ARRAY(UINT(uint32_t), bucket_count, LOAD_LATENCY_BUCKETS), latency)                    \
+    /* Sums over the loads. write_ms excludes replica_ms. */                                 \
+    F(ADDED(UINT(uint64_t)), begin_ms)                                                       \
+    F(ADDED(UINT(uint64_t)), read_ms)                                                        \
+    F(ADDED(UINT(uint64_t)), write_ms)                                                       \
+    F(ADDED(UINT(uint64_t)), replica_ms)                                                     \
+    F(ADDED(UINT(uint64_t)), commit_ms)                                                      \
+    /* The longest wait of one load for replicas, and the participant that it waited for. */ \
+    F(ADDED(UINT(uint64_t)), slowest_ms)                                                     \
+    F(ADDED(UINT(node_id)), slowest)
 RECORD_DECLARE(load_interval, LOAD_INTERVAL_FIELDS);
 
 void load_interval_add_latency(struct load_interval *interval, uint64_t latency);

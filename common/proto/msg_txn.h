@@ -143,7 +143,8 @@ MESSAGE_DECLARE_WITH(msg_load_done, MSG_LOAD_DONE_FIELDS, uint32_t tablet_count;
     F(RANGE(enum txn_state, 0, TXN_PRECOMMITTED), state)                        \
     F(UINT(version_t), version)   /* of the loaded table; 0 before COMMITTED */ \
     F(UINT(uint64_t), visible_us) /* completion time; 0 before VISIBLE */       \
-    F(ADDED(RECORD(log_point)), applied)
+    F(ADDED(RECORD(log_point)), applied)                                        \
+    F(ADDED(UINT(uint64_t)), leader) /* the coordinator that responds */
 MESSAGE_DECLARE(msg_txn_reply, MSG_TXN_REPLY_FIELDS);
 
 /* ---- MSG_LOAD_LEASE: get a plan and ids for small loads that need no begin (rule 24) ---- */

@@ -2588,6 +2588,10 @@ components:
         StreamLoadPutTimeMs: {type: integer, format: int64}
         ReadDataTimeMs: {type: integer, format: int64}
         WriteDataTimeMs: {type: integer, format: int64}
+        PrecommitTimeMs: {type: integer, format: int64, description: Only with two-phase commit}
+        ReplicaWaitTimeMs: {type: integer, format: int64}
+        SlowestParticipant: {type: integer, description: "Awaited longest, or 0"}
+        Leader: {type: integer, description: "The coordinator that committed the load, or 0"}
         ReceiveDataTimeMs: {type: integer, format: int64}
         CommitAndPublishTimeMs: {type: integer, format: int64}
         ErrorURL: {type: string}
@@ -2920,6 +2924,13 @@ components:
         bytes: {type: integer, format: int64}
         p50_ms: {type: [integer, 'null'], format: int64}
         p99_ms: {type: [integer, 'null'], format: int64}
+        begin_ms: {type: integer, format: int64, description: This and the next four are sums over the successful loads}
+        read_ms: {type: integer, format: int64}
+        write_ms: {type: integer, format: int64, description: Without replica_ms}
+        replica_ms: {type: integer, format: int64}
+        commit_ms: {type: integer, format: int64}
+        slowest_ms: {type: integer, format: int64, description: The longest wait of one load for replicas}
+        slowest_participant: {type: integer, description: 'What that load waited for, or 0'}
         reads_succeeded: {type: integer, format: int64, description: 'HTTP reads and SELECTs, without feeds and connectors'}
         reads_failed: {type: integer, format: int64}
         read_p50_us: {type: [integer, 'null'], format: int64}

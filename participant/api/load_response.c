@@ -94,13 +94,20 @@ void load_response_print(const struct load_options *options, const struct load_r
     milliseconds(&json, "WriteDataTimeMs", result->write_ms);
     milliseconds(&json, "ReceiveDataTimeMs", result->read_ms);
     if (!options->group_commit)
-        milliseconds(&json, "CommitAndPublishTimeMs", result->commit_ms);
+        milliseconds(&json, "CommitAndPublishTimeMs",
+                     options->two_phase_commit ? 0 : result->commit_ms);
     if (result->error_file[0] != 0) {
         snprintf(url, sizeof url, "%s/_load_error_log?file=%s", base_url, result->error_file);
         json_member_str(&json, "ErrorURL", url);
     }
     if (result->status == LOAD_FAIL && result->first_error[0] != 0)
         json_member_str(&json, "FirstErrorMsg", result->first_error);
+    /* Doris has none of the following. They come last, and no name contains one of Doris's. */
+    if (options->two_phase_commit)
+        milliseconds(&json, "PrecommitTimeMs", result->commit_ms);
+    milliseconds(&json, "ReplicaWaitTimeMs", result->replica_ms);
+    json_member_uint(&json, "SlowestParticipant", result->slowest);
+    json_member_uint(&json, "Leader", result->leader);
     conversion_report_print(&result->conversions, options->report_conversions, &json);
     json_writer_object_end(&json);
     buf_append_str(out, "\n");

@@ -7,6 +7,7 @@
 #include "participant/ingest/load.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -234,8 +235,6 @@ static void succeed(struct load *load, enum txn_state state)
         return;
     }
     load->result.loaded_rows = load->pipeline.report.rows;
-    if (!load->request.options->two_phase_commit)
-        load->result.commit_ms = now_ms(load) - load->written_ms;
     if (awaits_publish(load, state))
         finish(load, LOAD_PUBLISH_TIMEOUT,
                DORIS_PUBLISH_TIMEOUT "transaction commit successfully, BUT data will be "
@@ -679,6 +678,7 @@ static void on_report_reply(void *data, const struct rpc_reply *reply)
     if (retry(load, reply->err))
         return;
     load->result.version = txn.version;
+    load->result.leader = txn.leader;
     if (err == TG_ALTERED) {
         if (accept_schema(load, reply))
             enter(load, REPORTING);
@@ -753,12 +753,18 @@ static void complete(struct load *load)
         DL_DELETE(context->admitted, load);
     process_remove(&load->process);
     r->load_ms = now_ms(load) - load->started_ms;
+    r->commit_ms = load->written_ms != 0 ? load->started_ms + r->load_ms - load->written_ms : 0;
+    r->replica_ms = load->pipeline.waits.total_ms;
+    r->slowest = load->pipeline.waits.slowest;
     log_info("load",
              "end status=%s txn=%" PRIu64 " label=%s table=%s.%s rows=%" PRIu64 " filtered=%" PRIu64
-             " bytes=%" PRIu64 " ms=%" PRIu64 " message=%s",
+             " bytes=%" PRIu64 " ms=%" PRIu64 " begin_ms=%" PRIu64 " read_ms=%" PRIu64
+             " write_ms=%" PRIu64 " replica_ms=%" PRIu64
+             " slowest_participant=%u commit_ms=%" PRIu64 " leader=%" PRIu64 " message=%s",
              load_status_name(r->status), r->txn, r->txn != 0 ? r->label : request->options->label,
              request->db, request->table, r->loaded_rows, r->filtered_rows, r->bytes, r->load_ms,
-             log_quote(r->message));
+             r->begin_ms, r->read_ms, r->write_ms, r->replica_ms, r->slowest, r->commit_ms,
+             r->leader, log_quote(r->message));
     if (context->history != NULL)
         load_history_add(context->history, load->pipeline.node, clock_wall_us(context->clock),
                          request, r);
@@ -841,6 +847,9 @@ static void describe(const struct process *process, struct process_row *row)
     PROCESS_ROW_SET(row->db, request->db);
     PROCESS_ROW_SET(row->command, "Load");
     PROCESS_ROW_SET(row->state, names[load->state]);
+    const node_id awaited = atomic_load(&load->pipeline.waits.current);
+    if (awaited != 0)
+        snprintf(row->state, sizeof row->state, "waiting for participant %u", awaited);
     PROCESS_ROW_SET(row->info, info.text);
 }
 

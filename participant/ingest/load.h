@@ -124,9 +124,12 @@ struct load_result {
     uint64_t bytes;                     /* received, before decompression */
     uint64_t load_ms;
     uint64_t begin_ms;
-    uint64_t read_ms;   /* waiting for input */
-    uint64_t write_ms;  /* parsing, encoding and replicating */
-    uint64_t commit_ms; /* committing and publishing; 0 with two-phase commit */
+    uint64_t read_ms;    /* waiting for input */
+    uint64_t write_ms;   /* parsing, encoding and replicating */
+    uint64_t commit_ms;  /* committing and publishing, or precommitting */
+    uint64_t replica_ms; /* waiting for replicas; also counted in the phase that did */
+    node_id slowest;     /* the participant that it waited for longest, or 0 */
+    uint64_t leader;     /* the coordinator that took its report, or 0 */
 };
 
 /* Takes complete rows of one partition: one vector for each stored column. An error ends the load. */

@@ -370,6 +370,7 @@ static int open_output(struct load_pipeline *pipeline)
                                          .epoch = pipeline->epoch,
                                          .holds_pieces = pipeline->on_loop,
                                          .stopped = must_stop,
+                                         .waits = &pipeline->waits,
                                          .ctx = pipeline};
     tablet_router_init(&pipeline->router, &pipeline->plan, emit, pipeline);
     if (pipeline->on_loop)

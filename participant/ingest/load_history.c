@@ -91,9 +91,19 @@ void load_history_add(struct load_history *history, node_id node, uint64_t now_u
     if (failed) {
         interval->failed++;
     } else {
-        interval->succeeded++;
-        interval->rows += result->loaded_rows;
-        interval->bytes += result->bytes;
+        const struct load_interval one = {.succeeded = 1,
+                                          .rows = result->loaded_rows,
+                                          .bytes = result->bytes,
+                                          .begin_ms = result->begin_ms,
+                                          .read_ms = result->read_ms,
+                                          .write_ms = result->write_ms -
+                                                      MIN(result->write_ms, result->replica_ms),
+                                          .replica_ms = result->replica_ms,
+                                          .commit_ms = result->commit_ms,
+                                          .slowest_ms = result->replica_ms,
+                                          .slowest = result->slowest};
+
+        load_interval_merge(interval, &one);
         load_interval_add_latency(interval, result->load_ms);
     }
     if (failed || result->filtered_rows > 0)

@@ -37,6 +37,7 @@ struct load_pipeline {
     struct partitioner partitioner;
     struct tablet_router router;
     struct replicator *replicator;
+    struct replica_waits waits;
     struct memory_account *account; /* also holds the messages in flight */
     struct memory_charge queue_memory;
     bool is_withdrawing;  /* its input has failed, and the report lists no rows */

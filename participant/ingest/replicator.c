@@ -33,6 +33,7 @@ struct link {
     uint32_t piece_count;
     uint32_t piece_capacity;
     struct buf payload;
+    uint64_t waited_ms; /* by the owner, for this node */
     /* Protected by the lock. */
     uint64_t backlog;   /* bytes in flight */
     uint32_t in_flight; /* messages */
@@ -52,6 +53,7 @@ struct progress {
     uint32_t refcount;
     uint32_t in_flight; /* messages, over all links */
     struct waker waker; /* left by replicator_poll() */
+    uint32_t last_link; /* of the last response */
     uint32_t link_count;
     struct link *links;
     uint8_t *sealed; /* per bucket: bit per replica */
@@ -66,6 +68,7 @@ struct replicator {
     bool *touched;
     uint32_t tablet_count; /* of the plan, when the arrays were last sized */
     /* Set by replicator_seal(). */
+    uint64_t sealing_ms;
     uint32_t *seal_buckets;
     uint32_t seal_count;
     uint64_t seal_deadline_ms;
@@ -112,13 +115,35 @@ static struct progress *progress_open(void)
     return progress;
 }
 
-/* Requires the lock. */
-static void wait_for_change(struct replicator *r)
+/* Records that the load waits for the link's node or, once that has ended, for how long it did. */
+static void note_wait(struct replicator *r, struct link *link, uint64_t since_ms, bool continues)
 {
+    struct replica_waits *waits = r->options.waits;
+
+    if (waits == NULL)
+        return;
+    atomic_store(&waits->current, continues ? link->node : 0);
+    if (continues)
+        return;
+    const uint64_t ms = clock_monotonic_ms(r->options.clock) - since_ms;
+    waits->total_ms += ms;
+    link->waited_ms += ms;
+    if (link->waited_ms >= waits->slowest_ms) {
+        waits->slowest = link->node;
+        waits->slowest_ms = link->waited_ms;
+    }
+}
+
+/* Requires the lock. */
+static void wait_for_change(struct replicator *r, struct link *link)
+{
+    const uint64_t since_ms = clock_monotonic_ms(r->options.clock);
     struct timespec until =
         cond_deadline(r->options.poll_ms != 0 ? r->options.poll_ms : REPLICATOR_POLL_MS);
 
+    note_wait(r, link, since_ms, true);
     pthread_cond_timedwait(&r->progress->changed, &r->progress->lock, &until);
+    note_wait(r, link, since_ms, false);
 }
 
 /* Unlocks first, because the waker may poll. */
@@ -141,6 +166,7 @@ static void complete_request(struct request *request, int err)
     link->backlog -= request->bytes;
     link->in_flight--;
     progress->in_flight--;
+    progress->last_link = request->link;
     if (err != 0 && link->err == 0)
         link->err = err;
     for (uint32_t i = 0; err == 0 && i < request->seal_count; i++)
@@ -302,7 +328,8 @@ static uint32_t count_healthy(const struct replicator *r, uint32_t bucket, bool 
 }
 
 /* Says why the replicas that do not count have failed. Requires the lock. */
-static void describe_replicas(const struct replicator *r, uint32_t bucket, char *out, size_t size)
+static void describe_replicas(const struct replicator *r, uint32_t bucket, bool is_overdue,
+                              char *out, size_t size)
 {
     const struct load_plan_tablet *tablet = &r->options.plan->tablets[bucket];
     bool any_full = false;
@@ -326,6 +353,9 @@ static void describe_replicas(const struct replicator *r, uint32_t bucket, char 
         else if (link->err != 0)
             snprintf(out + len, size - len, "%sparticipant %u: %s", comma, link->node,
                      tg_strerror(link->err));
+        else if (link->in_flight > 0 && is_overdue)
+            snprintf(out + len, size - len, "%sparticipant %u has not stored the rows in time",
+                     comma, link->node);
         any_full |= link->err == TG_NOSPACE;
     }
     const size_t len = strlen(out);
@@ -343,7 +373,7 @@ static int no_quorum(const struct replicator *r, uint32_t bucket, bool sealed_on
 {
     char reason[320];
 
-    describe_replicas(r, bucket, reason, sizeof reason);
+    describe_replicas(r, bucket, sealed_only, reason, sizeof reason);
     return tg_fail(msg, TG_QUORUM,
                    DORIS_INTERNAL "Failed to commit txn %llu, cause tablet %llu succ replica num "
                                   "%u < load required replica num %u. table %s (%s)",
@@ -392,7 +422,7 @@ static int wait_for_backlog(struct replicator *r, struct link *link, struct tg_e
             link->err = TG_TIMEOUT;
             break;
         }
-        wait_for_change(r);
+        wait_for_change(r, link);
         if (r->options.stopped(r->options.ctx, msg))
             err = TG_CANCELED;
     }
@@ -596,6 +626,7 @@ static void send_seals(struct replicator *r, uint32_t link_index, const uint32_t
 static void begin_seals(struct replicator *r, const uint32_t *buckets, uint32_t count)
 {
     TG_CHECK(r->seal_buckets == NULL);
+    r->sealing_ms = clock_monotonic_ms(r->options.clock);
     r->seal_buckets = tg_must_calloc((size_t)count + 1, sizeof *r->seal_buckets);
     for (; r->seal_count < count; r->seal_count++)
         r->seal_buckets[r->seal_count] = buckets[r->seal_count];
@@ -699,6 +730,15 @@ static bool decide_seals(struct replicator *r, int *err, struct tg_errmsg *msg)
     return true;
 }
 
+/* The link that holds up the seals, or that did so last. Requires the lock. */
+static struct link *slowest_link(const struct progress *progress)
+{
+    for (uint32_t i = 0; i < progress->link_count; i++)
+        if (progress->links[i].in_flight > 0 && progress->links[i].err == 0)
+            return &progress->links[i];
+    return &progress->links[progress->last_link];
+}
+
 bool replicator_poll(struct replicator *replicator, void (*wake)(void *data), void *data, int *err,
                      struct tg_errmsg *msg)
 {
@@ -707,6 +747,8 @@ bool replicator_poll(struct replicator *replicator, void (*wake)(void *data), vo
     pthread_mutex_lock(&progress->lock);
     TG_CHECK(replicator->seal_buckets != NULL && progress->waker.wake == NULL);
     const bool decided = decide_seals(replicator, err, msg);
+    if (replicator->seal_count > 0)
+        note_wait(replicator, slowest_link(progress), replicator->sealing_ms, !decided);
     if (!decided)
         progress->waker = (struct waker){wake, data};
     pthread_mutex_unlock(&progress->lock);

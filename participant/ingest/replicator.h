@@ -7,6 +7,7 @@
 #ifndef TG_PARTICIPANT_INGEST_REPLICATOR_H
 #define TG_PARTICIPANT_INGEST_REPLICATOR_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -25,6 +26,13 @@ enum {
     REPLICATOR_POLL_MS = 100    /* how often a wait checks the clock and whether to stop */
 };
 
+/* How long a load has waited for replicas: for room in a backlog, or for the seals. */
+struct replica_waits {
+    _Atomic node_id current; /* awaited now, or 0; any thread may read it */
+    node_id slowest;         /* awaited longest, or 0 */
+    uint64_t slowest_ms, total_ms;
+};
+
 struct replicator_options {
     const struct load_calls *calls;
     struct clock *clock;
@@ -39,6 +47,7 @@ struct replicator_options {
     bool holds_pieces;
     bool (*stopped)(void *ctx, struct tg_errmsg *msg); /* true cancels a wait; sets msg */
     void *ctx;
+    struct replica_waits *waits; /* is kept up to date; may be NULL */
 };
 
 struct replicator;

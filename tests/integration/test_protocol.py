@@ -32,6 +32,9 @@ RESPONSE = """{
     "WriteDataTimeMs": N,
     "ReceiveDataTimeMs": N,
     "CommitAndPublishTimeMs": N,
+    "ReplicaWaitTimeMs": N,
+    "SlowestParticipant": N,
+    "Leader": N,
     "NumberChangedValues": N
 }
 """

@@ -522,7 +522,9 @@ static void respond_with_state(struct txn_call *call, const struct txn *txn, int
         msg_txn_2pc_reply_encode(&reply, &header);
         err = 0;
     } else {
-        struct msg_txn_reply reply = {.txn = call->txn, .applied = applied};
+        const struct consensus *consensus = call->manager->consensus;
+        struct msg_txn_reply reply = {
+            .txn = call->txn, .applied = applied, .leader = consensus->ops->leader(consensus)};
 
         if (txn != NULL) {
             reply.state = (enum txn_state)txn->state;

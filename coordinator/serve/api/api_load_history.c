@@ -128,6 +128,13 @@ static void print_stats(const struct history_call *call, struct json_writer *out
         json_member_uint(out, "bytes", interval->bytes);
         print_percentile(interval, "p50_ms", 50, out);
         print_percentile(interval, "p99_ms", 99, out);
+        json_member_uint(out, "begin_ms", interval->begin_ms);
+        json_member_uint(out, "read_ms", interval->read_ms);
+        json_member_uint(out, "write_ms", interval->write_ms);
+        json_member_uint(out, "replica_ms", interval->replica_ms);
+        json_member_uint(out, "commit_ms", interval->commit_ms);
+        json_member_uint(out, "slowest_ms", interval->slowest_ms);
+        json_member_uint(out, "slowest_participant", interval->slowest);
         json_member_uint(out, "reads_succeeded", reads->succeeded);
         json_member_uint(out, "reads_failed", reads->failed);
         print_percentile(reads, "read_p50_us", 50, out);

@@ -23,6 +23,9 @@ static void test_success_response(void **state)
                                  .begin_ms = 14,
                                  .read_ms = 9,
                                  .write_ms = 15,
+                                 .replica_ms = 12,
+                                 .slowest = 2,
+                                 .leader = 3,
                                  .commit_ms = 91};
     struct buf out = BUF_INIT;
     (void)state;
@@ -46,6 +49,9 @@ static void test_success_response(void **state)
                                         "    \"WriteDataTimeMs\": 15,\n"
                                         "    \"ReceiveDataTimeMs\": 9,\n"
                                         "    \"CommitAndPublishTimeMs\": 91,\n"
+                                        "    \"ReplicaWaitTimeMs\": 12,\n"
+                                        "    \"SlowestParticipant\": 2,\n"
+                                        "    \"Leader\": 3,\n"
                                         "    \"NumberChangedValues\": 0\n"
                                         "}\n");
     buf_close(&out);
