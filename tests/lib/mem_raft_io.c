@@ -70,6 +70,7 @@ static void mem_post(struct mem_server *from, struct mem_server *to,
     mem_raft_message_copy(&packet->message, message);
     uint64_t at =
         mem->world->now_us + mem_between(mem, mem->options.delay_us_min, mem->options.delay_us_max);
+    at += mem_delay_us(mem, from->i, to->i);
     if (in_order) {
         if (at <= from->arrives_us[to->i])
             at = from->arrives_us[to->i] + 1;
@@ -282,6 +283,12 @@ void mem_raft_set_turn(struct mem_raft *mem, mem_raft_turn *turn, void *data)
 {
     mem->turn = turn;
     mem->turn_data = data;
+}
+
+void mem_raft_set_delay(struct mem_raft *mem, mem_raft_delay *delay, void *data)
+{
+    mem->delay = delay;
+    mem->delay_data = data;
 }
 
 void mem_raft_partition(struct mem_raft *mem, unsigned from, unsigned to, bool cut)

@@ -37,6 +37,10 @@ struct mem_raft_options *mem_raft_options(struct mem_raft *mem);
 typedef void mem_raft_turn(void *data, unsigned i);
 void mem_raft_set_turn(struct mem_raft *mem, mem_raft_turn *turn, void *data);
 
+/* Returns the microseconds to add to a message or, if from == to, to a write of that server's log. */
+typedef uint64_t mem_raft_delay(void *data, unsigned from, unsigned to);
+void mem_raft_set_delay(struct mem_raft *mem, mem_raft_delay *delay, void *data);
+
 /* Returns a fresh backend to pass to raft_init. */
 struct raft_io *mem_raft_boot(struct mem_raft *mem, unsigned i);
 /* Stops all disk and network activity of the server. Call raft_close next; the server may be booted

@@ -97,7 +97,7 @@ static void mem_write_next(struct mem_server *server)
         server->ops->kind == MEM_INSTALL
             ? mem_between(server->mem, options->snapshot_us_min, options->snapshot_us_max)
             : mem_between(server->mem, options->disk_us_min, options->disk_us_max);
-    mem_later(server, took, mem_on_written);
+    mem_later(server, took + mem_delay_us(server->mem, server->i, server->i), mem_on_written);
 }
 
 static struct mem_op *mem_add_op(struct mem_server *server, enum mem_op_kind kind)

@@ -68,6 +68,8 @@ struct mem_raft {
     bool cut[MEM_RAFT_SERVERS_MAX][MEM_RAFT_SERVERS_MAX];
     mem_raft_turn *turn;
     void *turn_data;
+    mem_raft_delay *delay;
+    void *delay_data;
     struct mem_raft_stats stats;
 };
 
@@ -91,6 +93,11 @@ static inline void mem_after_event(struct mem_server *server)
 static inline uint64_t mem_between(struct mem_raft *mem, uint64_t low, uint64_t high)
 {
     return sim_world_between(mem->world, low, high);
+}
+
+static inline uint64_t mem_delay_us(struct mem_raft *mem, unsigned from, unsigned to)
+{
+    return mem->delay != NULL ? mem->delay(mem->delay_data, from, to) : 0;
 }
 
 static inline void mem_later(struct mem_server *server, uint64_t delay_us, void (*run)(void *data))

@@ -31,6 +31,7 @@
 #include "tests/sim/sim_rot.h"
 #include "tests/sim/sim_rpc.h"
 #include "tests/sim/sim_setup.h"
+#include "tests/sim/sim_traffic.h"
 
 enum {
     LOAD_US_MAX = 120 * 1000,
@@ -44,6 +45,15 @@ enum {
     BALANCED_US = 4 * 1000 * 1000, /* time without a move; exceeds MOVE_IDLE_MS */
     REQUEST_US = 3 * 1000 * 1000,  /* time allowed for finding the leader */
     WORK_STEP_US = 50 * 1000
+};
+
+/* The bounds on progress. */
+enum {
+    STEADY_LOADS_PER_S = 10,
+    ADAPT_US = 10 * 1000 * 1000,      /* from the start of a lasting fault until loads succeed */
+    ADAPTED_US = 2 * 1000 * 1000,     /* for how long that is checked */
+    OVERLAP_US_MAX = 6 * 1000 * 1000, /* of that fault with the random ones */
+    RECOVER_US_MAX = 30 * 1000 * 1000 /* from the end of all faults until no replica lags */
 };
 
 struct cluster {
@@ -67,9 +77,17 @@ static void on_raft_event(void *data, unsigned i)
     sim_coordinator_turn(cluster->coordinators[i]);
 }
 
+static uint64_t raft_delay_us(void *data, unsigned from, unsigned to)
+{
+    return from == to ? sim_fault_sync_us(data, (int)from)
+                      : sim_fault_link_us(data, (int)from, (int)to);
+}
+
 static void on_applied(void *data, unsigned i)
 {
     struct cluster *cluster = data;
+    if (sim_net_is_scripted(&cluster->net)) /* the checks take time in proportion to the history */
+        return;
     const struct state *state = sim_coordinator_state(cluster->coordinators[i]);
     const bool is_new = sim_coordinator_applied(cluster->coordinators[i]) > cluster->net.applied;
     sim_check_applied(cluster->check, i);
@@ -138,13 +156,17 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
     memset(result, 0, sizeof *result);
     cluster->net.options = options;
     cluster->net.result = result;
-    cluster->net.delay_us_max = 3000;
+    cluster->net.coordinators = cluster->coordinators;
+    cluster->net.participants = cluster->participants;
+    cluster->net.settling = sim_net_is_scripted(&cluster->net);
     knobs_draw(options->small_knobs ? options->seed : 0);
     sim_world_init(&cluster->net.world, options->seed);
     mem_raft_options_init(&raft);
     cluster->net.archive = sim_archive_open(&cluster->net);
     cluster->net.mem = mem_raft_open(&cluster->net.world, SIM_COORDINATORS, &raft);
     mem_raft_set_turn(cluster->net.mem, on_raft_event, cluster);
+    mem_raft_set_delay(cluster->net.mem, raft_delay_us, &cluster->net);
+    cluster->net.traffic = sim_traffic_open(&cluster->net);
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++) {
         sim_participant_init(&cluster->participants[i], &cluster->net, i + 1, cluster->participants,
                              cluster->coordinators);
@@ -169,12 +191,28 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
     sim_nodes_init(&cluster->nodes, &cluster->net, cluster->coordinators, cluster->participants);
     sim_loss_init(&cluster->loss, &cluster->net, cluster->coordinators, cluster->participants,
                   cluster->check);
-    for (unsigned i = 0; i < SIM_INITIAL_PARTICIPANTS; i++)
+    for (unsigned i = 0; i < sim_net_initial_participants(&cluster->net); i++)
         cluster->net.participant_present[i] = true;
     for (unsigned i = 0; i < SIM_INITIAL_COORDINATORS; i++) {
         cluster->net.coordinator_present[i] = true;
         sim_coordinator_boot(cluster->coordinators[i]);
     }
+}
+
+/* Gives the cluster time to adapt to a lasting fault, which the random faults do not. The last table
+ * always has three replicas and needs a majority. */
+static void cluster_sicken(struct cluster *cluster)
+{
+    struct sim_net *net = &cluster->net;
+    net->settling = true;
+    sim_fault_begin_random(net,
+                           ADAPT_US + ADAPTED_US + sim_world_below(&net->world, OVERLAP_US_MAX));
+    sim_traffic_start(net->traffic, (struct sim_rates){.per_second[SIM_LOAD] = STEADY_LOADS_PER_S,
+                                                       .first_table = SIM_TABLES - 1,
+                                                       .last_table = SIM_TABLES - 1});
+    sim_world_run(&net->world, ADAPT_US + ADAPTED_US);
+    sim_traffic_stop(net->traffic);
+    net->settling = false;
 }
 
 static void cluster_work(struct cluster *cluster)
@@ -214,18 +252,57 @@ static bool cluster_has_joined(const struct cluster *cluster)
     return true;
 }
 
+static void cluster_settle_step(struct cluster *cluster)
+{
+    sim_world_run(&cluster->net.world, SETTLE_STEP_US);
+    sim_nemesis_settle(&cluster->nemesis);
+    sim_nodes_settle(&cluster->nodes);
+    sim_loss_settle(&cluster->loss);
+}
+
+/* Returns NULL once a load has succeeded and all replicas are healthy. */
+static const char *recovery_problem(struct cluster *cluster, uint64_t since_us)
+{
+    const struct sim_coordinator *leader = sim_coordinator_leader(cluster->coordinators);
+    if (leader == NULL || !cluster_has_joined(cluster))
+        return "there is no leader, or a participant has not joined";
+    if (sim_traffic_latency(cluster->net.traffic, SIM_LOAD, since_us, UINT64_MAX).succeeded == 0)
+        return "no load has succeeded";
+    return sim_coordinator_state(leader)->catalog.lagging_count > 0 ? "replicas still lag" : NULL;
+}
+
+/* Writers do not stop for repair. */
+static void cluster_recover(struct cluster *cluster)
+{
+    struct sim_net *net = &cluster->net;
+    const uint64_t healed_us = sim_faults_end_us(net);
+    const char *problem;
+    sim_world_run(&net->world, healed_us - net->world.now_us);
+    sim_traffic_start(net->traffic, (struct sim_rates){.per_second[SIM_LOAD] = STEADY_LOADS_PER_S,
+                                                       .last_table = SIM_TABLES - 1});
+    while ((problem = recovery_problem(cluster, healed_us)) != NULL &&
+           net->world.now_us < healed_us + RECOVER_US_MAX)
+        cluster_settle_step(cluster);
+    sim_traffic_stop(net->traffic);
+    sim_world_trace(&net->world, "recovered us=%lu", net->world.now_us - healed_us);
+    if (problem != NULL)
+        sim_net_fail(net, "%d s after the last fault, %s", RECOVER_US_MAX / 1000000, problem);
+}
+
 static void cluster_settle(struct cluster *cluster)
 {
     struct sim_world *world = &cluster->net.world;
+    const bool recovers = cluster->net.options->steady_recovery && !cluster->net.settling;
     cluster->net.settling = true;
     sim_nemesis_end(&cluster->nemesis);
+    if (recovers)
+        cluster_recover(cluster);
     uint64_t until = world->now_us + SETTLE_US_MAX;
     while (world->now_us < until) {
-        sim_world_run(world, SETTLE_STEP_US);
-        sim_nemesis_settle(&cluster->nemesis);
-        sim_nodes_settle(&cluster->nodes);
-        sim_loss_settle(&cluster->loss);
-        if ((cluster->net.exports == NULL || sim_exports_settle(cluster->net.exports)) &&
+        cluster_settle_step(cluster);
+        if (sim_faults_end_us(&cluster->net) == world->now_us &&
+            sim_traffic_is_idle(cluster->net.traffic) &&
+            (cluster->net.exports == NULL || sim_exports_settle(cluster->net.exports)) &&
             (cluster->net.jobs == NULL || sim_jobs_settle(cluster->net.jobs)) &&
             sim_clients_in_flight(cluster->clients) == 0 &&
             sim_readers_in_flight(cluster->readers) == 0 &&
@@ -340,10 +417,13 @@ static void cluster_close(struct cluster *cluster)
     result->crashes = crashes;
     result->trace = cluster->net.world.trace;
     result->events = cluster->net.world.events;
+    result->steady_loads =
+        sim_traffic_latency(cluster->net.traffic, SIM_LOAD, 0, UINT64_MAX).succeeded;
     fiber_kill_all();
     sim_world_close(&cluster->net.world);
     sim_rpc_clear();
     sim_archive_close(cluster->net.archive);
+    sim_traffic_close(cluster->net.traffic);
     sim_clients_close(cluster->clients);
     free(cluster->net.jobs);
     free(cluster->net.exports);
@@ -372,7 +452,13 @@ void cluster_sim_run(const struct cluster_sim_options *options, struct cluster_s
     cluster_open(cluster, options, result);
     if (!sim_setup_prepare(&cluster->setup)) {
         sim_net_fail(&cluster->net, "the cluster did not start");
+    } else if (options->script != NULL) {
+        options->script->run(&cluster->net, options->script->data);
+        cluster_settle(cluster);
+        sim_check_replicas(cluster->check);
     } else {
+        if (options->sick_node)
+            cluster_sicken(cluster);
         cluster_work(cluster);
         cluster_settle(cluster);
         if (sim_net_ever_rebuckets(&cluster->net)) { /* nothing can conflict with this one */

@@ -23,12 +23,26 @@
 
 enum { SIM_ARCHIVE_KEEP_MS = 5000 };
 
+struct sim_net;
+
+/* Takes the place of the random workload, the faults and the model of rows. Nodes have their default
+ * options, and the tables unique keys. */
+struct sim_script {
+    unsigned participants;
+    uint64_t round_trip_us, sync_us; /* on average */
+    /* Called when the tables exist. Reports to sim_net_fail(). */
+    void (*run)(struct sim_net *net, const void *data);
+    const void *data;
+};
+
 struct cluster_sim_options {
     uint64_t seed;
     uint64_t span_us;    /* maximum duration of the workload */
     unsigned operations; /* maximum number of client operations */
     bool inject_faults;
-    bool pause_leaders; /* regularly; inject_faults also does, but seldom with a successor */
+    bool sick_node;       /* one node has a lasting fault, from long before the other faults */
+    bool steady_recovery; /* loads continue after the faults, until all replicas are healthy */
+    bool pause_leaders;   /* regularly; inject_faults also does, but seldom with a successor */
     bool jobs;
     bool exports;
     bool reservations;
@@ -38,6 +52,7 @@ struct cluster_sim_options {
     bool short_archive;   /* labels and archived records are kept for SIM_ARCHIVE_KEEP_MS */
     bool failing_archive; /* participant 1 cannot load into the archive table */
     unsigned mutant;      /* 0, or a deliberate bug that the checks must detect */
+    const struct sim_script *script; /* may be NULL */
 };
 
 /* Whether replication_num changes. A table may then have one replica, so no data is wiped or corrupted. */
@@ -131,6 +146,7 @@ struct cluster_sim_result {
     uint64_t leased_loads;    /* that succeeded without a begin */
     uint64_t discarded_loads; /* that wrote under a lease, and then started over */
     uint64_t late_loads;      /* copies of a LOAD that were held back */
+    uint64_t lasting_faults, steady_loads;
     uint64_t lost_sectors, syncs;
     /* Total losses injected; declare-lost accepted and refused; tablet versions lost. */
     uint64_t data_losses, declared, declare_refused, lost_versions;

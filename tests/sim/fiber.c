@@ -184,6 +184,11 @@ struct fiber_wakeup {
 static void on_wakeup(void *data)
 {
     struct fiber_wakeup turn = *(struct fiber_wakeup *)data;
+    struct sim_world *world = turn.process->world;
+    if (world->now_us < turn.process->resumes_us) {
+        sim_world_after(world, turn.process->resumes_us - world->now_us, on_wakeup, data, free);
+        return;
+    }
     free(data);
     /* If the process was killed, the fiber has been freed. */
     if (!turn.process->alive || turn.process->incarnation != turn.incarnation)

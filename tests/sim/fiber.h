@@ -20,6 +20,7 @@ struct fiber_process {
     unsigned number; /* from 0 */
     bool alive;
     uint64_t incarnation;
+    uint64_t resumes_us;    /* none of its fibers runs before that time */
     int64_t wall_offset_us; /* added to CLOCK_REALTIME */
     /* Called from the scheduler after the process has called _exit and been killed. */
     void (*on_exit)(void *data, int code);

@@ -175,6 +175,18 @@ static void check_replicas(struct sim_check *check, const struct table *table)
     }
 }
 
+bool sim_check_replicas(struct sim_check *check)
+{
+    if (!sim_check_is_settled(check)) {
+        report_unsettled(check);
+        return false;
+    }
+    const struct state *state = newest_state(check);
+    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
+        check_replicas(check, table);
+    return true;
+}
+
 static void check_as_of(struct sim_check *check)
 {
     for (uint32_t i = 0; i < check->as_of_count; i++) {
@@ -262,10 +274,8 @@ void sim_check_end(struct sim_check *check, const struct sim_clients *clients)
     uint32_t count;
     const struct sim_history *history = sim_clients_history(clients, &count);
     struct cluster_sim_result *result = check->net->result;
-    if (!sim_check_is_settled(check)) {
-        report_unsettled(check);
+    if (!sim_check_replicas(check))
         return;
-    }
     const struct state *state = newest_state(check);
     for (uint32_t i = 0; i < state->coordinators.count; i++) {
         uint64_t id = state->coordinators.list[i].id;
@@ -277,7 +287,6 @@ void sim_check_end(struct sim_check *check, const struct sim_clients *clients)
         if (table->committed != table->visible)
             sim_net_fail(check->net, "%s: version %lu is committed and %lu visible", table->name,
                          (unsigned long)table->committed, (unsigned long)table->visible);
-        check_replicas(check, table);
         if (table->db != SYSTEM_DB_ID)
             check_returned(check, sim_check_table(check, table->id));
         result->versions += table->visible;

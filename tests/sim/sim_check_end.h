@@ -16,5 +16,8 @@ void sim_check_leaks(struct sim_check *check);
 uint64_t sim_check_moves(const struct sim_check *check);
 /* Returns NULL if compaction is idle and only current runs are stored, else what is wrong. */
 const char *sim_check_runs(struct sim_participant *participant);
+/* The part of sim_check_end that needs no model: the cluster has settled, which is returned, and the
+ * replicas of each tablet agree. */
+bool sim_check_replicas(struct sim_check *check);
 
 #endif

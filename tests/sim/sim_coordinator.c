@@ -17,6 +17,7 @@
 #include "tests/sim/sim_archive.h"
 #include "tests/sim/sim_archive_table.h"
 #include "tests/sim/sim_call.h"
+#include "tests/sim/sim_defaults.h"
 #include "tests/sim/sim_rpc.h"
 
 enum {
@@ -29,6 +30,7 @@ enum {
     PAUSE_US_MAX = 2500 * 1000,
     UNAWARE_US_MAX = 1000 * 1000,
     SNAPSHOT_BYTES = 6 * 1024,
+    SCRIPT_SNAPSHOT_BYTES = 16 << 20,
     SNAPSHOT_TRAILING = 12
 };
 
@@ -110,6 +112,15 @@ void sim_coordinator_pause(struct sim_coordinator *coordinator)
     read_every_table(coordinator); /* starts a round */
 }
 
+void sim_coordinator_suspend(struct sim_coordinator *coordinator, uint64_t until_us)
+{
+    if (!coordinator->up || is_paused(coordinator))
+        return;
+    coordinator->pauses_us = 0;
+    coordinator->resumes_us = until_us;
+    mem_raft_stall(coordinator->net->mem, coordinator->i, until_us);
+}
+
 /* ---- the core's network ---- */
 
 struct sim_outgoing {
@@ -173,17 +184,19 @@ static void network_call(struct network *network, struct network_node to, uint16
     struct sim_outgoing *call = tg_must_malloc(sizeof *call);
     const bool to_participant = to.kind == NETWORK_PARTICIPANT;
     const uint64_t held_us = type == MSG_TASK ? TASK_POLL_MS * 1000 : 0;
+    const uint64_t timeout_us = to_participant && !sim_net_is_scripted(coordinator->net)
+                                    ? held_us + PARTICIPANT_TIMEOUT_US
+                                    : timeout_ms * 1000;
     struct buf none = BUF_INIT;
     TG_CHECK(to.id >= 1 && to.id <= (to_participant ? SIM_PARTICIPANTS : SIM_COORDINATORS));
     *call = (struct sim_outgoing){coordinator, coordinator->incarnation, done, data,
                                   coordinator->asking};
     if (to_participant)
         sim_rpc_call(coordinator->net, (int)coordinator->i, &coordinator->participants[to.id - 1],
-                     type, header, &none, held_us + PARTICIPANT_TIMEOUT_US, on_participant_reply,
-                     call);
+                     type, header, &none, timeout_us, on_participant_reply, call);
     else
         sim_call_once(coordinator->net, (int)coordinator->i, coordinator->all[to.id - 1], type,
-                      buf_slice(header), timeout_ms * 1000, on_reply, call);
+                      buf_slice(header), timeout_us, on_reply, call);
     buf_close(header);
 }
 
@@ -445,6 +458,8 @@ static void open_core(struct sim_coordinator *coordinator)
         .self = coordinator->i + 1,
         .participant_lease_ms = LEASE_MS,
         .daemons = daemon_options_of(net->options->seed, &coordinator->raft.state.limits)};
+    if (sim_net_is_scripted(net))
+        sim_defaults_apply(&options);
     if (net->options->short_archive)
         options.daemons.archive_keep_ms = options.daemons.limits.label_keep_ms =
             SIM_ARCHIVE_KEEP_MS;
@@ -475,11 +490,11 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
     struct raft_core_options options = {
         .id = coordinator->i + 1,
         .address = address,
-        .window = net->options->seed % 3 == 0 ? 2 : 1,
+        .window = net->options->seed % 3 == 0 && !sim_net_is_scripted(net) ? 2 : 1,
         .election_timeout_ms = 600,
         .heartbeat_ms = 60,
         .install_snapshot_timeout_ms = 3000,
-        .snapshot_bytes = SNAPSHOT_BYTES,
+        .snapshot_bytes = sim_net_is_scripted(net) ? SCRIPT_SNAPSHOT_BYTES : SNAPSHOT_BYTES,
         .clock = clock,
         .observer = {on_leadership, on_applied, coordinator},
         .clock_state = clock_state,
@@ -574,6 +589,21 @@ struct sim_coordinator *sim_coordinator_newest(struct sim_coordinator **coordina
                                                           sim_coordinator_applied(newest)))
             newest = coordinators[i];
     return newest;
+}
+
+struct sim_coordinator *sim_coordinator_leader(struct sim_coordinator **coordinators)
+{
+    struct sim_coordinator *leader = NULL;
+    for (unsigned i = 0; i < SIM_COORDINATORS; i++)
+        if (sim_coordinator_is_leader(coordinators[i]) &&
+            (leader == NULL || coordinators[i]->raft.lead_term > leader->raft.lead_term))
+            leader = coordinators[i];
+    return leader;
+}
+
+struct dispatch *sim_coordinator_dispatch(struct sim_coordinator *coordinator)
+{
+    return &coordinator->core.dispatch;
 }
 
 int sim_coordinator_node(const struct sim_coordinator *coordinator)

@@ -53,6 +53,12 @@ struct sim_coordinator *sim_coordinator_newest(struct sim_coordinator **coordina
 /* If it leads, pauses it just before it learns the result of a round of confirmation. It may be replaced
  * in the meantime, and does not notice that for a while after it resumes. */
 void sim_coordinator_pause(struct sim_coordinator *coordinator);
+/* Stops the process until that time, if it is up. */
+void sim_coordinator_suspend(struct sim_coordinator *coordinator, uint64_t until_us);
+/* The leader with the highest term, or NULL. */
+struct sim_coordinator *sim_coordinator_leader(struct sim_coordinator **coordinators);
+/* Valid while it is up. */
+struct dispatch *sim_coordinator_dispatch(struct sim_coordinator *coordinator);
 /* Steps the wall clock. */
 void sim_coordinator_jump_clock(struct sim_coordinator *coordinator, int64_t us);
 /* Sets a callback that runs after each applied batch. */

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -54,6 +55,8 @@ struct sim_disk {
         size_t bytes;
     } maps[MAPS_MAX];
     uint64_t sync_us_min, sync_us_max;
+    uint64_t (*delay_us)(void *data);
+    void *delay_data;
     enum sim_disk_fault fault;
     unsigned fault_after;
     bool full;
@@ -135,6 +138,12 @@ void sim_disk_set_speed(struct sim_disk *disk, uint64_t us_min, uint64_t us_max)
     disk->sync_us_max = us_max;
 }
 
+void sim_disk_set_delay(struct sim_disk *disk, uint64_t (*delay_us)(void *data), void *data)
+{
+    disk->delay_us = delay_us;
+    disk->delay_data = data;
+}
+
 void sim_disk_set_fault(struct sim_disk *disk, enum sim_disk_fault fault, unsigned after)
 {
     disk->fault = fault;
@@ -165,6 +174,18 @@ static int private_fd(struct sim_file *file)
     return file->fd;
 }
 
+/* Only zeros follow. Most of a file is preallocated, and searching that part is slow. */
+static size_t used_bytes(int fd, const unsigned char *map)
+{
+    static const unsigned char zeros[SIM_DISK_PAGE_BYTES];
+    size_t used = 0;
+    for (off_t data; (data = lseek(fd, (off_t)used, SEEK_DATA)) >= 0;)
+        used = (size_t)lseek(fd, data, SEEK_HOLE);
+    while (used >= sizeof zeros && memcmp(map + used - sizeof zeros, zeros, sizeof zeros) == 0)
+        used -= sizeof zeros;
+    return used;
+}
+
 static unsigned file_rot(struct sim_file *file, const void *bytes, size_t len, size_t bit)
 {
     unsigned positions = 0;
@@ -174,7 +195,7 @@ static unsigned file_rot(struct sim_file *file, const void *bytes, size_t len, s
     unsigned char *map = (unsigned char *)syscall(SYS_mmap, NULL, stat_.st_size + 1,
                                                   PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     TG_CHECK(map != MAP_FAILED);
-    unsigned char *end = map + stat_.st_size;
+    unsigned char *end = map + MIN((size_t)stat_.st_size, used_bytes(fd, map) + len);
     for (unsigned char *at = map; (at = memmem(at, (size_t)(end - at), bytes, len)) != NULL;
          at += len) {
         uint64_t sector = (uint64_t)(at + bit / 8 - map) / SIM_DISK_SECTOR_BYTES;
@@ -387,7 +408,8 @@ static int wait_for_sync(struct sim_disk *disk)
 {
     disk->stats.syncs++;
     if (fiber_current() != NULL && disk->sync_us_max > 0)
-        fiber_sleep(sim_world_between(disk->world, disk->sync_us_min, disk->sync_us_max));
+        fiber_sleep(sim_world_between(disk->world, disk->sync_us_min, disk->sync_us_max) +
+                    (disk->delay_us != NULL ? disk->delay_us(disk->delay_data) : 0));
     if (!should_inject(disk, SIM_FAULT_SYNC_EIO))
         return 0;
     errno = EIO;

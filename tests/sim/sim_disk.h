@@ -51,6 +51,8 @@ void sim_disk_crash(struct sim_disk *disk, enum sim_disk_loss loss);
 void sim_disk_wipe(struct sim_disk *disk);
 /* Sets the sync latency. Writes take no time. */
 void sim_disk_set_speed(struct sim_disk *disk, uint64_t us_min, uint64_t us_max);
+/* Adds what delay_us(data) returns to each sync. */
+void sim_disk_set_delay(struct sim_disk *disk, uint64_t (*delay_us)(void *data), void *data);
 /* Fails one matching call, after letting `after` of them succeed. */
 void sim_disk_set_fault(struct sim_disk *disk, enum sim_disk_fault fault, unsigned after);
 /* A full disk reports no free space, and growing a file fails with ENOSPC. */

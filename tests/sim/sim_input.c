@@ -17,7 +17,7 @@ static int read_text(struct load_source *source, uint8_t *out, size_t cap, uint6
     struct sim_input *input = source->ctx;
     const size_t end = source == &input->file ? input->ends[input->next_file - 1] : input->text.len;
     (void)deadline_ms;
-    if (sim_world_chance(input->world, SLOW_PERMILLE))
+    if (!input->never_stalls && sim_world_chance(input->world, SLOW_PERMILLE))
         fiber_sleep(sim_world_below(input->world, SLOW_US_MAX));
     if (input->disconnects)
         return tg_fail(msg, TG_CLOSED, "simulated disconnect");

@@ -19,6 +19,7 @@ struct sim_input {
     struct sim_content content;
     struct buf text;
     bool disconnects; /* reading fails */
+    bool never_stalls;
     /* The replicas have been asked to seal the rows. Runs on the participant. */
     void (*written)(void *data, const struct msg_txn_begin_reply *plan);
     void *data;

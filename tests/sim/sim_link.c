@@ -133,8 +133,9 @@ static void reset(struct frame *frame)
         return;
     }
     bool silent = !net->settling && sim_world_chance(&net->world, SILENT_PERMILLE);
-    sim_world_after(&net->world,
-                    sim_world_below(&net->world, silent ? SILENCE_US_MAX : net->delay_us_max),
+    const uint64_t us = sim_net_delay_us(net, frame->connection->server,
+                                         sim_node(frame->connection->client->node - 1));
+    sim_world_after(&net->world, us + (silent ? sim_world_below(&net->world, SILENCE_US_MAX) : 0),
                     post_to_client, frame, frame_close);
 }
 

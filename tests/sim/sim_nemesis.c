@@ -8,6 +8,7 @@
 
 enum { FAULT_INTERVAL_US_MAX = 500 * 1000, SWIZZLE_US_MAX = 150 * 1000, HOUR_MS = 3600 * 1000 };
 enum { UNBOUND_POLL_US = 20 * 1000, UNBOUND_PAUSE_US = 3 * 1000 * 1000 };
+enum { LASTING_US_MIN = 500 * 1000, LASTING_US_MAX = 5 * 1000 * 1000 };
 
 static struct sim_world *world_of(struct sim_nemesis *nemesis)
 {
@@ -194,6 +195,24 @@ static void randomize_latency_and_loss(struct sim_nemesis *nemesis)
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
         sim_disk_set_speed(nemesis->participants[i].disk, 50,
                            sim_world_between(world, 100, chance(nemesis, 200) ? 40000 : 4000));
+}
+
+/* A script's times vary by half; those of a seed range from almost nothing to its maximum. */
+static void set_normal_speed(struct sim_nemesis *nemesis)
+{
+    static const uint64_t link_us[] = {500, 3000, 3000, 8000}, sync_us[] = {4000, 1000, 10000};
+    struct sim_net *net = nemesis->net;
+    const struct sim_script *script = net->options->script;
+    const uint64_t choice = net->options->seed % 43;
+    struct mem_raft_options *raft = mem_raft_options(net->mem);
+    mem_raft_options_init(raft);
+    raft->delay_us_min = net->delay_us_min = script != NULL ? script->round_trip_us / 4 : 100;
+    raft->delay_us_max = net->delay_us_max =
+        script != NULL ? 3 * net->delay_us_min : link_us[choice % 4];
+    raft->disk_us_min = script != NULL ? script->sync_us / 2 : 50;
+    raft->disk_us_max = script != NULL ? 3 * raft->disk_us_min : sync_us[choice % 3];
+    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+        sim_disk_set_speed(nemesis->participants[i].disk, raft->disk_us_min, raft->disk_us_max);
 }
 
 /* ---- crashes ---- */
@@ -493,7 +512,7 @@ static void on_fault_timer(void *data)
     if (nemesis->net->options->seed % 4 == 2 && !sim_net_loses_copies(nemesis->net) &&
         chance(nemesis, 150))
         wipe(nemesis);
-    switch (below(nemesis, 19)) {
+    switch (below(nemesis, 20)) {
     case 0:
     case 1:
     case 2:
@@ -540,6 +559,10 @@ static void on_fault_timer(void *data)
     case 16:
         change_members(nemesis);
         break;
+    case 19:
+        sim_fault_begin_random(
+            nemesis->net, sim_world_between(world_of(nemesis), LASTING_US_MIN, LASTING_US_MAX));
+        break;
     default:
         jump_clock(nemesis);
         break;
@@ -557,6 +580,7 @@ void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_net *net,
     nemesis->net = net;
     nemesis->coordinators = coordinators;
     nemesis->participants = participants;
+    set_normal_speed(nemesis);
 }
 
 void sim_nemesis_start(struct sim_nemesis *nemesis)
@@ -570,15 +594,13 @@ void sim_nemesis_end(struct sim_nemesis *nemesis)
 {
     struct sim_net *net = nemesis->net;
     sim_net_heal(net);
-    mem_raft_options_init(mem_raft_options(net->mem));
+    set_normal_speed(nemesis);
     net->loss_permille = 0;
     net->repeat_permille = 0;
-    net->delay_us_max = 3000;
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++) {
         struct sim_participant *participant = &nemesis->participants[i];
         sim_disk_set_full(participant->disk, false);
         sim_disk_set_fault(participant->disk, SIM_FAULT_NONE, 0);
-        sim_disk_set_speed(participant->disk, 50, 1000);
         if (net->participant_present[i] && !participant->process.alive)
             sim_participant_start(participant);
     }

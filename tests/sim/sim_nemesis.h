@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Injects faults: partitions, message delay and loss, crashes, failing or full disks, corruption,
- * clock jumps and coordinator membership changes. */
+ * lasting faults (sim_fault.h), clock jumps and coordinator membership changes. */
 #ifndef TG_TESTS_SIM_SIM_NEMESIS_H
 #define TG_TESTS_SIM_SIM_NEMESIS_H
 
@@ -21,11 +21,12 @@ struct sim_nemesis {
     bool dead;        /* that coordinator was also killed */
 };
 
+/* Also gives links and disks their normal speed. */
 void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_net *net,
                       struct sim_coordinator **coordinators, struct sim_participant *participants);
 /* Injects faults at random intervals until the workload stops. */
 void sim_nemesis_start(struct sim_nemesis *nemesis);
-/* Clears all faults and restarts all nodes. */
+/* Restarts all nodes and clears all faults, except that lasting ones run to their end. */
 void sim_nemesis_end(struct sim_nemesis *nemesis);
 /* Call repeatedly afterwards to complete membership changes. */
 void sim_nemesis_settle(struct sim_nemesis *nemesis);

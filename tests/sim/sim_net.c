@@ -10,7 +10,7 @@
 #include "common/base/check.h"
 #include "coordinator/machine/state/table_retention.h"
 
-enum { SIM_NET_DELAY_US_MIN = 100 };
+enum { LOOPBACK_US_MAX = 100 };
 
 struct packet {
     struct sim_net *net;
@@ -62,11 +62,18 @@ static void packet_arrive(void *data)
         packet.run(packet.data);
 }
 
+uint64_t sim_net_delay_us(struct sim_net *net, int from, int to)
+{
+    if (from == to && from != SIM_CLIENT)
+        return sim_world_between(&net->world, 1, LOOPBACK_US_MAX);
+    const uint64_t us = sim_world_between(&net->world, net->delay_us_min, net->delay_us_max);
+    return us + sim_fault_link_us(net, from, to);
+}
+
 void sim_net_send(struct sim_net *net, int from, int to, void (*run)(void *data), void *data,
                   void (*drop)(void *data))
 {
     bool loopback = from == to && from != SIM_CLIENT;
-    uint64_t max = net->delay_us_max > SIM_NET_DELAY_US_MIN ? net->delay_us_max : 1000;
     if (sim_net_is_cut(net, from, to) ||
         (!loopback && sim_world_chance(&net->world, net->loss_permille))) {
         drop(data);
@@ -75,10 +82,8 @@ void sim_net_send(struct sim_net *net, int from, int to, void (*run)(void *data)
     struct packet *packet = malloc(sizeof *packet);
     TG_CHECK(packet != NULL);
     *packet = (struct packet){net, from, to, run, drop, data};
-    sim_world_after(&net->world,
-                    sim_world_between(&net->world, loopback ? 1 : SIM_NET_DELAY_US_MIN,
-                                      loopback ? SIM_NET_DELAY_US_MIN : max),
-                    packet_arrive, packet, packet_drop);
+    sim_world_after(&net->world, sim_net_delay_us(net, from, to), packet_arrive, packet,
+                    packet_drop);
 }
 
 void sim_net_cut(struct sim_net *net, int from, int to, bool cut)
@@ -119,7 +124,7 @@ struct sim_policy sim_net_policy(const struct sim_net *net, unsigned number)
     uint64_t seed = net->options->seed;
     struct sim_policy policy = {.seconds = RETENTION_SECONDS_DEFAULT, .versions = 1};
     unsigned few = 1 + (unsigned)(seed / 2 % 3);
-    switch ((seed + seed / 7 + number) % 5) {
+    switch (sim_net_is_scripted(net) ? 0 : (seed + seed / 7 + number) % 5) {
     case 0: /* nothing expires */
         break;
     case 1:

@@ -9,6 +9,7 @@
 #include "tests/lib/mem_raft_io.h"
 #include "tests/lib/sim_world.h"
 #include "tests/sim/cluster_sim.h"
+#include "tests/sim/sim_fault.h"
 
 enum {
     SIM_INITIAL_COORDINATORS = 3, /* ids start at 1 */
@@ -37,21 +38,35 @@ struct sim_net {
     struct cluster_sim_result *result;
     struct sim_world world;
     struct mem_raft *mem;
+    struct sim_coordinator **coordinators;
+    struct sim_participant *participants;
+    struct sim_traffic *traffic;
     struct sim_check *check;
     struct sim_archive *archive;
     struct sim_jobs *jobs;       /* NULL unless the run has load jobs */
     struct sim_exports *exports; /* this and the next: NULL without that option */
     struct sim_reservations *reservations;
-    bool settling;    /* faults and the workload have stopped */
+    bool settling;    /* neither random faults nor the random workload are running */
     uint64_t applied; /* the highest index that any coordinator has applied */
     uint64_t rebucket_at_us;
-    uint64_t delay_us_max;
+    uint64_t delay_us_min, delay_us_max;
+    struct sim_node_fault faults[SIM_NODES];
     unsigned loss_permille;
     unsigned repeat_permille;                   /* duplication of requests to participants */
     bool cuts[SIM_NODES][SIM_NODES];            /* [from][to] */
     bool coordinator_present[SIM_COORDINATORS]; /* added and not yet removed */
     bool participant_present[SIM_PARTICIPANTS]; /* likewise */
 };
+
+static inline bool sim_net_is_scripted(const struct sim_net *net)
+{
+    return net->options->script != NULL;
+}
+
+static inline unsigned sim_net_initial_participants(const struct sim_net *net)
+{
+    return sim_net_is_scripted(net) ? net->options->script->participants : SIM_INITIAL_PARTICIPANTS;
+}
 
 /* Whether this seed injects unrecoverable data loss, and whether t0 then has a single replica. */
 bool sim_net_loses_copies(const struct sim_net *net);
@@ -67,6 +82,8 @@ struct sim_policy sim_net_policy(const struct sim_net *net, unsigned number);
 /* Reports a violation. Only the first of a run is kept. */
 void sim_net_fail(struct sim_net *net, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Draws the delay of a message that is sent now. */
+uint64_t sim_net_delay_us(struct sim_net *net, int from, int to);
 /* Calls run(data) after a network delay. Calls drop(data) instead if the message is lost, or if the
  * link is cut at send or delivery time. */
 void sim_net_send(struct sim_net *net, int from, int to, void (*run)(void *data), void *data,

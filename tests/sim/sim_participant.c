@@ -18,6 +18,12 @@ enum { RESTART_US_MAX = 400 * 1000 };
 
 static void on_exit_code(void *data, int code);
 
+static uint64_t sync_delay_us(void *data)
+{
+    const struct sim_participant *participant = data;
+    return sim_fault_sync_us(participant->net, sim_node(participant->node - 1));
+}
+
 void sim_participant_init(struct sim_participant *participant, struct sim_net *net, node_id node,
                           struct sim_participant *all, struct sim_coordinator **coordinators)
 {
@@ -29,7 +35,7 @@ void sim_participant_init(struct sim_participant *participant, struct sim_net *n
     participant->coordinators = coordinators;
     sim_scratch_make(root);
     participant->disk = sim_disk_open(&net->world, node, root);
-    sim_disk_set_speed(participant->disk, 50, 1000);
+    sim_disk_set_delay(participant->disk, sync_delay_us, participant);
     sim_clock_init(&participant->clock, &net->world);
     fiber_process_init(&participant->process, &net->world, node);
     participant->process.on_exit = on_exit_code;
@@ -104,11 +110,13 @@ static void choose_options(struct sim_participant *participant)
         o->participant_id = 0;
         o->rejoin = false;
     }
-    o->heartbeat_ms = 300;
-    o->publish_timeout_ms = SIM_WAIT_VISIBLE_MS;
     o->meta_map_bytes = 48 << 20;
     o->blocks_map_bytes = 96 << 20;
     o->disk_reserve_bytes = 256 << 20;
+    if (sim_net_is_scripted(participant->net))
+        return;
+    o->heartbeat_ms = 300;
+    o->publish_timeout_ms = SIM_WAIT_VISIBLE_MS;
     /* A cache hides corruption and premature deletion of small rowsets. */
     o->cache_bytes = sim_world_chance(world, 500) ? 1 << 20 : 0;
     o->clone_bytes_per_s = o->scrub_bytes_per_s = 0;

@@ -185,7 +185,8 @@ static void on_response(void *data)
 static void send_response(void *data, const struct rpc_reply *reply)
 {
     struct sim_rpc *rpc = data;
-    if (reply == NULL && !sim_world_chance(&rpc->net->world, RPC_RESET_PERMILLE)) {
+    if (reply == NULL && !sim_net_is_scripted(rpc->net) &&
+        !sim_world_chance(&rpc->net->world, RPC_RESET_PERMILLE)) {
         rpc_release(rpc);
         return;
     }
@@ -206,7 +207,7 @@ static void on_arrival(void *data)
         sim_rpc_serve(rpc->to, rpc->type, buf_slice(&rpc->header), buf_slice(&rpc->payload),
                       send_response, rpc);
     else
-        rpc_release(rpc);
+        send_response(rpc, NULL);
 }
 
 void sim_rpc_call(struct sim_net *net, int from, struct sim_participant *to, uint16_t type,

@@ -86,7 +86,7 @@ struct table_kind {
     const char *properties;
 };
 
-static struct table_kind table_kind_of(uint64_t seed, unsigned number)
+static struct table_kind table_kind_of(const struct sim_net *net, unsigned number)
 {
     /* Seven, so that the choice is independent of the others that the seed makes. */
     static const struct table_kind keyed[7] = {{KEY_AGGREGATE, ""},
@@ -96,20 +96,23 @@ static struct table_kind table_kind_of(uint64_t seed, unsigned number)
                                                {KEY_UNIQUE, MERGE_ON_WRITE},
                                                {KEY_UNIQUE, SEQUENCE},
                                                {KEY_UNIQUE, MERGE_ON_WRITE SEQUENCE}};
+    const uint64_t seed = net->options->seed;
+    if (sim_net_is_scripted(net))
+        return (struct table_kind){KEY_UNIQUE, ""};
     return (seed / 3 + number) % 2 == 0 ? keyed[seed % 7] : (struct table_kind){KEY_DUPLICATE, ""};
 }
 
 struct sim_content sim_setup_content(const struct sim_net *net, unsigned number)
 {
-    const struct table_kind kind = table_kind_of(net->options->seed, number);
+    const struct table_kind kind = table_kind_of(net, number);
     return (struct sim_content){.key_model = kind.model,
                                 .merge_on_write = strstr(kind.properties, MERGE_ON_WRITE) != NULL};
 }
 
 void sim_setup_create_text(const struct sim_net *net, unsigned number, struct buf *text)
 {
-    struct table_kind kind = table_kind_of(net->options->seed, number);
-    bool all = number == 1 && net->options->seed % 4 == 0;
+    struct table_kind kind = table_kind_of(net, number);
+    bool all = number == 1 && net->options->seed % 4 == 0 && !sim_net_is_scripted(net);
     bool partitioned = number == 0 && sim_setup_has_partitions(net);
     bool single = number == 0 && sim_net_has_single_copies(net);
     buf_printf(text,
@@ -157,9 +160,9 @@ bool sim_setup_prepare(struct sim_setup *setup)
 {
     struct buf text = BUF_INIT;
     uint64_t until = setup->net->world.now_us + SETUP_US_MAX;
-    for (unsigned i = 0; i < SIM_INITIAL_PARTICIPANTS; i++)
+    for (unsigned i = 0; i < sim_net_initial_participants(setup->net); i++)
         sim_participant_start(&setup->participants[i]);
-    for (unsigned i = 0; i < SIM_INITIAL_PARTICIPANTS; i++)
+    for (unsigned i = 0; i < sim_net_initial_participants(setup->net); i++)
         while (setup->participants[i].epoch == 0) {
             if (setup->net->world.now_us >= until)
                 return false;

@@ -53,6 +53,8 @@ _Noreturn static void run_batch(uint64_t first, uint64_t last, int out)
                                               .span_us = SPAN_US,
                                               .operations = operations(),
                                               .inject_faults = true,
+                                              .sick_node = seed % 47 % 8 == 3,
+                                              .steady_recovery = seed % 53 % 3 == 0,
                                               .jobs = seed % 17 >= 12,
                                               .exports = seed % 31 >= 23,
                                               .reservations = seed % 37 >= 28,
@@ -148,6 +150,8 @@ static void print_sum(const struct sum *sum, double seconds)
            all->loads, all->committed, all->aborted, all->refused, all->unknown, all->abandoned,
            all->visible, all->reads, all->as_of, all->pulls, all->refused_reads, all->states,
            all->statements);
+    printf("progress: %lu lasting faults; %lu steady loads beside them or during repair\n",
+           all->lasting_faults, all->steady_loads);
     printf("row pipelines: %lu on the loop (%lu into several tablets), %lu on a worker\n",
            all->loop_writes, all->spread_loop_writes, all->worker_writes);
     printf("compaction: %lu flushes, %lu merges, %lu corrupt runs (%lu discards); %lu rows "
