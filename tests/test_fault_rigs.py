@@ -66,5 +66,5 @@ def test_chaos():
         args = "--rounds 1 --seconds 15 --writers 6 --kinds swizzle,storm,kill"
     else:
         args = "--rounds 5 --seconds 9 --kinds members,kill,pause,partition,flaky,reset,slow,delay,"
-        args += "swizzle,disk,slowdisk,sync,clock,depose,storm"
+        args += "swizzle,disk,slowdisk,sync,clock,depose,storm,sick"
     run_rig(f"chaos/chaos.py --before 0 --slow 3 {args}")

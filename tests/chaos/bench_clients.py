@@ -40,6 +40,7 @@ class Clients:
         self.cluster = cluster
         self.nodes = cluster.coordinators  # where requests are sent
         self.requests = []
+        self.late_s = []  # how late each scheduled request began; shows a busy machine
         self.violations = []
         self.threads = []
         self.numbers = itertools.count(1)
@@ -152,6 +153,7 @@ class Clients:
         try:
             yield
         finally:
+            stop.at = time.monotonic()
             stop.set()
 
     def open_loop(self, kind, per_s, make, retry=True):
@@ -162,8 +164,9 @@ class Clients:
             for number in itertools.count():
                 # The jitter keeps the streams from running in step with each other or a timer.
                 due = start + (number + random.random() / 2) / per_s
-                if stop.wait(due - time.monotonic()):
+                if stop.wait(due - time.monotonic()) and due > stop.at:
                     return
+                self.late_s.append(time.monotonic() - due)
                 self._spawn(self.perform, kind, make(), due, retry)
 
         return self._running(loop)

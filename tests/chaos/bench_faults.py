@@ -160,6 +160,8 @@ class Run:
         self.report("repair rounds", sum(self.clone_rounds.values()), self.changes_max)
         if self.watchdog_exits:
             self.report("exits by the watchdog", self.watchdog_exits, self.changes_max)
+        if late_s := self.clients.late_s:
+            self.report("delay in the clients p99, ms", 1000 * percentile(late_s, 0.99))
         self.clients.check_tables()
 
     def result(self):
@@ -217,7 +219,9 @@ def describe(name, result):
             seen[" ".join([problem, *named])].append(at)
     lines += [f"  status, {at[0]:.0f} to {at[-1]:.0f} s: {what}" for what, at in seen.items()]
     errors = Counter(
-        re.sub(r"\d{4,}|(?<=\bl)\d+", "N", r.error) for r in result["requests"] if r.error
+        re.sub(r"\b\d{4,}|((?<=\bl)|(?<=txn )|(?<=tablet ))\d+", "N", r.error)
+        for r in result["requests"]
+        if r.error
     )
     lines += [
         f"  {count} times: {' '.join(error.split())}" for error, count in errors.most_common(3)
@@ -230,7 +234,9 @@ def describe(name, result):
 
 def run_scenario(options, name):
     """Runs a scenario in namespaces of its own, prints it and returns MET, MISSED or BROKEN."""
-    if subprocess.call([sys.executable, *sys.argv, "--measure", name]) != 0:
+    # In a session of their own, the clients get the same share of the CPUs as each node.
+    command = ["setpriv", "--pdeathsig=KILL", sys.executable, *sys.argv, "--measure", name]
+    if subprocess.call(command, start_new_session=True) != 0:
         print(f"{name}: did not finish; the logs are in {options.out / name}\n", flush=True)
         return BROKEN
     result = read_result(options.out, name)

@@ -154,15 +154,18 @@ def busy(run):
 
 def overload(run, limit, rows, width):
     """Loads of 1 MB at 2.5 times the measured capacity, and at half of it before and after."""
-    clients = run.clients
+    clients, writers = run.clients, 12
     run.create_table("t")
     load = partial(clients.load, "t", rows, width, timeout=5)
     offer = lambda share: clients.open_loop("write", share * capacity, load, retry=False)
     with together(map(limit, run.cluster.participants)):
-        with clients.closed_loop("capacity", 8, load):
+        with clients.closed_loop("capacity", writers, load):
             sleep(2)
-            capacity = clients.rate(*sleep(HEALTHY_S), "capacity")
+            period = sleep(HEALTHY_S)
         clients.wait()
+        # By Little's law. Loads end in batches, so a count over a few seconds would be coarse.
+        done = clients.between(*period, "capacity")
+        capacity = writers * sum(r.ok for r in done) / sum(r.end - r.begin for r in done)
         with offer(0.5):
             healthy = sleep(HEALTHY_S - 2)
             with offer(2):

@@ -5,9 +5,9 @@
   tests/chaos/chaos.py --minutes 10 --seed 1
   tests/chaos/chaos.py --check history-1000.jsonl
 
-Each round creates tables, runs clients with up to three kinds of fault, heals the cluster, reads
-everything back and checks the history. Half of the tables are cleaned as fast as their feeds are
-consumed.
+Each round creates tables, runs clients with up to three kinds of fault, heals the cluster, waits for
+repair while the clients continue, reads everything back and checks the history. Half of the tables
+are cleaned as fast as their feeds are consumed.
 
 After a violation the exit status is 1 and the histories, logs and data are kept. Network and
 full-disk faults need root; --no-net runs without them."""
@@ -144,7 +144,9 @@ class Round:
         for thread in nemeses:
             thread.join(120)
         self.wait_recovery(rate)
-        time.sleep(options.calm)
+        calm_until = time.monotonic() + options.calm
+        Final(self).repaired()  # in production, the writers do not stop for repair
+        time.sleep(max(0, calm_until - time.monotonic()))
         self.history.log(p="main", type="info", f="stopped")
         self.stop.set()
         deadline = time.monotonic() + 90 * options.slow

@@ -138,7 +138,8 @@ class Final:
                 pass
             time.sleep(0.25 if lagging else 0)
         took = round(time.monotonic() - begin, 1)
-        self.history.counts["repaired after s"] = took
+        counts = self.history.counts
+        counts["repaired after s"] = max(took, counts.get("repaired after s", 0))
         self.fact("repaired", s=took, lagging=lagging)
 
     def finals(self):

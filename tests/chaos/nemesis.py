@@ -7,7 +7,9 @@ import signal
 import threading
 import time
 
+import sickness
 from net import CLIENTS, both_ways
+from nodes import WATCHDOG_S, WATCHDOG_STATUS
 
 CLOCKS = [1, 10, 60, 3600, 86400]
 TIMES = [0.3, 1, 2, 4, 8]
@@ -162,6 +164,28 @@ class Pause(Nemesis):
         for node in victims:
             node.signal(signal.SIGCONT)
             node.frozen = False
+
+
+class Sick(Nemesis):
+    """One node is slow, hung or half cut off for long enough that the cluster adapts to it."""
+
+    ACTIONS = {"sicken leader": 3, "sicken coordinator": 1, "sicken participant": 6}
+
+    def sicken(self, victims):
+        node = victims[0]
+        faults = {**sickness.OF_MACHINE, **(sickness.OF_LINKS if self.cluster.net else {})}
+        name = self.random.choice(list(faults))
+        self.history.count(f"lasting {name}")
+        self.history.log(p="nemesis", type="info", f="sick", node=node.name, fault=name)
+        begin = time.monotonic()
+        with faults[name](node):
+            self.hold([8, 15, WATCHDOG_S + 5])
+        # The watchdog may have begun to end the process just before the disk returned. ExitMonitor
+        # reports any other exit once the node is released.
+        overdue = name == "hung-disk" and time.monotonic() - begin > WATCHDOG_S - 1
+        if overdue and node.exits_within(3) and node.child.returncode == WATCHDOG_STATUS:
+            self.history.count("exits on a hung disk")
+            node.start()
 
 
 class NetworkFault(Nemesis):

@@ -170,6 +170,7 @@ class ShapedNet(Net):
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             bufsize=0,
+            start_new_session=True,  # the scheduler may divide the CPUs by session
         )
         super().__init__()
 

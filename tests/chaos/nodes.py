@@ -19,7 +19,8 @@ from net import ADMIN_ADDRESS
 DISK_BYTES = 4 << 30  # a tmpfs, which uses memory only for its contents
 STARTUP_S = 15
 STOP_S = 30
-WATCHDOG_STATUS = 70  # the exit status of a node whose disk hangs
+WATCHDOG_S = 20  # a node whose disk hangs for this long exits with WATCHDOG_STATUS
+WATCHDOG_STATUS = 70
 DEFAULTS = {
     "coordinator": {
         "drain_s": 1,

@@ -14,6 +14,7 @@ import schedule
 import table_checks as tables
 import throughput
 import txn_checks as txns
+from bench_clients import KEYS, wrong_loads
 from writers import ROWS, check_number
 
 S = 1_000_000_000
@@ -492,7 +493,7 @@ class Percentiles(Case):
 
 class Schedule(Case):
     def test_plan_covers_all_kinds(self):
-        plan = schedule.plan_rounds(8, 1, list(schedule.KINDS), ["kill"])
+        plan = schedule.plan_rounds(len(schedule.KINDS) // 2, 1, list(schedule.KINDS), ["kill"])
         self.assertEqual({kind for chosen in plan for kind in chosen}, set(schedule.KINDS))
         self.assertEqual({len(set(chosen)) for chosen in plan}, {3})
         self.assertTrue(all("kill" in chosen for chosen in plan))
@@ -597,3 +598,13 @@ class Outcomes(Case):
         again = self.load(self.new("retry"), "info")
         again.take({"f": "resolved", "t": 3 * S, "type": "info", "val": "ABORTED"})
         self.assertEqual(again.settled(), "info")
+
+
+def test_benchmark_finds_lost_partial_and_doubled_loads():
+    acknowledged, unknown = [KEYS, KEYS + 1], [2 * KEYS, 2 * KEYS + 1]
+    wrong = lambda keys: wrong_loads(keys, sent={1: 2, 2: 2}, acknowledged={1})
+    assert not wrong(acknowledged) and not wrong(acknowledged + unknown)
+    assert wrong(unknown) == ["load 1 has 0 rows instead of 2"]
+    assert wrong(acknowledged + unknown[:1]) == ["load 2 has 1 rows instead of 2"]
+    assert wrong(acknowledged + [3 * KEYS]) == ["load 3 has 1 rows instead of 0"]
+    assert wrong([KEYS, KEYS]) == ["1 rows are duplicates"]
