@@ -35,6 +35,30 @@ groups:
           summary: Nodes have the data of another cluster; the coordinators may have lost theirs.
           runbook: docs/operate/monitoring.md#tidegateothercluster
 
+      - alert: TidegateNodeSlow
+        expr: max by (cluster) (tidegate_participants_slow{verdict!~"disk_stalled|link_down"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A participant is much slower than the others.
+          runbook: docs/operate/monitoring.md#tidegatenodeslow
+
+      - alert: TidegateDiskStalled
+        expr: max by (cluster) (tidegate_participants_slow{verdict="disk_stalled"}) > 0
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: The syncs of a participant hang.
+          runbook: docs/operate/monitoring.md#tidegatediskstalled
+
+      - alert: TidegateLinkDown
+        expr: max by (cluster) (tidegate_participants_slow{verdict="link_down"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Two running participants cannot reach each other.
+          runbook: docs/operate/monitoring.md#tidegatelinkdown
+
       - alert: TidegateCoordinatorLagging
         expr: |
           tidegate_raft_applied_index

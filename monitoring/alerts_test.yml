@@ -66,6 +66,39 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_participants_slow{cluster="bad", verdict="slow_disk"}
+        values: 1+0x60
+      - series: tidegate_participants_slow{cluster="good", verdict="slow_disk"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateNodeSlow", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_participants_slow{cluster="bad", verdict="disk_stalled"}
+        values: 1+0x60
+      - series: tidegate_participants_slow{cluster="good", verdict="disk_stalled"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateDiskStalled", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_participants_slow{cluster="bad", verdict="link_down"}
+        values: 1+0x60
+      - series: tidegate_participants_slow{cluster="good", verdict="link_down"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateLinkDown", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_raft_term{cluster="bad"}
         values: 1+1x60
       - series: tidegate_raft_term{cluster="good"}

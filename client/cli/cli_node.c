@@ -24,12 +24,14 @@ static void print_node(const struct json_value *node, int address_width)
     size_text(client_json_uint(node, "disk_free_bytes"), disk_free);
     size_text(client_json_uint(node, "disk_total_bytes"), disk_total);
     printf("%-4" PRIu64 " %-*.*s %-6s %-15.*s %-8" PRIu64 " %-8" PRIu64 " %-6" PRIu64
-           " %-12s %-12s %.*s",
+           " %-12s %-12s %-8.1f %-7.1f %-12.*s %.*s",
            client_json_uint(node, "id"), address_width, MEMBER(node, "http"),
            json_value_bool(json_value_get(node, "alive")) ? "yes" : "no", MEMBER(node, "state"),
            client_json_uint(node, "tablets"), client_json_uint(node, "behind"),
-           client_json_uint(node, "live_loads"), disk_free, disk_total, (int)zone.len,
-           (const char *)zone.data);
+           client_json_uint(node, "live_loads"), disk_free, disk_total,
+           (double)client_json_uint(node, "sync_us") / 1000,
+           (double)client_json_uint(node, "round_trip_us") / 1000, MEMBER(node, "verdict"),
+           (int)zone.len, (const char *)zone.data);
     if (waits != 0)
         printf("  waiting for transaction %" PRIu64, waits);
     if (json_value_bool(json_value_get(node, "disk_full")))
@@ -45,8 +47,9 @@ static void print_list(const struct json_value *data)
     const struct json_value *node;
     int width = table_column_width(json_value_get(data, "nodes"), "http", 22);
 
-    printf("%-4s %-*s %-6s %-15s %-8s %-8s %-6s %-12s %-12s %s\n", "ID", width, "ADDRESS", "ALIVE",
-           "STATE", "TABLETS", "LAGGING", "LOADS", "DISK FREE", "DISK SIZE", "ZONE");
+    printf("%-4s %-*s %-6s %-15s %-8s %-8s %-6s %-12s %-12s %-8s %-7s %-12s %s\n", "ID", width,
+           "ADDRESS", "ALIVE", "STATE", "TABLETS", "LAGGING", "LOADS", "DISK FREE", "DISK SIZE",
+           "SYNC MS", "RTT MS", "VERDICT", "ZONE");
     json_iter_init(&iter, json_value_get(data, "nodes"));
     while (json_iter_element(&iter, &node))
         print_node(node, width);

@@ -15,8 +15,8 @@
 
 enum {
     CONNECT_TIMEOUT_MS = 2000,
-    CHECK_INTERVAL_MS = 1000,
-    DEAD_CHECKS_MAX = 5 /* a server can appear dead briefly, as after an election */
+    CHECK_INTERVAL_MS = 250,
+    DEAD_CHECKS_MAX = 20 /* a server can appear dead briefly, as after an election */
 };
 
 /* Lives until the exchange has ended and the handle is closed. */
@@ -94,10 +94,15 @@ static void disconnect(struct relay *relay)
     relay->state = RELAY_CLOSING;
 }
 
+static bool is_repeatable(const struct relay *relay)
+{
+    return relay->state == RELAY_CONNECTING || has_method(relay, "GET") ||
+           has_method(relay, "HEAD");
+}
+
 static void fail(struct relay *relay, const char *reason)
 {
-    bool repeatable =
-        relay->state == RELAY_CONNECTING || has_method(relay, "GET") || has_method(relay, "HEAD");
+    const bool repeatable = is_repeatable(relay);
     struct tg_errmsg msg;
 
     tg_fail(&msg, TG_UNREACHABLE, "could not relay the request to %s: %s",
@@ -119,8 +124,12 @@ static void check_server(void *data)
 {
     struct relay *relay = data;
 
-    if (relay->state != RELAY_CONNECTED || http_exchange_stream_full(relay->exchange) ||
-        !relay->options.is_dead(relay->options.data, relay->options.servers[relay->server]))
+    if (relay->state == RELAY_CONNECTED && !relay->streaming && is_repeatable(relay) &&
+        relay->server + 1 < relay->options.server_count && relay->options.is_silent != NULL &&
+        relay->options.is_silent(relay->options.data, relay->options.servers[relay->server]))
+        fail(relay, "it is not responding");
+    else if (relay->state != RELAY_CONNECTED || http_exchange_stream_full(relay->exchange) ||
+             !relay->options.is_dead(relay->options.data, relay->options.servers[relay->server]))
         relay->dead_checks = 0;
     else if (++relay->dead_checks == DEAD_CHECKS_MAX)
         fail(relay, "it has stopped responding");

@@ -26,9 +26,11 @@ struct http_relay_options {
     /* Optional. Called if a server fails after it may have acted on the request, and before its
      * response begins. It must respond. Without it, the client's connection is closed. */
     void (*interrupted)(void *data, const char *reason);
-    /* Asked every second while a server is silent. A timeout cannot replace this, because a live
+    /* Asked regularly while a server is silent. A timeout cannot replace this, because a live
      * server may rightly be silent for hours, and the kernel of a frozen one answers keepalives. */
     bool (*is_dead)(void *data, const char *server);
+    /* Optional, and asked likewise if the next server could take the request. True moves it there. */
+    bool (*is_silent)(void *data, const char *server);
     /* Replaces the exchange's on_close. */
     void (*closed)(void *data);
     void *data;

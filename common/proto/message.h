@@ -55,6 +55,7 @@ enum { MESSAGE_VERSION = 2 };
     X(PROCESS_KILL, 78, msg_process_record, msg_process_reply_record)                 \
     /* Between participants. */                                                       \
     X(REPLICATE, 60, msg_replicate_record, NULL)                                      \
+    X(PING, 95, msg_ping_record, disk_times_record)                                   \
     X(READ_TABLET, 61, msg_read_tablet_record, msg_read_tablet_reply_record)          \
     X(READ_CANCEL, 67, msg_read_cancel_record, NULL)                                  \
     X(CLONE_LIST, 62, msg_clone_list_record, msg_clone_list_reply_record)             \

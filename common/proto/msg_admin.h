@@ -54,6 +54,17 @@ MESSAGE_DECLARE(msg_declare_lost_reply, MSG_DECLARE_LOST_REPLY_FIELDS);
 
 /* ---- MSG_BACKENDS: the participants that clients may use; decommissioning ones are omitted ---- */
 
+/* New work goes to the participants with the lowest rank; see health_rank. */
+enum node_rank {
+    RANK_SERVING,
+    RANK_STARTING,
+    RANK_LAGGING,
+    RANK_SLOW,
+    RANK_STOPPING,
+    RANK_SILENT,
+    RANK_DEAD
+};
+
 #define BACKEND_FIELDS(F)                                         \
     F(CHARS(ADDRESS_BYTES), http)                                 \
     F(BOOL, alive)                                                \
@@ -63,12 +74,34 @@ MESSAGE_DECLARE(msg_declare_lost_reply, MSG_DECLARE_LOST_REPLY_FIELDS);
     F(ADDED(BOOL), public_https)                                  \
     F(ADDED(CHARS(ADDRESS_BYTES)), thrift)                        \
     F(ADDED(BOOL), starting) /* see health_is_starting */         \
-    F(ADDED(BOOL), stopping)
+    F(ADDED(BOOL), stopping)                                      \
+    F(ADDED(UINT(uint8_t)), rank) /* read it with backend_rank */
 RECORD_DECLARE(backend, BACKEND_FIELDS);
 
 #define MSG_BACKENDS_REPLY_FIELDS(F)                  \
     F(ARRAY(RECORD(backend), count, NODES_MAX), list) \
     F(ADDED(CHARS(NAME_BYTES)), time_zone) /* the cluster's */
 MESSAGE_DECLARE(msg_backends_reply, MSG_BACKENDS_REPLY_FIELDS);
+
+/* A leader of release 0.2.0 sends only the flags. */
+static inline unsigned backend_rank(const struct backend *backend)
+{
+    return !backend->alive      ? RANK_DEAD
+           : backend->rank != 0 ? backend->rank
+           : backend->stopping  ? RANK_STOPPING
+           : backend->starting  ? RANK_STARTING
+                                : RANK_SERVING;
+}
+
+/* The highest rank to offer to a client that chooses for itself, and may keep the list. */
+static inline unsigned backends_offered_rank(const struct msg_backends_reply *backends)
+{
+    unsigned best = RANK_SILENT;
+
+    for (uint32_t i = 0; i < backends->count; i++)
+        if (backend_rank(&backends->list[i]) < best)
+            best = backend_rank(&backends->list[i]);
+    return best > RANK_STARTING ? best : RANK_STARTING;
+}
 
 #endif

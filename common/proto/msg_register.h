@@ -6,6 +6,7 @@
 
 #include "common/proto/log_point.h"
 #include "common/proto/message.h"
+#include "common/proto/msg_peer.h"
 #include "common/proto/msg_retention.h"
 #include "common/types/ids.h"
 
@@ -81,32 +82,33 @@ enum heartbeat_phase {
 };
 enum { HEARTBEAT_REASON_BYTES = 128 };
 
-#define MSG_HEARTBEAT_FIELDS(F)                                                           \
-    F(UINT(node_id), node)                                                                \
-    F(UINT(uint64_t), epoch)                                                              \
-    F(UINT(uint64_t), request_high) /* highest request id issued in this epoch */         \
-    /* Request ids of the loads in flight (rule 7). */                                    \
-    F(LIST(UINT(uint64_t), live_count, HEARTBEAT_LIVE_MAX), live)                         \
-    /* Rotating subsets of the transactions with staged rowsets, and of the tablets. */   \
-    F(LIST(UINT(txn_id), staged_count, HEARTBEAT_STAGED_MAX), staged)                     \
-    F(LIST(UINT(tablet_id), tablet_count, HEARTBEAT_TABLETS_MAX), tablets)                \
-    F(UINT(uint64_t), disk_free_bytes)                                                    \
-    F(UINT(uint64_t), disk_total_bytes)                                                   \
-    /* Bound versions whose data is corrupt. */                                           \
-    F(LIST(RECORD(corrupt_version), corrupt_count, HEARTBEAT_CORRUPT_MAX), corrupt)       \
-    /* The largest backlogs, in any order. Replaces the previous report. */               \
-    F(ADDED(LIST(RECORD(tablet_backlog), backlog_count, HEARTBEAT_BACKLOG_MAX)), backlog) \
-    /* The newest read epoch seen, and the pins of all reads running then or later. */    \
-    F(ADDED(UINT(uint64_t)), read_epoch)                                                  \
-    F(ADDED(LIST(RECORD(read_pin), pin_count, HEARTBEAT_PINS_MAX)), pins)                 \
-    /* The state of the replicas in `tablets`, in any order. */                           \
-    F(ADDED(LIST(RECORD(replica_report), report_count, HEARTBEAT_TABLETS_MAX)), reports)  \
-    F(ADDED(UINT(uint64_t)), disk_reserve_bytes)                                          \
-    F(ADDED(UINT(uint32_t)), alarms) /* see common/base/alarms.h */                       \
-    F(ADDED(RECORD(log_points)), seen)                                                    \
-    F(ADDED(CHARS(PROGRAM_VERSION_BYTES)), program_version)                               \
-    F(ADDED(UINT(uint8_t)), phase)          /* enum heartbeat_phase */                    \
-    F(ADDED(UINT(rowset_id)), since_rowset) /* from the last response in this phase, or 0 */
+#define MSG_HEARTBEAT_FIELDS(F)                                                              \
+    F(UINT(node_id), node)                                                                   \
+    F(UINT(uint64_t), epoch)                                                                 \
+    F(UINT(uint64_t), request_high) /* highest request id issued in this epoch */            \
+    /* Request ids of the loads in flight (rule 7). */                                       \
+    F(LIST(UINT(uint64_t), live_count, HEARTBEAT_LIVE_MAX), live)                            \
+    /* Rotating subsets of the transactions with staged rowsets, and of the tablets. */      \
+    F(LIST(UINT(txn_id), staged_count, HEARTBEAT_STAGED_MAX), staged)                        \
+    F(LIST(UINT(tablet_id), tablet_count, HEARTBEAT_TABLETS_MAX), tablets)                   \
+    F(UINT(uint64_t), disk_free_bytes)                                                       \
+    F(UINT(uint64_t), disk_total_bytes)                                                      \
+    /* Bound versions whose data is corrupt. */                                              \
+    F(LIST(RECORD(corrupt_version), corrupt_count, HEARTBEAT_CORRUPT_MAX), corrupt)          \
+    /* The largest backlogs, in any order. Replaces the previous report. */                  \
+    F(ADDED(LIST(RECORD(tablet_backlog), backlog_count, HEARTBEAT_BACKLOG_MAX)), backlog)    \
+    /* The newest read epoch seen, and the pins of all reads running then or later. */       \
+    F(ADDED(UINT(uint64_t)), read_epoch)                                                     \
+    F(ADDED(LIST(RECORD(read_pin), pin_count, HEARTBEAT_PINS_MAX)), pins)                    \
+    /* The state of the replicas in `tablets`, in any order. */                              \
+    F(ADDED(LIST(RECORD(replica_report), report_count, HEARTBEAT_TABLETS_MAX)), reports)     \
+    F(ADDED(UINT(uint64_t)), disk_reserve_bytes)                                             \
+    F(ADDED(UINT(uint32_t)), alarms) /* see common/base/alarms.h */                          \
+    F(ADDED(RECORD(log_points)), seen)                                                       \
+    F(ADDED(CHARS(PROGRAM_VERSION_BYTES)), program_version)                                  \
+    F(ADDED(UINT(uint8_t)), phase)          /* enum heartbeat_phase */                       \
+    F(ADDED(UINT(rowset_id)), since_rowset) /* from the last response in this phase, or 0 */ \
+    F(ADDED(RECORD(node_evidence)), evidence)
 MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
 
 #define VISIBLE_VERSION_FIELDS(F) \
@@ -137,7 +139,9 @@ RECORD_DECLARE(visible_version, VISIBLE_VERSION_FIELDS);
     F(ADDED(UINT(uint8_t)), phase)          /* of the heartbeat */                            \
     F(ADDED(UINT(rowset_id)), since_rowset) /* loads with lower ids began before the phase */ \
     /* Why the node is not ready or, if it is stopping, why it is needed; else "". */         \
-    F(ADDED(CHARS(HEARTBEAT_REASON_BYTES)), reason)
+    F(ADDED(CHARS(HEARTBEAT_REASON_BYTES)), reason)                                           \
+    F(ADDED(LIST(RECORD(peer_verdict), peer_count, NODES_MAX)), peers) /* all participants */ \
+    F(ADDED(BOOL), wants_sync) /* an idle node should sync, to measure its disk */
 MESSAGE_DECLARE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 
 #endif

@@ -116,6 +116,13 @@ void rpc_client_set_fail_fast(struct rpc_client *client, uint64_t fail_fast_ms);
  * that another node has taken over. Closes the connection if it is idle and was made by name, so
  * that the next call resolves again. Done automatically on TG_FENCED and TG_NOT_LEADER. */
 void rpc_client_reresolve(struct rpc_client *client);
+/* Drops the connection and ends all calls, as if the peer had closed it. */
+void rpc_client_reset(struct rpc_client *client, const char *reason);
+/* Makes the calls with this callback and, unless it is NULL, this data time out now. They complete
+ * in a later turn. */
+void rpc_client_expire(struct rpc_client *client, rpc_done *done, const void *data);
+/* The loop's time when bytes last arrived on the current connection, or 0. */
+uint64_t rpc_client_received_ms(const struct rpc_client *client);
 const char *rpc_client_address(const struct rpc_client *client);
 bool rpc_client_connected(const struct rpc_client *client);
 /* Calls in flight complete with TG_CANCELED before this returns. Accepts NULL. */

@@ -411,6 +411,30 @@ void rpc_client_set_fail_fast(struct rpc_client *client, uint64_t fail_fast_ms)
     client->fail_fast_ms = fail_fast_ms;
 }
 
+void rpc_client_reset(struct rpc_client *client, const char *reason)
+{
+    rpc_client_disconnect(client);
+    atomic_fetch_add(&client->refcount, 1); /* a callback may close the client */
+    rpc_client_fail_all(client, &client->waiting, TG_UNREACHABLE, reason);
+    rpc_client_fail_all(client, &client->sent, TG_CLOSED, reason);
+    rpc_client_release(client);
+}
+
+void rpc_client_expire(struct rpc_client *client, rpc_done *done, const void *data)
+{
+    const struct rpc_call_list *lists[] = {&client->waiting, &client->sent};
+    for (size_t i = 0; i < 2; i++)
+        for (struct rpc_call *call = lists[i]->first; call != NULL; call = call->next)
+            if (call->done == done && (data == NULL || call->data == data))
+                call->deadline_ms = 0;
+    rpc_client_watch_deadline(client, loop_now_ms(client->loop));
+}
+
+uint64_t rpc_client_received_ms(const struct rpc_client *client)
+{
+    return client->link != NULL ? client->link->link.received_ms : 0;
+}
+
 const char *rpc_client_address(const struct rpc_client *client)
 {
     return client->address;

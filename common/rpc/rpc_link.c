@@ -211,6 +211,7 @@ static bool rpc_link_frame(void *data, const struct rpc_frame *frame, uint8_t *b
 static void rpc_link_on_read(void *data, const uint8_t *bytes, size_t len)
 {
     struct rpc_link *link = data;
+    link->received_ms = loop_now_ms(link->loop);
     if (!link->up) {
         struct buf out = BUF_INIT;
         size_t used;

@@ -45,6 +45,7 @@ struct rpc_link {
     struct rpc_segment *writing;
     size_t writing_bytes;
     size_t queued_bytes; /* not yet written to the socket */
+    uint64_t received_ms;
     struct metric *sent;
     bool started;
     bool up;

@@ -33,6 +33,14 @@ static struct rpc_pool_node *least_recently_used(struct rpc_pool *pool)
     return found;
 }
 
+struct rpc_client *rpc_pool_find(const struct rpc_pool *pool, uint64_t node)
+{
+    for (unsigned i = 0; i < pool->count; i++)
+        if (pool->nodes[i].node == node)
+            return pool->nodes[i].client;
+    return NULL;
+}
+
 struct rpc_client *rpc_pool_client(struct rpc_pool *pool, uint64_t node, const char *address,
                                    struct tg_errmsg *msg)
 {

@@ -34,5 +34,7 @@ void rpc_pool_close(struct rpc_pool *pool);
  * recently used client, which normally belongs to a node that has left the cluster. */
 struct rpc_client *rpc_pool_client(struct rpc_pool *pool, uint64_t node, const char *address,
                                    struct tg_errmsg *msg);
+/* The node's client if it has one, or NULL. */
+struct rpc_client *rpc_pool_find(const struct rpc_pool *pool, uint64_t node);
 
 #endif

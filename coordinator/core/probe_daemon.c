@@ -15,6 +15,7 @@ struct probe_daemon {
     struct daemon base;
     uint64_t expired_seen; /* last logged, one bit per index in the list of participants */
     uint64_t next_probe_ms;
+    uint64_t judged_ms;
 };
 
 static void on_probed(struct daemon *daemon, const void *arg, int err, const char *error,
@@ -49,6 +50,34 @@ static void probe(struct daemon *daemon, const struct participant_info *particip
                 DAEMON_ARG(participant->node));
 }
 
+static void on_pinged(struct daemon *daemon, const void *arg, int err, const char *error,
+                      const void *reply)
+{
+    struct health_speed *speed = health_speed(daemon->context->health, *(const node_id *)arg);
+
+    (void)error, (void)reply;
+    if (speed != NULL && speed->probes.is_in_flight)
+        ping_times_end(&speed->probes, err == 0 || err == TG_UNSUPPORTED,
+                       clock_monotonic_us(daemon->context->clock));
+}
+
+/* Pings are more frequent than probes, so that a silent node is noticed after about a second. */
+static void judge(struct probe_daemon *d, const struct participants *participants, uint64_t now_ms)
+{
+    struct health *health = d->base.context->health;
+
+    health_judge(health, participants, now_ms - d->judged_ms, now_ms);
+    d->judged_ms = now_ms;
+    for (uint32_t i = 0; health->has_verdicts && i < participants->count; i++) {
+        if (health->speeds[i].probes.is_in_flight)
+            continue;
+        ping_times_begin(&health->speeds[i].probes, clock_monotonic_us(d->base.context->clock));
+        daemon_send(&d->base, &participants->list[i], MSG_PING,
+                    &(struct msg_ping){participants->list[i].node}, HEALTH_UNREACHABLE_MS,
+                    on_pinged, DAEMON_ARG(participants->list[i].node));
+    }
+}
+
 static void log_liveness(const struct health *health, const struct participant_info *participant,
                          bool alive)
 {
@@ -67,6 +96,8 @@ static void run(struct daemon *daemon)
     const bool probes = now_ms >= d->next_probe_ms;
 
     log_check_run(daemon);
+    if (now_ms - d->judged_ms >= PERIOD_MS / 2)
+        judge(d, participants, now_ms);
     if (probes)
         d->next_probe_ms = now_ms + HEALTH_PROBE_MS;
     for (uint32_t i = 0; i < participants->count; i++) {

@@ -92,6 +92,16 @@ void coordinator_metrics_tick(struct coordinator *c)
 
 static void set_health_metrics(const struct coordinator *c, const struct state *state, bool leads)
 {
+    int64_t slow[SLOW_CAUSES] = {0};
+
+    for (uint32_t i = 0; leads && i < state->participants.count; i++)
+        slow[health_slow_cause(&c->core.health, state->participants.list[i].node,
+                               clock_monotonic_ms(c->core.dispatch.clock))]++;
+    for (enum slow_cause cause = SLOW_NONE + 1; cause < SLOW_CAUSES; cause++)
+        metric_set(metric_gauge("tidegate_participants_slow",
+                                "participants that requests avoid, by verdict (leader only)",
+                                &(struct metric_label){"verdict", verdict_name(cause)}, 1),
+                   slow[cause]);
     metrics_set_gauge("tidegate_participants_offline",
                       "participants that are down or unreachable (leader only)",
                       count_offline(c, state, leads));

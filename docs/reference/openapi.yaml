@@ -3139,6 +3139,9 @@ components:
         disk_total_bytes: {type: integer, format: int64}
         disk_full: {type: boolean, description: It has no space for loads}
         placement_error: {type: [string, 'null']}
+        verdict: {type: string, enum: [ok, disk_stalled, link_down, slow_disk, slow_link, pauses, disk_pauses, late_writes]}
+        sync_us: {type: integer, format: int64, description: A recent sync or one that hangs; 0 if there was none.}
+        round_trip_us: {type: integer, format: int64, description: The median to the other participants; 0 if unknown.}
     ParticipantState:
       type: object
       properties:

@@ -114,6 +114,22 @@ static void handle_publish(struct rpc_handlers *handlers, struct rpc_request *re
                   new_response(handlers, request));
 }
 
+static void handle_ping(const struct rpc_handlers *handlers, struct rpc_request *request)
+{
+    const struct disk_times disk = peer_monitor_disk(handlers->monitor);
+    struct buf header = BUF_INIT;
+    struct msg_ping message;
+
+    if (msg_ping_decode(rpc_request_header(request), &message) != 0 ||
+        message.node != atomic_load(&handlers->identity->node)) {
+        rpc_request_fail(request, TG_FENCED, "request is for another participant");
+        return;
+    }
+    disk_times_encode(&disk, &header);
+    rpc_request_reply_take(request, 0, &header, NULL);
+    buf_close(&header);
+}
+
 static void replicated(void *data, int err)
 {
     struct response *response = data;
@@ -344,6 +360,9 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
     case MSG_PROCESS_LIST:
     case MSG_PROCESS_KILL:
         handle_processes(handlers, request);
+        break;
+    case MSG_PING:
+        handle_ping(handlers, request);
         break;
     case MSG_REPLICATE:
         handle_replicate(handlers, request);

@@ -22,6 +22,7 @@ struct rpc_handlers {
     struct loop *loop;
     struct clock *clock;
     struct store *store;
+    const struct peer_monitor *monitor; /* may be NULL */
     struct tablet_set *tablets;
     struct tablet_reader_pool *readers; /* NULL during shutdown; requests get TG_CLOSED */
     struct cloner *cloner;              /* likewise */

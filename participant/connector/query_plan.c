@@ -142,6 +142,11 @@ static bool keep_usable_backends(struct planner *p)
         if (p->backends->list[i].alive && p->backends->list[i].thrift[0] != 0)
             p->backends->list[usable++] = p->backends->list[i];
     p->backends->count = usable;
+    const unsigned offered = backends_offered_rank(p->backends);
+    p->backends->count = 0;
+    for (uint32_t i = 0; i < usable; i++)
+        if (backend_rank(&p->backends->list[i]) <= offered)
+            p->backends->list[p->backends->count++] = p->backends->list[i];
     return usable > 0 ||
            sql_fail(&p->work->ctx, TG_REFUSED,
                     "no live participant has a Thrift port; set thrift_port on the participants");

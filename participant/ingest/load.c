@@ -31,6 +31,8 @@ enum {
     VISIBLE_WAIT_MS = 1000, /* how long the leader may hold one call while publishing */
     ABORT_GRACE_MS = 2000,  /* to confirm the abort after a stop request or the deadline */
     RETRY_MS = 5,
+    REPAIR_WAIT_MS = 10000, /* see replicator_needs_repair */
+    REPAIR_RETRY_MS = 200,
     PREFETCH_MS = 20,
     WORKER_STACK_BYTES = 512 * 1024
 };
@@ -67,6 +69,7 @@ struct load {
     uint64_t written_ms;        /* 0 until the rowsets are sealed */
     uint64_t state_deadline_ms; /* when to stop retrying the current request */
     bool report_may_have_applied;
+    bool needs_repair;
     bool is_small; /* it may be written on the loop */
     bool prefetched;
     struct load_lease_claim claim; /* while it has a lease, pipeline.plan is borrowed from that */
@@ -662,6 +665,7 @@ static void poll_seals(struct load *load)
     }
     for (uint32_t i = 0; i < pipeline->report.tablet_count; i++)
         pipeline->report.tablets[i].sealed = replicator_sealed(pipeline->replicator, i);
+    load->needs_repair = !is_leased(load) && replicator_needs_repair(pipeline->replicator);
     end_writing(load, err);
 }
 
@@ -684,6 +688,10 @@ static void on_report_reply(void *data, const struct rpc_reply *reply)
             enter(load, REPORTING);
         else
             start_abort(load);
+    } else if (err == TG_QUORUM && load->needs_repair &&
+               now_ms(load) - load->written_ms < REPAIR_WAIT_MS &&
+               load_pipeline_check(&load->pipeline, &load->pipeline.msg) == 0) {
+        start_timer(load, REPAIR_RETRY_MS);
     } else if (err != 0) {
         set_leader_error(load, err, RPC_ERRMSG(reply));
         /* The request was valid when it began. If something has changed since, such as a partition

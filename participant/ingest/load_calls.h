@@ -8,10 +8,11 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/proto/msg_replicate.h"
-#include "participant/link/peer_client.h"
+#include "participant/link/peer_monitor.h"
 
 struct load_calls {
     void *ctx;
+    struct peer_monitor *monitor; /* may be NULL */
     /* See leader_client_call(). Called on the loop; must not call done before returning. */
     void (*leader)(void *ctx, uint16_t type, struct buf *header, uint64_t timeout_ms,
                    rpc_done *done, void *data);

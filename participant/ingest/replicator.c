@@ -21,8 +21,11 @@ enum {
     PIECES_FIRST = 16,                 /* initial capacity of a message's piece list */
     SEAL_HEAD_BYTES = 2 * 1024 * 1024, /* approximate limit on rowset metadata per message */
     BLOCK_REF_BYTES = 160,             /* estimated encoded metadata per block */
+    REQUEST_BYTES = 8 * 1024,          /* counted per queued message, which bounds their number */
     NO_LINK = UINT8_MAX                /* marks a vacant replica slot */
 };
+
+enum speed { NORMAL, SLOW, UNRESPONSIVE };
 
 struct link {
     node_id node;
@@ -39,6 +42,9 @@ struct link {
     uint32_t in_flight; /* messages */
     int err;            /* first error; nonzero drops the node from the load */
     bool error_logged;
+    enum speed speed;
+    bool was_slow;    /* at any time during the load */
+    uint64_t took_us; /* by its last message */
 };
 
 struct waker {
@@ -54,6 +60,11 @@ struct progress {
     uint32_t in_flight; /* messages, over all links */
     struct waker waker; /* left by replicator_poll() */
     uint32_t last_link; /* of the last response */
+    struct peer_monitor *monitor;
+    struct clock *clock;
+    enum speed awaited; /* the seals of slower links are not */
+    uint32_t links_sealed;
+    uint64_t sealed_us; /* when the last of those responded */
     uint32_t link_count;
     struct link *links;
     uint8_t *sealed; /* per bucket: bit per replica */
@@ -68,10 +79,10 @@ struct replicator {
     bool *touched;
     uint32_t tablet_count; /* of the plan, when the arrays were last sized */
     /* Set by replicator_seal(). */
-    uint64_t sealing_ms;
     uint32_t *seal_buckets;
     uint32_t seal_count;
     uint64_t seal_deadline_ms;
+    uint64_t seals_sent_us;
 };
 
 /* A message in flight. */
@@ -79,6 +90,7 @@ struct request {
     struct progress *progress;
     uint32_t link;
     uint64_t bytes;
+    uint64_t sent_us;
     uint32_t seal_count; /* length of buckets and bits */
     uint32_t *buckets;
     uint8_t *bits; /* the receiver's replica bit for each sealed bucket */
@@ -157,6 +169,46 @@ static void unlock_and_wake(struct progress *progress)
         waker.wake(waker.data);
 }
 
+/* Requires the lock. */
+static bool awaits_responses(const struct progress *progress)
+{
+    for (uint32_t i = 0; i < progress->link_count; i++)
+        if (progress->links[i].in_flight > 0 && progress->links[i].err == 0 &&
+            progress->links[i].speed <= progress->awaited)
+            return true;
+    return false;
+}
+
+/* Reports how long the link has been the only one without a seal, if two others can be compared with it.
+ * Requires the lock. */
+static void note_lateness(struct progress *progress, const struct link *link, uint64_t sent_us,
+                          uint64_t now_us)
+{
+    const bool is_last = progress->in_flight == link->in_flight && progress->links_sealed >= 2 &&
+                         progress->sealed_us >= sent_us;
+
+    if (is_last)
+        peer_monitor_note_write(progress->monitor, link->node, now_us - progress->sealed_us,
+                                progress->sealed_us - sent_us);
+    else if (link->in_flight == 0)
+        peer_monitor_note_write(progress->monitor, link->node, 0, 0);
+}
+
+/* Requires the lock. */
+static void note_response(struct progress *progress, struct link *link,
+                          const struct request *request)
+{
+    const uint64_t now_us = clock_monotonic_us(progress->clock);
+
+    peer_monitor_queue(progress->monitor, link->node, -(int64_t)(request->bytes + REQUEST_BYTES));
+    link->took_us = now_us - request->sent_us;
+    if (request->seal_count == 0 || link->in_flight > 0 || link->err != 0)
+        return;
+    note_lateness(progress, link, request->sent_us, now_us);
+    progress->links_sealed++;
+    progress->sealed_us = now_us;
+}
+
 static void complete_request(struct request *request, int err)
 {
     struct progress *progress = request->progress;
@@ -171,8 +223,10 @@ static void complete_request(struct request *request, int err)
         link->err = err;
     for (uint32_t i = 0; err == 0 && i < request->seal_count; i++)
         progress->sealed[request->buckets[i]] |= request->bits[i];
+    if (progress->monitor != NULL)
+        note_response(progress, link, request);
     /* While sealing, a wakeup per response is too costly. A quorum is found by polling. */
-    if (progress->in_flight == 0 || err != 0)
+    if (!awaits_responses(progress) || err != 0)
         unlock_and_wake(progress);
     else
         pthread_mutex_unlock(&progress->lock);
@@ -246,6 +300,7 @@ int replicator_follow_plan(struct replicator *replicator)
     for (uint32_t i = progress->link_count; i < plan->node_count; i++) {
         struct link *link = &progress->links[progress->link_count++];
         link->node = plan->nodes[i].node;
+        link->was_slow = peer_monitor_state(progress->monitor, link->node).is_slow;
         link->local = link->node == r->options.node;
         memcpy(link->address, plan->nodes[i].rpc, sizeof link->address);
     }
@@ -270,6 +325,8 @@ int replicator_open(const struct replicator_options *options, struct replicator 
     if (r->options.backlog_bytes == 0)
         r->options.backlog_bytes = REPLICATOR_BACKLOG_BYTES;
     r->progress = progress_open();
+    r->progress->monitor = options->calls->monitor;
+    r->progress->clock = options->clock;
     r->backlog_bytes = r->options.backlog_bytes;
     int err = replicator_follow_plan(r);
     if (err != 0)
@@ -309,22 +366,69 @@ static uint32_t quorum_of(const struct replicator *r, uint32_t bucket)
     return r->options.plan->tablets[bucket].quorum;
 }
 
-/* Counts the replicas that have sealed or, unless sealed_only, still can. Requires the lock. */
+static const struct link *link_at(const struct replicator *r, uint32_t bucket, uint32_t replica)
+{
+    return &r->progress->links[r->link_of[(size_t)bucket * REPLICAS_MAX + replica]];
+}
+
+/* Counts the replicas that have sealed or, unless sealed_only, still can. That includes a slow one that is
+ * catching up, since it lags only because loads did not wait for it. Requires the lock. */
 static uint32_t count_healthy(const struct replicator *r, uint32_t bucket, bool sealed_only)
 {
     const struct load_plan_tablet *tablet = &r->options.plan->tablets[bucket];
     uint32_t healthy = 0;
 
     for (uint32_t i = 0; i < tablet->replica_count; i++) {
-        if (!counts_for_quorum(tablet, i))
+        if (!counts_for_quorum(tablet, i) &&
+            !(is_target(tablet, i) && link_at(r, bucket, i)->was_slow))
             continue;
-        const struct link *link =
-            &r->progress->links[r->link_of[(size_t)bucket * REPLICAS_MAX + i]];
+        const struct link *link = link_at(r, bucket, i);
         bool sealed = (r->progress->sealed[bucket] >> i & 1) != 0;
         if (sealed_only ? sealed : sealed || link->err == 0)
             healthy++;
     }
     return healthy;
+}
+
+/* Whether healthy replicas of at least this speed have given each tablet its quorum or, unless sealed_only,
+ * still can. Before the seals, any tablet of the plan may yet be written. Requires the lock. */
+static bool suffices(const struct replicator *r, enum speed speed, bool sealed_only)
+{
+    for (uint32_t b = 0; b < (r->seal_buckets != NULL ? r->seal_count : r->tablet_count); b++) {
+        const uint32_t bucket = r->seal_buckets != NULL ? r->seal_buckets[b] : b;
+        const struct load_plan_tablet *tablet = &r->options.plan->tablets[bucket];
+        uint32_t count = 0;
+
+        for (uint32_t i = 0; i < tablet->replica_count; i++)
+            count += counts_for_quorum(tablet, i) && link_at(r, bucket, i)->speed <= speed &&
+                     ((r->progress->sealed[bucket] >> i & 1) != 0 ||
+                      (!sealed_only && link_at(r, bucket, i)->err == 0));
+        if (count < tablet->quorum)
+            return false;
+    }
+    return true;
+}
+
+/* Decides which links are waited for. If one slow replica is needed, all are waited for: concurrent loads
+ * that left out different ones would take away each other's quorum. Requires the lock. */
+static void choose_awaited(struct replicator *r, uint64_t waited_ms)
+{
+    struct progress *progress = r->progress;
+    enum speed slowest = NORMAL;
+
+    for (struct link *link = progress->links; link < progress->links + progress->link_count;
+         link++) {
+        const struct peer_state peer = peer_monitor_state(progress->monitor, link->node);
+
+        link->was_slow |= peer.is_slow;
+        link->speed = peer.is_unresponsive && waited_ms >= REPLICATOR_SHORT_GRACE_MS ? UNRESPONSIVE
+                      : peer.is_slow                                                 ? SLOW
+                                                                                     : NORMAL;
+        slowest = MAX(slowest, link->speed);
+    }
+    progress->awaited = NORMAL;
+    while (progress->awaited < slowest && !suffices(r, progress->awaited, false))
+        progress->awaited++;
 }
 
 /* Says why the replicas that do not count have failed. Requires the lock. */
@@ -404,7 +508,21 @@ static int check_quorums(struct replicator *r, struct tg_errmsg *msg)
     return 0;
 }
 
-/* Waits until the link's backlog is below the limit. Drops a link that makes no progress. */
+/* Reports a wait for the link's backlog, if two other links have nothing left to do. Requires the lock. */
+static void note_backlog(struct progress *progress, const struct link *link, uint64_t waited_ms)
+{
+    struct latency_group others = {0};
+
+    for (uint32_t i = 0; i < progress->link_count; i++)
+        if (progress->links[i].in_flight == 0 && progress->links[i].took_us != 0)
+            latency_group_add(&others, progress->links[i].took_us);
+    if (others.count >= 2 && waited_ms > 0)
+        peer_monitor_note_write(progress->monitor, link->node, waited_ms * 1000,
+                                latency_group_usual(&others));
+}
+
+/* Waits until the link's backlog is below the limit. Drops a link that makes no progress, or that is slow and
+ * not needed. */
 static int wait_for_backlog(struct replicator *r, struct link *link, struct tg_errmsg *msg)
 {
     struct progress *progress = r->progress;
@@ -418,7 +536,10 @@ static int wait_for_backlog(struct replicator *r, struct link *link, struct tg_e
             before = link->backlog;
             began = clock_monotonic_ms(r->options.clock);
         }
-        if (clock_monotonic_ms(r->options.clock) - began > REPLICATOR_SLOW_MS) {
+        const uint64_t waited_ms = clock_monotonic_ms(r->options.clock) - began;
+        choose_awaited(r, waited_ms);
+        note_backlog(progress, link, waited_ms);
+        if (waited_ms > REPLICATOR_SLOW_MS || link->speed > progress->awaited) {
             link->err = TG_TIMEOUT;
             break;
         }
@@ -441,6 +562,7 @@ static struct request *new_request(struct replicator *r, uint32_t link_index,
 
     request->progress = r->progress;
     request->link = link_index;
+    request->sent_us = clock_monotonic_us(r->options.clock);
     request->bytes = r->progress->links[link_index].payload.len;
     request->seal_count = seal_count;
     request->buckets = tg_must_calloc((size_t)seal_count + 1, sizeof *request->buckets);
@@ -453,6 +575,16 @@ static struct request *new_request(struct replicator *r, uint32_t link_index,
                 request->bits[s] = (uint8_t)(1u << i);
     }
     return request;
+}
+
+/* Loads that do not wait for a node must not queue their rows for it without limit. Requires the lock. */
+static bool is_overrun(struct replicator *r, const struct link *link)
+{
+    if (peer_monitor_state(r->progress->monitor, link->node).queued_bytes <
+        REPLICATOR_SLOW_QUEUE_BYTES)
+        return false;
+    choose_awaited(r, REPLICATOR_SHORT_GRACE_MS);
+    return link->speed > r->progress->awaited;
 }
 
 /* Sends the link's buffered pieces together with the seals of `count` buckets: one each, or one shared by
@@ -479,12 +611,19 @@ static void send_message(struct replicator *r, uint32_t link_index, const uint32
                                     .tablets = tablets};
     message.seen = r->options.calls->note_point(r->options.calls->ctx, &plan->applied);
     pthread_mutex_lock(&progress->lock);
+    const bool is_dropped = is_overrun(r, link);
+    peer_monitor_queue(progress->monitor, link->node, (int64_t)(request->bytes + REQUEST_BYTES));
     progress->refcount++;
     progress->in_flight++;
     link->backlog += request->bytes;
     link->in_flight++;
     pthread_mutex_unlock(&progress->lock);
     link->piece_count = 0;
+    if (is_dropped) {
+        buf_close(&link->payload);
+        complete_request(request, TG_TIMEOUT);
+        return;
+    }
     if (link->local) {
         struct buf payload = link->payload;
         buf_init(&link->payload);
@@ -626,10 +765,10 @@ static void send_seals(struct replicator *r, uint32_t link_index, const uint32_t
 static void begin_seals(struct replicator *r, const uint32_t *buckets, uint32_t count)
 {
     TG_CHECK(r->seal_buckets == NULL);
-    r->sealing_ms = clock_monotonic_ms(r->options.clock);
     r->seal_buckets = tg_must_calloc((size_t)count + 1, sizeof *r->seal_buckets);
     for (; r->seal_count < count; r->seal_count++)
         r->seal_buckets[r->seal_count] = buckets[r->seal_count];
+    r->seals_sent_us = clock_monotonic_us(r->options.clock);
     r->seal_deadline_ms = clock_monotonic_ms(r->options.clock) + REPLICATOR_SEAL_MS;
 }
 
@@ -700,19 +839,12 @@ static const uint32_t *find_below_quorum(const struct replicator *r, bool sealed
     return NULL;
 }
 
-/* Requires the lock. */
-static bool awaits_responses(const struct progress *progress)
-{
-    for (uint32_t i = 0; i < progress->link_count; i++)
-        if (progress->links[i].in_flight > 0 && progress->links[i].err == 0)
-            return true;
-    return false;
-}
-
 /* As replicator_poll(). Requires the lock. */
 static bool decide_seals(struct replicator *r, int *err, struct tg_errmsg *msg)
 {
     const uint64_t now = clock_monotonic_ms(r->options.clock);
+
+    choose_awaited(r, now - r->seals_sent_us / 1000);
     const uint32_t *hopeless = find_below_quorum(r, false);
     const uint32_t *unsealed = find_below_quorum(r, true);
 
@@ -721,6 +853,10 @@ static bool decide_seals(struct replicator *r, int *err, struct tg_errmsg *msg)
         *err = no_quorum(r, *hopeless, false, msg);
     if (*err != 0)
         return true;
+    for (uint32_t i = 0; i < r->progress->link_count; i++)
+        if (r->progress->links[i].in_flight > 0)
+            note_lateness(r->progress, &r->progress->links[i], r->seals_sent_us,
+                          clock_monotonic_us(r->options.clock));
     if (unsealed == NULL)
         r->seal_deadline_ms = MIN(r->seal_deadline_ms, now + REPLICATOR_GRACE_MS);
     if (awaits_responses(r->progress) && now < r->seal_deadline_ms)
@@ -734,7 +870,8 @@ static bool decide_seals(struct replicator *r, int *err, struct tg_errmsg *msg)
 static struct link *slowest_link(const struct progress *progress)
 {
     for (uint32_t i = 0; i < progress->link_count; i++)
-        if (progress->links[i].in_flight > 0 && progress->links[i].err == 0)
+        if (progress->links[i].in_flight > 0 && progress->links[i].err == 0 &&
+            progress->links[i].speed <= progress->awaited)
             return &progress->links[i];
     return &progress->links[progress->last_link];
 }
@@ -748,7 +885,7 @@ bool replicator_poll(struct replicator *replicator, void (*wake)(void *data), vo
     TG_CHECK(replicator->seal_buckets != NULL && progress->waker.wake == NULL);
     const bool decided = decide_seals(replicator, err, msg);
     if (replicator->seal_count > 0)
-        note_wait(replicator, slowest_link(progress), replicator->sealing_ms, !decided);
+        note_wait(replicator, slowest_link(progress), replicator->seals_sent_us / 1000, !decided);
     if (!decided)
         progress->waker = (struct waker){wake, data};
     pthread_mutex_unlock(&progress->lock);
@@ -759,6 +896,14 @@ void replicator_wake(struct replicator *replicator)
 {
     pthread_mutex_lock(&replicator->progress->lock);
     unlock_and_wake(replicator->progress);
+}
+
+bool replicator_needs_repair(const struct replicator *replicator)
+{
+    pthread_mutex_lock(&replicator->progress->lock);
+    const bool needs_repair = !suffices(replicator, UNRESPONSIVE, true);
+    pthread_mutex_unlock(&replicator->progress->lock);
+    return needs_repair;
 }
 
 uint8_t replicator_sealed(const struct replicator *replicator, uint32_t i)

@@ -19,11 +19,14 @@
 enum {
     REPLICATOR_MESSAGE_BYTES = 1024 * 1024,      /* payload size that triggers a send */
     REPLICATOR_BACKLOG_BYTES = 16 * 1024 * 1024, /* bytes in flight per node */
-    REPLICATOR_SLOW_MS = 10000, /* a node whose full backlog stalls this long is dropped */
-    REPLICATOR_CALL_MS = 60000, /* timeout of one request to a peer */
-    REPLICATOR_SEAL_MS = 30000, /* total wait for seal acknowledgments */
-    REPLICATOR_GRACE_MS = 3000, /* wait for stragglers once every tablet has a quorum */
-    REPLICATOR_POLL_MS = 100    /* how often a wait checks the clock and whether to stop */
+    REPLICATOR_SLOW_MS = 10000,      /* a node whose full backlog stalls this long is dropped */
+    REPLICATOR_CALL_MS = 60000,      /* timeout of one request to a peer */
+    REPLICATOR_SEAL_MS = 30000,      /* total wait for seal acknowledgments */
+    REPLICATOR_GRACE_MS = 3000,      /* wait for stragglers once every tablet has a quorum */
+    REPLICATOR_SHORT_GRACE_MS = 200, /* for an unresponsive node, which may have just returned */
+    REPLICATOR_SLOW_QUEUE_BYTES =
+        8 * 1024 * 1024,     /* of all loads, for a slow node that is not needed */
+    REPLICATOR_POLL_MS = 100 /* how often a wait checks the clock and whether to stop */
 };
 
 /* How long a load has waited for replicas: for room in a backlog, or for the seals. */
@@ -87,6 +90,10 @@ bool replicator_poll(struct replicator *replicator, void (*wake)(void *data), vo
 /* Calls the last poll's wake, unless a response has done so. Call it every REPLICATOR_POLL_MS, since
  * only a poll notices stragglers, timeouts and stop requests. */
 void replicator_wake(struct replicator *replicator);
+
+/* Whether the quorum of some rowset includes a slow replica that was still catching up. The leader accepts
+ * the report only once that replica is healthy. */
+bool replicator_needs_repair(const struct replicator *replicator);
 
 /* Bit r: replica r of the plan acknowledged the seal of buckets[i]. */
 uint8_t replicator_sealed(const struct replicator *replicator, uint32_t i);

@@ -50,6 +50,11 @@ void peer_clients_close(struct peer_clients *peers)
     release_peers(peers);
 }
 
+struct rpc_client *peer_clients_find(const struct peer_clients *peers, node_id node)
+{
+    return rpc_pool_find(&peers->pool, node);
+}
+
 static void fail_call(struct peer_call *call, int err, const char *message)
 {
     struct rpc_reply reply = {.err = err, .message = message};
@@ -116,10 +121,10 @@ static void move_buf(struct buf *from, struct buf *to)
     buf_init(from);
 }
 
-int peer_call_wait(struct peer_clients *peers, node_id node, const char *address, uint16_t type,
-                   struct buf *header, struct buf *payload, uint64_t timeout_ms,
-                   const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
-                   struct tg_errmsg *msg)
+static int call_and_wait(rpc_done *done, struct peer_clients *peers, node_id node,
+                         const char *address, uint16_t type, struct buf *header,
+                         struct buf *payload, uint64_t timeout_ms, const atomic_bool *stop,
+                         struct buf *reply_head, struct buf *reply_payload, struct tg_errmsg *msg)
 {
     struct blocking_call *w = tg_must_calloc(1, sizeof *w);
 
@@ -127,7 +132,7 @@ int peer_call_wait(struct peer_clients *peers, node_id node, const char *address
     snprintf(w->call.address, sizeof w->call.address, "%s", address);
     w->call.type = type;
     w->call.timeout_ms = timeout_ms;
-    w->call.done = rpc_wait_reply;
+    w->call.done = done;
     w->call.data = &w->wait;
     move_buf(header, &w->call.header);
     move_buf(payload, &w->call.payload);
@@ -136,4 +141,36 @@ int peer_call_wait(struct peer_clients *peers, node_id node, const char *address
         return err;
     peer_call_start(peers, &w->call);
     return rpc_wait_end(&w->wait, stop, reply_head, reply_payload, msg);
+}
+
+int peer_call_wait(struct peer_clients *peers, node_id node, const char *address, uint16_t type,
+                   struct buf *header, struct buf *payload, uint64_t timeout_ms,
+                   const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
+                   struct tg_errmsg *msg)
+{
+    return call_and_wait(rpc_wait_reply, peers, node, address, type, header, payload, timeout_ms,
+                         stop, reply_head, reply_payload, msg);
+}
+
+/* Its address identifies the calls that may fail over. */
+static void on_tried(void *data, const struct rpc_reply *reply)
+{
+    rpc_wait_reply(data, reply);
+}
+
+int peer_call_try(struct peer_clients *peers, node_id node, const char *address, uint16_t type,
+                  struct buf *header, struct buf *payload, uint64_t timeout_ms,
+                  const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
+                  struct tg_errmsg *msg)
+{
+    return call_and_wait(on_tried, peers, node, address, type, header, payload, timeout_ms, stop,
+                         reply_head, reply_payload, msg);
+}
+
+void peer_clients_fail_over(struct peer_clients *peers, node_id node)
+{
+    struct rpc_client *client = peer_clients_find(peers, node);
+
+    if (client != NULL)
+        rpc_client_expire(client, on_tried, NULL);
 }

@@ -20,6 +20,11 @@ int peer_clients_open(struct loop *loop, const char *secret, struct peer_clients
                       struct tg_errmsg *msg);
 void peer_clients_close(struct peer_clients *peers); /* on the loop; calls end with TG_CANCELED */
 
+/* The connection to a node, or NULL if it was never called. Loop only. */
+struct rpc_client *peer_clients_find(const struct peer_clients *peers, node_id node);
+/* Makes the node's calls of peer_call_try time out now. Loop only. */
+void peer_clients_fail_over(struct peer_clients *peers, node_id node);
+
 /* Owned by the caller; must stay valid until done is called. */
 struct peer_call {
     struct loop_call post; /* private */
@@ -50,5 +55,10 @@ int peer_call_wait(struct peer_clients *peers, node_id node, const char *address
                    struct buf *header, struct buf *payload, uint64_t timeout_ms,
                    const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
                    struct tg_errmsg *msg);
+/* The same for a request that another node could serve; see peer_clients_fail_over. */
+int peer_call_try(struct peer_clients *peers, node_id node, const char *address, uint16_t type,
+                  struct buf *header, struct buf *payload, uint64_t timeout_ms,
+                  const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
+                  struct tg_errmsg *msg);
 
 #endif

@@ -70,6 +70,7 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     strcpy(message->program_version, TIDEGATE_VERSION);
     if (err == 0)
         compactor_report(core->compactor, message);
+    peer_monitor_report(&core->monitor, &message->evidence);
     indexer_report(core->indexer, message);
     return err;
 }
@@ -82,6 +83,10 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
     store_note_log_point(core->store, &reply->applied);
     if (reply->applied.closed_us != 0) /* or the leader may not have looked at them */
         store_trim_log_points(core->store, &core->heartbeat.presented);
+    peer_monitor_follow(&core->monitor, atomic_load(&core->identity.node), reply->peers,
+                        reply->peer_count);
+    if (reply->wants_sync)
+        store_touch_log_points(core->store);
     if (!stopping)
         store_save_log_points(core->store, false);
     for (uint32_t i = 0; i < reply->stopped_count; i++)
@@ -234,6 +239,10 @@ static int open_links(struct participant_core *core, struct tg_errmsg *msg)
         err =
             peer_clients_open(core->env.loop, core->env.options->cluster_secret, &core->peers, msg);
     if (err == 0)
+        err = peer_monitor_start(&core->monitor, core->env.loop, core->env.clock, core->peers,
+                                 store_sync_watch(core->store), core->env.options->cluster_secret,
+                                 msg);
+    if (err == 0)
         core->requests = live_requests_open();
     return err;
 }
@@ -296,6 +305,7 @@ static int open_loads(struct participant_core *core, struct tg_errmsg *msg)
     core->load_services = (struct load_services){
         .coordinators = core->coordinators, .peers = core->peers, .store = core->store};
     load_calls_init(&core->load_calls, &core->load_services);
+    core->load_calls.monitor = &core->monitor;
     core->load_leases = (struct load_lease_cache){.calls = &core->load_calls,
                                                   .clock = core->env.clock,
                                                   .identity = &core->identity,
@@ -355,6 +365,7 @@ int participant_core_open(struct participant_core *core, const struct participan
                                            .cloner = core->cloner,
                                            .source = core->source,
                                            .gc = core->gc,
+                                           .monitor = &core->monitor,
                                            .loads = &core->loads,
                                            .processes = env->processes,
                                            .identity = &core->identity};
@@ -392,6 +403,7 @@ void participant_core_close_workers(struct participant_core *core)
 
 void participant_core_leave(struct participant_core *core, void (*left)(void *data), void *data)
 {
+    peer_monitor_stop(&core->monitor);
     registration_close(core->registration, left, data);
     leader_client_close(core->coordinators); /* cancels registration's pending call */
 }

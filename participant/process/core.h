@@ -10,6 +10,7 @@
 #include "participant/api/rpc_handlers.h"
 #include "participant/ingest/load_history.h"
 #include "participant/ingest/load_lease_cache.h"
+#include "participant/link/peer_monitor.h"
 #include "participant/link/registration.h"
 #include "participant/process/known_coordinators.h"
 #include "participant/process/options.h"
@@ -56,6 +57,7 @@ struct participant_core {
     struct leader_client *coordinators;
     struct known_coordinators known; /* no lock: registration's hooks never run concurrently */
     struct peer_clients *peers;
+    struct peer_monitor monitor;
     struct registration *registration;
 
     struct live_requests *requests;

@@ -163,6 +163,7 @@ static struct table_reader_context reader_context(struct participant_core *core)
     return (struct table_reader_context){.store = core->store,
                                          .tablets = core->tablets,
                                          .peers = core->peers,
+                                         .monitor = &core->monitor,
                                          .identity = &core->identity,
                                          .memory = &core->read_memory};
 }

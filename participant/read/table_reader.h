@@ -29,7 +29,8 @@ enum {
 struct table_reader_context {
     struct store *store;
     struct tablet_set *tablets;
-    struct peer_clients *peers; /* if NULL, a read that needs a peer fails with TG_UNREACHABLE */
+    struct peer_monitor *monitor; /* may be NULL */
+    struct peer_clients *peers;   /* if NULL, a read that needs a peer fails with TG_UNREACHABLE */
     const struct node_identity *identity;
     struct thread_pool *helpers;  /* for parallel_read.h; may be NULL */
     struct memory_budget *memory; /* of reads; may be NULL */

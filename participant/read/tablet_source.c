@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
+#include "participant/link/peer_monitor.h"
 #include "participant/read/tablet_reader.h"
 #include "participant/storage/block/rowset_block.h"
 #include "participant/storage/index/tablet_scan.h"
@@ -30,21 +31,26 @@ static void mark_unresponsive(struct unresponsive_nodes *unresponsive, node_id n
         unresponsive->nodes[unresponsive->count++] = node;
 }
 
-/* Prefers the local replica, then the first one not known to be unresponsive. */
+/* Prefers the local replica, then the first one that is neither slow nor unresponsive. */
 static uint8_t first_replica(const struct tablet_source *source)
 {
     node_id self = atomic_load(&source->context->identity->node);
-    int responsive = -1;
+    int slow = -1;
 
-    for (uint8_t i = 0; i < source->tablet->ready; i++) {
-        node_id node = source->tablet->replicas[i];
-
-        if (node == self)
+    for (uint8_t i = 0; i < source->tablet->ready; i++)
+        if (source->tablet->replicas[i] == self)
             return i;
-        if (responsive < 0 && !is_unresponsive(source->unresponsive, node))
-            responsive = i;
+    for (uint8_t i = 0; i < source->tablet->ready; i++) {
+        const node_id node = source->tablet->replicas[i];
+        const struct peer_state peer = peer_monitor_state(source->context->monitor, node);
+
+        if (peer.is_unresponsive || is_unresponsive(source->unresponsive, node))
+            continue;
+        if (!peer.is_slow)
+            return i;
+        slow = i;
     }
-    return responsive < 0 ? 0 : (uint8_t)responsive;
+    return slow < 0 ? 0 : (uint8_t)slow;
 }
 
 int tablet_source_open(struct tablet_source *source, const struct table_reader_context *context,
@@ -222,8 +228,9 @@ static int next_from_peer(struct tablet_source *source, uint32_t max, struct vec
         buf_close(&head);
         return TG_NOMEM;
     }
-    err = peer_call_wait(source->context->peers, node, address, MSG_READ_TABLET, &head, NULL,
-                         TABLE_READER_PEER_MS, source->stop, &reply_head, &payload, msg);
+    err = (source->has_alternative ? peer_call_try : peer_call_wait)(
+        source->context->peers, node, address, MSG_READ_TABLET, &head, NULL, TABLE_READER_PEER_MS,
+        source->stop, &reply_head, &payload, msg);
     /* After a timeout, a scan for changes continues, so that a retry finds its window. */
     if (source->message.call != 0 &&
         (err == TG_CANCELED || (has_condition && tg_err_may_have_applied(err))))
@@ -302,7 +309,12 @@ static int next_from_any(struct tablet_source *source, uint32_t max, struct vect
     if (!source->begun)
         source->replica = first_replica(source);
     source->begun = true;
-    for (uint8_t tried = 0; tried < source->tablet->ready; tried++) {
+    /* A replica that was left for being unresponsive is waited for once all others have failed. */
+    for (unsigned tried = 0, left = 0; tried < source->tablet->ready || left != 0; tried++) {
+        while (tried >= source->tablet->ready && (left >> source->replica & 1) == 0)
+            source->replica = (uint8_t)((source->replica + 1) % source->tablet->ready);
+        left &= ~(1u << source->replica);
+        source->has_alternative = tried + 1 < source->tablet->ready;
         node = source->tablet->replicas[source->replica];
         if (node != self && source->context->peers == NULL)
             return TG_UNREACHABLE;
@@ -330,6 +342,9 @@ static int next_from_any(struct tablet_source *source, uint32_t max, struct vect
         }
         if (err == TG_UNREACHABLE || tg_err_may_have_applied(err))
             mark_unresponsive(source->unresponsive, node); /* no response arrived */
+        if (source->has_alternative && (err == TG_TIMEOUT || err == TG_UNREACHABLE) &&
+            peer_monitor_state(source->context->monitor, node).is_unresponsive)
+            left |= 1u << source->replica;
         source->replica = (uint8_t)((source->replica + 1) % source->tablet->ready);
     }
     if (is_expired) /* whatever the others said, a retry cannot succeed */

@@ -18,8 +18,9 @@ struct tablet_source {
     struct read_stats *stats; /* may be NULL */
     uint64_t examined_max;
     bool begun;
-    bool awaits_bind; /* in the last round, a replica lacked a version that is not published */
-    uint8_t replica;  /* index in tablet->replicas being read */
+    bool has_alternative; /* another replica has yet to be tried */
+    bool awaits_bind;     /* in the last round, a replica lacked a version that is not published */
+    uint8_t replica;      /* index in tablet->replicas being read */
     struct tablet_scan *cursor;    /* open while the replica is this node */
     struct block_decoder *decoder; /* created on first use */
     bool done;

@@ -68,8 +68,7 @@ static int preference(const struct operation *op, const struct tablet *tablet, n
             return 0;
     if (!health_is_alive(archive->health, node, now_ms))
         return 0;
-    if (!health_is_reachable(archive->health, node, now_ms) ||
-        health_is_stopping(archive->health, node))
+    if (health_rank(archive->health, node, now_ms) >= RANK_SLOW)
         return 1;
     if (node == archive->last_failed)
         return 2;

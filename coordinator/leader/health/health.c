@@ -50,7 +50,8 @@ void health_close(struct health *health)
     for (uint32_t i = 0; i < health->count; i++)
         close_node(&health->nodes[i]);
     replica_reports_close(&health->reports);
-    health->count = 0;
+    health->count = health->speed_count = 0;
+    health->has_verdicts = false;
 }
 
 void health_reset(struct health *health, uint64_t now_ms)
@@ -66,6 +67,21 @@ const struct health_node *health_find(const struct health *health, node_id node)
         if (health->nodes[i].node == node)
             return &health->nodes[i];
     return NULL;
+}
+
+struct health_speed *health_speed(const struct health *health, node_id node)
+{
+    for (uint32_t i = 0; i < health->speed_count; i++)
+        if (health->speeds[i].node == node)
+            return (struct health_speed *)&health->speeds[i];
+    return NULL;
+}
+
+bool health_is_slow(const struct health *health, node_id node)
+{
+    const struct health_speed *speed = health_speed(health, node);
+
+    return speed != NULL && speed->verdict.cause != SLOW_NONE;
 }
 
 void health_evict_unregistered(struct health *health, const struct participants *participants)
@@ -156,6 +172,7 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
     node->disk_total_bytes = message->disk_total_bytes;
     node->disk_reserve_bytes = message->disk_reserve_bytes;
     node->alarms = message->alarms;
+    node->evidence = message->evidence;
     memcpy(node->program_version, message->program_version, sizeof node->program_version);
     if (!was_low && is_disk_low(node))
         log_warn("moves", "target_excluded node=%u reason=%s", node->node, log_quote(DISK_LOW));
@@ -393,6 +410,8 @@ const char *health_target_error(const struct health *health, node_id node, uint6
         return NULL;
     if (now_ms < n->excluded_until_ms)
         return n->exclusion_reason;
+    if (health_is_slow(health, node))
+        return "it is slow";
     return is_disk_low(n) ? DISK_LOW : is_full(n) ? "it has no space for loads" : NULL;
 }
 

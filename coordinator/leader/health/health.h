@@ -7,8 +7,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/proto/msg_admin.h"
 #include "common/proto/msg_register.h"
 #include "coordinator/leader/health/replica_reports.h"
+#include "coordinator/leader/health/verdict.h"
 #include "coordinator/machine/state/state.h"
 
 enum {
@@ -59,6 +61,16 @@ struct health_node {
     uint64_t read_epoch;   /* from the last heartbeat, like the pins */
     struct read_pin *pins; /* owned */
     uint32_t pin_count;
+    struct node_evidence evidence; /* from the last heartbeat */
+    bool is_lagging;               /* it is not ready, because its replicas are being repaired */
+};
+
+/* Kept for every participant, even one that this leader has not heard. */
+struct health_speed {
+    node_id node;
+    uint64_t epoch;
+    struct ping_times probes;
+    struct node_verdict verdict;
 };
 
 /* What participants have said about the log; see daemon/log_check.h. */
@@ -83,6 +95,9 @@ struct health {
     uint64_t listed_ms; /* when the participants were last listed, to choose one for a client */
     uint32_t count;
     struct health_node nodes[NODES_MAX];
+    uint32_t speed_count;
+    struct health_speed speeds[NODES_MAX]; /* in the order of the participants */
+    bool has_verdicts; /* those of the previous leader were taken from a heartbeat */
     struct replica_reports reports;
     struct log_reports log_reports;
 };
@@ -142,6 +157,32 @@ int health_build_response(const struct state *state, const struct msg_heartbeat 
 /* Fills in the next copy for a node to begin, if any. Its heartbeat must have been recorded. */
 void health_offer_rebucketing(struct health *health, const struct state *state, node_id node,
                               struct rebucket_order *order);
+
+/* ---- slow participants ---- */
+
+enum { HEALTH_REPAIR_WAIT_MS = 20000 };
+
+/* Advances the verdicts, and logs their changes. Call it several times a second. */
+void health_judge(struct health *health, const struct participants *participants,
+                  uint64_t elapsed_ms, uint64_t now_ms);
+/* Adds the verdicts to the response to a heartbeat, which must have been recorded. */
+void health_share_verdicts(struct health *health, const struct participants *participants,
+                           const struct msg_heartbeat *message, bool is_lagging,
+                           struct msg_heartbeat_reply *reply);
+/* NULL until health_judge has seen the node. */
+struct health_speed *health_speed(const struct health *health, node_id node);
+/* Whether loads do not wait for the node once they have a quorum. */
+bool health_is_slow(const struct health *health, node_id node);
+/* The verdict to show to operators. That includes a stalled disk even if all disks have stalled, and is
+ * SLOW_NONE for a node that is not online. */
+enum slow_cause health_slow_cause(const struct health *health, node_id node, uint64_t now_ms);
+/* The median time of the node's pings to other participants, or else that of the leader's probes, or 0. */
+uint64_t health_round_trip_us(const struct health *health, node_id node);
+/* How suitable the node is for new requests and tasks. */
+enum node_rank health_rank(const struct health *health, node_id node, uint64_t now_ms);
+/* Whether a tablet of the table has lost its write quorum in the last HEALTH_REPAIR_WAIT_MS, and will regain it
+ * with the repair of a replica that loads have left out for being slow. Accepts a NULL table. */
+bool health_awaits_repair(const struct health *health, const struct table *table, uint64_t now_ms);
 
 /* ---- targets for new replicas ---- */
 

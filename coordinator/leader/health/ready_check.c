@@ -17,6 +17,7 @@ struct check {
     rowset_id since;
     uint64_t now_ms, elapsed_ms;
     struct tg_errmsg reason;
+    bool is_lagging;
     struct table_summary {
         table_id table;
         bool has_replica;
@@ -88,6 +89,7 @@ static int check_replicas(struct check *check)
             count++ == 0)
             first = tablet;
     }
+    check->is_lagging = first != NULL;
     return first == NULL ? 0
                          : tg_fail(&check->reason, TG_BUSY,
                                    "%u of its replicas are being repaired, such as tablet %" PRIu64,
@@ -182,7 +184,7 @@ static void check_needed(struct check *check)
         tg_fail(&check->reason, TG_BUSY, "transaction %" PRIu64 " is writing to it", txn->id);
 }
 
-void ready_check_participant(const struct state *state, const struct health *health,
+bool ready_check_participant(const struct state *state, const struct health *health,
                              const struct msg_heartbeat *message, uint64_t now_ms,
                              uint64_t elapsed_ms, struct msg_heartbeat_reply *reply)
 {
@@ -202,6 +204,7 @@ void ready_check_participant(const struct state *state, const struct health *hea
     reply->since_rowset = check.since;
     snprintf(reply->reason, sizeof reply->reason, "%.*s", (int)sizeof reply->reason - 1,
              check.reason.text);
+    return check.is_lagging;
 }
 
 /* ---- coordinators ---- */

@@ -268,10 +268,10 @@ struct job_nodes job_usable_nodes(const struct job_view *view)
     uint32_t online = health_candidates(view->health, &view->state->participants, view->now_ms,
                                         NODES_MAX, nodes.list);
 
-    for (uint32_t i = 0; i < online; i++)
-        if (health_is_reachable(view->health, nodes.list[i], view->now_ms) &&
-            !health_is_stopping(view->health, nodes.list[i]))
-            nodes.list[nodes.count++] = nodes.list[i];
+    for (unsigned rank = RANK_STARTING; rank <= RANK_SLOW && nodes.count == 0; rank++)
+        for (uint32_t i = 0; i < online; i++)
+            if (health_rank(view->health, nodes.list[i], view->now_ms) <= rank)
+                nodes.list[nodes.count++] = nodes.list[i];
     return nodes;
 }
 

@@ -82,6 +82,18 @@ PROBLEM(participant_down, WARNING, 0, "TidegateNodeDown",
     "These participants do not respond.",
     "Start them; the end of the log says why one stopped. If its disk is lost, start it with an empty one, and with --rejoin if it has a configured ID. If it is gone for good: tidegate node drop {participant}",
     "runbook.md#participant-down")
+PROBLEM(disk_stalled, WARNING, 0, "TidegateDiskStalled",
+    "Syncs of these nodes hang. Requests avoid them wherever the other nodes have a quorum.",
+    "Check their disks and kernel logs. They are used again when their disks respond.",
+    "runbook.md#slow-node")
+PROBLEM(link_down, WARNING, 0, "TidegateLinkDown",
+    "These nodes run, but have no connection to some other node. Requests avoid them wherever the other nodes have a quorum.",
+    "Check the firewalls and routes between the nodes; the fault may be at either end of the link.",
+    "runbook.md#slow-node")
+PROBLEM(node_slow, WARNING, 0, "TidegateNodeSlow",
+    "These nodes are much slower than the others. Requests avoid them wherever the other nodes have a quorum.",
+    "Check their disks, network and CPU. They are used again when they recover. For their sync and round-trip times: tidegate node list",
+    "runbook.md#slow-node")
 PROBLEM(disk_full, WARNING, 0, "TidegateDiskFilling",
     "These nodes have less than disk_reserve_bytes free. A participant then stores no loads, and a coordinator does not lead.",
     "Add disk space, or DROP and PURGE tables: what tidegate recycle-bin lists still takes space. Or delete old versions: tidegate clean DB.TABLE --keep 1",

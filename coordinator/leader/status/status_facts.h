@@ -14,6 +14,7 @@ struct node_facts {
     bool is_full;   /* below its disk reserve */
     uint64_t disk_free_bytes;
     uint32_t alarms; /* enum alarm */
+    enum slow_cause slow;
     /* Coordinators only. */
     bool votes, is_lagging, has_wrong_clock, has_diverged;
 };

@@ -77,6 +77,11 @@ static void judge_node(struct report *report, const struct node_facts *node, uin
     /* If the leader's log is the old one, that coordinator must not be replaced. */
     add_if(report, node->has_diverged && !report->facts->log_is_old, PROBLEM_coordinator_diverged,
            coordinator, 0);
+    add_if(report, node->slow != SLOW_NONE,
+           node->slow == SLOW_DISK_STALLED ? PROBLEM_disk_stalled
+           : node->slow == SLOW_LINK_DOWN  ? PROBLEM_link_down
+                                           : PROBLEM_node_slow,
+           coordinator, participant);
     add_if(report, node->is_lagging, PROBLEM_coordinator_lagging, coordinator, 0);
     add_if(report, node->has_wrong_clock, PROBLEM_clock_skew, coordinator, 0);
     for (enum problem_kind kind = 0; kind < PROBLEM_KINDS; kind++)

@@ -110,6 +110,9 @@ static bool collect_participants(struct status_source *source, const struct part
         struct node_facts node = {.id = info->node,
                                   .is_online = (sets->offline >> i & 1) == 0,
                                   .is_full = (sets->full >> i & 1) != 0,
+                                  .slow =
+                                      health_slow_cause(source->context->health, info->node,
+                                                        clock_monotonic_ms(source->context->clock)),
                                   .disk_free_bytes = health != NULL ? health->disk_free_bytes : 0,
                                   .alarms = health != NULL ? health->alarms : 0};
         struct node_facts *old = &facts->participants[i];

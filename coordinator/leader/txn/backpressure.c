@@ -114,3 +114,15 @@ struct backpressure backpressure_plan(const struct state *state, const struct he
         now_ms);
     return table.delay_ms > archive.delay_ms ? table : archive;
 }
+
+bool backpressure_awaits_repair(const struct state *state, const struct health *health,
+                                const struct command *command, uint64_t now_ms)
+{
+    const struct database *db = state->catalog.lagging_count > 0 && command->type != COMMAND_LOAD
+                                    ? new_work_in(state, command)
+                                    : NULL;
+    const char *table =
+        command->type == COMMAND_LOAD_START ? command->load_start.table : command->begin.table;
+
+    return db != NULL && health_awaits_repair(health, catalog_table(db, table), now_ms);
+}

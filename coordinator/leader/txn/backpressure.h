@@ -33,5 +33,8 @@ struct backpressure backpressure_of_table(const struct health *health, const str
  * while a load waits, because backlogs change. */
 struct backpressure backpressure_plan(const struct state *state, const struct health *health,
                                       const struct command *command, uint64_t now_ms);
+/* Whether the command would begin a load into a table for which health_awaits_repair holds. */
+bool backpressure_awaits_repair(const struct state *state, const struct health *health,
+                                const struct command *command, uint64_t now_ms);
 
 #endif

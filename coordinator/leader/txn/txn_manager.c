@@ -398,7 +398,9 @@ static void admit(struct txn_call *call, uint64_t now_ms)
 {
     struct txn_manager *m = call->manager;
     struct backpressure plan = backpressure_plan(state_of(call), m->health, &call->command, now_ms);
-    uint64_t due_ms = call->arrived_ms + plan.delay_ms;
+    const bool awaits_repair =
+        backpressure_awaits_repair(state_of(call), m->health, &call->command, now_ms);
+    uint64_t due_ms = call->arrived_ms + (awaits_repair ? TXN_BEGIN_DELAY_MS_MAX : plan.delay_ms);
 
     if (plan.refuse && call->command.type == COMMAND_LOAD) { /* its begin will wait instead */
         fail_call(call, TG_LIMIT, TG_ERRMSG(""));
@@ -406,11 +408,13 @@ static void admit(struct txn_call *call, uint64_t now_ms)
     }
     call->waiting = now_ms < due_ms;
     if (call->waiting) {
-        m->stats.delayed += !call->delayed;
+        m->stats.delayed += !call->delayed && !awaits_repair;
         call->delayed = true;
         call->until_ms = due_ms < now_ms + REPLAN_MS ? due_ms : now_ms + REPLAN_MS;
     } else if (plan.refuse) {
         refuse(call, &plan.backlog);
+    } else if (awaits_repair) { /* its participant repeats it */
+        fail_call(call, TG_BUSY, TG_ERRMSG("the load waits for the repair of a replica"));
     } else {
         propose(call);
     }

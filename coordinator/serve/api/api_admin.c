@@ -229,10 +229,12 @@ static void on_backends(struct api_request *request, const struct rpc_reply *res
     json_writer_init(&out, &json, 0);
     json_writer_object(&out);
     json_member_array(&out, "backends");
+    const unsigned offered = backends_offered_rank(&reply);
     for (uint32_t i = 0; i < reply.count; i++) {
         struct backend *backend = &reply.list[i];
 
-        backend->alive &= !backend->stopping; /* connectors choose among these themselves */
+        /* Connectors choose among these themselves. */
+        backend->alive = backend_rank(backend) <= offered && !backend->stopping;
         substitute_own_address(request, backend);
         /* Not address_split: an IPv6 host keeps its brackets, because connectors append ":port". */
         char *colon = strrchr(backend->public_http, ':');

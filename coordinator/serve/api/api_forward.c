@@ -93,11 +93,19 @@ static bool is_dead(void *data, const char *server)
     return backend_list_is_dead(&request->frontend->backends, server);
 }
 
+static bool is_silent(void *data, const char *server)
+{
+    struct api_request *request = data;
+
+    return backend_list_is_silent(&request->frontend->backends, server);
+}
+
 static void relay(struct api_request *request, struct http_relay_options *options)
 {
     options->unavailable = respond_unavailable;
     options->interrupted = request->forward == FORWARD_LOAD ? respond_unknown : NULL;
     options->is_dead = is_dead;
+    options->is_silent = is_silent;
     options->closed = api_request_closed;
     options->data = request;
     http_relay_start(request->frontend->link->loop, request->exchange, options);
@@ -109,12 +117,14 @@ static void relay_to_any(struct api_request *request, const struct backend *firs
     const struct msg_backends_reply *all = &request->frontend->backends.backends;
     struct http_relay_options options = {0};
 
-    for (size_t i = 0; i < all->count && options.server_count < HTTP_RELAY_SERVERS_MAX; i++) {
-        const struct backend *backend = &all->list[((size_t)(first - all->list) + i) % all->count];
+    for (unsigned rank = RANK_SERVING; rank != RANK_DEAD; rank++)
+        for (size_t i = 0; i < all->count && options.server_count < HTTP_RELAY_SERVERS_MAX; i++) {
+            const struct backend *backend =
+                &all->list[((size_t)(first - all->list) + i) % all->count];
 
-        if (backend->alive)
-            memcpy(options.servers[options.server_count++], backend->http, ADDRESS_BYTES);
-    }
+            if (backend_rank(backend) == rank)
+                memcpy(options.servers[options.server_count++], backend->http, ADDRESS_BYTES);
+        }
     relay(request, &options);
 }
 

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "coordinator/leader/health/table_health.h"
 #include "coordinator/machine/state/move.h"
@@ -94,6 +95,17 @@ static void print_node(const struct op_call *call, const struct participant_info
     json_member_uint(out, "disk_total_bytes", health != NULL ? health->disk_total_bytes : 0);
     json_member_str(out, "version", health != NULL ? health->program_version : "");
     json_member_bool(out, "disk_full", is_full);
+    json_member_str(
+        out, "verdict",
+        verdict_name(health_slow_cause(call->context.health, participant->node, op_now_ms(call))));
+    json_member_uint(out, "sync_us",
+                     health != NULL ? MAX(health->evidence.disk.sync_us,
+                                          health->evidence.disk.oldest_us >= LATENCY_SILENT_US
+                                              ? health->evidence.disk.oldest_us
+                                              : 0)
+                                    : 0);
+    json_member_uint(out, "round_trip_us",
+                     health_round_trip_us(call->context.health, participant->node));
     const char *error =
         health_target_error(call->context.health, participant->node, op_now_ms(call));
     json_writer_key(out, "placement_error");

@@ -72,7 +72,7 @@ static const struct participant_info *choose_participant(const struct op_call *c
 {
     const struct participants *all = &op_state(call)->participants;
     const uint64_t now_ms = op_now_ms(call);
-    const struct participant_info *stopping = NULL;
+    const struct participant_info *fallback = NULL;
 
     for (uint32_t i = 0; i < all->count; i++) {
         const struct participant_info *participant =
@@ -80,11 +80,11 @@ static const struct participant_info *choose_participant(const struct op_call *c
 
         if (!health_is_reachable(call->context.health, participant->node, now_ms))
             continue;
-        if (!health_is_stopping(call->context.health, participant->node))
+        if (health_rank(call->context.health, participant->node, now_ms) < RANK_SLOW)
             return participant;
-        stopping = participant;
+        fallback = participant;
     }
-    return stopping;
+    return fallback;
 }
 
 /* Asks for a revert, or for the counts of a dry run or of the revert that the table has. */

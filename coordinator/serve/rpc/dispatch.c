@@ -42,6 +42,9 @@ void dispatch_list_backends(const struct dispatch *dispatch, struct msg_backends
         memcpy(backend->thrift, participant->thrift, ADDRESS_BYTES);
         backend->alive =
             !is_leader || health_is_reachable(dispatch->health, participant->node, now_ms);
+        backend->rank =
+            (uint8_t)(is_leader ? health_rank(dispatch->health, participant->node, now_ms)
+                                : RANK_SERVING);
         backend->starting = is_leader && health_is_starting(dispatch->health, participant->node);
         backend->stopping = is_leader && health_is_stopping(dispatch->health, participant->node);
     }

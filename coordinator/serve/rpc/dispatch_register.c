@@ -130,9 +130,11 @@ static void reply_to_heartbeat(struct dispatch_request *request, bool after_barr
         dispatch_fail(request, err, TG_ERRMSG(""));
         return;
     }
-    ready_check_participant(request->state, dispatch->health, message,
-                            clock_monotonic_ms(dispatch->clock),
-                            dispatch->consensus->ops->elapsed_ms(dispatch->consensus), reply);
+    const bool is_lagging = ready_check_participant(
+        request->state, dispatch->health, message, clock_monotonic_ms(dispatch->clock),
+        dispatch->consensus->ops->elapsed_ms(dispatch->consensus), reply);
+    health_share_verdicts(dispatch->health, &request->state->participants, message, is_lagging,
+                          reply);
     if (message->phase != PHASE_STOPPING)
         health_offer_rebucketing(dispatch->health, request->state, message->node, &reply->rebucket);
     replica_reports_record(&dispatch->health->reports, request->state, message,

@@ -15,26 +15,15 @@ void backend_list_init(struct backend_list *list, struct leader_link *link)
     list->link = link;
 }
 
-/* In order of preference. */
-enum rank { SERVING, STARTING, STOPPING, DEAD };
-
-static enum rank rank_of(const struct backend *backend)
-{
-    return !backend->alive     ? DEAD
-           : backend->stopping ? STOPPING
-           : backend->starting ? STARTING
-                               : SERVING;
-}
-
 static const struct backend *next_alive(struct backend_list *list)
 {
-    for (enum rank rank = SERVING; rank != DEAD; rank++)
+    for (unsigned rank = RANK_SERVING; rank != RANK_DEAD; rank++)
         for (uint32_t i = 0; i < list->backends.count; i++) {
             const struct backend *backend =
                 &list->backends.list[list->next++ % list->backends.count];
 
             list->next %= list->backends.count;
-            if (rank_of(backend) == rank)
+            if (backend_rank(backend) == rank)
                 return backend;
         }
     return NULL;
@@ -117,4 +106,19 @@ bool backend_list_is_dead(struct backend_list *list, const char *http)
         dead = true;
     }
     return dead;
+}
+
+bool backend_list_is_silent(struct backend_list *list, const char *http)
+{
+    unsigned own = RANK_DEAD + 1;
+
+    if (loop_now_ms(list->link->loop) - list->updated_ms >= BACKEND_CHECK_MS &&
+        !consensus_is_leader(list->link->dispatch->consensus))
+        refresh(list);
+    (void)update_locally(list);
+    for (uint32_t i = 0; i < list->backends.count; i++)
+        if (strcmp(list->backends.list[i].http, http) == 0 &&
+            backend_rank(&list->backends.list[i]) < own)
+            own = backend_rank(&list->backends.list[i]);
+    return own == RANK_SILENT && backends_offered_rank(&list->backends) < RANK_SILENT;
 }

@@ -7,6 +7,8 @@
 #include "common/proto/msg_admin.h"
 #include "coordinator/serve/statement/leader_link.h"
 
+enum { BACKEND_CHECK_MS = 250 };
+
 struct backend_wait {
     /* backend points into the list, or is NULL if none is alive. */
     void (*chosen)(struct backend_wait *wait, const struct backend *backend);
@@ -30,5 +32,8 @@ void backend_list_choose(struct backend_list *list, struct backend_wait *wait);
 /* Whether the cached list has the participant with this HTTP address as dead. Refreshes the list for
  * later calls. */
 bool backend_list_is_dead(struct backend_list *list, const char *http);
+/* Whether the leader has not heard that participant for a second, and hears another. A request that can be
+ * repeated elsewhere asks every BACKEND_CHECK_MS. Also refreshes the list. */
+bool backend_list_is_silent(struct backend_list *list, const char *http);
 
 #endif

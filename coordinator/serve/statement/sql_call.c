@@ -53,6 +53,7 @@ struct sql_call {
 
     /* On a participant. */
     struct backend backend;
+    struct loop_timer *check; /* of a SELECT's participant; may be NULL */
     unsigned tried;
     enum cursor_state cursor;
     struct slice long_text; /* borrowed; open.text is its first piece */
@@ -95,6 +96,7 @@ static void finish(struct sql_call *call, struct sql_outcome outcome)
     for (uint32_t i = 0; i < call->result_set_count; i++)
         buf_close(&call->result_sets[i]);
     free(call->filters);
+    loop_timer_close(call->check);
     buf_close(&call->input);
     result_encoder_close(&call->encoder);
     sql_statement_close(&call->statement);
@@ -436,6 +438,18 @@ static void on_participant_reply(void *data, const struct rpc_reply *response)
     msg_sql_reply_close(&reply);
 }
 
+/* Leaves a silent participant if on_participant_error would restart the SELECT on another. */
+static void check_participant(void *data)
+{
+    struct sql_call *call = data;
+    struct rpc_client *client = rpc_pool_find(&call->frontend->participants, call->backend.node);
+
+    if (call->result != FIRST_RUN || call->tried >= PARTICIPANTS_TRIED_MAX || client == NULL)
+        loop_timer_stop(call->check);
+    else if (backend_list_is_silent(&call->frontend->backends, call->backend.http))
+        rpc_client_expire(client, on_participant_reply, call);
+}
+
 static void on_backend(struct backend_wait *wait, const struct backend *backend)
 {
     struct sql_call *call = (struct sql_call *)wait;
@@ -448,6 +462,10 @@ static void on_backend(struct backend_wait *wait, const struct backend *backend)
         return;
     uuid_generate(call->frontend->random, call->open.id);
     call->tried++;
+    if (call->is_select && call->check == NULL && !is_bound_to_participant(call)) {
+        call->check = loop_timer_open(call->frontend->link->loop, check_participant, call);
+        loop_timer_start(call->check, BACKEND_CHECK_MS, BACKEND_CHECK_MS);
+    }
     call->cursor = OPENING;
     send_request(call, MSG_SQL_OPEN, on_participant_reply);
 }

@@ -96,6 +96,8 @@ void store_trim_log_points(struct store *store, const struct log_points *checked
 /* Starts to store new points. Call it periodically. Unless this is the last call, it leaves them to
  * the next commit if there has been one since the previous call. */
 void store_save_log_points(struct store *store, bool is_last);
+/* Makes the next store_save_log_points commit even if nothing has changed, which times a sync. */
+void store_touch_log_points(struct store *store);
 
 /* Free and total bytes of the store's file system. */
 int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_bytes);

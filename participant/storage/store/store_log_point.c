@@ -51,6 +51,14 @@ static void save_done(struct store_work *work, int err)
     pthread_mutex_unlock(&self->lock);
 }
 
+void store_touch_log_points(struct store *store)
+{
+    pthread_mutex_lock(&store->points.lock);
+    store->points.is_dirty = true;
+    store->points.was_put = false;
+    pthread_mutex_unlock(&store->points.lock);
+}
+
 void store_save_log_points(struct store *store, bool is_last)
 {
     struct stored_points *self = &store->points;

@@ -22,6 +22,7 @@ struct fixture {
     struct rowset_meta metas[BUCKETS];
     struct digest_stream *digests[BUCKETS];
     struct replicator *replicator;
+    struct peer_monitor monitor;
     unsigned polls;
     unsigned stop_after;
     unsigned waits; /* polls that found no outcome */
@@ -51,6 +52,8 @@ static void setup_with(struct fixture *f, bool write_all, bool holds_pieces)
     memset(f, 0, sizeof *f);
     fake_load_world_init(&f->world, KEY_DUPLICATE, 1, "k INT", BUCKETS);
     f->world.replicas = 3;
+    pthread_mutex_init(&f->monitor.lock, NULL);
+    f->world.calls.monitor = &f->monitor;
     f->world.write_all = write_all;
     msg_txn_begin_reply_init(&f->plan);
     fake_load_world_plan(&f->world, &f->plan);
@@ -322,6 +325,69 @@ static void test_stop_cancels_wait(void **state)
     teardown(&f);
 }
 
+static void judge_third_slow(struct fixture *f)
+{
+    static const struct peer_verdict peers[] = {
+        {.node = 1}, {.node = 2}, {.node = 3, .cause = SLOW_DISK}};
+
+    peer_monitor_follow(&f->monitor, 1, peers, 3);
+}
+
+static int put_and_seal(struct fixture *f)
+{
+    struct tg_errmsg msg = {0};
+    for (uint32_t b = 0; b < BUCKETS; b++)
+        assert_int_equal(put(f, b, PIECE, &msg), 0);
+    return seal(f, &msg);
+}
+
+static void test_slow_replica_is_awaited_only_for_a_quorum(void **state)
+{
+    (void)state;
+    for (int needed = 0; needed < 3; needed++) {
+        struct fixture f;
+        setup(&f, needed == 1);
+        judge_third_slow(&f);
+        f.world.replicate_err[2] = needed == 2 ? TG_IO : 0;
+        f.world.silent[3] = true;
+        assert_int_equal(put_and_seal(&f), needed ? TG_QUORUM : 0);
+        assert_int_equal(f.waits > 0, needed > 0);
+        teardown(&f);
+    }
+}
+
+static void test_queue_of_slow_replica_is_bounded_unless_needed(void **state)
+{
+    (void)state;
+    for (unsigned needed = 0; needed < 2; needed++) {
+        struct fixture f;
+        setup(&f, needed);
+        judge_third_slow(&f);
+        peer_monitor_queue(&f.monitor, 3, REPLICATOR_SLOW_QUEUE_BYTES);
+        assert_int_equal(put_and_seal(&f), 0);
+        assert_int_equal(f.world.messages[3], needed);
+        assert_int_equal(peer_monitor_state(&f.monitor, 3).queued_bytes,
+                         REPLICATOR_SLOW_QUEUE_BYTES);
+        teardown(&f);
+    }
+}
+
+static void test_slow_replica_that_catches_up_replaces_a_failed_one(void **state)
+{
+    struct fixture f;
+    (void)state;
+    setup(&f, false);
+    judge_third_slow(&f);
+    for (uint32_t b = 0; b < BUCKETS; b++)
+        for (unsigned i = 0; i < 3; i++)
+            if (f.plan.tablets[b].replicas[i] == 3)
+                f.plan.tablets[b].lagging = f.plan.tablets[b].catching_up = (uint8_t)(1u << i);
+    f.world.replicate_err[2] = TG_IO;
+    assert_int_equal(put_and_seal(&f), 0);
+    assert_true(replicator_needs_repair(f.replicator));
+    teardown(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -334,6 +400,9 @@ int main(void)
         cmocka_unit_test(test_write_all_needs_every_replica),
         cmocka_unit_test(test_lagging_replica_is_skipped),
         cmocka_unit_test(test_catching_up_replica_is_not_in_quorum),
+        cmocka_unit_test(test_slow_replica_is_awaited_only_for_a_quorum),
+        cmocka_unit_test(test_queue_of_slow_replica_is_bounded_unless_needed),
+        cmocka_unit_test(test_slow_replica_that_catches_up_replaces_a_failed_one),
         cmocka_unit_test(test_stop_cancels_wait),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -95,6 +95,9 @@ static void test_every_problem_is_reported(void **state)
     CASE(c[1].is_full = c[2].is_full = true, "failing working coordinators_full disk_full");
     CASE((c[1].is_full = true, c[2].is_online = false),
          "failing working coordinators_full coordinator_down disk_full");
+    CASE(p[1].slow = SLOW_DISK, FINE " node_slow");
+    CASE(p[1].slow = SLOW_DISK_STALLED, FINE " disk_stalled");
+    CASE(p[1].slow = SLOW_LINK_DOWN, FINE " link_down");
     CASE(c[1].is_lagging = true, FINE " coordinator_lagging");
     CASE(c[1].has_wrong_clock = true, FINE " clock_skew");
     CASE(p[1].is_online = false, FINE " participant_down");

@@ -1,0 +1,278 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Each round weighs the evidence for each cause against each node, and adds it to a score. */
+#include "coordinator/leader/health/verdict.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/search.h"
+
+enum {
+    SETTLE_MS = 2500,       /* until the reports about a node no longer show its absence */
+    SILENCE_GAP_MS = 15000, /* two silences within this time are one intermittent fault */
+    /* Weights of evidence, in eighths of the elapsed time. */
+    FULL = 8,
+    SHARED = 4,    /* it fits the other end of a link as well */
+    CONTRARY = -32 /* other nodes have the symptom, and this one does not */
+};
+
+static const struct {
+    const char *name;
+    uint32_t margin_us; /* smaller differences are no evidence */
+    int32_t speed;      /* multiplies the weight */
+    bool is_intermittent;
+} causes[SLOW_CAUSES] = {
+    [SLOW_NONE] = {"ok", 0, 0, false},
+    [SLOW_DISK_STALLED] = {"disk_stalled", 0, 4, false},
+    [SLOW_LINK_DOWN] = {"link_down", LATENCY_SILENT_US, 4, false},
+    [SLOW_DISK] = {"slow_disk", 10000, 1, false},
+    [SLOW_LINK] = {"slow_link", 10000, 1, false},
+    [SLOW_PAUSES] = {"pauses", 150000, 1, true},
+    [SLOW_DISK_PAUSES] = {"disk_pauses", 250000, 1, true},
+    [SLOW_WRITES] = {"late_writes", LATE_WRITE_US, 1, false},
+};
+
+struct round {
+    uint32_t count;
+    const struct verdict_input *nodes[NODES_MAX];            /* those that can be compared */
+    const struct peer_report *reports[NODES_MAX][NODES_MAX]; /* by reporter, then subject */
+    int32_t weights[NODES_MAX][SLOW_CAUSES];
+};
+
+const char *verdict_name(enum slow_cause cause)
+{
+    return causes[cause].name;
+}
+
+bool verdict_wants_syncs(const struct node_verdict *v)
+{
+    return v->cause != SLOW_NONE || v->scores_ms[SLOW_DISK] >= VERDICT_SCORE_MS / 4;
+}
+
+static bool is_slow(const struct round *r, uint32_t i)
+{
+    return r->nodes[i]->verdict->cause != SLOW_NONE;
+}
+
+/* A lower margin keeps a verdict than makes one. */
+static bool is_evidence(enum slow_cause cause, uint64_t us, uint64_t usual_us, bool has_verdict)
+{
+    const bool is_halved = has_verdict && !causes[cause].is_intermittent;
+
+    return latency_is_outlier(us, usual_us, causes[cause].margin_us >> is_halved);
+}
+
+/* ---- Links ---- */
+
+static uint64_t link_time(const struct round *r, enum slow_cause cause, uint32_t i, uint32_t j)
+{
+    const struct peer_report *a = r->reports[i][j], *b = r->reports[j][i];
+
+    return cause == SLOW_LINK_DOWN ? MAX(a->silent_us, b->silent_us)
+           : cause == SLOW_PAUSES  ? MAX(a->pause_us, b->pause_us)
+                                   : MAX(a->round_trip_us, b->round_trip_us);
+}
+
+/* The lower quartile, since a minority of the nodes can have most of the links. */
+static uint64_t usual_link_time(const struct round *r, enum slow_cause cause)
+{
+    uint64_t times[NODES_MAX * NODES_MAX / 2] = {0};
+    size_t count = 0;
+
+    for (uint32_t i = 0; i < r->count; i++)
+        for (uint32_t j = 0; j < i; j++)
+            times[count++] = link_time(r, cause, i, j);
+    qsort(times, count, sizeof *times, compare_u64);
+    return times[count / 4];
+}
+
+/* A bad link counts against the end that has more of them, whichever end reports it. Between equals, it
+ * counts against one that is slow already, or else against both. */
+static void weigh_links(struct round *r, enum slow_cause cause)
+{
+    const uint64_t usual_us = usual_link_time(r, cause);
+    uint64_t bad[NODES_MAX] = {0};
+    uint32_t suspects = 0;
+
+    for (uint32_t i = 0; i < r->count; i++)
+        for (uint32_t j = 0; j < r->count; j++)
+            if (i != j && is_evidence(cause, link_time(r, cause, i, j), usual_us,
+                                      is_slow(r, i) || is_slow(r, j)))
+                bad[i] |= UINT64_C(1) << j;
+    for (uint32_t i = 0; i < r->count; i++) {
+        int32_t *weight = &r->weights[i][cause];
+
+        for (uint64_t rest = bad[i]; rest != 0; rest &= rest - 1) {
+            const uint32_t j = (uint32_t)__builtin_ctzll(rest);
+            const int lead = 2 * (__builtin_popcountll(bad[i]) - __builtin_popcountll(bad[j])) +
+                             is_slow(r, i) - is_slow(r, j);
+
+            if (lead >= 0)
+                *weight = MAX(*weight, lead == 0 && cause == SLOW_PAUSES ? SHARED : FULL);
+        }
+        suspects += *weight > 0;
+    }
+    for (uint32_t i = 0; i < r->count && suspects > MAX(2, (r->count - 1) / 2); i++)
+        r->weights[i][cause] = 0;
+}
+
+/* ---- Nodes ---- */
+
+static void weigh_node(struct round *r, uint32_t i)
+{
+    const struct disk_times *disk = &r->nodes[i]->evidence->disk;
+    struct latency_group disks = {0}, disk_pauses = {0}, probes = {0};
+    const bool slow = is_slow(r, i);
+    int32_t *weights = r->weights[i];
+    uint32_t writers = 0, late = 0;
+
+    for (uint32_t j = 0; j < r->count; j++) {
+        if (j == i)
+            continue;
+        latency_group_add(&disks, disk_times_usual(&r->nodes[j]->evidence->disk));
+        latency_group_add(&disk_pauses, r->nodes[j]->evidence->disk.small_us);
+        latency_group_add(&probes, r->nodes[j]->round_trip_us);
+    }
+    const uint64_t usual_us = latency_group_usual(&disks);
+    for (uint32_t j = 0; j < r->count; j++) {
+        if (j == i || is_slow(r, j) || !r->reports[j][i]->was_written)
+            continue;
+        writers++;
+        late += is_evidence(SLOW_WRITES, r->reports[j][i]->late_us, usual_us, slow);
+    }
+    weights[SLOW_WRITES] = FULL * (late > 0 && 2 * late >= writers);
+    if (is_evidence(SLOW_LINK, r->nodes[i]->round_trip_us, latency_group_usual(&probes), slow))
+        weights[SLOW_LINK] = FULL;
+    /* Large writes that delay nobody, as of a compaction or a move, explain a slow disk. */
+    if (!slow && late == 0 && disk->large_us > 0 && disk->oldest_us < VERDICT_SCORE_MS * 1000)
+        return;
+    weights[SLOW_DISK_STALLED] = FULL * disk_times_is_stalled(disk, usual_us);
+    weights[SLOW_DISK] = FULL * is_evidence(SLOW_DISK, disk->sync_us, usual_us, slow);
+    weights[SLOW_DISK_PAUSES] =
+        FULL * is_evidence(SLOW_DISK_PAUSES, disk->small_us,
+                           MAX(usual_us, latency_group_usual(&disk_pauses)), slow);
+}
+
+/* The score of an intermittent cause fades slowly. It falls fast, and below zero, while the symptom is
+ * elsewhere, so that pauses which strike all nodes in turn mark none. */
+static void add_scores(const struct round *r, enum slow_cause cause, int32_t elapsed_ms)
+{
+    bool has_suspect = false;
+
+    for (uint32_t i = 0; i < r->count; i++)
+        has_suspect |= r->weights[i][cause] > 0 && !is_slow(r, i);
+    for (uint32_t i = 0; i < r->count; i++) {
+        int32_t *score = &r->nodes[i]->verdict->scores_ms[cause];
+        const int32_t step = elapsed_ms * causes[cause].speed;
+
+        if (r->weights[i][cause] > 0) {
+            *score = MIN(*score + step * r->weights[i][cause] / FULL, VERDICT_SCORE_MS);
+            r->nodes[i]->verdict->calm_ms = 0;
+        } else if (!causes[cause].is_intermittent) {
+            *score = MAX(*score - step, 0);
+        } else if (has_suspect) {
+            *score = MAX(*score + step * CONTRARY / FULL, -2 * VERDICT_SCORE_MS);
+        } else {
+            *score = *score < 0 ? MIN(*score + step / 2, 0) : MAX(*score - step / FULL, 0);
+        }
+    }
+}
+
+static void compare(const struct verdict_input *nodes, uint32_t count, uint32_t elapsed_ms)
+{
+    static const struct peer_report nothing = {0};
+    struct round r = {0};
+
+    for (uint32_t i = 0; i < count; i++)
+        if (nodes[i].evidence != NULL && nodes[i].verdict->present_ms >= SETTLE_MS)
+            r.nodes[r.count++] = &nodes[i];
+    for (uint32_t i = 0; i < r.count; i++)
+        for (uint32_t j = 0; j < r.count; j++) {
+            /* Reports are in the order of the participants, unless that has just changed. */
+            const struct peer_report *report = &r.nodes[i]->evidence->peers[r.nodes[j] - nodes];
+
+            r.reports[i][j] = report->node == r.nodes[j]->node ? report : &nothing;
+        }
+    weigh_links(&r, SLOW_LINK_DOWN);
+    weigh_links(&r, SLOW_LINK);
+    weigh_links(&r, SLOW_PAUSES);
+    for (uint32_t i = 0; i < r.count && r.count > 1; i++)
+        weigh_node(&r, i);
+    for (enum slow_cause cause = SLOW_NONE + 1; cause < SLOW_CAUSES; cause++)
+        add_scores(&r, cause, (int32_t)elapsed_ms);
+}
+
+/* ---- Verdicts ---- */
+
+/* One silence is a failure, which needs no verdict. If half of the nodes are silent, the fault is
+ * probably the leader's. */
+static void advance(struct node_verdict *v, bool is_silent, bool is_minority, uint32_t elapsed_ms)
+{
+    if (is_silent && v->present_ms > 0) {
+        v->gap_ms = v->was_silent && v->present_ms < SILENCE_GAP_MS ? v->present_ms : 0;
+        v->was_silent = true;
+        memset(v->scores_ms, 0, sizeof v->scores_ms);
+    }
+    v->was_silent &= is_minority;
+    if (is_silent && v->was_silent && v->gap_ms != 0)
+        v->scores_ms[SLOW_PAUSES] = VERDICT_SCORE_MS;
+    v->present_ms = is_silent ? 0 : MIN(v->present_ms + elapsed_ms, VERDICT_MEMORY_MS);
+    v->calm_ms = v->present_ms < SETTLE_MS ? 0 : MIN(v->calm_ms + elapsed_ms, VERDICT_MEMORY_MS);
+    v->memory_ms =
+        v->cause != SLOW_NONE ? VERDICT_MEMORY_MS : v->memory_ms - MIN(v->memory_ms, elapsed_ms);
+}
+
+static uint32_t hold_ms(const struct node_verdict *v)
+{
+    const uint32_t first_ms = causes[v->cause].is_intermittent || v->cause == SLOW_LINK_DOWN ||
+                                      v->cause == SLOW_DISK_STALLED
+                                  ? VERDICT_INTERMITTENT_HOLD_MS
+                                  : VERDICT_HOLD_MS;
+
+    return MIN(MAX(first_ms, v->gap_ms) << MIN(v->relapses, 4), VERDICT_HOLD_MS_MAX);
+}
+
+static enum slow_cause proven_cause(const struct node_verdict *v)
+{
+    for (enum slow_cause cause = SLOW_NONE + 1; cause < SLOW_CAUSES; cause++)
+        if (v->scores_ms[cause] >= VERDICT_SCORE_MS)
+            return cause;
+    return SLOW_NONE;
+}
+
+void verdict_update(const struct verdict_input *nodes, uint32_t count, uint32_t elapsed_ms)
+{
+    struct node_verdict *candidate = NULL, *recovered = NULL;
+    uint32_t silent = 0, slow = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        silent += nodes[i].is_silent;
+    for (uint32_t i = 0; i < count; i++)
+        advance(nodes[i].verdict, nodes[i].is_silent, 2 * silent < count, elapsed_ms);
+    compare(nodes, count, elapsed_ms);
+    for (uint32_t i = 0; i < count; i++) {
+        struct node_verdict *v = nodes[i].verdict;
+        const enum slow_cause cause = v->calm_ms == 0 ? proven_cause(v) : SLOW_NONE;
+
+        if (v->cause == SLOW_NONE) {
+            candidate = cause != SLOW_NONE ? v : candidate;
+        } else if (v->calm_ms >= hold_ms(v)) {
+            v->cause = SLOW_NONE;
+        } else {
+            /* The evidence for a later cause may only be slower to fade. */
+            if (cause != SLOW_NONE && (cause < v->cause || v->scores_ms[v->cause] <= 0))
+                v->cause = cause;
+            recovered = v->calm_ms >= VERDICT_HOLD_MS ? v : recovered;
+            slow++;
+        }
+    }
+    /* One at a time, since a verdict on one end of a link clears the other end. */
+    const bool is_full = 2 * (slow + 1) >= count;
+    if (candidate == NULL || (is_full && recovered == NULL))
+        return;
+    if (is_full)
+        recovered->cause = SLOW_NONE;
+    candidate->cause = proven_cause(candidate);
+    candidate->relapses = candidate->memory_ms > 0 ? candidate->relapses + 1 : 0;
+}
