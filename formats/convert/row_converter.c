@@ -11,29 +11,12 @@
 #include "common/catalog/row_key.h"
 #include "common/types/type_convert.h"
 #include "common/types/type_widen.h"
+#include "formats/convert/row_errors.h"
+#include "formats/convert/row_fields.h"
 #include "formats/convert/row_rules.h"
 
-enum { EXCERPT_BYTES = 32 };
 /* In c->bad, besides type_convert_bad. */
 enum { BAD_EXPR = 0xFF, BAD_LOSS = 0xFE /* an EXPR_LOSS_VALUE that the load accepts */ };
-
-/* Why a row was dropped. */
-enum drop {
-    DROP_NONE = 0,
-    DROP_UNSELECTED, /* by `where`; not an error */
-    DROP_WHERE,      /* a fault in `where` */
-    DROP_EXPR,       /* a fault in the expression of a column */
-    DROP_VALUE,      /* invalid value in strict mode */
-    DROP_LENGTH,     /* too long, in strict mode or for a unique key */
-    DROP_KEY,        /* a unique key that the column cannot hold exactly */
-    DROP_KEY_LENGTH, /* the key columns together are too long */
-    DROP_SEQUENCE, /* an invalid or rounded sequence value, which would change the order of rows */
-    DROP_DECLARED, /* a value that the declared type lacks */
-    DROP_ZONE,     /* a TIMESTAMP that cannot be converted to the table's zone */
-    DROP_OMITTED,  /* a condition would act on the default of a column that the row omits */
-    DROP_NULL,     /* NULL in a NOT NULL column */
-    DROP_SIGN      /* a delete in a DUPLICATE table */
-};
 
 static uint32_t all_fields(const struct row_mapping *mapping)
 {
@@ -151,24 +134,6 @@ static int reserve_rows(struct row_converter *c, uint32_t rows)
 
 /* ---- one column ---- */
 
-/* The begin and end of a field in c->path.text, or NULL for a field of the rows. */
-static const uint32_t *path_bounds(const struct row_converter *c, uint32_t field)
-{
-    return field >= c->mapping->field_count ? &c->path.bounds[field - c->mapping->field_count]
-                                            : NULL;
-}
-
-static struct slice field_text(const struct row_converter *c, const struct field_rows *rows,
-                               uint32_t row, int field)
-{
-    const uint32_t *path = path_bounds(c, (uint32_t)field);
-    size_t at = (size_t)row * rows->columns + (uint32_t)field;
-
-    return path != NULL
-               ? slice_of(c->path.text.data + path[0], path[1] - path[0])
-               : slice_of(rows->text + rows->begins[at], rows->ends[at] - rows->begins[at]);
-}
-
 static uint64_t convert_range(struct row_converter *c, const struct field_rows *rows,
                               uint32_t field, uint32_t begin, uint32_t end,
                               const struct type_rules *rules, struct vector *out)
@@ -277,18 +242,6 @@ static bool allows_empty(const struct load_options *options, const struct row_ta
     if (target->is_auto && options->format == LOAD_CSV)
         return options->strict_allows_empty || !options->strict_mode;
     return options->strict_allows_empty && !is_exact(target);
-}
-
-static bool has_field(const struct row_converter *c, const struct field_rows *rows, int field)
-{
-    return field >= 0 &&
-           ((uint32_t)field < rows->columns || path_bounds(c, (uint32_t)field) != NULL);
-}
-
-/* NULL if the field has text instead. */
-static const struct vector *copied_values(const struct field_rows *rows, int field)
-{
-    return rows->values != NULL && (uint32_t)field < rows->columns ? rows->values[field] : NULL;
 }
 
 /* ---- the conversion report ---- */
@@ -860,182 +813,7 @@ static bool check_conditions(struct row_converter *c, uint32_t rows)
     return any;
 }
 
-/* ---- error reporting ---- */
-
-static void print_fault(struct expr *expr, const struct vector *value, uint32_t row,
-                        struct buf *out)
-{
-    if (value == NULL)
-        return;
-    const uint8_t state = expr_state_at(value, row);
-    const struct expr_loss loss = expr_find_loss(expr, row);
-
-    if (loss.kind == EXPR_LOSS_VALUE && (state & EXPR_FAULTS) == 0)
-        expr_loss_print(loss, out);
-    else
-        buf_append_str(out, expr_fault_text(state));
-}
-
-static void print_drop(const struct row_converter *c, const struct field_rows *rows, uint32_t row,
-                       struct buf *out)
-{
-    const struct row_target *target = &c->mapping->targets[c->dropped_column[row]];
-    const struct vector *copied = copied_values(rows, target->field);
-    char scratch[TYPE_TEXT_MAX];
-    const char *text = "";
-    int len = 0;
-
-    if (copied != NULL && copied->width > 0 && !vector_is_null(copied, row)) {
-        len = (int)type_print(copied->type, vector_fixed(copied, row), scratch);
-        text = scratch;
-    } else if (has_field(c, rows, target->field)) {
-        const struct slice field = copied != NULL && copied->width == 0
-                                       ? vector_bytes(copied, row)
-                                       : field_text(c, rows, row, target->field);
-        text = (const char *)field.data;
-        len = (int)field.len;
-    }
-    struct expr *expr = c->dropped[row] == DROP_WHERE ? c->mapping->where : target->expr;
-    const struct vector *value = expr != NULL ? expr_eval(c->mapping->program, expr) : NULL;
-    if (value != NULL && value->width == 0) {
-        text = (const char *)vector_bytes(value, row).data;
-        len = (int)vector_bytes(value, row).len;
-    }
-    switch ((enum drop)c->dropped[row]) {
-    case DROP_UNSELECTED:
-        break;
-    case DROP_WHERE:
-        buf_append_str(out, "could not evaluate where: ");
-        print_fault(expr, value, row, out);
-        break;
-    case DROP_EXPR:
-        buf_printf(out, "could not compute column(%s): ", target->name);
-        print_fault(expr, value, row, out);
-        break;
-    case DROP_VALUE:
-        buf_printf(out,
-                   "column(%s) value is incorrect while strict mode is true, src value is %.*s",
-                   target->name, len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX, text);
-        break;
-    case DROP_LENGTH:
-        buf_printf(out,
-                   "column_name[%s], the length of input is too long than schema. first 32 bytes "
-                   "of input str: [%.*s] schema length: %u; actual length: %d; ",
-                   target->name, len < EXCERPT_BYTES ? len : EXCERPT_BYTES, text,
-                   target->type.length != 0 ? target->type.length : STRING_BYTES_MAX, len);
-        break;
-    case DROP_KEY:
-        buf_printf(out, "column(%s) is %s and cannot hold the value exactly, src value is %.*s",
-                   target->name, target->is_sign ? "the delete sign" : "part of the unique key",
-                   len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX, text);
-        break;
-    case DROP_KEY_LENGTH:
-        buf_printf(out, "the key columns together take %zu bytes; the limit is %d",
-                   row_key_length(c->columns, c->mapping->long_key_count, row),
-                   ROW_KEY_BYTES_MAX - 1);
-        break;
-    case DROP_SEQUENCE:
-        buf_printf(out,
-                   "column(%s) is the sequence column and cannot hold the value exactly, src value "
-                   "is %.*s",
-                   target->name, len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX, text);
-        break;
-    case DROP_DECLARED:
-        declared_type_explain(&target->declared, out);
-        buf_printf(out, ", src value is %.*s", len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX,
-                   text);
-        break;
-    case DROP_ZONE:
-        buf_printf(out, SHIFT_FAILED_FORMAT, target->name, c->options->zone.name,
-                   c->options->now_zone.name);
-        break;
-    case DROP_OMITTED:
-        buf_printf(out, "column(%s) is not in the row, and a condition cannot read stored values",
-                   target->name);
-        break;
-    case DROP_NULL:
-        buf_printf(out, "column(%s) values is null while columns is not nullable", target->name);
-        break;
-    case DROP_SIGN:
-    case DROP_NONE:
-        buf_append_str(out, "delete sign is set, but the table has no unique keys");
-        break;
-    }
-    const bool is_unreadable = c->dropped[row] == DROP_VALUE || c->dropped[row] == DROP_KEY ||
-                               c->dropped[row] == DROP_SEQUENCE;
-    if (is_unreadable && len > 0 && target->type.kind == TYPE_VARBINARY)
-        buf_append_str(out, "; write a binary value in hexadecimal, as in 0x00FF");
-    if (is_unreadable && len == 0 && target->nullable && has_field(c, rows, target->field) &&
-        c->options->format == LOAD_CSV && !c->options->empty_field_as_null)
-        buf_append_str(out, "empty; to load an empty field as NULL, set empty_field_as_null");
-}
-
-/* Whether the line starts like a JSON object or an array of objects, or is the first line of one. */
-static bool resembles_json(struct slice line)
-{
-    size_t at = 0;
-
-    while (at < line.len && memchr("[{ \r", line.data[at], 4) != NULL)
-        at++;
-    if (at == 0 || line.data[0] == ' ' || line.data[0] == '\r')
-        return false;
-    return at == line.len || (line.data[at] == '"' && memchr(line.data, '{', at) != NULL);
-}
-
-static void print_bad(const struct row_converter *c, uint32_t columns, const struct field_bad *bad,
-                      struct buf *out)
-{
-    switch (bad->kind) {
-    case FIELD_BAD_COUNT:
-        buf_printf(out, "Column count mismatch: expected %u, but found %u (sep:", columns,
-                   bad->found);
-        load_text_print_separator(&c->options->column_separator, out);
-        buf_append_str(out, " delim:");
-        load_text_print_separator(&c->options->line_delimiter, out);
-        buf_append_str(out, ")");
-        if (resembles_json(bad->line))
-            buf_append_str(out, "; if the body is JSON, send it with format: json");
-        break;
-    case FIELD_BAD_UTF8:
-        buf_append_str(out, "Invalid file encoding: all CSV files must be UTF-8 encoded");
-        break;
-    case FIELD_BAD_TOO_LONG:
-        buf_append_str(out, "the row is too long");
-        break;
-    case FIELD_BAD_OPEN:
-        buf_append_str(out, "an enclosed field is not closed before the end of the data");
-        break;
-    case FIELD_BAD_TEXT:
-        buf_append_str(out, bad->reason);
-        break;
-    }
-}
-
-static void log_row(struct row_converter *c, struct buf *reason, struct slice line)
-{
-    const char *text = buf_cstr(reason);
-    if (text != NULL)
-        error_log_add(c->tally->log, text, line);
-    buf_clear(reason);
-}
-
-static void log_bad_rows(struct row_converter *c, const struct field_rows *rows, bool any_dropped)
-{
-    struct buf reason = BUF_INIT, line = BUF_INIT;
-
-    for (uint32_t i = 0; i < rows->bad_count && error_log_has_space(c->tally->log); i++) {
-        print_bad(c, rows->columns, &rows->bad[i], &reason);
-        log_row(c, &reason, rows->bad[i].line);
-    }
-    for (uint32_t r = 0; any_dropped && r < rows->rows && error_log_has_space(c->tally->log); r++) {
-        if (c->dropped[r] == DROP_NONE || c->dropped[r] == DROP_UNSELECTED)
-            continue;
-        print_drop(c, rows, r, &reason);
-        log_row(c, &reason, field_rows_line(rows, r, &line));
-    }
-    buf_close(&line);
-    buf_close(&reason);
-}
+/* ---- batches ---- */
 
 /* Selects the rows that were not dropped, and clears c->dropped. */
 static void select_rows(struct row_converter *c, uint32_t rows, struct row_batch *batch)
@@ -1108,7 +886,7 @@ int row_converter_finish(struct row_converter *converter, const struct field_row
                                 .rows = rows->rows,
                                 .count = rows->rows};
     if (rows->bad_count > 0 || any_dropped)
-        log_bad_rows(c, rows, any_dropped);
+        row_errors_log(c, rows, any_dropped);
     if (any_dropped)
         select_rows(c, rows->rows, batch);
     c->tally->total += (uint64_t)rows->rows + rows->bad_count;

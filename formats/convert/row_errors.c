@@ -1,0 +1,198 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Several of these messages are Doris's, which clients match. */
+#include "formats/convert/row_errors.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/catalog/column_time.h"
+#include "common/catalog/row_key.h"
+#include "formats/convert/row_fields.h"
+
+enum { EXCERPT_BYTES = 32 };
+
+static void print_fault(const struct row_converter *c, struct expr *expr, uint32_t row,
+                        struct buf *out)
+{
+    const struct vector *value = expr != NULL ? expr_eval(c->mapping->program, expr) : NULL;
+
+    if (value == NULL)
+        return;
+    const uint8_t state = expr_state_at(value, row);
+    const struct expr_loss loss = expr_find_loss(expr, row);
+
+    if (loss.kind == EXPR_LOSS_VALUE && (state & EXPR_FAULTS) == 0)
+        expr_loss_print(loss, out);
+    else
+        buf_append_str(out, expr_fault_text(state));
+}
+
+/* What the row supplied for the target. The result may point into `scratch`. */
+static struct slice source_text(const struct row_converter *c, const struct field_rows *rows,
+                                uint32_t row, const struct row_target *target,
+                                char scratch[TYPE_TEXT_MAX])
+{
+    const struct vector *copied = copied_values(rows, target->field);
+    const struct vector *value =
+        target->expr != NULL ? expr_eval(c->mapping->program, target->expr) : NULL;
+
+    if (value != NULL && value->width == 0)
+        return vector_bytes(value, row);
+    if (copied != NULL && copied->width == 0)
+        return vector_bytes(copied, row);
+    if (copied != NULL && !vector_is_null(copied, row))
+        return slice_of(scratch, type_print(copied->type, vector_fixed(copied, row), scratch));
+    return has_field(c, rows, target->field) ? field_text(c, rows, row, target->field)
+                                             : slice_str("");
+}
+
+static void print_reason(const struct row_converter *c, uint32_t row,
+                         const struct row_target *target, struct slice source, struct buf *out)
+{
+    const char *text = (const char *)source.data;
+    const int len = (int)source.len, shown = MIN(len, ERROR_LOG_LINE_MAX);
+
+    switch ((enum drop)c->dropped[row]) {
+    case DROP_UNSELECTED:
+        break;
+    case DROP_WHERE:
+        buf_append_str(out, "could not evaluate where: ");
+        print_fault(c, c->mapping->where, row, out);
+        break;
+    case DROP_EXPR:
+        buf_printf(out, "could not compute column(%s): ", target->name);
+        print_fault(c, target->expr, row, out);
+        break;
+    case DROP_VALUE:
+        buf_printf(out,
+                   "column(%s) value is incorrect while strict mode is true, src value is %.*s",
+                   target->name, shown, text);
+        break;
+    case DROP_LENGTH:
+        buf_printf(out,
+                   "column_name[%s], the length of input is too long than schema. first 32 bytes "
+                   "of input str: [%.*s] schema length: %u; actual length: %d; ",
+                   target->name, MIN(len, EXCERPT_BYTES), text,
+                   target->type.length != 0 ? target->type.length : STRING_BYTES_MAX, len);
+        break;
+    case DROP_KEY:
+        buf_printf(out, "column(%s) is %s and cannot hold the value exactly, src value is %.*s",
+                   target->name, target->is_sign ? "the delete sign" : "part of the unique key",
+                   shown, text);
+        break;
+    case DROP_KEY_LENGTH:
+        buf_printf(out, "the key columns together take %zu bytes; the limit is %d",
+                   row_key_length(c->columns, c->mapping->long_key_count, row),
+                   ROW_KEY_BYTES_MAX - 1);
+        break;
+    case DROP_SEQUENCE:
+        buf_printf(out,
+                   "column(%s) is the sequence column and cannot hold the value exactly, src value "
+                   "is %.*s",
+                   target->name, shown, text);
+        break;
+    case DROP_DECLARED:
+        declared_type_explain(&target->declared, out);
+        buf_printf(out, ", src value is %.*s", shown, text);
+        break;
+    case DROP_ZONE:
+        buf_printf(out, SHIFT_FAILED_FORMAT, target->name, c->options->zone.name,
+                   c->options->now_zone.name);
+        break;
+    case DROP_OMITTED:
+        buf_printf(out, "column(%s) is not in the row, and a condition cannot read stored values",
+                   target->name);
+        break;
+    case DROP_NULL:
+        buf_printf(out, "column(%s) values is null while columns is not nullable", target->name);
+        break;
+    case DROP_SIGN:
+    case DROP_NONE:
+        buf_append_str(out, "delete sign is set, but the table has no unique keys");
+        break;
+    }
+}
+
+static void print_drop(const struct row_converter *c, const struct field_rows *rows, uint32_t row,
+                       struct buf *out)
+{
+    const struct row_target *target = &c->mapping->targets[c->dropped_column[row]];
+    char scratch[TYPE_TEXT_MAX];
+    const struct slice source = source_text(c, rows, row, target, scratch);
+    const bool is_unreadable = c->dropped[row] == DROP_VALUE || c->dropped[row] == DROP_KEY ||
+                               c->dropped[row] == DROP_SEQUENCE;
+
+    print_reason(c, row, target, source, out);
+    if (is_unreadable && source.len > 0 && target->type.kind == TYPE_VARBINARY)
+        buf_append_str(out, "; write a binary value in hexadecimal, as in 0x00FF");
+    if (is_unreadable && source.len == 0 && target->nullable && has_field(c, rows, target->field) &&
+        c->options->format == LOAD_CSV && !c->options->empty_field_as_null)
+        buf_append_str(out, "empty; to load an empty field as NULL, set empty_field_as_null");
+}
+
+/* Whether the line starts like a JSON object or an array of objects, or is the first line of one. */
+static bool resembles_json(struct slice line)
+{
+    size_t at = 0;
+
+    while (at < line.len && memchr("[{ \r", line.data[at], 4) != NULL)
+        at++;
+    if (at == 0 || line.data[0] == ' ' || line.data[0] == '\r')
+        return false;
+    return at == line.len || (line.data[at] == '"' && memchr(line.data, '{', at) != NULL);
+}
+
+static void print_bad(const struct row_converter *c, uint32_t columns, const struct field_bad *bad,
+                      struct buf *out)
+{
+    switch (bad->kind) {
+    case FIELD_BAD_COUNT:
+        buf_printf(out, "Column count mismatch: expected %u, but found %u (sep:", columns,
+                   bad->found);
+        load_text_print_separator(&c->options->column_separator, out);
+        buf_append_str(out, " delim:");
+        load_text_print_separator(&c->options->line_delimiter, out);
+        buf_append_str(out, ")");
+        if (resembles_json(bad->line))
+            buf_append_str(out, "; if the body is JSON, send it with format: json");
+        break;
+    case FIELD_BAD_UTF8:
+        buf_append_str(out, "Invalid file encoding: all CSV files must be UTF-8 encoded");
+        break;
+    case FIELD_BAD_TOO_LONG:
+        buf_append_str(out, "the row is too long");
+        break;
+    case FIELD_BAD_OPEN:
+        buf_append_str(out, "an enclosed field is not closed before the end of the data");
+        break;
+    case FIELD_BAD_TEXT:
+        buf_append_str(out, bad->reason);
+        break;
+    }
+}
+
+static void log_row(struct row_converter *c, struct buf *reason, struct slice line)
+{
+    const char *text = buf_cstr(reason);
+    if (text != NULL)
+        error_log_add(c->tally->log, text, line);
+    buf_clear(reason);
+}
+
+void row_errors_log(struct row_converter *c, const struct field_rows *rows, bool any_dropped)
+{
+    struct buf reason = BUF_INIT, line = BUF_INIT;
+
+    for (uint32_t i = 0; i < rows->bad_count && error_log_has_space(c->tally->log); i++) {
+        print_bad(c, rows->columns, &rows->bad[i], &reason);
+        log_row(c, &reason, rows->bad[i].line);
+    }
+    for (uint32_t r = 0; any_dropped && r < rows->rows && error_log_has_space(c->tally->log); r++) {
+        if (c->dropped[r] == DROP_NONE || c->dropped[r] == DROP_UNSELECTED)
+            continue;
+        print_drop(c, rows, r, &reason);
+        log_row(c, &reason, field_rows_line(rows, r, &line));
+    }
+    buf_close(&line);
+    buf_close(&reason);
+}

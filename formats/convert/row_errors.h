@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Explains the rows that a converter filters. Private to row_converter.c. */
+#ifndef TG_FORMATS_CONVERT_ROW_ERRORS_H
+#define TG_FORMATS_CONVERT_ROW_ERRORS_H
+
+#include "formats/convert/row_converter.h"
+
+/* Why a row was dropped. */
+enum drop {
+    DROP_NONE = 0,
+    DROP_UNSELECTED, /* by `where`; not an error */
+    DROP_WHERE,      /* a fault in `where` */
+    DROP_EXPR,       /* a fault in the expression of a column */
+    DROP_VALUE,      /* invalid value in strict mode */
+    DROP_LENGTH,     /* too long, in strict mode or for a unique key */
+    DROP_KEY,        /* a unique key that the column cannot hold exactly */
+    DROP_KEY_LENGTH, /* the key columns together are too long */
+    DROP_SEQUENCE, /* an invalid or rounded sequence value, which would change the order of rows */
+    DROP_DECLARED, /* a value that the declared type lacks */
+    DROP_ZONE,     /* a TIMESTAMP that cannot be converted to the table's zone */
+    DROP_OMITTED,  /* a condition would act on the default of a column that the row omits */
+    DROP_NULL,     /* NULL in a NOT NULL column */
+    DROP_SIGN      /* a delete in a DUPLICATE table */
+};
+
+/* Adds the batch's malformed and dropped rows to the error log, while that has space. */
+void row_errors_log(struct row_converter *c, const struct field_rows *rows, bool any_dropped);
+
+#endif
