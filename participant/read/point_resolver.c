@@ -9,11 +9,14 @@
 #include <utlist.h>
 
 #include "common/base/check.h"
+#include "common/base/checksum.h"
 #include "common/base/clock.h"
 #include "common/base/knob.h"
 #include "common/proto/message.h"
 
 enum { RESOLVE_TIMEOUT_MS = 10000, SHARED_TABLES = 32 };
+/* The schema of a smaller point is not worth comparing. */
+enum { SHARED_SCHEMAS = 4, SHARED_SCHEMA_BYTES_MIN = 64 * 1024 };
 
 struct point_call {
     struct point_resolver *resolver;
@@ -35,6 +38,11 @@ struct shared_table {
     struct cached_point *point; /* decoded from it, or NULL */
 };
 
+struct shared_schema {
+    struct digest digest; /* of its encoding */
+    struct schema schema;
+};
+
 struct point_resolver {
     struct loop *loop;
     struct leader_client *leader;
@@ -43,6 +51,8 @@ struct point_resolver {
     struct point_cache cache;
     struct shared_table tables[SHARED_TABLES];
     unsigned next_victim;
+    struct shared_schema schemas[SHARED_SCHEMAS];
+    unsigned next_schema;
 };
 
 static void forget_point(struct shared_table *table)
@@ -59,6 +69,8 @@ static void release(struct point_resolver *resolver)
         return;
     for (unsigned i = 0; i < SHARED_TABLES; i++)
         forget_point(&resolver->tables[i]);
+    for (unsigned i = 0; i < SHARED_SCHEMAS; i++)
+        schema_close(&resolver->schemas[i].schema);
     point_cache_clear(&resolver->cache);
     free(resolver);
 }
@@ -170,6 +182,32 @@ static void update_table(const struct point_call *calls, bool can_share)
 
 /* ---- Requests ---- */
 
+/* Replaces a schema with a reference to an equal, recent one. Each read is still charged for the
+ * schema, because any of them can be its last user. */
+static void share_schema(struct point_resolver *resolver, struct schema *schema)
+{
+    struct buf bytes = BUF_INIT;
+
+    schema_encode(schema, &bytes);
+    const struct digest digest = digest_of(bytes.data, bytes.len);
+    const int err = bytes.err;
+
+    buf_close(&bytes);
+    if (err != 0)
+        return;
+    for (unsigned i = 0; i < SHARED_SCHEMAS; i++) {
+        if (digest_equal(&resolver->schemas[i].digest, &digest)) {
+            schema_close(schema);
+            *schema = schema_share(&resolver->schemas[i].schema);
+            return;
+        }
+    }
+    struct shared_schema *slot = &resolver->schemas[resolver->next_schema++ % SHARED_SCHEMAS];
+
+    schema_close(&slot->schema);
+    *slot = (struct shared_schema){digest, schema_share(schema)};
+}
+
 static int decode_point(const struct point_call *calls, struct slice response,
                         struct resolved_point *resolved)
 {
@@ -188,6 +226,8 @@ static int decode_point(const struct point_call *calls, struct slice response,
     if (err != 0)
         return err;
     resolved->bytes = record_memory(msg_read_point_reply_record, &resolved->point);
+    if (resolved->bytes >= SHARED_SCHEMA_BYTES_MIN)
+        share_schema(calls->resolver, &resolved->point.schema);
     if (calls->request.wants_lease) {
         resolved->shared = point_cache_add(&calls->resolver->cache, &calls->request,
                                            &resolved->point, response.len, calls->asked_us);

@@ -7,6 +7,7 @@ import os
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pymysql
 import pytest
@@ -271,6 +272,19 @@ def test_selects_with_many_references_to_a_wide_table(cluster):
     assert flood(c, 12, union_of_versions(64)) <= {0, 1041}
     assert_near_budget(c)
     assert flood(c, 1, union_of_versions(64)) == {0}
+
+
+@pytest.mark.slow
+@pytest.mark.unsanitized
+def test_reads_share_a_wide_schema(cluster):
+    c = start_small(cluster)
+    for _ in range(63):
+        c.load_ok("w", b"1\n", {"columns": "k"})
+    c.sql(union_of_versions(2))
+    Path(f"/proc/{c.participants[0].pid}/clear_refs").write_text("5")  # resets VmHWM
+    before = c.participants[0].proc_status("VmHWM")
+    c.sql(union_of_versions(64) + " LIMIT 0")
+    assert c.participants[0].proc_status("VmHWM") - before < 8 << 10
 
 
 @pytest.mark.long
