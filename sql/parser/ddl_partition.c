@@ -65,10 +65,32 @@ static const struct schema_column *column_of(const struct statement *stmt, uint3
     return &stmt->schema.columns[stmt->partitions.columns[i]];
 }
 
+/* A SET has its members indexed in *set at its first value, and not again for each. */
+static void normalize(const struct schema_column *column, struct declared_type *set,
+                      struct buf *text)
+{
+    struct buf given = *text;
+
+    if (set == NULL || text->err != 0 || !declared_type_has_members(column)) {
+        declared_value_normalize(column, text);
+        return;
+    }
+    buf_init(text);
+    if (set->members != NULL || (text->err = declared_type_open(set, column)) == 0)
+        declared_type_normalize(set, buf_slice(&given), text);
+    buf_close(&given);
+}
+
+static void close_sets(struct declared_type sets[PARTITION_COLUMNS_MAX])
+{
+    for (uint32_t i = 0; i < PARTITION_COLUMNS_MAX; i++)
+        declared_type_close(&sets[i]);
+}
+
 /* Appends a literal to the key, and stores it in *value unless that is NULL. Returns whether
  * a column that is_normalized gave it another spelling. */
 static bool parse_literal(struct sql_lexer *lexer, const struct schema_column *column,
-                          struct buf *key, union type_value *value)
+                          struct declared_type *set, struct buf *key, union type_value *value)
 {
     struct buf text = BUF_INIT;
 
@@ -78,7 +100,7 @@ static bool parse_literal(struct sql_lexer *lexer, const struct schema_column *c
         buf_append(&text, lexer->token.text, lexer->token.len);
     else
         sql_lexer_fail(lexer, "a partition value");
-    declared_value_normalize(column, &text);
+    normalize(column, set, &text);
     const bool is_respelled =
         lexer->err == 0 && column->is_normalized &&
         !slice_equal(buf_slice(&text), slice_of(lexer->token.text, lexer->token.len));
@@ -95,7 +117,8 @@ static bool parse_literal(struct sql_lexer *lexer, const struct schema_column *c
 }
 
 /* Columns at their minimum are left off the end. As in Doris, NULL then counts as that minimum. */
-static void parse_bound(struct sql_lexer *lexer, struct statement *stmt, struct buf *key)
+static void parse_bound(struct sql_lexer *lexer, struct statement *stmt, struct declared_type *sets,
+                        struct buf *key)
 {
     struct buf min = BUF_INIT;
     size_t significant = 0;
@@ -112,7 +135,8 @@ static void parse_bound(struct sql_lexer *lexer, struct statement *stmt, struct 
         if (is_max)
             buf_append_u8(key, PARTITION_KEY_END);
         else
-            stmt->respells_partition |= parse_literal(lexer, column_of(stmt, i), key, NULL);
+            stmt->respells_partition |=
+                parse_literal(lexer, column_of(stmt, i), &sets[i], key, NULL);
         check_memory(lexer, key->err == 0 && min.err == 0);
         if (lexer->err == 0 && !ended &&
             !slice_equal(slice_of(key->data + start, key->len - start), buf_slice(&min)))
@@ -126,7 +150,7 @@ static void parse_bound(struct sql_lexer *lexer, struct statement *stmt, struct 
 }
 
 /* LESS THAN bound | [bound, bound) */
-static void parse_range(struct sql_lexer *lexer, struct statement *stmt,
+static void parse_range(struct sql_lexer *lexer, struct statement *stmt, struct declared_type *sets,
                         struct partition *partition)
 {
     struct partition_range range = {0};
@@ -134,11 +158,11 @@ static void parse_range(struct sql_lexer *lexer, struct statement *stmt,
     partition->less_than = sql_lexer_take(lexer, "LESS");
     if (partition->less_than) {
         sql_lexer_expect(lexer, "THAN");
-        parse_bound(lexer, stmt, &range.to);
+        parse_bound(lexer, stmt, sets, &range.to);
     } else if (sql_lexer_take(lexer, "[")) {
-        parse_bound(lexer, stmt, &range.from);
+        parse_bound(lexer, stmt, sets, &range.from);
         sql_lexer_expect(lexer, ",");
-        parse_bound(lexer, stmt, &range.to);
+        parse_bound(lexer, stmt, sets, &range.to);
         sql_lexer_expect(lexer, ")");
     } else {
         sql_lexer_fail(lexer, "LESS THAN or [ for a RANGE partition");
@@ -153,7 +177,7 @@ static void parse_range(struct sql_lexer *lexer, struct statement *stmt,
 }
 
 static void parse_list_value(struct sql_lexer *lexer, struct statement *stmt,
-                             struct partition *partition)
+                             struct declared_type *sets, struct partition *partition)
 {
     struct buf key = BUF_INIT;
     bool is_tuple = stmt->partitions.column_count > 1 || sql_lexer_is(lexer, "(");
@@ -164,7 +188,8 @@ static void parse_list_value(struct sql_lexer *lexer, struct statement *stmt,
         if (sql_lexer_take(lexer, "NULL"))
             partition_key_add_null(&key);
         else
-            stmt->respells_partition |= parse_literal(lexer, column_of(stmt, i), &key, NULL);
+            stmt->respells_partition |=
+                parse_literal(lexer, column_of(stmt, i), &sets[i], &key, NULL);
     }
     if (is_tuple)
         sql_lexer_expect(lexer, ")");
@@ -195,7 +220,7 @@ static int64_t parse_series_end(struct sql_lexer *lexer, const char *keyword,
         parsed.type.kind = TYPE_BIGINT;
     sql_lexer_expect(lexer, keyword);
     sql_lexer_expect(lexer, "(");
-    parse_literal(lexer, &parsed, &key, &value);
+    parse_literal(lexer, &parsed, NULL, &key, &value);
     buf_close(&key);
     if (sql_lexer_expect(lexer, ")") != 0)
         return 0;
@@ -284,7 +309,8 @@ static int skip_properties(struct sql_lexer *lexer, struct statement *stmt)
     return sql_lexer_expect(lexer, ")");
 }
 
-int ddl_partition_parse(struct sql_lexer *lexer, struct statement *stmt)
+static int parse_partition(struct sql_lexer *lexer, struct statement *stmt,
+                           struct declared_type *sets)
 {
     if (sql_lexer_is(lexer, "FROM"))
         return parse_series(lexer, stmt);
@@ -299,12 +325,12 @@ int ddl_partition_parse(struct sql_lexer *lexer, struct statement *stmt)
             "a default partition is not supported; list its values, or use AUTO PARTITION");
     sql_lexer_expect(lexer, "VALUES");
     if (stmt->partitions.kind == PARTITION_RANGE) {
-        parse_range(lexer, stmt, partition);
+        parse_range(lexer, stmt, sets, partition);
     } else {
         sql_lexer_expect(lexer, "IN");
         sql_lexer_expect(lexer, "(");
         do
-            parse_list_value(lexer, stmt, partition);
+            parse_list_value(lexer, stmt, sets, partition);
         while (sql_lexer_take(lexer, ","));
         sql_lexer_expect(lexer, ")");
     }
@@ -317,6 +343,15 @@ int ddl_partition_parse(struct sql_lexer *lexer, struct statement *stmt)
         partition->bucket_count = (uint32_t)buckets;
     }
     return sql_lexer_take(lexer, "(") ? skip_properties(lexer, stmt) : lexer->err;
+}
+
+int ddl_partition_parse(struct sql_lexer *lexer, struct statement *stmt)
+{
+    struct declared_type sets[PARTITION_COLUMNS_MAX] = {0};
+
+    parse_partition(lexer, stmt, sets);
+    close_sets(sets);
+    return lexer->err;
 }
 
 /* (a, b), or date_trunc(a, 'unit') with or without parentheses, which implies AUTO. */
@@ -346,6 +381,7 @@ int ddl_partition_parse_clause(struct sql_lexer *lexer, struct statement *stmt)
 {
     struct partition_map *map = &stmt->partitions;
     struct schema types_only = stmt->schema; /* the key clause may follow */
+    struct declared_type sets[PARTITION_COLUMNS_MAX] = {0};
     struct tg_errmsg reason;
 
     if (map->kind != PARTITION_NONE)
@@ -365,10 +401,11 @@ int ddl_partition_parse_clause(struct sql_lexer *lexer, struct statement *stmt)
     while (lexer->err == 0 && !sql_lexer_is(lexer, ")")) {
         if (!sql_lexer_is(lexer, "FROM"))
             sql_lexer_expect(lexer, "PARTITION");
-        ddl_partition_parse(lexer, stmt);
+        parse_partition(lexer, stmt, sets);
         if (!sql_lexer_take(lexer, ","))
             break;
     }
+    close_sets(sets);
     return sql_lexer_expect(lexer, ")");
 }
 

@@ -385,3 +385,18 @@ def test_health_does_not_write_to_the_log(cluster):
         return c.coordinators[0].metric("tidegate_raft_applied_index") - before
 
     assert entries(50) < 25  # the daemons write a few
+
+
+@pytest.mark.slow
+def test_partition_values_of_a_long_set(cluster):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    members = ",".join(f"'{i:01000}'" for i in range(62))
+    create = f"CREATE TABLE d.t (s SET({members},'y','z') NOT NULL) PARTITION BY LIST(s)"
+    values = ",".join(["'z,y'"] * 10)
+    partitions = ",".join(f"PARTITION p{i} VALUES IN ({values})" for i in range(3000))
+    before = cpu_seconds(c.coordinators[0], loop_only=False)
+    assert "oops" in c.sql(f"{create} ({partitions}) oops", fails=True)
+    assert cpu_seconds(c.coordinators[0], loop_only=False) - before < 1
+    c.sql(f"{create} (PARTITION p VALUES IN ('z', 'z,y'))")
+    c.sql("INSERT INTO d.t VALUES ('y,z')")
