@@ -18,4 +18,7 @@ int time_text_parse(const char *text, uint64_t *us, struct tg_errmsg *msg);
 enum { TIME_TEXT_SIZE = 32 };
 void time_text_print(uint64_t us, char out[TIME_TEXT_SIZE]);
 
+/* Where a number can be a version or a time, it is a time from this one on, which is in 1973. */
+#define TIME_TEXT_FIRST_US UINT64_C(100000000000000)
+
 #endif

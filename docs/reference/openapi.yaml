@@ -987,7 +987,7 @@ paths:
         - $ref: '#/components/parameters/savepoint'
         - name: if_version
           in: query
-          description: Fails unless this is the last committed version
+          description: Fails unless this is the last committed version, or its X-Tidegate-As-Of
           schema: {type: integer, format: int64}
         - name: force
           in: query
@@ -2490,12 +2490,12 @@ components:
     if_version:
       name: if_version
       in: header
-      description: Commits only if the table is at this version
+      description: Commits only if the table is at this version, or at that of this X-Tidegate-As-Of
       schema: {type: integer, format: int64}
     if_unchanged_since:
       name: if_unchanged_since
       in: header
-      description: Commits only if no later version changed the same partitions
+      description: Commits only if no later version changed the same partitions; may also be a time
       schema: {type: integer, format: int64}
   responses:
     Error:

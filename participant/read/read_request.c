@@ -10,9 +10,6 @@
 #include "common/base/ascii.h"
 #include "common/base/time_text.h"
 
-/* Smaller numbers are versions; larger ones are microseconds since the epoch (1973 or later). */
-#define FIRST_TIME_US 100000000000000ull
-
 struct parser {
     read_request_lookup *lookup;
     void *ctx;
@@ -154,7 +151,7 @@ static int get_bound(struct parser *p, const char *name, struct read_bound *boun
         bound->at = READ_EARLIEST;
         return 0;
     }
-    if (ascii_parse_uint(p->text, 0, FIRST_TIME_US - 1, &bound->value)) {
+    if (ascii_parse_uint(p->text, 0, TIME_TEXT_FIRST_US - 1, &bound->value)) {
         bound->at = READ_VERSION;
         return 0;
     }

@@ -602,8 +602,12 @@ static void on_resolved(struct read_work *work, int err, const struct tg_errmsg 
         finish(work, TG_EXPIRED,
                TG_ERRMSG("the name meant another database at the time of after or until; give "
                          "later times, or restart with after=earliest"));
-    else if ((work->polled_table != 0 && work->polled_table != work->point.table) ||
-             (token_table == 0 && work->point.after_precedes_name))
+    else if (token_table == 0 && work->point.after_precedes_name)
+        finish(work, TG_EXPIRED,
+               TG_ERRMSG("the table was replaced, and after may be a version of the earlier one; "
+                         "give a token or the X-Tidegate-As-Of of your read, or restart with "
+                         "after=earliest"));
+    else if (work->polled_table != 0 && work->polled_table != work->point.table)
         finish(work, TG_EXPIRED,
                TG_ERRMSG("the table was replaced by another; restart with after=earliest"));
     else if (should_poll(work))

@@ -41,13 +41,23 @@ def shared():
 
 @pytest.fixture
 def c(shared):
+    return prepare(shared)
+
+
+@pytest.fixture
+def fresh(cluster):
+    """Like c, but no earlier tables had these names."""
+    return prepare(cluster(1, 1, tide.WAIT_VISIBLE))
+
+
+def prepare(c):
     """d.t has the row 1. d.s and e.t are empty."""
-    run(shared, [f"DROP DATABASE IF EXISTS {db} FORCE" for db in ("d", "e", "old")])
-    run(shared, ["CREATE DATABASE d", "CREATE DATABASE e"])
+    run(c, [f"DROP DATABASE IF EXISTS {db} FORCE" for db in ("d", "e", "old")])
+    run(c, ["CREATE DATABASE d", "CREATE DATABASE e"])
     for db, table in ("dt", "ds", "et"):
-        shared.create_table(table, "k INT", db=db)
-    shared.load_ok("t", "1\n")
-    return shared
+        c.create_table(table, "k INT", db=db)
+    c.load_ok("t", "1\n")
+    return c
 
 
 def run(c, statements):
@@ -201,8 +211,64 @@ def test_the_past_of_a_swapped_table_stays_readable(c):
     assert c.scan("unused", f"&as_of={time}") == [["1"]]
 
 
+@pytest.mark.slow
+@replacements(
+    purged=[
+        "DROP DATABASE d FORCE",
+        "PURGE DATABASE d",
+        "CREATE DATABASE d",
+        "CREATE TABLE d.t LIKE e.t",
+    ],
+    recreate=["DROP TABLE d.t", "CREATE TABLE d.t LIKE d.s"],
+    new_database=["DROP DATABASE d FORCE", "CREATE DATABASE d", "CREATE TABLE d.t LIKE e.t"],
+)
+def test_a_version_of_two_tables_is_refused(fresh, statements):
+    c = fresh
+
+    def restore(number):
+        path = f"/api/d/t/_restore?version=0&if_version={number}"
+        return tide.request(c.address(), "POST", path).status
+
+    def as_of():
+        return fetch(c, "t/_scan")[1]["x-tidegate-as-of"]
+
+    old = as_of()
+    run(c, statements)
+    c.load_ok("t", "2\n", {"if_version": "0"})
+    for until in "", f"&until={as_of()}":
+        fetch(c, f"t/_changes?after=1{until}", status=410)
+    txn = c.precommit("t", "3\n")
+    for number, message in ("1", "X-Tidegate-As-Of"), (old, "was replaced"):
+        for header in "if_version", "if_unchanged_since":
+            assert message in c.load("t", b"3\n", {header: number})["Message"]
+            headers = {"txn_id": str(txn), "txn_operation": "commit", header: number}
+            reply = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", headers)
+            assert message in reply.text()
+        assert restore(number) == 409
+    c.end_txn(txn, "abort")
+    for header in "if_version", "if_unchanged_since":
+        condition = {header: as_of()}
+        txn = c.precommit("t", "3\n", condition)
+        c.load_ok("t", "4\n", condition)
+        assert "condition failed" in c.end_txn(txn, "commit")["msg"]
+        c.end_txn(txn, "abort")
+    assert restore(as_of()) == 200
+
+
+def test_a_version_of_one_table_is_accepted(fresh):
+    c = fresh
+    run(c, ["INSERT INTO d.s VALUES (1)"] * 2 + ["DROP DATABASE d FORCE", "CREATE DATABASE d"])
+    for rows in "1", "12":
+        run(c, ["DROP TABLE IF EXISTS d.t", "CREATE TABLE d.t (k INT)"])
+        run(c, [f"INSERT INTO d.t VALUES ({k})" for k in rows])
+    run(c, ["RENAME TABLE d.t TO u", "RENAME TABLE d.u TO t"])
+    c.load_ok("t", "3\n", {"if_version": "2"})
+    assert [row["k"] for row in fetch(c, "t/_changes?after=2")[0]] == [3]
+
+
 @pytest.mark.parametrize("name", ["swap", "databases"])
-def test_a_consumer_starts_again_from_a_scan(c, name):
+def test_a_consumer_starts_again_from_a_scan(fresh, name):
+    c = fresh
     run(c, [f"INSERT INTO {table} VALUES ({k})" for table in ("d.s", "e.t") for k in (2, 3)])
     run(c, REPLACEMENTS[name])
     rows, headers = fetch(c, "t/_scan?order=key")
@@ -229,7 +295,8 @@ def test_a_feed_refuses_a_version_that_the_name_never_had(c):
     assert len(sum(pages(c, "t/_changes?limit=1", "after=0"), [])) == 2
 
 
-def test_a_waiting_feed_notices_a_swap(c):
+def test_a_waiting_feed_notices_a_swap(fresh):
+    c = fresh
     c.load_ok("s", "2\n")
     resolved = partial(c.participants[0].metric, "tidegate_read_point_tablets_total")
     before = resolved()

@@ -166,6 +166,10 @@ class Model:
             query.pop("after", None)
             query["token"] = response.headers["x-tidegate-token"]
 
+    def as_of(self):
+        """For conditions, which refuse a version number that a swapped table had too."""
+        return self.call("_scan", limit=1).headers["x-tidegate-as-of"]
+
     def timeline(self, limit=1):
         return self.c.status(f"/api/d/t/_timeline?state=COMPLETED&limit={limit}")
 
@@ -351,7 +355,7 @@ class History(Model):
 
     def load(self, overwrite=False):
         load, body, headers = self.make_load(overwrite)
-        headers[self.random.choice(["if_version", "if_unchanged_since", "comment"])] = self.latest
+        headers[self.random.choice(["if_version", "if_unchanged_since", "comment"])] = self.as_of()
         self.c.load_eventually("t", body, headers, node=self.address(self.c.participants))
         self.record(load)
 
@@ -524,7 +528,7 @@ class History(Model):
     def restore(self, number=None):
         number = self.random.choice(self.readable()) if number is None else number
         self.call(
-            "_restore", "POST", [200, 409], version=number, if_version=self.latest, force="true"
+            "_restore", "POST", [200, 409], version=number, if_version=self.as_of(), force="true"
         )
         for load in self.pending:
             load.may_fail = True
@@ -579,7 +583,7 @@ class History(Model):
         before = self.latest
         while self.latest < self.timeline()["committed"]:
             self.publish()
-        assert self.read("_changes", after=before) == []
+        assert self.read("_changes", after=before, until=self.latest) == []
 
     # ---- failures ----
 

@@ -85,8 +85,7 @@ int apply_rename_db(struct state *state, const struct command_alter_schema *comm
     int err = catalog_find_db(catalog, command->db, &database, &result->msg);
     if (err != 0 || (err = check_new_db_name(catalog, command->new_name, &result->msg)) != 0)
         return err;
-    const struct name_change change =
-        name_change_of(0, database->id, command->db, command->new_name);
+    const struct name_change change = name_change_of_db(state, database, command->new_name);
     return rename_dbs(state, &change, 1, &result->msg);
 }
 
@@ -135,7 +134,7 @@ int apply_drop_db(struct state *state, const struct command_name *command,
                        command->db, HASH_CNT(hh_name, database->tables) + database->view_count,
                        command->db);
 
-    const struct name_change change = name_change_of(0, database->id, command->db, "");
+    const struct name_change change = name_change_of_db(state, database, "");
     result->time_us = state_take_time(state);
     recycle_database(state, database, result->time_us, command->recycle_s);
     names_record(state, &change, 1, result->time_us);

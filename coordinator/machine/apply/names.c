@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "coordinator/machine/apply/jobs.h"
@@ -17,6 +18,19 @@ struct name_change name_change_of(db_id db, uint64_t id, const char *from, const
 
     memcpy(change.from, from, strnlen(from, NAME_BYTES - 1));
     memcpy(change.to, to, strnlen(to, NAME_BYTES - 1));
+    return change;
+}
+
+struct name_change name_change_of_db(const struct state *state, const struct database *db,
+                                     const char *to)
+{
+    struct name_change change = name_change_of(0, db->id, db->name, to);
+
+    for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next)
+        change.version = MAX(change.version, table->visible);
+    for (uint32_t i = 0; i < state->names.count; i++)
+        if (state->names.list[i].db == db->id)
+            change.version = MAX(change.version, state->names.list[i].version);
     return change;
 }
 

@@ -9,6 +9,9 @@
 
 /* For a database, a view or a new table; see struct name_change. */
 struct name_change name_change_of(db_id db, uint64_t id, const char *from, const char *to);
+/* For a database that loses its name. */
+struct name_change name_change_of_db(const struct state *state, const struct database *db,
+                                     const char *to);
 /* For a table that is live or in the recycle bin. */
 struct name_change name_change_of_table(const struct table *table, const char *to);
 

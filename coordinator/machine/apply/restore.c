@@ -220,11 +220,16 @@ static int check_restore(const struct state *state, const struct table *table,
                          const struct command_restore *command, version_t parent,
                          struct tg_errmsg *msg)
 {
-    if (command->conditional && command->if_version != table->committed)
+    version_t expected = command->if_version;
+
+    if (command->conditional && (table_check_unambiguous(state, table, expected, msg) != 0 ||
+                                 table_resolve_condition(state, table, &expected, msg) != 0))
+        return TG_CONFLICT;
+    if (command->conditional && expected != table->committed)
         return tg_fail(msg, TG_CONFLICT,
                        "could not restore table %s: its current version is %" PRIu64
                        ", not %" PRIu64,
-                       table->name, table->committed, command->if_version);
+                       table->name, table->committed, expected);
     int err = check_limits(state, table, parent, msg);
     if (err == 0)
         err = check_recycled(table, parent, msg);

@@ -134,7 +134,7 @@ int txn_check_begin(const struct state *state, const struct command_begin *comma
     if (err == 0 && table != NULL)
         err = check_table(state, table, msg);
     if (err == 0 && table != NULL)
-        err = txn_check_condition_early(table, &command->commit_options.condition, msg);
+        err = txn_check_condition_early(state, table, &command->commit_options.condition, msg);
     if (err == 0 && table != NULL && command->commit_options.staged != 0)
         err = rebucket_check_load(state, table, command->commit_options.staged, 0, msg);
     if (err == 0 && table != NULL && command->commit_options.revert.version != 0)

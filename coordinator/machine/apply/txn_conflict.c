@@ -11,6 +11,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/machine/apply/txn_check.h"
+#include "coordinator/machine/state/read_point.h"
 
 static int fail_condition(const struct table *table, const char *header, version_t given,
                           const char *detail, struct tg_errmsg *msg)
@@ -22,11 +23,33 @@ static int fail_condition(const struct table *table, const char *header, version
                    header, given, detail, table->name, table->committed);
 }
 
-int txn_check_condition_early(const struct table *table, const struct commit_condition *condition,
-                              struct tg_errmsg *msg)
+static int resolve_times(const struct state *state, const struct table *table,
+                         struct commit_condition *condition, struct tg_errmsg *msg)
 {
-    if (condition->has_version && condition->version < table->committed)
-        return fail_condition(table, "if_version", condition->version, "", msg);
+    const int err = table_resolve_condition(state, table, &condition->version, msg);
+
+    return err != 0 ? err : table_resolve_condition(state, table, &condition->since, msg);
+}
+
+/* For a condition as the client has just sent it. A later change of the name fails the load. */
+static int resolve_request(const struct state *state, const struct table *table,
+                           struct commit_condition *condition, struct tg_errmsg *msg)
+{
+    if (table_check_unambiguous(state, table, condition->version, msg) != 0 ||
+        table_check_unambiguous(state, table, condition->since, msg) != 0)
+        return TG_CONFLICT;
+    return resolve_times(state, table, condition, msg);
+}
+
+int txn_check_condition_early(const struct state *state, const struct table *table,
+                              const struct commit_condition *condition, struct tg_errmsg *msg)
+{
+    struct commit_condition resolved = *condition;
+
+    if (resolve_request(state, table, &resolved, msg) != 0)
+        return TG_CONFLICT;
+    if (resolved.has_version && resolved.version < table->committed)
+        return fail_condition(table, "if_version", resolved.version, "", msg);
     return 0;
 }
 
@@ -122,8 +145,11 @@ int txn_check_commit_condition(const struct state *state, const struct txn *txn,
                        "a condition on a commit needs exactly one table, but transaction [%" PRIu64
                        "] writes %u; put the conditions on its loads",
                        txn->id, txn->table_count);
-    return check_condition(state, txn, catalog_table_by_id(&state->catalog, txn->tables[0].table),
-                           condition, msg);
+    const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[0].table);
+    struct commit_condition resolved = *condition;
+    const int err = resolve_request(state, table, &resolved, msg);
+
+    return err != 0 ? err : check_condition(state, txn, table, &resolved, msg);
 }
 
 static int check_concurrent_writes(const struct state *state, const struct txn *txn,
@@ -157,6 +183,8 @@ static int check_table(const struct state *state, const struct txn *txn, const s
         if (load->table != table->id)
             continue;
         struct commit_condition condition = load->commit_options.condition;
+        if (resolve_times(state, table, &condition, msg) != 0)
+            return TG_CONFLICT;
         if (condition.has_since && condition.since <= table->committed) {
             earliest.since = condition.since < earliest.since ? condition.since : earliest.since;
             condition.has_since = false;

@@ -16,8 +16,9 @@ int txn_check_commit_condition(const struct state *state, const struct txn *txn,
 /* Checks that what an SQL transaction has read is unchanged (rule 32). TG_LIMIT if the set is
  * incomplete. */
 int txn_check_reads(const struct state *state, const struct read_set *reads, struct tg_errmsg *msg);
-/* Fails if the table is already past if_version, which saves the client the upload. */
-int txn_check_condition_early(const struct table *table, const struct commit_condition *condition,
-                              struct tg_errmsg *msg);
+/* Fails if the table is already past if_version, which saves the client the upload, or if
+ * a version in the condition may be that of an earlier table of the name. */
+int txn_check_condition_early(const struct state *state, const struct table *table,
+                              const struct commit_condition *condition, struct tg_errmsg *msg);
 
 #endif

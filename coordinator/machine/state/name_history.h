@@ -9,15 +9,15 @@
 enum { NAME_CHANGES_MAX = 8192 /* then the oldest quarter is forgotten */ };
 
 /* The net effect of one statement on one object. */
-#define NAME_CHANGE_FIELDS(F)                                                   \
-    F(UINT(db_id), db)         /* that contains the object; 0 for a database */ \
-    F(UINT(uint64_t), id)      /* 0 for a view */                               \
-    F(CHARS(NAME_BYTES), from) /* "" if it is created or recovered */           \
-    F(CHARS(NAME_BYTES), to)   /* "" if it is dropped */                        \
-    F(UINT(uint64_t), time_us)                                                  \
-    /* The rest describes a table that existed before the statement. */         \
-    F(UINT(uint64_t), created_us)                                               \
-    F(UINT(version_t), version) /* the visible one */                           \
+#define NAME_CHANGE_FIELDS(F)                                                      \
+    F(UINT(db_id), db)         /* that contains the object; 0 for a database */    \
+    F(UINT(uint64_t), id)      /* 0 for a view */                                  \
+    F(CHARS(NAME_BYTES), from) /* "" if it is created or recovered */              \
+    F(CHARS(NAME_BYTES), to)   /* "" if it is dropped */                           \
+    F(UINT(uint64_t), time_us)                                                     \
+    /* The rest describes a table that existed before the statement. */            \
+    F(UINT(uint64_t), created_us)                                                  \
+    F(UINT(version_t), version) /* the visible one; for a database, the highest */ \
     F(UINT(uint64_t), version_us)
 RECORD_DECLARE(name_change, NAME_CHANGE_FIELDS);
 

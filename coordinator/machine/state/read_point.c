@@ -18,6 +18,7 @@
 #include "coordinator/machine/state/views.h"
 
 enum {
+    FORMER_DATABASES_MAX = 8, /* each costs a pass over the history of names */
     FUTURE_US = 500000,       /* tolerated skew of a reader's clock */
     WHOLE_POINT_TABLETS = 128 /* up to this many, a point that can be reused is worth more */
 };
@@ -109,6 +110,72 @@ int table_resolve_bound(const struct state *state, const struct table *table,
                         struct read_bound bound, version_t *version, struct tg_errmsg *msg)
 {
     return resolve(state, table, bound, false, state->timestamp_us, version, msg);
+}
+
+/* Whether another table had this one's name in `db`, and reached the version under it. */
+static bool had_version(const struct name_history *history, db_id db, const struct table *table,
+                        version_t version)
+{
+    for (uint32_t i = 0; i < history->count; i++) {
+        const struct name_change *old = &history->list[i];
+
+        if (old->db == db && old->version >= version && old->id != table->id &&
+            strcmp(old->from, table->name) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Whether a client may have got the number from another table under the same names. Version 0 is
+ * empty in all tables. Of a purged database, only the highest version of any table is known. */
+static bool is_ambiguous(const struct state *state, const struct table *table, version_t version)
+{
+    const struct name_history *history = &state->names;
+    const struct database *db = catalog_stored_database(&state->catalog, table->db);
+    uint32_t searches = 0;
+
+    if (version == 0)
+        return false;
+    for (uint32_t i = 0; db->name_reused_us != 0 && i < history->count; i++) {
+        const struct name_change *old = &history->list[i];
+
+        if (old->db != 0 || old->version < version || old->id == db->id ||
+            strcmp(old->from, db->name) != 0)
+            continue;
+        const struct database *former = catalog_stored_database(&state->catalog, old->id);
+        if (former == NULL || ++searches > FORMER_DATABASES_MAX)
+            return true;
+        const struct table *other = catalog_table(former, table->name);
+        if ((other != NULL && other->visible >= version) ||
+            had_version(history, former->id, table, version))
+            return true;
+    }
+    return table->name_reused_us != 0 && had_version(history, db->id, table, version);
+}
+
+int table_check_unambiguous(const struct state *state, const struct table *table, uint64_t number,
+                            struct tg_errmsg *msg)
+{
+    if (!is_ambiguous(state, table, number))
+        return 0;
+    return tg_fail(msg, TG_CONFLICT,
+                   "version %" PRIu64 " in the condition may be that of another table that was "
+                   "named %s; give the X-Tidegate-As-Of of your read instead of its version",
+                   number, table->name);
+}
+
+int table_resolve_condition(const struct state *state, const struct table *table, uint64_t *number,
+                            struct tg_errmsg *msg)
+{
+    const struct read_bound time = {.at = READ_TIME, .value = *number};
+
+    if (state->feature_level < 3 || *number < TIME_TEXT_FIRST_US ||
+        table_resolve_bound(state, table, time, number, NULL) == 0)
+        return 0;
+    return tg_fail(msg, TG_CONFLICT,
+                   "condition failed: table %s was replaced since time %" PRIu64
+                   ", or retains no version of that time; read the table again and retry",
+                   table->name, time.value);
 }
 
 /* A lagging replica that lacks no version of the tablet may have some that the log has lost. */
@@ -445,13 +512,17 @@ static void describe_name(const struct state *state, const struct table *table,
         return;
     if (message->bound.at == READ_TIME && precedes_name(state, table, reply->version))
         reply->named_us = message->bound.value;
+    const bool follows_version = message->with_changes && message->after.at == READ_VERSION;
+
+    if (follows_version && (message->bound.at == READ_LATEST || message->bound.at == READ_TIME))
+        reply->after_precedes_name =
+            reply->after > 0 && (precedes_name(state, table, reply->after + 1) ||
+                                 is_ambiguous(state, table, reply->after));
     if (message->bound.at != READ_LATEST)
         return;
     if (reply->version == table->visible && precedes_name(state, table, reply->version))
         reply->named_us = MAX(table->name_reused_us,
                               catalog_stored_database(&state->catalog, table->db)->name_reused_us);
-    reply->after_precedes_name = message->with_changes && message->after.at == READ_VERSION &&
-                                 reply->after > 0 && precedes_name(state, table, reply->after + 1);
 }
 
 int catalog_read_point(const struct state *state, const struct msg_read_point *message,

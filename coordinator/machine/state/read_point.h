@@ -25,6 +25,14 @@ version_t table_changes_after(const struct table *table);
 int table_check_name(const struct state *state, const struct table *table, uint64_t us,
                      struct tg_errmsg *msg);
 
+/* For the number in a condition, which is a version or, from feature level 3, a time. Replaces a
+ * time with its version. TG_CONFLICT if the time selects no version of this table. */
+int table_resolve_condition(const struct state *state, const struct table *table, uint64_t *number,
+                            struct tg_errmsg *msg);
+/* TG_CONFLICT if that number is a version which an earlier table of the name had too. */
+int table_check_unambiguous(const struct state *state, const struct table *table, uint64_t number,
+                            struct tg_errmsg *msg);
+
 /* Only finds the version, taking the closed timestamp as the current time. Errors as above. */
 int table_resolve_bound(const struct state *state, const struct table *table,
                         struct read_bound bound, version_t *version, struct tg_errmsg *msg);

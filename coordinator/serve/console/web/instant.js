@@ -55,8 +55,13 @@ function confirmRestore(view, { db, table }, version) {
     ];
   }
   async function action() {
-    const params = { version: target, if_version: (await latest).committed };
-    const result = await view.api.call([db, table, "_restore"], params, { method: "POST" });
+    const { committed, closed_us } = await latest;
+    const restore = (if_version) =>
+      view.api.call([db, table, "_restore"], { version: target, if_version }, { method: "POST" });
+    // A reused name needs a time, and a cluster at feature level 2 a version.
+    const result = await restore(closed_us).catch((error) =>
+      error.code === 409 ? restore(committed) : Promise.reject(error),
+    );
     const selected = result.state === "COMPLETED" ? result.version : null;
     location.hash = tableHref({ db, table }, { version: selected });
   }
