@@ -62,6 +62,15 @@ bool column_time_parse_instant(struct slice text, uint8_t scale, int64_t *utc)
     return value.i64 != east.i64;
 }
 
+bool column_time_is_second_pass(struct slice text, const struct time_zone *zone)
+{
+    int64_t utc;
+
+    return (zone->has_dst || zone->period_count > 0) &&
+           column_time_parse_instant(text, DATETIME_SCALE_MAX, &utc) &&
+           column_time_shift(&utc, NULL, zone) == SHIFT_AMBIGUOUS;
+}
+
 const char *column_time_default(const struct schema_column *column, uint64_t now_us,
                                 const struct time_zone *table, const struct time_zone *request,
                                 char buffer[TYPE_TEXT_MAX])

@@ -538,6 +538,32 @@ static bool check_declared(struct row_converter *c, uint32_t rows, uint32_t inde
     return any;
 }
 
+static bool is_default_text(const struct row_target *target, struct slice text)
+{
+    return target->absent != NULL && slice_equal(text, slice_str(target->absent));
+}
+
+/* Drops the TIMESTAMPs that would be stored as an instant of the hour before. The conversion has
+ * marked them as rounded. Returns whether there were any. */
+static bool drop_second_passes(struct row_converter *c, const struct field_rows *rows,
+                               uint32_t index)
+{
+    const struct row_target *target = &c->mapping->targets[index];
+    bool any = false;
+
+    if (!c->options->strict_mode || target->needs_shift ||
+        !declared_type_is_timestamp(target->declared.column))
+        return false;
+    for (uint32_t r = 0; r < rows->rows; r++) {
+        if (c->bad[r] == CONVERT_BAD_ROUNDED &&
+            column_time_is_second_pass(field_text(c, rows, r, target->field), &c->options->zone)) {
+            drop(c, r, DROP_ZONE, index);
+            any = true;
+        }
+    }
+    return any;
+}
+
 /* Converts a TIMESTAMP to the table's zone, after the conditions have seen it in the load's. Returns
  * whether rows were dropped. */
 static bool shift_times(struct row_converter *c, const struct field_rows *rows, uint32_t index)
@@ -563,7 +589,8 @@ static bool shift_times(struct row_converter *c, const struct field_rows *rows, 
             memcpy(time, &utc, sizeof utc);
         const enum time_shift result =
             column_time_shift(time, is_instant ? NULL : &c->options->zone, &c->options->now_zone);
-        if (result == SHIFT_AMBIGUOUS && is_instant && !is_exact(target)) {
+        if (result == SHIFT_AMBIGUOUS && is_instant && !is_exact(target) &&
+            (!c->options->strict_mode || is_default_text(target, text))) {
             note_change(c, r, index, CONVERT_BAD_ROUNDED); /* as in a load in the table's zone */
         } else if (result != SHIFT_EXACT) {
             drop(c, r, DROP_ZONE, index);
@@ -608,7 +635,10 @@ static int convert_values(struct row_converter *c, const struct field_rows *rows
         convert_boolean_words(c, rows, index);
     if ((flags & CONVERT_BAD) && allows_empty(c->options, target))
         allow_empty(c, rows, target->field);
-    return flags != 0 && filter_column(c, rows->rows, index);
+    if (flags == 0)
+        return 0;
+    const bool any = drop_second_passes(c, rows, index);
+    return filter_column(c, rows->rows, index) || any;
 }
 
 static int convert_target(struct row_converter *c, const struct field_rows *rows, uint32_t index)

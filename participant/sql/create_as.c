@@ -93,8 +93,13 @@ static bool is_in_clause(const struct sql_insert_statement *insert, const char *
 static void print_type(const struct insertion *in, const struct sql_source_column *column,
                        const char *name, struct buf *out)
 {
+    /* A UUID that was combined with text may have any value. */
+    const bool is_text =
+        declared_type_is_uuid(column->declared) && column->type.kind == TYPE_STRING;
+
     /* In Doris's dialect, the length of a CHAR would count bytes. */
-    if (column->declared != NULL && declared_type_of(column->declared).kind != DECLARED_LENGTH)
+    if (column->declared != NULL && !is_text &&
+        declared_type_of(column->declared).kind != DECLARED_LENGTH)
         buf_append_str(out, column->declared->mysql_type);
     else if (column->mysql_form == MYSQL_FORM_TIMESTAMP)
         buf_printf(out, "TIMESTAMP(%u)", (unsigned)column->type.scale);

@@ -147,7 +147,7 @@ struct schema_column;
 struct expr *expr_declare(struct expr *e, const struct schema_column *column);
 /* The TIME, UUID, ENUM or SET column whose type `e` has, or NULL. */
 const struct schema_column *expr_declared(const struct expr *e);
-/* The same, or the CHAR or YEAR column whose values it has. Pass it on to expr_declare. */
+/* The same, or the CHAR, YEAR or TIMESTAMP column whose values it has, for expr_declare. */
 const struct schema_column *expr_source(const struct expr *e);
 /* Replaces text such as "true" with "1" or "0", and keeps any other value. `e` may be NULL. */
 struct expr *expr_boolean_digit(struct expr_program *p, struct expr *e);

@@ -221,6 +221,7 @@ static void convert_comparison(struct expr_program *p, struct expr **args, uint3
             return;
     make_comparable(p, args, count);
     expr_adapt_constants(p, args, count);
+    expr_check_stored_instants(p, args, count);
     for (uint32_t i = 0; has_float && i < count && p->err == 0; i++)
         args[i] = round_to_float(p, args[i]);
 }

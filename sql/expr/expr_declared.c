@@ -16,8 +16,10 @@ struct expr *expr_declare(struct expr *e, const struct schema_column *column)
         e->source = e->declared = column;
         return e;
     }
+    e->is_timestamp = declared_type_is_timestamp(column);
     const enum declared_kind kind = declared_type_of(column).kind;
-    if (kind == DECLARED_YEAR || (kind == DECLARED_LENGTH && column->is_normalized))
+    if (e->is_timestamp || kind == DECLARED_YEAR ||
+        (kind == DECLARED_LENGTH && column->is_normalized))
         e->source = column;
     return e;
 }
@@ -32,7 +34,7 @@ void expr_adapt_constants(struct expr_program *p, struct expr **args, uint32_t c
     for (uint32_t i = 0; i < count && p->err == 0; i++) {
         const struct expr *other = args[i == 0 && count == 2];
 
-        if (other->source == other->declared || !args[i]->is_constant ||
+        if (other->source == other->declared || other->is_timestamp || !args[i]->is_constant ||
             vector_is_null(args[i]->column, 0))
             continue;
         struct expr_value value = expr_constant(args[i]);

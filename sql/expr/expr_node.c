@@ -401,6 +401,8 @@ struct expr *expr_call(struct expr_program *p, const struct expr_function *funct
         e->args[i] = args[i];
         e->is_constant &= args[i]->is_constant;
         e->has_instant |= args[i]->has_instant && type.kind == TYPE_DATETIME;
+        e->is_timestamp |=
+            args[i]->is_timestamp && type.kind == TYPE_DATETIME && function->wide != WIDE_FAULT;
         e->has_binary |= args[i]->type.kind == TYPE_VARBINARY;
         if (e->depth <= args[i]->depth)
             e->depth = args[i]->depth + 1;

@@ -135,6 +135,7 @@ struct expr {
     bool has_quotient;   /* it is rational, and a division below it has rounded */
     bool refines;        /* it computes rows again from the exact quotients in its arguments */
     bool has_instant;    /* a DATETIME that may stem from an instant, in the program's zone */
+    bool is_timestamp;   /* a TIMESTAMP column, or a choice that includes one */
     bool trims_fraction; /* as text, it has no fraction of only zeros */
     uint32_t depth;
     uint64_t batch;              /* for which `column` is valid */
@@ -209,6 +210,9 @@ void expr_store_wide(struct expr *e, uint32_t row);
 bool expr_needs_quotients(const struct expr *e, uint32_t row);
 /* Corrects or refuses the rows in which a comparison of local times is not that of their instants. */
 void expr_compare_instants(struct expr *e, uint32_t rows);
+/* Refuses a comparison of an unconverted TIMESTAMP with a constant in the second pass of a repeated
+ * hour. This cannot wait for rows, because partitions and indexes are pruned by local times. */
+void expr_check_stored_instants(struct expr_program *p, struct expr *const *args, uint32_t count);
 /* Reads text as a DECIMAL(38, scale) that is wide instead of rounded. */
 struct expr *expr_parse_wide(struct expr_program *p, struct expr *text, int scale);
 /* The json_key.h key of a document, a number or text. */

@@ -508,6 +508,22 @@ void expr_compare_instants(struct expr *e, uint32_t rows)
     }
 }
 
+void expr_check_stored_instants(struct expr_program *p, struct expr *const *args, uint32_t count)
+{
+    for (uint32_t i = 1; i < count && p->err == 0 && p->refuses_ambiguous_comparisons; i++) {
+        const bool is_first = args[0]->is_timestamp;
+        const struct expr *stored = args[is_first ? 0 : i], *other = args[is_first ? i : 0];
+        int64_t us;
+
+        /* now() is a local time, as in MySQL. Otherwise statements would fail for that hour. */
+        if (stored->is_timestamp && !stored->has_instant && other->is_constant &&
+            other->family == CLASS_TIME && other->function != NULL && !other->function->is_clock &&
+            repeats(other, 0) && find_instant(other, 0, &us) &&
+            time_zone_repeats(p->env.zone, calendar_floor_div(us, US_PER_SECOND)))
+            expr_fail(p, TG_INVALID, "%s", EXPR_REPEATED_HOUR_TEXT);
+    }
+}
+
 /* For unix_timestamp and convert_tz, which compute a row again if they find its instant. Otherwise
  * convert_tz would also take text with a UTC offset for a time in its first zone. */
 static void instant_batch(struct expr *e, uint32_t rows)

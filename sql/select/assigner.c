@@ -2,6 +2,7 @@
 /* Each assignment replaces what its column's name stands for in the later ones. */
 #include "sql/select/assigner.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -44,6 +45,34 @@ static struct expr *in_statement_zone(struct assigner *a, struct expr *stored)
     return e;
 }
 
+/* A new value of a CHAR or BINARY column, as the load will store it. */
+static struct expr *in_stored_form(struct assigner *a, const struct schema_column *column,
+                                   struct expr *value)
+{
+    const bool pads = column->type.kind == TYPE_VARBINARY;
+    struct sql_tree tree = {0};
+    struct sql_builder b = {.tree = &tree};
+    struct sql_node *call = sql_node_call(&b, pads ? "rpad" : "rtrim",
+                                          sql_node_new(&b, SQL_NODE_COLUMN, "value"), NULL);
+
+    if (pads) {
+        struct sql_node *zero = sql_node_string(&b, slice_of("", 1));
+        char length[16];
+
+        if (zero != NULL)
+            zero->literal = SQL_LITERAL_BINARY; /* so that the length counts bytes */
+        snprintf(length, sizeof length, "%u", column->type.length);
+        call = sql_node_add(&b, call, sql_node_new(&b, SQL_NODE_NUMBER, length));
+        call = sql_node_add(&b, call, zero);
+    }
+    struct expr *e = sql_check(a->ctx, b.lexer.err)
+                         ? expr_bind(a->projection.program, call, the_value, value)
+                         : NULL;
+
+    sql_tree_close(&tree);
+    return expr_declare(e, column);
+}
+
 /* What the name of a column stands for, before any conversion between zones. */
 static struct expr *value_of(struct assigner *a, int at)
 {
@@ -55,11 +84,11 @@ static struct expr *value_of(struct assigner *a, int at)
             column);
     /* Only the load brings the new value into its stored form. */
     if (declared_type_is_time(column) || declared_type_has_members(column) ||
-        declared_type_is_uuid(column))
+        declared_type_is_uuid(column) || (column->is_normalized && !type_is_bytes(column->type)))
         sql_fail(a->ctx, TG_UNSUPPORTED,
                  "UPDATE cannot use %.*s column '%s' after assigning it; repeat its value",
                  (int)strcspn(column->mysql_type, "("), column->mysql_type, column->name);
-    return a->values[at];
+    return column->is_normalized ? in_stored_form(a, column, a->values[at]) : a->values[at];
 }
 
 /* Whether value_of is a TIMESTAMP that is not in the statement's zone. */
@@ -161,6 +190,14 @@ static struct expr *convert(struct expr_program *p, struct sql_builder *b, struc
                            (is_integer(column->type) && type_is_bytes(from)));
 }
 
+/* The value becomes a local time in the statement's zone, which stands for the first pass. */
+static void check_instant(struct assigner *a, const struct schema_column *column, struct slice text)
+{
+    if (column_time_is_second_pass(text, &a->ctx->zone))
+        sql_fail(a->ctx, TG_DATA_QUALITY, "nothing was written: column '%s': %s", column->name,
+                 EXPR_REPEATED_HOUR_TEXT);
+}
+
 static void assign(struct assigner *a, struct sql_builder *b, uint32_t at,
                    const struct sql_node *node, bool is_default)
 {
@@ -176,6 +213,8 @@ static void assign(struct assigner *a, struct sql_builder *b, uint32_t at,
                          : node != NULL ? expr_bind_in_zone(p, node, resolve, a, zone)
                                         : NULL;
 
+    if (node != NULL && node->kind == SQL_NODE_STRING && declared_type_is_timestamp(column))
+        check_instant(a, column, slice_of(node->text, node->len));
     a->needs_shift[at] = converts(a, column) && !is_copy && !is_default;
     sql_check_zones(a->ctx, column, zones_of(a, column) | expr_zones(value));
     if (value != NULL && node->kind != SQL_NODE_NULL)
@@ -234,6 +273,16 @@ bool assigner_open(struct sql_context *ctx, struct assigner *a, const struct sch
                               a->values[i] != NULL ? expr_type(a->values[i])
                                                    : schema->columns[i].type);
     return ctx->err == 0;
+}
+
+bool assigner_reads(const struct assigner *a, uint32_t column)
+{
+    const struct buf *sources = &a->projection.sources;
+
+    for (size_t at = 0; at < sources->len; at += sizeof column)
+        if (memcmp(sources->data + at, &column, sizeof column) == 0)
+            return true;
+    return false;
 }
 
 void assigner_close(struct assigner *a)

@@ -30,6 +30,8 @@ struct assigner {
 /* `table_zone` is that of DEFAULT CURRENT_TIMESTAMP. Borrows the arguments. Close it even on failure. */
 bool assigner_open(struct sql_context *ctx, struct assigner *a, const struct schema *schema,
                    const struct sql_terms *assignments, const struct time_zone *table_zone);
+/* Whether an assignment uses the old value of the column with this index. */
+bool assigner_reads(const struct assigner *a, uint32_t column);
 void assigner_close(struct assigner *a);
 /* Takes 1..SQL_BATCH_ROWS rows with all columns of the schema, and sets a->changed to the new images of
  * those that differ. Fails if a value is lost or NULL in a NOT NULL column, if a key changes, or if a

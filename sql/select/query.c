@@ -71,7 +71,9 @@ static void on_branch_columns(void *data, const struct sql_source_column *column
         const uint32_t c = b->scan->columns[i];
         const struct column_type type = b->source->columns[c].type;
 
-        if (!type_equal(columns[c].type, type))
+        if (!type_equal(columns[c].type, type) ||
+            (declared_type_is_uuid(b->source->columns[c].declared) &&
+             !declared_type_is_uuid(columns[c].declared)))
             projection_add_output(
                 ctx, &b->casts,
                 expr_widen(b->casts.program,
@@ -88,8 +90,17 @@ static bool on_branch_rows(void *data, const struct vector *columns, uint32_t ro
         if (!projection_run(b->source->ctx, &b->casts, columns, 0, rows))
             return false;
         memcpy(b->view, columns, b->source->table.column_count * sizeof *columns);
-        for (uint32_t i = 0; i < cast->column_count; i++)
-            b->view[((const uint32_t *)(const void *)b->casts.sources.data)[i]] = cast->columns[i];
+        for (uint32_t i = 0; i < cast->column_count; i++) {
+            const uint32_t c = ((const uint32_t *)(const void *)b->casts.sources.data)[i];
+            const struct declared_type uuid = {.kind = DECLARED_UUID,
+                                               .column = b->source->columns[c].declared};
+
+            if (declared_type_is_uuid(uuid.column) &&
+                !sql_check(b->source->ctx,
+                           declared_vector_normalize(&uuid, &cast->columns[i], NULL, 0)))
+                return false;
+            b->view[c] = cast->columns[i];
+        }
         columns = b->view;
     }
     b->more = b->scan->rows(b->scan->data, columns, rows);
@@ -134,13 +145,23 @@ static void scan_subquery(void *data, const struct sql_scan *scan)
 
 /* ---- Describing a subquery ---- */
 
-/* As in MySQL, the UNION of ENUMs, or of a TIME and another type, is text. */
+static bool is_text(struct column_type type)
+{
+    return type.kind == TYPE_CHAR || type.kind == TYPE_VARCHAR || type.kind == TYPE_STRING;
+}
+
+/* As in MySQL, the UNION of ENUMs, or of a TIME and another type, is text. Text beside a UUID gets
+ * the spelling of one, as in MariaDB, but any other text is kept. */
 static const struct schema_column *common_declared(struct sql_context *ctx,
                                                    const struct sql_source_column *a,
                                                    const struct sql_source_column *b)
 {
-    if (declared_type_is_uuid(a->declared) && declared_type_is_uuid(b->declared))
+    if (declared_type_is_uuid(a->declared) && is_text(b->type))
         return a->declared;
+    if (declared_type_is_uuid(b->declared) && is_text(a->type))
+        return b->declared;
+    if (declared_type_is_timestamp(a->declared) && declared_type_is_timestamp(b->declared))
+        return a->type.scale >= b->type.scale ? a->declared : b->declared;
     if (!declared_type_is_time(a->declared) || !declared_type_is_time(b->declared))
         return NULL;
     if (declared_time_scale(a->declared) != declared_time_scale(b->declared))
@@ -178,12 +199,17 @@ static void unify_columns(struct source *s, const struct select_plan *plan)
             *to = (struct sql_source_column){.name = from->name};
         if (node != NULL && node->kind == SQL_NODE_NULL)
             continue;
+        const bool mixes_uuid = to->type.kind != 0 && declared_type_is_uuid(to->declared) !=
+                                                          declared_type_is_uuid(from->declared);
+
         to->declared = to->type.kind == 0 ? from->declared : common_declared(s->ctx, to, from);
         to->mysql_form =
             to->type.kind == 0 || to->mysql_form == from->mysql_form ? from->mysql_form : 0;
         to->zones |= from->zones;
         to->tree = to->type.kind == 0 || to->tree == from->tree ? from->tree : NULL;
         to->type = to->type.kind == 0 ? from->type : expr_common_type(to->type, from->type);
+        if (mixes_uuid && to->declared != NULL)
+            to->type = (struct column_type){.kind = TYPE_STRING};
     }
 }
 

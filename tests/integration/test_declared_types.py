@@ -445,3 +445,48 @@ def test_results_have_the_declared_types(c, db, prepared):
         assert cursor.fetchall() == [(*row[:5], b"\1\2" if prepared else 258, row[6], None)]
         assert [column[1] for column in cursor.description] == [11, 7, 2, 8, 254, 16, 11, 11]
     assert run(db, "SELECT b FROM t") == [b"\1\2"]
+
+
+def test_a_table_with_daylight_saving_time_refuses_the_second_pass(c, db):
+    first, second = "2026-10-25T00:30:00Z", "2026-10-25T01:10:00Z"
+    run(
+        db,
+        f"""CREATE TABLE t (k INT KEY, plain DATETIME);
+        ALTER TABLE t SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = 'Europe/Berlin');
+        ALTER TABLE t ADD at TIMESTAMP; INSERT INTO t VALUES (1, '{second}', '{first}')""",
+    )
+    writes = f"INSERT INTO t (k, at) VALUES (2, '{second}'); UPDATE t SET at = '{second}'"
+    refuse(
+        db,
+        "repeats",
+        f"""DELETE FROM t WHERE at >= '{second}'; SELECT k FROM t WHERE '{second}' > at;
+        DELETE FROM t WHERE ifnull(at, now()) IN (from_unixtime(1792891800), '2020-01-01');
+        SELECT k FROM (SELECT * FROM t LIMIT 5) x WHERE at > '{second}'; {writes}""",
+    )
+    assert run(db, f"SELECT k FROM t WHERE at = '{first}' AND plain = '{second}'") == [1]
+    assert run(db, f"SET time_zone = '+00:00'; SELECT k FROM t WHERE at < '{second}'") == [1]
+    refuse(db, "repeats", writes)
+    for strict, status in ("true", "Fail"), ("false", "Success"):
+        headers = {"columns": "k,at", "strict_mode": strict}
+        assert c.load("t", f"2\t{second}\n".encode(), headers)["Status"] == status
+
+
+def test_text_in_a_union_with_a_uuid_has_one_spelling(db):
+    run(db, f"CREATE TABLE t (id UUID, s CHAR(36)); INSERT t VALUES ('{UUID}', upper('{UUID}'))")
+    for a, b in ("id", "s"), ("s", "id"), ("id", "upper(id)"):
+        assert run(db, f"SELECT {a} FROM t UNION SELECT {b} FROM t") == [UUID]
+        both = f"SELECT {a} v FROM t UNION ALL SELECT {b} FROM t"
+        for text in UUID, UUID.upper():
+            assert run(db, f"SELECT v FROM ({both}) x WHERE v = '{text}'") == [UUID] * 2
+    run(db, "CREATE TABLE u AS SELECT 1 k, id FROM t UNION SELECT 2, 'Total'")
+    assert run(db, "SELECT id FROM u ORDER BY k") == [UUID, "Total"]
+
+
+def test_a_later_assignment_sees_the_stored_form(db):
+    run(
+        db,
+        """CREATE TABLE t (k INT KEY, c CHAR(5), b BINARY(3), f FLOAT(5,1), s TEXT);
+        INSERT t (k) VALUES (1); UPDATE t SET c = 'a  ', b = 'é', s = concat(c, '|', hex(b))""",
+    )
+    assert run(db, "SELECT s FROM t") == ["a|C3A900"]
+    refuse(db, "after assigning it", "UPDATE t SET f = 1.26, s = f")

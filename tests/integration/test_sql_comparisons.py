@@ -256,3 +256,12 @@ def test_maps_are_grouped_by_value(db):
     insert(db, [(1, "{1: 2, 3: 4}"), (2, "{3: 4, 1: 2}"), (3, "{1: 4, 3: 2}")])
     assert column(db, "SELECT count(*) FROM t GROUP BY m ORDER BY 1") == [1, 2]
     assert column(db, "SELECT count(DISTINCT [m]) FROM t") == [2]
+
+
+def test_all_comparisons_see_the_shown_quotient(db):
+    """As MariaDB's = does. Its IN and BETWEEN see more digits, and so contradict its =."""
+    query(db, "CREATE TABLE t (k INT KEY, m DECIMAL(9,2), n INT)")
+    insert(db, [(1, 1, 3), (2, 2, 3)])
+    for test in "= 0.333333", "IN (0.333333, 5)", "BETWEEN 0 AND 0.333333":
+        assert keys(db, f"m / n {test}") == [1]
+        assert column(db, f"SELECT k FROM (SELECT k, m / n q FROM t) x WHERE q {test}") == [1]
