@@ -97,9 +97,12 @@ void rowset_range_add(struct rowset_meta *meta, struct rowset_range range);
 bool rowset_meta_view(const struct rowset_meta *meta, tablet_id tablet, struct rowset_meta *view,
                       struct rowset_block_ref *block);
 
-static inline bool rowset_is_copied(struct slice rules, uint32_t column_id)
+/* A flag like RULE_COPIED: the assignments of the UPDATE used the stored value. */
+#define RULE_READ 0x40
+
+static inline bool rowset_has_flag(struct slice rules, uint32_t column_id, uint8_t flag)
 {
-    return column_id > 0 && column_id <= rules.len && (rules.data[column_id - 1] & RULE_COPIED);
+    return column_id > 0 && column_id <= rules.len && (rules.data[column_id - 1] & flag);
 }
 
 static inline enum column_rule rowset_rule(struct slice rules, uint32_t column_id)
@@ -107,8 +110,9 @@ static inline enum column_rule rowset_rule(struct slice rules, uint32_t column_i
     if (rules.len > 0 && column_id >= rules.len && column_id < COLUMN_IDS_MAX &&
         rules.data[rules.len - 1] == RULE_KEEP_ADDED)
         return RULE_KEEP;
-    return column_id > 0 && column_id <= rules.len ? rules.data[column_id - 1] & ~RULE_COPIED
-                                                   : RULE_REPLACE;
+    return column_id > 0 && column_id <= rules.len
+               ? rules.data[column_id - 1] & ~(RULE_COPIED | RULE_READ)
+               : RULE_REPLACE;
 }
 
 void rowset_meta_init(struct rowset_meta *meta);

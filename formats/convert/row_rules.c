@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "common/catalog/rowset.h"
+
 static bool is_absent(const struct field_rows *rows, uint32_t row, uint32_t field)
 {
     if (field >= rows->columns) /* it comes from the path */
@@ -33,9 +35,12 @@ static void mark_copies(const struct row_mapping *mapping, const struct field_ro
     const size_t last = ((size_t)row + 1) * rows->columns - 1;
     const uint32_t len = rows->ends[last] - rows->begins[last];
 
-    for (uint32_t i = 0; i < len && i + 1 < mapping->target_count; i++)
-        if (rows->text[rows->begins[last] + i] == '1')
-            *rule_of(rules, row, &mapping->targets[i]) |= RULE_COPIED;
+    for (uint32_t i = 0; i < len && i + 1 < mapping->target_count; i++) {
+        const int digit = rows->text[rows->begins[last] + i] - '0';
+
+        *rule_of(rules, row, &mapping->targets[i]) |=
+            (uint8_t)(((digit & 1) ? RULE_COPIED : 0) | ((digit & 2) ? RULE_READ : 0));
+    }
 }
 
 int row_rules_fill(const struct row_mapping *mapping, const struct field_rows *rows,

@@ -54,7 +54,7 @@ struct load_options {
     bool strict_mode;
     bool zero_is_auto; /* a 0 in an AUTO_INCREMENT column gets a value; not a header */
     /* Each row ends with a further field, which has a character for each column of the schema: 1
-     * for RULE_COPIED, otherwise 0. Not a header. */
+     * for RULE_COPIED, plus 2 for RULE_READ. Not a header. */
     bool marks_copies;
     bool is_sql; /* integers are rounded, and declared lengths hold; not a header */
     const struct auto_own *own_keys; /* of its SQL transaction, or NULL; borrowed; not a header */

@@ -37,11 +37,18 @@ enum verdict {
     KEY_REPLAYED  /* only a replay can tell */
 };
 
+struct image {
+    uint8_t *data; /* from encode_image; NULL if the key has none */
+    size_t len;
+};
+
 struct entry {
-    uint8_t *image; /* from encode_image; NULL if the key has none */
-    size_t image_len;
-    version_t version; /* of that image */
-    size_t key_end;    /* in chunk.keys */
+    struct image image;
+    version_t version;       /* of that image */
+    struct image seen;       /* what readers saw: the replay of all versions */
+    uint64_t stale;          /* column_bit of the values that UPDATEs computed from reverted ones */
+    version_t stale_version; /* of the last such UPDATE */
+    size_t key_end;          /* in chunk.keys */
     enum verdict verdict;
     bool is_loaded; /* by the version in question */
 };
@@ -80,13 +87,14 @@ struct walk {
     bool is_listing; /* it fills the chunk, and its rows have no entries */
     struct buf key, encoded;
     const struct vector **key_columns;
-    struct row_image image;
+    struct row_image image, seen;
     struct loaded_value *loaded;
 
     /* Counting. */
     struct msg_revert_reply *reply;
     struct result_writer keys;
     uint32_t tablets_to_write;
+    version_t stale_version; /* the highest of any key */
 
     /* Delivering images. */
     revert_scan_rows *deliver;
@@ -134,8 +142,9 @@ static void drop_last(struct chunk *chunk)
 {
     const struct entry *entry = entry_at(chunk, --chunk->count);
 
-    chunk->image_bytes -= entry->image_len;
-    memory_free(entry->image);
+    chunk->image_bytes -= entry->image.len + entry->seen.len;
+    memory_free(entry->image.data);
+    memory_free(entry->seen.data);
 }
 
 static int set_next(struct chunk *chunk, struct slice key)
@@ -195,12 +204,12 @@ static int encode_image(struct walk *w, const struct vector *columns, uint32_t r
 }
 
 /* Appends a row to `out`. */
-static int decode_image(const struct walk *w, const struct entry *entry, struct vector *out)
+static int decode_image(const struct walk *w, const struct image *image, struct vector *out)
 {
     struct cursor in;
     int err = 0;
 
-    cursor_init(&in, entry->image, entry->image_len);
+    cursor_init(&in, image->data, image->len);
     for (struct vector *column = out; column < out + w->stored && err == 0; column++) {
         if (cursor_u8(&in) == 0) {
             err = vector_append_null(column);
@@ -215,24 +224,29 @@ static int decode_image(const struct walk *w, const struct entry *entry, struct 
     return err;
 }
 
-/* May drop the entry from the chunk. */
-static int set_image(struct walk *w, struct entry *entry, const struct vector *columns,
-                     uint32_t row, version_t version)
+static int set_image(struct walk *w, struct image *image, const struct vector *columns,
+                     uint32_t row)
 {
     if (encode_image(w, columns, row) != 0)
         return w->encoded.err;
-    if (w->encoded.len != entry->image_len) {
-        uint8_t *image = memory_realloc(entry->image, w->encoded.len);
+    if (w->encoded.len != image->len) {
+        uint8_t *data = memory_realloc(image->data, w->encoded.len);
 
-        if (image == NULL)
+        if (data == NULL)
             return TG_NOMEM;
-        w->chunk.image_bytes += w->encoded.len - entry->image_len;
-        entry->image = image;
-        entry->image_len = w->encoded.len;
+        w->chunk.image_bytes += w->encoded.len - image->len;
+        *image = (struct image){data, w->encoded.len};
     }
-    memcpy(entry->image, w->encoded.data, entry->image_len);
-    entry->version = version;
-    return shrink(&w->chunk, w->scan->chunk_bytes);
+    memcpy(image->data, w->encoded.data, image->len);
+    return 0;
+}
+
+static int open_image(const struct walk *w, const struct image *image, struct row_image *out)
+{
+    for (uint32_t i = 0; i < w->stored; i++)
+        vector_clear(&out->values[i]);
+    out->exists = image->data != NULL;
+    return out->exists ? decode_image(w, image, out->values) : 0;
 }
 
 /* Whether later rows take the same effect as on a key that was never loaded. */
@@ -369,31 +383,82 @@ static int judge_key(struct walk *w, struct entry *entry, const struct vector *c
     return 0;
 }
 
+/* This and replay_row may drop the entry from the chunk. */
+static int set_base(struct walk *w, struct entry *entry, const struct vector *columns, uint32_t row,
+                    version_t version)
+{
+    int err = set_image(w, &entry->image, columns, row);
+
+    if (err == 0 && entry->verdict == KEY_REPLAYED)
+        err = set_image(w, &entry->seen, columns, row);
+    entry->version = version;
+    return err != 0 ? err : shrink(&w->chunk, w->scan->chunk_bytes);
+}
+
+/* The later columns share a bit, which therefore stays set until one row replaces them all. */
+static uint64_t column_bit(uint32_t index)
+{
+    return UINT64_C(1) << MIN(index, 63);
+}
+
+/* Applies w->loaded, a row of a version that counts. w->seen is what its writer saw. */
+static int apply_counted(struct walk *w, struct entry *entry, struct slice rules, version_t version)
+{
+    uint64_t kept = 0, assigned = 0;
+    bool is_stale = false;
+    int result = open_image(w, &entry->image, &w->image);
+
+    for (uint32_t i = w->schema->key_count; i + 1 < w->stored && result == 0; i++) {
+        struct loaded_value *value = &w->loaded[i];
+
+        if (rowset_has_flag(rules, w->ids[i], RULE_COPIED | RULE_READ) &&
+            (!w->image.exists || row_image_is_tombstone(&w->image)))
+            return 0; /* the UPDATE would have found no row */
+        if (rowset_has_flag(rules, w->ids[i], RULE_READ))
+            is_stale |= (entry->stale & column_bit(i)) != 0 || !w->seen.exists ||
+                        vector_compare(&w->image.values[i], 0, &w->seen.values[i], 0) != 0;
+        if (rowset_has_flag(rules, w->ids[i], RULE_COPIED))
+            value->rule = RULE_KEEP;
+        if (value->rule == RULE_KEEP || value->rule == RULE_KEEP_SEQUENCE)
+            kept |= column_bit(i);
+        else
+            assigned |= column_bit(i);
+    }
+    if (result != 0 || (result = apply_row(&w->image, w->loaded)) <= 0)
+        return result;
+    entry->version = version;
+    entry->stale &= row_image_is_tombstone(&w->image) ? 0 : kept;
+    if (is_stale) {
+        entry->stale |= assigned;
+        entry->stale_version = version;
+    }
+    return set_image(w, &entry->image, w->image.values, 0);
+}
+
+static void load_row(struct walk *w, const struct vector *columns, uint32_t row, struct slice rules)
+{
+    for (uint32_t i = 0; i < w->stored; i++)
+        w->loaded[i] =
+            (struct loaded_value){&columns[i], row, rowset_rule(rules, w->ids[i]), columns[i].type};
+}
+
 static int replay_row(struct walk *w, struct entry *entry, const struct vector *columns,
                       uint32_t row, version_t version)
 {
     entry->is_loaded |= version == w->scan->request->written;
-    if (entry->verdict != KEY_REPLAYED || is_passed(w, version))
+    if (entry->verdict != KEY_REPLAYED)
         return 0;
     const struct slice rules = vector_bytes(&columns[w->stored], row);
-    bool is_update = false;
+    int result = open_image(w, &entry->seen, &w->seen);
 
-    for (uint32_t i = 0; i < w->stored; i++) {
-        vector_clear(&w->image.values[i]);
-        w->loaded[i] =
-            (struct loaded_value){&columns[i], row, rowset_rule(rules, w->ids[i]), columns[i].type};
-        if (rowset_is_copied(rules, w->ids[i])) {
-            w->loaded[i].rule = RULE_KEEP;
-            is_update = true;
-        }
+    if (result == 0 && !is_passed(w, version)) {
+        load_row(w, columns, row, rules);
+        result = apply_counted(w, entry, rules, version);
     }
-    if (is_update && (entry->image == NULL || entry->image[entry->image_len - 1] != 0))
-        return 0; /* the UPDATE would have found no row */
-    w->image.exists = entry->image != NULL;
-    int result = w->image.exists ? decode_image(w, entry, w->image.values) : 0;
-    if (result == 0)
-        result = apply_row(&w->image, w->loaded);
-    return result > 0 ? set_image(w, entry, w->image.values, 0, version) : result;
+    load_row(w, columns, row, rules);
+    if (result == 0 && (result = apply_row(&w->seen, w->loaded)) > 0)
+        result = set_image(w, &entry->seen, w->seen.values, 0);
+    return result != 0 ? result : shrink(&w->chunk, w->scan->chunk_bytes);
 }
 
 /* ---- Delivering images ---- */
@@ -430,10 +495,10 @@ static int append_deleted(struct walk *w, const struct vector *columns, uint32_t
 static int add_image(struct walk *w, const struct entry *entry, const struct vector *columns,
                      uint32_t row)
 {
-    const int err =
-        entry->image != NULL ? decode_image(w, entry, w->batch) : append_deleted(w, columns, row);
+    const int err = entry->image.data != NULL ? decode_image(w, &entry->image, w->batch)
+                                              : append_deleted(w, columns, row);
 
-    w->batch_bytes += entry->image_len + w->stored * sizeof(uint64_t);
+    w->batch_bytes += entry->image.len + w->stored * sizeof(uint64_t);
     return err == 0 && (w->batch[0].rows == KNOB(BLOCK_ROWS) || w->batch_bytes >= BATCH_BYTES)
                ? flush_batch(w)
                : err;
@@ -486,11 +551,17 @@ static int finish_key(struct walk *w, struct entry *entry, const struct vector *
 
     if (!entry->is_loaded)
         return 0;
+    if (entry->stale != 0 && w->made != 0)
+        return count_skipped(w, columns, row, entry->version, true);
+    if (entry->stale != 0) {
+        w->stale_version = MAX(w->stale_version, entry->stale_version);
+        return 0;
+    }
     if (entry->verdict == KEY_REPLAYED) {
         if (encode_image(w, columns, row) != 0)
             return w->encoded.err;
         const struct slice has = buf_slice(&w->encoded);
-        const struct slice wants = slice_of(entry->image, entry->image_len);
+        const struct slice wants = slice_of(entry->image.data, entry->image.len);
         const bool is_right = slice_equal(has, wants) || (is_absent(w, has) && is_absent(w, wants));
 
         if (!is_right && w->made != 0) /* a load that the revert did not see has the key */
@@ -520,7 +591,7 @@ static int visit_chunk(struct walk *w, struct slice from)
     const bool needs_images = has_verdict(&w->chunk, KEY_REPLAYED) ||
                               (w->reply == NULL && has_verdict(&w->chunk, KEY_REVERTED));
     if (err == 0 && needs_images)
-        err = read_keys(w, from, READ_TABLET_ROWS, w->base, true, set_image);
+        err = read_keys(w, from, READ_TABLET_ROWS, w->base, true, set_base);
     if (err == 0 && has_verdict(&w->chunk, KEY_REPLAYED))
         err = read_keys(w, from, READ_TABLET_CHANGES, latest, true, replay_row);
     /* A key is missing only if its partition was emptied, for which the leader refuses the plan. */
@@ -617,6 +688,8 @@ static void walk_open(struct walk *w)
     w->key_columns = tg_must_calloc(w->schema->key_count + 1, sizeof(struct vector *));
     w->image = (struct row_image){
         .column_count = w->stored, .delete_sign = w->stored - 1, .values = open_vectors(w)};
+    w->seen = w->image;
+    w->seen.values = open_vectors(w);
     w->loaded = tg_must_calloc(w->stored, sizeof *w->loaded);
     w->batch = open_vectors(w);
 }
@@ -631,6 +704,7 @@ static void walk_close(struct walk *w)
     free(w->only_written);
     free(w->key_columns);
     close_vectors(w, w->image.values);
+    close_vectors(w, w->seen.values);
     free(w->loaded);
     close_vectors(w, w->batch);
 }
@@ -654,6 +728,12 @@ static int visit_tablets(struct walk *w)
         }
     }
     walk_close(w);
+    if (err == 0 && w->stale_version != 0)
+        return tg_fail(w->msg, TG_REFUSED,
+                       "the UPDATE of version %" PRIu64 " computed values from others that the "
+                       "table would no longer have; revert that version first and repeat its "
+                       "UPDATE afterwards, or load the right rows",
+                       w->stale_version);
     return err;
 }
 

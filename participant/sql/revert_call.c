@@ -77,7 +77,7 @@ static void count(struct revert_call *c)
     const int err = revert_scan_count(&c->scan, &c->reply, &msg);
 
     read_memory_end(memory, err, &msg);
-    if (err == TG_TOO_LARGE)
+    if (err == TG_TOO_LARGE || err == TG_REFUSED)
         sql_fail(ctx, err, "could not revert version %" PRIu64 " of table %s: %s",
                  c->message.version, c->message.table, msg.text);
     else if (err != 0)

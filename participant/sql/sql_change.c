@@ -72,8 +72,10 @@ static const char *mark_copies(struct change *c)
     if (c->statement->kind != SQL_UPDATE || point->feature_level < 3)
         return NULL;
     for (uint32_t i = 0; i < point->schema.column_count; i++)
-        c->copied[i] = i >= point->schema.key_count && c->assigner.values[i] == NULL ? '1' : '0';
-    return strchr(c->copied, '1') != NULL ? c->copied : NULL;
+        c->copied[i] = i < point->schema.key_count ? '0'
+                                                   : (char)('0' + (c->assigner.values[i] == NULL) +
+                                                            2 * assigner_reads(&c->assigner, i));
+    return strpbrk(c->copied, "123") != NULL ? c->copied : NULL;
 }
 
 /* Selects the items, and commits what the output makes of them. */

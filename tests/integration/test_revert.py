@@ -307,6 +307,30 @@ def test_update_does_not_keep_a_reverted_value(c, kind, autocommit):
     assert scan(c, table) == updated
 
 
+@pytest.mark.parametrize("kind", ["plain", "sequence"])
+def test_value_computed_from_a_reverted_one_is_refused(c, kind):
+    table = f"computed_{kind}"
+    c.sql(
+        f"CREATE TABLE d.{table} (k INT, a INT NOT NULL, b INT) UNIQUE KEY(k) {LAYOUT} "
+        f"PROPERTIES ({MODELS.get(kind, MODELS['duplicate'])[1]})"
+    )
+    c.sql(f"INSERT INTO d.{table} VALUES (1, 3, 0), (2, 3, 0), (3, 3, 0)")
+    c.sql(f"INSERT INTO d.{table} VALUES (1, 300, 0), (2, 300, 0), (3, 300, 0), (4, 300, 0)")
+    for k, change in enumerate(["a = a + 1", "b = a", "b = b + 1", "a = a + 1, b = 1"], 1):
+        c.sql(f"UPDATE d.{table} SET {change} WHERE k = {k}")
+    undo = f"REVERT TABLE d.{table} VERSION"
+    assert "UPDATE of version 4" in c.sql(f"{undo} 2", fails=True)
+    c.sql(f"UPDATE d.{table} SET b = 7 WHERE k = 2")
+    assert "UPDATE of version 3" in c.sql(f"{undo} 2 DRY_RUN", fails=True)
+    undone = revert(c, table, "version=3")["version"]
+    revert(c, table, "version=2")
+    assert scan(c, table) == [(1, 3, 0), (2, 3, 7), (3, 3, 1)]
+    assert "UPDATE of version 3" in c.sql(f"{undo} {undone}", fails=True)
+    c.sql(f"UPDATE d.{table} SET a = a + 1 WHERE k = 3")  # reads what a revert wrote
+    revert(c, table, "version=5")
+    assert scan(c, table)[2] == (3, 4, 0)
+
+
 @pytest.mark.slow
 def test_large_update_does_not_keep_a_reverted_value(c):
     c.sql(
