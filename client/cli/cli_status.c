@@ -58,6 +58,18 @@ static void print_problem(const struct json_value *problem)
            MEMBER(problem, "documentation"));
 }
 
+static void print_repair(const struct json_value *repair)
+{
+    const uint64_t left = client_json_uint(repair, "replicas_left");
+    const uint64_t seconds = client_json_uint(repair, "seconds_left");
+
+    printf("%-14s%" PRIu64 " replica%s left", "Repair:", left, left == 1 ? "" : "s");
+    if (seconds > 0)
+        printf(", about %" PRIu64 " %s", seconds < 120 ? seconds : seconds / 60,
+               seconds < 120 ? "s" : "min");
+    putchar('\n');
+}
+
 static void print_status(const struct json_value *data)
 {
     const uint64_t leader = client_json_uint(data, "leader");
@@ -78,6 +90,8 @@ static void print_status(const struct json_value *data)
         printf("Participants: unknown; coordinator %.*s answered without the leader\n",
                MEMBER(data, "answered_by"));
     }
+    if (json_value_get(data, "repair") != NULL)
+        print_repair(json_value_get(data, "repair"));
     for (json_iter_init(&iter, json_value_get(data, "problems"));
          json_iter_element(&iter, &problem);)
         print_problem(problem);

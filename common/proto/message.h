@@ -39,6 +39,7 @@ enum { MESSAGE_VERSION = 2 };
     X(ANNOUNCE, 49, msg_publish_record, msg_publish_reply_record)                     \
     X(PUBLISH, 50, msg_publish_record, msg_publish_reply_record)                      \
     X(CLONE, 51, msg_clone_record, msg_clone_reply_record)                            \
+    X(CLONE_BATCH, 58, msg_clone_batch_record, msg_clone_batch_reply_record)          \
     X(ARCHIVE_PUT, 55, msg_archive_put_record, NULL)                                  \
     X(ARCHIVE_RANGE, 56, msg_archive_range_record, NULL)                              \
     X(TASK, 57, msg_task_record, msg_task_reply_record)                               \
@@ -61,6 +62,8 @@ enum { MESSAGE_VERSION = 2 };
     X(CLONE_LIST, 62, msg_clone_list_record, msg_clone_list_reply_record)             \
     X(CLONE_READ, 63, msg_clone_read_record, msg_clone_read_reply_record)             \
     X(CLONE_SNAPSHOT, 64, msg_clone_snapshot_record, msg_clone_snapshot_reply_record) \
+    X(CLONE_LISTS, 68, msg_clone_many_record, msg_clone_lists_reply_record)           \
+    X(CLONE_ROWSETS, 69, msg_clone_many_record, msg_clone_rowsets_reply_record)       \
     X(CLONE_PACK, 65, msg_clone_pack_record, NULL)                                    \
     X(CLONE_IMAGES, 66, msg_clone_images_record, msg_clone_images_reply_record)
 

@@ -67,12 +67,14 @@ RECORD_DECLARE(clone_peer, CLONE_PEER_FIELDS);
     F(RECORD(clone_damage), discard) /* declared lost: continue without it */                 \
     F(BOOL, replace)                 /* the local rows are wrong even if the chains match */  \
     /* Live replicas besides the source, for what is corrupt both here and there. */          \
-    F(ARRAY(RECORD(clone_peer), peer_count, REPLICAS_MAX), peers)
+    F(ARRAY(RECORD(clone_peer), peer_count, REPLICAS_MAX), peers)                             \
+    F(ADDED(BOOL), batched) /* level 3: sources serve MSG_CLONE_LISTS and _ROWSETS */         \
+    F(ADDED(BOOL), urgent)  /* loads wait for this replica */
 MESSAGE_DECLARE(msg_clone, MSG_CLONE_FIELDS);
 
 enum clone_state {
     CLONE_RUNNING = 0, /* running or queued */
-    CLONE_DONE = 1,    /* the replica has everything the source had */
+    CLONE_DONE = 1,    /* the replica has what the source had when the round began */
     CLONE_FAILED = 2   /* another round may succeed */
 };
 
@@ -87,8 +89,21 @@ enum clone_state {
     F(INT(int), err)         /* for CLONE_FAILED */                                  \
     F(CHARS(200), reason)                                                            \
     F(UINT(version_t), expired) /* last bound version that has left the changelog */ \
-    F(RECORD(clone_damage), damage)
+    F(RECORD(clone_damage), damage)                                                  \
+    F(ADDED(UINT(uint64_t)), corruption_seq) /* lower ones in heartbeats are outdated */
 MESSAGE_DECLARE(msg_clone_reply, MSG_CLONE_REPLY_FIELDS);
+
+/* ---- MSG_CLONE_BATCH: several MSG_CLONE for one participant; from feature level 3 ---- */
+
+enum { CLONE_TABLETS_MAX = 256 };
+
+#define MSG_CLONE_BATCH_FIELDS(F) F(LIST(RECORD(msg_clone), count, CLONE_TABLETS_MAX), clones)
+MESSAGE_DECLARE(msg_clone_batch, MSG_CLONE_BATCH_FIELDS);
+
+/* One for each request. A request that was not accepted has CLONE_RUNNING and an error. */
+#define MSG_CLONE_BATCH_REPLY_FIELDS(F) \
+    F(LIST(RECORD(msg_clone_reply), count, CLONE_TABLETS_MAX), replies)
+MESSAGE_DECLARE(msg_clone_batch_reply, MSG_CLONE_BATCH_REPLY_FIELDS);
 
 /* The first field of every request to a source. */
 #define CLONE_REF_FIELDS(F)                                                             \
@@ -102,6 +117,7 @@ RECORD_DECLARE(clone_ref, CLONE_REF_FIELDS);
 
 /* Per reply. The rowset limit is approximate, because a version is never split. */
 enum { CLONE_LIST_VERSIONS_MAX = 256, CLONE_LIST_ROWSETS_MAX = 4096 };
+enum { CLONE_LISTS_VERSIONS_MAX = 4096 /* of all tablets in a response to MSG_CLONE_LISTS */ };
 
 #define MSG_CLONE_LIST_FIELDS(F)                                             \
     F(RECORD(clone_ref), ref)                                                \
@@ -116,7 +132,7 @@ MESSAGE_DECLARE(msg_clone_list, MSG_CLONE_LIST_FIELDS);
     F(UINT(version_t), at)       /* min(after, last) */                                   \
     F(RAW(struct digest), chain) /* up to `at`; a mismatch means the replicas diverged */ \
     /* Consecutive versions above `after`; more remain if they end before `last`. */      \
-    F(LIST(RECORD(publish_bind), count, CLONE_LIST_VERSIONS_MAX), binds)
+    F(LIST(RECORD(publish_bind), count, CLONE_LISTS_VERSIONS_MAX), binds)
 MESSAGE_DECLARE(msg_clone_list_reply, MSG_CLONE_LIST_REPLY_FIELDS);
 
 /* ---- MSG_CLONE_READ: participant to source ---- */
@@ -137,6 +153,38 @@ MESSAGE_DECLARE(msg_clone_read, MSG_CLONE_READ_FIELDS);
     F(BOOL, with_meta) /* true for offset 0; otherwise meta is empty */ \
     F(RECORD(rowset_meta), meta)
 MESSAGE_DECLARE(msg_clone_read_reply, MSG_CLONE_READ_REPLY_FIELDS);
+
+/* ---- MSG_CLONE_LISTS and MSG_CLONE_ROWSETS: participant to source; from feature level 3 ---- */
+
+enum {
+    CLONE_ITEMS_MAX = 1024,
+    /* A response ends with the item that reaches these sizes of content. */
+    CLONE_LISTS_BYTES = 16 * 1024 * 1024,
+    CLONE_ROWSETS_BYTES = 4 * 1024 * 1024
+};
+
+#define CLONE_ITEM_FIELDS(F)                                                                     \
+    F(UINT(tablet_id), tablet)                                                                   \
+    F(UINT(version_t), version) /* the requester's last one, or the one that binds the rowset */ \
+    F(UINT(rowset_id), rowset)  /* MSG_CLONE_ROWSETS only */
+RECORD_DECLARE(clone_item, CLONE_ITEM_FIELDS);
+
+/* The response covers the first items, and at least one. */
+#define MSG_CLONE_MANY_FIELDS(F) \
+    F(RECORD(clone_ref), ref)    \
+    F(LIST(RECORD(clone_item), count, CLONE_ITEMS_MAX), items)
+MESSAGE_DECLARE(msg_clone_many, MSG_CLONE_MANY_FIELDS);
+
+/* `long_log` is also set for a tablet with an error or a large version; ask with MSG_CLONE_LIST. */
+#define MSG_CLONE_LISTS_REPLY_FIELDS(F) \
+    F(LIST(RECORD(msg_clone_list_reply), count, CLONE_ITEMS_MAX), lists)
+MESSAGE_DECLARE(msg_clone_lists_reply, MSG_CLONE_LISTS_REPLY_FIELDS);
+
+/* The payload holds the whole content of each rowset that has `with_meta`. The others are large or
+ * unreadable; ask with MSG_CLONE_READ. */
+#define MSG_CLONE_ROWSETS_REPLY_FIELDS(F) \
+    F(LIST(RECORD(msg_clone_read_reply), count, CLONE_ITEMS_MAX), rowsets)
+MESSAGE_DECLARE(msg_clone_rowsets_reply, MSG_CLONE_ROWSETS_REPLY_FIELDS);
 
 /* ---- MSG_CLONE_SNAPSHOT: participant to source ---- */
 
@@ -186,10 +234,17 @@ MESSAGE_DECLARE(msg_clone_images, MSG_CLONE_IMAGES_FIELDS);
     F(BUF(READ_POSITION_MAX), position)
 MESSAGE_DECLARE(msg_clone_images_reply, MSG_CLONE_IMAGES_REPLY_FIELDS);
 
+/* Whether a round's error says that it could not reach its source. */
+static inline bool clone_source_is_silent(int err)
+{
+    return err == TG_TIMEOUT || err == TG_UNREACHABLE || err == TG_CLOSED;
+}
+
 /* Whether a clone's source serves this type of message. */
 static inline bool message_is_for_clone_source(uint16_t type)
 {
-    return type >= MSG_CLONE_LIST && type <= MSG_CLONE_IMAGES;
+    return (type >= MSG_CLONE_LIST && type <= MSG_CLONE_IMAGES) || type == MSG_CLONE_LISTS ||
+           type == MSG_CLONE_ROWSETS;
 }
 
 #endif

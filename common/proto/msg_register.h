@@ -57,9 +57,11 @@ enum {
     HEARTBEAT_CORRUPT_MAX = 64
 };
 
-#define CORRUPT_VERSION_FIELDS(F) \
-    F(UINT(tablet_id), tablet)    \
-    F(UINT(version_t), version)
+#define CORRUPT_VERSION_FIELDS(F)                                                   \
+    F(UINT(tablet_id), tablet)                                                      \
+    F(UINT(version_t), version)                                                     \
+    /* Rises when a repair on the node withdraws a report; 0 if it does not say. */ \
+    F(ADDED(UINT(uint64_t)), seq)
 RECORD_DECLARE(corrupt_version, CORRUPT_VERSION_FIELDS);
 
 /* Work that compaction has yet to do on a replica. It must exclude whatever compaction cannot reduce,

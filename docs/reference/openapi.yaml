@@ -2998,6 +2998,13 @@ components:
         answered_by: {type: integer, format: int64}
         leader: {type: integer, format: int64, description: 0 if there is none}
         problems: {type: array, items: {$ref: '#/components/schemas/Problem'}}
+        repair:
+          type: object
+          description: Present while replicas are to be repaired or copied.
+          required: [replicas_left]
+          properties:
+            replicas_left: {type: integer}
+            seconds_left: {type: integer, description: An estimate from the pace so far. Absent until their number falls.}
         coordinators: {type: array, items: {$ref: '#/components/schemas/NodeCondition'}}
         participants:
           description: Empty unless the leader answered

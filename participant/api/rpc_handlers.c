@@ -203,6 +203,40 @@ static void handle_read_cancel(struct rpc_handlers *handlers, struct rpc_request
     rpc_request_reply(request, 0, slice_of(NULL, 0), slice_of(NULL, 0));
 }
 
+static int check_clone(const struct rpc_handlers *handlers, const struct msg_clone *message)
+{
+    if (!is_current_identity(handlers, message->node, message->epoch))
+        return TG_FENCED;
+    /* A tablet that moves back here must wait until its old copy is deleted. */
+    if (handlers->gc != NULL && gc_is_dropping_tablet(handlers->gc, message->tablet))
+        return TG_BUSY;
+    return handlers->cloner != NULL ? 0 : TG_CLOSED;
+}
+
+static void handle_clone_batch(struct rpc_handlers *handlers, struct rpc_request *request)
+{
+    struct msg_clone_batch message;
+    struct buf header = BUF_INIT;
+    int err = handlers->cloner != NULL
+                  ? msg_clone_batch_decode(rpc_request_header(request), &message)
+                  : TG_CLOSED;
+
+    if (err != 0) {
+        rpc_request_fail(request, err, tg_strerror(err));
+        return;
+    }
+    struct msg_clone_batch_reply reply = {
+        .count = message.count,
+        .replies = tg_must_calloc(message.count + 1, sizeof *reply.replies)};
+    for (uint32_t i = 0; i < message.count; i++)
+        reply.replies[i].err = check_clone(handlers, &message.clones[i]);
+    cloner_request_all(handlers->cloner, message.clones, message.count, reply.replies);
+    msg_clone_batch_reply_encode(&reply, &header);
+    rpc_request_reply_take(request, 0, &header, NULL);
+    msg_clone_batch_reply_close(&reply);
+    msg_clone_batch_close(&message);
+}
+
 static void handle_clone(struct rpc_handlers *handlers, struct rpc_request *request)
 {
     struct msg_clone message;
@@ -211,14 +245,8 @@ static void handle_clone(struct rpc_handlers *handlers, struct rpc_request *requ
     struct buf payload = BUF_INIT;
     int err = msg_clone_decode(rpc_request_header(request), &message);
 
-    if (err == 0 && !is_current_identity(handlers, message.node, message.epoch))
-        err = TG_FENCED;
-    /* A tablet that moves back here must wait until its old copy is deleted. */
-    if (err == 0 && handlers->gc != NULL && gc_is_dropping_tablet(handlers->gc, message.tablet))
-        err = TG_BUSY;
-    if (err == 0)
-        err = handlers->cloner != NULL ? cloner_request(handlers->cloner, &message, &reply)
-                                       : TG_CLOSED;
+    if (err == 0 && (err = check_clone(handlers, &message)) == 0)
+        err = cloner_request(handlers->cloner, &message, &reply);
     if (err != 0) {
         rpc_request_fail(request, err, tg_strerror(err));
         return;
@@ -376,7 +404,12 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
     case MSG_CLONE:
         handle_clone(handlers, request);
         break;
+    case MSG_CLONE_BATCH:
+        handle_clone_batch(handlers, request);
+        break;
     case MSG_CLONE_LIST:
+    case MSG_CLONE_LISTS:
+    case MSG_CLONE_ROWSETS:
     case MSG_CLONE_READ:
     case MSG_CLONE_SNAPSHOT:
     case MSG_CLONE_PACK:

@@ -265,6 +265,8 @@ static void open_clones(struct participant_core *core)
                                      .interval_ms = core->env.options->scrub_interval_s * 1000};
     core->cloner = cloner_open(&options);
     core->source = clone_source_open(core->store, core->tablets, core->env.clock);
+    if (options.bytes_per_s == 0)
+        clone_source_yield_to_loads(core->source);
     core->scrubber = scrubber_open(&scrub);
 }
 

@@ -125,8 +125,10 @@ const struct config_option participant_option_table[] = {
           "1g. Keep it at four times that of a coordinator on the same disk.",
           NULL),
     BYTES(cache_bytes, 0, 64 * GIB, "32m", "Size of the rowset metadata cache.", NULL),
-    BYTES(clone_bytes_per_s, 0, 1024 * GIB, "64m",
-          "Rate limit for replica repair, in bytes per second; 0 means unlimited.", NULL),
+    BYTES(clone_bytes_per_s, 0, 1024 * GIB, "0",
+          "Fixed rate limit for replica repair, in bytes per second. With 0, repair takes 64 MiB/s "
+          "beside loads, and has no limit while they leave the disk idle.",
+          NULL),
     BYTES(scrub_bytes_per_s, 0, 1024 * GIB, "16m",
           "Rate limit for the background corruption scan, in bytes per second; 0 means unlimited.",
           NULL),

@@ -291,7 +291,8 @@ static void refresh_metrics(void *data)
                       http_server_connections(p->probes.server));
     metrics_set_counter("tidegate_rpc_bad_frames_total", "invalid RPC frames and failed handshakes",
                         rpc_server_bad_frames(p->rpc));
-    metrics_set_counter("tidegate_clone_rounds_total", "successful clones",
+    metrics_set_counter("tidegate_clone_rounds_total",
+                        "successful clone rounds, each of up to 256 tablets",
                         cloner_rounds(p->core.cloner));
     metrics_set_counter("tidegate_clone_bytes_total", "bytes fetched by clones",
                         cloner_bytes(p->core.cloner));

@@ -91,6 +91,25 @@ static bool fake_clone(const struct sim_participant *source, const struct msg_cl
     return err == 0;
 }
 
+/* Only one participant is corrupted, so its source is always healthy. Distrusting it is safe, and
+ * exercises range repair. */
+static void distrust_source(struct sim_participant *participant, struct msg_clone *message)
+{
+    if (participant->has_rot && chance(participant, 400))
+        message->trusted = false;
+}
+
+static void tap_clone_batch(struct sim_participant *participant, struct buf *header)
+{
+    struct msg_clone_batch batch;
+    TG_CHECK(msg_clone_batch_decode(buf_slice(header), &batch) == 0);
+    for (uint32_t i = 0; i < batch.count; i++)
+        distrust_source(participant, &batch.clones[i]);
+    buf_clear(header);
+    msg_clone_batch_encode(&batch, header);
+    msg_clone_batch_close(&batch);
+}
+
 static bool tap_clone(struct sim_participant *participant, struct rpc_request *request,
                       struct buf *header)
 {
@@ -105,13 +124,9 @@ static bool tap_clone(struct sim_participant *participant, struct rpc_request *r
         rpc_request_reply_take(request, 0, &response, NULL);
         return true;
     }
-    /* Only one participant is corrupted, so its source is always healthy. Distrusting it is safe, and
-     * exercises range repair. */
-    if (participant->has_rot && chance(participant, 400)) {
-        message.trusted = false;
-        buf_clear(header);
-        msg_clone_encode(&message, header);
-    }
+    distrust_source(participant, &message);
+    buf_clear(header);
+    msg_clone_encode(&message, header);
     return false;
 }
 
@@ -162,6 +177,9 @@ bool sim_tap_request(struct sim_participant *participant, struct rpc_request *re
         return tap_publish(participant, request);
     case MSG_REPLICATE:
         return tap_replicate(participant, request);
+    case MSG_CLONE_BATCH:
+        tap_clone_batch(participant, header);
+        return false;
     case MSG_CLONE:
         return tap_clone(participant, request, header);
     case MSG_READ_TABLET:
@@ -200,6 +218,15 @@ static void count_clone(const struct sim_participant *participant, struct slice 
     participant->net->result->clones += reply.state == CLONE_DONE;
 }
 
+static void count_clone_batch(const struct sim_participant *participant, struct slice response)
+{
+    struct msg_clone_batch_reply batch;
+    TG_CHECK(msg_clone_batch_reply_decode(response, &batch) == 0);
+    for (uint32_t i = 0; i < batch.count; i++)
+        participant->net->result->clones += batch.replies[i].state == CLONE_DONE;
+    msg_clone_batch_reply_close(&batch);
+}
+
 void sim_tap_response(struct sim_participant *participant, const struct rpc_request *request,
                       struct slice header)
 {
@@ -207,6 +234,8 @@ void sim_tap_response(struct sim_participant *participant, const struct rpc_requ
         trace_binds(participant, rpc_request_header(request), header);
     else if (rpc_request_type(request) == MSG_CLONE)
         count_clone(participant, rpc_request_header(request), header);
+    else if (rpc_request_type(request) == MSG_CLONE_BATCH)
+        count_clone_batch(participant, header);
 }
 
 /* ---- requests of the participant ---- */

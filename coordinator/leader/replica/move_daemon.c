@@ -7,65 +7,61 @@
 struct move_daemon {
     struct daemon base;
     uint64_t next_plan_ms; /* when to plan next */
+    uint64_t rest_until_ms;
     uint64_t members_seen; /* the inputs of the last plan */
     uint64_t moves_seen;
 };
 
 struct proposal {
-    bool adds;
-    tablet_id tablet;
-    node_id node;
-    enum move_reason reason;
-    uint8_t replication; /* if nonzero, the step sets this and names no node */
+    uint32_t count;
+    struct replica_step steps[MOVE_STEPS_MAX];
+    enum move_reason reasons[MOVE_STEPS_MAX];
 };
 
-static void log_move(struct daemon *daemon, const void *arg, int err,
-                     const struct apply_result *result)
+static void log_moves(struct daemon *daemon, const void *arg, int err,
+                      const struct apply_result *result)
 {
-    const struct proposal *move = arg;
+    const struct proposal *proposal = arg;
+    uint32_t refused = 0;
 
     (void)daemon;
-    if (move->replication != 0) { /* a refusal only means that the state has moved on */
-        if (err == 0 && result->err == 0)
-            log_info("moves", "replication_changed tablet=%lu replication=%u", move->tablet,
-                     move->replication);
-    } else if (err == 0 && result->err != 0)
-        log_info("moves", "refused %s tablet=%lu node=%u error=%s reason=%s",
-                 move->adds ? "add" : "remove", move->tablet, move->node, tg_err_name(result->err),
-                 log_quote(result->msg.text));
-    else if (err == 0)
-        log_info("moves", "%s tablet=%lu node=%u reason=%s", move->adds ? "added" : "removed",
-                 move->tablet, move->node, move_reason_name(move->reason));
+    for (uint32_t i = 0; err == 0 && i < proposal->count; i++) {
+        const struct replica_step *step = &proposal->steps[i];
+
+        if (apply_step_was_refused(result, i))
+            refused++;
+        else if (step->type == COMMAND_TABLET_REPLICATION)
+            log_info("moves", "replication_changed tablet=%lu replication=%u", step->tablet,
+                     step->replication);
+        else
+            log_info("moves", "%s tablet=%lu node=%u reason=%s",
+                     step->type == COMMAND_REPLICA_ADD ? "added" : "removed", step->tablet,
+                     step->node, move_reason_name(proposal->reasons[i]));
+    }
+    if (refused > 0)
+        log_info("moves", "refused steps=%u reason=%s", refused, log_quote(result->msg.text));
 }
 
-static void propose(struct move_daemon *d, const struct move_step *step)
+static void propose(struct move_daemon *d, const struct move_step *steps, uint32_t count)
 {
-    const struct proposal move = {step->action == MOVE_ADD, step->tablet->id, step->node,
-                                  step->reason, step->replication};
-    const struct command command = move_step_command(step);
+    struct proposal proposal = {0};
 
-    daemon_propose(&d->base, &command, log_move, DAEMON_ARG(move));
-}
+    for (uint32_t i = 0; i < count; i++) {
+        struct replica_step step = move_step_record(&steps[i]);
 
-/* Changes whenever a participant joins, leaves, re-registers or starts or stops decommissioning. */
-static uint64_t participants_fingerprint(const struct participants *participants)
-{
-    uint64_t fingerprint = participants->next_epoch * NODES_MAX + participants->count;
-
-    for (uint32_t i = 0; i < participants->count; i++)
-        fingerprint = fingerprint * 31 + participants->list[i].decommissioning;
-    return fingerprint;
-}
-
-/* Adding or removing a replica increments its table's placement epoch, which invalidates the other such
- * steps for that table. */
-static bool is_valid_in_batch(const struct move_step *steps, uint32_t at)
-{
-    for (uint32_t i = 0; i < at && steps[at].action != MOVE_SET_REPLICATION; i++)
-        if (steps[i].action != MOVE_SET_REPLICATION &&
-            steps[i].tablet->table == steps[at].tablet->table)
-            return false;
-    return true;
+        /* Adding or removing a replica increments its table's placement epoch. If that is refused,
+         * so are the table's later steps. */
+        for (uint32_t j = 0; j < i; j++)
+            step.placement_epoch += steps[j].action != MOVE_SET_REPLICATION &&
+                                    steps[j].tablet->table == steps[i].tablet->table;
+        proposal.reasons[proposal.count] = steps[i].reason;
+        proposal.steps[proposal.count++] = step;
+        if (i + 1 < count && daemon_state(&d->base)->feature_level >= 3)
+            continue;
+        const struct command command = replica_steps_command(proposal.steps, proposal.count);
+        daemon_propose(&d->base, &command, log_moves, DAEMON_ARG(proposal));
+        proposal.count = 0;
+    }
 }
 
 static void run(struct daemon *daemon)
@@ -76,23 +72,21 @@ static void run(struct daemon *daemon)
     struct move_step steps[MOVE_STEPS_MAX];
     uint64_t now = daemon_now_ms(&d->base);
 
-    if (daemon->calls != NULL)
+    if (daemon->calls != NULL || now < d->rest_until_ms)
         return;
     const struct state *state = daemon_state(&d->base);
-    uint64_t fingerprint = participants_fingerprint(&state->participants);
+    uint64_t fingerprint = move_plan_inputs(state, daemon->context->health, &options, now);
     if (now < d->next_plan_ms && fingerprint == d->members_seen &&
         state->catalog.moves == d->moves_seen)
         return;
     d->members_seen = fingerprint;
     d->moves_seen = state->catalog.moves;
     health_evict_unregistered(d->base.context->health, &state->participants);
-    uint32_t count = move_plan(state, d->base.context->health, &options, now, steps);
-    for (uint32_t i = 0; i < count; i++)
-        if (is_valid_in_batch(steps, i))
-            propose(d, &steps[i]);
-    /* A lagging replica may be about to complete a move. */
-    bool busy = count > 0 || state->catalog.lagging_count > 0;
-    d->next_plan_ms = now + (busy ? MOVE_PLAN_MS : MOVE_IDLE_MS);
+    bool joining;
+    uint32_t count = move_plan(state, d->base.context->health, &options, now, steps, &joining);
+    propose(d, steps, count);
+    d->next_plan_ms = now + (count > 0 || joining ? MOVE_PLAN_MS : MOVE_IDLE_MS);
+    d->rest_until_ms = now + HASH_COUNT(state->catalog.tablets) / MOVE_TABLETS_PER_MS;
 }
 
 const struct daemon_type move_daemon = {.size = sizeof(struct move_daemon), .run = run};

@@ -17,11 +17,12 @@ struct plan {
     const struct move_options *options;
     uint64_t now_ms;
     uint32_t joining;
-    uint32_t into[NODES_MAX];                /* joining replicas */
+    uint32_t into[NODES_MAX];                /* the cost of the joining replicas */
     uint8_t closeness[NODES_MAX][NODES_MAX]; /* see participants_closeness; 0 to itself */
     uint8_t group[NODES_MAX];                /* see group_participants */
     bool alive[NODES_MAX];
     bool full[NODES_MAX];
+    bool slow[NODES_MAX];
     bool dead[NODES_MAX];           /* down long enough to be replaced */
     bool source[NODES_MAX];         /* may give up replicas for balance */
     bool target[NODES_MAX];         /* may receive replicas */
@@ -52,16 +53,15 @@ const char *move_reason_name(enum move_reason reason)
     return names[reason];
 }
 
-struct command move_step_command(const struct move_step *step)
+struct replica_step move_step_record(const struct move_step *step)
 {
-    const struct tablet *tablet = step->tablet;
-
-    if (step->action == MOVE_SET_REPLICATION)
-        return (struct command){.type = COMMAND_TABLET_REPLICATION,
-                                .replication = {tablet->id, step->replication}};
-    return (struct command){.type = step->action == MOVE_ADD ? COMMAND_REPLICA_ADD
-                                                             : COMMAND_REPLICA_REMOVE,
-                            .move = {tablet->id, step->node, tablet->table->placement_epoch}};
+    return (struct replica_step){.type = step->action == MOVE_ADD      ? COMMAND_REPLICA_ADD
+                                         : step->action == MOVE_REMOVE ? COMMAND_REPLICA_REMOVE
+                                                                       : COMMAND_TABLET_REPLICATION,
+                                 .tablet = step->tablet->id,
+                                 .node = step->node,
+                                 .placement_epoch = step->tablet->table->placement_epoch,
+                                 .replication = step->replication};
 }
 
 static int participant_index(const struct plan *p, node_id node)
@@ -85,12 +85,41 @@ static void classify_participants(struct plan *p)
         p->backoff_ms[i] = seen != NULL ? seen->exclusion_ms : 0;
         p->alive[i] = health_is_online(p->health, node, p->now_ms);
         p->full[i] = health_is_full(p->health, node);
+        p->slow[i] = health_is_slow(p->health, node);
         p->dead[i] =
             !p->alive[i] && p->options->replace_dead_ms > 0 &&
             health_heartbeat_age_ms(p->health, node, p->now_ms) >= p->options->replace_dead_ms;
         p->source[i] = p->alive[i] && !participants->list[i].decommissioning;
         p->target[i] = p->source[i] && health_target_error(p->health, node, p->now_ms) == NULL;
     }
+}
+
+uint64_t move_plan_inputs(const struct state *state, const struct health *health,
+                          const struct move_options *options, uint64_t now_ms)
+{
+    struct plan p = {.state = state, .health = health, .options = options, .now_ms = now_ms};
+    uint64_t hash = state->participants.next_epoch * NODES_MAX + state->participants.count;
+
+    classify_participants(&p);
+    for (uint32_t i = 0; i < state->participants.count; i++)
+        hash =
+            hash * 67 + (unsigned)(p.alive[i] | p.full[i] << 1 | p.slow[i] << 2 | p.dead[i] << 3 |
+                                   p.target[i] << 4 | is_decommissioning(&p, (int)i) << 5);
+    return hash;
+}
+
+static uint32_t move_cost(const struct plan *p, const struct tablet *tablet)
+{
+    if (p->state->feature_level < 3)
+        return MOVE_COST_MAX;
+    for (unsigned slots = tablet_healthy(tablet); slots != 0; slots &= slots - 1) {
+        const struct replica_report *report = replica_reports_find(
+            &p->health->reports, tablet->id, tablet->replicas[__builtin_ctz(slots)].node);
+
+        if (report != NULL)
+            return (uint32_t)MIN(1 + report->live_bytes / MOVE_COST_BYTES, MOVE_COST_MAX);
+    }
+    return tablet_last_touched(tablet) == 0 ? 1 : MOVE_COST_MAX;
 }
 
 /* Two nodes are in one group if it makes no difference to the spread of a tablet which has a replica. */
@@ -273,6 +302,13 @@ static unsigned removable(const struct plan *p, const struct tablet *tablet)
     return allowed;
 }
 
+/* Later choices see the removal, or all the moves that end together would take from one node. */
+static void count_removal(struct plan *p, node_id node)
+{
+    p->has[participant_index(p, node)]--;
+    p->has_total[participant_index(p, node)]--;
+}
+
 /* If an open transaction blocks the best victim, wait rather than remove another replica. */
 static void end_move(struct plan *p, const struct tablet *tablet)
 {
@@ -282,8 +318,9 @@ static void end_move(struct plan *p, const struct tablet *tablet)
     if (victim >= 0 && (allowed >> victim & 1) == 0 &&
         move_blocker(p->state, tablet, (unsigned)victim) == NULL)
         victim = choose_victim(p, tablet, allowed);
-    if (victim >= 0 && (allowed >> victim & 1) != 0)
-        add_step(p, MOVE_REMOVE, MOVE_SURPLUS, tablet, tablet->replicas[victim].node);
+    if (victim >= 0 && (allowed >> victim & 1) != 0 &&
+        add_step(p, MOVE_REMOVE, MOVE_SURPLUS, tablet, tablet->replicas[victim].node))
+        count_removal(p, tablet->replicas[victim].node);
 }
 
 static void check_joining(struct plan *p, const struct tablet *tablet)
@@ -338,6 +375,7 @@ static int choose_target(const struct plan *p, const struct tablet *tablet, enum
         if (!can_receive(p, tablet, i))
             continue;
         int cost = target_cost(p, &spread, (int)i, reason);
+        cost = 2 * cost + p->slow[i];
         if (cost < lowest) {
             lowest = cost;
             best = -1;
@@ -354,8 +392,8 @@ static void begin_move(struct plan *p, const struct tablet *tablet, int target,
 {
     if (!add_step(p, MOVE_ADD, reason, tablet, p->state->participants.list[target].node))
         return;
-    p->joining++;
-    p->into[target]++;
+    p->joining += move_cost(p, tablet);
+    p->into[target] += move_cost(p, tablet);
     p->total[target]++;
     p->of_table[target]++;
 }
@@ -454,7 +492,14 @@ static void count_table(struct plan *p, const struct table *table)
         int victim = is_moving(p, tablet) ? choose_victim(p, tablet, old) : -1;
 
         if (victim >= 0)
-            p->of_table[participant_index(p, tablet->replicas[victim].node)]--;
+            count_removal(p, tablet->replicas[victim].node);
+    }
+    for (uint32_t i = 0; any_moving && i < p->state->participants.count; i++) {
+        int32_t removed = p->of_table[i] - p->has[i];
+
+        p->of_table[i] -= removed;
+        p->has[i] += removed;
+        p->has_total[i] += removed;
     }
 }
 
@@ -515,7 +560,7 @@ static void plan_replication(struct plan *p, const struct table *table)
         unfinished += has_surplus(table->tablets[i]);
     if (unfinished >= MOVE_SURPLUS_MAX)
         return;
-    for (uint32_t i = 0; i < table->tablet_count && p->count < MOVES_MAX; i++) {
+    for (uint32_t i = 0; i < table->tablet_count && p->count < MOVE_STEPS_MAX; i++) {
         const struct tablet *tablet = table->tablets[i];
 
         if (wanted_change(tablet) == 0 || tablet_joining(tablet) != 0 || has_surplus(tablet))
@@ -533,7 +578,8 @@ struct extremes {
     int most, fewest; /* the most loaded source and the least loaded target, or -1 */
 };
 
-/* Finds the extremes of each group. */
+/* Finds the extremes of each group. No node gives and receives at once: it would seem overloaded when
+ * the moves end, and lose the replicas that it has just received. */
 static void find_extremes(const struct plan *p, const int32_t *counts,
                           struct extremes groups[NODES_MAX])
 {
@@ -544,10 +590,10 @@ static void find_extremes(const struct plan *p, const int32_t *counts,
     for (uint32_t i = 0; i < participants->count; i++) {
         struct extremes *e = &groups[p->group[i]];
 
-        if (p->source[i] && (e->most < 0 || counts[i] > counts[e->most]))
+        if (p->source[i] && p->into[i] == 0 && (e->most < 0 || counts[i] > counts[e->most]))
             e->most = (int)i;
-        if (p->target[i] && p->into[i] < MOVES_PER_NODE &&
-            (e->fewest < 0 || counts[i] < counts[e->fewest]))
+        if (p->target[i] && !p->slow[i] && p->total[i] >= p->has_total[i] &&
+            p->into[i] < MOVES_PER_NODE && (e->fewest < 0 || counts[i] < counts[e->fewest]))
             e->fewest = (int)i;
     }
 }
@@ -655,26 +701,30 @@ static void count_cluster(struct plan *p)
             int slot = tablet_joining(tablet) != 0 ? __builtin_ctz(tablet_joining(tablet)) : -1;
             int index = slot >= 0 ? participant_index(p, tablet->replicas[slot].node) : -1;
 
-            p->joining += slot >= 0;
+            p->joining += slot >= 0 ? move_cost(p, tablet) : 0;
             if (index >= 0)
-                p->into[index]++;
+                p->into[index] += move_cost(p, tablet);
             count_replicas(p, tablet, p->has_total);
             any_moving |= is_moving(p, tablet);
         }
     }
-    memcpy(p->total, p->has_total, sizeof p->total);
+    int32_t current[NODES_MAX];
+    memcpy(current, p->has_total, sizeof current);
     for (const struct table *table = p->state->catalog.tables; any_moving && table != NULL;
          table = table->hh.next) {
         if (table->purged)
             continue;
         count_table(p, table);
         for (uint32_t i = 0; i < NODES_MAX; i++)
-            p->total[i] -= p->has[i] - p->of_table[i];
+            p->has_total[i] -= p->has[i] - p->of_table[i];
     }
+    memcpy(p->total, p->has_total, sizeof p->total);
+    memcpy(p->has_total, current, sizeof current);
 }
 
 uint32_t move_plan(const struct state *state, const struct health *health,
-                   const struct move_options *options, uint64_t now_ms, struct move_step *steps)
+                   const struct move_options *options, uint64_t now_ms, struct move_step *steps,
+                   bool *joining)
 {
     struct plan p = {
         .state = state, .health = health, .options = options, .now_ms = now_ms, .steps = steps};
@@ -687,15 +737,13 @@ uint32_t move_plan(const struct state *state, const struct health *health,
         if (!table->purged)
             plan_table(&p, table);
     }
-    for (const struct table *table = state->catalog.tables; table != NULL && p.count < MOVES_MAX;
-         table = table->hh.next) {
+    for (const struct table *table = state->catalog.tables;
+         table != NULL && p.count < MOVE_STEPS_MAX; table = table->hh.next) {
         if (!table->purged)
             plan_replication(&p, table);
     }
-    bool busy = false;
-    for (uint32_t i = 0; i < p.count; i++)
-        busy = busy || p.steps[i].action != MOVE_REMOVE;
-    if (options->balance && !busy)
+    if (options->balance && p.count == 0)
         plan_balance(&p);
+    *joining = p.joining > 0;
     return p.count;
 }

@@ -22,9 +22,13 @@
 #include "coordinator/machine/state/state.h"
 
 enum {
-    MOVES_MAX = 16,      /* joining replicas in the cluster */
-    MOVES_PER_NODE = 4,  /* joining replicas per participant */
-    MOVE_STEPS_MAX = 64, /* per plan */
+    /* A joining replica costs 1, and 1 more for each MOVE_COST_BYTES, up to MOVE_COST_MAX. So a
+     * participant receives 256 small replicas at a time, or 4 large ones. */
+    MOVE_COST_BYTES = 4 << 20,
+    MOVE_COST_MAX = 64,
+    MOVES_MAX = 1024,                   /* the cost of the joining replicas in the cluster */
+    MOVES_PER_NODE = 256,               /* and on one participant */
+    MOVE_STEPS_MAX = REPLICA_STEPS_MAX, /* per plan */
     /* A table's change of replication pauses while so many tablets have a surplus replica, because each
      * plan searches the open transactions for every one of them. */
     MOVE_SURPLUS_MAX = 64,
@@ -56,10 +60,16 @@ struct move_options {
     bool balance;
 };
 
-/* Fills in up to MOVE_STEPS_MAX steps and returns their count. */
+/* Fills in up to MOVE_STEPS_MAX steps and returns their count. Sets *joining if replicas are
+ * being copied. Visits every tablet. */
 uint32_t move_plan(const struct state *state, const struct health *health,
-                   const struct move_options *options, uint64_t now_ms, struct move_step *steps);
-struct command move_step_command(const struct move_step *step);
+                   const struct move_options *options, uint64_t now_ms, struct move_step *steps,
+                   bool *joining);
+/* Changes with what a plan takes from the participants and their health. */
+uint64_t move_plan_inputs(const struct state *state, const struct health *health,
+                          const struct move_options *options, uint64_t now_ms);
+/* The step for the log, with the table's current placement epoch. */
+struct replica_step move_step_record(const struct move_step *step);
 const char *move_reason_name(enum move_reason reason);
 
 #endif

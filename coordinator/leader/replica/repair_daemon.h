@@ -16,6 +16,7 @@ enum {
     REPAIR_POLL_MS_MAX = 500,
     REPAIR_RETRY_MS_MIN = 200, /* backoff after a failure; doubles up to the maximum */
     REPAIR_RETRY_MS_MAX = 10000,
+    REPAIR_AVOID_MS = 60000, /* how long a target avoids a source that it could not reach */
     REPAIR_RPC_MS = 5000
 };
 
@@ -29,6 +30,9 @@ const struct repair *repair_daemon_report(const struct daemon *daemon, const str
 /* Whether the replica's last round brought it no closer to being complete. */
 bool repair_daemon_is_stalled(const struct daemon *daemon, const struct tablet *tablet,
                               const struct replica *replica);
+/* Estimates the seconds until no replica lags, from the pace since their number was highest. Returns 0
+ * if that is unknown. */
+uint64_t repair_daemon_seconds_left(const struct daemon *daemon);
 /* The number of running clones. */
 uint32_t repair_daemon_active(const struct daemon *daemon);
 

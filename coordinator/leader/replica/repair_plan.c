@@ -2,13 +2,18 @@
 /* Plans the next step for each lagging replica. */
 #include "coordinator/leader/replica/repair_plan.h"
 
-#include <string.h>
+#include <sys/param.h>
 
-/* Running clones. The arrays are indexed like state->participants.list. */
-struct load {
-    uint32_t all;
-    uint32_t into[NODES_MAX];
-    uint32_t out_of[NODES_MAX];
+/* The arrays are indexed like state->participants.list. */
+struct plan {
+    const struct state *state;
+    const struct repairs *repairs;
+    uint64_t now_ms;
+    uint32_t into[NODES_MAX], out_of[NODES_MAX]; /* running clones */
+    bool alive[NODES_MAX], reachable[NODES_MAX], slow[NODES_MAX];
+    bool loadable[NODES_MAX]; /* loads can count on it */
+    struct repair_step *steps;
+    uint32_t count;
 };
 
 struct repair *repair_find(struct repair *repairs, tablet_id tablet, node_id node)
@@ -20,50 +25,83 @@ struct repair *repair_find(struct repair *repairs, tablet_id tablet, node_id nod
     return repair;
 }
 
-static void add_load(const struct state *state, struct load *load, node_id node, node_id source)
+bool repair_is_obsolete(const struct state *state, const struct repair *repair)
 {
-    int into = participants_index(&state->participants, node);
-    int out_of = participants_index(&state->participants, source);
+    const struct tablet *tablet = catalog_tablet(&state->catalog, repair->key.tablet);
+    int slot = tablet != NULL ? tablet_slot(tablet, (node_id)repair->key.node) : -1;
 
-    load->all++;
-    if (into >= 0)
-        load->into[into]++;
-    if (out_of >= 0)
-        load->out_of[out_of]++;
+    return slot < 0 || tablet->table->purged || !tablet->replicas[slot].lagging ||
+           repair->generation != tablet->generation ||
+           (repair->lagging_version != 0 &&
+            repair->lagging_version != tablet->replicas[slot].first_missing) ||
+           (repair->active && participants_find(&state->participants, repair->source) == NULL);
 }
 
-/* Chooses the least busy live replica, or rotates through the replicas after failures. Returns 0 if
- * there is none. */
-static node_id choose_source(const struct state *state, const struct health *health,
-                             const struct load *load, const struct tablet *tablet, node_id node,
-                             unsigned failures, bool healthy_only, uint64_t now_ms)
+static int index_of(const struct plan *p, node_id node)
 {
-    uint32_t least = REPAIR_CLONES_PER_SOURCE;
+    return participants_index(&p->state->participants, node);
+}
+
+static void add_load(struct plan *p, node_id node, node_id source)
+{
+    int into = index_of(p, node), out_of = index_of(p, source);
+
+    if (into >= 0)
+        p->into[into]++;
+    if (out_of >= 0)
+        p->out_of[out_of]++;
+}
+
+/* Prefers a live replica that the target can reach, that is not slow and that did not fail last, and
+ * then the least busy one. Rotates through all after more failures. Returns 0 if there is none. */
+static node_id choose_source(const struct plan *p, const struct tablet *tablet, int into,
+                             const struct repair *repair, bool healthy_only)
+{
+    const unsigned failures = repair->failures;
+    uint64_t least = UINT64_MAX;
     node_id best = 0;
 
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         const struct replica *replica = &tablet->replicas[(i + failures) % tablet->replica_count];
-        int index = participants_index(&state->participants, replica->node);
+        int index = index_of(p, replica->node);
 
-        if (replica->node == 0 || replica->node == node || (healthy_only && replica->lagging) ||
-            replica->diverged || index < 0 || !health_is_alive(health, replica->node, now_ms))
+        if (index < 0 || index == into || (healthy_only && replica->lagging) || replica->diverged ||
+            !p->alive[index])
             continue;
-        if (load->out_of[index] < least) {
-            least = load->out_of[index];
+        if (failures >= (healthy_only ? REPAIR_ROTATE_FAILURES : 1))
+            return replica->node;
+        uint64_t penalty = 8u * !p->reachable[index] +
+                           4u * (p->now_ms < p->repairs->avoid_until_ms[into][index]) +
+                           2u * p->slow[index] + (failures > 0 && replica->node == repair->source);
+        uint64_t cost = penalty << 32 | p->out_of[index];
+        if (cost < least) {
+            least = cost;
             best = replica->node;
         }
-        if (failures > 0 && best != 0)
-            break;
     }
     return best;
 }
 
+static bool lacks_quorum(const struct plan *p, const struct tablet *tablet)
+{
+    uint32_t usable = 0;
+
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        int index = tablet->replicas[i].lagging ? -1 : index_of(p, tablet->replicas[i].node);
+
+        usable += index >= 0 && p->loadable[index];
+    }
+    return usable < tablet_write_quorum(tablet);
+}
+
 /* Whether loads should write to the replica again. Without a source, it must be complete. */
-static bool is_nearly_caught_up(const struct tablet *tablet, const struct repair *repair)
+static bool is_nearly_caught_up(const struct tablet *tablet, const struct repair *repair,
+                                bool urgent)
 {
     if (repair->source == (node_id)repair->key.node)
         return repair->bound >= tablet_last_touched(tablet);
-    return repair->round_took_ms <= REPAIR_SHORT_ROUND_MS || repair->rounds >= REPAIR_ROUNDS_MAX;
+    return urgent || repair->round_took_ms <= REPAIR_SHORT_ROUND_MS ||
+           repair->rounds >= REPAIR_ROUNDS_MAX;
 }
 
 /* Sets the tablet's first version that is not yet published, and its predecessor. */
@@ -116,71 +154,129 @@ static bool source_appeared(const struct replica *replica, const struct repair *
            source != 0;
 }
 
-/* Returns false if there is nothing to do now. */
-static bool next_step(const struct state *state, const struct health *health, struct load *load,
-                      const struct tablet *tablet, const struct replica *replica,
-                      const struct repair *repair, uint64_t now_ms, struct repair_step *step)
+/* Loads would leave a replica on a slow node behind again. So it only follows them, in rounds that
+ * need no command and that its node's tablets begin together. */
+static enum repair_action follow_loads(const struct plan *p, const struct tablet *tablet,
+                                       const struct repair *repair)
 {
-    bool trusted = tablet_healthy(tablet) != 0;
-    node_id source = choose_source(state, health, load, tablet, replica->node,
-                                   repair != NULL ? repair->failures : 0, trusted, now_ms);
-    *step = (struct repair_step){
-        .tablet = tablet, .node = replica->node, .trusted = trusted, .source = source};
-    if (repair != NULL && !repair->in_flight && repair->errors >= REPAIR_ERRORS_MAX &&
-        replica->joining && trusted) {
-        step->action = REPAIR_ABANDON;
-        return true;
-    }
-    if (repair != NULL && (repair->in_flight || (now_ms < repair->not_before_ms &&
-                                                 !source_appeared(replica, repair, source))))
-        return false;
-    if (repair != NULL && repair->active) {
-        step->action = REPAIR_POLL;
-        return true;
-    }
-    if (repair != NULL && repair->done && is_verified(tablet, replica, repair)) {
-        step->action = REPAIR_HEAL;
-        return true;
-    }
-    if (repair != NULL && repair->done && !replica->catching_up &&
-        is_nearly_caught_up(tablet, repair)) {
-        step->action = REPAIR_CATCH_UP;
-        return true;
-    }
-    int into = participants_index(&state->participants, replica->node);
-    if (into < 0 || load->all >= REPAIR_CLONES_MAX || load->into[into] >= REPAIR_CLONES_PER_NODE)
-        return false;
-    step->action = REPAIR_START;
-    /* Without a source, let the replica verify itself: it may already be complete. */
-    if (step->source == 0 && (!step->trusted || tablet->chain_known))
-        step->source = replica->node;
-    if (step->source == 0)
-        return false;
-    add_load(state, load, replica->node, step->source);
-    return true;
+    if (repair->done && !repair->resumed && repair->bound >= tablet_last_touched(tablet))
+        return p->now_ms - repair->advanced_ms >= REPAIR_QUIET_MS ? REPAIR_CATCH_UP : 0;
+    return p->now_ms / REPAIR_SLOW_PERIOD_MS > repair->round_began_ms / REPAIR_SLOW_PERIOD_MS
+               ? REPAIR_START
+               : 0;
 }
 
-uint32_t repair_plan(const struct state *state, const struct health *health, struct repair *repairs,
-                     uint64_t now_ms, struct repair_step *steps)
+/* Returns 0 if there is nothing to do now. */
+static enum repair_action next_action(const struct plan *p, const struct repair_step *step,
+                                      const struct replica *replica, const struct repair *repair,
+                                      bool slow)
 {
-    struct load load = {0};
-    uint32_t count = 0;
+    uint64_t due_ms = repair->not_before_ms;
 
-    for (const struct repair *r = repairs; r != NULL; r = r->hh.next)
-        if (r->active)
-            add_load(state, &load, (node_id)r->key.node, r->source);
-    for (const struct tablet *tablet = state->catalog.lagging;
-         tablet != NULL && count < REPAIR_STEPS_MAX; tablet = tablet->lagging_next) {
-        if (tablet->table->purged)
+    if (repair->errors >= REPAIR_ERRORS_MAX && replica->joining && step->trusted)
+        return REPAIR_ABANDON;
+    if ((slow || step->urgent) && step->trusted && step->source != 0)
+        due_ms = step->urgent && !repair->urgent
+                     ? 0
+                     : MIN(due_ms, repair->responded_ms + REPAIR_SLOW_PERIOD_MS);
+    if (p->now_ms < due_ms && !source_appeared(replica, repair, step->source))
+        return 0;
+    if (repair->active)
+        return REPAIR_POLL;
+    if (repair->done && is_verified(step->tablet, replica, repair))
+        return REPAIR_HEAL;
+    if (replica->catching_up)
+        return REPAIR_START;
+    if (slow && !step->urgent && step->trusted)
+        return follow_loads(p, step->tablet, repair);
+    return repair->done && !repair->resumed &&
+                   is_nearly_caught_up(step->tablet, repair, step->urgent)
+               ? REPAIR_CATCH_UP
+               : REPAIR_START;
+}
+
+/* `repair` may be NULL. */
+static void plan_replica(struct plan *p, const struct tablet *tablet, const struct replica *replica,
+                         const struct repair *repair)
+{
+    static const struct repair none = {0};
+    const uint32_t slots =
+        p->state->feature_level >= 3 ? REPAIR_CLONES_PER_NODE : REPAIR_CLONES_PER_OLD_NODE;
+    const int into = index_of(p, replica->node);
+
+    if (into < 0 || !p->alive[into] || p->count == REPAIR_STEPS_MAX)
+        return;
+    if (repair == NULL)
+        repair = &none;
+    struct repair_step step = {.tablet = tablet,
+                               .node = replica->node,
+                               .trusted = tablet_healthy(tablet) != 0,
+                               .urgent = p->loadable[into] && lacks_quorum(p, tablet)};
+    step.source = choose_source(p, tablet, into, repair, step.trusted);
+    step.action = next_action(p, &step, replica, repair, p->slow[into]);
+    if (step.action == REPAIR_START) {
+        /* Without a source, let the replica verify itself: it may already be complete. */
+        if (step.source == 0 && (!step.trusted || tablet->chain_known))
+            step.source = replica->node;
+        if (step.source == 0 ||
+            p->into[into] >= (step.urgent || replica->catching_up ? 2 : 1) * slots)
+            return;
+        add_load(p, replica->node, step.source);
+    }
+    if (step.action != 0)
+        p->steps[p->count++] = step;
+}
+
+/* Plans the replicas that are not being worked on. Returns the tablet after the last one visited. */
+static tablet_id search(struct plan *p, bool without_quorum)
+{
+    const struct tablet *tablet = catalog_tablet(&p->state->catalog, p->repairs->cursor);
+
+    if (tablet == NULL || tablet->lagging_prev == NULL)
+        tablet = p->state->catalog.lagging;
+    for (uint32_t n = 0; tablet != NULL && n < REPAIR_VISITS_MAX;
+         n++, tablet = tablet->lagging_next) {
+        if (tablet->table->purged || lacks_quorum(p, tablet) != without_quorum)
             continue;
-        for (unsigned i = 0; i < tablet->replica_count && count < REPAIR_STEPS_MAX; i++) {
-            const struct replica *replica = &tablet->replicas[i];
+        for (unsigned slots = tablet_lagging(tablet); slots != 0; slots &= slots - 1) {
+            const struct replica *replica = &tablet->replicas[__builtin_ctz(slots)];
+            const struct repair *repair = repair_find(p->repairs->all, tablet->id, replica->node);
 
-            if (replica->lagging && health_is_alive(health, replica->node, now_ms) &&
-                next_step(state, health, &load, tablet, replica,
-                          repair_find(repairs, tablet->id, replica->node), now_ms, &steps[count]))
-                count++;
+            if (repair == NULL || repair->prev == NULL)
+                plan_replica(p, tablet, replica,
+                             repair != NULL && !repair_is_obsolete(p->state, repair) ? repair
+                                                                                     : NULL);
         }
     }
-    return count;
+    return tablet != NULL ? tablet->id : 0;
+}
+
+uint32_t repair_plan(const struct state *state, const struct health *health,
+                     struct repairs *repairs, uint64_t now_ms, struct repair_step *steps)
+{
+    struct plan p = {.state = state, .repairs = repairs, .now_ms = now_ms, .steps = steps};
+
+    for (uint32_t i = 0; i < state->participants.count; i++) {
+        node_id node = state->participants.list[i].node;
+        const struct health_speed *speed = health_speed(health, node);
+
+        p.alive[i] = health_is_alive(health, node, now_ms);
+        p.reachable[i] = health_is_reachable(health, node, now_ms) &&
+                         (speed == NULL || speed->probes.silent_us < LATENCY_SILENT_US);
+        p.slow[i] = health_is_slow(health, node);
+        p.loadable[i] =
+            p.reachable[i] && !health_is_full(health, node) && !health_is_stopping(health, node);
+    }
+    for (const struct repair *r = repairs->working; r != NULL; r = r->next)
+        if (r->active)
+            add_load(&p, (node_id)r->key.node, r->source);
+    (void)search(&p, true);
+    for (const struct repair *r = repairs->working; r != NULL; r = r->next) {
+        if (r->in_flight || repair_is_obsolete(state, r))
+            continue;
+        const struct tablet *tablet = catalog_tablet(&state->catalog, r->key.tablet);
+        plan_replica(&p, tablet, &tablet->replicas[tablet_slot(tablet, (node_id)r->key.node)], r);
+    }
+    repairs->cursor = search(&p, false);
+    return p.count;
 }

@@ -13,13 +13,17 @@
 #include "coordinator/machine/state/state.h"
 
 enum {
-    REPAIR_CLONES_MAX = 32,       /* running clones in the cluster */
-    REPAIR_CLONES_PER_NODE = 4,   /* per target */
-    REPAIR_CLONES_PER_SOURCE = 8, /* per source */
-    REPAIR_SHORT_ROUND_MS = 5000, /* a round this short means the replica has nearly caught up */
-    REPAIR_ROUNDS_MAX = 8,        /* after this many rounds, loads write to it regardless */
-    REPAIR_ERRORS_MAX = 8,        /* consecutive errors before giving up on a target */
-    REPAIR_STEPS_MAX = 64         /* per plan */
+    /* Running clones per target. As many more may run for tablets that lack a quorum. */
+    REPAIR_CLONES_PER_NODE = CLONE_TABLETS_MAX,
+    REPAIR_CLONES_PER_OLD_NODE = 4, /* below feature level 3 */
+    REPAIR_SHORT_ROUND_MS = 5000,   /* a round this short means the replica has nearly caught up */
+    REPAIR_ROUNDS_MAX = 8,          /* after this many rounds, loads write to it regardless */
+    REPAIR_ERRORS_MAX = 8,          /* consecutive errors before giving up on a target */
+    REPAIR_ROTATE_FAILURES = 3,     /* after so many, even unpromising sources are tried */
+    REPAIR_SLOW_PERIOD_MS = 1000,   /* of the rounds on a slow node */
+    REPAIR_QUIET_MS = 10000, /* a replica there heals once its tablet has had no load for so long */
+    REPAIR_VISITS_MAX = 2048, /* lagging tablets that a plan searches for new work */
+    REPAIR_STEPS_MAX = 2048   /* per plan */
 };
 
 /* The leader's in-memory state of one repair. */
@@ -36,10 +40,14 @@ struct repair {
     bool verified;             /* the replica's existing data has been checked */
     node_id source;            /* of the current round */
     bool trusted;
-    uint8_t alive; /* slots whose participants were alive when the round began */
+    bool urgent, joining; /* at the last request */
+    bool resumed;         /* loads were told to write to it after the last round */
+    uint8_t alive;        /* slots whose participants were alive when the round began */
     uint64_t round;
     uint64_t round_began_ms;
     uint64_t round_took_ms;
+    uint64_t responded_ms; /* when the last request ended */
+    uint64_t advanced_ms;  /* when `bound` last rose */
     unsigned rounds;
     unsigned failures; /* consecutive rounds without progress */
     unsigned errors;   /* failures with a healthy source since the last progress */
@@ -52,7 +60,17 @@ struct repair {
     struct digest chain;     /* digest of the replica's versions */
     uint64_t not_before_ms;
     uint64_t wait_ms;
+    struct repair *prev, *next; /* in `working`; NULL otherwise */
     UT_hash_handle hh;
+};
+
+struct repairs {
+    struct repair *all; /* by key */
+    /* Those that every plan visits: they have a round or a call, or have just ended one. */
+    struct repair *working;
+    tablet_id cursor; /* the lagging tablet at which the next plan searches; 0: the first */
+    /* Until when a target avoids a source that it could not reach; by index of participant. */
+    uint64_t avoid_until_ms[NODES_MAX][NODES_MAX];
 };
 
 enum repair_action {
@@ -68,18 +86,22 @@ struct repair_step {
     node_id node;
     node_id source; /* REPAIR_START */
     bool trusted;   /* REPAIR_START: the source is healthy */
+    bool urgent;    /* loads wait for the replica */
 };
 
 struct repair *repair_find(struct repair *repairs, tablet_id tablet, node_id node);
+/* Whether the replica has healed or changed, so that its repair must be forgotten. */
+bool repair_is_obsolete(const struct state *state, const struct repair *repair);
 /* Fills in the versions and the digest that the round must verify against the Raft log. */
 void repair_set_expected(const struct tablet *tablet, const struct replica *replica,
                          struct msg_clone *message);
-/* Fills in up to REPAIR_STEPS_MAX steps and returns their count. Skips nodes that are down.
+/* Fills in up to REPAIR_STEPS_MAX steps and returns their count. Skips nodes that are down. Changes
+ * only the cursor.
  *
  * A tablet can have no healthy replica and yet have lost nothing: transactions may have been
  * precommitted on different majorities, so that each replica misses one. The replicas then clone
  * from each other until one is complete. */
-uint32_t repair_plan(const struct state *state, const struct health *health, struct repair *repairs,
-                     uint64_t now_ms, struct repair_step *steps);
+uint32_t repair_plan(const struct state *state, const struct health *health,
+                     struct repairs *repairs, uint64_t now_ms, struct repair_step *steps);
 
 #endif

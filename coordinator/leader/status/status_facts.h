@@ -53,7 +53,9 @@ struct status_facts {
     /* Sets of participants with a replica of a tablet that has no healthy one. Repair is either still at work
      * on that replica, or has found nothing with which to complete it. */
     uint64_t verifying, incomplete;
-    bool log_is_old; /* rule 28 */
+    uint64_t replicas_left; /* to be repaired or copied */
+    uint64_t repair_s;      /* an estimate of how long that takes; 0: unknown */
+    bool log_is_old;        /* rule 28 */
     bool is_state_full, is_label_memory_full;
     uint64_t state_bytes, state_bytes_max;
     uint64_t tablets, tablets_max;

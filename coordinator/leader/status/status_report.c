@@ -408,6 +408,13 @@ void status_print(const struct status_facts *facts, const struct users *users, c
         if (report.problems[kind].is_present)
             print_problem(&report, kind, out);
     json_writer_array_end(out);
+    if (facts->replicas_left > 0) {
+        json_member_object(out, "repair");
+        json_member_uint(out, "replicas_left", facts->replicas_left);
+        if (facts->repair_s > 0)
+            json_member_uint(out, "seconds_left", facts->repair_s);
+        json_writer_object_end(out);
+    }
     print_nodes("coordinators", facts->coordinators, facts->coordinator_count, out);
     print_nodes("participants", facts->participants, facts->participant_count, out);
     json_writer_object_end(out);

@@ -194,6 +194,8 @@ static void collect_repairs(struct status_source *source, const struct state *st
     struct status_facts *facts = &source->facts;
 
     facts->verifying = facts->incomplete = 0;
+    facts->replicas_left = state->catalog.lagging_count;
+    facts->repair_s = *source->repairs != NULL ? repair_daemon_seconds_left(*source->repairs) : 0;
     for (const struct tablet *t = state->catalog.lagging; t != NULL && *source->repairs != NULL;
          t = t->lagging_next) {
         if (tablet_healthy(t) != 0 || !table_is_live(t->table) || tablet_partition(t)->dropped != 0)

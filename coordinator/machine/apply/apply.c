@@ -61,6 +61,26 @@ static int dispatch(struct state *state, const struct command *command, struct a
     TG_NOT_REACHED();
 }
 
+int apply_replica_steps(struct state *state, const struct command_steps *command,
+                        struct apply_result *result)
+{
+    for (uint32_t i = 0; i < command->count; i++) {
+        const struct command step = replica_step_command(&command->list[i]);
+        struct apply_result outcome = {0};
+        int err = step.type != 0 ? dispatch(state, &step, &outcome) : TG_INVALID;
+
+        if (err == 0) {
+            load_leases_end_after(state, &step, false);
+            continue;
+        }
+        result->refused[i / 8] |= (uint8_t)(1u << i % 8);
+        if (!result->has_mismatch)
+            result->msg = outcome.msg;
+        result->has_mismatch |= err == TG_DIGEST;
+    }
+    return 0;
+}
+
 void state_apply(struct state *state, const struct command *command, struct apply_result *result)
 {
     *result = (struct apply_result){0};
@@ -154,6 +174,9 @@ uint64_t state_estimate_work(const struct state *state, const struct command *co
         for (uint32_t i = 0; i < command->visible.count; i++)
             work += command->visible.txns[i].tablet_count;
         return work;
+    case COMMAND_REPLICA_STEPS: /* a move visits the unfinished transactions */
+        return command->steps.count *
+               (UINT64_C(1) + state->txns.open.count + state->txns.publishing.count);
     case COMMAND_PARTITION_ADD:
     case COMMAND_LOAD_JOB_COMMIT:
     case COMMAND_RECYCLE_EXPIRE:

@@ -23,7 +23,16 @@ struct apply_result {
     uint64_t time_us;
     txn_id first_leased; /* LOAD_LEASE */
     uint64_t expired;    /* an automatic CLEAN_BEGIN: versions that the horizon of `table` passed */
+    /* REPLICA_STEPS: a bit for each refused step. `msg` has the reason of one. */
+    uint8_t refused[REPLICA_STEPS_MAX / 8];
+    bool has_mismatch; /* that one was refused with TG_DIGEST */
 };
+
+/* Whether a step of the command from replica_steps_command was refused. */
+static inline bool apply_step_was_refused(const struct apply_result *result, uint32_t index)
+{
+    return result->err != 0 || (result->refused[index / 8] >> index % 8 & 1) != 0;
+}
 
 /* The only source of time for the commands of a batch. */
 struct batch_header {

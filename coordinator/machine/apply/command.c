@@ -175,6 +175,34 @@ void command_print(const struct command *command, struct buf *out)
         record_print_scalars(info_of(command)->record, (const char *)command + BODY_OFFSET, out);
 }
 
+RECORD_DEFINE(replica_step, REPLICA_STEP_FIELDS, );
+
+struct command replica_step_command(const struct replica_step *step)
+{
+    struct command command = {.type = (enum command_type)step->type};
+
+    if (step->type == COMMAND_REPLICA_LACKS || step->type == COMMAND_REPLICA_CATCH_UP)
+        command.replica = (struct command_replica){step->tablet, step->node, step->version};
+    else if (step->type == COMMAND_REPLICA_VERIFY)
+        command.verify = (struct command_verify){step->tablet, step->node, step->bound,
+                                                 step->version, step->chain};
+    else if (step->type == COMMAND_REPLICA_ADD || step->type == COMMAND_REPLICA_REMOVE)
+        command.move = (struct command_move){step->tablet, step->node, step->placement_epoch};
+    else if (step->type == COMMAND_TABLET_REPLICATION && step->replication > 0)
+        command.replication = (struct command_replication){step->tablet, step->replication};
+    else
+        command.type = 0;
+    return command;
+}
+
+struct command replica_steps_command(struct replica_step *steps, uint32_t count)
+{
+    if (count == 1)
+        return replica_step_command(steps);
+    return (struct command){.type = COMMAND_REPLICA_STEPS,
+                            .steps = {.count = count, .list = steps}};
+}
+
 void command_close(struct command *command)
 {
     if (is_known(command->type))

@@ -455,6 +455,17 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     F(UINT(tablet_id), tablet)        \
     F(RANGE(uint8_t, 1, REPLICATION_MAX), replication)
 
+/* REPLICA_STEPS applies many commands of repairs and moves in order. Each succeeds or is refused by
+ * itself. A step has the fields of the command that `type` names; see replica_step_command. */
+enum { REPLICA_STEPS_MAX = 256 };
+#define REPLICA_STEP_FIELDS(F)         \
+    F(UINT(uint8_t), type)             \
+    COMMAND_VERIFY_FIELDS(F)           \
+    F(UINT(uint64_t), placement_epoch) \
+    F(RANGE(uint8_t, 0, REPLICATION_MAX), replication)
+RECORD_DECLARE(replica_step, REPLICA_STEP_FIELDS);
+#define COMMAND_STEPS_FIELDS(F) F(LIST(RECORD(replica_step), count, REPLICA_STEPS_MAX), list)
+
 /* ---- Load jobs (see docs/guide/jobs.md) ---- */
 
 /* LOAD_JOB_ALTER replaces the paused job that has the same id and generation. LOAD_JOB_IMPORT adds a
@@ -647,6 +658,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(DECLARE_LOST, 62, lost, apply_declare_lost, 1)                                           \
     BODY(replication, COMMAND_REPLICATION_FIELDS, )                                                \
         X(TABLET_REPLICATION, 197, replication, apply_tablet_replication, 2)                       \
+    BODY(steps, COMMAND_STEPS_FIELDS, )                                                            \
+        X(REPLICA_STEPS, 233, steps, apply_replica_steps, 3)                                       \
     BODY(move, COMMAND_MOVE_FIELDS, )                                                              \
         X(REPLICA_ADD, 52, move, apply_replica_add, 1)                                             \
         X(REPLICA_REMOVE, 53, move, apply_replica_remove, 1)
@@ -691,6 +704,10 @@ int command_check(struct slice encoded, struct tg_errmsg *msg);
 void command_print(const struct command *command, struct buf *out);
 /* The job that the command creates, alters or imports, or NULL. */
 const struct job *command_job(const struct command *command);
+/* The command that the step stands for. Its type is 0 if the step is invalid. */
+struct command replica_step_command(const struct replica_step *step);
+/* One command for the steps, which it borrows. More than one need feature level 3. */
+struct command replica_steps_command(struct replica_step *steps, uint32_t count);
 /* Frees what the command owns. Accepts a zeroed command. */
 void command_close(struct command *command);
 

@@ -116,6 +116,8 @@ void load_leases_end_after(struct state *state, const struct command *command, b
         if (more_lagging) /* leased loads would go on waiting for such a replica */
             load_leases_end(&state->load_leases, 0);
         break;
+    case COMMAND_REPLICA_STEPS: /* each step has ended its own */
+        break;
     case COMMAND_ACTION_REQUEST:
         if (command->action_request.kind == ACTION_REBUCKET)
             load_leases_end(&state->load_leases, command->action_request.table);

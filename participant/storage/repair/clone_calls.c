@@ -3,7 +3,8 @@
 #include "participant/link/peer_client.h"
 #include "participant/storage/repair/cloner.h"
 
-enum { CLONE_CALL_MS = 30000 };
+/* Most rounds begin with MSG_CLONE_LISTS, so they soon notice a source that they cannot reach. */
+enum { CLONE_CALL_MS = 30000, CLONE_LISTS_MS = 5000 };
 
 static int call_peer(void *ctx, node_id node, const char *address, uint16_t type,
                      struct buf *header, const atomic_bool *stop, struct buf *reply_head,
@@ -11,8 +12,9 @@ static int call_peer(void *ctx, node_id node, const char *address, uint16_t type
 {
     struct peer_clients *peers = ctx;
 
-    return peer_call_wait(peers, node, address, type, header, NULL, CLONE_CALL_MS, stop, reply_head,
-                          reply_payload, msg);
+    return peer_call_try(peers, node, address, type, header, NULL,
+                         type == MSG_CLONE_LISTS ? CLONE_LISTS_MS : CLONE_CALL_MS, stop, reply_head,
+                         reply_payload, msg);
 }
 
 void clone_calls_init(struct clone_calls *calls, struct peer_clients *peers)

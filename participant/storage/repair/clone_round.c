@@ -25,7 +25,7 @@ int clone_call(struct clone_tablet *clone, uint32_t peer, enum message_type type
         return tg_fail(msg, TG_CANCELED, "the node is shutting down");
     *request = (struct clone_ref){.source = peer < sources ? round->source
                                                            : round->peers[peer - sources].node,
-                                  .tablet = round->tablet,
+                                  .tablet = request->tablet != 0 ? request->tablet : round->tablet,
                                   .node = round->node,
                                   .round = round->round};
     record_encode(info->request, request, &header);

@@ -30,6 +30,13 @@ struct clone_tablet {
     /* An interrupted snapshot clone, or NULL. Pass it to the tablet's next round, or to
      * clone_tablet_abandon. The tablet stays held until then. */
     struct snapshot_copy *unfinished;
+    /* Kept by clone_tablets_advance. */
+    enum clone_stage {
+        CLONE_SHARING, /* it takes part in the next call */
+        CLONE_COPIED,  /* it has reached `end`, so clone_tablet_run only checks the result */
+        CLONE_ALONE    /* clone_tablet_run has more to do */
+    } stage;
+    version_t end; /* the source's last version when the round began */
     /* Results. */
     atomic_uint_fast64_t bytes; /* fetched so far; read by other threads */
     bool took_snapshot, rebuilt_runs;
@@ -41,7 +48,8 @@ struct clone_tablet {
 uint32_t clone_peer_count(const struct clone_tablet *clone);
 
 /* Fills in `request`, the first member of a message of this type, sends the message and waits. Replaces
- * the contents of `payload`. After success the caller closes `reply`, which is NULL if the type has none. */
+ * the contents of `payload`. After success the caller closes `reply`, which is NULL if the type has none.
+ * The request is about the round's tablet if its own is 0. */
 int clone_call(struct clone_tablet *clone, uint32_t peer, enum message_type type,
                struct clone_ref *request, void *reply, struct buf *payload, struct tg_errmsg *msg);
 

@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Copies one rowset from a clone's source, unless it is already present. These functions block. */
+/* Copies rowsets from a clone's source, unless they are already present. These functions block. */
 #ifndef TG_PARTICIPANT_STORAGE_REPAIR_CLONE_ROWSET_H
 #define TG_PARTICIPANT_STORAGE_REPAIR_CLONE_ROWSET_H
 
 #include "participant/storage/repair/clone_round.h"
 
-/* A group of in-flight seals, which share syncs. */
-struct clone_batch;
-struct clone_batch *clone_batch_open(void);
-/* Waits for all seals and frees the batch. A failed seal surfaces when its version is bound. */
-void clone_batch_close(struct clone_batch *batch);
+/* Fetches the missing rowsets of the entries, which may belong to several held tablets, and waits for
+ * their seals. Small rowsets share requests and commits. A failed seal surfaces when its version is
+ * bound. Sets *all_new if nothing was here before.
+ *
+ * Unless there is an error, calls `then`, if set, as soon as a bind would follow the seals. It must not
+ * block. Inline rowsets then share a commit with their binds. */
+int clone_rowsets_fetch(struct clone_tablet *clone, const struct publish_bind *entries,
+                        uint32_t count, void (*then)(void *data), void *data, bool *all_new,
+                        struct tg_errmsg *msg);
 
 /* The following apply to the index-th rowset of `entry`. */
 
-/* Fetches the rowset if it is missing and adds its seal to the batch. */
-int clone_rowset_prepare(struct clone_tablet *clone, struct clone_batch *batch,
-                         const struct publish_bind *entry, uint32_t index, struct tg_errmsg *msg);
 /* Ensures that the rowset is sealed locally with the expected digest. */
 int clone_rowset_stage(struct clone_tablet *clone, const struct publish_bind *entry, uint32_t index,
                        struct tg_errmsg *msg);

@@ -36,6 +36,7 @@ struct transfer {
     struct verifier verifier;
     struct manifest *manifest; /* the source's */
     struct buf payload;
+    bool all_new; /* no rowset of the current pack was here before */
     struct tg_errmsg *msg;
 };
 
@@ -187,11 +188,27 @@ static int copy_part(struct transfer *t, struct run_part *part)
 
 /* ---- the changelog ---- */
 
+static int prefetch_pack(void *data, const struct pack *pack)
+{
+    struct transfer *t = data;
+    struct publish_bind *entries = tg_must_calloc(pack->count + 1, sizeof *entries);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < pack->count; i++) {
+        entries[count] = pack->entries[i].bind; /* borrowed */
+        entries[count].table = t->clone->request.table;
+        count += pack->entries[i].kind != ENTRY_EMBEDDED;
+    }
+    int err = clone_rowsets_fetch(t->clone, entries, count, NULL, NULL, &t->all_new, t->msg);
+    free(entries);
+    return err;
+}
+
 static int stage_entry(void *data, const struct publish_bind *entry)
 {
     struct transfer *t = data;
     const struct msg_clone *request = &t->clone->request;
-    bool suspect = request->check_from != 0 && request->check_from <= entry->version;
+    bool suspect = !t->all_new && request->check_from != 0 && request->check_from <= entry->version;
     int err = 0;
 
     for (uint32_t i = 0; i < entry->rowset_count && err == 0; i++) {
@@ -223,6 +240,7 @@ static int copy_changelog(struct transfer *t, const struct msg_clone_snapshot_re
         complete && source->last > t->manifest->flushed ? source->last : t->manifest->flushed;
     if (import->until < until)
         import->until = until;
+    import->prefetch = prefetch_pack;
     /* The last, empty response confirms that the snapshot is still valid. */
     while (err == 0) {
         struct msg_clone_pack message = {
@@ -241,7 +259,7 @@ static int copy_changelog(struct transfer *t, const struct msg_clone_snapshot_re
 
 static int copy_all(struct transfer *t, bool complete)
 {
-    struct msg_clone_snapshot message;
+    struct msg_clone_snapshot message = {0};
     struct msg_clone_snapshot_reply source;
     int err =
         clone_call(t->clone, 0, MSG_CLONE_SNAPSHOT, &message.ref, &source, &t->payload, t->msg);

@@ -6,6 +6,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/knob.h"
@@ -13,6 +14,7 @@
 #include "common/rpc/rpc.h"
 #include "participant/storage/repair/image_reader.h"
 #include "participant/storage/repair/tablet_verify.h"
+#include "participant/storage/repair/throttle.h"
 #include "participant/storage/rowset/rowset_writer.h"
 #include "participant/storage/store/rowset_reader.h"
 #include "participant/storage/tablet/changelog.h"
@@ -38,6 +40,7 @@ struct clone_source {
     struct tablet_set *tablets;
     struct clock *clock;
     struct thread_pool *pool;
+    struct throttle throttle;
     atomic_bool closing;
     pthread_mutex_t lock; /* protects the leases */
     struct lease leases[CLONE_LEASES_MAX];
@@ -51,6 +54,7 @@ struct request {
         struct clone_ref ref;
         struct msg_clone_list list;
         struct msg_clone_read read;
+        struct msg_clone_many many;
         struct msg_clone_pack pack;
         struct msg_clone_images images;
     };
@@ -85,6 +89,14 @@ static uint64_t on_idle(void *data)
     return EXPIRE_POLL_MS;
 }
 
+static bool names_tablet(const struct request *r, tablet_id tablet)
+{
+    for (uint32_t i = 0; r->type == MSG_CLONE_LISTS && i < r->many.count; i++)
+        if (r->many.items[i].tablet == tablet)
+            return true;
+    return r->ref.tablet == tablet;
+}
+
 /* Finds the round's lease, which a snapshot request creates, and shortens those of earlier rounds. */
 static void acquire_lease(struct request *r)
 {
@@ -96,16 +108,21 @@ static void acquire_lease(struct request *r)
     pthread_mutex_lock(&source->lock);
     expire_leases(source, now_ms);
     for (struct lease *lease = source->leases; lease < source->leases + CLONE_LEASES_MAX; lease++) {
-        if (lease->ref.tablet == 0)
+        /* A lease that only lingers gives way, or it would limit the rate of small snapshots. */
+        if (lease->users == 0 &&
+            lease->expires_ms <= (unused != NULL ? unused->expires_ms : now_ms + CLONE_LINGER_MS))
             unused = lease;
-        else if (lease->ref.tablet != r->ref.tablet || lease->ref.node != r->ref.node)
+        if (lease->ref.tablet == 0 || lease->ref.node != r->ref.node ||
+            !names_tablet(r, lease->ref.tablet))
             continue;
-        else if (lease->ref.round == r->ref.round)
+        if (lease->ref.round == r->ref.round && lease->ref.tablet == r->ref.tablet)
             r->lease = lease;
         else if (lease->ref.round < r->ref.round && lease->expires_ms > now_ms + CLONE_LINGER_MS)
             lease->expires_ms = now_ms + CLONE_LINGER_MS;
     }
     if (create && r->lease == NULL && unused != NULL) {
+        if (unused->ref.tablet != 0)
+            tablet_state_close(&unused->state);
         r->lease = unused;
         unused->ref = r->ref;
         tablet_set_state(source->tablets, r->ref.tablet, &unused->state);
@@ -128,45 +145,124 @@ static void release_lease(struct request *r)
 
 /* ---- handlers ---- */
 
-static int fill_binds(const struct tablet_state *state, version_t after,
+/* What a response may still list. */
+struct page_limits {
+    uint32_t versions; /* of each tablet */
+    uint32_t packed;   /* a changelog with so many more packed versions is never long */
+    int64_t rowsets, bytes;
+};
+
+static int fill_binds(const struct tablet_state *state, version_t after, struct page_limits *limits,
                       struct msg_clone_list_reply *reply)
 {
+    const uint64_t most = MIN(limits->versions, reply->last - reply->at);
     struct changelog_cursor cursor;
-    uint32_t total = 0;
     int err = 0;
 
-    reply->binds = tg_must_calloc(CLONE_LIST_VERSIONS_MAX, sizeof *reply->binds);
+    reply->binds = tg_must_calloc(most + 1, sizeof *reply->binds);
     changelog_open(&cursor, state, after, UINT64_MAX);
-    while (err == 0 && reply->count < KNOB(CLONE_LIST_VERSIONS_MAX) &&
-           total < CLONE_LIST_ROWSETS_MAX && changelog_next(&cursor)) {
+    while (err == 0 && reply->count < most && limits->rowsets > 0 && limits->bytes > 0 &&
+           changelog_next(&cursor)) {
         struct publish_bind *bind = &reply->binds[reply->count++];
         struct buf rowsets = BUF_INIT;
 
         *bind = cursor.entry;
         buf_append(&rowsets, bind->rowsets, bind->rowset_count * sizeof *bind->rowsets);
         bind->rowsets = (void *)rowsets.data;
-        total += bind->rowset_count;
+        limits->rowsets -= bind->rowset_count;
+        limits->bytes -= (int64_t)bind->bytes;
         err = rowsets.err;
     }
     return changelog_close(&cursor) != 0 && reply->count == 0 ? cursor.err : err;
 }
 
-static int serve_list(struct request *r)
+static int list_tablet(const struct tablet_state *state, version_t has, struct page_limits *limits,
+                       struct msg_clone_list_reply *reply)
 {
-    const struct checkpoint *checkpoint = &r->state.map.checkpoint;
-    version_t after = r->list.after > checkpoint->trimmed ? r->list.after : checkpoint->trimmed;
+    const struct checkpoint *checkpoint = &state->map.checkpoint;
+    version_t after = MAX(has, checkpoint->trimmed);
     version_t packed = checkpoint->version > after ? checkpoint->version - after : 0;
-    struct msg_clone_list_reply reply = {
-        .last = version_map_last(&r->state.map),
-        .long_log = packed >
-                    CLONE_LIST_VERSIONS_MAX +
-                        (checkpoint->bytes + manifest_bytes(r->state.manifest)) / ENTRY_COST_BYTES};
     version_t previous;
 
-    reply.at = r->list.after < reply.last ? r->list.after : reply.last;
-    int err = changelog_find(&r->state, after, &previous, &reply.chain);
-    if (err == 0)
-        err = previous > r->list.after ? TG_EXPIRED : fill_binds(&r->state, after, &reply);
+    reply->last = version_map_last(&state->map);
+    reply->long_log =
+        packed >
+        limits->packed + (checkpoint->bytes + manifest_bytes(state->manifest)) / ENTRY_COST_BYTES;
+    reply->at = MIN(has, reply->last);
+    int err = changelog_find(state, after, &previous, &reply->chain);
+    if (err != 0)
+        return err;
+    return previous > has ? TG_EXPIRED : fill_binds(state, after, limits, reply);
+}
+
+static int serve_lists(struct request *r)
+{
+    struct page_limits limits = {
+        KNOB(CLONE_LIST_VERSIONS_MAX) * (CLONE_LISTS_VERSIONS_MAX / CLONE_LIST_VERSIONS_MAX),
+        CLONE_LISTS_VERSIONS_MAX, CLONE_LIST_ROWSETS_MAX, CLONE_LISTS_BYTES};
+    struct msg_clone_lists_reply reply = {
+        .lists = tg_must_calloc(r->many.count + 1, sizeof *reply.lists)};
+
+    limits.versions = MAX(1, limits.versions / MAX(1, r->many.count));
+    while (reply.count < r->many.count && limits.rowsets > 0 && limits.bytes > 0) {
+        const struct clone_item *item = &r->many.items[reply.count];
+        struct msg_clone_list_reply *list = &reply.lists[reply.count++];
+        struct page_limits left = limits;
+        struct tablet_state state;
+
+        tablet_set_state(r->source->tablets, item->tablet, &state);
+        if (list_tablet(&state, item->version, &left, list) != 0 || list->long_log ||
+            left.bytes < -CLONE_LISTS_BYTES) {
+            msg_clone_list_reply_close(list);
+            list->long_log = true;
+        } else {
+            limits = left;
+        }
+        tablet_state_close(&state);
+    }
+    msg_clone_lists_reply_encode(&reply, &r->header);
+    msg_clone_lists_reply_close(&reply);
+    return 0;
+}
+
+static int serve_rowsets(struct request *r)
+{
+    struct msg_clone_rowsets_reply reply = {
+        .rowsets = tg_must_calloc(r->many.count + 1, sizeof *reply.rowsets)};
+    struct buf content = BUF_INIT;
+    size_t bytes = 0;
+
+    while (reply.count < r->many.count && bytes < CLONE_ROWSETS_BYTES) {
+        const struct clone_item *item = &r->many.items[reply.count];
+        struct msg_clone_read_reply *out = &reply.rowsets[reply.count++];
+        struct rowset_reader reader;
+
+        if (rowset_reader_open_version(r->source->store, item->tablet, item->version, item->rowset,
+                                       &reader) != 0)
+            continue;
+        buf_clear(&content);
+        out->with_meta = reader.meta->bytes <= KNOB(CLONE_READ_BYTES_MAX) &&
+                         rowset_reader_bytes(&reader, 0, reader.meta->bytes, &content) == 0;
+        if (out->with_meta) {
+            record_copy(rowset_meta_record, reader.meta, &out->meta);
+            buf_append(&r->payload, content.data, content.len);
+            bytes += content.len + record_memory(rowset_meta_record, &out->meta);
+        }
+        rowset_reader_close(&reader);
+    }
+    msg_clone_rowsets_reply_encode(&reply, &r->header);
+    msg_clone_rowsets_reply_close(&reply);
+    buf_close(&content);
+    return 0;
+}
+
+static int serve_list(struct request *r)
+{
+    struct page_limits limits = {KNOB(CLONE_LIST_VERSIONS_MAX), CLONE_LIST_VERSIONS_MAX,
+                                 CLONE_LIST_ROWSETS_MAX, INT64_MAX};
+    struct msg_clone_list_reply reply = {0};
+    int err = list_tablet(&r->state, r->list.after, &limits, &reply);
+
     if (err == 0)
         msg_clone_list_reply_encode(&reply, &r->header);
     r->caught_up = err == 0 && reply.count == 0;
@@ -280,6 +376,10 @@ static int serve(struct request *r)
     switch (r->type) {
     case MSG_CLONE_LIST:
         return serve_list(r);
+    case MSG_CLONE_LISTS:
+        return serve_lists(r);
+    case MSG_CLONE_ROWSETS:
+        return serve_rowsets(r);
     case MSG_CLONE_READ:
         return serve_read(r);
     case MSG_CLONE_SNAPSHOT:
@@ -319,6 +419,7 @@ static void handle_request(void *data)
     release_lease(r);
     if (err == TG_CORRUPT || (r->type == MSG_CLONE_LIST && r->list.suspect))
         tablet_set_suspect(r->source->tablets, r->ref.tablet);
+    throttle_wait(&r->source->throttle, r->payload.len, &r->source->closing);
     finish(r, err);
 }
 
@@ -335,9 +436,15 @@ struct clone_source *clone_source_open(struct store *store, struct tablet_set *t
     s->store = store;
     s->tablets = tablets;
     s->clock = clock;
+    throttle_init(&s->throttle, clock, 0);
     pthread_mutex_init(&s->lock, NULL);
     s->pool = thread_pool_open(&options, store_memory(s->store));
     return s;
+}
+
+void clone_source_yield_to_loads(struct clone_source *source)
+{
+    throttle_yield_to_loads(&source->throttle, source->store);
 }
 
 void clone_source_close(struct clone_source *source)
@@ -347,6 +454,7 @@ void clone_source_close(struct clone_source *source)
     atomic_store(&source->closing, true);
     thread_pool_close(source->pool);
     expire_leases(source, UINT64_MAX);
+    throttle_close(&source->throttle);
     pthread_mutex_destroy(&source->lock);
     free(source);
 }

@@ -25,6 +25,8 @@ typedef void clone_source_done(void *data, int err, struct buf *header, struct b
 
 struct clone_source *clone_source_open(struct store *store, struct tablet_set *tablets,
                                        struct clock *clock);
+/* Limits what it sends as in throttle_yield_to_loads. Call it before the first request. */
+void clone_source_yield_to_loads(struct clone_source *source);
 /* Fails queued requests with TG_CLOSED and joins the threads. Accepts NULL. */
 void clone_source_close(struct clone_source *source);
 /* Decodes and queues a request without blocking. `node` is the local node id; a request addressed

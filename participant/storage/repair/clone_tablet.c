@@ -5,7 +5,8 @@
  *   2. If corruption was reported, verify the changelog and repair its rowsets and packs.
  *   3. Request the versions after the last local one, and compare the chains up to there. Take a
  *      snapshot instead if the source has trimmed them, if there are very many, or if the chains differ.
- *   4. Fetch the missing rowsets of each new version and bind it. Repeat from 3.
+ *   4. Fetch the missing rowsets of each new version and bind it. Repeat from 3, up to the version that
+ *      was the last when the round began.
  *   5. If something is still corrupt, take a snapshot of a healthy source, or else repair key ranges.
  *
  * Binding takes the normal publish path: a version is bound only after its predecessor, and only to
@@ -16,6 +17,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/completion.h"
@@ -31,82 +33,81 @@
 #include "participant/storage/tablet/changelog_edit.h"
 #include "participant/storage/tablet/publish.h"
 
-enum {
-    CLONE_BIND_TRIES = 3,
-    CLONE_LAST_PAGES_MAX = 4 /* pages that reach the end of a source that keeps growing */
-};
+enum { CLONE_BIND_TRIES = 3 };
 
 /* ---- binding ---- */
 
-struct bind_wait {
+/* Binds for one transaction. They may belong to several tablets. */
+struct binding {
+    struct clone_tablet *clone;
+    struct msg_publish message;
     struct completion completion;
-    uint32_t count;             /* binds submitted */
-    uint32_t bound;             /* length of the prefix that succeeded */
-    enum publish_status status; /* of the first failure, or PUBLISH_BOUND */
+    enum publish_status status; /* of the first */
 };
+
+static void binding_add(struct binding *b, const struct msg_clone *request,
+                        const struct publish_bind *bind)
+{
+    struct msg_publish *message = &b->message;
+    const size_t bytes = bind->rowset_count * sizeof *bind->rowsets;
+
+    if ((message->bind_count & (message->bind_count + 1)) == 0) /* grow before powers of two */
+        message->binds =
+            tg_must_reallocarray(message->binds, 2 * (size_t)message->bind_count + 1, sizeof *bind);
+    struct publish_bind *copy = &message->binds[message->bind_count++];
+    *copy = *bind;
+    copy->tablet = request->tablet;
+    copy->table = request->table;
+    copy->rowsets = bytes > 0 ? memcpy(tg_must_malloc(bytes), bind->rowsets, bytes) : NULL;
+}
 
 static void on_bound(void *data, int err, struct msg_publish_reply *reply)
 {
-    struct bind_wait *wait = data;
+    struct binding *b = data;
 
-    while (err == 0 && wait->bound < reply->count && wait->bound < wait->count &&
-           reply->status[wait->bound] == PUBLISH_BOUND)
-        wait->bound++;
-    if (wait->bound == wait->count)
-        wait->status = PUBLISH_BOUND;
-    else if (err == 0 && wait->bound < reply->count)
-        wait->status = (enum publish_status)reply->status[wait->bound];
-    completion_signal(&wait->completion, err);
+    b->status =
+        err == 0 && reply->count > 0 ? (enum publish_status)reply->status[0] : PUBLISH_FAILED;
+    completion_signal(&b->completion, err);
     msg_publish_reply_close(reply);
 }
 
-/* publish_apply takes ownership of its message, so it needs a copy. */
-static int copy_binds(const struct clone_tablet *clone, const struct publish_bind *binds,
-                      uint32_t count, struct msg_publish *message)
+static void binding_start(void *data)
 {
-    message->binds = calloc((size_t)count + 1, sizeof *message->binds);
-    if (message->binds == NULL)
-        return TG_NOMEM;
-    for (uint32_t i = 0; i < count; i++) {
-        struct publish_bind *copy = &message->binds[message->bind_count++];
+    struct binding *b = data;
 
-        *copy = binds[i];
-        copy->table = clone->request.table;
-        copy->rowsets = calloc((size_t)binds[i].rowset_count + 1, sizeof *copy->rowsets);
-        if (copy->rowsets == NULL)
-            return TG_NOMEM;
-        if (binds[i].rowset_count > 0)
-            memcpy(copy->rowsets, binds[i].rowsets, binds[i].rowset_count * sizeof *copy->rowsets);
-    }
-    return 0;
+    b->completion = (struct completion)COMPLETION_INIT;
+    publish_apply(b->clone->store, b->clone->tablets, b->clone->clock, &b->message, on_bound, b);
 }
 
-/* Binds in one transaction and waits. See struct bind_wait for *bound and *status. */
-static int bind_versions(struct clone_tablet *clone, const struct publish_bind *binds,
-                         uint32_t count, uint32_t *bound, enum publish_status *status)
+/* Leaves the binding empty. */
+static int binding_commit(struct binding *b)
 {
-    struct bind_wait wait = {
-        .completion = COMPLETION_INIT, .count = count, .status = PUBLISH_FAILED};
-    struct msg_publish message = {0};
-    int err = copy_binds(clone, binds, count, &message);
+    binding_start(b);
+    return completion_wait(&b->completion);
+}
 
-    if (err != 0) {
-        msg_publish_close(&message);
-        return err;
-    }
-    publish_apply(clone->store, clone->tablets, clone->clock, &message, on_bound, &wait);
-    err = completion_wait(&wait.completion);
-    *bound = wait.bound;
-    *status = wait.status;
+/* Fetches the rowsets too. The tablets' last versions tell which binds have succeeded. */
+static int binding_fetch_and_commit(struct binding *b, struct tg_errmsg *msg)
+{
+    bool all_new;
+    int err = clone_rowsets_fetch(b->clone, b->message.binds, b->message.bind_count, binding_start,
+                                  b, &all_new, msg);
+
+    if (err == 0)
+        (void)completion_wait(&b->completion);
+    msg_publish_close(&b->message);
     return err;
 }
 
 static int bind_version(struct clone_tablet *clone, const struct publish_bind *bind,
                         enum publish_status *status)
 {
-    uint32_t bound;
+    struct binding b = {.clone = clone};
 
-    return bind_versions(clone, bind, 1, &bound, status);
+    binding_add(&b, &clone->request, bind);
+    int err = binding_commit(&b);
+    *status = b.status;
+    return err;
 }
 
 /* The slow path: clones a single version, with retries. */
@@ -140,42 +141,38 @@ static int clone_version(struct clone_tablet *clone, const struct publish_bind *
 static int clone_versions(struct clone_tablet *clone, const struct publish_bind *binds,
                           uint32_t count, struct tg_errmsg *msg)
 {
-    struct clone_batch *batch = clone_batch_open();
-    enum publish_status status;
-    uint32_t bound = 0;
-    int err = 0;
+    struct binding b = {.clone = clone};
 
-    for (uint32_t i = 0; i < count && err == 0; i++) {
-        for (uint32_t j = 0; j < binds[i].rowset_count && err == 0; j++)
-            err = clone_rowset_prepare(clone, batch, &binds[i], j, msg);
-        if (err == 0 && atomic_load(clone->stop))
-            err = tg_fail(msg, TG_CANCELED, "the node is shutting down");
-    }
-    clone_batch_close(batch);
-    if (err == 0 && count > 0 && bind_versions(clone, binds, count, &bound, &status) != 0)
-        bound = 0;
-    for (uint32_t i = bound; i < count && err == 0; i++)
-        err = clone_version(clone, &binds[i], msg);
+    for (uint32_t i = 0; i < count; i++)
+        binding_add(&b, &clone->request, &binds[i]);
+    int err = binding_fetch_and_commit(&b, msg);
+    for (uint32_t i = 0; i < count && err == 0; i++)
+        if (binds[i].version > tablet_set_last(clone->tablets, clone->request.tablet))
+            err = clone_version(clone, &binds[i], msg);
     return err;
 }
 
 /* ---- repairing the changelog ---- */
 
 /* Replaces the entry's corrupt rowsets. Always binds it again, which rewrites corrupt records and
- * clears staged ones that an interrupted repair may have left. */
+ * clears staged ones that an interrupted repair may have left. Intact entries share commits. */
 static int repair_entry(struct clone_tablet *clone, const struct changelog_cursor *cursor,
-                        struct tg_errmsg *msg)
+                        struct binding *b, struct tg_errmsg *msg)
 {
     const struct publish_bind *entry = &cursor->entry;
     const struct pack_entry *packed = cursor->packed;
-    enum publish_status status;
+    const uint64_t fetched = atomic_load(&clone->bytes);
     int err = 0;
 
     for (uint32_t i = 0; i < entry->rowset_count && (err == 0 || clone_peer_lacks(err)); i++)
         if (packed == NULL || packed->kind != ENTRY_EMBEDDED ||
             pack_rowset_is_shared(&packed->embedded[i]))
             err = clone_rowset_repair(clone, entry, i, msg);
-    int bound = bind_version(clone, entry, &status);
+    binding_add(b, &clone->request, entry);
+    int bound =
+        atomic_load(&clone->bytes) != fetched || b->message.bind_count == CLONE_LIST_VERSIONS_MAX
+            ? binding_commit(b)
+            : 0;
     return err == 0 || clone_peer_lacks(err) ? bound : err;
 }
 
@@ -228,11 +225,14 @@ static int repair_changelog(struct clone_tablet *clone, version_t from, struct t
     tablet_set_state(clone->tablets, clone->request.tablet, &state);
     while (err == 0) {
         struct changelog_cursor cursor;
+        struct binding b = {.clone = clone};
 
         changelog_open_stored(&cursor, &state, after, UINT64_MAX);
         while (err == 0 && changelog_next(&cursor))
             if (may_need_repair(clone, &cursor))
-                err = repair_entry(clone, &cursor, msg);
+                err = repair_entry(clone, &cursor, &b, msg);
+        int bound = binding_commit(&b);
+        err = err != 0 ? err : bound;
         if (changelog_close(&cursor) != TG_CORRUPT || cursor.corrupt_last <= cursor.after)
             break;
         err = cursor.after == repaired ? TG_CORRUPT
@@ -303,8 +303,8 @@ static int list_versions(struct clone_tablet *clone, bool suspect,
     return err;
 }
 
-/* Clones one page of versions, or a snapshot. Counts the pages that reach the source's last version. */
-static int clone_page(struct clone_tablet *clone, unsigned *last_pages, struct tg_errmsg *msg)
+/* Clones one page of versions, or a snapshot. Sets *done at the end of the round. */
+static int clone_page(struct clone_tablet *clone, bool *done, struct tg_errmsg *msg)
 {
     struct msg_clone_list_reply reply;
     struct tablet_state state;
@@ -329,9 +329,10 @@ static int clone_page(struct clone_tablet *clone, unsigned *last_pages, struct t
         err = clone_snapshot(clone, complete, msg);
     } else if (err == 0 && reply.count > 0 && !complete) {
         err = clone_versions(clone, reply.binds, reply.count, msg);
-        *last_pages += reply.binds[reply.count - 1].version >= reply.last;
+        clone->end = clone->end != 0 ? clone->end : reply.last;
+        *done = reply.binds[reply.count - 1].version >= clone->end;
     } else {
-        *last_pages = CLONE_LAST_PAGES_MAX;
+        *done = true;
     }
     msg_clone_list_reply_close(&reply);
     return err;
@@ -339,11 +340,16 @@ static int clone_page(struct clone_tablet *clone, unsigned *last_pages, struct t
 
 static int clone_pages(struct clone_tablet *clone, struct tg_errmsg *msg)
 {
-    unsigned last_pages = 0;
+    bool done = clone->stage == CLONE_COPIED &&
+                tablet_set_last(clone->tablets, clone->request.tablet) >= clone->end;
     int err = 0;
 
-    while (err == 0 && has_source(clone) && last_pages < CLONE_LAST_PAGES_MAX)
-        err = clone_page(clone, &last_pages, msg);
+    clone->stage = CLONE_ALONE;
+    while (err == 0 && has_source(clone) && !done)
+        err = clone_page(clone, &done, msg);
+    /* The source shortens the snapshot's lease when it has nothing more to list. */
+    if (err == 0 && clone->took_snapshot && clone->end != 0)
+        err = clone_page(clone, &done, msg);
     return err;
 }
 
@@ -355,6 +361,84 @@ static void suspect_source(struct clone_tablet *clone)
 
     if (has_source(clone) && list_versions(clone, true, &reply, &ignored) == 0)
         msg_clone_list_reply_close(&reply);
+}
+
+/* ---- rounds that share requests and commits ---- */
+
+bool clone_tablet_can_share(const struct msg_clone *request)
+{
+    return request->batched && request->trusted && request->source != request->node &&
+           !request->replace && request->loss_generation == 0;
+}
+
+/* Whether the replica is a prefix of the source's, with nothing that needs a check. */
+static bool can_append(const struct clone_tablet *clone, const struct msg_clone_list_reply *list)
+{
+    const struct msg_clone *request = &clone->request;
+    struct tablet_state state;
+    struct digest chain;
+    bool dropping;
+
+    tablet_set_state(clone->tablets, request->tablet, &state);
+    bool can = !list->long_log && !state.map.unusable && !tablet_lacks_runs(&state) &&
+               (request->check_from == 0 || request->check_from > version_map_last(&state.map)) &&
+               (list->count > 0 || list->at == list->last) &&
+               changelog_chain(&state, list->at, &chain) == 0 && digest_equal(&chain, &list->chain);
+    tablet_state_close(&state);
+    return can && rowset_drop_tablet_unfinished(clone->store, request->tablet, &dropping) == 0 &&
+           !dropping;
+}
+
+static void end_shared_page(struct clone_tablet *clone, const struct msg_clone_list_reply *list)
+{
+    version_t last = tablet_set_last(clone->tablets, clone->request.tablet);
+
+    rowset_store_unhold(clone->store, clone->request.tablet);
+    if (list->count > 0 && last < list->binds[list->count - 1].version) {
+        clone->stage = CLONE_ALONE;
+        return;
+    }
+    clone->request.check_from = 0; /* those versions have just been copied */
+    if (clone->end == 0 || clone->end > list->last)
+        clone->end = list->last;
+    if (last >= clone->end)
+        clone->stage = CLONE_COPIED;
+}
+
+int clone_tablets_advance(struct clone_tablet *const *clones, uint32_t count, struct tg_errmsg *msg)
+{
+    struct clone_item items[CLONE_TABLETS_MAX];
+    struct msg_clone_many message = {.count = count, .items = items};
+    struct msg_clone_lists_reply reply = {0};
+    struct binding b = {.clone = clones[0]};
+    struct buf payload = BUF_INIT;
+
+    TG_CHECK(count <= CLONE_TABLETS_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        tablet_id tablet = clones[i]->request.tablet;
+
+        items[i] = (struct clone_item){tablet, tablet_set_last(b.clone->tablets, tablet), 0};
+    }
+    int err = clone_call(b.clone, 0, MSG_CLONE_LISTS, &message.ref, &reply, &payload, msg);
+    for (uint32_t i = 0; i < count && reply.count == 0; i++)
+        clones[i]->stage = CLONE_ALONE;
+    count = MIN(count, reply.count);
+    for (uint32_t i = 0; i < count; i++) {
+        /* A tablet with an interrupted snapshot is held already. */
+        if (!can_append(clones[i], &reply.lists[i]) ||
+            rowset_store_hold(b.clone->store, items[i].tablet) != 0)
+            clones[i]->stage = CLONE_ALONE;
+        for (uint32_t j = 0; clones[i]->stage == CLONE_SHARING && j < reply.lists[i].count; j++)
+            binding_add(&b, &clones[i]->request, &reply.lists[i].binds[j]);
+    }
+    if (err == 0)
+        err = binding_fetch_and_commit(&b, msg);
+    for (uint32_t i = 0; i < count; i++)
+        if (clones[i]->stage == CLONE_SHARING)
+            end_shared_page(clones[i], &reply.lists[i]);
+    msg_clone_lists_reply_close(&reply);
+    buf_close(&payload);
+    return clone_source_is_silent(err) ? err : 0;
 }
 
 /* ---- the round ---- */

@@ -16,7 +16,15 @@ struct clone_result {
     struct digest chain; /* digest of the versions up to that one */
 };
 
-/* Runs one round. Returns 0 if the tablet now has all of the source's versions; progress is kept on
+/* Whether the round may only have to append the versions of a healthy source. */
+bool clone_tablet_can_share(const struct msg_clone *request);
+/* Copies the next versions of up to CLONE_TABLETS_MAX such rounds with one source, in shared requests
+ * and commits, and updates their `stage`. The first round counts all bytes. Fails only if the source does
+ * not respond. */
+int clone_tablets_advance(struct clone_tablet *const *clones, uint32_t count,
+                          struct tg_errmsg *msg);
+
+/* Runs one round. Returns 0 if the tablet has what the source had at its start; progress is kept on
  * failure too. A replica that contradicts a healthy source or the Raft log is replaced. */
 int clone_tablet_run(struct clone_tablet *clone, struct clone_result *end, struct tg_errmsg *msg);
 

@@ -8,20 +8,37 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/hash.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 #include "participant/storage/repair/tablet_verify.h"
 
-enum work_state { WORK_FREE, WORK_ACTIVE, WORK_FINISHED };
+enum work_state { WORK_QUEUED, WORK_RUNNING, WORK_FINISHED };
 
+/* The lowest runs first. A repair that has begun ends before others begin. */
+enum work_rank { RANK_URGENT, RANK_CATCHING_UP, RANK_BEGUN, RANK_NEW, RANKS };
+
+enum { ALONE_WORKERS = CLONER_THREADS + 1, WORKERS = ALONE_WORKERS + CLONER_GROUPS };
+
+/* A tablet's latest round. */
 struct work {
+    tablet_id tablet;
+    enum work_state state;
+    enum work_rank rank;
+    uint64_t round; /* as the current leader knows it */
+    uint64_t finished_ms;
+    struct clone_tablet clone; /* belongs to a worker while it runs */
+    struct msg_clone_reply reply;
+    UT_hash_handle hh;
+};
+
+/* Runs one round, or one page of rounds that share it. */
+struct worker {
     struct thread_pool_item item;
     struct cloner *cloner;
-    enum work_state state;
-    uint64_t sequence; /* when it finished; the oldest result is evicted first */
-    struct msg_clone request;
-    struct clone_tablet *clone; /* while it runs */
-    struct msg_clone_reply reply;
+    node_id source; /* of a shared page, or 0 */
+    uint32_t count; /* 0: idle */
+    struct work *works[CLONE_TABLETS_MAX];
 };
 
 struct cloner {
@@ -33,8 +50,8 @@ struct cloner {
     atomic_uint_fast64_t snapshots, range_repairs;
     struct thread_pool *pool;
     pthread_mutex_t lock; /* protects everything below */
-    uint64_t last_sequence;
-    struct work slots[CLONER_WORK_MAX];
+    struct work *works;   /* by tablet; iterates in the order of queueing */
+    struct worker workers[WORKERS];
     struct unfinished {
         tablet_id tablet;
         uint64_t expires_ms;
@@ -49,39 +66,85 @@ struct cloner {
 
 /* ---- the table of rounds; requires the lock ---- */
 
-static struct work *find_work(struct cloner *cloner, tablet_id tablet)
+static void remove_work(struct cloner *cloner, struct work *work)
 {
-    for (unsigned i = 0; i < CLONER_WORK_MAX; i++)
-        if (cloner->slots[i].state != WORK_FREE && cloner->slots[i].request.tablet == tablet)
-            return &cloner->slots[i];
-    return NULL;
+    HASH_DEL(cloner->works, work);
+    free(work);
 }
 
-static struct work *oldest(struct cloner *cloner, enum work_state state)
+static void init_clone(struct cloner *cloner, struct clone_tablet *clone)
 {
-    struct work *found = NULL;
+    memset(clone, 0, sizeof *clone);
+    clone->store = cloner->options.store;
+    clone->tablets = cloner->options.tablets;
+    clone->clock = cloner->options.clock;
+    clone->throttle = &cloner->throttle;
+    clone->calls = &cloner->options.calls;
+    clone->stop = &cloner->stop;
+}
 
-    for (unsigned i = 0; i < CLONER_WORK_MAX; i++) {
-        struct work *work = &cloner->slots[i];
+/* Returns NULL if the table is full of unfinished rounds. */
+static struct work *add_work(struct cloner *cloner, const struct msg_clone *message)
+{
+    struct work *work = cloner->works;
 
-        if (work->state == state && (found == NULL || work->sequence < found->sequence))
-            found = work;
+    if (HASH_COUNT(cloner->works) == CLONER_WORK_MAX) {
+        while (work != NULL && work->state != WORK_FINISHED)
+            work = work->hh.next;
+        if (work == NULL)
+            return NULL;
+        remove_work(cloner, work);
     }
-    return found;
+    work = tg_must_calloc(1, sizeof *work);
+    work->tablet = message->tablet;
+    init_clone(cloner, &work->clone);
+    work->clone.request = *message;
+    if (!clone_tablet_can_share(message) ||
+        corruption_list_find(cloner->options.corruption, message->tablet) != 0)
+        work->clone.stage = CLONE_ALONE;
+    HASH_ADD(hh, cloner->works, tablet, sizeof work->tablet, work);
+    return work;
 }
 
-static void run_work(void *data);
-
-static void begin_work(struct cloner *cloner, struct work *work, const struct msg_clone *message)
+static bool can_take(const struct cloner *cloner, const struct worker *worker,
+                     const struct work *work)
 {
-    TG_CHECK(work->state != WORK_ACTIVE);
-    *work = (struct work){.item = {.run = run_work, .data = work},
-                          .cloner = cloner,
-                          .state = WORK_ACTIVE,
-                          .request = *message};
-    /* Cannot fail: the threads are running, and the queue is as large as the table of rounds. */
-    int err = thread_pool_submit(cloner->pool, &work->item);
-    TG_CHECK(err == 0);
+    const ptrdiff_t index = worker - cloner->workers;
+    const node_id source = work->clone.request.source;
+
+    if (index < ALONE_WORKERS)
+        return work->clone.stage == CLONE_ALONE && worker->count == 0 &&
+               (index < CLONER_THREADS || work->rank <= RANK_CATCHING_UP);
+    for (const struct worker *other = cloner->workers; other < cloner->workers + WORKERS; other++)
+        if (other->count > 0 && (other == worker) != (other->source == source))
+            return false;
+    return work->clone.stage == CLONE_SHARING && worker->count < CLONE_TABLETS_MAX;
+}
+
+static void run_worker(void *data);
+
+static void start_workers(struct cloner *cloner)
+{
+    for (struct worker *worker = cloner->workers; worker < cloner->workers + WORKERS; worker++) {
+        if (worker->count > 0 || atomic_load(&cloner->stop))
+            continue;
+        for (enum work_rank rank = 0; rank < RANKS; rank++) {
+            for (struct work *work = cloner->works; work != NULL; work = work->hh.next) {
+                if (work->state != WORK_QUEUED || work->rank != rank ||
+                    !can_take(cloner, worker, work))
+                    continue;
+                work->state = WORK_RUNNING;
+                worker->source =
+                    work->clone.stage == CLONE_SHARING ? work->clone.request.source : 0;
+                worker->works[worker->count++] = work;
+            }
+        }
+        worker->cloner = cloner;
+        worker->item = (struct thread_pool_item){.run = run_worker, .data = worker};
+        /* Some threads always run, and the queue has room for every worker. */
+        int err = worker->count > 0 ? thread_pool_submit(cloner->pool, &worker->item) : 0;
+        TG_CHECK(err == 0 || atomic_load(&cloner->stop));
+    }
 }
 
 static void record_request(struct cloner *cloner, tablet_id tablet)
@@ -109,38 +172,54 @@ bool cloner_requested_since(struct cloner *cloner, tablet_id tablet, uint64_t si
     return requested;
 }
 
+static void request_one(struct cloner *cloner, const struct msg_clone *message,
+                        struct msg_clone_reply *reply)
+{
+    struct work *work;
+
+    record_request(cloner, message->tablet);
+    HASH_FIND(hh, cloner->works, &message->tablet, sizeof message->tablet, work);
+    if (work != NULL && work->state != WORK_RUNNING && work->round != message->round) {
+        remove_work(cloner, work);
+        work = NULL;
+    }
+    if (work == NULL && (work = add_work(cloner, message)) == NULL) {
+        reply->err = TG_BUSY;
+        return;
+    }
+    if (work->clone.request.replace == message->replace &&
+        work->clone.request.loss_generation == message->loss_generation)
+        work->round = message->round; /* a new leader may have requested the same work */
+    work->rank = message->urgent            ? RANK_URGENT
+                 : message->catching_up     ? RANK_CATCHING_UP
+                 : message->check_from == 0 ? RANK_BEGUN
+                                            : RANK_NEW;
+    if (work->state == WORK_FINISHED)
+        *reply = work->reply;
+    reply->bytes = atomic_load(&work->clone.bytes);
+    reply->corruption_seq = cloner->options.corruption->seq;
+}
+
+void cloner_request_all(struct cloner *cloner, const struct msg_clone *messages, uint32_t count,
+                        struct msg_clone_reply *replies)
+{
+    pthread_mutex_lock(&cloner->lock);
+    for (uint32_t i = 0; i < count; i++) {
+        if (atomic_load(&cloner->stop))
+            replies[i].err = TG_CLOSED;
+        if (replies[i].err == 0)
+            request_one(cloner, &messages[i], &replies[i]);
+    }
+    start_workers(cloner);
+    pthread_mutex_unlock(&cloner->lock);
+}
+
 int cloner_request(struct cloner *cloner, const struct msg_clone *message,
                    struct msg_clone_reply *reply)
 {
-    int err = 0;
-
     memset(reply, 0, sizeof *reply);
-    if (atomic_load(&cloner->stop))
-        return TG_CLOSED;
-    pthread_mutex_lock(&cloner->lock);
-    record_request(cloner, message->tablet);
-    struct work *work = find_work(cloner, message->tablet);
-    if (work == NULL) {
-        work = oldest(cloner, WORK_FREE);
-        if (work == NULL)
-            work = oldest(cloner, WORK_FINISHED);
-        if (work == NULL)
-            err = TG_BUSY;
-        else
-            begin_work(cloner, work, message);
-    } else if (work->state == WORK_FINISHED && work->request.round != message->round) {
-        begin_work(cloner, work, message);
-    } else if (work->state != WORK_FINISHED && work->request.replace == message->replace &&
-               work->request.loss_generation == message->loss_generation) {
-        work->request.round = message->round; /* a new leader requested the same work */
-    }
-    if (err == 0) {
-        *reply = work->reply;
-        if (work->clone != NULL)
-            reply->bytes = atomic_load(&work->clone->bytes);
-    }
-    pthread_mutex_unlock(&cloner->lock);
-    return err;
+    cloner_request_all(cloner, message, 1, reply);
+    return reply->state == CLONE_RUNNING ? reply->err : 0;
 }
 
 /* ---- interrupted snapshot clones ---- */
@@ -194,6 +273,7 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
     struct tg_errmsg msg = {0};
     version_t known = corruption_list_find(cloner->options.corruption, clone->request.tablet);
     struct clone_result end = {0};
+    const bool shared = clone->stage == CLONE_COPIED;
 
     /* The leader ignores reports from a replica that is already lagging at an earlier version. */
     if (known != 0 && (clone->request.check_from == 0 || known < clone->request.check_from))
@@ -222,49 +302,78 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
             corruption_list_remove(cloner->options.corruption, clone->request.tablet, end.repaired);
 
         /* What was found during the round may or may not have been repaired by it. */
-        if (removed != 0 && removed != known)
+        if (removed != 0)
             tablet_set_suspect(clone->tablets, clone->request.tablet);
-        log_info("clone", "done tablet=%lu source=%u last=%lu bytes=%lu", clone->request.tablet,
-                 clone->request.source, end.bound, reply->bytes);
+        if (!shared)
+            log_info("clone", "done tablet=%lu source=%u last=%lu bytes=%lu", clone->request.tablet,
+                     clone->request.source, end.bound, reply->bytes);
     }
-    atomic_fetch_add(&cloner->rounds, err == 0);
     atomic_fetch_add(&cloner->snapshots, clone->took_snapshot);
     atomic_fetch_add(&cloner->range_repairs, clone->rebuilt_runs);
     atomic_fetch_add(&cloner->bytes, reply->bytes);
 }
 
-static void init_clone(struct cloner *cloner, struct clone_tablet *clone)
+static void run_shared_page(struct worker *worker)
 {
-    memset(clone, 0, sizeof *clone);
-    clone->store = cloner->options.store;
-    clone->tablets = cloner->options.tablets;
-    clone->clock = cloner->options.clock;
-    clone->throttle = &cloner->throttle;
-    clone->calls = &cloner->options.calls;
-    clone->stop = &cloner->stop;
+    struct clone_tablet *clones[CLONE_TABLETS_MAX] = {0};
+    struct tg_errmsg msg = {0};
+
+    for (uint32_t i = 0; i < worker->count; i++)
+        clones[i] = &worker->works[i]->clone;
+    int err = clone_tablets_advance(clones, worker->count, &msg);
+    for (uint32_t i = 0; i < worker->count; i++) {
+        struct msg_clone_reply *reply = &worker->works[i]->reply;
+
+        if (clones[i]->stage == CLONE_COPIED) {
+            run_round(worker->cloner, clones[i], reply);
+        } else if (err != 0) {
+            *reply = (struct msg_clone_reply){
+                .state = CLONE_FAILED,
+                .err = err,
+                .bound = tablet_set_last(clones[i]->tablets, clones[i]->request.tablet)};
+            snprintf(reply->reason, sizeof reply->reason, "%.*s", (int)sizeof reply->reason - 1,
+                     msg.text);
+        }
+    }
 }
 
-static void run_work(void *data)
+static void run_worker(void *data)
 {
-    struct work *work = data;
-    struct cloner *cloner = work->cloner;
-    struct clone_tablet clone;
-    struct msg_clone_reply reply;
+    struct worker *worker = data;
+    struct cloner *cloner = worker->cloner;
+    bool succeeded = false;
 
     if (atomic_load(&cloner->stop))
         return;
-    init_clone(cloner, &clone);
+    if (worker->source != 0)
+        run_shared_page(worker);
+    else
+        run_round(cloner, &worker->works[0]->clone, &worker->works[0]->reply);
     pthread_mutex_lock(&cloner->lock);
-    TG_CHECK(work->state == WORK_ACTIVE && work->clone == NULL);
-    clone.request = work->request;
-    work->clone = &clone;
+    for (uint32_t i = 0; i < worker->count; i++) {
+        struct work *work = worker->works[i];
+
+        work->state = work->reply.state == CLONE_RUNNING ? WORK_QUEUED : WORK_FINISHED;
+        work->finished_ms = clock_monotonic_ms(cloner->options.clock);
+        succeeded |= work->reply.state == CLONE_DONE;
+    }
+    /* The first may have filled the page. It goes last, so that it cannot keep the others waiting. */
+    HASH_DEL(cloner->works, worker->works[0]);
+    HASH_ADD(hh, cloner->works, tablet, sizeof(tablet_id), worker->works[0]);
+    atomic_fetch_add(&cloner->rounds, succeeded);
+    worker->count = 0;
+    start_workers(cloner);
     pthread_mutex_unlock(&cloner->lock);
-    run_round(cloner, &clone, &reply);
+}
+
+static void expire_results(struct cloner *cloner, uint64_t now_ms)
+{
     pthread_mutex_lock(&cloner->lock);
-    work->clone = NULL;
-    work->reply = reply;
-    work->state = WORK_FINISHED;
-    work->sequence = ++cloner->last_sequence;
+    for (struct work *work = cloner->works, *next; work != NULL; work = next) {
+        next = work->hh.next;
+        if (work->state == WORK_FINISHED && work->finished_ms + CLONER_RESULT_MS <= now_ms)
+            remove_work(cloner, work);
+    }
     pthread_mutex_unlock(&cloner->lock);
 }
 
@@ -299,6 +408,7 @@ static uint64_t on_idle(void *data)
     tablet_id suspect = tablet_set_take_suspect(cloner->options.tablets);
 
     expire_unfinished(cloner, clock_monotonic_ms(cloner->options.clock));
+    expire_results(cloner, clock_monotonic_ms(cloner->options.clock));
     return suspect != 0 && check_suspect(cloner, suspect) ? 0 : CLONER_IDLE_MS;
 }
 
@@ -306,13 +416,15 @@ struct cloner *cloner_open(const struct cloner_options *options)
 {
     struct cloner *c = tg_must_calloc(1, sizeof *c);
     const struct thread_pool_options pool_options = {.threads_min = CLONER_THREADS,
-                                                     .threads_max = CLONER_THREADS,
-                                                     .queue_max = CLONER_WORK_MAX,
+                                                     .threads_max = WORKERS,
+                                                     .queue_max = WORKERS,
                                                      .on_idle = on_idle,
                                                      .data = c};
 
     c->options = *options;
     throttle_init(&c->throttle, options->clock, options->bytes_per_s);
+    if (options->bytes_per_s == 0)
+        throttle_yield_to_loads(&c->throttle, options->store);
     pthread_mutex_init(&c->lock, NULL);
     /* Requests may depend on a repair, so it stays in the pool's account, which never waits. */
     c->pool = thread_pool_open(&pool_options, store_memory(options->store));
@@ -326,6 +438,8 @@ void cloner_close(struct cloner *cloner)
     atomic_store(&cloner->stop, true);
     thread_pool_close(cloner->pool);
     expire_unfinished(cloner, UINT64_MAX);
+    while (cloner->works != NULL)
+        remove_work(cloner, cloner->works);
     throttle_close(&cloner->throttle);
     pthread_mutex_destroy(&cloner->lock);
     free(cloner);

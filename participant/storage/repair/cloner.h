@@ -8,8 +8,10 @@
 #include "participant/storage/repair/corruption_list.h"
 
 enum {
-    CLONER_THREADS = 2,
-    CLONER_WORK_MAX = 64,         /* queued, running or finished */
+    CLONER_THREADS = 2, /* for rounds that run alone; one more if loads wait for a round */
+    CLONER_GROUPS = 3,  /* threads for rounds that share their work, each with another source */
+    CLONER_RESULT_MS = 60000,     /* how long a finished round can be polled */
+    CLONER_WORK_MAX = 1024,       /* queued, running or finished */
     CLONER_RECENT_MAX = 256,      /* tablets whose last request time is remembered */
     CLONER_UNFINISHED_MAX = 8,    /* interrupted snapshot clones kept for the next round... */
     CLONER_UNFINISHED_MS = 20000, /* ...which the leader starts within half this time */
@@ -22,7 +24,7 @@ struct cloner_options {
     struct corruption_list *corruption;
     struct clock *clock;
     struct clone_calls calls;
-    uint64_t bytes_per_s; /* fetched or verified; 0: no limit */
+    uint64_t bytes_per_s; /* fetched or verified; 0: see throttle_yield_to_loads */
 };
 
 struct cloner;
@@ -35,10 +37,15 @@ void cloner_close(struct cloner *cloner);
  * Errors: TG_BUSY (CLONER_WORK_MAX unfinished rounds), TG_CLOSED. */
 int cloner_request(struct cloner *cloner, const struct msg_clone *message,
                    struct msg_clone_reply *reply);
+/* The same for several tablets, which then start together. Skips those whose reply has an error, and
+ * returns errors there. The replies are otherwise zeroed by the caller. */
+void cloner_request_all(struct cloner *cloner, const struct msg_clone *messages, uint32_t count,
+                        struct msg_clone_reply *replies);
 /* Whether a clone of the tablet was requested at or after since_ms (monotonic). Errs towards true
  * if the history has overflowed. */
 bool cloner_requested_since(struct cloner *cloner, tablet_id tablet, uint64_t since_ms);
-/* Totals of successful rounds, fetched bytes, installed snapshots and range repairs. */
+/* Totals of successful rounds, fetched bytes, installed snapshots and range repairs. Tablets that
+ * finish together count as one round. */
 uint64_t cloner_rounds(const struct cloner *cloner);
 uint64_t cloner_bytes(const struct cloner *cloner);
 uint64_t cloner_snapshots(const struct cloner *cloner);

@@ -10,6 +10,7 @@
 void corruption_list_init(struct corruption_list *self)
 {
     memset(self, 0, sizeof *self);
+    self->seq = 1;
     pthread_mutex_init(&self->lock, NULL);
 }
 
@@ -46,7 +47,7 @@ int corruption_list_add(struct corruption_list *self, tablet_id tablet, version_
     else if (found != NULL)
         found->version = version < found->version ? version : found->version;
     else if (self->count < HEARTBEAT_CORRUPT_MAX)
-        self->list[self->count++] = (struct corrupt_version){tablet, version};
+        self->list[self->count++] = (struct corrupt_version){.tablet = tablet, .version = version};
     else
         err = TG_BUSY;
     pthread_mutex_unlock(&self->lock);
@@ -69,6 +70,7 @@ version_t corruption_list_remove(struct corruption_list *self, tablet_id tablet,
     pthread_mutex_lock(&self->lock);
     struct corrupt_version *found = find(self, tablet);
     version_t version = found != NULL && found->version >= from ? found->version : 0;
+    self->seq += version != 0;
     if (version != 0)
         *found = self->list[--self->count];
     self->generations[tablet % CORRUPTION_GENERATIONS]++;
@@ -97,6 +99,8 @@ int corruption_list_copy(struct corruption_list *self, struct corrupt_version **
     *list = NULL;
     pthread_mutex_lock(&self->lock);
     *count = self->count;
+    for (uint32_t i = 0; i < self->count; i++)
+        self->list[i].seq = self->seq;
     if (self->count > 0) {
         *list = malloc(self->count * sizeof **list);
         if (*list == NULL)

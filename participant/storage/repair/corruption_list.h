@@ -17,6 +17,7 @@ enum { CORRUPTION_GENERATIONS = 1021 };
 struct corruption_list {
     pthread_mutex_t lock;
     uint32_t count;
+    _Atomic uint64_t seq; /* see struct corrupt_version; may be read without the lock */
     struct corrupt_version list[HEARTBEAT_CORRUPT_MAX]; /* the first corrupt version per tablet */
     /* Indexed by tablet id modulo the size. A collision only costs another verification. */
     uint32_t generations[CORRUPTION_GENERATIONS];

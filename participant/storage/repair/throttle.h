@@ -5,20 +5,35 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/clock.h"
 
 enum { THROTTLE_POLL_MS = 50 }; /* how often a waiting thread checks `stop` */
 
+enum {
+    THROTTLE_REPAIR_BYTES_PER_S = 64 << 20, /* the share of repair while loads use the disk */
+    THROTTLE_IDLE_BYTES_PER_S = 2 << 20,    /* loads below this leave the disk idle */
+    THROTTLE_SAMPLE_MS = 500
+};
+
+struct store;
+
 struct throttle {
     struct clock *clock;
     uint64_t bytes_per_s; /* 0: no limit */
     pthread_mutex_t lock;
-    uint64_t free_us; /* when the next caller may proceed */
+    uint64_t free_us;    /* when the next caller may proceed */
+    struct store *store; /* if set, the limit applies only while loads write to it */
+    uint64_t sampled_us, load_bytes;
+    bool is_idle;
 };
 
 void throttle_init(struct throttle *throttle, struct clock *clock, uint64_t bytes_per_s);
+/* Limits the rate to THROTTLE_REPAIR_BYTES_PER_S, except while loads leave the store's disk idle. Call it
+ * before the first use. */
+void throttle_yield_to_loads(struct throttle *throttle, struct store *store);
 void throttle_close(struct throttle *throttle);
 /* Accounts for `bytes` and returns how many microseconds the caller must wait. */
 uint64_t throttle_take(struct throttle *throttle, uint64_t bytes);

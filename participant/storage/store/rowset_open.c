@@ -27,7 +27,7 @@ enum { STAGED_RECORD_BYTES = 64 };
 enum {
     OPEN_BUCKETS = 8192,
     OPEN_ROWSET_BYTES = 1024, /* of the struct and its digest */
-    OPEN_HELD_MAX = 16,       /* tablets being cloned at once */
+    OPEN_HELD_MAX = 1024,     /* tablets being cloned at once */
     /* Dead transactions remembered. Late pieces of an evicted one are garbage-collected again. */
     OPEN_DEAD_MAX = 8192
 };
@@ -39,7 +39,8 @@ struct open_table {
     struct open_rowset *buckets[OPEN_BUCKETS];
     uint32_t count;
     txn_id low_water;
-    tablet_id held[OPEN_HELD_MAX]; /* being cloned; 0: unused slot */
+    uint32_t held_count;
+    tablet_id held[OPEN_HELD_MAX]; /* being cloned */
     txn_id dead[OPEN_DEAD_MAX];    /* direct-mapped by id; 0: unused slot */
 };
 
@@ -126,7 +127,7 @@ static bool is_dead(const struct open_table *table, txn_id txn)
 
 static bool is_held(const struct open_table *table, tablet_id tablet)
 {
-    for (unsigned i = 0; i < OPEN_HELD_MAX; i++)
+    for (unsigned i = 0; i < table->held_count; i++)
         if (table->held[i] == tablet)
             return true;
     return false;
@@ -136,11 +137,9 @@ int open_table_hold(struct open_table *table, tablet_id tablet)
 {
     int err = TG_BUSY;
     pthread_mutex_lock(&table->lock);
-    for (unsigned i = 0; i < OPEN_HELD_MAX && !is_held(table, tablet); i++) {
-        if (table->held[i] == 0) {
-            table->held[i] = tablet;
-            err = 0;
-        }
+    if (table->held_count < OPEN_HELD_MAX && !is_held(table, tablet)) {
+        table->held[table->held_count++] = tablet;
+        err = 0;
     }
     pthread_mutex_unlock(&table->lock);
     return err;
@@ -150,9 +149,9 @@ void open_table_unhold(struct open_table *table, tablet_id tablet)
 {
     pthread_mutex_lock(&table->lock);
     TG_CHECK(is_held(table, tablet));
-    for (unsigned i = 0; i < OPEN_HELD_MAX; i++)
+    for (unsigned i = 0; i < table->held_count; i++)
         if (table->held[i] == tablet)
-            table->held[i] = 0;
+            table->held[i] = table->held[--table->held_count];
     pthread_mutex_unlock(&table->lock);
 }
 

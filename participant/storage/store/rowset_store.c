@@ -19,7 +19,7 @@
 #include "participant/storage/store/store_internal.h"
 #include "participant/storage/store/store_keys.h"
 
-enum { DISK_CHECK_MS = 100 };
+enum { DISK_CHECK_MS = 100, GATHER_MS = 20, SYNC_COST_BYTES = 256 * 1024 };
 
 /* Returns TG_NOSPACE unless free disk space plus reusable pages covers the reserve. Success is
  * cached for DISK_CHECK_MS, too short a time for small rowsets to exhaust a typical reserve. */
@@ -168,6 +168,18 @@ int rowset_store_replicate_wait(struct store *store, const struct msg_replicate 
     return completion_wait(&completion);
 }
 
+void rowset_store_gather(struct store *store, bool on)
+{
+    store_writer_gather(store->meta_writer, on ? GATHER_MS : 0);
+    for (int i = 0; i < BLOCK_CLASSES; i++)
+        store_writer_gather(store->block_writer[i], on ? GATHER_MS : 0);
+}
+
+uint64_t rowset_store_load_bytes(struct store *store)
+{
+    return atomic_load(&store->load_bytes);
+}
+
 /* ---- the intent log ---- */
 
 /* Whether the message is all that a replay would need: if its seals are valid, they cover exactly its pieces. */
@@ -220,6 +232,7 @@ static void seal_through_log(struct store *store, const struct msg_replicate *me
 void rowset_store_replicate_load(struct store *store, const struct msg_replicate *message,
                                  struct slice payload, rowset_store_done done, void *data)
 {
+    atomic_fetch_add(&store->load_bytes, payload.len + SYNC_COST_BYTES);
     /* The log is asked before LMDB, so an earlier seal is found even if it is committed meanwhile. */
     if (!intent_log_accepts(store->intents, payload.len) ||
         !is_self_contained(store, message, payload) ||

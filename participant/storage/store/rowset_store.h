@@ -52,6 +52,13 @@ void rowset_store_replicate(struct store *store, const struct msg_replicate *mes
 void rowset_store_replicate_load(struct store *store, const struct msg_replicate *message,
                                  struct slice payload, rowset_store_done done, void *data);
 
+/* The size of those messages since the store was opened, with a fixed cost for each one's sync. */
+uint64_t rowset_store_load_bytes(struct store *store);
+
+/* Call it with true before a burst of messages and with false after it, so that they share their
+ * commits. All writes wait meanwhile, but for at most 20 ms. */
+void rowset_store_gather(struct store *store, bool on);
+
 /* Blocking version of rowset_store_replicate. */
 int rowset_store_replicate_wait(struct store *store, const struct msg_replicate *message,
                                 struct slice payload);

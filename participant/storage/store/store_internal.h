@@ -75,6 +75,7 @@ struct store {
     struct rowset_cache *cache; /* rowset_cache.h */
     pthread_mutex_t drop_lock;  /* serializes drops, and holds against drops */
     struct stored_points points;
+    atomic_ullong load_bytes;            /* see rowset_store_load_bytes */
     atomic_ullong disk_checked_until_ms; /* the free-space check is cached until then */
 };
 

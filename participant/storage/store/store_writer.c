@@ -47,6 +47,7 @@ struct store_writer {
     uint64_t deferred_due_ms; /* on the monotonic clock */
     bool deferred_failed;     /* in the last attempt */
     uint64_t spare_bytes;     /* available after the last transaction */
+    uint64_t gather_until_ms;
     bool stopping;
     struct metric *commit_duration;
     uint64_t check_at_ms;      /* next check for stale readers; writer thread only */
@@ -350,8 +351,10 @@ static void wait_work(struct store_writer *writer)
     for (;;) {
         const uint64_t now_ms = clock_monotonic_ms(clock_system());
         check_readers(writer, now_ms);
-        const uint64_t due_ms = writer->deferred != NULL ? writer->deferred_due_ms : UINT64_MAX;
-        if (writer->first != NULL || writer->stopping || due_ms <= now_ms)
+        const uint64_t due_ms = writer->first != NULL      ? writer->gather_until_ms
+                                : writer->deferred != NULL ? writer->deferred_due_ms
+                                                           : UINT64_MAX;
+        if (writer->stopping || due_ms <= now_ms)
             return;
         const struct timespec until = cond_deadline(MIN(due_ms, writer->check_at_ms) - now_ms);
         (void)pthread_cond_timedwait(&writer->work, &writer->lock, &until);
@@ -429,6 +432,14 @@ int store_writer_submit(struct store_writer *writer, struct store_work *work)
     if (err == 0) /* after unlocking, or the writer would wake up only to wait for the lock */
         pthread_cond_signal(&writer->work);
     return err;
+}
+
+void store_writer_gather(struct store_writer *writer, uint64_t ms)
+{
+    pthread_mutex_lock(&writer->lock);
+    writer->gather_until_ms = ms > 0 ? clock_monotonic_ms(clock_system()) + ms : 0;
+    pthread_mutex_unlock(&writer->lock);
+    pthread_cond_signal(&writer->work);
 }
 
 bool store_writer_can_defer(struct store_writer *writer, size_t bytes)

@@ -45,6 +45,10 @@ void store_writer_stop(struct store_writer *writer);
 /* Does not block. Returns 0, TG_BUSY or TG_CLOSED; `done` is called only after 0. */
 int store_writer_submit(struct store_writer *writer, struct store_work *work);
 
+/* Begins no transaction for `ms`, or until the next call, so that the work items that are submitted
+ * meanwhile share one. */
+void store_writer_gather(struct store_writer *writer, uint64_t ms);
+
 /* Whether there is ample space for a deferred work item of this size, as of the last transaction, and no
  * deferred one is failing. Does not block. */
 bool store_writer_can_defer(struct store_writer *writer, size_t bytes);

@@ -412,6 +412,8 @@ int changelog_import_add(struct changelog_import *import, struct slice exported,
 
     if (err == 0 && !continues(import, &pack))
         err = TG_DIGEST;
+    if (err == 0 && import->prefetch != NULL)
+        err = import->prefetch(data, &pack);
     for (uint32_t i = 0; i < pack.count && err == 0; i++)
         if (pack.entries[i].kind != ENTRY_EMBEDDED)
             err = stage(data, &pack.entries[i].bind);

@@ -39,6 +39,8 @@ int changelog_repair(struct tablet_set *set, tablet_id tablet, struct slice expo
 
 /* Receives another replica's changelog for a snapshot clone. Nothing changes before the commit. */
 struct changelog_import {
+    /* Optional: called with each pack and the data of `stage`, before `stage` is. */
+    int (*prefetch)(void *data, const struct pack *pack);
     version_t after; /* add changelog_export(after, until) until it is empty... */
     version_t until; /* ...where this is at least the new manifest's flushed version */
     /* Private. */

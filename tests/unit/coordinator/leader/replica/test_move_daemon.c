@@ -80,17 +80,14 @@ static void heal(struct fixture *f, node_id node)
     }
 }
 
-static void test_one_proposal_per_table(void **state)
+static void test_steps_of_a_table_share_a_command(void **state)
 {
     struct fixture *f = *state;
 
     daemon_run(f->daemon);
     daemon_run(f->daemon); /* waits for the first */
-    fake_consensus_run(f->scene.fake);
-    assert_int_equal(joining(f), 1);
-    daemon_run(f->daemon); /* the state has changed: no pause */
-    fake_consensus_run(f->scene.fake);
-    assert_int_equal(joining(f), 2);
+    assert_int_equal(fake_consensus_run(f->scene.fake), 1);
+    assert_int_equal(joining(f), 4);
 }
 
 static void test_new_participant_balanced(void **state)
@@ -128,11 +125,11 @@ static void test_reset_discards_proposals(void **state)
     daemon_run(f->daemon);
     fake_consensus_lose(f->scene.fake, true);
     daemon_reset(f->daemon);
-    assert_int_equal(joining(f), 1);
+    assert_int_equal(joining(f), 4);
     fake_consensus_set_leader(f->scene.fake, true);
+    heal(f, 4);
     daemon_run(f->daemon);
-    fake_consensus_run(f->scene.fake);
-    assert_int_equal(joining(f), 2);
+    assert_int_equal(fake_consensus_run(f->scene.fake), 1);
 }
 
 static void test_dropped_node_evicted_from_health(void **state)
@@ -149,7 +146,7 @@ int main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_one_proposal_per_table),
+        TEST(test_steps_of_a_table_share_a_command),
         TEST(test_new_participant_balanced),
         TEST(test_follower_idle),
         TEST(test_reset_discards_proposals),

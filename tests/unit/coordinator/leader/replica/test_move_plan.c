@@ -64,7 +64,7 @@ static void table(struct fixture *f, const char *name, uint32_t buckets, uint8_t
 
 static void plan(struct fixture *f)
 {
-    f->count = move_plan(&f->b.state, &f->health, &f->options, f->now_ms, f->steps);
+    f->count = move_plan(&f->b.state, &f->health, &f->options, f->now_ms, f->steps, &(bool){false});
 }
 
 /* Advances time, with heartbeats from every node except `silent`. */
@@ -91,7 +91,8 @@ static void apply_replica(struct fixture *f, enum command_type type, tablet_id t
 /* Applies a step, including the repair of a new replica. */
 static int apply_step(struct fixture *f, const struct move_step *step)
 {
-    struct command command = move_step_command(step);
+    const struct replica_step record = move_step_record(step);
+    struct command command = replica_step_command(&record);
     tablet_id tablet = step->tablet->id;
     int err = state_builder_apply(&f->b, &command);
 
@@ -182,13 +183,14 @@ static void test_concurrent_moves_limited(void **state)
     uint32_t into[6] = {0};
 
     table(f, "t", 60, 3);
+    state_builder_load(&f->b, "d", "t", "a"); /* without reports, its tablets count as large */
     state_builder_participants(&f->b, 4, 5);
     advance(f, 100, 0);
     plan(f);
-    assert_true(f->count <= MOVES_MAX);
+    assert_true(f->count <= MOVES_MAX / MOVE_COST_MAX);
     for (uint32_t i = 0; i < f->count; i++) {
         assert_int_equal(f->steps[i].action, MOVE_ADD);
-        assert_true(++into[f->steps[i].node] <= MOVES_PER_NODE);
+        assert_true(++into[f->steps[i].node] <= MOVES_PER_NODE / MOVE_COST_MAX);
         struct command command = {.type = COMMAND_REPLICA_ADD,
                                   .move = {f->steps[i].tablet->id, f->steps[i].node,
                                            f->steps[i].tablet->table->placement_epoch}};
@@ -197,6 +199,20 @@ static void test_concurrent_moves_limited(void **state)
     assert_true(into[4] > 0 && into[5] > 0);
     plan(f); /* the moves are in flight */
     assert_int_equal(f->count, 0);
+}
+
+static void test_small_tablets_move_together(void **state)
+{
+    struct fixture *f = *state;
+
+    for (char name[] = "a"; name[0] < 'u'; name[0]++)
+        table(f, name, 10, 3);
+    state_builder_participants(&f->b, 4, 4);
+    advance(f, 100, 0);
+    plan(f);
+    assert_in_range(f->count, 100, 150);
+    assert_in_range(settle(f, 0), 2 * 150, 2 * 160);
+    assert_int_equal(move_replica_count(&f->b.state, 4), 150);
 }
 
 static void test_balance_disabled(void **state)
@@ -677,7 +693,7 @@ static void test_blocked_change_pauses(void **state)
     struct fixture *f = *state;
     uint32_t surplus = 0;
 
-    table(f, "t", 3 * MOVE_SURPLUS_MAX, 1);
+    table(f, "t", 3 * MOVE_STEPS_MAX, 1);
     assert_int_equal(state_builder_begin(&f->b, 1, "d", "t", "open", true), 0);
     const txn_id txn = f->b.last.txn;
     assert_int_equal(state_builder_replication(&f->b, "t", 2), 0);
@@ -685,7 +701,7 @@ static void test_blocked_change_pauses(void **state)
     const struct table *t = state_builder_find(&f->b, "d", "t");
     for (uint32_t i = 0; i < t->tablet_count; i++)
         surplus += __builtin_popcount(tablet_all(t->tablets[i])) > 1;
-    assert_in_range(surplus, MOVE_SURPLUS_MAX, MOVE_SURPLUS_MAX + MOVES_MAX);
+    assert_in_range(surplus, MOVE_SURPLUS_MAX, MOVE_SURPLUS_MAX + MOVE_STEPS_MAX);
     assert_int_equal(state_builder_finish(&f->b, COMMAND_TXN_ABORT, txn), 0);
     settle(f, 0);
     assert_changed(f, "t", 2);
@@ -736,6 +752,7 @@ int main(void)
         TEST(test_balanced_cluster_unchanged),
         TEST(test_new_participants_balanced),
         TEST(test_concurrent_moves_limited),
+        TEST(test_small_tablets_move_together),
         TEST(test_balance_disabled),
         TEST(test_drain),
         TEST(test_no_target_no_move),

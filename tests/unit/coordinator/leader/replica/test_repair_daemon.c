@@ -16,9 +16,10 @@
 #include "common/proto/message.h"
 #include "coordinator/leader/replica/lost_plan.h"
 #include "coordinator/leader/replica/repair_plan.h"
+#include "coordinator/machine/state/replica.h"
 #include "tests/lib/coordinator_scene.h"
 
-enum { CALLS_MAX = 64, LEASE_MS = 2000, BUCKETS = 12 };
+enum { CALLS_MAX = 64, LEASE_MS = 2000, BUCKETS = 600 };
 
 struct call {
     struct msg_clone message;
@@ -68,6 +69,7 @@ static void respond(struct fixture *f, int err, enum clone_state state, version_
     struct msg_clone_reply reply = {.state = state,
                                     .bound = bound,
                                     .verified = call.message.verify_to,
+                                    .corruption_seq = 2,
                                     .err = state == CLONE_FAILED ? TG_IO : 0};
     const struct tablet *tablet =
         catalog_tablet(&consensus_state(f->scene.consensus)->catalog, call.message.tablet);
@@ -289,9 +291,9 @@ static void test_reported_corruption_repaired(void **state)
     struct msg_heartbeat message = {.node = 3, .epoch = 1, .corrupt_count = 3};
 
     message.corrupt = calloc(3, sizeof *message.corrupt);
-    message.corrupt[0] = (struct corrupt_version){tablet_of(f, 1)->id, 1};
-    message.corrupt[1] = (struct corrupt_version){4711, 1};                 /* unknown tablet */
-    message.corrupt[2] = (struct corrupt_version){tablet_of(f, 0)->id, 77}; /* unknown version */
+    message.corrupt[0] = (struct corrupt_version){tablet_of(f, 1)->id, 1, 0};
+    message.corrupt[1] = (struct corrupt_version){4711, 1, 0};                 /* unknown tablet */
+    message.corrupt[2] = (struct corrupt_version){tablet_of(f, 0)->id, 77, 0}; /* unknown version */
     assert_int_equal(
         health_record_heartbeat(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock)),
         0);
@@ -303,6 +305,117 @@ static void test_reported_corruption_repaired(void **state)
     assert_int_equal(f->participants.count, 1);
     assert_int_equal(f->participants.calls[0].message.node, 3);
     assert_int_equal(f->participants.calls[0].message.check_from, 1);
+}
+
+static void report_corrupt(struct fixture *f, uint64_t seq)
+{
+    struct msg_heartbeat message = {
+        .node = 3,
+        .epoch = participants_find(&coordinator_scene_state(&f->scene)->participants, 3)->epoch,
+        .corrupt_count = 1,
+        .corrupt = malloc(sizeof *message.corrupt)};
+
+    *message.corrupt = (struct corrupt_version){tablet_of(f, 0)->id, 1, seq};
+    assert_int_equal(health_record_heartbeat(&f->health, &message, daemon_now_ms(f->daemon)), 0);
+    tick(f, REPAIR_PLAN_MS);
+}
+
+static void test_report_from_before_the_repair_ignored(void **state)
+{
+    struct fixture *f = *state;
+
+    tick(f, 1);
+    report_corrupt(f, 1); /* the previous leader may have repaired it */
+    assert_false(replica_of(f, 0, 3)->lagging);
+    report_corrupt(f, 1);
+    tick(f, 1);
+    respond(f, 0, CLONE_DONE, 2);
+    tick(f, 1);
+    tick(f, 1);
+    report_corrupt(f, 1);
+    assert_false(replica_of(f, 0, 3)->lagging);
+    report_corrupt(f, 2);
+    assert_true(replica_of(f, 0, 3)->lagging);
+}
+
+static void test_unreachable_source_avoided_for_other_tablets(void **state)
+{
+    struct fixture *f = *state;
+
+    lacks(f, 0, 2, 2);
+    tick(f, REPAIR_PLAN_MS);
+    struct call call = take(f);
+    coordinator_scene_reply(MSG_CLONE, call.done, call.data, 0,
+                            &(struct msg_clone_reply){.state = CLONE_FAILED, .err = TG_TIMEOUT});
+    tick(f, REPAIR_RETRY_MS_MIN);
+    lacks(f, 1, 2, 2);
+    tick(f, REPAIR_PLAN_MS);
+    assert_int_equal(f->participants.count, 2);
+    for (unsigned i = 0; i < 2; i++)
+        assert_int_not_equal(f->participants.calls[i].message.source, call.message.source);
+}
+
+/* Makes participant 2 slow, and checks that its replica follows three loads without a command. */
+static void follow_on_slow_node(struct fixture *f)
+{
+    f->health.speeds[f->health.speed_count++] =
+        (struct health_speed){.node = 2, .verdict.cause = SLOW_NONE + 1};
+    lacks(f, 0, 2, 2);
+    for (char label[] = "a"; label[0] < 'd'; label[0]++) {
+        unsigned rounds = 0;
+
+        coordinator_scene_load(&f->scene, (uint64_t)label[0], label, LOAD_FINISH_COMMIT);
+        for (unsigned ms = 0; ms < 2 * REPAIR_SLOW_PERIOD_MS; ms += REPAIR_PLAN_MS) {
+            heartbeat(f, 1, 3);
+            tick(f, REPAIR_PLAN_MS);
+            for (; f->participants.count > 0; rounds++)
+                respond(f, 0, CLONE_DONE, tablet_last_touched(tablet_of(f, 0)));
+            assert_true(replica_of(f, 0, 2)->lagging && !replica_of(f, 0, 2)->catching_up);
+        }
+        assert_int_equal(rounds, 1);
+    }
+}
+
+static void assert_heals_without_round(struct fixture *f)
+{
+    tick(f, REPAIR_PLAN_MS);
+    tick(f, 1);
+    assert_false(replica_of(f, 0, 2)->lagging);
+}
+
+static void test_slow_replica_heals_for_a_quorum(void **state)
+{
+    struct fixture *f = *state;
+
+    follow_on_slow_node(f);
+    health_record_error(&f->health, 3, TG_UNREACHABLE);
+    assert_heals_without_round(f);
+}
+
+static void test_slow_replica_heals_when_loads_end(void **state)
+{
+    struct fixture *f = *state;
+
+    follow_on_slow_node(f);
+    fake_clock_advance_ms(&f->scene.clock, REPAIR_QUIET_MS);
+    heartbeat(f, 1, 3);
+    assert_heals_without_round(f);
+}
+
+static void test_time_left_follows_the_pace(void **state)
+{
+    struct fixture *f = *state;
+
+    for (unsigned bucket = 0; bucket < 2; bucket++) {
+        lacks(f, bucket, 2, 2);
+        tick(f, REPAIR_PLAN_MS);
+    }
+    assert_int_equal(repair_daemon_seconds_left(f->daemon), 0);
+    tick(f, 1500);
+    respond(f, 0, CLONE_DONE, 2);
+    tick(f, 1);
+    tick(f, 1);
+    assert_int_equal(repair_daemon_seconds_left(f->daemon), 2);
 }
 
 /* A follower does nothing, and a new leader picks up the work. */
@@ -343,21 +456,21 @@ static void test_concurrent_clones_limited(void **state)
     health_init(&health, LEASE_MS, 0);
     const struct table *t = state_builder_find(&b, "d", "t");
     for (unsigned i = 0; i < BUCKETS; i++)
-        for (node_id node = 2; node <= 3; node++) {
-            struct command command = {.type = COMMAND_REPLICA_LACKS,
-                                      .replica = {t->tablets[i]->id, node, 1}};
-            assert_int_equal(state_builder_apply(&b, &command), 0);
+        for (node_id node = i < BUCKETS - 10 ? 3 : 2; node <= 3; node++) {
+            struct tablet *tablet = t->tablets[i];
+            replica_mark_lagging(&b.state.catalog, tablet,
+                                 &tablet->replicas[tablet_slot(tablet, node)], 1);
         }
-    uint32_t count = repair_plan(&b.state, &health, NULL, 1, steps);
+    static struct repairs repairs;
+    uint32_t count = repair_plan(&b.state, &health, &repairs, 1, steps);
     unsigned into[4] = {0};
     for (uint32_t i = 0; i < count; i++) {
         assert_int_equal(steps[i].action, REPAIR_START);
-        assert_int_equal(steps[i].source, 1);
+        assert_int_equal(steps[i].urgent, i < 20); /* the last ten tablets have no quorum */
         into[steps[i].node]++;
     }
-    assert_int_equal(into[2], REPAIR_CLONES_PER_NODE);
+    assert_int_equal(into[2], 10);
     assert_int_equal(into[3], REPAIR_CLONES_PER_NODE);
-    assert_true(count <= REPAIR_CLONES_PER_SOURCE);
     health_close(&health);
     state_builder_close(&b);
 }
@@ -530,6 +643,11 @@ int main(void)
         TEST(test_gap_needs_another_round),
         TEST(test_failure_retried_with_other_source),
         TEST(test_dead_node_skipped),
+        TEST(test_slow_replica_heals_for_a_quorum),
+        TEST(test_slow_replica_heals_when_loads_end),
+        TEST(test_report_from_before_the_repair_ignored),
+        TEST(test_unreachable_source_avoided_for_other_tablets),
+        TEST(test_time_left_follows_the_pace),
         TEST(test_no_healthy_replica),
         TEST(test_reported_corruption_repaired),
         TEST(test_readded_replica_restarts_round),

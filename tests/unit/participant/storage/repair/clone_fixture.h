@@ -32,7 +32,9 @@ struct pair {
     version_t missed, prove, next;
     version_t lag; /* committed versions that the source lacks */
     struct digest chain;
-    bool untrusted;                     /* the source is not known to be healthy */
+    bool untrusted; /* the source is not known to be healthy */
+    bool batched;
+    unsigned bulk_reads;
     unsigned lists, reads;              /* requests to the source */
     unsigned fail_reads;                /* from this read on */
     void (*between)(struct pair *pair); /* before each read */
@@ -48,6 +50,7 @@ static inline int call_source(void *ctx, node_id node, const char *address, uint
     assert_int_equal(node, 1);
     assert_string_equal(address, "there");
     pair->lists += type == MSG_CLONE_LIST;
+    pair->bulk_reads += type == MSG_CLONE_ROWSETS;
     pair->reads += type == MSG_CLONE_READ;
     if (type == MSG_CLONE_READ && pair->between != NULL)
         pair->between(pair);
@@ -133,6 +136,7 @@ static inline int run(struct pair *pair, version_t lacks, version_t *bound)
                     .round = ++pair->round,
                     .source = pair->self ? 2 : 1,
                     .trusted = !pair->untrusted,
+                    .batched = pair->batched,
                     .last = last + pair->lag,
                     .next = pair->next,
                     .catching_up = pair->chain_known,

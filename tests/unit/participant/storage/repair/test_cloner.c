@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Cloning replaces missing, corrupt and divergent data, fetches nothing twice, and is safe from
  * garbage collection. */
+#include <unistd.h>
+
 #include "participant/storage/repair/cloner.h"
 #include "participant/storage/repair/tablet_verify.h"
+#include "tests/lib/fake_clock.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/storage/repair/clone_fixture.h"
 
@@ -39,8 +42,42 @@ static void test_versions_paged(void **state)
         add_version(pair->there, pair->there_set, v * 2, 100);
     assert_int_equal(run(pair, 0, &bound), 0);
     assert_int_equal(bound, 2 * (CLONE_LIST_VERSIONS_MAX + 20));
-    assert_true(pair->lists >= 3);
+    assert_int_equal(pair->lists, 2);
     is_equal(pair);
+}
+
+static void load_two_more(struct pair *pair)
+{
+    for (int i = 0; i < 2 && pair->reads < 1000; i++)
+        add_version(pair->there, pair->there_set, tablet_set_last(pair->there_set, TABLET) + 1,
+                    100);
+}
+
+static void test_round_ends_while_source_grows(void **state)
+{
+    struct pair *pair = *state;
+    version_t bound;
+
+    load_two_more(pair);
+    pair->between = load_two_more;
+    assert_int_equal(run(pair, 0, &bound), 0);
+    assert_int_equal(bound, 2);
+}
+
+static void test_small_rowsets_share_a_request(void **state)
+{
+    static const size_t sizes[] = {100, SMALL, 40000, 0};
+    struct pair *pair = *state;
+    version_t bound;
+
+    for (version_t v = 1; v <= 40; v++)
+        add_version(pair->there, pair->there_set, v, v == 9 ? LARGE : sizes[v % 4]);
+    pair->batched = true;
+    assert_int_equal(run(pair, 0, &bound), 0);
+    assert_int_equal(pair->bulk_reads, 1);
+    assert_int_equal(pair->reads, LARGE / CLONE_READ_BYTES_MAX + 1);
+    is_equal(pair);
+    assert_int_equal(fixture_check(pair->here, TABLET, 38, 40000), 0);
 }
 
 static void test_staged_rowset_not_fetched(void **state)
@@ -316,6 +353,65 @@ static void test_unrepaired_finding_is_reported(void **state)
     assert_int_equal(corruption_list_find(&pair->corruption, TABLET), 2);
 }
 
+static void corrupt_and_report(struct pair *pair)
+{
+    pair->between = NULL;
+    corrupt_rowset_2(pair->here);
+    report_version_2(pair);
+}
+
+/* The list holds only version 1, which the round checks. Version 2 becomes corrupt meanwhile. */
+static void test_second_finding_is_reported(void **state)
+{
+    struct pair *pair = *state;
+    struct cloner_options options = {.store = pair->here->store,
+                                     .tablets = pair->here_set,
+                                     .corruption = &pair->corruption,
+                                     .clock = clock_system(),
+                                     .calls = pair->calls};
+    struct msg_clone request = {.tablet = TABLET,
+                                .table = FIXTURE_TABLE,
+                                .round = 1,
+                                .source = 1,
+                                .last = 3,
+                                .address = "there"};
+    struct msg_clone_reply reply;
+
+    add_version(pair->here, pair->here_set, 1, SMALL);
+    assert_int_equal(fixture_put(pair->here, TXN + 2, 2, TABLET, LARGE / 4, 70000), 0);
+    for (version_t v = 1; v <= 3; v++)
+        add_version(pair->there, pair->there_set, v, v == 2 ? LARGE / 4 : SMALL);
+    assert_int_equal(report(pair, TABLET, 1), 0);
+    pair->between = corrupt_and_report;
+    struct cloner *cloner = cloner_open(&options);
+    do
+        assert_int_equal(cloner_request(cloner, &request, &reply), 0);
+    while (reply.state == CLONE_RUNNING);
+    assert_int_equal(reply.corruption_seq, 2);
+    for (int i = 0; i < 30000 && corruption_list_find(&pair->corruption, TABLET) == 0; i++)
+        usleep(1000);
+    cloner_close(cloner);
+    assert_int_equal(corruption_list_find(&pair->corruption, TABLET), 2);
+}
+
+static void test_throttle_applies_only_beside_loads(void **state)
+{
+    struct pair *pair = *state;
+    struct fake_clock clock;
+    struct throttle throttle;
+
+    fake_clock_init(&clock);
+    throttle_init(&throttle, &clock.clock, 0);
+    throttle_yield_to_loads(&throttle, pair->here->store);
+    for (unsigned i = 0; i < 3; i++) {
+        fake_clock_advance_ms(&clock, 2000);
+        pair->here->store->load_bytes += i % 2 * THROTTLE_REPAIR_BYTES_PER_S;
+        assert_int_equal(throttle_take(&throttle, THROTTLE_REPAIR_BYTES_PER_S), 0);
+        assert_int_equal(throttle_take(&throttle, 1), i % 2 * 1000000);
+    }
+    throttle_close(&throttle);
+}
+
 static void test_throttle(void **state)
 {
     struct throttle throttle;
@@ -378,6 +474,10 @@ int main(void)
         TEST(test_repaired_finding_is_withdrawn),
         TEST(test_unrepaired_finding_is_reported),
         TEST(test_throttle),
+        TEST(test_throttle_applies_only_beside_loads),
+        TEST(test_second_finding_is_reported),
+        TEST(test_round_ends_while_source_grows),
+        TEST(test_small_rowsets_share_a_request),
         TEST(test_first_corrupt_version_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
