@@ -54,8 +54,12 @@ static void on_pinged(struct daemon *daemon, const void *arg, int err, const cha
                       const void *reply)
 {
     struct health_speed *speed = health_speed(daemon->context->health, *(const node_id *)arg);
+    struct health_node *node =
+        (struct health_node *)health_find(daemon->context->health, *(const node_id *)arg);
 
-    (void)error, (void)reply;
+    (void)error;
+    if (err == 0 && node != NULL) /* a stalled disk can hold up the heartbeats */
+        node->evidence.disk = *(const struct disk_times *)reply;
     if (speed != NULL && speed->probes.is_in_flight)
         ping_times_end(&speed->probes, err == 0 || err == TG_UNSUPPORTED,
                        clock_monotonic_us(daemon->context->clock));

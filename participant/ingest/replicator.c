@@ -871,7 +871,7 @@ static struct link *slowest_link(const struct progress *progress)
 {
     for (uint32_t i = 0; i < progress->link_count; i++)
         if (progress->links[i].in_flight > 0 && progress->links[i].err == 0 &&
-            progress->links[i].speed <= progress->awaited)
+            (progress->links[i].speed != SLOW || progress->awaited >= SLOW))
             return &progress->links[i];
     return &progress->links[progress->last_link];
 }

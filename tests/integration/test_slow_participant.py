@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A slow participant is named and avoided, is used when a quorum needs it, and returns by itself."""
 
+import os
 import signal
 
 import pytest
@@ -65,6 +66,8 @@ def test_verdict_outlasts_an_election_and_ends_on_an_idle_cluster(cluster):
 
 def test_participant_with_a_hung_disk_completes_loads(cluster):
     c, page = start(cluster)
+    saved = os.path.join(c.participants[2].data, "coordinators")
+    wait_until("heartbeats need no more syncs", lambda: os.path.exists(saved))
     page.hang_syncs(True)
     c.load_ok("t", b"1\n", node=c.participants[2].http)
     wait_until("it is named", lambda: "disk_stalled" in problems(c))
