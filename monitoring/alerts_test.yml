@@ -51,21 +51,6 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: tidegate_raft_applied_index{cluster="bad", instance="1"}
-        values: 500+100x60
-      - series: tidegate_raft_applied_index{cluster="bad", instance="2"}
-        values: 500+0x60
-      - series: tidegate_raft_applied_index{cluster="good", instance="1"}
-        values: 500+100x60
-      - series: tidegate_raft_applied_index{cluster="good", instance="2"}
-        values: 450+100x60
-    promql_expr_test:
-      - expr: sum by (cluster) (ALERTS{alertname="TidegateCoordinatorLagging", alertstate="firing"})
-        eval_time: 30m
-        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
-
-  - interval: 1m
-    input_series:
       - series: tidegate_participants_slow{cluster="bad", verdict="slow_disk"}
         values: 1+0x60
       - series: tidegate_participants_slow{cluster="good", verdict="slow_disk"}
@@ -94,6 +79,21 @@ tests:
         values: 0+0x60
     promql_expr_test:
       - expr: sum by (cluster) (ALERTS{alertname="TidegateLinkDown", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_raft_applied_index{cluster="bad", instance="1"}
+        values: 500+100x60
+      - series: tidegate_raft_applied_index{cluster="bad", instance="2"}
+        values: 500+0x60
+      - series: tidegate_raft_applied_index{cluster="good", instance="1"}
+        values: 500+100x60
+      - series: tidegate_raft_applied_index{cluster="good", instance="2"}
+        values: 450+100x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateCoordinatorLagging", alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{cluster="bad"}', value: 1}]
 

@@ -103,12 +103,15 @@ def scrape():
         c.start()
         c.sql("CREATE DATABASE d")
         c.create_table("t", "k INT")
+        nodes = c.nodes()
+        c.add_participant()
 
         def attempt():
             c.sql("INSERT INTO t VALUES (1)", "d")
             c.sql("SHOW TRANSACTION WHERE label LIKE '%'", "d")
-            coordinator, participant = (node.get("/metrics").body.decode() for node in c.nodes())
-            if "archive_lookups_total" in coordinator and "sql_statements_total" in participant:
+            coordinator, participant = (node.get("/metrics").body.decode() for node in nodes)
+            used = "sql_statements_total" in participant and "peer_round_trip" in participant
+            if used and "archive_lookups_total" in coordinator:
                 return {"coordinator": coordinator, "participant": participant}
 
         return tide.wait_until("a statement and a search of the archive are counted", attempt)
