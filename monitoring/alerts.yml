@@ -36,27 +36,33 @@ groups:
           runbook: docs/operate/monitoring.md#tidegateothercluster
 
       - alert: TidegateNodeSlow
-        expr: max by (cluster) (tidegate_participants_slow{verdict!~"disk_stalled|link_down"}) > 0
+        expr: |
+          max by (cluster) (tidegate_participants_slow{verdict!~"disk_stalled|link_down"}) > 0
+          or max by (cluster) (tidegate_coordinator_slow{verdict!~"disk_stalled|link_down"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A participant is much slower than the others.
+          summary: A node is much slower than the others.
           runbook: docs/operate/monitoring.md#tidegatenodeslow
 
       - alert: TidegateDiskStalled
-        expr: max by (cluster) (tidegate_participants_slow{verdict="disk_stalled"}) > 0
+        expr: |
+          max by (cluster) (tidegate_participants_slow{verdict="disk_stalled"}) > 0
+          or max by (cluster) (tidegate_coordinator_slow{verdict="disk_stalled"}) > 0
         for: 0m
         labels: {severity: warning}
         annotations:
-          summary: The syncs of a participant hang.
+          summary: The syncs of a node hang.
           runbook: docs/operate/monitoring.md#tidegatediskstalled
 
       - alert: TidegateLinkDown
-        expr: max by (cluster) (tidegate_participants_slow{verdict="link_down"}) > 0
+        expr: |
+          max by (cluster) (tidegate_participants_slow{verdict="link_down"}) > 0
+          or max by (cluster) (tidegate_coordinator_slow{verdict="link_down"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Two running participants cannot reach each other.
+          summary: Two running nodes cannot reach each other.
           runbook: docs/operate/monitoring.md#tidegatelinkdown
 
       - alert: TidegateCoordinatorLagging

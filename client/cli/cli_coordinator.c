@@ -16,14 +16,24 @@ static void print_text(const struct json_value *member, const char *key, int wid
     printf(" %-*.*s", width, MEMBER(member, key));
 }
 
+static void print_ms(const struct json_value *member, const char *key)
+{
+    const uint64_t us = client_json_uint(member, key);
+
+    if (us == 0)
+        printf(" %8s", "-");
+    else
+        printf(" %8.1f", (double)us / 1000);
+}
+
 static void print_list(const struct json_value *data)
 {
     struct json_iter iter;
     const struct json_value *member;
     int width = table_column_width(json_value_get(data, "coordinators"), "http", 21);
 
-    printf("%-4s %-*s %-9s %-8s %-6s %-8s %12s %-16s %s\n", "ID", width, "HTTP", "STATUS", "ROLE",
-           "ALIVE", "LEADER", "LOG INDEX", "CLOCK AHEAD US", "DISK");
+    printf("%-4s %-*s %-9s %-8s %-6s %-8s %12s %-16s %8s %8s %s\n", "ID", width, "HTTP", "STATUS",
+           "ROLE", "ALIVE", "LEADER", "LOG INDEX", "CLOCK AHEAD US", "SYNC MS", "RTT MS", "DISK");
     json_iter_init(&iter, json_value_get(data, "coordinators"));
     while (json_iter_element(&iter, &member)) {
         const struct slice disk = member_text(member, "disk");
@@ -37,6 +47,8 @@ static void print_list(const struct json_value *data)
                json_value_bool(json_value_get(member, "leads")) ? "yes" : "-",
                client_json_uint(member, "log_index"));
         print_text(member, "clock_ahead_us", 16);
+        print_ms(member, "sync_us");
+        print_ms(member, "round_trip_us");
         printf(" %s\n", slice_equal_str(disk, "free")      ? "ok"
                         : slice_equal_str(disk, "reserve") ? "low"
                                                            : "full");

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
@@ -133,4 +134,14 @@ unsigned machine_cpus(void)
         return 1;
     const uint64_t allowed = (uint64_t)CPU_COUNT_S(sizeof sets, sets);
     return (unsigned)MIN(quota, allowed);
+}
+
+uint64_t machine_main_thread_busy_us(void)
+{
+    char text[96], *rest;
+
+    if (!read_system_file(NULL, "/proc/self/schedstat", text, sizeof text))
+        return (uint64_t)clock(); /* POSIX fixes its unit at a microsecond */
+    const uint64_t ran_ns = strtoull(text, &rest, 10);
+    return (ran_ns + strtoull(rest, NULL, 10)) / 1000;
 }

@@ -12,6 +12,9 @@ uint64_t machine_memory(void);
 /* The lower of the CPUs in the affinity mask, which the kernel restricts to the cpuset, and the
  * control group's quota. At least 1. It reads files, so keep the result. */
 unsigned machine_cpus(void);
+/* How long the main thread has run or waited for a CPU, as opposed to being idle, blocked or stopped. If
+ * the kernel does not say, the CPU time of the process. Any thread. */
+uint64_t machine_main_thread_busy_us(void);
 
 /* Reads a file into `text`, NUL-terminated and truncated to `size`. Returns false if it cannot. */
 typedef bool machine_read_file(void *data, const char *path, char *text, size_t size);

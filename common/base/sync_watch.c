@@ -53,5 +53,6 @@ struct sync_times sync_watch_read(const struct sync_watch *watch, uint64_t now_u
         sorted[at] = took_us;
     }
     times.recent_us = count > 0 ? sorted[(count - 1) / 2] : 0;
+    times.samples = count;
     return times;
 }

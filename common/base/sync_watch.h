@@ -29,6 +29,7 @@ struct sync_watch {
 struct sync_times {
     /* The median time of one sync in the last small writes, or 0 if none has ended recently. */
     uint64_t recent_us;
+    unsigned samples; /* of that median */
     /* The age of the oldest running write, or 0. It includes any time for which the process was
      * suspended. */
     uint64_t oldest_us;

@@ -26,6 +26,8 @@ enum {
     PROBE_TIMEOUT_MS = 500,
     ANY_TIMEOUT_MS = 1000,
     CONNECT_TIMEOUT_MS = 250, /* replaces the two above if the peer is not connected */
+    CUT_OFF_MS = 2000,        /* outlasts a reconnection, and a follower's view of a dead leader */
+    WITNESS_MS = 1500,        /* how long a follower's report counts */
     SUSPECT_MS = 1000         /* hints that name an unresponsive peer are ignored for this long */
 };
 
@@ -82,6 +84,9 @@ struct leader_client {
     int probes; /* sent in this round */
     uint64_t discovery_backoff_ms;
     struct loop_timer *discovery_timer;
+    struct { /* the period of this discovery in which followers have reached one leader */
+        uint64_t term, first_ms, last_ms;
+    } witnessed;
 };
 
 static uint64_t min_ms(uint64_t a, uint64_t b)
@@ -199,11 +204,45 @@ static void cancel(struct call *call)
 
 /* ---- Discovery ---- */
 
+bool leader_client_is_cut_off(const struct leader_client *c)
+{
+    if (c->hooks.is_cut_off != NULL)
+        return *c->hooks.is_cut_off;
+    return c->witnessed.last_ms - c->witnessed.first_ms >= CUT_OFF_MS &&
+           loop_now_ms(c->loop) - c->witnessed.last_ms <= WITNESS_MS;
+}
+
+static void end_calls_if_cut_off(struct leader_client *c)
+{
+    if (!leader_client_is_cut_off(c))
+        return;
+    for (struct call *call = c->calls; call != NULL; call = call->next) {
+        if (call->peers_left > 0 || (call->attempt != NULL && call->target == LOCAL_PEER))
+            continue;
+        abandon_attempt(call);
+        retry_after(call, 0);
+    }
+}
+
+static void record_witness(struct leader_client *c, const struct msg_status_reply *status)
+{
+    const uint64_t now = loop_now_ms(c->loop);
+
+    if (!link_is_up(vitals_link(&status->vitals, false, status->leader)))
+        return;
+    if (status->term != c->witnessed.term || now - c->witnessed.last_ms > WITNESS_MS)
+        c->witnessed.first_ms = now;
+    c->witnessed.term = status->term;
+    c->witnessed.last_ms = now;
+    end_calls_if_cut_off(c);
+}
+
 static void set_leader(struct leader_client *c, int leader)
 {
     c->leader = leader;
     if (leader == NO_PEER)
         return;
+    memset(&c->witnessed, 0, sizeof c->witnessed);
     for (struct call *call = c->calls; call != NULL; call = call->next) {
         bool runs_locally = call->attempt != NULL && call->target == LOCAL_PEER;
 
@@ -296,6 +335,7 @@ static void on_probe_reply(void *data, const struct rpc_reply *reply)
     } else {
         c->suspect_until_ms[peer] = 0;
         learn_from_status(c, &status);
+        record_witness(c, &status);
         if (status.leader != 0 && status.leader == status.coordinator)
             set_leader(c, peer);
         else if (status.leader != 0 && c->probes < 2 * c->peer_count) /* hints can form a cycle */
@@ -324,7 +364,7 @@ static void continue_discovery(void *data)
 {
     struct leader_client *c = data;
 
-    c->discovering = c->calls != NULL && !c->shut_down;
+    c->discovering = (c->calls != NULL || leader_client_is_cut_off(c)) && !c->shut_down;
     if (!c->discovering)
         return;
     if (c->hooks.leader == NULL) {
@@ -332,6 +372,7 @@ static void continue_discovery(void *data)
         return;
     }
     poll_hook(c);
+    end_calls_if_cut_off(c);
     loop_timer_start(c->discovery_timer, c->leader == NO_PEER ? HOOK_POLL_MS : HOOK_WATCH_MS, 0);
 }
 
@@ -368,7 +409,9 @@ static void send_to_leader(struct call *call)
 
     call->target = NO_PEER;
     locate_leader(c);
-    if (c->leader == NO_PEER)
+    if (leader_client_is_cut_off(c))
+        retry_after(call, 0);
+    else if (c->leader == NO_PEER)
         retry_after(call, time_left(call));
     else
         send_to(call, c->leader, min_ms(call->attempt_ms, time_left(call)));
@@ -467,6 +510,10 @@ static void on_call_timer(void *data)
         fail(call, TG_BUSY, TG_ERRMSG("too many requests to the coordinator leader are in flight"));
     else if (call->rejected != 0)
         fail(call, call->rejected, TG_ERRMSG(tg_strerror(call->rejected)));
+    else if (leader_client_is_cut_off(call->client) && call->may_have_applied)
+        fail(call, TG_UNKNOWN_OUTCOME, TG_ERRMSG(LEADER_CUT_OFF "; the outcome is unknown"));
+    else if (leader_client_is_cut_off(call->client))
+        fail(call, TG_UNREACHABLE, TG_ERRMSG(LEADER_CUT_OFF));
     else if (time_left(call) > 0)
         send_to_leader(call);
     else if (call->may_have_applied)

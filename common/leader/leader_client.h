@@ -20,6 +20,9 @@
 
 enum { LEADER_CALLS_MAX = 65536, LEADER_ATTEMPT_MS = 5000 };
 
+#define LEADER_CUT_OFF \
+    "this node cannot reach the coordinator leader, although others can; use another node"
+
 struct leader_client;
 
 typedef void leader_dispatch_done(void *attempt, int err, const struct tg_errmsg *msg,
@@ -33,6 +36,7 @@ struct leader_hooks {
     void (*dispatch)(void *data, uint16_t type, struct slice header, leader_dispatch_done *done,
                      void *attempt);
     void *data;
+    const bool *is_cut_off; /* optional; see leader_client_is_cut_off */
 };
 
 /* addresses is a comma-separated list of coordinator RPC addresses. Returns TG_INVALID or
@@ -55,6 +59,10 @@ bool leader_client_learn(struct leader_client *client, const char (*addresses)[A
 /* Tells the coordinators which cluster this node belongs to ("" for none), so that empty ones do
  * not form another. If `exclusive`, the coordinators of other clusters are ignored. */
 void leader_client_set_cluster(struct leader_client *client, const char *uuid, bool exclusive);
+
+/* Whether this node has for some seconds failed to reach a leader that a follower does reach. Calls then
+ * end as if they had timed out, so that clients can turn to another node. */
+bool leader_client_is_cut_off(const struct leader_client *client);
 
 /* Sends a request to the leader, retrying for up to timeout_ms. Takes ownership of header. attempt_ms
  * bounds each attempt (0: LEADER_ATTEMPT_MS) and must exceed any wait that the request asks for.

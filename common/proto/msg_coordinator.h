@@ -36,7 +36,9 @@ MESSAGE_DECLARE(msg_coordinator, MSG_COORDINATOR_FIELDS);
     F(UINT(uint64_t), match_index)                                                              \
     F(INT(int64_t), clock_offset_us) /* estimated clock offset from the leader; 0 if unknown */ \
     F(RANGE(enum status_disk, 0, STATUS_DISK_FULL), disk)                                       \
-    F(UINT(uint64_t), disk_free_bytes)
+    F(UINT(uint64_t), disk_free_bytes)                                                          \
+    F(ADDED(UINT(uint32_t)), sync_us) /* see struct vitals */                                   \
+    F(ADDED(UINT(uint32_t)), round_trip_us)
 RECORD_DECLARE(coordinator_health, COORDINATOR_HEALTH_FIELDS);
 
 /* Errors: TG_REFUSED (another change is in flight, the quorum would be lost, or an id was chosen),

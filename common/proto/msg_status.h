@@ -41,6 +41,50 @@ RECORD_DECLARE(coordinator_infos, COORDINATOR_INFOS_FIELDS);
     F(ARRAY(UINT(uint64_t), count, COORDINATORS_MAX), nonces) /* of their data directories */
 RECORD_DECLARE(member_list, MEMBER_LIST_FIELDS);
 
+/* A coordinator pings every other node once per round. */
+enum {
+    LINK_ROUND_MS = 250,
+    LINK_UP_ROUNDS = 2,   /* a link is up if it has been silent for no more */
+    LINK_DOWN_ROUNDS = 8, /* and down after this many */
+    LINKS_MAX = COORDINATORS_MAX + NODES_MAX
+};
+
+/* In the masks, bit 0 is the latest round. `low_us` and `late` leave out the time for which the
+ * coordinator was busy. */
+#define LINK_REPORT_FIELDS(F)                                                          \
+    F(BOOL, to_participant)                                                            \
+    F(UINT(uint64_t), id)                                                              \
+    F(UINT(uint8_t), silent)   /* rounds since the last response */                    \
+    F(UINT(uint32_t), low_us)  /* the shortest recent round trip */                    \
+    F(UINT(uint32_t), high_us) /* the second longest; 0 if unknown */                  \
+    F(UINT(uint32_t), late)    /* rounds in which a ping took far longer than usual */ \
+    F(UINT(uint32_t), uneven)  /* those in which it took somewhat longer, or is unknown */
+RECORD_DECLARE(link_report, LINK_REPORT_FIELDS);
+
+/* What a coordinator measures of its own disk and links. 0 stands for unknown. */
+#define VITALS_FIELDS(F)                                                           \
+    F(UINT(uint32_t), sync_us)            /* of a recent write to the Raft log */  \
+    F(UINT(uint32_t), stalled_ms)         /* the age of the oldest running one */  \
+    F(UINT(uint32_t), round_trip_us)      /* the median over its links */          \
+    F(UINT(uint16_t), hand_over_pause_ms) /* until a leader may hand over again */ \
+    F(ARRAY(RECORD(link_report), link_count, LINKS_MAX), links)
+RECORD_DECLARE(vitals, VITALS_FIELDS);
+
+/* Returns NULL if there is no such link. */
+static inline const struct link_report *vitals_link(const struct vitals *vitals,
+                                                    bool to_participant, uint64_t id)
+{
+    for (uint32_t i = 0; i < vitals->link_count; i++)
+        if (vitals->links[i].id == id && vitals->links[i].to_participant == to_participant)
+            return &vitals->links[i];
+    return NULL;
+}
+
+static inline bool link_is_up(const struct link_report *link)
+{
+    return link != NULL && link->high_us != 0 && link->silent <= LINK_UP_ROUNDS;
+}
+
 /* Who asks. The request may also be empty. */
 #define MSG_STATUS_FIELDS(F)                                                   \
     F(CHARS(UUID_BYTES), cluster_uuid) /* "" if it knows none */               \
@@ -78,7 +122,8 @@ MESSAGE_DECLARE(msg_status, MSG_STATUS_FIELDS);
     F(ADDED(BOOL), is_stopping)                                                                    \
     /* From a leader: itself and the voters that it reaches. */                                    \
     F(ADDED(ARRAY(UINT(uint64_t), voter_count, COORDINATORS_MAX)), voters)                         \
-    F(ADDED(RECORD(coordinator_info)), own) /* the addresses that a member advertises */
+    F(ADDED(RECORD(coordinator_info)), own) /* the addresses that a member advertises */           \
+    F(ADDED(RECORD(vitals)), vitals)
 MESSAGE_DECLARE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);
 
 /* Whether a leader's status shows feature level 1. Release 0.1.0 sends no version. 0.2.0 lists voters once it

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/sync_watch.h"
 #include "common/proto/msg_read.h"
 #include "common/types/ids.h"
 #include "coordinator/machine/apply/apply.h"
@@ -60,7 +61,7 @@ enum consensus_step {
 enum consensus_clock {
     CONSENSUS_CLOCK_OK = 0,
     CONSENSUS_CLOCK_UNKNOWN, /* no peer has reported its time yet */
-    CONSENSUS_CLOCK_AHEAD    /* must not assign timestamps or lead */
+    CONSENSUS_CLOCK_WRONG    /* must not assign timestamps or lead */
 };
 
 /* Whether the log has all that participants have seen committed; see daemon/log_check.h. */
@@ -70,6 +71,7 @@ struct consensus {
     const struct consensus_ops *ops;
     enum consensus_log log_check; /* set by the core; a follower has its leader's LOG_OLD */
     struct tg_errmsg no_space;    /* names the coordinators that lack disk space; "" if none does */
+    struct sync_watch syncs;      /* of the local log */
 };
 
 /* The message for the error of a consensus_request. */

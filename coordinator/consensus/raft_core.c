@@ -167,6 +167,16 @@ static void core_on_step(struct raft *raft)
     core_wake(raft_core_of(raft));
 }
 
+static void core_on_timed(struct raft *raft, bool begins, uint64_t bytes)
+{
+    struct raft_core *core = raft_core_of(raft);
+    const uint64_t now_us = clock_monotonic_us(core->options.clock);
+    if (begins)
+        sync_watch_begin(&core->consensus.syncs, 0, bytes, now_us);
+    else
+        sync_watch_end(&core->consensus.syncs, 0, 1, now_us);
+}
+
 /* ---- startup ---- */
 
 void raft_core_init(struct raft_core *core, const struct raft_core_options *options)
@@ -214,6 +224,7 @@ int raft_core_attach(struct raft_core *core, struct raft_io *io, struct tg_errms
     core->guard.fatal = core_on_fatal;
     core->guard.fatal_data = core;
     raft_guard_attach(&core->guard, &core->raft);
+    core->guard.on_timed = core_on_timed;
     /* Besides batches, one barrier and one configuration change can be in flight. */
     core->guard.old_log.uncommitted_max = PROPOSER_WINDOW_MAX + 2;
     return 0;
@@ -258,7 +269,7 @@ void raft_core_step_down(struct raft_core *core, const char *reason)
     log_warn("raft", "stepping down reason=%s", log_quote(reason));
     core->step_down_after_us = now_us + CORE_TRANSFER_PAUSE_MS * UINT64_C(1000);
     /* A successor refuses while its log is longer than the leader's. Only an entry of this term removes
-     * that excess, and a leader that was elected with its clock ahead has appended none. */
+     * that excess, and a leader that was elected with a wrong clock has appended none. */
     const uint64_t term = raft_current_term(&core->raft);
     if (core->role == CORE_FOLLOWER && core->lead_term != term && !core->barrier_busy) {
         core->barrier.data = core;
@@ -329,10 +340,10 @@ static void core_update_role(struct raft_core *core)
         core_fatal(core, "libraft is unavailable after an internal error");
         return;
     }
-    bool ahead = core_clock(core, core_time(core)) == CONSENSUS_CLOCK_AHEAD;
-    bool leads = state == RAFT_LEADER && !ahead;
-    if (state == RAFT_LEADER && ahead)
-        raft_core_step_down(core, "local clock is ahead of the other coordinators");
+    bool wrong = core_clock(core, core_time(core)) == CONSENSUS_CLOCK_WRONG;
+    bool leads = state == RAFT_LEADER && !wrong;
+    if (state == RAFT_LEADER && wrong)
+        raft_core_step_down(core, "local clock differs from those of the other coordinators");
     if (core->role != CORE_FOLLOWER &&
         (!leads || raft_current_term(&core->raft) != core->lead_term))
         core_become_follower(core);
@@ -432,7 +443,7 @@ static void core_flush(struct raft_core *core)
             break;
         buf_clear(&bytes);
         struct proposer_time now = core_time(core);
-        if (core_clock(core, now) == CONSENSUS_CLOCK_AHEAD) {
+        if (core_clock(core, now) == CONSENSUS_CLOCK_WRONG) {
             core_wake(core);
             break;
         }

@@ -31,8 +31,6 @@ enum {
     NODE_PAUSE_MS = 5000, /* a longer one means that the process or machine was suspended */
     /* A leader steps down if a log write takes longer than this and two election timeouts. */
     NODE_APPEND_STEP_DOWN_MS = 1200,
-    /* The process exits if a log write takes longer than this despite free space. */
-    NODE_APPEND_FATAL_MS = 20000,
     NODE_DRAIN_MS_MAX = 500, /* how long shutdown waits for writes to drain */
     NODE_DRAIN_POLL_MS = 2,  /* polling interval of that wait */
     NODE_EXIT_STATUS = RAFT_SYNC_EXIT_STATUS,
@@ -239,18 +237,26 @@ static bool node_disk_is_overdue(const struct raft_node *node, uint64_t age_ms, 
            now_ms - node->resumed_ms > limit_ms && now_ms - node->no_space_ms > limit_ms;
 }
 
-/* Steps down if log writes stall. A full disk may recover, but one that stalls despite free space
- * is treated as failed. */
+/* Steps down if log writes stall, unless those of the other voters do too. */
 static void node_watch_append(struct raft_node *node)
 {
     uint64_t age_ms = raft_guard_append_ms(&node->core.guard);
     uint64_t limit_ms = 2 * (uint64_t)node->options.election_timeout_ms;
     if (limit_ms < NODE_APPEND_STEP_DOWN_MS)
         limit_ms = NODE_APPEND_STEP_DOWN_MS;
-    if (age_ms > limit_ms)
+    if (age_ms > limit_ms && (node->options.has_successor == NULL ||
+                              node->options.has_successor(node->options.peers_data)))
         raft_core_step_down(&node->core, "Raft log writes are stalled");
-    if (node_disk_is_overdue(node, age_ms, NODE_APPEND_FATAL_MS))
-        node_fatal(node, "Raft log write stalled for 20 s despite free space; check the disk");
+}
+
+struct sync_times raft_node_stall(void *data)
+{
+    const struct raft_node *node = data;
+    const uint64_t with_space_ms = clock_monotonic_ms(node->core.options.clock) - node->no_space_ms;
+    const uint64_t age_ms = raft_guard_append_ms(&node->core.guard);
+    /* libraft retries only every few seconds after a lack of space. */
+    return (struct sync_times){.oldest_us =
+                                   with_space_ms > NODE_NO_SEGMENT_MS_MAX ? age_ms * 1000 : 0};
 }
 
 static void node_watch_disk(struct raft_node *node)

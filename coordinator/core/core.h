@@ -16,6 +16,7 @@
 #include "common/base/address.h"
 #include "common/base/clock_watch.h"
 #include "coordinator/leader/daemon/daemon.h"
+#include "coordinator/leader/health/link_watch.h"
 #include "coordinator/leader/health/peer_watch.h"
 #include "coordinator/leader/status/status_source.h"
 #include "coordinator/serve/rpc/dispatch.h"
@@ -47,6 +48,8 @@ struct coordinator_env {
     /* This node is no longer a member and should shut down. May be called repeatedly. */
     void (*removed)(void *data);
     void *data;
+    /* How long this thread has run or waited for a CPU. NULL if its work takes no time. */
+    uint64_t (*busy_us)(void);
 };
 
 /* Must not move after init. The owner may read it, and sets the fields of `dispatch` that describe the
@@ -67,6 +70,12 @@ struct coordinator_core {
 
     /* core_peers.c */
     struct peer_watch peers;
+    struct link_watch links;
+    uint64_t hand_over_term; /* in which this node last tried to hand over */
+    uint64_t hand_over_retry_us;
+    unsigned hand_over_tries;
+    unsigned cut_off_rounds;
+    bool had_leader;
     bool was_member;     /* since the start, it has led, or a leader has listed it */
     uint64_t peers_seen; /* coordinators.changes at the last update */
     bool use_replicated[COORDINATORS_MAX]; /* per configured entry: prefer the replicated address */

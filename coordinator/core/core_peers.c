@@ -8,13 +8,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
 #include "coordinator/core/core_parts.h"
+#include "coordinator/leader/health/peer_verdict.h"
 
 enum { ADDRESS_WARNING_INTERVAL_MS = 60000, TERM_TIMEOUT_MS = 500 };
+enum { HAND_OVER_TRIES = 4, HAND_OVER_RETRY_US = 1500000, CUT_OFF_ROUNDS = 10 };
 
 static const struct coordinators *replicated(const struct coordinator_core *core)
 {
@@ -198,6 +201,67 @@ static void check_addresses(struct coordinator_core *core)
     }
 }
 
+/* Nothing commits during a transfer, so one that fails is repeated only a few times. */
+static void hand_over(struct coordinator_core *core, uint64_t to, uint64_t now_us)
+{
+    struct consensus *consensus = core->env.consensus;
+    struct peer_table *peers = &core->peers.table;
+    const uint64_t term = consensus->ops->term(consensus);
+
+    if (now_us >= peers->hand_over_us) {
+        core->hand_over_term = term;
+        core->hand_over_tries = 0;
+    }
+    if (core->hand_over_term != term || core->hand_over_tries == HAND_OVER_TRIES ||
+        now_us < core->hand_over_retry_us || consensus->ops->transfer(consensus, to) != 0)
+        return;
+    core->hand_over_tries++;
+    core->hand_over_retry_us = now_us + HAND_OVER_RETRY_US;
+    peers->hand_over_us = now_us + HAND_OVER_PAUSE_MS * UINT64_C(1000);
+    log_warn("coordinator", "handing_over to=%" PRIu64 " reason=%s round_trip_us=%u sync_us=%u", to,
+             peers->own.fault.kind == PEER_CUT ? "link_down" : "node_slow",
+             peers->own.vitals.round_trip_us, peers->own.vitals.sync_us);
+}
+
+/* During an election, no other follower reaches a leader either. */
+static void check_cut_off(struct coordinator_core *core, uint64_t now_us)
+{
+    const struct peer_table *peers = &core->peers.table;
+    const uint64_t theirs = peer_verdict_leader_of_others(peers, now_us);
+    const bool has_leader = core->env.consensus->ops->leader(core->env.consensus) != 0;
+
+    core->had_leader |= has_leader;
+    if (theirs == 0 || ((has_leader || !core->had_leader) &&
+                        link_is_up(vitals_link(&peers->own.vitals, false, theirs))))
+        core->cut_off_rounds = 0;
+    else if (++core->cut_off_rounds == CUT_OFF_ROUNDS)
+        log_warn("coordinator", "cut_off leader=%" PRIu64, theirs);
+    core->dispatch.is_cut_off = core->cut_off_rounds >= CUT_OFF_ROUNDS;
+}
+
+static void compare_with_peers(struct coordinator_core *core)
+{
+    const struct consensus *consensus = core->env.consensus;
+    struct peer_table *peers = &core->peers.table;
+    const uint64_t now_us = clock_monotonic_us(core->env.clock);
+    const struct sync_times syncs = sync_watch_read(&consensus->syncs, now_us);
+
+    peers->own.vitals.sync_us =
+        syncs.samples > SYNC_WATCH_SAMPLES / 2 ? (uint32_t)MIN(syncs.recent_us, UINT32_MAX) : 0;
+    peers->own.vitals.stalled_ms = core->dispatch.disk == STATUS_DISK_OK
+                                       ? (uint32_t)MIN(syncs.oldest_us / 1000, UINT32_MAX)
+                                       : 0;
+    core->links.leads = consensus_is_leader(consensus);
+    if (!link_watch_tick(&core->links, peers, &consensus_state(consensus)->participants))
+        return;
+    const uint64_t better =
+        peer_verdict_update(peers, replicated(core), clock_wall_us(core->env.clock),
+                            clock_monotonic_us(core->env.clock));
+    if (better != 0 && core->links.leads)
+        hand_over(core, better, now_us);
+    check_cut_off(core, now_us);
+}
+
 void core_peers_tick(struct coordinator_core *core)
 {
     memcpy(core->peers.message.cluster_uuid, consensus_state(core->env.consensus)->cluster_uuid,
@@ -205,6 +269,7 @@ void core_peers_tick(struct coordinator_core *core)
     core->was_member |= consensus_is_leader(core->env.consensus);
     peer_watch_tick(&core->peers);
     check_addresses(core);
+    compare_with_peers(core);
 }
 
 /* A removed member may never receive the log entry that removed it. Ids are not reused, so an id
@@ -244,6 +309,8 @@ void core_peers_open(struct coordinator_core *core)
                                       .bootstrap_id = core->options.bootstrap_id,
                                       .on_update = on_peer_status,
                                       .data = core};
+    core->links = (struct link_watch){
+        .network = core->env.network, .clock = core->env.clock, .busy_us = core->env.busy_us};
     if (own != NULL)
         core->dispatch.own = *own;
     memcpy(core->peers.message.rpc, core->dispatch.own.rpc, ADDRESS_BYTES);
@@ -257,10 +324,13 @@ enum consensus_clock coordinator_core_clock_state(void *data, uint64_t wall_us,
 {
     const struct coordinator_core *core = data;
 
-    switch (core->running ? peer_table_check_clock(&core->peers.table, wall_us, monotonic_us)
+    switch (core->running ? peer_table_check_clock(&core->peers.table, core->options.self, wall_us,
+                                                   monotonic_us)
                           : PEER_CLOCK_UNKNOWN) {
     case PEER_CLOCK_AHEAD:
-        return CONSENSUS_CLOCK_AHEAD;
+        return CONSENSUS_CLOCK_WRONG;
+    case PEER_CLOCK_BEHIND: /* timestamps still increase, so it is better than no leader */
+        return coordinator_core_has_successor(data) ? CONSENSUS_CLOCK_WRONG : CONSENSUS_CLOCK_OK;
     case PEER_CLOCK_UNKNOWN:
         return CONSENSUS_CLOCK_UNKNOWN;
     case PEER_CLOCK_OK:

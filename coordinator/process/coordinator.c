@@ -15,6 +15,7 @@
 #include "common/base/address.h"
 #include "common/base/disk_space.h"
 #include "common/base/log.h"
+#include "common/base/machine.h"
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/process/coordinator_parts.h"
 #include "coordinator/process/data_dir.h"
@@ -213,6 +214,7 @@ static int open_core(struct coordinator *c, struct tg_errmsg *msg)
                                         .admitted = c->joins ? c->members.members : none,
                                         .members_changed = on_members_changed,
                                         .removed = on_removed,
+                                        .busy_us = machine_main_thread_busy_us,
                                         .data = c};
     coordinator_core_open(&c->core, &env);
     return 0;
@@ -318,6 +320,7 @@ static void start_timers(struct coordinator *c)
 {
     c->tick = loop_timer_open(c->loop, on_tick, c);
     loop_timer_start(c->tick, 0, COORDINATOR_TICK_MS);
+    c->watchdog = watchdog_open(c->loop, raft_node_stall, c->raft);
     user_sync_start(&c->user_sync, c->loop, c->link.client, c->guard, true, c->core.dispatch.self);
 }
 

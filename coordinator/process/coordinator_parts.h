@@ -7,6 +7,7 @@
 #include "common/http/http_probes.h"
 #include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
+#include "common/net/watchdog.h"
 #include "coordinator/consensus/raft_node.h"
 #include "coordinator/core/core.h"
 #include "coordinator/leader/archive/rpc_archive.h"
@@ -59,6 +60,7 @@ struct coordinator {
     struct user_sync user_sync;
     struct http_probes probes;
     struct readiness readiness;
+    struct watchdog *watchdog;
     struct mysql_server *mysql;
     struct loop_timer *tick;
     struct tablet_counts counted, counting; /* by the last complete pass, and the current one */

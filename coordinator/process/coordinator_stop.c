@@ -36,6 +36,7 @@ static void close_raft(struct coordinator *c)
 {
     c->handlers.phase = STATUS_DISCOVERING; /* redirect further requests */
     c->handlers.describe = NULL;            /* and stop reporting a status */
+    watchdog_close(c->watchdog);
     loop_timer_close(c->tick);
     loop_timer_close(c->transfer_timer);
     user_sync_stop(&c->user_sync);
@@ -162,9 +163,12 @@ void coordinator_check_readiness(struct coordinator *c)
 static const char *why_unready(void *data)
 {
     struct coordinator *c = data;
+    const char *stalled = watchdog_why_unready(c->watchdog);
 
     coordinator_check_readiness(c);
-    return readiness_reason(&c->readiness, "", loop_now_ms(c->loop));
+    if (c->core.dispatch.is_cut_off)
+        return LEADER_CUT_OFF;
+    return stalled != NULL ? stalled : readiness_reason(&c->readiness, "", loop_now_ms(c->loop));
 }
 
 /* Also hands leadership over, again if an election has returned it. */

@@ -3175,6 +3175,8 @@ components:
         log_index: {type: integer, format: int64}
         clock_ahead_us: {type: integer, format: int64}
         disk: {type: string, enum: [free, reserve, full]}
+        sync_us: {type: integer, format: int64, description: A recent write to its Raft log; 0 if there were too few.}
+        round_trip_us: {type: integer, format: int64, description: The median to the other nodes; 0 if unknown.}
     StateHash:
       type: object
       properties: {applied_index: {type: integer, format: int64}, state_hash: {type: string}}

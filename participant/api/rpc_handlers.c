@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/leader/leader_client.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_publish.h"
 #include "common/proto/msg_read.h"
@@ -391,6 +392,13 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
         break;
     case MSG_PING:
         handle_ping(handlers, request);
+        break;
+    case MSG_STATUS: /* a coordinator's ping; see link_watch.c */
+        rpc_request_fail(request,
+                         handlers->leader != NULL && leader_client_is_cut_off(handlers->leader)
+                             ? TG_STALE
+                             : TG_UNSUPPORTED,
+                         "this node is a participant");
         break;
     case MSG_REPLICATE:
         handle_replicate(handlers, request);

@@ -169,10 +169,18 @@ static void call_leader(struct load *load, uint16_t type, struct buf *header, rp
     calls->leader(calls->ctx, type, header, timeout_ms, done, load);
 }
 
+/* Whether this node is shutting down or cut off from the leader, so that waiting is of no use. */
+static bool gives_up(const struct load *load, int err)
+{
+    const struct load_calls *calls = load->pipeline.context->calls;
+
+    return err == TG_CANCELED || (calls->is_cut_off != NULL && calls->is_cut_off(calls->ctx));
+}
+
 /* Schedules a retry and returns true if err is transient and the load may keep trying. */
 static bool retry(struct load *load, int err)
 {
-    if (!tg_err_retry_at_leader(err) || err == TG_CANCELED /* shutdown */)
+    if (!tg_err_retry_at_leader(err) || gives_up(load, err))
         return false;
     /* A stopped load still has to learn its outcome. */
     bool stoppable =
@@ -721,7 +729,7 @@ static void on_publish_reply(void *data, const struct rpc_reply *reply)
 
     if (err == 0 && txn.state == TXN_VISIBLE)
         succeed(load, TXN_VISIBLE);
-    else if (err != TG_CANCELED && time_left(load, 1) > 0)
+    else if (!gives_up(load, err) && time_left(load, 1) > 0)
         start_timer(load, RETRY_MS);
     else
         succeed(load, TXN_COMMITTED);

@@ -14,6 +14,12 @@ static void call_leader(void *ctx, uint16_t type, struct buf *header, uint64_t t
     leader_client_call(services->coordinators, type, header, timeout_ms, timeout_ms, done, data);
 }
 
+static bool is_cut_off(void *ctx)
+{
+    const struct load_services *services = ctx;
+    return leader_client_is_cut_off(services->coordinators);
+}
+
 static void call_store(void *ctx, const struct msg_replicate *message, struct slice payload,
                        void (*done)(void *data, int err), void *data)
 {
@@ -41,6 +47,7 @@ void load_calls_init(struct load_calls *calls, struct load_services *services)
 {
     *calls = (struct load_calls){.ctx = services,
                                  .leader = call_leader,
+                                 .is_cut_off = is_cut_off,
                                  .store = call_store,
                                  .peer = call_peer,
                                  .note_point = note_point};

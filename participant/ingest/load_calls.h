@@ -16,6 +16,8 @@ struct load_calls {
     /* See leader_client_call(). Called on the loop; must not call done before returning. */
     void (*leader)(void *ctx, uint16_t type, struct buf *header, uint64_t timeout_ms,
                    rpc_done *done, void *data);
+    /* See leader_client_is_cut_off(). Called on the loop; may be NULL. */
+    bool (*is_cut_off)(void *ctx);
     /* Writes to the local replica; see rowset_store_replicate(). Any thread. */
     void (*store)(void *ctx, const struct msg_replicate *message, struct slice payload,
                   void (*done)(void *data, int err), void *data);

@@ -366,6 +366,7 @@ int participant_core_open(struct participant_core *core, const struct participan
                                            .readers = core->readers,
                                            .cloner = core->cloner,
                                            .source = core->source,
+                                           .leader = core->coordinators,
                                            .gc = core->gc,
                                            .monitor = &core->monitor,
                                            .loads = &core->loads,

@@ -22,6 +22,7 @@
 #include "common/http/http_probes.h"
 #include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
+#include "common/net/watchdog.h"
 #include "participant/api/api.h"
 #include "participant/connector/thrift_server.h"
 #include "participant/process/core.h"
@@ -58,6 +59,7 @@ struct participant {
     struct alarm_history alarm_history;
     struct clock_watch clock_watch;
     struct loop_timer *check_timer;
+    struct watchdog *watchdog;
     struct loop_work closing;
     int status;
 };
@@ -378,8 +380,16 @@ static void advertise_thrift(const struct participant *p, char address[ADDRESS_B
 static const char *why_unready(void *data)
 {
     const struct participant *p = data;
+    const char *stalled = watchdog_why_unready(p->watchdog);
 
-    return registration_why_unready(p->core.registration);
+    if (leader_client_is_cut_off(p->core.coordinators))
+        return LEADER_CUT_OFF;
+    return stalled != NULL ? stalled : registration_why_unready(p->core.registration);
+}
+
+static struct sync_times store_syncs(void *store)
+{
+    return sync_watch_read(store_sync_watch(store), clock_monotonic_us(clock_system()));
 }
 
 static bool is_busy(void *data)
@@ -587,7 +597,9 @@ int participant_run(const struct participant_options *options)
     }
     p.check_timer = loop_timer_open(p.loop, check_self, &p);
     loop_timer_start(p.check_timer, CHECK_MS, CHECK_MS);
+    p.watchdog = watchdog_open(p.loop, store_syncs, p.core.store);
     loop_run(p.loop);
+    watchdog_close(p.watchdog);
     close_rest(&p);
     log_info("participant", "stopped");
     return p.status;

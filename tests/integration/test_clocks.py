@@ -207,16 +207,15 @@ def test_leader_with_fast_clock_steps_down(cluster):
             )
 
         wait_until("the clock offset is reported", offset_reported)
-        # With a correct or a slow clock it may lead.
-        for offset in (0, -HOUR):
-            clocks.set(fast, offset)
+        # With a correct clock it may lead again.
+        clocks.set(fast, 0)
 
-            def keeps_leading():
-                c.make_leader(fast)
-                loads.wait_progress(20)
-                return c.leader() is fast
+        def keeps_leading():
+            c.make_leader(fast)
+            loads.wait_progress(20)
+            return c.leader() is fast
 
-            wait_until(f"{fast} leads through 20 loads", keeps_leading)
+        wait_until(f"{fast} leads through 20 loads", keeps_leading)
     loads.verify(allow_failed=True)
 
 

@@ -144,10 +144,12 @@ class LoopDisk:
 
 
 @contextlib.contextmanager
-def drop_packets(addresses, directions=("sport", "dport")):
+def drop_packets(addresses, directions=("sport", "dport"), except_from=()):
     """Drops TCP packets from and to these ports. Use only with the private_network fixture."""
     ports = ", ".join(str(tide.split_address(address)[1]) for address in addresses)
     rules = "".join(f"tcp {direction} {{ {ports} }} drop\n" for direction in directions)
+    for address in except_from:
+        rules = f"tcp sport {tide.split_address(address)[1]} accept\n{rules}"
     table = f"table inet tide {{\nchain in {{\ntype filter hook input priority 0\n{rules}}}\n}}\n"
     subprocess.run(["nft", "-f", "-"], input=table, text=True, check=True)
     try:

@@ -182,7 +182,7 @@ static void network_call(struct network *network, struct network_node to, uint16
 {
     struct sim_coordinator *coordinator = (struct sim_coordinator *)network;
     struct sim_outgoing *call = tg_must_malloc(sizeof *call);
-    const bool to_participant = to.kind == NETWORK_PARTICIPANT;
+    const bool to_participant = to.kind == NETWORK_PARTICIPANT || to.kind == NETWORK_PING;
     const uint64_t held_us = type == MSG_TASK ? TASK_POLL_MS * 1000 : 0;
     const uint64_t timeout_us = to_participant && !sim_net_is_scripted(coordinator->net)
                                     ? held_us + PARTICIPANT_TIMEOUT_US

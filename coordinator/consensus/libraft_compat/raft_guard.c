@@ -260,12 +260,28 @@ static void guard_track(struct guard_append *append)
     guard->truncations += append->truncates;
 }
 
+static void guard_time(struct guard_append *append, const struct raft_entry entries[], unsigned n)
+{
+    struct raft_guard *guard = append->guard;
+    uint64_t bytes = 0;
+    if (guard->on_timed == NULL || guard->timed != NULL)
+        return;
+    for (unsigned i = 0; i < n; i++)
+        bytes += entries[i].buf.len;
+    guard->timed = append;
+    guard->on_timed(guard->raft, true, bytes);
+}
+
 static void guard_untrack(struct guard_append *append)
 {
     struct raft_guard *guard = append->guard;
     *(append->prev != NULL ? &append->prev->next : &guard->appends) = append->next;
     *(append->next != NULL ? &append->next->prev : &guard->last_append) = append->prev;
     guard->truncations -= append->truncates;
+    if (append == guard->timed) {
+        guard->timed = NULL;
+        guard->on_timed(guard->raft, false, 0);
+    }
     raft_free(append);
 }
 
@@ -297,6 +313,7 @@ static int guard_append(struct raft_io *io, struct raft_io_append *outer,
         *append = (struct guard_append){
             .guard = guard, .inner = {.data = append}, .outer = outer, .since = io->time(io)};
         guard_track(append);
+        guard_time(append, entries, n);
         TG_CHECK(n > 0);
         guard->appended_term = entries[n - 1].term;
         rc = guard->backend.append(io, &append->inner, entries, n, guard_on_append);

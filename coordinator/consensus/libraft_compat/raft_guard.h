@@ -22,7 +22,11 @@ struct raft_guard {
     void *fatal_data;
     void (*on_step)(struct raft *raft);         /* optional; called for every libraft event */
     struct guard_append *appends, *last_append; /* in flight, oldest first */
-    unsigned puts;                              /* snapshot writes in flight */
+    /* Optional; set after attaching. Called when an append begins and ends. Appends
+     * that overlap a reported one are left out, so that one slow sync is reported once. */
+    void (*on_timed)(struct raft *raft, bool begins, uint64_t bytes);
+    struct guard_append *timed;
+    unsigned puts;           /* snapshot writes in flight */
     unsigned truncations;    /* appends in flight that may be preceded by a truncation */
     bool conflict;           /* the message being delivered may truncate the log */
     bool disk_is_full;       /* set by the owner: there is no space for a copy of a segment */

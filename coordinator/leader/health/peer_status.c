@@ -3,6 +3,7 @@
 #include "coordinator/leader/health/peer_status.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 const struct peer_status *peer_table_find(const struct peer_table *peers, uint64_t id)
 {
@@ -34,13 +35,18 @@ void peer_table_set(struct peer_table *peers, uint64_t self, const struct coordi
 }
 
 void peer_table_update(struct peer_table *peers, const struct msg_status_reply *status,
-                       uint64_t sent_us)
+                       uint64_t sent_us, uint64_t now_us)
 {
     struct peer_status *peer = (struct peer_status *)peer_table_find(peers, status->coordinator);
 
     if (peer == NULL || status->phase != STATUS_SERVING)
         return;
     peer->sent_us = sent_us > 0 ? sent_us : 1;
+    peer->received_us = now_us;
+    peer->vitals = status->vitals;
+    if (status->vitals.hand_over_pause_ms > 0)
+        peers->hand_over_us =
+            MAX(peers->hand_over_us, sent_us + status->vitals.hand_over_pause_ms * UINT64_C(1000));
     peer->wall_us = status->wall_us;
     peer->leader = status->leader;
     peer->applied_index = status->applied_index;
@@ -58,6 +64,12 @@ void peer_table_update(struct peer_table *peers, const struct msg_status_reply *
     peer->omits_us = status->voter_count > 0;
     for (uint32_t i = 0; i < status->voter_count; i++)
         peer->omits_us &= status->voters[i] != peers->self;
+}
+
+void peer_table_report(const struct peer_table *peers, uint64_t now_us, struct vitals *vitals)
+{
+    *vitals = peers->own.vitals;
+    vitals->hand_over_pause_ms = (uint16_t)((MAX(peers->hand_over_us, now_us) - now_us) / 1000);
 }
 
 static bool responded_within(const struct peer_status *peer, uint64_t now_us, uint64_t ms)
@@ -83,50 +95,57 @@ bool peer_status_clock_offset(const struct peer_status *peer, uint64_t wall_us, 
     return true;
 }
 
-enum peer_clock peer_table_check_clock(const struct peer_table *peers, uint64_t wall_us,
-                                       uint64_t now_us)
+/* The bounds of a clock's offset from the local one. They are a round trip apart. */
+struct offset {
+    int64_t low_us, high_us;
+};
+
+static bool offset_of(const struct peer_table *peers, uint64_t id, uint64_t wall_us,
+                      uint64_t now_us, struct offset *offset)
 {
-    int64_t sorted[PEER_TABLE_MAX];
-    uint32_t count = 0;
+    const struct peer_status *peer = peer_table_find(peers, id);
+    int64_t ahead_us;
 
-    for (uint32_t i = 0; i < peers->count; i++) {
-        int64_t ahead;
-        uint32_t at = count;
-
-        if (!peer_status_clock_offset(&peers->list[i], wall_us, now_us, &ahead))
-            continue;
-        for (; at > 0 && sorted[at - 1] > ahead; at--)
-            sorted[at] = sorted[at - 1];
-        sorted[at] = ahead;
-        count++;
-    }
-    if (count == 0)
-        return peers->count == 0 ? PEER_CLOCK_OK : PEER_CLOCK_UNKNOWN;
-    return sorted[(count - 1) / 2] > PEER_CLOCK_AHEAD_US_MAX ? PEER_CLOCK_AHEAD : PEER_CLOCK_OK;
+    *offset = (struct offset){0};
+    if (peer == NULL || !peer_status_clock_offset(peer, wall_us, now_us, &ahead_us))
+        return id == peers->self;
+    *offset = (struct offset){-ahead_us - (int64_t)(peer->received_us - peer->sent_us), -ahead_us};
+    return true;
 }
 
-/* Offsets are relative to the local clock. A peer is ineligible if it is ahead of most others. */
+enum peer_clock peer_table_check_clock(const struct peer_table *peers, uint64_t id,
+                                       uint64_t wall_us, uint64_t now_us)
+{
+    uint32_t others = 0, ahead_of = 0, behind = 0;
+    struct offset own, other;
+
+    if (!offset_of(peers, id, wall_us, now_us, &own))
+        return PEER_CLOCK_UNKNOWN;
+    for (uint32_t i = 0; i <= peers->count; i++) {
+        const uint64_t other_id = i < peers->count ? peers->list[i].id : peers->self;
+
+        if (other_id == id || !offset_of(peers, other_id, wall_us, now_us, &other))
+            continue;
+        others++;
+        ahead_of += own.low_us - other.high_us > PEER_CLOCK_AHEAD_US_MAX;
+        behind += other.low_us - own.high_us > PEER_CLOCK_AHEAD_US_MAX;
+    }
+    if (others == 0 && peers->count > 0)
+        return PEER_CLOCK_UNKNOWN;
+    return 2 * ahead_of > others     ? PEER_CLOCK_AHEAD
+           : 2 * behind > others + 1 ? PEER_CLOCK_BEHIND
+                                     : PEER_CLOCK_OK;
+}
+
 bool peer_table_can_lead(const struct peer_table *peers, uint64_t id, uint64_t wall_us,
                          uint64_t now_us)
 {
     const struct peer_status *peer = peer_table_find(peers, id);
-    uint32_t others = 1; /* this node */
-    uint32_t ahead_of = 0;
-    int64_t offset;
-    int64_t other_offset;
 
-    if (!peer_table_is_alive(peers, id, now_us) || peer->is_stopping ||
-        peer->disk != STATUS_DISK_OK || !peer_status_clock_offset(peer, wall_us, now_us, &offset))
-        return false;
-    ahead_of += -offset > PEER_CLOCK_AHEAD_US_MAX;
-    for (uint32_t i = 0; i < peers->count; i++) {
-        if (peers->list[i].id == id ||
-            !peer_status_clock_offset(&peers->list[i], wall_us, now_us, &other_offset))
-            continue;
-        others++;
-        ahead_of += other_offset - offset > PEER_CLOCK_AHEAD_US_MAX;
-    }
-    return ahead_of * 2 <= others;
+    return peer_table_is_alive(peers, id, now_us) && !peer->is_stopping &&
+           peer->disk == STATUS_DISK_OK && peer->vitals.stalled_ms <= PEER_WRITE_MS_MAX &&
+           peer->fault.kind == PEER_FINE &&
+           peer_table_check_clock(peers, id, wall_us, now_us) == PEER_CLOCK_OK;
 }
 
 bool peer_table_disk(const struct peer_table *peers, uint64_t id, uint64_t now_us,

@@ -16,19 +16,28 @@ enum {
     PEER_ALIVE_MS = 2500,             /* a peer is alive for this long after a response */
     PEER_FRESH_MS = 10000,            /* its clock and disk status are used for this long */
     PEER_CLOCK_AHEAD_US_MAX = 500000, /* tolerated skew (docs/internals/transactions.md rule 14) */
+    PEER_WRITE_MS_MAX = 500,          /* with an older running write, a peer is no successor */
     PEER_TABLE_MAX = COORDINATORS_MAX
 };
 
 enum peer_clock {
     PEER_CLOCK_OK = 0,
     PEER_CLOCK_UNKNOWN, /* there are peers, but none has responded recently */
-    PEER_CLOCK_AHEAD    /* this node must not assign timestamps or lead */
+    PEER_CLOCK_AHEAD,   /* of most others */
+    PEER_CLOCK_BEHIND   /* a majority of all, so that some clock is always neither */
+};
+
+/* See peer_verdict.h. */
+struct peer_fault {
+    enum { PEER_FINE = 0, PEER_SLOW, PEER_CUT, PEER_STALLED } kind;
+    uint64_t coordinator, participant; /* if only one link is affected, its far end */
 };
 
 struct peer_status {
     uint64_t id;
     char rpc[ADDRESS_BYTES];
     uint64_t sent_us; /* when the last successful request was sent; 0 if none */
+    uint64_t received_us;
     uint64_t wall_us; /* the peer's clock in that response */
     uint64_t leader;
     uint64_t applied_index;
@@ -44,12 +53,17 @@ struct peer_status {
     uint8_t log_check; /* enum consensus_log */
     bool is_stopping;
     bool omits_us; /* it leads, and lists the voters that it reaches without this node */
+    struct vitals vitals;
+    struct peer_fault fault; /* the verdict */
+    unsigned score;          /* the evidence for it */
 };
 
 struct peer_table {
     uint32_t count;
     struct peer_status list[PEER_TABLE_MAX]; /* without this node */
     uint64_t self;
+    struct peer_status own; /* only its vitals and verdict */
+    uint64_t hand_over_us;  /* no leader hands over before then */
 };
 
 const struct peer_status *peer_table_find(const struct peer_table *peers, uint64_t id);
@@ -57,17 +71,19 @@ const struct peer_status *peer_table_find(const struct peer_table *peers, uint64
 void peer_table_set(struct peer_table *peers, uint64_t self, const struct coordinator_infos *infos);
 /* Records the response to a request that was sent at the given monotonic time. */
 void peer_table_update(struct peer_table *peers, const struct msg_status_reply *status,
-                       uint64_t sent_us);
+                       uint64_t sent_us, uint64_t now_us);
+/* The vitals for this node's own status. */
+void peer_table_report(const struct peer_table *peers, uint64_t now_us, struct vitals *vitals);
 bool peer_table_is_alive(const struct peer_table *peers, uint64_t id, uint64_t now_us);
 /* Computes a lower bound on how far the local wall clock is ahead of the peer's (negative if
  * behind). Returns false if the peer has not responded recently. */
 bool peer_status_clock_offset(const struct peer_status *peer, uint64_t wall_us, uint64_t now_us,
                               int64_t *ahead_us);
-/* Judges the local clock by the median offset to recently seen peers; the lower median if even. */
-enum peer_clock peer_table_check_clock(const struct peer_table *peers, uint64_t wall_us,
-                                       uint64_t now_us);
-/* True if the peer may become leader: it is alive and not stopping, has free disk space, and its
- * clock is not ahead of most others. */
+/* Compares the clock of a peer, or of this node, with the median of the recently seen others. */
+enum peer_clock peer_table_check_clock(const struct peer_table *peers, uint64_t id,
+                                       uint64_t wall_us, uint64_t now_us);
+/* True if the peer may become leader: it is alive and not stopping, has a working disk with free
+ * space and no verdict against it, and its clock agrees with the others. */
 bool peer_table_can_lead(const struct peer_table *peers, uint64_t id, uint64_t wall_us,
                          uint64_t now_us);
 /* Sets the state of a peer's disk. Returns false if the peer has not responded recently. */

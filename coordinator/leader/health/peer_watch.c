@@ -32,7 +32,8 @@ static void on_status(void *data, const struct rpc_reply *reply)
         return;
     const bool is_foreign = peer_watch_is_other_cluster(watch, &status);
     if (status.coordinator == expected && !is_foreign)
-        peer_table_update(&watch->table, &status, request->sent_us);
+        peer_table_update(&watch->table, &status, request->sent_us,
+                          clock_monotonic_us(watch->clock));
     else if (watch->network->reresolve != NULL)
         watch->network->reresolve(watch->network, NETWORK_COORDINATOR, expected);
     if (!is_foreign)

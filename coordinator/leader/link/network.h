@@ -14,6 +14,7 @@ enum network_kind {
     NETWORK_PARTICIPANT,
     NETWORK_COORDINATOR,
     NETWORK_CANDIDATE, /* a coordinator whose id is not known */
+    NETWORK_PING,      /* a participant, on a connection where no other request is queued */
     NETWORK_KINDS
 };
 

@@ -109,6 +109,12 @@ static void fill_status(const struct members_calls *calls, const struct consensu
         status->disk = calls->disk;
         status->disk_free_bytes = calls->disk_free_bytes;
     }
+    if (status->alive) {
+        const struct vitals *vitals = peer != NULL ? &peer->vitals : &calls->peers->own.vitals;
+
+        status->sync_us = vitals->sync_us;
+        status->round_trip_us = vitals->round_trip_us;
+    }
     if (peer == NULL)
         return;
     status->disk = peer->disk;

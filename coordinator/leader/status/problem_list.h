@@ -71,7 +71,7 @@ PROBLEM(coordinator_diverged, CRITICAL, 0, "",
     "Stop them, and keep a copy of their directories. Then replace them like coordinators whose disks are lost.",
     "runbook.md#a-coordinator-has-an-old-directory")
 PROBLEM(leader_not_responding, WARNING, 0, "TidegateNoLeader",
-    "The leader did not report the status. It is busy, has just failed, or runs an older version.",
+    "The leader did not report the status. It is busy, has just failed, cannot be reached from here, or runs an older version.",
     "Try again, or ask it directly: tidegate status --url ADDRESS",
     "runbook.md#coordinator-down")
 PROBLEM(coordinator_down, WARNING, 0, "TidegateNodeDown",
@@ -92,7 +92,7 @@ PROBLEM(link_down, WARNING, 0, "TidegateLinkDown",
     "runbook.md#slow-node")
 PROBLEM(node_slow, WARNING, 0, "TidegateNodeSlow",
     "These nodes are much slower than the others. Requests avoid them wherever the other nodes have a quorum.",
-    "Check their disks, network and CPU. They are used again when they recover. For their sync and round-trip times: tidegate node list",
+    "Check their disks, network and CPU. They are used again when they recover. For their sync and round-trip times, see tidegate coordinator list or: tidegate node list",
     "runbook.md#slow-node")
 PROBLEM(disk_full, WARNING, 0, "TidegateDiskFilling",
     "These nodes have less than disk_reserve_bytes free. A participant then stores no loads, and a coordinator does not lead.",
@@ -111,8 +111,8 @@ PROBLEM(coordinator_lagging, WARNING, 0, "TidegateCoordinatorLagging",
     "Check their disks and logs. One that has just started catches up by itself.",
     "monitoring.md#tidegatecoordinatorlagging")
 PROBLEM(clock_skew, WARNING, 0, "",
-    "The clocks of these coordinators differ from that of the one that answered by over half a second.",
-    "Synchronize the clocks, for example with chrony. A coordinator whose clock is ahead does not lead.",
+    "The clocks of these coordinators differ from the median of the others by over half a second.",
+    "Synchronize the clocks, for example with chrony. A coordinator whose clock differs does not lead.",
     "runbook.md#coordinator-down")
 PROBLEM(tables_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "Some tablets of these tables have fewer usable replicas than replication_num. Loads and reads work.",

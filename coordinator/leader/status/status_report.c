@@ -68,8 +68,10 @@ static void judge_node(struct report *report, const struct node_facts *node, uin
     const uint32_t alarms = node->alarms & ~(uint32_t)(node->is_full ? ALARM_DISK_FILLING : 0);
 
     add_if(report, !node->is_online,
-           coordinator != 0 ? PROBLEM_coordinator_down : PROBLEM_participant_down, coordinator,
-           participant);
+           coordinator == 0               ? PROBLEM_participant_down
+           : node->slow == SLOW_LINK_DOWN ? PROBLEM_link_down
+                                          : PROBLEM_coordinator_down,
+           coordinator, participant);
     if (!node->is_online)
         return;
     add_if(report, node->is_full && (alarms & ALARM_STORE_FULL) == 0, PROBLEM_disk_full,

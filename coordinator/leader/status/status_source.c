@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "coordinator/leader/health/peer_verdict.h"
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/leader/replica/repair_daemon.h"
 #include "coordinator/leader/txn/backpressure.h"
@@ -58,7 +59,6 @@ static void add_coordinator(struct status_source *source, uint64_t id, const cha
     const struct peer_status *peer = peer_table_find(context->peers, id);
     const uint64_t now_us = clock_monotonic_us(context->clock);
     struct node_facts *node = &source->facts.coordinators[source->facts.coordinator_count++];
-    int64_t ahead_us = 0;
 
     *node = (struct node_facts){.id = id, .votes = votes};
     memcpy(node->http, http, sizeof node->http);
@@ -77,11 +77,10 @@ static void add_coordinator(struct status_source *source, uint64_t id, const cha
         node->has_diverged = source->facts.leader == context->self &&
                              state_has_diverged(consensus_state(context->consensus), &peer->applied,
                                                 peer->gaps_hash);
-        /* A slow response makes the peer's clock seem ahead, by up to the timeout. */
-        (void)peer_status_clock_offset(peer, clock_wall_us(context->clock), now_us, &ahead_us);
-        node->has_wrong_clock = ahead_us > PEER_CLOCK_AHEAD_US_MAX ||
-                                -ahead_us > PEER_CLOCK_AHEAD_US_MAX + PEER_TIMEOUT_MS * 1000;
     }
+    node->has_wrong_clock =
+        peer_table_check_clock(context->peers, id, clock_wall_us(context->clock), now_us) >=
+        PEER_CLOCK_AHEAD;
 }
 
 /* The members, or the configured coordinators until the state lists any. */
@@ -123,6 +122,32 @@ static bool collect_participants(struct status_source *source, const struct part
         *old = node;
     }
     return changed;
+}
+
+static void set_slow(struct node_facts *nodes, uint32_t count, uint64_t id, enum slow_cause cause)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (nodes[i].id == id && nodes[i].slow == SLOW_NONE)
+            nodes[i].slow = cause;
+}
+
+/* If a single link is at fault, either end may be the cause. */
+static void add_verdicts(struct status_facts *facts, const struct peer_table *peers)
+{
+    static const enum slow_cause causes[] = {
+        [PEER_SLOW] = SLOW_LINK, [PEER_CUT] = SLOW_LINK_DOWN, [PEER_STALLED] = SLOW_DISK_STALLED};
+
+    for (uint32_t i = 0; i < facts->coordinator_count; i++) {
+        struct node_facts *node = &facts->coordinators[i];
+        const struct peer_status *peer = peer_table_find(peers, node->id);
+        const struct peer_fault *fault = peer != NULL ? &peer->fault : &peers->own.fault;
+
+        if (!node->is_online || fault->kind == PEER_FINE)
+            continue;
+        node->slow = causes[fault->kind];
+        set_slow(facts->coordinators, facts->coordinator_count, fault->coordinator, node->slow);
+        set_slow(facts->participants, facts->participant_count, fault->participant, node->slow);
+    }
 }
 
 /* ---- Tables, transactions and jobs ---- */
@@ -312,16 +337,22 @@ const struct status_facts *status_source_facts(struct status_source *source)
         consensus_is_leader(consensus) ? context->self : consensus->ops->leader(consensus);
     if (facts->leader == context->self && !consensus_is_leader(consensus))
         facts->leader = 0; /* elected, but unable to commit */
+    if (facts->leader == 0)
+        facts->leader =
+            peer_verdict_leader_of_others(context->peers, clock_monotonic_us(context->clock));
     facts->log_is_old = consensus->log_check == LOG_OLD;
     collect_coordinators(source, &state->coordinators);
     if (facts->leader != context->self) {
         facts->participant_count = 0;
+        add_verdicts(facts, context->peers);
         clear_objects(source);
         return facts;
     }
     const struct participant_sets sets =
         participant_sets_of(context->health, &state->participants, now_ms);
-    if (!collect_participants(source, &sets) && now_ms < source->until_ms)
+    const bool changed = collect_participants(source, &sets);
+    add_verdicts(facts, context->peers);
+    if (!changed && now_ms < source->until_ms)
         return facts;
     clear_objects(source);
     facts->is_state_full = state->limits.state_full;

@@ -53,6 +53,8 @@ static void print_coordinator(const struct msg_coordinator_reply *reply, uint32_
     json_writer_key(out, "clock_ahead_us");
     json_writer_int(out, health->clock_offset_us);
     json_member_str(out, "disk", disk_name(health));
+    json_member_uint(out, "sync_us", health->sync_us);
+    json_member_uint(out, "round_trip_us", health->round_trip_us);
     json_writer_object_end(out);
 }
 

@@ -96,6 +96,9 @@ static void handle_status(struct dispatch_request *request)
     reply->mysql_port = dispatch->mysql_port;
     members_infos(&state->coordinators, &reply->coordinators);
     reply->is_stopping = dispatch->is_stopping;
+    if (dispatch->peer_status != NULL)
+        peer_table_report(dispatch->peer_status, clock_monotonic_us(dispatch->clock),
+                          &reply->vitals);
     if (consensus_is_leader(dispatch->consensus) && dispatch->peer_status != NULL)
         ready_check_list_voters(state, dispatch->peer_status, clock_monotonic_us(dispatch->clock),
                                 reply);
@@ -249,6 +252,10 @@ void dispatch_call(struct dispatch *dispatch, uint16_t type, struct slice header
     struct dispatch_request *request = NULL;
     int err = TG_UNSUPPORTED;
 
+    if (type == MSG_PING) {
+        done(data, 0, TG_ERRMSG(""), slice_of(NULL, 0));
+        return;
+    }
     if (known && (is_leader || handlers[type].on_followers))
         err = dispatch_request_open(message_find(type), header, &request);
     if (request == NULL) {

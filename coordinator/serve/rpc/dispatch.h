@@ -56,6 +56,7 @@ struct dispatch {
     struct daemon *repairs;        /* NULL disables MSG_DECLARE_LOST */
     struct members_calls *members; /* NULL disables MSG_COORDINATOR */
     bool is_stopping;              /* it has received SIGTERM, so it should not lead */
+    bool is_cut_off;               /* from a leader that another follower reaches */
     bool in_cluster;               /* the data directory belongs to a cluster */
     enum status_disk disk;         /* free space on the local disk */
     uint64_t disk_free_bytes;

@@ -6,6 +6,8 @@
 
 enum {
     REFRESH_TIMEOUT_MS = 2000, /* then the stale list is used */
+    PATIENCE_MS = 100,         /* replaces that wait if the last refresh ended within RECENT_MS */
+    RECENT_MS = 2 * HEALTH_LIST_CACHE_MS,
     WAITING_MAX = 8192
 };
 
@@ -29,15 +31,36 @@ static const struct backend *next_alive(struct backend_list *list)
     return NULL;
 }
 
+static void release_waiting(struct backend_list *list)
+{
+    struct backend_wait *waiting = list->waiting;
+
+    list->waiting = NULL;
+    list->waiting_count = 0;
+    while (waiting != NULL) {
+        struct backend_wait *next = waiting->next;
+
+        waiting->chosen(waiting, next_alive(list));
+        waiting = next;
+    }
+}
+
+static void on_overdue(void *data)
+{
+    struct backend_list *list = data;
+
+    list->is_overdue = true;
+    release_waiting(list);
+}
+
 static void on_refreshed(void *data, const struct rpc_reply *response)
 {
     struct backend_list *list = data;
-    struct backend_wait *waiting = list->waiting;
     struct msg_backends_reply reply;
 
-    list->refreshing = false;
-    list->waiting = NULL;
-    list->waiting_count = 0;
+    list->refreshing = list->is_overdue = false;
+    list->tried_ms = loop_now_ms(list->link->loop);
+    loop_timer_close(list->patience);
     if (response->err == 0 && msg_backends_reply_decode(response->header, &reply) == 0) {
         list->backends = reply;
         list->from_leader = true;
@@ -45,12 +68,7 @@ static void on_refreshed(void *data, const struct rpc_reply *response)
     } else if (!list->from_leader && response->err != TG_CANCELED) { /* canceled: shutting down */
         dispatch_list_backends(list->link->dispatch, &list->backends);
     }
-    while (waiting != NULL) {
-        struct backend_wait *next = waiting->next;
-
-        waiting->chosen(waiting, next_alive(list));
-        waiting = next;
-    }
+    release_waiting(list);
 }
 
 static void refresh(struct backend_list *list)
@@ -60,6 +78,10 @@ static void refresh(struct backend_list *list)
     if (list->refreshing)
         return;
     list->refreshing = true;
+    list->patience = loop_timer_open(list->link->loop, on_overdue, list);
+    /* An older list may name participants that have stopped since. */
+    if (list->from_leader && loop_now_ms(list->link->loop) - list->tried_ms < RECENT_MS)
+        loop_timer_start(list->patience, PATIENCE_MS, 0);
     leader_client_call(list->link->client, MSG_BACKENDS, &header, REFRESH_TIMEOUT_MS,
                        REFRESH_TIMEOUT_MS, on_refreshed, list);
 }
@@ -80,7 +102,7 @@ static bool update_locally(struct backend_list *list)
 
 void backend_list_choose(struct backend_list *list, struct backend_wait *wait)
 {
-    if (update_locally(list) || list->waiting_count == WAITING_MAX) {
+    if (update_locally(list) || list->is_overdue || list->waiting_count == WAITING_MAX) {
         wait->chosen(wait, next_alive(list));
         return;
     }

@@ -22,8 +22,10 @@ static void dispatch_locally(void *data, uint16_t type, struct slice header,
 int leader_link_open(struct leader_link *link, struct loop *loop, struct dispatch *dispatch,
                      const char *secret, struct tg_errmsg *msg)
 {
-    struct leader_hooks hooks = {
-        .leader = leader_address, .dispatch = dispatch_locally, .data = dispatch};
+    struct leader_hooks hooks = {.leader = leader_address,
+                                 .dispatch = dispatch_locally,
+                                 .data = dispatch,
+                                 .is_cut_off = &dispatch->is_cut_off};
 
     *link = (struct leader_link){.loop = loop, .dispatch = dispatch};
     int err = rpc_pool_init(&link->pool, loop, secret, msg);

@@ -30,7 +30,7 @@ static void test_leader_with_clock_ahead_steps_down(void **state)
         unsigned at = (unsigned)(old - cluster.nodes);
         unsigned unfit = (at + 1) % RAFT_CLUSTER_NODES;
         old->unfit = unfit + 1;
-        old->clock = CONSENSUS_CLOCK_AHEAD;
+        old->clock = CONSENSUS_CLOCK_WRONG;
         raft_cluster_wait(&cluster, !old->leads && raft_cluster_in_sync(&cluster));
         assert_ptr_equal(raft_cluster_leader(&cluster),
                          &cluster.nodes[(at + 2) % RAFT_CLUSTER_NODES]);
@@ -56,7 +56,7 @@ static void test_leader_elected_with_clock_ahead_appends_an_entry(void **state)
     raft_cluster_node_close(&cluster, third);
     cluster.nodes[first].unfit = third + 1;
     cluster.nodes[second].unfit = first + 1;
-    cluster.nodes[first].clock = cluster.nodes[second].clock = CONSENSUS_CLOCK_AHEAD;
+    cluster.nodes[first].clock = cluster.nodes[second].clock = CONSENSUS_CLOCK_WRONG;
     raft_cluster_wait(&cluster, raft_cluster_stats(&cluster, first).last_index > last);
     assert_int_equal(cluster.nodes[second].gained, 0);
     raft_cluster_close(&cluster);

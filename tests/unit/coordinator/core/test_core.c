@@ -341,7 +341,8 @@ static bool is_reported_diverged(const struct log_gaps *gaps, uint64_t closed_us
     log->coordinators.count = 1;
     log->coordinators.list[0].id = status.coordinator;
     peer_watch_set(&f.core.peers, &members);
-    peer_table_update(&f.core.peers.table, &status, clock_monotonic_us(&f.scene.clock.clock));
+    peer_table_update(&f.core.peers.table, &status, clock_monotonic_us(&f.scene.clock.clock),
+                      clock_monotonic_us(&f.scene.clock.clock));
     return status_source_facts(&f.core.status)->coordinators[0].has_diverged;
 }
 

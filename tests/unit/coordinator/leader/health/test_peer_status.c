@@ -29,7 +29,7 @@ static void record_status(struct peer_table *peers, uint64_t id, int64_t ms, uin
     struct msg_status_reply status = {.coordinator = id,
                                       .wall_us = (uint64_t)((int64_t)WALL + ms * 1000)};
 
-    peer_table_update(peers, &status, now_us);
+    peer_table_update(peers, &status, now_us, now_us);
 }
 
 static void test_clock_ok_without_peers(void **state)
@@ -37,7 +37,7 @@ static void test_clock_ok_without_peers(void **state)
     struct peer_table peers = peers_of(0);
 
     (void)state;
-    assert_int_equal(peer_table_check_clock(&peers, WALL, 5), PEER_CLOCK_OK);
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL, 5), PEER_CLOCK_OK);
 }
 
 static void test_clock_unknown_before_first_response(void **state)
@@ -45,10 +45,10 @@ static void test_clock_unknown_before_first_response(void **state)
     struct peer_table peers = peers_of(2);
 
     (void)state;
-    assert_int_equal(peer_table_check_clock(&peers, WALL, 5), PEER_CLOCK_UNKNOWN);
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL, 5), PEER_CLOCK_UNKNOWN);
     record_status(&peers, 2, 0, 5);
-    assert_int_equal(peer_table_check_clock(&peers, WALL, 5), PEER_CLOCK_OK);
-    assert_int_equal(peer_table_check_clock(&peers, WALL, 5 + PEER_FRESH_MS * 1000 + 1),
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL, 5), PEER_CLOCK_OK);
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL, 5 + PEER_FRESH_MS * 1000 + 1),
                      PEER_CLOCK_UNKNOWN);
 }
 
@@ -61,9 +61,9 @@ static void test_clock_ahead_of_median(void **state)
     record_status(&peers, 3, -400, 5);
     record_status(&peers, 4, 0, 5);
     record_status(&peers, 5, 60000, 5);
-    assert_int_equal(peer_table_check_clock(&peers, WALL, 5), PEER_CLOCK_OK);
-    assert_int_equal(peer_table_check_clock(&peers, WALL + 499000, 5), PEER_CLOCK_OK);
-    assert_int_equal(peer_table_check_clock(&peers, WALL + 501000, 5), PEER_CLOCK_AHEAD);
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL, 5), PEER_CLOCK_OK);
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL + 499000, 5), PEER_CLOCK_OK);
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL + 501000, 5), PEER_CLOCK_AHEAD);
 }
 
 static void test_clock_jump_between_polls(void **state)
@@ -72,8 +72,8 @@ static void test_clock_jump_between_polls(void **state)
 
     (void)state;
     record_status(&peers, 2, 0, 1000000);
-    assert_int_equal(peer_table_check_clock(&peers, WALL + 400000, 1400000), PEER_CLOCK_OK);
-    assert_int_equal(peer_table_check_clock(&peers, WALL + 400000 + 600000, 1400000),
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL + 400000, 1400000), PEER_CLOCK_OK);
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL + 400000 + 600000, 1400000),
                      PEER_CLOCK_AHEAD);
 }
 
@@ -84,10 +84,10 @@ static void test_slow_response_is_not_skew(void **state)
     (void)state;
     /* Sent at 1 s with a 900 ms round trip; the peer read its clock at the start. */
     record_status(&peers, 2, 0, 1000000);
-    assert_int_equal(peer_table_check_clock(&peers, WALL + 900000, 1900000), PEER_CLOCK_OK);
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL + 900000, 1900000), PEER_CLOCK_OK);
     /* The peer read its clock at the end of the round trip. */
     record_status(&peers, 2, 900, 1000000);
-    assert_int_equal(peer_table_check_clock(&peers, WALL + 900000, 1900000), PEER_CLOCK_OK);
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL + 900000, 1900000), PEER_CLOCK_OK);
 }
 
 static void test_clock_set_back(void **state)
@@ -96,8 +96,31 @@ static void test_clock_set_back(void **state)
 
     (void)state;
     record_status(&peers, 2, 3600000, 5);
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL, 5), PEER_CLOCK_OK);
     record_status(&peers, 3, 3600000, 5);
-    assert_int_equal(peer_table_check_clock(&peers, WALL, 5), PEER_CLOCK_OK);
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL, 5), PEER_CLOCK_BEHIND);
+    assert_int_equal(peer_table_check_clock(&peers, 2, WALL, 5), PEER_CLOCK_OK);
+    /* Both read their clocks at the end of a slow round trip. */
+    for (uint64_t id = 2; id <= 3; id++)
+        peer_table_update(&peers, &(struct msg_status_reply){.coordinator = id, .wall_us = WALL}, 5,
+                          900005);
+    assert_int_equal(peer_table_check_clock(&peers, 1, WALL, 900005), PEER_CLOCK_OK);
+}
+
+static void test_some_clock_may_always_lead(void **state)
+{
+    (void)state;
+    for (uint32_t count = 1; count <= 4; count++)
+        for (unsigned offsets = 0; offsets < 1u << 2 * count; offsets++) {
+            struct peer_table peers = peers_of(count);
+            bool found = false;
+
+            for (uint32_t i = 0; i < count; i++)
+                record_status(&peers, i + 2, (int64_t)(offsets >> 2 * i & 3) * 1000 - 1000, 5);
+            for (uint64_t id = 1; id <= count + 1; id++)
+                found |= peer_table_check_clock(&peers, id, WALL, 5) == PEER_CLOCK_OK;
+            assert_true(found);
+        }
 }
 
 static void test_peer_with_fast_clock_cannot_lead(void **state)
@@ -150,7 +173,7 @@ static void test_disk_status_expires(void **state)
 
     (void)state;
     assert_false(peer_table_disk(&peers, 3, 5, &disk));
-    peer_table_update(&peers, &status, 5);
+    peer_table_update(&peers, &status, 5, 5);
     assert_true(peer_table_disk(&peers, 3, 5, &disk));
     assert_int_equal(disk, STATUS_DISK_LOW);
     assert_false(peer_table_disk(&peers, 3, 6 + PEER_FRESH_MS * 1000, &disk));
@@ -165,6 +188,7 @@ int main(void)
         cmocka_unit_test(test_clock_jump_between_polls),
         cmocka_unit_test(test_slow_response_is_not_skew),
         cmocka_unit_test(test_clock_set_back),
+        cmocka_unit_test(test_some_clock_may_always_lead),
         cmocka_unit_test(test_peer_with_fast_clock_cannot_lead),
         cmocka_unit_test(test_liveness_expires),
         cmocka_unit_test(test_status_survives_membership_change),

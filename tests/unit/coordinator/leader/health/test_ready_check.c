@@ -241,19 +241,19 @@ static void test_coordinator(void **state)
     view.leader = 1;
     assert_reason(ready_check_coordinator(&view), "not responded");
     ready_check_list_voters(view.state, &leaders_peers, 1, &status);
-    peer_table_update(&peers, &status, 1);
+    peer_table_update(&peers, &status, 1, 1);
     assert_reason(ready_check_coordinator(&view), "catching up");
     view.applied_index = 9;
     assert_reason(ready_check_coordinator(&view), "not a voter");
     members->list[1].status = COORDINATOR_VOTING;
     assert_reason(ready_check_coordinator(&view), "not reached");
-    peer_table_update(&leaders_peers, &(struct msg_status_reply){.coordinator = 2}, 1);
+    peer_table_update(&leaders_peers, &(struct msg_status_reply){.coordinator = 2}, 1, 1);
     status.voter_count = 0;
     ready_check_list_voters(view.state, &leaders_peers, 1, &status);
-    peer_table_update(&peers, &status, 1);
+    peer_table_update(&peers, &status, 1, 1);
     assert_none(ready_check_coordinator(&view));
     status.voter_count = 0; /* as from 0.1.0 */
-    peer_table_update(&peers, &status, 1);
+    peer_table_update(&peers, &status, 1, 1);
     view.applied_index = 1;
     view.disk = STATUS_DISK_FULL;
     assert_none(ready_check_coordinator(&view));
@@ -262,7 +262,7 @@ static void test_coordinator(void **state)
 
     assert_true(peer_table_can_lead(&leaders_peers, 2, 0, 1));
     peer_table_update(&leaders_peers,
-                      &(struct msg_status_reply){.coordinator = 2, .is_stopping = true}, 1);
+                      &(struct msg_status_reply){.coordinator = 2, .is_stopping = true}, 1, 1);
     assert_false(peer_table_can_lead(&leaders_peers, 2, 0, 1));
 }
 

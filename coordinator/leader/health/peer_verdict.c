@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Two coordinators are compared by their links to third nodes: the best that one has measured against
+ * nearly the worst of the other, so that noise favors neither. */
+#include "coordinator/leader/health/peer_verdict.h"
+
+#include <sys/param.h>
+
+enum {
+    CURRENT_US = 1500000, /* an older report may predate a fault that affects everyone */
+    LINK_MARGIN_US = 3000,
+    SYNC_MARGIN_US = 20000,
+    LATE_PINGS_MIN = 5,
+    LATE_PERIODS_MIN = 3,
+    STALLED_MS = 1000,
+    /* A round with a finding adds 1 to the score, or SCORE_CUT; any other subtracts 1. */
+    SCORE_CUT = 3,
+    SCORE_VERDICT = 8,
+    SCORE_MAX = 12
+};
+
+static bool is_current(const struct peer_table *peers, const struct peer_status *peer,
+                       uint64_t now_us)
+{
+    return peer == &peers->own || (peer->sent_us != 0 && now_us - peer->sent_us <= CURRENT_US);
+}
+
+/* The links of one coordinator that are clearly worse than another's. */
+struct deficit {
+    unsigned links;
+    bool is_cut;
+    const struct link_report *last;
+};
+
+static bool link_is_down(const struct link_report *link)
+{
+    return link != NULL && link->silent >= LINK_DOWN_ROUNDS;
+}
+
+static bool had_outage(const struct link_report *link)
+{
+    return (link->uneven & link->uneven >> 1 & link->uneven >> 2 & link->uneven >> 3) != 0;
+}
+
+static struct deficit deficit_of(const struct vitals *own, const struct vitals *other)
+{
+    struct deficit deficit = {0};
+    unsigned late_links = 0, late_there = 0;
+    int late_pings = 0;
+    uint32_t late = 0;
+
+    for (const struct link_report *a = own->links; a < own->links + own->link_count; a++) {
+        const struct link_report *b = vitals_link(other, a->to_participant, a->id);
+
+        if (!link_is_up(b))
+            continue;
+        const bool is_cut = link_is_down(a);
+        if (is_cut ? !had_outage(b) : a->low_us > 2 * (uint64_t)b->high_us + LINK_MARGIN_US)
+            deficit = (struct deficit){deficit.links + 1, deficit.is_cut || is_cut, a};
+        late_there += b->late != 0;
+        if (b->uneven == 0) {
+            late |= a->late;
+            late_links += a->late != 0;
+            late_pings += __builtin_popcount(a->late);
+        }
+    }
+    /* Loss, flapping and pauses must recur or last. On one link, they may be those of the far end. */
+    if (late_links > 1 && late_there <= 1 && late_pings >= LATE_PINGS_MIN &&
+        (__builtin_popcount(late & ~(late << 1)) >= LATE_PERIODS_MIN ||
+         __builtin_popcount(late) >= LINK_DOWN_ROUNDS))
+        deficit.links = MAX(deficit.links, late_links);
+    return deficit;
+}
+
+/* A busy loop notices the end of a sync late, as it does a response. */
+static bool has_slower_disk(const struct vitals *own, const struct vitals *other)
+{
+    return other->sync_us != 0 && other->stalled_ms < own->sync_us / 4000 &&
+           own->sync_us > 4 * ((uint64_t)other->sync_us + own->round_trip_us) + SYNC_MARGIN_US;
+}
+
+/* Why `own` is clearly worse than `other`, if it is. */
+static struct peer_fault compare(const struct vitals *own, const struct vitals *other)
+{
+    const struct deficit worse = deficit_of(own, other), better = deficit_of(other, own);
+    struct peer_fault fault = {0};
+
+    if (worse.links > 2 * better.links && (worse.is_cut || !better.is_cut)) {
+        fault.kind = worse.is_cut ? PEER_CUT : PEER_SLOW;
+        if (worse.links == 1)
+            *(worse.last->to_participant ? &fault.participant : &fault.coordinator) =
+                worse.last->id;
+    } else if (better.links <= worse.links && has_slower_disk(own, other)) {
+        fault.kind = PEER_SLOW;
+    }
+    return fault;
+}
+
+/* Whether a third coordinator reaches `other`, while neither of them reaches this node. Its own
+ * connections, over which it learns that, do not show a fault of its port. */
+static bool is_closed_unlike(const struct peer_table *peers, const struct peer_status *other,
+                             uint64_t now_us)
+{
+    for (const struct peer_status *third = peers->list; third < peers->list + peers->count; third++)
+        if (is_current(peers, third, now_us) &&
+            link_is_down(vitals_link(&third->vitals, false, peers->self)) &&
+            link_is_up(vitals_link(&third->vitals, false, other->id)))
+            return link_is_down(vitals_link(&other->vitals, false, peers->self));
+    return false;
+}
+
+static void judge(const struct peer_table *peers, struct peer_status *peer, uint64_t now_us)
+{
+    struct peer_fault found = {0};
+    bool is_closed = false;
+
+    if (peer != &peers->own && !peer_table_is_alive(peers, peer->id, now_us))
+        return; /* the verdict stays, because its link may be flapping */
+    if (peer->vitals.stalled_ms >= STALLED_MS)
+        found.kind = PEER_STALLED;
+    for (uint32_t i = 0; i <= peers->count; i++) {
+        const struct peer_status *other = i < peers->count ? &peers->list[i] : &peers->own;
+
+        if (other == peer || !is_current(peers, other, now_us))
+            continue;
+        const struct peer_fault fault = compare(&peer->vitals, &other->vitals);
+        if (fault.kind > found.kind)
+            found = fault;
+        is_closed |= peer == &peers->own && is_closed_unlike(peers, other, now_us);
+    }
+    /* The port of a process that was suspended seems closed until the next reports. */
+    const unsigned weight = found.kind == PEER_CUT ? SCORE_CUT : 1;
+    if (is_closed)
+        found = (struct peer_fault){.kind = PEER_CUT};
+    if (found.kind == PEER_FINE)
+        peer->score -= peer->score > 0;
+    else
+        peer->score = MIN(peer->score + weight, SCORE_MAX);
+    if (peer->score == 0 || (peer->score >= SCORE_VERDICT && found.kind != PEER_FINE))
+        peer->fault = found;
+}
+
+uint64_t peer_verdict_update(struct peer_table *peers, const struct coordinators *members,
+                             uint64_t wall_us, uint64_t now_us)
+{
+    const struct peer_status *best = NULL;
+
+    judge(peers, &peers->own, now_us);
+    for (struct peer_status *peer = peers->list; peer < peers->list + peers->count; peer++) {
+        const struct coordinator_record *member = coordinators_find(members, peer->id);
+
+        judge(peers, peer, now_us);
+        if (peers->own.score < SCORE_VERDICT || member == NULL ||
+            member->status != COORDINATOR_VOTING || !is_current(peers, peer, now_us) ||
+            !peer_table_can_lead(peers, peer->id, wall_us, now_us))
+            continue;
+        /* A bad link to one follower delays no commit. */
+        const struct peer_fault fault = compare(&peers->own.vitals, &peer->vitals);
+        if (((fault.kind != PEER_FINE && fault.coordinator == 0) ||
+             is_closed_unlike(peers, peer, now_us)) &&
+            (best == NULL || peer->vitals.round_trip_us < best->vitals.round_trip_us))
+            best = peer;
+    }
+    return best != NULL ? best->id : 0;
+}
+
+uint64_t peer_verdict_leader_of_others(const struct peer_table *peers, uint64_t now_us)
+{
+    for (const struct peer_status *peer = peers->list; peer < peers->list + peers->count; peer++)
+        if (is_current(peers, peer, now_us) && peer->leader != peers->self &&
+            link_is_up(vitals_link(&peer->vitals, false, peer->leader)))
+            return peer->leader;
+    return 0;
+}

@@ -1,0 +1,118 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A leader that is the odd one out, nodes that are cut off from the leader, and stalled disks.
+tests/chaos/bench_faults.py measures how long clients notice them."""
+
+import subprocess
+import time
+
+import pytest
+
+import background
+import faults
+from tide import wait_until
+
+pytestmark = pytest.mark.slow
+
+
+def start(cluster):
+    c = cluster(3, 1)
+    pages = {node: faults.FaultPage(node) for node in c.nodes()}
+    for node, page in pages.items():
+        node.stop()
+        node.start(env=page.env)
+    c.wait_probes()
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    return c, pages
+
+
+def problems(node):
+    found = node.get("/api/status").json()["data"]["problems"]
+    return {p["name"]: [(n["role"], n["id"]) for n in p["nodes"]] for p in found}
+
+
+def wait_named(c, problem, node):
+    wait_until(
+        f"{problem} names {node}",
+        lambda: problems(c.leader()).get(problem) == [(node.role, node.id)],
+    )
+
+
+def test_leader_with_slow_disk_hands_over(cluster):
+    c, pages = start(cluster)
+    slow = c.leader()
+    with background.Loads(c, "t") as loads:
+        pages[slow].delay_syncs(400)
+        c.leader(other_than=slow)
+        wait_named(c, "node_slow", slow)
+        members = {m["id"]: m for m in c.status("/api/coordinators")["coordinators"]}
+        assert members[slow.id]["sync_us"] >= 400_000 and members[slow.id]["round_trip_us"] > 0
+        pages[slow].delay_syncs(0)
+        wait_until("the verdict ends", lambda: "node_slow" not in problems(c.leader()))
+    loads.verify()
+
+
+def test_leader_with_slow_clock_dates_no_commit(cluster):
+    c, pages = start(cluster)
+    slow = c.leader()
+    c.load_ok("t", b"1\n")
+    now_us = time.time_ns() // 1000
+    pages[slow].set_clock(-300)
+    c.load_ok("t", b"2\n")
+    assert c.scan("t", f"&as_of={now_us}") == [["1"]]
+    wait_named(c, "clock_skew", slow)
+
+
+def test_leader_with_closed_port_hands_over(private_network, cluster):
+    c, _ = start(cluster)
+    closed = c.leader()
+    with faults.drop_packets([closed.rpc]):
+        c.load_eventually("t", b"1\n", {"label": "l"}, node=c.leader(other_than=closed).http)
+
+
+def test_participant_cut_off_from_leader_ends_its_loads(private_network, cluster):
+    c, _ = start(cluster)
+    leader, node = c.leader(), c.participants[0]
+    sockets = subprocess.check_output(["ss", "-Htnp", "dst", leader.rpc], text=True).splitlines()
+    others = [line.split()[3] for line in sockets if f"pid={node.pid}," not in line]
+    with (
+        c.open_load("t", {"label": "l"}) as finish,
+        faults.drop_packets([leader.rpc], ["dport"], others),
+    ):
+        assert finish(b"1\n").status == 503
+        c.load_eventually("t", b"1\n", {"label": "l"}, node=c.leader(other_than=leader).http)
+    assert c.scan("t") == [["1"]]
+
+
+def test_follower_cut_off_from_leader(private_network, cluster):
+    c, _ = start(cluster)
+    node, txn = c.follower(), c.precommit("t", b"1\n")
+    with faults.drop_packets([node.raft]):
+        wait_until("it is not ready", lambda: "although others can" in node.why_unready())
+        assert "although others can" in str(c.end_txn(txn, "commit", node=node.http))
+        assert "no_leader" not in problems(node)
+    c.wait_probes()
+    c.commit(txn)
+
+
+def test_nodes_resume_after_their_disks_stalled(cluster):
+    c, pages = start(cluster)
+    with background.Loads(c, "t") as loads:
+        loads.wait_progress()
+        pages[c.participants[0]].hang_syncs(True)
+        wait_until("it is not ready", lambda: "disk is stalled" in c.participants[0].why_unready())
+        # An election blocks the loops, which store the new term.
+        leader, blocked = c.leader(), c.follower()
+        pages[blocked].hang_syncs(True)
+        leader.kill()
+        blocked.wait_log("action=disconnecting")
+        with pytest.raises(ConnectionError):
+            blocked.get("/api/live")
+        leader.start()
+        for page in pages.values():
+            page.hang_syncs(False)
+        blocked.wait_log("watchdog resumed")
+        c.wait_probes()
+        loads.wait_progress()
+    loads.verify(allow_failed=True)
