@@ -264,8 +264,9 @@ uint32_t repair_plan(const struct state *state, const struct health *health,
         p.reachable[i] = health_is_reachable(health, node, now_ms) &&
                          (speed == NULL || speed->probes.silent_us < LATENCY_SILENT_US);
         p.slow[i] = health_is_slow(health, node);
-        p.loadable[i] =
-            p.reachable[i] && !health_is_full(health, node) && !health_is_stopping(health, node);
+        p.loadable[i] = p.reachable[i] && !health_is_full(health, node) &&
+                        !health_is_stopping(health, node) &&
+                        (p.slow[i] || health_slow_cause(health, node, now_ms) != SLOW_DISK_STALLED);
     }
     for (const struct repair *r = repairs->working; r != NULL; r = r->next)
         if (r->active)
