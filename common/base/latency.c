@@ -2,7 +2,16 @@
 /* Statistics of response times. */
 #include "common/base/latency.h"
 
+#include <stdlib.h>
 #include <sys/param.h>
+
+#include "common/base/search.h"
+
+uint64_t latency_median(uint64_t *times, uint32_t count)
+{
+    qsort(times, count, sizeof *times, compare_u64);
+    return times[(count - 1) / 2];
+}
 
 void latency_group_add(struct latency_group *group, uint64_t us)
 {

@@ -21,6 +21,9 @@ static inline bool latency_is_outlier(uint64_t us, uint64_t usual_us, uint64_t m
     return us > 3 * usual_us && us >= usual_us + margin_us;
 }
 
+/* The lower median of at least one time. Sorts them. */
+uint64_t latency_median(uint64_t *times, uint32_t count);
+
 /* The times of the nodes with which one is compared. Zero it to initialize. */
 struct latency_group {
     uint32_t count;

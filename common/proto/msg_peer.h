@@ -58,8 +58,9 @@ static inline bool disk_times_is_stalled(const struct disk_times *disk, uint64_t
     F(UINT(uint64_t), pause_us) /* the recent peak of the wait for a ping */
 RECORD_DECLARE(peer_report, PEER_REPORT_FIELDS);
 
-#define NODE_EVIDENCE_FIELDS(F) \
-    F(RECORD(disk_times), disk) \
+#define NODE_EVIDENCE_FIELDS(F)                                      \
+    F(UINT(uint64_t), busy_us) /* how late its timers usually run */ \
+    F(RECORD(disk_times), disk)                                      \
     F(ARRAY(RECORD(peer_report), count, NODES_MAX), peers) /* includes the node itself */
 RECORD_DECLARE(node_evidence, NODE_EVIDENCE_FIELDS);
 

@@ -144,6 +144,8 @@ static void on_tick(void *data)
     measure_disk(m, now_us);
     for (uint32_t i = 0; i < m->count; i++)
         measure_peer(m, &m->peers[i], now_us);
+    m->tick_delays_us[m->ticks % MONITOR_DELAYS] =
+        now_us - MIN(now_us, m->tick_us + TICK_MS * 1000);
     m->tick_us = now_us;
     const bool is_idle = ++m->ticks > m->used_tick + IDLE_AFTER_TICKS;
     pthread_mutex_unlock(&m->lock);
@@ -219,9 +221,12 @@ struct disk_times peer_monitor_disk(const struct peer_monitor *m)
 void peer_monitor_report(struct peer_monitor *m, struct node_evidence *evidence)
 {
     const uint64_t now_us = clock_monotonic_us(m->clock);
+    uint64_t delays_us[MONITOR_DELAYS];
 
     pthread_mutex_lock(&m->lock);
     evidence->disk = m->disk;
+    memcpy(delays_us, m->tick_delays_us, sizeof delays_us);
+    evidence->busy_us = latency_median(delays_us, MONITOR_DELAYS);
     evidence->count = m->count;
     for (uint32_t i = 0; i < m->count; i++) {
         const struct monitored_peer *peer = &m->peers[i];

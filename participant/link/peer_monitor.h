@@ -13,6 +13,8 @@
 #include "common/rpc/rpc_pool.h"
 #include "participant/link/peer_client.h"
 
+enum { MONITOR_DELAYS = 15 };
+
 struct peer_state {
     bool is_slow;          /* the leader's verdict */
     bool is_unresponsive;  /* silent for a second, or its disk alone has stalled for that long */
@@ -31,6 +33,7 @@ struct peer_monitor {
     pthread_mutex_t lock; /* for the rest */
     node_id self;
     uint64_t ticks, tick_us, used_tick;
+    uint64_t tick_delays_us[MONITOR_DELAYS];
     struct disk_times disk;
     uint32_t count;
     struct monitored_peer {

@@ -6,7 +6,6 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/base/search.h"
 #include "coordinator/leader/health/health.h"
 
 /* A restart ends a verdict. */
@@ -108,15 +107,14 @@ uint64_t health_round_trip_us(const struct health *health, node_id node)
     const struct health_speed *speed = health_speed(health, node);
     const struct health_node *n = health_find(health, node);
     uint64_t times[NODES_MAX];
-    size_t count = 0;
+    uint32_t count = 0;
 
     for (uint32_t i = 0; n != NULL && i < n->evidence.count; i++)
         if (n->evidence.peers[i].round_trip_us != 0)
             times[count++] = n->evidence.peers[i].round_trip_us;
     if (count == 0)
         return speed != NULL ? speed->probes.round_trip_us : 0;
-    qsort(times, count, sizeof *times, compare_u64);
-    return times[(count - 1) / 2];
+    return latency_median(times, count);
 }
 
 enum node_rank health_rank(const struct health *health, node_id node, uint64_t now_ms)

@@ -11,6 +11,7 @@
 enum {
     SETTLE_MS = 2500,       /* until the reports about a node no longer show its absence */
     SILENCE_GAP_MS = 15000, /* two silences within this time are one intermittent fault */
+    BUSY_US_MAX = 50000,    /* later timers are a fault */
     /* Weights of evidence, in eighths of the elapsed time. */
     FULL = 8,
     SHARED = 4,    /* it fits the other end of a link as well */
@@ -55,6 +56,13 @@ static bool is_slow(const struct round *r, uint32_t i)
     return r->nodes[i]->verdict->cause != SLOW_NONE;
 }
 
+/* What waiting for its CPU adds to the usual times of a node. In a busy cluster, the clients' requests gather
+ * at one node, and would gather at the next if that one were avoided. */
+static uint64_t busy_time(const struct round *r, uint32_t i)
+{
+    return 3 * MIN(r->nodes[i]->evidence->busy_us, BUSY_US_MAX);
+}
+
 /* A lower margin keeps a verdict than makes one. */
 static bool is_evidence(enum slow_cause cause, uint64_t us, uint64_t usual_us, bool has_verdict)
 {
@@ -97,7 +105,8 @@ static void weigh_links(struct round *r, enum slow_cause cause)
 
     for (uint32_t i = 0; i < r->count; i++)
         for (uint32_t j = 0; j < r->count; j++)
-            if (i != j && is_evidence(cause, link_time(r, cause, i, j), usual_us,
+            if (i != j && is_evidence(cause, link_time(r, cause, i, j),
+                                      usual_us + MAX(busy_time(r, i), busy_time(r, j)),
                                       is_slow(r, i) || is_slow(r, j)))
                 bad[i] |= UINT64_C(1) << j;
     for (uint32_t i = 0; i < r->count; i++) {
@@ -134,7 +143,7 @@ static void weigh_node(struct round *r, uint32_t i)
         latency_group_add(&disk_pauses, r->nodes[j]->evidence->disk.small_us);
         latency_group_add(&probes, r->nodes[j]->round_trip_us);
     }
-    const uint64_t usual_us = latency_group_usual(&disks);
+    const uint64_t usual_us = latency_group_usual(&disks) + busy_time(r, i);
     for (uint32_t j = 0; j < r->count; j++) {
         if (j == i || is_slow(r, j) || !r->reports[j][i]->was_written)
             continue;
@@ -142,7 +151,8 @@ static void weigh_node(struct round *r, uint32_t i)
         late += is_evidence(SLOW_WRITES, r->reports[j][i]->late_us, usual_us, slow);
     }
     weights[SLOW_WRITES] = FULL * (late > 0 && 2 * late >= writers);
-    if (is_evidence(SLOW_LINK, r->nodes[i]->round_trip_us, latency_group_usual(&probes), slow))
+    if (is_evidence(SLOW_LINK, r->nodes[i]->round_trip_us,
+                    latency_group_usual(&probes) + busy_time(r, i), slow))
         weights[SLOW_LINK] = FULL;
     /* Large writes that delay nobody, as of a compaction or a move, explain a slow disk. */
     if (!slow && late == 0 && disk->large_us > 0 && disk->oldest_us < VERDICT_SCORE_MS * 1000)

@@ -95,6 +95,11 @@ static void test_busy_nodes_among_idle_ones_are_not_marked(void **state)
     heal();
     evidence[0].disk = (struct disk_times){.sync_us = 50 * MS, .large_us = 300 * MS};
     run(60000);
+    heal();
+    evidence[0].busy_us = 10 * MS;
+    for (uint32_t j = 0; j < count; j++)
+        nodes[0].round_trip_us = evidence[j].peers[0].round_trip_us = 50 * MS;
+    run(60000);
     assert_int_equal(ever_slow, 0);
 }
 
