@@ -141,6 +141,14 @@ groups:
           summary: Compaction or archiving cannot keep up with loads.
           runbook: docs/operate/monitoring.md#tidegateloadsdelayed
 
+      - alert: TidegateOverloaded
+        expr: sum by (cluster) (avg_over_time(tidegate_loads_queued[2m])) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Loads arrive faster than disks or CPUs can store them.
+          runbook: docs/operate/monitoring.md#tidegateoverloaded
+
       - alert: TidegateTooManyTransactions
         expr: max by (cluster) (tidegate_databases_at_transaction_limit) > 0
         for: 2m

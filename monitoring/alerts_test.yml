@@ -199,6 +199,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_loads_queued{cluster="bad"}
+        values: 20+0x60
+      - series: tidegate_loads_queued{cluster="good"}
+        values: 0+0x28 20 0+0x30
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateOverloaded", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_databases_at_transaction_limit{cluster="bad"}
         values: 1+0x60
       - series: tidegate_databases_at_transaction_limit{cluster="good"}

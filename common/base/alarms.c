@@ -82,6 +82,7 @@ uint32_t alarms_update(struct alarm_history *history, const struct alarm_inputs 
     alarms |= when(HAPPENED(snapshots_refused, snapshots_until_ms), ALARM_SNAPSHOTS_REFUSED);
     alarms |= when(failed >= 5 && 20 * failed > INCREASE(loads, 1), ALARM_LOADS_FAILING);
     alarms |= when(INCREASE(delayed_loads, 1) > 0, ALARM_LOADS_DELAYED);
+    alarms |= when(now->is_overloaded, ALARM_OVERLOADED);
     alarms |= when(disk_is_filling(history, now), ALARM_DISK_FILLING);
     alarms |= when(now->map_used_percent > 60, ALARM_STORE_NEAR_LIMIT);
     alarms |= when(now->map_used_percent >= 95, ALARM_STORE_FULL);

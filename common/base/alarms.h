@@ -25,7 +25,8 @@ enum alarm {
     ALARM_CERTIFICATE_EXPIRING = 1 << 13,
     ALARM_CERTIFICATE_REFUSED = 1 << 14,
     ALARM_LOGINS_FAILING = 1 << 15,
-    ALARM_OTHER_CLUSTER = 1 << 16
+    ALARM_OTHER_CLUSTER = 1 << 16,
+    ALARM_OVERLOADED = 1 << 17
 };
 
 /* What does not apply to a node stays 0. */
@@ -40,6 +41,7 @@ struct alarm_inputs {
     uint64_t longest_turn_us;
     uint64_t disk_free_bytes, disk_reserve_bytes; /* a reserve of 0: not measured */
     uint64_t map_used_percent;
+    bool is_overloaded;
     bool certificate_expires_soon, certificate_refused;
 };
 

@@ -542,6 +542,11 @@ static int http_connection_tcp_state(const struct http_connection *connection)
     return info.tcpi_state;
 }
 
+bool http_exchange_has_hung_up(const struct http_exchange *exchange)
+{
+    return http_connection_tcp_state(exchange->connection) != TCP_ESTABLISHED;
+}
+
 /* EOF after a request body means that the client either half-closed and is waiting, or has gone.
  * Only a write tells them apart, by drawing a reset from a closed socket. Every response starts
  * with "HTTP", so its first byte can be sent before the rest is known. An interim response

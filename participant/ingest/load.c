@@ -34,11 +34,14 @@ enum {
     REPAIR_WAIT_MS = 10000, /* see replicator_needs_repair */
     REPAIR_RETRY_MS = 200,
     PREFETCH_MS = 20,
+    QUEUED_POLL_MS = 250,
+    QUEUED_MS_UNREFUSED = 50 * 1000, /* the longest delay of a load that must not be refused */
     WORKER_STACK_BYTES = 512 * 1024
 };
 _Static_assert(CALL_MS >= 2 * TXN_BEGIN_DELAY_MS_MAX, "a delayed begin must not time out");
 
 enum load_phase {
+    QUEUED,
     BEGINNING,
     VALIDATING,
     PREFETCHING,
@@ -65,6 +68,8 @@ struct load {
     struct load_request request;
     struct load_result result;
     uint64_t started_ms;
+    uint64_t queued_ms; /* for how long */
+    struct admission_ticket ticket;
     uint64_t writing_ms;        /* when the row pipeline began */
     uint64_t written_ms;        /* 0 until the rowsets are sealed */
     uint64_t state_deadline_ms; /* when to stop retrying the current request */
@@ -413,6 +418,7 @@ static void begin(struct load *load)
     struct load_pipeline *pipeline = &load->pipeline;
     const struct load_request *request = &load->request;
 
+    load->state = BEGINNING;
     if (may_use_lease(load) &&
         load_lease_cache_claim(pipeline->context->leases, request->db, request->table,
                                request->options, request->size_hint, &load->claim,
@@ -454,6 +460,134 @@ static void on_begin_reply(void *data, const struct rpc_reply *reply)
         else
             finish(load, LOAD_FAIL, pipeline->msg.text);
     }
+}
+
+/* ---- QUEUED: wait for admission ---- */
+
+/* A copy is maintenance, which has its own limits. */
+static bool needs_admission(const struct load_request *request)
+{
+    return !request->system && !request->is_empty && request->copy == NULL;
+}
+
+static bool must_queue(const struct load *load)
+{
+    return needs_admission(&load->request) &&
+           admission_is_full(&load->pipeline.context->admission, load->request.size_hint);
+}
+
+/* A client may also close its end and still read the response, so a short delay is not enough. */
+bool load_is_abandoned(const struct load *load)
+{
+    return load->queued_ms >= ADMISSION_TARGET_MS && load->request.has_hung_up != NULL &&
+           load->request.has_hung_up(load->request.data);
+}
+
+static int fail_overloaded(struct load *load, const char *outcome)
+{
+    load->pipeline.context->overload_refusals++;
+    return tg_fail(&load->pipeline.msg, TG_LIMIT,
+                   DORIS_INTERNAL "participant %u is overloaded: loads arrive faster than disks or "
+                                  "CPUs can store them, and this one %s; retry later",
+                   load->pipeline.node, outcome);
+}
+
+static void poll_queued(struct load *load)
+{
+    struct load_pipeline *pipeline = &load->pipeline;
+    const struct load_request *request = &load->request;
+    /* An upload of unknown length may be empty. Statements, jobs and transactions have done other work. */
+    const bool may_refuse =
+        request->has_hung_up != NULL && request->size_hint > 0 && request->options->join == 0;
+    const uint64_t limit_ms = may_refuse ? (uint64_t)ADMISSION_QUEUE_MS_MAX : QUEUED_MS_UNREFUSED;
+    int err = load_pipeline_check(pipeline, &pipeline->msg);
+
+    load->queued_ms = load->result.begin_ms = now_ms(load) - load->started_ms;
+    if (load->kill_reason[0] != 0)
+        err = tg_fail(&pipeline->msg, TG_CANCELED, DORIS_CANCELLED "%s", load->kill_reason);
+    if (err == 0 && (atomic_load(&pipeline->canceled) || load_is_abandoned(load)))
+        err = fail_overloaded(load, "was queued until its client gave up");
+    if (err == 0 && load->ticket.state == TICKET_QUEUED) {
+        if (load->queued_ms < MIN(limit_ms, request->options->timeout_ms / 2)) {
+            start_timer(load, QUEUED_POLL_MS);
+            return;
+        }
+        if (may_refuse)
+            err = fail_overloaded(load, "was queued for too long");
+        else
+            admission_run(&pipeline->context->admission, &load->ticket);
+    }
+    load->result.err = err;
+    if (err != 0) {
+        finish(load, LOAD_FAIL, pipeline->msg.text);
+    } else if (request->read_ahead != NULL && load->queued_ms >= ADMISSION_PATIENCE_MS) {
+        request->read_ahead(request->data);
+        load->request.read_ahead = NULL;
+        start_timer(load, QUEUED_POLL_MS);
+    } else {
+        begin(load);
+    }
+}
+
+static void wake_admitted(struct load_context *context)
+{
+    const uint64_t now = clock_monotonic_ms(context->clock);
+
+    for (struct admission_ticket *t; (t = admission_next(&context->admission, now)) != NULL;)
+        start_timer(t->data, 0);
+}
+
+static enum admission_activity activity_of(const struct load *load)
+{
+    if (load->state == SEALING)
+        return replicator_has_quorum(load->pipeline.replicator) ? ADMISSION_FINISHING
+                                                                : ADMISSION_BUSY;
+    if (load->state == WRITING)
+        return atomic_load(&load->pipeline.is_reading) ? ADMISSION_IDLE : ADMISSION_BUSY;
+    return load->turn.waiting ? ADMISSION_BUSY : ADMISSION_IDLE;
+}
+
+static void tick_admission(void *data)
+{
+    struct load_context *context = data;
+    const struct load_calls *calls = context->calls;
+
+    for (struct load *load = context->admitted; load != NULL; load = load->next) {
+        load->ticket.activity = activity_of(load);
+        load->ticket.progress = atomic_load(&load->pipeline.progress);
+    }
+    admission_tick(&context->admission, calls->pace != NULL ? calls->pace(calls->ctx).commit_ms : 0,
+                   clock_monotonic_ms(context->clock));
+    wake_admitted(context);
+}
+
+static void enter_admission(struct load *load)
+{
+    struct load_context *context = load->pipeline.context;
+
+    if (context->ticker == NULL) {
+        context->ticker = loop_timer_open(context->loop, tick_admission, context);
+        loop_timer_start(context->ticker, ADMISSION_TICK_MS, ADMISSION_TICK_MS);
+        tick_admission(context);
+    }
+    load->ticket = (struct admission_ticket){
+        .data = load, .user = fair_share_user(load->request.user), .size = load->request.size_hint};
+    if (must_queue(load)) {
+        admission_enqueue(&context->admission, &load->ticket, load->started_ms);
+        context->queued_total++;
+        start_timer(load, QUEUED_POLL_MS);
+        return;
+    }
+    if (needs_admission(&load->request))
+        admission_run(&context->admission, &load->ticket);
+    begin(load);
+}
+
+static void leave_admission(struct load *load, bool is_stored)
+{
+    admission_leave(&load->pipeline.context->admission, &load->ticket, is_stored,
+                    atomic_load(&load->pipeline.canceled) || load_is_abandoned(load), now_ms(load));
+    wake_admitted(load->pipeline.context);
 }
 
 /* ---- EXTENDING: repeat the begin for a plan with more partitions ---- */
@@ -604,6 +738,7 @@ static void end_writing(struct load *load, int err)
         start_over(load);
         return;
     }
+    leave_admission(load, err == 0);
     load->result.input_err = err;
     if (load->result.err == 0)
         load->result.err = err;
@@ -767,6 +902,11 @@ static void complete(struct load *load)
         live_requests_end(context->live, &load->pipeline.live);
     if (load->prev != NULL)
         DL_DELETE(context->admitted, load);
+    leave_admission(load, false);
+    if (context->admitted == NULL) {
+        loop_timer_close(context->ticker);
+        context->ticker = NULL;
+    }
     process_remove(&load->process);
     r->load_ms = now_ms(load) - load->started_ms;
     r->commit_ms = load->written_ms != 0 ? load->started_ms + r->load_ms - load->written_ms : 0;
@@ -807,6 +947,7 @@ static const struct {
     void (*action)(struct load *load);
     unsigned successors; /* bit set of states */
 } states[] = {
+    [QUEUED] = {poll_queued, 1 << QUEUED | 1 << DONE},
     [BEGINNING] = {send_begin, 1 << BEGINNING | 1 << VALIDATING | 1 << PREFETCHING |
                                    1 << WRITING_ON_LOOP | 1 << WRITING | 1 << ABORTING | 1 << DONE},
     [VALIDATING] = {validate, 1 << BEGINNING | 1 << VALIDATING | 1 << PREFETCHING | 1 << WRITING},
@@ -842,17 +983,11 @@ static void on_stop(struct live_request *live)
 
 static void describe(const struct process *process, struct process_row *row)
 {
-    static const char *const names[] = {[BEGINNING] = "beginning",
-                                        [VALIDATING] = "writing",
-                                        [PREFETCHING] = "writing",
-                                        [WRITING_ON_LOOP] = "writing",
-                                        [WRITING] = "writing",
-                                        [EXTENDING] = "writing",
-                                        [SEALING] = "writing",
-                                        [REPORTING] = "committing",
-                                        [PUBLISHING] = "publishing",
-                                        [ABORTING] = "aborting",
-                                        [DONE] = "done"};
+    static const char *const names[] = {
+        [QUEUED] = "queued",         [BEGINNING] = "beginning",     [VALIDATING] = "writing",
+        [PREFETCHING] = "writing",   [WRITING_ON_LOOP] = "writing", [WRITING] = "writing",
+        [EXTENDING] = "writing",     [SEALING] = "writing",         [REPORTING] = "committing",
+        [PUBLISHING] = "publishing", [ABORTING] = "aborting",       [DONE] = "done"};
     const struct load *load = process->data;
     const struct load_request *request = &load->request;
     struct tg_errmsg info;
@@ -886,11 +1021,14 @@ static bool has_slot(const struct load *load)
 {
     const struct load_context *context = load->pipeline.context;
     const unsigned others = atomic_load(&context->active) - 1;
+    const bool queues = must_queue(load);
     unsigned held = 0, total = 0;
 
     if (others < context->loads_max)
         return true;
     for (const struct load *other = context->admitted; other != NULL; other = other->next) {
+        if (other->state == QUEUED && !queues) /* a full queue must not keep out other loads */
+            continue;
         total++;
         held += load->request.system ? other->request.system
                                      : strcmp(other->request.user, load->request.user) == 0;
@@ -912,6 +1050,8 @@ static int admit(struct load *load)
     int err = has_slot(load) ? live_requests_begin(context->live, &pipeline->live) : TG_LIMIT;
     if (err == TG_CLOSED)
         return tg_fail(&pipeline->msg, err, DORIS_INTERNAL "node is shutting down");
+    if (err != 0 && must_queue(load))
+        return fail_overloaded(load, "would exceed loads_max");
     if (err != 0)
         return tg_fail(&pipeline->msg, err,
                        DORIS_INTERNAL "too many loads are running on this node; retry later or "
@@ -969,7 +1109,7 @@ struct load *load_start(struct load_context *context, const struct load_request 
         load->process = (struct process){.ops = &OPS, .data = load, .user = request->user};
         if (strcmp(request->user, SYSTEM_USER) != 0)
             process_add(context->processes, &load->process);
-        begin(load);
+        enter_admission(load);
     } else {
         load->post = (struct loop_call){.run = on_rejected, .data = load};
         loop_post(context->loop, &load->post);
@@ -979,6 +1119,8 @@ struct load *load_start(struct load_context *context, const struct load_request 
 
 void load_input_ready(struct load *load)
 {
+    if (load->state == QUEUED && load->timer != NULL) /* without one, it is being rejected */
+        start_timer(load, 0);
     if (load->state == PREFETCHING)
         enter(load, load->is_small ? WRITING_ON_LOOP : WRITING);
 }

@@ -3,8 +3,10 @@
  *
  * A load is a state machine on the event loop. Only WRITING runs on a worker thread.
  *
- *   BEGINNING -> [[VALIDATING] -> PREFETCHING -> [WRITING_ON_LOOP]] -> [WRITING]
- *             -> SEALING -> REPORTING -> [PUBLISHING] -> DONE
+ *   [QUEUED] -> BEGINNING -> [[VALIDATING] -> PREFETCHING -> [WRITING_ON_LOOP]] -> [WRITING]
+ *            -> SEALING -> REPORTING -> [PUBLISHING] -> DONE
+ *
+ * A load is QUEUED while the node is overloaded (admission.h). It has no transaction yet.
  *
  * BEGINNING, WRITING, SEALING and REPORTING can fail, which leads through ABORTING to DONE. WRITING
  * pauses for EXTENDING when a row needs a partition that the plan does not list. A load that is withdrawn
@@ -41,6 +43,7 @@
 #include "formats/parquet/parquet_source.h"
 #include "formats/text/load_options.h"
 #include "formats/text/load_source.h"
+#include "participant/ingest/admission.h"
 #include "participant/ingest/load_calls.h"
 #include "participant/link/live_requests.h"
 #include "participant/link/node_identity.h"
@@ -84,8 +87,11 @@ struct load_context {
     /* Set by load_context_open(). */
     struct thread_pool *workers;
     atomic_uint active;
-    atomic_ullong memory_refusals; /* loads since startup */
-    struct load *admitted;         /* loop only */
+    atomic_ullong memory_refusals;            /* loads since startup */
+    struct load *admitted;                    /* loop only */
+    struct admission admission;               /* likewise */
+    struct loop_timer *ticker;                /* of admission; exists while `admitted` has loads */
+    uint64_t queued_total, overload_refusals; /* loads since startup; loop only */
     pthread_mutex_t lock;
     pthread_cond_t idle; /* signaled when active drops to 0 */
 };
@@ -145,6 +151,7 @@ struct load_request {
     struct load_options *options; /* the load sets their time zones */
     struct load_source *source;   /* read by the worker */
     uint64_t size_hint;           /* input bytes, or 0 if unknown */
+    bool is_empty;                /* the input is known to have no bytes */
     bool system;                  /* an archive load: exempt from loads_max and body_bytes_max */
     /* If not 0, the input was made for this table and schema, and any other is a conflict. */
     table_id expected_table;
@@ -172,6 +179,11 @@ struct load_request {
     /* Optional, with prefetch; called on the loop. Gets the whole input, size_hint bytes, if it has
      * arrived. Does not consume it: the worker may still read it from the source. */
     bool (*peek)(void *data, struct slice *body);
+    /* Optional; called on the loop. Whether the client has closed its end of the connection. */
+    bool (*has_hung_up)(void *data);
+    /* Optional, without prefetch; likewise called once, but before the begin of a load that was queued for
+     * long. Buffering the input shows at little cost whether its client is still there. */
+    void (*read_ahead)(void *data);
     /* Optional; called on any thread. Must make source->read fail instead of block. */
     void (*interrupt)(void *data);
     /* Optional; called on the loop once the rows are written. Fills in the progress of a job that is
@@ -200,6 +212,9 @@ int load_check_size(const struct load_context *context, const struct load_option
 struct load *load_start(struct load_context *context, const struct load_request *request);
 /* Ends the prefetch wait, if any, because the input is complete or has failed. Loop only. */
 void load_input_ready(struct load *load);
+/* Whether the load was queued for long, and its client has hung up. That may show only at the end of the
+ * input, which the caller should then fail. Loop only. */
+bool load_is_abandoned(const struct load *load);
 /* Aborts the load unless its rows are already written. The caller must also unblock the source.
  * done is still called. Loop only. */
 void load_cancel(struct load *load);

@@ -114,7 +114,6 @@ static int adapt_to_memory(struct load_pipeline *pipeline)
     const bool is_short = is_short_of_memory(pipeline, 2);
 
     pipeline->msg.text[0] = 0;
-    replicator_limit_backlog(pipeline->replicator, is_short ? 0 : memory_share(pipeline) / 8);
     int err = tablet_router_set_helpers(router, available_helpers(pipeline));
     if (err == 0 && is_short)
         err = tablet_router_release(
@@ -149,6 +148,7 @@ static int fill(struct load_pipeline *pipeline, struct load_source *source, uint
     uint64_t began = clock_monotonic_ms(pipeline->context->clock);
     int err = 0;
 
+    atomic_store(&pipeline->is_reading, true);
     while (space > 0 && !*final) {
         size_t n;
         err = source->read(source, at, space, pipeline->deadline_ms, &n, &pipeline->msg);
@@ -156,11 +156,13 @@ static int fill(struct load_pipeline *pipeline, struct load_source *source, uint
             break;
         *final = n == 0;
         *bytes += n;
+        atomic_fetch_add(&pipeline->progress, n);
         chunk_parser_filled(pipeline->parser, n);
         FAILPOINT("recv.mid_body");
         at += n;
         space -= n;
     }
+    atomic_store(&pipeline->is_reading, false);
     pipeline->result->read_ms += clock_monotonic_ms(pipeline->context->clock) - began;
     if (err == TG_CORRUPT) /* the client's bytes, not a node's */
         pipeline->result->err = TG_INVALID;
@@ -331,6 +333,16 @@ static int read_files(struct load_pipeline *pipeline)
 static int emit(void *ctx, uint32_t bucket, uint64_t offset, struct slice content)
 {
     struct load_pipeline *pipeline = ctx;
+    const struct load_calls *calls = pipeline->context->calls;
+    size_t backlog = is_short_of_memory(pipeline, 2) ? 0 : memory_share(pipeline) / 8;
+
+    /* What is in flight ends up in the stores' queues, ahead of other loads. */
+    if (calls->pace != NULL && !pipeline->on_loop) {
+        const struct write_pace pace = calls->pace(calls->ctx);
+        backlog = MIN(backlog, pace.batch_bytes);
+    }
+    replicator_limit_backlog(pipeline->replicator, backlog);
+    atomic_fetch_add(&pipeline->progress, content.len);
     return replicator_piece(pipeline->replicator, bucket, offset, content, &pipeline->msg);
 }
 

@@ -43,12 +43,19 @@ static struct log_point note_point(void *ctx, const struct log_point *point)
     return store_note_log_point(services->store, point);
 }
 
+static struct write_pace get_pace(void *ctx)
+{
+    struct load_services *services = ctx;
+    return rowset_store_pace(services->store);
+}
+
 void load_calls_init(struct load_calls *calls, struct load_services *services)
 {
     *calls = (struct load_calls){.ctx = services,
                                  .leader = call_leader,
                                  .is_cut_off = is_cut_off,
                                  .store = call_store,
+                                 .pace = get_pace,
                                  .peer = call_peer,
                                  .note_point = note_point};
 }

@@ -9,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/proto/msg_replicate.h"
 #include "participant/link/peer_monitor.h"
+#include "participant/storage/store/write_pace.h"
 
 struct load_calls {
     void *ctx;
@@ -25,6 +26,8 @@ struct load_calls {
     void (*peer)(void *ctx, struct peer_call *call);
     /* See store_note_log_point(). Any thread. */
     struct log_point (*note_point)(void *ctx, const struct log_point *point);
+    /* As rowset_store_pace(). Any thread. May be NULL. */
+    struct write_pace (*pace)(void *ctx);
 };
 
 struct leader_client;

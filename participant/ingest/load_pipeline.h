@@ -23,6 +23,8 @@ struct load_pipeline {
     struct load_result *result;
     struct live_request live; /* live.stopped may be set at any time */
     atomic_bool canceled;     /* likewise */
+    atomic_bool is_reading;   /* the worker is in its source; may be read at any time */
+    atomic_ullong progress;   /* bytes read and written; likewise */
     uint64_t epoch;
     node_id node;
     uint64_t deadline_ms;

@@ -454,6 +454,8 @@ static void describe_replicas(const struct replicator *r, uint32_t bucket, bool 
         if (link->err == TG_NOSPACE)
             snprintf(out + len, size - len, "%s%s on participant %u", comma,
                      any_full ? "and" : "disk full: no space left", link->node);
+        else if (link->err == TG_BUSY)
+            snprintf(out + len, size - len, "%sparticipant %u is overloaded", comma, link->node);
         else if (link->err != 0)
             snprintf(out + len, size - len, "%sparticipant %u: %s", comma, link->node,
                      tg_strerror(link->err));
@@ -904,6 +906,14 @@ bool replicator_needs_repair(const struct replicator *replicator)
     const bool needs_repair = !suffices(replicator, UNRESPONSIVE, true);
     pthread_mutex_unlock(&replicator->progress->lock);
     return needs_repair;
+}
+
+bool replicator_has_quorum(const struct replicator *replicator)
+{
+    pthread_mutex_lock(&replicator->progress->lock);
+    const bool has_quorum = find_below_quorum(replicator, true) == NULL;
+    pthread_mutex_unlock(&replicator->progress->lock);
+    return has_quorum;
 }
 
 uint8_t replicator_sealed(const struct replicator *replicator, uint32_t i)

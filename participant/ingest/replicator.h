@@ -95,6 +95,9 @@ void replicator_wake(struct replicator *replicator);
  * the report only once that replica is healthy. */
 bool replicator_needs_repair(const struct replicator *replicator);
 
+/* Whether every rowset is sealed on a quorum. May be called between a poll and its wake. */
+bool replicator_has_quorum(const struct replicator *replicator);
+
 /* Bit r: replica r of the plan acknowledged the seal of buckets[i]. */
 uint8_t replicator_sealed(const struct replicator *replicator, uint32_t i);
 

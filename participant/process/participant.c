@@ -127,6 +127,8 @@ static void update_alarms(struct participant *p)
         .map_used_percent = atomic_load(&p->core.heartbeat.map_used_percent)};
     if (inputs.disk_free_bytes > 0) /* otherwise it has not been measured */
         inputs.disk_reserve_bytes = p->core.heartbeat.disk_reserve_bytes;
+    inputs.is_overloaded =
+        admission_is_overloaded(&p->core.loads.admission, clock_monotonic_ms(p->core.env.clock));
     alarm_inputs_read_metrics(&inputs, clock_wall_us(clock_system()));
     atomic_store(&p->core.heartbeat.alarms,
                  alarms_update(&p->alarm_history, &inputs, clock_monotonic_ms(clock_system())));
@@ -313,6 +315,13 @@ static void refresh_metrics(void *data)
                       atomic_load(&p->core.load_memory.used));
     metrics_set_counter("tidegate_loads_memory_refused_total", "loads rejected by the memory limit",
                         atomic_load(&p->core.loads.memory_refusals));
+    metrics_set_gauge("tidegate_loads_queued", "loads that wait for admission",
+                      p->core.loads.admission.queued);
+    metrics_set_counter("tidegate_loads_queued_total", "loads that had to wait for admission",
+                        p->core.loads.queued_total);
+    metrics_set_counter("tidegate_loads_overload_refused_total",
+                        "loads that were refused or given up before admission",
+                        p->core.loads.overload_refusals);
     metrics_set_gauge("tidegate_read_pins", "reads that protect a version from clean",
                       read_pins_count(&p->core.pins));
     uint64_t open_rowsets;

@@ -9,6 +9,7 @@ import pytest
 from py4j.java_gateway import GatewayParameters, JavaGateway, find_jar_path
 
 import jvm
+import overload
 import scalars
 import shop
 import tide
@@ -231,6 +232,19 @@ def test_exactly_once(flink, api):
     participant_dies_during_upload(f)
     participant_dies_after_precommit(f)
     job_is_restored_from_savepoint(f)
+    shop.assert_orders(f.c, range(f.orders))
+
+
+def test_overload_only_slows_the_job(flink):
+    """Each start of the tasks probes labels with empty loads."""
+    f = flink()
+    with overload.flood(f.c):
+        f.start_orders("sql")
+        f.upload()
+        f.checkpoint()
+        assert f.job.restarts() == 0
+        task_fails_after_precommit(f)
+        assert f.job.restarts() == 1
     shop.assert_orders(f.c, range(f.orders))
 
 

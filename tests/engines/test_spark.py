@@ -14,6 +14,7 @@ from pyspark import TaskContext
 from pyspark.sql import SparkSession
 
 import jvm
+import overload
 import scalars
 import shop
 import tide
@@ -131,6 +132,16 @@ def test_refused_load_fails_the_job(spark, c):
     with pytest.raises(Py4JJavaError):
         write(spark.sql("SELECT 1 misspelled"), c, "orders")
     assert shop.transactions(c, "aborted")
+
+
+def test_overload_only_slows_the_job(spark, cluster):
+    """Without two-phase commit, the connector could overlook a refusal."""
+    c = shop.create(cluster(1, 1))
+    with overload.flood(c):
+        options = {"doris.sink.enable-2pc": False, "doris.sink.batch.size": 1000}
+        write(orders(spark.range(6000)), c, "orders", options)
+    shop.assert_orders(c, range(6000))
+    assert c.participants[0].metric("tidegate_loads_overload_refused_total") == 0
 
 
 def test_overwrite(spark, c):

@@ -158,6 +158,10 @@ PROBLEM(compaction_failing, WARNING, ALARM_COMPACTION_FAILING, "TidegateCompacti
     "Compaction failed on these participants in the last minutes, so reads get slower.",
     "Their logs have the cause, usually a lack of disk space. The warning ends within three minutes of the last failure.",
     "monitoring.md#tidegatecompactionfailing")
+PROBLEM(overloaded, WARNING, ALARM_OVERLOADED, "TidegateOverloaded",
+    "These participants receive loads faster than disks or CPUs can store them, so new loads are queued.",
+    "Send less, or add participants. If the traffic is as usual, check what else uses the disks, CPUs and network.",
+    "tuning.md#overload")
 PROBLEM(loads_failing, WARNING, ALARM_LOADS_FAILING, "TidegateLoadsFailing",
     "Over 5% of the loads that these participants received in the last two minutes failed.",
     "The console at /ui and GET /api/_load_errors list the failed loads with their reasons. The warning ends within two minutes of the last failure.",

@@ -11,6 +11,7 @@
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 #include "participant/storage/store/rowset_drop.h"
+#include "participant/storage/store/rowset_store.h"
 
 struct drop {
     struct thread_pool_item work;
@@ -98,7 +99,8 @@ static bool enqueue(struct gc *gc, bool tablet, uint64_t id)
     pthread_mutex_lock(&gc->lock);
     bool queued = is_pending(gc, tablet, id);
     struct drop *drop = queued ? NULL : tg_must_malloc(sizeof *drop);
-    if (drop != NULL) {
+    const bool is_new = drop != NULL;
+    if (is_new) {
         *drop = (struct drop){
             .work = {.run = run_drop, .data = drop}, .gc = gc, .tablet = tablet, .id = id};
         queued = thread_pool_submit(gc->pool, &drop->work) == 0;
@@ -108,6 +110,8 @@ static bool enqueue(struct gc *gc, bool tablet, uint64_t id)
             free(drop);
     }
     pthread_mutex_unlock(&gc->lock);
+    if (is_new && queued && !tablet) /* now, since earlier drops wait for the writers */
+        rowset_store_cancel(gc->store, id);
     return queued;
 }
 

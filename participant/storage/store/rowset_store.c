@@ -315,6 +315,23 @@ void rowset_store_set_low_water(struct store *store, txn_id low_water)
     open_table_set_low_water(store->open, low_water);
 }
 
+void rowset_store_cancel(struct store *store, txn_id txn)
+{
+    open_table_kill(store->open, txn);
+}
+
+struct write_pace rowset_store_pace(struct store *store)
+{
+    struct write_pace pace = {.commit_ms = UINT64_MAX};
+    store_writer_lower_pace(store->meta_writer, &pace);
+    pace.batch_bytes = STORE_WRITER_BATCH_BYTES; /* only that of extents matters */
+    for (int i = 0; i < BLOCK_CLASSES; i++)
+        store_writer_lower_pace(store->block_writer[i], &pace);
+    if (pace.commit_ms == UINT64_MAX)
+        pace.commit_ms = 0;
+    return pace;
+}
+
 void rowset_store_open_count(struct store *store, uint64_t *rowsets, uint64_t *bytes)
 {
     open_table_count(store->open, rowsets, bytes);

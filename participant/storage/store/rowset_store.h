@@ -19,6 +19,7 @@
 #include "common/base/buf.h"
 #include "common/proto/msg_replicate.h"
 #include "participant/storage/store/store.h"
+#include "participant/storage/store/write_pace.h"
 
 enum {
     ROWSET_INLINE_BYTES_MAX = 16 * 1024, /* largest content stored inline */
@@ -87,6 +88,12 @@ bool rowset_store_is_held(struct store *store, tablet_id tablet);
 /* Rejects pieces of transactions below `low_water`, which have all finished. The mark never
  * decreases. */
 void rowset_store_set_low_water(struct store *store, txn_id low_water);
+
+/* Rejects the pieces of a dead transaction, also those that are queued. Does not block. */
+void rowset_store_cancel(struct store *store, txn_id txn);
+
+/* How fast rowsets were written in the last seconds. An idle store counts as fast. Does not block. */
+struct write_pace rowset_store_pace(struct store *store);
 
 /* Counts the open rowsets and their buffered bytes. */
 void rowset_store_open_count(struct store *store, uint64_t *rowsets, uint64_t *bytes);

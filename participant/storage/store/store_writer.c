@@ -26,6 +26,7 @@
 enum { RESERVE_SHARE = 32, RESERVE_PAGES_MIN = 48, RESERVE_PAGES_MAX = 16 * 1024 };
 
 enum { ADVANCE_PAGES_MIN = 16 /* fresh pages that justify an extra commit */ };
+enum { PACE_VALID_MS = 5000 };
 enum { READERS_CHECK_MS = 30 * 1000 /* between checks for stale reader slots */ };
 
 /* Work items are deferred only while this much space remains, after a multiple of their estimated size. */
@@ -48,6 +49,8 @@ struct store_writer {
     bool deferred_failed;     /* in the last attempt */
     uint64_t spare_bytes;     /* available after the last transaction */
     uint64_t gather_until_ms;
+    struct write_pace pace;
+    uint64_t pace_until_ms; /* when it is out of date */
     bool stopping;
     struct metric *commit_duration;
     uint64_t check_at_ms;      /* next check for stale readers; writer thread only */
@@ -62,7 +65,7 @@ static struct store_work *take_batch(struct store_writer *writer)
     struct store_work *end = batch;
     size_t bytes = batch->bytes;
     for (uint32_t items = 1; end->next != NULL && items < STORE_WRITER_BATCH_MAX; items++) {
-        if (bytes + end->next->bytes > STORE_WRITER_BATCH_BYTES)
+        if (bytes + end->next->bytes > write_pace_next_bytes(&writer->pace))
             break;
         end = end->next;
         bytes += end->bytes;
@@ -181,7 +184,7 @@ static int commit_timed(struct store_writer *writer, const struct store_work *li
     MDB_envinfo info;
 
     for (; list != NULL; list = list->next)
-        bytes += list->bytes;
+        bytes += list->err == 0 ? list->bytes : 0;
     sync_watch_begin(env->syncs, env->sync_slot, bytes, started_us);
     const int err = lmdb_txn_commit(txn);
     const uint64_t ended_us = clock_monotonic_us(clock_system());
@@ -189,6 +192,13 @@ static int commit_timed(struct store_writer *writer, const struct store_work *li
     const bool wrote = mdb_env_info(env->env, &info) == 0 && info.me_last_txnid == id;
     sync_watch_end(env->syncs, env->sync_slot, wrote ? 2 : 0, ended_us);
     metric_observe(writer->commit_duration, ended_us - started_us);
+    if (wrote) {
+        pthread_mutex_lock(&writer->lock);
+        write_pace_add(&writer->pace, bytes, (ended_us - started_us) / 1000,
+                       STORE_WRITER_BATCH_BYTES);
+        writer->pace_until_ms = ended_us / 1000 + PACE_VALID_MS;
+        pthread_mutex_unlock(&writer->lock);
+    }
     return err;
 }
 
@@ -308,6 +318,12 @@ static struct store_work *take_deferred(struct store_writer *writer)
     return list;
 }
 
+/* Requires the lock. */
+static bool is_full(const struct store_writer *writer)
+{
+    return writer->bytes >= MIN(writer->queue_bytes, 2 * writer->pace.batch_bytes);
+}
+
 static void complete_batch(struct store_writer *writer, struct store_work *batch)
 {
     uint64_t bytes = 0;
@@ -317,7 +333,7 @@ static void complete_batch(struct store_writer *writer, struct store_work *batch
     TG_CHECK(writer->bytes >= bytes);
     writer->bytes -= bytes;
     struct store_waiter *waiters = NULL;
-    if (writer->bytes < writer->queue_bytes) {
+    if (!is_full(writer)) {
         waiters = writer->waiters;
         writer->waiters = NULL;
     }
@@ -386,6 +402,7 @@ struct store_writer *store_writer_start(struct lmdb_env *env, uint64_t queue_byt
     struct store_writer *self = tg_must_calloc(1, sizeof *self);
     self->env = env;
     self->queue_bytes = queue_bytes;
+    self->pace.batch_bytes = STORE_WRITER_BATCH_BYTES;
     self->last = &self->first;
     self->deferred_last = &self->deferred;
     self->commit_duration = metric_histogram("tidegate_store_commit_duration_seconds",
@@ -469,10 +486,20 @@ void store_writer_defer(struct store_writer *writer, struct store_work *work, ui
         pthread_cond_signal(&writer->work);
 }
 
+void store_writer_lower_pace(struct store_writer *writer, struct write_pace *pace)
+{
+    pthread_mutex_lock(&writer->lock);
+    if (clock_monotonic_ms(clock_system()) < writer->pace_until_ms) {
+        pace->batch_bytes = MIN(pace->batch_bytes, writer->pace.batch_bytes);
+        pace->commit_ms = MIN(pace->commit_ms, writer->pace.commit_ms);
+    }
+    pthread_mutex_unlock(&writer->lock);
+}
+
 bool store_writer_wait_capacity(struct store_writer *writer, struct store_waiter *waiter)
 {
     pthread_mutex_lock(&writer->lock);
-    bool full = writer->bytes >= writer->queue_bytes;
+    bool full = is_full(writer);
     if (full) {
         waiter->next = writer->waiters;
         writer->waiters = waiter;

@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "participant/storage/store/lmdb_txn.h"
+#include "participant/storage/store/write_pace.h"
 
 enum {
     STORE_WRITER_BATCH_BYTES =
@@ -36,7 +37,7 @@ struct store_work {
 
 struct store_writer;
 
-/* queue_bytes is the backpressure threshold of store_writer_wait_capacity. */
+/* The queue is full at queue_bytes, or at two transactions (write_pace.h) if those hold less. */
 struct store_writer *store_writer_start(struct lmdb_env *env, uint64_t queue_bytes);
 /* Completes all queued work items and joins the thread. No other thread may still be inside a call
  * of this writer, even one whose work item is done. Accepts NULL. */
@@ -60,7 +61,10 @@ void store_writer_defer(struct store_writer *writer, struct store_work *work, ui
 /* Blocks until the deferred work items are done, if there are any. Returns 0, or why their commit failed. */
 int store_writer_flush(struct store_writer *writer);
 
-/* Notified when fewer than queue_bytes are queued. Must stay valid until `ready` is called. */
+/* Lowers batch_bytes and commit_ms to this writer's, if it has committed in the last seconds. */
+void store_writer_lower_pace(struct store_writer *writer, struct write_pace *pace);
+
+/* Notified when the queue is no longer full. Must stay valid until `ready` is called. */
 struct store_waiter {
     void (*ready)(struct store_waiter *waiter); /* on the writer thread */
     struct store_waiter *next;

@@ -38,6 +38,7 @@ struct batch {
     uint32_t responded; /* counts of partitions */
     uint32_t reached_end;
     uint64_t began_ms;
+    uint64_t load_started_ms;
     struct memory_budget *memory;
     size_t charged;      /* KAFKA_PREFETCH_BYTES or 0 */
     uint64_t backlog_ms; /* when it last had a backlog */
@@ -266,6 +267,16 @@ static int read_frames(struct load_source *source, uint8_t *out, size_t cap, uin
     return err;
 }
 
+/* Otherwise a load that was queued for the whole interval would get hardly any messages. */
+static void extend_interval(struct load_source *source)
+{
+    enum { EXTENSION_MS_MAX = 5000 }; /* well within the load's timeout */
+    struct batch *b = source->ctx;
+    const uint64_t delay_ms = now_ms() - b->load_started_ms;
+
+    b->began_ms += delay_ms < EXTENSION_MS_MAX ? delay_ms : EXTENSION_MS_MAX;
+}
+
 /* Starts with a random partition, since the first may fill the batch by itself. */
 static int add_partitions(struct batch *b, struct tg_errmsg *msg)
 {
@@ -292,7 +303,7 @@ int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch
 
     task->options.framed = true;
     b->task = task;
-    b->source = (struct load_source){.read = read_frames, .ctx = b};
+    b->source = (struct load_source){.read = read_frames, .accept = extend_interval, .ctx = b};
     b->memory = prefetch;
     while (!charge(b, KAFKA_PREFETCH_BYTES) && !atomic_load(&task->stop))
         nanosleep(&(struct timespec){.tv_nsec = MEMORY_POLL_MS * 1000000L}, NULL);
@@ -301,6 +312,7 @@ int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch
     int err = add_partitions(b, msg);
     if (err == 0)
         err = advance(b, msg);
+    b->load_started_ms = now_ms();
     if (err == 0 && !b->has_ended)
         err = task_load(task, (struct load_request){.source = &b->source}, msg);
     kafka_fetch_close(&b->fetch);

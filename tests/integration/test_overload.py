@@ -1,0 +1,80 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Admission of loads. tests/unit/participant/ingest/test_admission.c checks goodput and fairness."""
+
+import contextlib
+import socket
+
+import pytest
+
+import overload
+import tide
+from overload import BODY
+
+pytestmark = pytest.mark.slow
+PATH = "/api/d/flood/_stream_load"
+
+
+def test_patient_clients_are_only_slowed(cluster):
+    c = cluster(1, 3)
+    with overload.flood(c, chunked=False):
+        node = c.participants[0].http
+        c.create_table("t", "k INT, v STRING")
+        c.commit(c.precommit("t", BODY, node=node))
+        c.load_ok("t", BODY)
+        c.sql("INSERT INTO d.t SELECT * FROM d.t")
+        assert len(c.scan("t")) == 4 * overload.ROWS
+    tide.wait_until("the overload has ended", lambda: not overload.is_reported(c))
+
+
+@contextlib.contextmanager
+def stalled(c, headers, body):
+    """Hangs the disk, and sends loads until the first is queued. All must succeed afterwards."""
+    (page,), node = overload.prepare(c), c.participants[0]
+    with contextlib.ExitStack() as stack:
+        loads = []
+
+        def send():
+            loads.append(stack.enter_context(tide.send(node.http, "PUT", PATH, headers, body)))
+            return node.metric("tidegate_loads_queued")
+
+        page.hang_syncs(True)
+        try:
+            tide.wait_until("a load is queued", send, every=0.2)
+            yield node
+        finally:
+            page.hang_syncs(False)
+        assert {tide.read_response(sock).json()["Status"] for sock in loads} == {"Success"}
+
+
+def test_refusal_precedes_the_body_and_the_label(cluster):
+    c = cluster(1, 1)
+    length = {"Content-Length": len(BODY)}
+    with stalled(c, length, BODY) as node:
+        headers = {**length, "Expect": "100-continue", "label": "late", "timeout": 2}
+        with tide.send(node.http, "PUT", PATH, headers) as sock:
+            assert sock.recv(12, socket.MSG_PEEK | socket.MSG_WAITALL) == b"HTTP/1.1 200"
+            tide.assert_load_failed(tide.read_response(sock).json(), "is overloaded")
+        assert c.load_state("late") == "UNKNOWN"
+    c.load_ok("flood", BODY, {"label": "late"})
+
+
+def test_empty_loads_are_not_refused(cluster):
+    c = cluster(1, 1)
+    with stalled(c, {"Transfer-Encoding": "chunked"}, tide.chunk(BODY) + tide.chunk(b"")) as node:
+        c.precommit("flood", [], {"timeout": "4"}, node=node.http)  # chunked
+        queued = node.metric("tidegate_loads_queued_total")
+        txn = c.precommit("flood", b"", node=node.http)
+        assert node.metric("tidegate_loads_queued_total") == queued
+        assert c.two_phase({"txn_id": str(txn), "txn_operation": "abort"})["status"] == "Success"
+
+
+def test_abandoned_loads_are_not_stored(cluster):
+    """The first client's FIN is behind its body, so it shows only once that is read."""
+    c = cluster(1, 1)
+    length = {"Content-Length": len(BODY)}
+    with stalled(c, length, BODY) as node:
+        tide.send(node.http, "PUT", PATH, {**length, "label": "whole"}, BODY).close()
+        tide.send(node.http, "PUT", PATH, {**length, "label": "part"}, b"1").close()
+        node.wait_log("end status=fail txn=0 label=part")
+    node.wait_log("label=whole")
+    assert c.load_state("whole") in ("ABORTED", "UNKNOWN")
