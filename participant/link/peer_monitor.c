@@ -14,6 +14,7 @@ enum {
     IDLE_AFTER_TICKS = 30, /* without loads and remote reads */
     IDLE_PING_TICKS = 4,
     PINGS_PER_TICK = 16,
+    BUSY_FACTOR = 200, /* timers that run 5 ms late double the silence that is tolerated */
     PING_TIMEOUT_MS = 2000,
     /* A slow node gets few rows, so padded pings show whether its bandwidth has returned. */
     PADDING_BYTES = 128 * 1024,
@@ -92,6 +93,16 @@ static void ping(struct peer_monitor *m, struct monitored_peer *peer, uint64_t n
 
 /* ---- Ticks ---- */
 
+static void measure_loop(struct peer_monitor *m, uint64_t now_us)
+{
+    uint64_t delays_us[MONITOR_DELAYS];
+
+    m->tick_delays_us[m->ticks % MONITOR_DELAYS] =
+        now_us - MIN(now_us, m->tick_us + TICK_MS * 1000);
+    memcpy(delays_us, m->tick_delays_us, sizeof delays_us);
+    m->busy_us = latency_median(delays_us, MONITOR_DELAYS);
+}
+
 static void measure_disk(struct peer_monitor *m, uint64_t now_us)
 {
     const struct sync_times times = sync_watch_read(m->syncs, clock_monotonic_us(clock_system()));
@@ -118,7 +129,9 @@ static void measure_peer(struct peer_monitor *m, struct monitored_peer *peer, ui
             latency_group_add(&disks, disk_times_usual(&other->disk));
     if (client != NULL && loop_now_ms(m->loop) - rpc_client_received_ms(client) < TICK_MS)
         peer->pings.silent_us = MIN(peer->pings.silent_us, LATENCY_SILENT_US / 4);
-    peer->state.is_unresponsive = peer->pings.silent_us >= LATENCY_SILENT_US ||
+    /* If this node is short of CPU, the peer probably is too. */
+    const uint64_t limit_us = LATENCY_SILENT_US + MIN(BUSY_FACTOR * m->busy_us, LATENCY_SILENT_US);
+    peer->state.is_unresponsive = peer->pings.silent_us >= limit_us ||
                                   disk_times_is_stalled(&peer->disk, latency_group_usual(&disks));
 }
 
@@ -141,11 +154,10 @@ static void on_tick(void *data)
     const uint64_t now_us = clock_monotonic_us(m->clock);
 
     pthread_mutex_lock(&m->lock);
+    measure_loop(m, now_us);
     measure_disk(m, now_us);
     for (uint32_t i = 0; i < m->count; i++)
         measure_peer(m, &m->peers[i], now_us);
-    m->tick_delays_us[m->ticks % MONITOR_DELAYS] =
-        now_us - MIN(now_us, m->tick_us + TICK_MS * 1000);
     m->tick_us = now_us;
     const bool is_idle = ++m->ticks > m->used_tick + IDLE_AFTER_TICKS;
     pthread_mutex_unlock(&m->lock);
@@ -221,12 +233,10 @@ struct disk_times peer_monitor_disk(const struct peer_monitor *m)
 void peer_monitor_report(struct peer_monitor *m, struct node_evidence *evidence)
 {
     const uint64_t now_us = clock_monotonic_us(m->clock);
-    uint64_t delays_us[MONITOR_DELAYS];
 
     pthread_mutex_lock(&m->lock);
     evidence->disk = m->disk;
-    memcpy(delays_us, m->tick_delays_us, sizeof delays_us);
-    evidence->busy_us = latency_median(delays_us, MONITOR_DELAYS);
+    evidence->busy_us = m->busy_us;
     evidence->count = m->count;
     for (uint32_t i = 0; i < m->count; i++) {
         const struct monitored_peer *peer = &m->peers[i];

@@ -33,7 +33,7 @@ struct peer_monitor {
     pthread_mutex_t lock; /* for the rest */
     node_id self;
     uint64_t ticks, tick_us, used_tick;
-    uint64_t tick_delays_us[MONITOR_DELAYS];
+    uint64_t tick_delays_us[MONITOR_DELAYS], busy_us;
     struct disk_times disk;
     uint32_t count;
     struct monitored_peer {
