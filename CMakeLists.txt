@@ -92,7 +92,8 @@ tidegate_module(coordinator/serve/console   USES common/http)
 tidegate_module(coordinator/serve/api       USES coordinator/serve/statement
                                             coordinator/serve/console)
 tidegate_module(coordinator/serve/mysql     USES coordinator/serve/statement FOREIGN dep_uv)
-tidegate_embed(coordinator/serve/console coordinator/serve/console/web/* "${CHART_JS}")
+tidegate_embed(coordinator/serve/console coordinator/serve/console/web/* "${CHART_JS}"
+               docs/operate/*.md)
 
 tidegate_module(coordinator/core    USES coordinator/serve/rpc)
 tidegate_module(coordinator/process USES coordinator/core coordinator/serve/api

@@ -44,7 +44,7 @@ endfunction()
 function(tidegate_embed module)
   tidegate_module_target("${module}" target)
   file(GLOB files CONFIGURE_DEPENDS ${ARGN})
-  list(FILTER files INCLUDE REGEX "\\.(css|html|js|svg)$")
+  list(FILTER files INCLUDE REGEX "\\.(css|html|js|md|svg)$")
   set(script "${CMAKE_SOURCE_DIR}/cmake/Embed.cmake")
   set(output "${CMAKE_BINARY_DIR}/generated/${module}/files.inc")
   add_custom_command(OUTPUT "${output}" DEPENDS ${files} "${script}" VERBATIM

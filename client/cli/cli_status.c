@@ -13,7 +13,7 @@ enum { STATUS_WARNINGS = 4 /* the exit status if all problems are warnings */ };
 static void print_verdict(const char *title, const struct json_value *data, const char *key)
 {
     if (slice_equal_str(member_text(data, key), "partial"))
-        printf("%-14sfailing for some tables\n", title);
+        printf("%-14spartly failing\n", title);
     else
         printf("%-14s%.*s\n", title, MEMBER(data, key));
 }
@@ -29,19 +29,19 @@ static void print_liveness(const char *title, const struct json_value *nodes)
     printf("%-14s%u of %u running", title, alive, count);
 }
 
-static void print_problem(const struct json_value *problem)
+static void print_finding(const struct json_value *problem, const char *indent)
 {
     const uint64_t left_off = client_json_uint(problem, "tables_left_off");
     const struct json_value *item;
     struct json_iter iter;
     unsigned count = 0;
 
-    printf("\n%.*s: %.*s\n  %.*s\n", MEMBER(problem, "severity"), MEMBER(problem, "name"),
-           MEMBER(problem, "reason"));
+    printf("%s%.*s: %.*s\n%s  %.*s\n", indent, MEMBER(problem, "severity"), MEMBER(problem, "name"),
+           indent, MEMBER(problem, "reason"));
     for (json_iter_init(&iter, json_value_get(problem, "tables")); json_iter_element(&iter, &item);
          count++) {
-        printf("%s%.*s.%.*s", count == 0 ? "  Tables: " : ", ", MEMBER(item, "db"),
-               MEMBER(item, "table"));
+        printf("%s%s%.*s.%.*s", count == 0 ? indent : "", count == 0 ? "  Tables: " : ", ",
+               MEMBER(item, "db"), MEMBER(item, "table"));
         if (json_value_get(item, "name") != NULL)
             printf(" (%.*s)", MEMBER(item, "name"));
     }
@@ -49,13 +49,31 @@ static void print_problem(const struct json_value *problem)
         printf(" and %" PRIu64 " more", left_off);
     if (count > 0)
         putchar('\n');
-    count = 0;
+}
+
+/* Prints a problem that has no cause, and what follows from it. */
+static void print_problem(const struct json_value *problem, const struct json_value *problems)
+{
+    const struct json_value *item;
+    struct json_iter iter;
+    unsigned count = 0;
+
+    putchar('\n');
+    print_finding(problem, "");
     for (json_iter_init(&iter, json_value_get(problem, "nodes")); json_iter_element(&iter, &item);
          count++)
         printf("  %-8s%.*s %.*s (%.*s, %.*s)\n", count == 0 ? "Nodes:" : "", MEMBER(item, "role"),
                MEMBER(item, "id"), MEMBER(item, "http"), MEMBER(item, "condition"));
     printf("  To do:  %.*s\n  See:    docs/operate/%.*s\n", MEMBER(problem, "action"),
            MEMBER(problem, "documentation"));
+    count = 0;
+    for (json_iter_init(&iter, problems); json_iter_element(&iter, &item);) {
+        if (!slice_equal(member_text(item, "caused_by"), member_text(problem, "name")))
+            continue;
+        if (count++ == 0)
+            puts("  As a result:");
+        print_finding(item, "    ");
+    }
 }
 
 static void print_repair(const struct json_value *repair)
@@ -94,7 +112,8 @@ static void print_status(const struct json_value *data)
         print_repair(json_value_get(data, "repair"));
     for (json_iter_init(&iter, json_value_get(data, "problems"));
          json_iter_element(&iter, &problem);)
-        print_problem(problem);
+        if (json_value_get(problem, "caused_by") == NULL)
+            print_problem(problem, json_value_get(data, "problems"));
     if (slice_equal_str(member_text(data, "status"), "ok"))
         puts("\nNo problems.");
 }

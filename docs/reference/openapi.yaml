@@ -3011,7 +3011,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/NodeCondition'}
     Verdict:
-      description: '`partial` means failing for some tables'
+      description: '`partial` means failing for some tables, or that many recent loads have failed'
       type: string
       enum: [working, partial, failing, unknown]
     NodeCondition:
@@ -3028,7 +3028,8 @@ components:
         name: {type: string, description: 'Stable, such as `no_leader`'}
         severity: {type: string, enum: [warning, critical]}
         reason: {type: string}
-        action: {type: string}
+        caused_by: {type: string, description: 'The name of the problem that explains this one, if any'}
+        action: {type: string, description: Commands are in backquotes}
         documentation: {type: string, description: A page in docs/operate}
         alert: {type: string, description: Its counterpart in monitoring/alerts.yml}
         nodes:
@@ -3039,7 +3040,7 @@ components:
               role: {type: string, enum: [coordinator, participant]}
               id: {type: integer, format: int64}
               http: {type: string}
-              condition: {type: string, enum: [running, down, full, lagging, verifying, incomplete]}
+              condition: {type: string, enum: [running, down, unreachable, full, lagging, verifying, incomplete]}
         tables:
           description: At most 20
           type: array

@@ -14,6 +14,7 @@ import threading
 import pytest
 from playwright.sync_api import expect, sync_playwright
 
+import faults
 import tide
 
 pytestmark = pytest.mark.browser
@@ -154,9 +155,10 @@ def test_undo_the_bad_load_of_the_playground(cluster, console):
     expect(page.get_by_text("All live")).to_have_count(2)
     refresh_until(page, "Loads and reads work.")
     plotted = (
-        "cs => cs.filter(c => Chart.getChart(c).data.datasets[0].data.some(p => p.y > 0)).length"
+        "cs => cs.filter(c => Chart.getChart(c).data.datasets"
+        ".some(({data}) => data.some(p => p.y > 0))).length"
     )
-    refresh_until(page, "charts", lambda: page.locator("canvas").evaluate_all(plotted) == 5)
+    refresh_until(page, "charts", lambda: page.locator("canvas").evaluate_all(plotted) == 6)
     fits_a_phone(page)
 
     for name in ("Tables", "demo.orders", "price-update"):
@@ -379,8 +381,16 @@ def test_tables_and_nodes_in_an_outage(cluster, console):
     refresh_until(page, "participant_down")
     click(page, "Participant 3")
     expect(page.get_by_label("State")).to_contain_text("Down")
-    expect(page.get_by_label("Status", exact=True)).to_contain_text("tidegate node drop 3")
+    status = page.get_by_label("Status", exact=True)
+    cause = status.get_by_role("listitem").filter(has_text="participant 3")
+    expect(cause).to_contain_text(re.compile("participant_down.*As a result.*tables_without_q"))
+    expect(status).not_to_contain_text("node drop")
     expect(page.get_by_label("Tables")).to_contain_text("d.three")
+    fits_a_phone(page)
+    click(page, "runbook.md#participant-down")
+    expect(page.get_by_label("Participant down")).to_contain_text("repaired automatically")
+    click(page, "full")
+    expect(page.get_by_label("Disk full").locator("code").first).to_be_visible()
     fits_a_phone(page)
 
     click(page, "Tables")
@@ -405,6 +415,31 @@ def test_tables_and_nodes_in_an_outage(cluster, console):
     click(page, "Degraded 1")
     expect(names).to_have_text(["d.three"])
     fits_a_phone(page)
+
+
+def test_slow_participant(cluster, console):
+    c = cluster(1, 3)
+    slow = c.participants[1]
+    disk = faults.FaultPage(slow)
+    slow.stop()
+    slow.start(env=disk.env)
+    c.wait_ready()
+    create_table(c)
+    disk.delay_syncs(500)
+
+    def is_left_out():
+        c.load_ok("t", "1\ta\n")
+        return "node_slow" in [p.get("caused_by") for p in c.status("/api/status")["problems"]]
+
+    tide.wait_until("loads leave it out", is_left_out)
+    page = console(c)
+    refresh_until(page, "node_slow")
+    sees(page, "1 slow")
+    sees(page, re.compile("a load waited .* for participant 2"))
+    expect(page.get_by_label("Participants").locator("[data-title=Sync]").nth(1)).not_to_be_empty()
+    expect(page.locator(".status code").first).to_have_text("tidegate node list")
+    fits_a_phone(page)
+    disk.delay_syncs(0)
 
 
 def test_recycle_bin_events_and_users(c, console):

@@ -76,6 +76,8 @@ def test_status_follows_the_cluster(cluster):
     _, second, third = c.participants
     second.kill()
     assert tables(wait_status(("partial", "partial"), "tables_unreadable")) == {"alone"}
+    folded = "participant_down\n(  .*\n)+    critical: tables_unreadable"
+    tide.wait_until("the cause comes first", lambda: re.search(folded, command("status")))
     third.stop()
     third.set_option("disk_reserve_bytes", "1024g")
     third.start()

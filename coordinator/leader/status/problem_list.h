@@ -8,7 +8,11 @@
  * monitoring/alerts.yml. {db}, {table} and {name} stand for the first affected table and its
  * transaction or job, {participant} for the participant ("ID" if there are several), and {replicas} for the
  * highest possible replication_num. Each user of this list defines PROBLEM and includes the file, which therefore
- * has no guard. */
+ * has no guard.
+ *
+ * Commands are in backquotes. The text after {?down} appears only if one of the problem's nodes has that
+ * condition, and that after {?} always. {?gone} requires that no node has reached any of them for
+ * STATUS_GONE_S; advice that discards a node or its data belongs there. */
 #ifndef PROBLEM
 #define PROBLEM(...)
 #endif
@@ -16,7 +20,7 @@
 
 PROBLEM(log_is_old, OUTAGE, 0, "TidegateLogIsOld",
     "The coordinators' log lacks commits that participants have seen, because a coordinator was started from an old copy of its directory. Any table may lack rows, so all refuse reads and loads. Nothing is deleted.",
-    "Stop the coordinators. Run tidegate-coordinator --config FILE --recover-alone --accept-loss on the one that has the newer log, usually the one that is down; do not choose by term. If that log is gone, run it on the leader, which loses the missing commits.",
+    "Stop the coordinators. Run `tidegate-coordinator --config FILE --recover-alone --accept-loss` on the one that has the newer log, usually the one that is down; do not choose by term. If that log is gone, run it on the leader, which loses the missing commits.",
     "runbook.md#a-coordinator-has-an-old-directory")
 PROBLEM(other_cluster, OUTAGE, ALARM_OTHER_CLUSTER, "TidegateOtherCluster",
     "Nodes with the data of another cluster contacted these coordinators in the last two minutes. If all coordinators lost their directories, they have formed a new, empty cluster, and those nodes hold your tables. Nothing is deleted.",
@@ -24,15 +28,15 @@ PROBLEM(other_cluster, OUTAGE, ALARM_OTHER_CLUSTER, "TidegateOtherCluster",
     "runbook.md#all-coordinators-lost")
 PROBLEM(no_leader, OUTAGE, 0, "TidegateNoLeader",
     "No coordinator leads, so nothing can be committed, and only reads with consistency=local work.",
-    "Start a majority of the coordinators. If they are running, check their logs, clocks and the network between them. If the disks of a majority are lost for good, recover from a survivor as the runbook describes; do not bootstrap again.",
+    "{?down}Start the coordinators that have stopped. {?}Check the logs and clocks of those that run, and the network between them. {?gone}If the disks of a majority are lost for good, recover from a survivor as the runbook describes; do not bootstrap again.",
     "runbook.md#coordinator-down")
 PROBLEM(coordinators_full, OUTAGE, 0, "TidegateDiskFilling",
     "No majority of the coordinators is running and has disk space, so new loads are refused.",
-    "Add disk space or delete files on these hosts. If a participant shares the disk, DROP and PURGE tables. Start the coordinators that are down.",
+    "Add disk space or delete files on these hosts. If a participant shares the disk, DROP and PURGE tables. {?down}Start the coordinators that have stopped.",
     "runbook.md#disk-full")
 PROBLEM(no_participants, OUTAGE, 0, "TidegateNodeDown",
-    "No participant is running, so nothing can be loaded or read.",
-    "Start the participants. If they are running, their logs say why they cannot register.",
+    "The leader reaches no participant, so nothing can be loaded or read.",
+    "{?down}Start the participants that have stopped. {?}The logs of running participants say why they cannot register; check the network too.",
     "runbook.md#participant-down")
 PROBLEM(state_full, OUTAGE, 0, "TidegateStateNearLimit",
     "The metadata has reached state_memory_max, so new loads are refused.",
@@ -44,11 +48,11 @@ PROBLEM(label_memory_full, OUTAGE, 0, "TidegateArchiveFailing",
     "runbook.md#archive-full-or-lost")
 PROBLEM(tables_unreadable, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "Some tablets of these tables have no healthy replica on a running participant, so their reads and loads fail.",
-    "Start the participants that are down. Wait for those that are verifying, as after --recover-alone or --rejoin; tidegate node list counts down their replicas. Only if all stay incomplete, or are gone for good: tidegate declare-lost {db} {table}",
+    "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?verifying}Wait for those that are verifying, as after --recover-alone or --rejoin. {?}`tidegate node list` counts the replicas that await repair. {?incomplete}If all stay incomplete, follow the runbook. {?gone}Only if they are gone for good: `tidegate declare-lost {db} {table}`",
     "runbook.md#lost-data")
 PROBLEM(tables_without_quorum, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "Some tablets of these tables lack a majority of healthy replicas with disk space, so their loads fail.",
-    "Start the participants that are down, and make room on those that are full. Lagging replicas then catch up by themselves.",
+    "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?}Lagging replicas catch up by themselves.",
     "runbook.md#participant-down")
 PROBLEM(tables_overloaded, CRITICAL, 0, "TidegateLoadsDelayed",
     "Compaction of these tables is too far behind, so their loads are refused.",
@@ -56,7 +60,7 @@ PROBLEM(tables_overloaded, CRITICAL, 0, "TidegateLoadsDelayed",
     "tuning.md#back-pressure")
 PROBLEM(too_many_transactions, CRITICAL, 0, "TidegateTooManyTransactions",
     "The databases of these tables have max_running_txn_num_per_db unfinished transactions, so new loads are refused.",
-    "Restart the job that should commit them, or raise the limit. Aborting a precommitted one loses its rows. To list them: SHOW TRANSACTION FROM {db} WHERE status = 'precommitted'",
+    "Restart the job that should commit them, or raise the limit. Aborting a precommitted one loses its rows. To list them: `SHOW TRANSACTION FROM {db} WHERE status = 'precommitted'`",
     "runbook.md#too-many-transactions")
 PROBLEM(publish_stuck, CRITICAL, 0, "TidegatePublishStuck",
     "Replicas have not bound these commits for over a minute, so reads may fail.",
@@ -64,7 +68,7 @@ PROBLEM(publish_stuck, CRITICAL, 0, "TidegatePublishStuck",
     "monitoring.md#tidegatepublishstuck")
 PROBLEM(replicas_differ, CRITICAL, 0, "TidegateReplicasDiffer",
     "Replicas of these tables return different rows, and no majority agrees.",
-    "Keep the logs, find the participant with the wrong rows, and rejoin it with an empty directory.",
+    "Keep the logs, and follow the runbook to find the participant with the wrong rows.",
     "runbook.md#replicas-differ")
 PROBLEM(coordinator_diverged, CRITICAL, 0, "",
     "These coordinators have applied other log entries than the leader, because coordinators were started from old copies of their directories. If one of them leads, tables, labels and grants may change.",
@@ -72,15 +76,15 @@ PROBLEM(coordinator_diverged, CRITICAL, 0, "",
     "runbook.md#a-coordinator-has-an-old-directory")
 PROBLEM(leader_not_responding, WARNING, 0, "TidegateNoLeader",
     "The leader did not report the status. It is busy, has just failed, cannot be reached from here, or runs an older version.",
-    "Try again, or ask it directly: tidegate status --url ADDRESS",
+    "Try again, or ask it directly: `tidegate status --url ADDRESS`",
     "runbook.md#coordinator-down")
 PROBLEM(coordinator_down, WARNING, 0, "TidegateNodeDown",
     "These coordinators do not respond. Loads and reads need a majority of the coordinators.",
-    "Start them; the end of the log says why one stopped. If its disk is lost, start it with an empty one; with a configured ID, drop it and add one with a new ID.",
+    "Check their hosts, and start those that have stopped; the end of the log says why. {?gone}If a disk is lost, start the node with an empty one; with a configured ID, drop it and add one with a new ID.",
     "runbook.md#coordinator-down")
 PROBLEM(participant_down, WARNING, 0, "TidegateNodeDown",
     "These participants do not respond.",
-    "Start them; the end of the log says why one stopped. If its disk is lost, start it with an empty one, and with --rejoin if it has a configured ID. If it is gone for good: tidegate node drop {participant}",
+    "Check their hosts, and start those that have stopped; the end of the log says why. {?gone}If a disk is lost, start the node with an empty one, and with --rejoin if it has a configured ID. If it is gone for good: `tidegate node drop {participant}`",
     "runbook.md#participant-down")
 PROBLEM(disk_stalled, WARNING, 0, "TidegateDiskStalled",
     "Syncs of these nodes hang. Requests avoid them wherever the other nodes have a quorum.",
@@ -92,15 +96,15 @@ PROBLEM(link_down, WARNING, 0, "TidegateLinkDown",
     "runbook.md#slow-node")
 PROBLEM(node_slow, WARNING, 0, "TidegateNodeSlow",
     "These nodes are much slower than the others. Requests avoid them wherever the other nodes have a quorum.",
-    "Check their disks, network and CPU. They are used again when they recover. For their sync and round-trip times, see tidegate coordinator list or: tidegate node list",
+    "Check their disks, network and CPU. They are used again when they recover. For their sync and round-trip times: `tidegate node list` or `tidegate coordinator list`",
     "runbook.md#slow-node")
 PROBLEM(disk_full, WARNING, 0, "TidegateDiskFilling",
     "These nodes have less than disk_reserve_bytes free. A participant then stores no loads, and a coordinator does not lead.",
-    "Add disk space, or DROP and PURGE tables: what tidegate recycle-bin lists still takes space. Or delete old versions: tidegate clean DB.TABLE --keep 1",
+    "Add disk space, or DROP and PURGE tables: what `tidegate recycle-bin` lists still takes space. Or delete old versions: `tidegate clean DB.TABLE --keep 1`",
     "runbook.md#disk-full")
 PROBLEM(disk_filling, WARNING, ALARM_DISK_FILLING, "TidegateDiskFilling",
     "These nodes have less than twice disk_reserve_bytes free, or will run out of space within four hours.",
-    "Add disk space, or DROP and PURGE tables: what tidegate recycle-bin lists still takes space. Or delete old versions: tidegate clean DB.TABLE --keep 1",
+    "Add disk space, or DROP and PURGE tables: what `tidegate recycle-bin` lists still takes space. Or delete old versions: `tidegate clean DB.TABLE --keep 1`",
     "runbook.md#disk-full")
 PROBLEM(store_near_limit, WARNING, ALARM_STORE_NEAR_LIMIT, "TidegateStoreNearLimit",
     "A file of these participants uses over 60% of its maximum size. Compaction may stop at 75%, and loads near 100%.",
@@ -115,20 +119,20 @@ PROBLEM(clock_skew, WARNING, 0, "",
     "Synchronize the clocks, for example with chrony. A coordinator whose clock differs does not lead.",
     "runbook.md#coordinator-down")
 PROBLEM(tables_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
-    "Some tablets of these tables have fewer usable replicas than replication_num. Loads and reads work.",
-    "Start the participants that are down, and make room on those that are full. Repair is automatic: tidegate node list",
+    "Some tablets of these tables have fewer usable replicas than replication_num.",
+    "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?}Repair is automatic: `tidegate node list`",
     "monitoring.md#tidegatetabletsunderreplicated")
 PROBLEM(recycle_bin_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "Some tablets of these dropped tables have too few usable replicas, which can hold up a decommission.",
-    "Start the participants that are down. Purge what nobody will recover; to list it: tidegate recycle-bin",
+    "{?down}Start the participants that have stopped. {?}Purge what nobody will recover; to list it: `tidegate recycle-bin`",
     "monitoring.md#tidegatetabletsunderreplicated")
 PROBLEM(too_few_participants, WARNING, 0, "TidegateTabletsUnderReplicated",
     "The replication_num of these tables exceeds the number of participants, so their missing replicas cannot be replaced.",
-    "Add participants, or lower it: ALTER TABLE {db}.{table} SET (\"replication_num\" = \"{replicas}\")",
+    "Add participants, or lower it: `ALTER TABLE {db}.{table} SET (\"replication_num\" = \"{replicas}\")`",
     "operations.md#change-the-number-of-replicas")
 PROBLEM(single_replica, WARNING, 0, "",
     "These tables have one replica, so each stops when any of its participants does, and is lost with a disk.",
-    "Add replicas: ALTER TABLE {db}.{table} SET (\"replication_num\" = \"{replicas}\")",
+    "Add replicas: `ALTER TABLE {db}.{table} SET (\"replication_num\" = \"{replicas}\")`",
     "operations.md#change-the-number-of-replicas")
 PROBLEM(replicas_differed, WARNING, ALARM_MISMATCH, "TidegateReplicasDiffer",
     "Replicas of a tablet returned different rows in the last six hours. That means a bug or faulty memory.",
@@ -136,7 +140,7 @@ PROBLEM(replicas_differed, WARNING, ALARM_MISMATCH, "TidegateReplicasDiffer",
     "runbook.md#replicas-differ")
 PROBLEM(corruption_found, WARNING, ALARM_CORRUPTION, "TidegateCorruptionFound",
     "The scrubber found corrupt data on these participants in the last six hours. Other replicas repair it.",
-    "Check the kernel log and the disk. If it happens again, use tidegate node decommission.",
+    "Check the kernel log and the disk. If it happens again, use `tidegate node decommission`.",
     "monitoring.md#tidegatecorruptionfound")
 PROBLEM(snapshots_refused, WARNING, ALARM_SNAPSHOTS_REFUSED, "TidegateSnapshotsRefused",
     "These coordinators could not restore their own snapshots, so their logs grow.",
@@ -164,7 +168,7 @@ PROBLEM(overloaded, WARNING, ALARM_OVERLOADED, "TidegateOverloaded",
     "tuning.md#overload")
 PROBLEM(loads_failing, WARNING, ALARM_LOADS_FAILING, "TidegateLoadsFailing",
     "Over 5% of the loads that these participants received in the last two minutes failed.",
-    "The console at /ui and GET /api/_load_errors list the failed loads with their reasons. The warning ends within two minutes of the last failure.",
+    "Look up their reasons under Failed loads in the console, or with `GET /api/_load_errors`. The warning ends within two minutes of the last failure.",
     "monitoring.md#tidegateloadsfailing")
 PROBLEM(loads_delayed, WARNING, ALARM_LOADS_DELAYED, "TidegateLoadsDelayed",
     "Loads were delayed or refused in the last two minutes, because compaction or archiving cannot keep up.",
@@ -172,15 +176,15 @@ PROBLEM(loads_delayed, WARNING, ALARM_LOADS_DELAYED, "TidegateLoadsDelayed",
     "tuning.md#back-pressure")
 PROBLEM(transaction_stuck, WARNING, 0, "TidegateTransactionStuck",
     "These transactions have been open for over 30 minutes.",
-    "Restart the job that owns each. Only if no job will commit it: tidegate txn abort --db {db} --txn {name}",
+    "Restart the job that owns each. Only if no job will commit it: `tidegate txn abort --db {db} --txn {name}`",
     "monitoring.md#tidegatetransactionstuck")
 PROBLEM(routine_load_paused, WARNING, 0, "TidegateRoutineLoadPaused",
     "An error has paused these Routine Loads.",
-    "SHOW ROUTINE LOAD FOR {db}.{name} has the reason. Correct it, then: RESUME ROUTINE LOAD FOR {db}.{name}",
+    "`SHOW ROUTINE LOAD FOR {db}.{name}` has the reason. Correct it, then: `RESUME ROUTINE LOAD FOR {db}.{name}`",
     "monitoring.md#tidegateroutineloadpaused")
 PROBLEM(routine_load_retrying, WARNING, 0, "TidegateRoutineLoadRetrying",
     "The tasks of these Routine Loads fail and are retried.",
-    "OtherMsg has the last error: SHOW ROUTINE LOAD FOR {db}.{name}",
+    "OtherMsg has the last error: `SHOW ROUTINE LOAD FOR {db}.{name}`",
     "monitoring.md#tidegateroutineloadretrying")
 PROBLEM(routine_load_lagging, WARNING, 0, "TidegateRoutineLoadLagging",
     "These Routine Loads are over a million messages behind.",
@@ -188,15 +192,15 @@ PROBLEM(routine_load_lagging, WARNING, 0, "TidegateRoutineLoadLagging",
     "monitoring.md#tidegateroutineloadlagging")
 PROBLEM(export_failing, WARNING, 0, "TidegateExportFailing",
     "An error has paused these exports, or their rounds fail and are retried.",
-    "SHOW EXPORT FOR {db}.{name} has the error. Correct it; if the job is paused: RESUME EXPORT {db}.{name}",
+    "`SHOW EXPORT FOR {db}.{name}` has the error. Correct it; if the job is paused: `RESUME EXPORT {db}.{name}`",
     "monitoring.md#tidegateexportfailing")
 PROBLEM(export_lagging, WARNING, 0, "TidegateExportLagging",
     "These exports are over an hour late. Their tables keep all versions since.",
-    "See SHOW EXPORT FOR {db}.{name}. Resume the job if it is paused, or stop it if it is not needed.",
+    "See `SHOW EXPORT FOR {db}.{name}`. Resume the job if it is paused, or stop it if it is not needed.",
     "monitoring.md#tidegateexportlagging")
 PROBLEM(load_job_failed, WARNING, 0, "TidegateLoadJobFailed",
     "An error cancelled these jobs in the last hour.",
-    "SHOW LOAD FROM {db}, SHOW ALL ROUTINE LOAD or SHOW ALL EXPORT has the reason.",
+    "`SHOW LOAD FROM {db}`, `SHOW ALL ROUTINE LOAD` or `SHOW ALL EXPORT` has the reason.",
     "monitoring.md#tidegateloadjobfailed")
 PROBLEM(frequent_elections, WARNING, ALARM_FREQUENT_ELECTIONS, "TidegateFrequentElections",
     "The leader changed more than five times in 15 minutes. Each election delays commits.",
@@ -204,7 +208,7 @@ PROBLEM(frequent_elections, WARNING, ALARM_FREQUENT_ELECTIONS, "TidegateFrequent
     "monitoring.md#tidegatefrequentelections")
 PROBLEM(slow_commits, WARNING, ALARM_SLOW_COMMITS, "TidegateSlowRaftCommits",
     "Over 1% of the Raft commits of the last five minutes took more than 500 ms.",
-    "Check the coordinators' disks. If the leader's is slow: tidegate coordinator transfer",
+    "Check the coordinators' disks. If the leader's is slow: `tidegate coordinator transfer`",
     "monitoring.md#tidegateslowraftcommits")
 PROBLEM(event_loop_slow, WARNING, ALARM_SLOW_LOOP, "TidegateEventLoopSlow",
     "The event loops of these nodes have repeatedly been blocked for over 100 ms.",
@@ -212,11 +216,11 @@ PROBLEM(event_loop_slow, WARNING, ALARM_SLOW_LOOP, "TidegateEventLoopSlow",
     "monitoring.md#tidegateeventloopslow")
 PROBLEM(certificate_expiring, WARNING, ALARM_CERTIFICATE_EXPIRING, "TidegateCertificateExpiring",
     "A certificate of these nodes has expired, or will within 30 days. Nodes and clients then refuse to connect.",
-    "Renew it, and send the nodes SIGHUP (systemctl reload).",
+    "Renew it, and send the nodes SIGHUP (`systemctl reload`).",
     "tls.md")
 PROBLEM(certificate_reload_failed, WARNING, ALARM_CERTIFICATE_REFUSED, "TidegateCertificateReloadFailed",
     "These nodes could not load their new certificates. They use the old ones, but would not start again.",
-    "Their logs say what is wrong. Correct the files, and send the nodes SIGHUP (systemctl reload).",
+    "Their logs say what is wrong. Correct the files, and send the nodes SIGHUP (`systemctl reload`).",
     "monitoring.md#tidegatecertificatereloadfailed")
 PROBLEM(logins_failing, WARNING, ALARM_LOGINS_FAILING, "TidegateLoginsFailing",
     "Logins on these nodes kept failing in the last two minutes.",

@@ -10,8 +10,10 @@
 struct node_facts {
     uint64_t id;
     char http[ADDRESS_BYTES];
-    bool is_online; /* if not, the rest is unknown */
-    bool is_full;   /* below its disk reserve */
+    bool is_reached;   /* by some node, so it runs even if it is not online */
+    uint64_t silent_s; /* since this coordinator last heard from it */
+    bool is_online;    /* if not, the rest is unknown */
+    bool is_full;      /* below its disk reserve */
     uint64_t disk_free_bytes;
     uint32_t alarms; /* enum alarm */
     enum slow_cause slow;
@@ -39,6 +41,7 @@ struct object_facts {
 
 /* Less than this is no defect. */
 enum {
+    STATUS_GONE_S = 600,
     STATUS_OPEN_S = 1800,
     STATUS_UNPUBLISHED_S = 60,
     STATUS_LAG = 1000000,

@@ -68,9 +68,9 @@ static void judge_node(struct report *report, const struct node_facts *node, uin
     const uint32_t alarms = node->alarms & ~(uint32_t)(node->is_full ? ALARM_DISK_FILLING : 0);
 
     add_if(report, !node->is_online,
-           coordinator == 0               ? PROBLEM_participant_down
-           : node->slow == SLOW_LINK_DOWN ? PROBLEM_link_down
-                                          : PROBLEM_coordinator_down,
+           node->is_reached   ? PROBLEM_link_down
+           : coordinator != 0 ? PROBLEM_coordinator_down
+                              : PROBLEM_participant_down,
            coordinator, participant);
     if (!node->is_online)
         return;
@@ -241,6 +241,8 @@ static void judge(struct report *report, const struct status_facts *facts,
     const struct problem *problems = report->problems;
     if (problems[PROBLEM_publish_stuck].is_present && report->reads == WORKING)
         report->reads = PARTIAL;
+    if (problems[PROBLEM_loads_failing].is_present && report->loads == WORKING)
+        report->loads = PARTIAL;
     if (problems[PROBLEM_no_leader].is_present || problems[PROBLEM_no_participants].is_present ||
         facts->log_is_old)
         report->loads = report->reads = FAILING;
@@ -256,27 +258,6 @@ static const char *severity_name(enum severity severity)
     return severity == FINE ? "ok" : severity == WARNING ? "warning" : "critical";
 }
 
-static void append_action(const struct report *report, enum problem_kind kind, struct buf *out)
-{
-    const struct problem *problem = &report->problems[kind];
-    const struct object_facts *object = problem->objects[0];
-    const char *pattern = types[kind].action;
-
-    for (char name[NAME_BYTES]; op_next_placeholder(&pattern, name, out);) {
-        if (strcmp(name, "participant") == 0 && __builtin_popcountll(problem->participants) > 1)
-            buf_append_str(out, "ID");
-        else if (strcmp(name, "participant") == 0)
-            buf_printf(out, "%" PRIu64,
-                       report->facts->participants[__builtin_ctzll(problem->participants)].id);
-        else if (strcmp(name, "replicas") == 0)
-            buf_printf(out, "%u", MIN(report->facts->participant_count, (unsigned)REPLICATION_MAX));
-        else if (strcmp(name, "table") == 0)
-            buf_append_str(out, object->table);
-        else
-            buf_append_str(out, strcmp(name, "db") == 0 ? object->db : object->name);
-    }
-}
-
 /* Why a node is listed, if the problem does not say. */
 static const char *condition_of(const struct node_facts *node, enum problem_kind kind)
 {
@@ -284,7 +265,7 @@ static const char *condition_of(const struct node_facts *node, enum problem_kind
         kind == PROBLEM_tables_unreadable || kind == PROBLEM_tables_without_quorum ||
         kind == PROBLEM_tables_under_replicated || kind == PROBLEM_recycle_bin_under_replicated;
 
-    return !node->is_online ? "down"
+    return !node->is_online ? (node->is_reached ? "unreachable" : "down")
            : node->is_full  ? "full"
            : is_of_replicas ? "lagging"
                             : "running";
@@ -321,6 +302,124 @@ static void each_node(const struct report *report, enum problem_kind kind, node_
                   out);
 }
 
+struct condition_count {
+    const char *condition;
+    unsigned matches, gone, all;
+};
+
+static void count_node(const char *role, const struct node_facts *node, const char *condition,
+                       void *data)
+{
+    struct condition_count *count = data;
+
+    (void)role;
+    count->all++;
+    count->matches += strcmp(condition, count->condition) == 0;
+    count->gone += !node->is_online && !node->is_reached && node->silent_s >= STATUS_GONE_S;
+}
+
+/* Evaluates {?condition}; see problem_list.h. */
+static bool has_condition(const struct report *report, enum problem_kind kind,
+                          const char *condition)
+{
+    struct condition_count count = {.condition = condition};
+
+    each_node(report, kind, count_node, &count);
+    if (strcmp(condition, "gone") == 0)
+        return count.all > 0 && count.gone == count.all;
+    return condition[0] == '\0' || count.matches > 0;
+}
+
+static void append_action(const struct report *report, enum problem_kind kind, struct buf *out)
+{
+    const struct problem *problem = &report->problems[kind];
+    const struct object_facts *object = problem->objects[0];
+    const char *pattern = types[kind].action;
+
+    for (char name[NAME_BYTES]; op_next_placeholder(&pattern, name, out);) {
+        if (name[0] == '?') {
+            const char *next = strstr(pattern, "{?");
+
+            if (!has_condition(report, kind, name + 1))
+                pattern = next != NULL ? next : "";
+            continue;
+        }
+        if (strcmp(name, "participant") == 0 && __builtin_popcountll(problem->participants) > 1)
+            buf_append_str(out, "ID");
+        else if (strcmp(name, "participant") == 0)
+            buf_printf(out, "%" PRIu64,
+                       report->facts->participants[__builtin_ctzll(problem->participants)].id);
+        else if (strcmp(name, "replicas") == 0)
+            buf_printf(out, "%u", MIN(report->facts->participant_count, (unsigned)REPLICATION_MAX));
+        else if (strcmp(name, "table") == 0)
+            buf_append_str(out, object->table);
+        else
+            buf_append_str(out, strcmp(name, "db") == 0 ? object->db : object->name);
+    }
+    if (out->len > 0 && out->data[out->len - 1] == ' ')
+        out->len--;
+}
+
+/* The first of `causes`, which ends with PROBLEM_KINDS, that has one of the problem's nodes, provided that
+ * together they have them all. Otherwise the problem itself. */
+static enum problem_kind covering(const struct report *report, enum problem_kind kind,
+                                  const enum problem_kind *causes)
+{
+    uint64_t coordinators = report->problems[kind].coordinators;
+    uint64_t participants = report->problems[kind].participants;
+    enum problem_kind first = kind;
+
+    for (; *causes != PROBLEM_KINDS; causes++) {
+        const struct problem *cause = &report->problems[*causes];
+
+        if (first == kind &&
+            ((coordinators & cause->coordinators) | (participants & cause->participants)) != 0)
+            first = *causes;
+        coordinators &= ~cause->coordinators;
+        participants &= ~cause->participants;
+    }
+    return (coordinators | participants) == 0 ? first : kind;
+}
+
+/* The problem under which this one is shown, or else itself. */
+static enum problem_kind cause_of(const struct report *report, enum problem_kind kind)
+{
+    static const enum problem_kind outages[] = {PROBLEM_no_leader, PROBLEM_no_participants,
+                                                PROBLEM_coordinators_full, PROBLEM_KINDS};
+    static const enum problem_kind faults[] = {PROBLEM_participant_down, PROBLEM_disk_stalled,
+                                               PROBLEM_link_down,        PROBLEM_node_slow,
+                                               PROBLEM_disk_full,        PROBLEM_KINDS};
+    enum problem_kind cause = kind;
+
+    switch (kind) {
+    case PROBLEM_coordinator_down:
+    case PROBLEM_participant_down:
+    case PROBLEM_link_down:
+    case PROBLEM_disk_full:
+        return covering(report, kind, outages);
+    case PROBLEM_tables_unreadable: /* after a long absence, it has advice of its own */
+        cause = has_condition(report, kind, "gone") ? kind : covering(report, kind, faults);
+        break;
+    case PROBLEM_tables_without_quorum:
+    case PROBLEM_tables_under_replicated:
+    case PROBLEM_recycle_bin_under_replicated:
+    case PROBLEM_coordinator_lagging:
+        cause = covering(report, kind, faults);
+        break;
+    case PROBLEM_loads_failing:
+    case PROBLEM_publish_stuck:
+    case PROBLEM_archive_failing:
+        cause = report->problems[PROBLEM_tables_unreadable].is_present ? PROBLEM_tables_unreadable
+                : report->problems[PROBLEM_tables_without_quorum].is_present
+                    ? PROBLEM_tables_without_quorum
+                    : covering(report, kind, faults);
+        break;
+    default:
+        break;
+    }
+    return cause == kind ? kind : cause_of(report, cause);
+}
+
 static void print_node(const char *role, const struct node_facts *node, const char *condition,
                        void *out)
 {
@@ -344,6 +443,9 @@ static void print_problem(const struct report *report, enum problem_kind kind,
     json_member_str(out, "name", type->name);
     json_member_str(out, "severity", severity_name(type->severity));
     json_member_str(out, "reason", type->reason);
+    const enum problem_kind cause = cause_of(report, kind);
+    if (cause != kind)
+        json_member_str(out, "caused_by", types[cause].name);
     append_action(report, kind, &text);
     json_writer_key(out, "action");
     json_writer_slice(out, buf_slice(&text));

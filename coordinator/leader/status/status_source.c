@@ -44,6 +44,8 @@ void status_source_tick(struct status_source *source)
 
     if (source->until_ms != 0 && now_ms >= source->until_ms)
         clear_objects(source);
+    if (source->started_ms == 0)
+        source->started_ms = now_ms;
     if (now_ms < source->mark_ms)
         return;
     source->mark_ms = now_ms + LAG_MS;
@@ -52,6 +54,26 @@ void status_source_tick(struct status_source *source)
 }
 
 /* ---- Nodes ---- */
+
+/* Whether the node answers the pings of some coordinator. */
+static bool answers_pings(const struct daemon_context *context, bool is_participant, uint64_t id)
+{
+    const struct peer_table *peers = context->peers;
+
+    for (uint32_t i = 0; i <= peers->count; i++) {
+        const struct peer_status *peer = i < peers->count ? &peers->list[i] : &peers->own;
+        const struct link_report *links = peer->vitals.links;
+
+        if (peer != &peers->own &&
+            !peer_table_is_alive(peers, peer->id, clock_monotonic_us(context->clock)))
+            continue;
+        for (const struct link_report *l = links; l < links + peer->vitals.link_count; l++)
+            if (l->id == id && l->to_participant == is_participant && l->high_us != 0 &&
+                l->silent <= LINK_UP_ROUNDS)
+                return true;
+    }
+    return false;
+}
 
 static void add_coordinator(struct status_source *source, uint64_t id, const char *http, bool votes)
 {
@@ -62,6 +84,9 @@ static void add_coordinator(struct status_source *source, uint64_t id, const cha
 
     *node = (struct node_facts){.id = id, .votes = votes};
     memcpy(node->http, http, sizeof node->http);
+    node->is_reached = answers_pings(context, false, id);
+    if (peer != NULL && source->started_ms != 0)
+        node->silent_s = (now_us - MAX(peer->sent_us, source->started_ms * 1000)) / 1000000;
     if (id == context->self) {
         node->is_online = true;
         node->is_full = source->disk != STATUS_DISK_OK;
@@ -96,10 +121,26 @@ static void collect_coordinators(struct status_source *source, const struct coor
         add_coordinator(source, configured->list[i].id, configured->list[i].http, true);
 }
 
+/* Whether the participant sends heartbeats, or answers the pings of one that does. */
+static bool is_heard(const struct health *health, node_id id, uint64_t now_ms)
+{
+    for (const struct health_node *n = health->nodes; n < health->nodes + health->count; n++)
+        for (uint32_t i = 0; i < n->evidence.count; i++) {
+            const struct peer_report *peer = &n->evidence.peers[i];
+
+            if (peer->node == id && peer->round_trip_us != 0 &&
+                peer->silent_us < LATENCY_SILENT_US &&
+                health_heartbeat_age_ms(health, n->node, now_ms) < health->lease_ms / 2)
+                return true;
+        }
+    return health_is_alive(health, id, now_ms);
+}
+
 /* Returns whether the condition of any participant differs from that in the earlier facts. */
 static bool collect_participants(struct status_source *source, const struct participant_sets *sets)
 {
     struct status_facts *facts = &source->facts;
+    const uint64_t now_ms = clock_monotonic_ms(source->context->clock);
     bool changed = facts->participant_count != sets->participants->count;
 
     facts->participant_count = sets->participants->count;
@@ -117,6 +158,9 @@ static bool collect_participants(struct status_source *source, const struct part
         struct node_facts *old = &facts->participants[i];
 
         memcpy(node.http, info->http, sizeof node.http);
+        node.is_reached = node.is_online || answers_pings(source->context, true, info->node) ||
+                          is_heard(source->context->health, info->node, now_ms);
+        node.silent_s = health_heartbeat_age_ms(source->context->health, info->node, now_ms) / 1000;
         changed |=
             old->id != node.id || old->is_online != node.is_online || old->is_full != node.is_full;
         *old = node;

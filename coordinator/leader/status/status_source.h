@@ -21,6 +21,7 @@ struct status_source {
     size_t capacity;
     uint64_t until_ms;
     uint64_t applied[2], mark_ms; /* the applied index of one and two periods ago */
+    uint64_t started_ms;          /* of the first tick */
 };
 
 /* Call several times a second. */

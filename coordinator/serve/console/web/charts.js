@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // The charts of the rate and latency of loads and reads. Chart is Chart.js, which index.html loads.
-import { card, h, notice, tab } from "./dom.js";
+import { card, h, link, notice, tab } from "./dom.js";
 import { compact, duration, time } from "./format.js";
+import { nodeHref } from "./url.js";
 
+const NOTABLE_WAIT_MS = 50;
 const WINDOWS = { 10: "10 minutes", 60: "1 hour" };
 const rate = (name) => (interval, seconds) => interval[name] / seconds;
+const mean = (name) => (at) => (at.succeeded > 0 ? at[name] / at.succeeded : null);
 const inMs = (name) => (interval) => interval[name] && interval[name] / 1000;
 
 /** A series is [name, tone, (interval, seconds) => value]. */
-const LOAD_CHARTS = [
+const CHARTS = [
   {
     title: "Loads per second",
     format: compact,
@@ -26,9 +29,17 @@ const LOAD_CHARTS = [
       ["99th percentile", "warn", (interval) => interval.p99_ms],
     ],
   },
-];
-
-const READ_CHARTS = [
+  {
+    title: "Phases",
+    format: (ms) => duration(ms * 1000),
+    series: [
+      ["Begin", "bad", mean("begin_ms")],
+      ["Client", "plain", mean("read_ms")],
+      ["Rows", "good", mean("write_ms")],
+      ["Replicas", "warn", mean("replica_ms")],
+      ["Commit", "info", mean("commit_ms")],
+    ],
+  },
   {
     title: "Reads per second",
     format: compact,
@@ -64,7 +75,7 @@ function createChart({ title, format, series }, minutes) {
   const legend = series.map(([name, tone]) => h(`span.key.${tone}`, name));
   const figure = h("figure", h("figcaption", h("h3", title), legend), h("div.chart", canvas));
   const datasets = series.map(([label, tone]) => {
-    const line = color(tone)();
+    const line = color(tone === "plain" ? "muted" : tone)();
     return {
       label,
       data: [],
@@ -123,34 +134,34 @@ export const missingNotice = ({ missing_participants: ids }) =>
   ids.length > 0 &&
   notice("warn", `This is incomplete: no response from participant ${ids.join(", ")}.`);
 
+function longestWait({ intervals, interval_s: seconds }) {
+  const recent = intervals.slice(-60 / seconds).sort((a, b) => b.slowest_ms - a.slowest_ms);
+  const { slowest_ms: ms, slowest_participant: id } = recent[0];
+  const text = `In the last minute, a load waited ${duration(ms * 1000)} for `;
+  const node = link(nodeHref("participant", id), `participant ${id}`);
+  return ms >= NOTABLE_WAIT_MS && notice("plain", h("span", text, node, "."));
+}
+
 /** Of the requests that one participant received, or all. */
 export function activityCharts(view, participant) {
   Chart.defaults.font.family = getComputedStyle(document.body).fontFamily;
   const minutes = Object.hasOwn(WINDOWS, view.params.minutes) ? view.params.minutes : "10";
-  const groups = [LOAD_CHARTS, READ_CHARTS].map((group) =>
-    group.map((chart) => createChart(chart, Number(minutes))),
-  );
-  const charts = groups.flat();
+  const charts = CHARTS.map((chart) => createChart(chart, Number(minutes)));
   view.signal.addEventListener("abort", () => charts.forEach(({ chart }) => chart.destroy()));
 
   async function update() {
     const stats = await view.api.call(["_load_stats"], { participant });
     const complete = stats.intervals.slice(0, -1).slice((-minutes * 60) / stats.interval_s);
     for (const chart of charts) updateChart(chart, complete, stats.interval_s);
-    return missingNotice(stats);
+    return [missingNotice(stats), longestWait(stats)];
   }
   const windows = Object.entries(WINDOWS).map(([value, text]) =>
     tab(view.href({ minutes: value }), text, value === minutes),
   );
-  const figures = groups.map((group) =>
-    h(
-      "div.charts",
-      group.map(({ figure }) => figure),
-    ),
-  );
+  const figures = charts.map(({ figure }) => figure);
   return card(
     "Loads and reads",
-    [view.panel(update, { live: true }), figures],
+    [view.panel(update, { live: true }), h("div.charts", figures)],
     h("nav.choice", windows),
   );
 }

@@ -3,6 +3,7 @@
 import { empty, h, notice, tab } from "./dom.js";
 import { eventsPage } from "./events.js";
 import { failedLoadsPage } from "./failed_loads.js";
+import { helpPage } from "./help.js";
 import { jobsPage } from "./jobs.js";
 import { nodePage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
@@ -35,6 +36,7 @@ const PAGES = [
   { name: "sql", title: "SQL", render: sqlPage },
   { name: "events", title: "Events", render: eventsPage, admin: true },
   { name: "users", title: "Users", render: usersPage, admin: true },
+  { name: "help", render: helpPage }, // without a tab
 ];
 
 /** The old page stays this long while the new one loads, which avoids flicker. */
@@ -49,7 +51,9 @@ async function show(view, previous) {
   const pages = PAGES.filter((page) => admin || !page.admin);
   view.path[0] ??= pages[0].name;
   const page = PAGES.find(({ name }) => name === view.path[0]);
-  const tabs = pages.map((p) => tab(pageHref([p.name]), p.title, p === page));
+  const tabs = pages
+    .filter((p) => p.title)
+    .map((p) => tab(pageHref([p.name]), p.title, p === page));
   replaceContent(document.getElementById("pages"), h("div.tabs", tabs));
   document.getElementById("session").textContent = `${user} · coordinator ${coordinator} · UTC`;
   const subject = view.path.slice(1, 3).join(view.path[0] === "tables" ? "." : " ");

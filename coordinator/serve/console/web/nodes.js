@@ -8,12 +8,20 @@ import { filterField, pagedGrid } from "./list.js";
 import { fullName, tableLink } from "./tables.js";
 import { nodeHref } from "./url.js";
 
-const liveness = (node) =>
-  !node.alive
-    ? badge("bad", "Down")
-    : node.disk_full
-      ? badge("bad", "Disk full")
-      : badge("good", "Live");
+export const isSlow = (node) => node.alive && (node.verdict ?? "ok") !== "ok";
+
+function liveness(node) {
+  if (!node.alive) return badge("bad", "Down");
+  if (node.disk_full) return badge("bad", "Disk full");
+  if (!isSlow(node)) return badge("good", "Live");
+  return badge("warn", node.verdict[0].toUpperCase() + node.verdict.slice(1).replace("_", " "));
+}
+
+const measured = (name) => (node) => node.alive && node[name] > 0 && duration(node[name]);
+const TIMES = [
+  ["Sync", measured("sync_us"), "number"],
+  ["Round trip", measured("round_trip_us"), "number"],
+];
 
 function participantStatus(node) {
   if (!node.alive) return [liveness(node), muted(` silent for ${duration(node.silent_ms * 1000)}`)];
@@ -41,6 +49,7 @@ const COLUMNS = {
     ["Replicas", (node) => count(node.tablets), "number"],
     ["Lagging", (node) => (node.behind > 0 ? badge("warn", count(node.behind)) : 0), "number"],
     ["Running loads", (node) => node.alive && count(node.live_loads), "number"],
+    ...TIMES,
     ["Disk", disk, "number"],
   ],
   coordinator: [
@@ -50,6 +59,7 @@ const COLUMNS = {
     ["Role", (node) => node.alive && (node.leads ? badge("info", "Leader") : "Follower")],
     ["Term", (node) => node.term, "number"],
     ["Applied log index", (node) => node.alive && count(node.applied_index), "number"],
+    ...TIMES,
     ["Disk", disk, "number"],
   ],
 };

@@ -4,7 +4,7 @@ import { activityCharts } from "./charts.js";
 import { badge, h, heading, link, muted, stat } from "./dom.js";
 import { recentEvents } from "./events.js";
 import { bytes, count, plural } from "./format.js";
-import { nodesCard } from "./nodes.js";
+import { isSlow, nodesCard } from "./nodes.js";
 import { stuckReason } from "./transactions.js";
 import { pageHref } from "./url.js";
 
@@ -41,7 +41,9 @@ const sum = (items, name) => items.reduce((total, item) => total + item[name], 0
 
 function liveness(name, nodes) {
   const down = nodes.filter((node) => !node.alive).length;
-  const note = down > 0 ? badge("bad", `${down} down`) : badge("good", "All live");
+  const slow = nodes.filter(isSlow).length;
+  const speed = slow > 0 ? badge("warn", `${slow} slow`) : badge("good", "All live");
+  const note = down > 0 ? badge("bad", `${down} down`) : speed;
   return stat(name, `${nodes.length - down} of ${nodes.length}`, nodes.length > 0 && note);
 }
 

@@ -1,36 +1,53 @@
 // SPDX-License-Identifier: Apache-2.0
 // The banner at the top of every page: the response of /api/status.
 import { badge, h, link, muted } from "./dom.js";
-import { count, plural } from "./format.js";
-import { nodeHref, tableHref } from "./url.js";
+import { count, duration, plural } from "./format.js";
+import { helpHref, inline } from "./help.js";
+import { nodeHref, pageHref, tableHref } from "./url.js";
 
 const TONES = { ok: "good", warning: "warn", critical: "bad" };
 const VERDICTS = {
   working: "work",
-  partial: "fail for some tables",
+  partial: "partly fail",
   failing: "fail",
   unknown: "may or may not work",
 };
 
 const joined = (items) => items.flatMap((item, i) => (i > 0 ? [", ", item] : [item]));
 
-function problem(
-  view,
-  { name, severity, reason, action, nodes, tables, tables_left_off: leftOff },
-) {
+/** The page with the details of a problem, by its name. */
+const DETAILS = [
+  [/^loads_failing/, "failed-loads", "Show the failed loads"],
+  [/transaction|^publish/, "transactions", "Show the transactions"],
+  [/^(routine_load|export|load_job)/, "jobs", "Show the jobs"],
+  [/^recycle_bin/, "recycle-bin", "Show the recycle bin"],
+];
+
+const line = (title, ...content) => h("p", muted(`${title} `), content);
+
+function finding({ name, severity, reason, tables, tables_left_off: leftOff }) {
   const table = (t) => [link(tableHref(t), `${t.db}.${t.table}`), t.name && ` (${t.name})`];
+  const [, page, text] = DETAILS.find(([pattern]) => pattern.test(name)) ?? [];
+  return [
+    h("p", badge(TONES[severity], name), " ", reason, " ", page && link(pageHref([page]), text)),
+    tables.length > 0 &&
+      line("Tables:", joined(tables.map(table)), leftOff > 0 && ` and ${count(leftOff)} more`),
+  ];
+}
+
+function problem(view, cause, problems) {
   const node = ({ role, id, http, condition }) => [
     view.session.admin ? link(nodeHref(role, id), `${role} ${id}`) : `${role} ${id}`,
     ` (${http}, ${condition})`,
   ];
-  const line = (title, content) => h("p", muted(`${title} `), content);
+  const effects = problems.filter((it) => it.caused_by === cause.name);
   return h(
     "li",
-    h("p", badge(TONES[severity], name), " ", reason),
-    tables.length > 0 &&
-      line("Tables:", [joined(tables.map(table)), leftOff > 0 && ` and ${count(leftOff)} more`]),
-    nodes.length > 0 && line("Nodes:", joined(nodes.map(node))),
-    line("To do:", action),
+    finding(cause),
+    cause.nodes.length > 0 && line("Nodes:", joined(cause.nodes.map(node))),
+    line("To do:", inline(cause.action)),
+    line("See:", link(helpHref(cause.documentation), cause.documentation)),
+    effects.length > 0 && [line("As a result:"), h("div.effects", effects.map(finding))],
   );
 }
 
@@ -41,13 +58,14 @@ function problemsFor({ session, path: [page, role, id] }, problems) {
   return problems.filter(({ nodes }) => page === "overview" && nodes.some(isThis));
 }
 
-function banner(view, { status, loads, reads, problems, leader, answered_by: self }) {
+function banner(view, { status, loads, reads, problems, repair, leader, answered_by: self }) {
   const headline =
     loads === reads
       ? `Loads and reads ${VERDICTS[loads]}.`
       : `Loads ${VERDICTS[loads]}. Reads ${VERDICTS[reads]}.`;
-  const summary = problems.length > 0 ? plural(problems.length, "problem") : "No problems";
-  const shown = problemsFor(view, problems);
+  const causes = problems.filter((it) => !it.caused_by);
+  const summary = causes.length > 0 ? plural(causes.length, "problem") : "No problems";
+  const shown = problemsFor(view, causes);
   return h(
     `section.status.${TONES[status]}`,
     { "aria-label": "Status" },
@@ -55,14 +73,16 @@ function banner(view, { status, loads, reads, problems, leader, answered_by: sel
       "p",
       h("strong", headline),
       " ",
-      shown.length < problems.length ? link("#/overview", summary) : h("span", summary),
+      shown.length < causes.length ? link("#/overview", summary) : h("span", summary),
       leader !== self && `, as far as coordinator ${self} can tell without the leader`,
       ".",
+      repair && ` Repair has ${plural(repair.replicas_left, "replica")} left`,
+      repair && (repair.seconds_left ? `, for about ${duration(repair.seconds_left * 1e6)}.` : "."),
     ),
     shown.length > 0 &&
       h(
         "ul",
-        shown.map((it) => problem(view, it)),
+        shown.map((it) => problem(view, it, problems)),
       ),
   );
 }

@@ -101,9 +101,6 @@ static void test_every_problem_is_reported(void **state)
     CASE(c[1].is_lagging = true, FINE " coordinator_lagging");
     CASE(c[1].has_wrong_clock = true, FINE " clock_skew");
     CASE(p[1].is_online = false, FINE " participant_down");
-    assert_non_null(strstr(json, "tidegate node drop 2\""));
-    CASE(p[1].is_online = p[2].is_online = false, FINE " participant_down");
-    assert_non_null(strstr(json, "tidegate node drop ID\""));
     CASE(f.log_is_old = true, "failing failing log_is_old");
     CASE(c[1].has_diverged = true, FINE " coordinator_diverged");
     CASE((f.log_is_old = true, c[1].has_diverged = true), "failing failing log_is_old");
@@ -136,7 +133,7 @@ static void test_every_problem_is_reported(void **state)
     CASE((o->has_one_replica = true, f.participant_count = 1), FINE);
     CASE(o->unpublished_s = 61, "working partial publish_stuck");
     CASE(o->open_s = 1801, FINE " transaction_stuck");
-    assert_non_null(strstr(json, "tidegate txn abort --db d --txn 7\""));
+    assert_non_null(strstr(json, "tidegate txn abort --db d --txn 7`\""));
     CASE(o->is_paused = true, FINE " routine_load_paused");
     CASE(o->is_retrying = true, FINE " routine_load_retrying");
     CASE(o->lag = 1000001, FINE " routine_load_lagging");
@@ -144,7 +141,8 @@ static void test_every_problem_is_reported(void **state)
     CASE(o->export_late_s = 3601, FINE " export_lagging");
     CASE(o->has_failed = true, FINE " load_job_failed");
     for (size_t i = 0; i < KINDS; i++) {
-        snprintf(expected, sizeof expected, FINE " %s", kinds[i].name);
+        snprintf(expected, sizeof expected, "%s working %s",
+                 kinds[i].alarm == ALARM_LOADS_FAILING ? "partial" : "working", kinds[i].name);
         if (kinds[i].alarm != 0) {
             CASE(p[0].alarms = kinds[i].alarm, expected);
             CASE(c[0].alarms = kinds[i].alarm, expected);
@@ -152,6 +150,56 @@ static void test_every_problem_is_reported(void **state)
         if (!was_reported[i])
             fail_msg("no case for %s", kinds[i].name);
     }
+}
+
+static unsigned occurrences(const char *text)
+{
+    unsigned count = 0;
+
+    for (const char *at = json; (at = strstr(at, text)) != NULL; at++)
+        count++;
+    return count;
+}
+
+/* The participants in the mask are offline, and have the only replicas of a tablet. */
+static void lose(uint64_t mask, uint64_t silent_s, bool is_reached)
+{
+    for (unsigned i = 0; i < 3; i++)
+        if ((mask >> i & 1) != 0)
+            f.participants[i] =
+                (struct node_facts){.id = i + 1, .is_reached = is_reached, .silent_s = silent_s};
+    objects->health.unreadable = objects->health.without_quorum = (struct tablet_defect){1, mask};
+}
+
+static void test_advice_fits_the_condition(void **state)
+{
+    (void)state;
+    reset();
+    CASE(lose(2, STATUS_GONE_S - 1, false), "partial partial tables_unreadable participant_down");
+    assert_int_equal(occurrences("drop") + occurrences("declare-lost") + occurrences("empty"), 0);
+    CASE(lose(2, STATUS_GONE_S, false), "partial partial tables_unreadable participant_down");
+    assert_int_equal(occurrences("`tidegate node drop 2`") + occurrences("declare-lost d t`"), 2);
+    assert_int_equal(occurrences("caused_by"), 0);
+    CASE(lose(6, STATUS_GONE_S, false), "partial partial tables_unreadable participant_down");
+    assert_int_equal(occurrences("node drop ID`"), 1);
+    CASE(lose(2, STATUS_GONE_S, true), "partial partial tables_unreadable link_down");
+    assert_int_equal(occurrences("drop") + occurrences("declare-lost") + occurrences("tart "), 0);
+    objects->health.under_replicated = (struct tablet_defect){1, 2};
+    expect_as("root", FINE " tables_under_replicated");
+    assert_int_equal(occurrences("tart ") + occurrences("room") + occurrences("{?"), 0);
+}
+
+static void test_consequences_name_their_cause(void **state)
+{
+    (void)state;
+    reset();
+    CASE(lose(7, 15, false), "failing failing no_participants tables_unreadable participant_down");
+    assert_int_equal(occurrences("\"caused_by\":\"no_participants\""), 2);
+    f.participants[0].alarms = ALARM_LOADS_FAILING;
+    objects[1].health.under_replicated = (struct tablet_defect){1, 6}; /* one of them runs */
+    CASE(lose(2, 15, false), "partial partial tables_unreadable participant_down "
+                             "tables_under_replicated loads_failing");
+    assert_int_equal(occurrences("\"caused_by\":\"participant_down\""), 2);
 }
 
 static void test_tables_are_limited_and_hidden(void **state)
@@ -174,6 +222,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_problem_is_reported),
+        cmocka_unit_test(test_advice_fits_the_condition),
+        cmocka_unit_test(test_consequences_name_their_cause),
         cmocka_unit_test(test_tables_are_limited_and_hidden),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
