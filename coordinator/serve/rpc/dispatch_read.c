@@ -13,6 +13,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/catalog/row_ttl.h"
 #include "common/proto/msg_read.h"
 #include "common/proto/msg_sql.h"
 #include "coordinator/machine/state/database_point.h"
@@ -271,6 +272,17 @@ static bool reads_history(const struct state *state, const struct msg_read_point
            (!message->with_changes || is_immutable(state, table, &message->after));
 }
 
+/* Whether rows may have expired since the closed timestamp. Without fractions in the column, they
+ * expire only at whole seconds. */
+static bool may_have_expired(const struct dispatch_request *request, const struct table *table)
+{
+    const struct consensus *consensus = request->dispatch->consensus;
+    const struct schema_column *column = row_ttl_column(&table->schema);
+
+    return column == NULL || column->type.scale > 0 || table->visible < table->committed ||
+           consensus->ops->now_us(consensus) / 1000000 != request->state->timestamp_us / 1000000;
+}
+
 /* Whether the result depends on the current time, which only a log entry keeps from going back. */
 static bool depends_on_now(const struct dispatch_request *request)
 {
@@ -278,7 +290,8 @@ static bool depends_on_now(const struct dispatch_request *request)
     const struct table *table = find_table(request->state, message);
 
     return request->info == message_find(MSG_READ_DATABASE) ||
-           (table != NULL && table->schema.ttl.seconds > 0 && !message->with_changes);
+           (table != NULL && table->schema.ttl.seconds > 0 && !message->with_changes &&
+            may_have_expired(request, table));
 }
 
 static void handle(struct dispatch_request *request, void (*then)(struct dispatch_request *))

@@ -299,6 +299,12 @@ static void test_only_reads_of_the_current_time_write_an_entry(void **state)
     assert_int_equal(entries_of_read(f, MSG_READ_POINT, true), 0);
     assert_int_equal(entries_of_read(f, MSG_READ_DATABASE, true), 1);
     table->schema.ttl.seconds = 60;
+    table->schema.ttl.column = table->schema.columns[0].id;
+    table->schema.columns[0].type.kind = TYPE_DATETIME;
+    fake_clock_advance_ms(&f->scene.clock, 1000);
+    assert_int_equal(entries_of_read(f, MSG_READ_POINT, false), 1);
+    assert_int_equal(entries_of_read(f, MSG_READ_POINT, false), 0); /* in the same second */
+    table->schema.columns[0].type.scale = 3;
     assert_int_equal(entries_of_read(f, MSG_READ_POINT, false), 1);
 }
 
