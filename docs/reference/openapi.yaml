@@ -3072,6 +3072,9 @@ components:
         disk_full: {type: boolean, description: Below its reserve}
         disk_free_bytes: {type: integer, format: int64}
         version: {type: string, description: Of the program; empty if unknown}
+        verdict: {type: string, enum: [ok, node_slow, link_down, disk_stalled]}
+        sync_us: {type: integer, format: int64, description: 0 if unknown}
+        round_trip_us: {type: integer, format: int64, description: 0 if unknown}
     LeaderStatus:
       description: Null without a leader
       type: [object, 'null']

@@ -62,15 +62,12 @@ static bool answers_pings(const struct daemon_context *context, bool is_particip
 
     for (uint32_t i = 0; i <= peers->count; i++) {
         const struct peer_status *peer = i < peers->count ? &peers->list[i] : &peers->own;
-        const struct link_report *links = peer->vitals.links;
+        const struct link_report *link = vitals_link(&peer->vitals, is_participant, id);
 
-        if (peer != &peers->own &&
-            !peer_table_is_alive(peers, peer->id, clock_monotonic_us(context->clock)))
-            continue;
-        for (const struct link_report *l = links; l < links + peer->vitals.link_count; l++)
-            if (l->id == id && l->to_participant == is_participant && l->high_us != 0 &&
-                l->silent <= LINK_UP_ROUNDS)
-                return true;
+        if (link != NULL && link->high_us != 0 && link->silent <= LINK_UP_ROUNDS &&
+            (peer == &peers->own ||
+             peer_table_is_alive(peers, peer->id, clock_monotonic_us(context->clock))))
+            return true;
     }
     return false;
 }

@@ -31,7 +31,22 @@ struct gather {
     struct buf cluster; /* the leader's JSON; empty if it did not respond */
 };
 
-static void print_coordinator(const struct status_probe *probe, struct json_writer *out)
+static const char *verdict_of(const struct dispatch *dispatch, uint64_t id)
+{
+    static const char *const names[] = {[PEER_FINE] = "ok",
+                                        [PEER_SLOW] = "node_slow",
+                                        [PEER_CUT] = "link_down",
+                                        [PEER_STALLED] = "disk_stalled"};
+    const struct peer_table *peers = dispatch->peer_status;
+    const struct peer_status *peer = peers == NULL          ? NULL
+                                     : id == dispatch->self ? &peers->own
+                                                            : peer_table_find(peers, id);
+
+    return names[peer != NULL ? peer->fault.kind : PEER_FINE];
+}
+
+static void print_coordinator(const struct dispatch *dispatch, const struct status_probe *probe,
+                              struct json_writer *out)
 {
     const struct dispatch_peer *peer = &probe->peer;
 
@@ -49,6 +64,9 @@ static void print_coordinator(const struct status_probe *probe, struct json_writ
         json_member_bool(out, "disk_full", probe->status.disk != STATUS_DISK_OK);
         json_member_uint(out, "disk_free_bytes", probe->status.disk_free_bytes);
         json_member_str(out, "version", probe->status.program_version);
+        json_member_str(out, "verdict", verdict_of(dispatch, peer->id));
+        json_member_uint(out, "sync_us", probe->status.vitals.sync_us);
+        json_member_uint(out, "round_trip_us", probe->status.vitals.round_trip_us);
     }
     json_writer_object_end(out);
 }
@@ -65,7 +83,7 @@ static void respond(struct gather *gather)
     json_member_uint(&out, "answered_by", dispatch->self);
     json_member_array(&out, "coordinators");
     for (uint32_t i = 0; i < gather->count; i++)
-        print_coordinator(&gather->probes[i], &out);
+        print_coordinator(dispatch, &gather->probes[i], &out);
     json_writer_array_end(&out);
     json_writer_key(&out, "cluster");
     if (gather->cluster.len > 0)
