@@ -83,7 +83,9 @@ static void expect(const char *loads, const char *reads)
     send_heartbeats(&health);
     struct fake_consensus *fake = fake_consensus_open(&clock.clock);
     const struct state empty = *fake_consensus_state(fake);
+    static const struct peer_table no_peers;
     const struct daemon_context context = {.consensus = fake_consensus_consensus(fake),
+                                           .peers = &no_peers,
                                            .clock = &clock.clock,
                                            .health = &health,
                                            .self = FAKE_CONSENSUS_ID,
