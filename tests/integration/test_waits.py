@@ -24,7 +24,7 @@ def with_fault_pages(c):
     return pages
 
 
-def test_latest_read_needs_no_sync_of_a_participant(cluster):
+def test_latest_read_is_current_while_all_participants_disks_hang(cluster):
     c = cluster(3, 3)
     pages = with_fault_pages(c)
     txns = [c.precommit("t", f"{k}\n") for k in range(6)]
