@@ -9,9 +9,9 @@
 #include "common/proto/message.h"
 
 enum {
-    LATE_US = 150000, /* less than a retransmission takes */
-    UNEVEN_US = LATE_US / 2,
-    PAUSE_US = 200000 /* between two ticks */
+    LATE_US = 150000,   /* less than a retransmission takes */
+    UNEVEN_US = 110000, /* more than a period of CPU throttling */
+    PAUSE_US = 200000   /* between two ticks */
 };
 
 static uint64_t busy_us(const struct link_watch *watch)
@@ -122,7 +122,7 @@ static void detect_pause(struct link_watch *watch)
     const uint64_t busy_now_us = busy_us(watch), now_us = clock_monotonic_us(watch->clock);
     const uint64_t gap_us = now_us - watch->tick_us;
 
-    for (unsigned i = 0; i < LINKS_MAX && gap_us > PAUSE_US - UNEVEN_US; i++) {
+    for (unsigned i = 0; i < LINKS_MAX && gap_us > PAUSE_US; i++) {
         watch->probes[i].report.uneven |= 1;
         watch->probes[i].report.late |= less(gap_us, busy_now_us - watch->tick_busy_us) > PAUSE_US;
     }

@@ -15,7 +15,7 @@ enum {
     /* A round with a finding adds 1 to the score, or SCORE_CUT; any other subtracts 1. */
     SCORE_CUT = 3,
     SCORE_VERDICT = 8,
-    SCORE_MAX = 12
+    SCORE_MAX = 24
 };
 
 static bool is_current(const struct peer_table *peers, const struct peer_status *peer,
@@ -41,12 +41,17 @@ static bool had_outage(const struct link_report *link)
     return (link->uneven & link->uneven >> 1 & link->uneven >> 2 & link->uneven >> 3) != 0;
 }
 
+static bool recurs(uint32_t rounds)
+{
+    return __builtin_popcount(rounds & ~(rounds << 1)) >= LATE_PERIODS_MIN;
+}
+
 static struct deficit deficit_of(const struct vitals *own, const struct vitals *other)
 {
     struct deficit deficit = {0};
-    unsigned late_links = 0, late_there = 0;
+    unsigned compared = 0, late_links = 0, late_there = 0;
     int late_pings = 0;
-    uint32_t late = 0;
+    uint32_t late = 0, paused = UINT32_MAX, paused_there = UINT32_MAX;
 
     for (const struct link_report *a = own->links; a < own->links + own->link_count; a++) {
         const struct link_report *b = vitals_link(other, a->to_participant, a->id);
@@ -56,6 +61,9 @@ static struct deficit deficit_of(const struct vitals *own, const struct vitals *
         const bool is_cut = link_is_down(a);
         if (is_cut ? !had_outage(b) : a->low_us > 2 * (uint64_t)b->high_us + LINK_MARGIN_US)
             deficit = (struct deficit){deficit.links + 1, deficit.is_cut || is_cut, a};
+        compared++;
+        paused &= a->late;
+        paused_there &= b->late;
         late_there += b->late != 0;
         if (b->uneven == 0) {
             late |= a->late;
@@ -65,9 +73,11 @@ static struct deficit deficit_of(const struct vitals *own, const struct vitals *
     }
     /* Loss, flapping and pauses must recur or last. On one link, they may be those of the far end. */
     if (late_links > 1 && late_there <= 1 && late_pings >= LATE_PINGS_MIN &&
-        (__builtin_popcount(late & ~(late << 1)) >= LATE_PERIODS_MIN ||
-         __builtin_popcount(late) >= LINK_DOWN_ROUNDS))
+        (recurs(late) || __builtin_popcount(late) >= LINK_DOWN_ROUNDS))
         deficit.links = MAX(deficit.links, late_links);
+    /* Delays of all links at once stand out even if the other's links are uneven. */
+    if (compared > 1 && paused_there == 0 && recurs(paused))
+        deficit.links = compared;
     return deficit;
 }
 

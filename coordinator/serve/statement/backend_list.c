@@ -3,6 +3,7 @@
 #include "coordinator/serve/statement/backend_list.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 enum {
     REFRESH_TIMEOUT_MS = 2000, /* then the stale list is used */
@@ -17,6 +18,17 @@ void backend_list_init(struct backend_list *list, struct leader_link *link)
     list->link = link;
 }
 
+/* The leader's rank says nothing about this coordinator's own link to the participant. */
+static unsigned rank_from_here(const struct backend_list *list, const struct backend *backend)
+{
+    const struct peer_table *peers = list->link->dispatch->peer_status;
+    const bool is_bad = peers != NULL && peers->own.fault.kind != PEER_FINE &&
+                        (peers->own.fault.participant == backend->node ||
+                         !link_is_up(vitals_link(&peers->own.vitals, true, backend->node)));
+
+    return is_bad ? MAX(backend_rank(backend), (unsigned)RANK_SLOW) : backend_rank(backend);
+}
+
 static const struct backend *next_alive(struct backend_list *list)
 {
     for (unsigned rank = RANK_SERVING; rank != RANK_DEAD; rank++)
@@ -25,7 +37,7 @@ static const struct backend *next_alive(struct backend_list *list)
                 &list->backends.list[list->next++ % list->backends.count];
 
             list->next %= list->backends.count;
-            if (backend_rank(backend) == rank)
+            if (rank_from_here(list, backend) == rank)
                 return backend;
         }
     return NULL;
