@@ -64,6 +64,7 @@ def test_leader_with_slow_clock_dates_no_commit(cluster):
     wait_named(c, "clock_skew", slow)
 
 
+@pytest.mark.privileged
 def test_leader_with_closed_port_hands_over(private_network, cluster):
     c, _ = start(cluster)
     closed = c.leader()
@@ -71,6 +72,7 @@ def test_leader_with_closed_port_hands_over(private_network, cluster):
         c.load_eventually("t", b"1\n", {"label": "l"}, node=c.leader(other_than=closed).http)
 
 
+@pytest.mark.privileged
 def test_participant_cut_off_from_leader_ends_its_loads(private_network, cluster):
     c, _ = start(cluster)
     leader, node = c.leader(), c.participants[0]
@@ -85,6 +87,7 @@ def test_participant_cut_off_from_leader_ends_its_loads(private_network, cluster
     assert c.scan("t") == [["1"]]
 
 
+@pytest.mark.privileged
 def test_follower_cut_off_from_leader(private_network, cluster):
     c, _ = start(cluster)
     node, txn = c.follower(), c.precommit("t", b"1\n")
@@ -116,3 +119,25 @@ def test_nodes_resume_after_their_disks_stalled(cluster):
         c.wait_probes()
         loads.wait_progress()
     loads.verify(allow_failed=True)
+
+
+@pytest.mark.privileged
+def test_leader_on_frozen_file_system_refuses_clients_and_resumes(cluster):
+    c = cluster(3, 1)
+    node = c.follower()
+    node.stop()
+    disk = faults.LoopDisk(node, 512 << 20)
+    node.start()
+    c.make_leader(node)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    disk.freeze()
+    try:
+        c.load_ok("t", b"1\n", node=c.participants[0].http)
+        node.wait_log("action=disconnecting")
+        with pytest.raises(ConnectionError):
+            node.get("/api/live")
+    finally:
+        disk.thaw()
+    c.wait_probes()
+    c.load_ok("t", b"2\n", node=node.http)
