@@ -43,21 +43,22 @@ def together(contexts):
         yield
 
 
-def workload(run, large=False):
+def workload(run, large=False, retry=True):
     """Per second: 8 loads and 4 two-phase loads of 100 rows, 8 gets and 2 scans. With `large`, also
     21 MB every 12 s."""
     clients = run.clients
     run.create_table("t")
+    stream = partial(clients.open_loop, retry=retry)
     streams = [
-        clients.open_loop("write", 8, lambda: clients.load("t")),
-        clients.open_loop("write", 4, lambda: clients.load("t", two_phase=True)),
-        clients.open_loop("read", 8, lambda: clients.get("t")),
-        clients.open_loop("read", 2, lambda: clients.scan("t")),
+        stream("write", 8, lambda: clients.load("t")),
+        stream("write", 4, lambda: clients.load("t", two_phase=True)),
+        stream("read", 8, lambda: clients.get("t")),
+        stream("read", 2, lambda: clients.scan("t")),
     ]
     if large:
         run.create_table("large")
         rows_of(21000, 1000)  # generated now, so that no request waits for it
-        streams += [clients.open_loop("large", 1 / 12, lambda: clients.load("large", 21000, 1000))]
+        streams += [stream("large", 1 / 12, lambda: clients.load("large", 21000, 1000))]
     return together(streams)
 
 
@@ -237,7 +238,7 @@ def latest_gets(run):
 
 
 def all_disks_stall(run):
-    with workload(run):
+    with workload(run, retry=False):  # hundreds of retrying threads would overload this process
         healthy = sleep(HEALTHY_S)
         with together(map(sickness.hung_disk, run.cluster.nodes())):
             _, end = run.hold_fault(60)

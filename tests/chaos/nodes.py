@@ -19,7 +19,7 @@ from net import ADMIN_ADDRESS
 DISK_BYTES = 4 << 30  # a tmpfs, which uses memory only for its contents
 STARTUP_S = 15
 STOP_S = 30
-WATCHDOG_S = 20  # a node whose disk hangs for this long exits with WATCHDOG_STATUS
+WATCHDOG_S = 20  # before a disk has hung for this long, its node must not exit with WATCHDOG_STATUS
 WATCHDOG_STATUS = 70
 DEFAULTS = {
     "coordinator": {
