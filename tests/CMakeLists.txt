@@ -87,7 +87,7 @@ target_link_options(test_coordinator_consensus_libraft_compat_raft_sync PRIVATE 
 file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/sim/test_*.c")
 # The simulator replaces pthreads with fibers, which TSan cannot follow.
 if(SANITIZE MATCHES "thread")
-  list(FILTER sources EXCLUDE REGEX "/test_(cluster|disk|seeds)\\.c$")
+  list(FILTER sources EXCLUDE REGEX "/test_(cluster|disk|scenarios|seeds)\\.c$")
 endif()
 foreach(source IN LISTS sources)
   get_filename_component(stem "${source}" NAME_WE)
@@ -98,7 +98,7 @@ foreach(source IN LISTS sources)
     set_tests_properties(test_sim_seeds PROPERTIES LABELS "sim;slow")
   endif()
   # A simulated process leaks its memory when it is killed.
-  if(stem MATCHES "^(cluster|disk|seeds)$")
+  if(stem MATCHES "^(cluster|disk|scenarios|seeds)$")
     set_property(TEST test_sim_${stem} APPEND PROPERTY ENVIRONMENT
       "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
   endif()
@@ -181,7 +181,7 @@ endforeach()
 
 # Too long for `make test`, but unlike the slow ones also run under the sanitizers. They start first,
 # so that none is left running alone at the end.
-foreach(name sim_cluster memory_participant common_proto_message
+foreach(name sim_cluster sim_scenarios memory_participant common_proto_message
              participant_storage_compact_compaction participant_storage_repair_repair
              participant_storage_repair_corrupt_records)
   if(TEST test_${name})

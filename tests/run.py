@@ -255,9 +255,11 @@ def long(report):
 
 
 def slow(report):
-    """the slowest unprivileged tests, and fault sweeps"""
+    """the slowest unprivileged tests, fault sweeps, and all of the simulator's scenarios"""
     if build(report, "build", targets=["python_test_deps"]):
         pytest(report, "slow-tests", "build", "-m", "slow and not privileged")
+        if ninja(report, "scenarios-build", "build", "test_sim_scenarios"):
+            ctest(report, "scenarios", "build", "-R", "test_sim_scenarios", env={"SEEDS": "2"})
 
 
 def models(report):

@@ -51,7 +51,7 @@ enum {
 enum {
     STEADY_LOADS_PER_S = 10,
     ADAPT_US = 10 * 1000 * 1000,      /* from the start of a lasting fault until loads succeed */
-    ADAPTED_US = 2 * 1000 * 1000,     /* for how long that is checked */
+    ADAPTED_US = 2 * 1000 * 1000,     /* loads of its first quarter must end within it */
     OVERLAP_US_MAX = 6 * 1000 * 1000, /* of that fault with the random ones */
     RECOVER_US_MAX = 30 * 1000 * 1000 /* from the end of all faults until no replica lags */
 };
@@ -212,6 +212,12 @@ static void cluster_sicken(struct cluster *cluster)
                                                        .last_table = SIM_TABLES - 1});
     sim_world_run(&net->world, ADAPT_US + ADAPTED_US);
     sim_traffic_stop(net->traffic);
+    const uint64_t from_us = net->world.now_us - ADAPTED_US;
+    const struct sim_latency loads =
+        sim_traffic_latency(net->traffic, SIM_LOAD, from_us, from_us + ADAPTED_US / 4);
+    if (loads.succeeded < loads.count)
+        sim_net_fail(net, "only %u of %u loads succeeded in time beside one sick node: %s",
+                     loads.succeeded, loads.count, sim_traffic_last_error(net->traffic));
     net->settling = false;
 }
 

@@ -105,6 +105,7 @@ static void receive(struct loop_call *post)
                                                rpc_error_encode(frame->err, &frame->message, text),
                                            .header = buf_slice(&frame->header),
                                            .payload = buf_slice(&frame->payload)};
+        link->received_ms = loop_now_ms(link->loop);
         link->handlers->on_frame(link->data, &response, NULL);
         if (frame->err == 0)
             sim_tap_delivered(frame->connection->client, frame->type, response.header);

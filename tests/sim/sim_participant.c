@@ -161,6 +161,7 @@ struct table_reader_context sim_participant_reader(struct sim_participant *parti
     return (struct table_reader_context){.store = core->store,
                                          .tablets = core->tablets,
                                          .peers = core->peers,
+                                         .monitor = &core->monitor,
                                          .identity = &core->identity};
 }
 

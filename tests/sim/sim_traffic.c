@@ -282,20 +282,21 @@ static void on_chosen(struct backend_wait *wait, const struct backend *backend)
     transmit(request, on_arrival);
 }
 
-/* Prefers a follower, whose list may be out of date. Returns false if no coordinator is healthy. */
+/* Prefers a healthy coordinator, then a follower, whose list may be old. False if none is up. */
 static bool choose_entry(struct sim_traffic *traffic)
 {
-    bool found = false;
+    int best = -1;
     for (int i = 0; i < SIM_COORDINATORS; i++) {
         struct sim_coordinator *coordinator = traffic->net->coordinators[i];
-        if (!sim_coordinator_is_up(coordinator) || sim_fault_of(traffic->net, i) != SIM_NO_FAULT ||
-            (found && sim_coordinator_is_leader(coordinator)))
+        const int score = 2 * (sim_fault_of(traffic->net, i) == SIM_NO_FAULT) +
+                          !sim_coordinator_is_leader(coordinator);
+        if (!sim_coordinator_is_up(coordinator) || score <= best)
             continue;
-        found = true;
+        best = score;
         traffic->entry = i;
         traffic->link.dispatch = sim_coordinator_dispatch(coordinator);
     }
-    return found;
+    return best >= 0;
 }
 
 static void route(struct loop_call *call)
@@ -305,7 +306,7 @@ static void route(struct loop_call *call)
     if (choose_entry(request->traffic))
         backend_list_choose(&request->traffic->backends, &request->wait);
     else
-        attempt_fail(request, "no coordinator is healthy", RETRY_US);
+        attempt_fail(request, "no coordinator is up", RETRY_US);
 }
 
 static void attempt_begin(void *data)
