@@ -841,6 +841,24 @@ static const uint32_t *find_below_quorum(const struct replicator *r, bool sealed
     return NULL;
 }
 
+/* Whether the tablet's quorum depends on an unresponsive replica only because the plan leaves out a slow one.
+ * That one is now being repaired, so a retry of the load will succeed. Requires the lock. */
+static bool needs_omitted_replica(const struct replicator *r, uint32_t bucket)
+{
+    const struct load_plan_tablet *tablet = &r->options.plan->tablets[bucket];
+    uint32_t usable = 0, omitted = 0;
+
+    for (uint32_t i = 0; i < tablet->replica_count; i++) {
+        const struct link *link = tablet->replicas[i] != 0 ? link_at(r, bucket, i) : NULL;
+
+        if (link == NULL || link->speed == UNRESPONSIVE || link->err != 0)
+            continue;
+        usable += is_target(tablet, i);
+        omitted += !is_target(tablet, i) && link->was_slow;
+    }
+    return usable < tablet->quorum && usable + omitted >= tablet->quorum;
+}
+
 /* As replicator_poll(). Requires the lock. */
 static bool decide_seals(struct replicator *r, int *err, struct tg_errmsg *msg)
 {
@@ -859,7 +877,7 @@ static bool decide_seals(struct replicator *r, int *err, struct tg_errmsg *msg)
         if (r->progress->links[i].in_flight > 0)
             note_lateness(r->progress, &r->progress->links[i], r->seals_sent_us,
                           clock_monotonic_us(r->options.clock));
-    if (unsealed == NULL)
+    if (unsealed == NULL || needs_omitted_replica(r, *unsealed))
         r->seal_deadline_ms = MIN(r->seal_deadline_ms, now + REPLICATOR_GRACE_MS);
     if (awaits_responses(r->progress) && now < r->seal_deadline_ms)
         return false;

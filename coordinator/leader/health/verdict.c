@@ -222,7 +222,10 @@ static void advance(struct node_verdict *v, bool is_silent, bool is_minority, ui
     if (is_silent && v->present_ms > 0) {
         v->gap_ms = v->was_silent && v->present_ms < SILENCE_GAP_MS ? v->present_ms : 0;
         v->was_silent = true;
+        /* Pauses before the silence still count, because heavy packet loss causes both. */
+        const int32_t earlier_ms = v->scores_ms[SLOW_PAUSES] - LATENCY_SILENT_US / 1000;
         memset(v->scores_ms, 0, sizeof v->scores_ms);
+        v->scores_ms[SLOW_PAUSES] = MAX(earlier_ms, 0);
     }
     v->was_silent &= is_minority;
     if (is_silent && v->was_silent && v->gap_ms != 0)

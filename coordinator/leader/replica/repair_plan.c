@@ -12,6 +12,7 @@ struct plan {
     uint32_t into[NODES_MAX], out_of[NODES_MAX]; /* running clones */
     bool alive[NODES_MAX], reachable[NODES_MAX], slow[NODES_MAX];
     bool loadable[NODES_MAX]; /* loads can count on it */
+    bool blocked[NODES_MAX];  /* its verdict says that writes to it may never end */
     struct repair_step *steps;
     uint32_t count;
 };
@@ -89,7 +90,7 @@ static bool lacks_quorum(const struct plan *p, const struct tablet *tablet)
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         int index = tablet->replicas[i].lagging ? -1 : index_of(p, tablet->replicas[i].node);
 
-        usable += index >= 0 && p->loadable[index];
+        usable += index >= 0 && p->loadable[index] && !p->blocked[index];
     }
     return usable < tablet_write_quorum(tablet);
 }
@@ -259,6 +260,7 @@ uint32_t repair_plan(const struct state *state, const struct health *health,
     for (uint32_t i = 0; i < state->participants.count; i++) {
         node_id node = state->participants.list[i].node;
         const struct health_speed *speed = health_speed(health, node);
+        const enum slow_cause cause = health_slow_cause(health, node, now_ms);
 
         p.alive[i] = health_is_alive(health, node, now_ms);
         p.reachable[i] = health_is_reachable(health, node, now_ms) &&
@@ -266,7 +268,8 @@ uint32_t repair_plan(const struct state *state, const struct health *health,
         p.slow[i] = health_is_slow(health, node);
         p.loadable[i] = p.reachable[i] && !health_is_full(health, node) &&
                         !health_is_stopping(health, node) &&
-                        (p.slow[i] || health_slow_cause(health, node, now_ms) != SLOW_DISK_STALLED);
+                        (p.slow[i] || cause != SLOW_DISK_STALLED);
+        p.blocked[i] = cause == SLOW_DISK_STALLED || cause == SLOW_LINK_DOWN;
     }
     for (const struct repair *r = repairs->working; r != NULL; r = r->next)
         if (r->active)
