@@ -920,6 +920,9 @@ void replicator_wake(struct replicator *replicator)
 
 bool replicator_needs_repair(const struct replicator *replicator)
 {
+    /* Other nodes still reach the replicas that this one could not, so no repair is hurried. */
+    if (peer_monitor_state(replicator->progress->monitor, replicator->options.node).is_cut)
+        return false;
     pthread_mutex_lock(&replicator->progress->lock);
     const bool needs_repair = !suffices(replicator, UNRESPONSIVE, true);
     pthread_mutex_unlock(&replicator->progress->lock);

@@ -216,6 +216,7 @@ void peer_monitor_follow(struct peer_monitor *m, node_id self, const struct peer
                                                       .sent_us = peer->pings.sent_us}};
         peer->verdict = peers[i];
         peer->state.is_slow = peers[i].cause != SLOW_NONE;
+        peer->state.is_cut = peers[i].cause == SLOW_LINK_DOWN;
         if (!peer->state.is_slow)
             peer->padded_late_us = 0;
     }

@@ -17,6 +17,7 @@ enum { MONITOR_DELAYS = 15 };
 
 struct peer_state {
     bool is_slow;          /* the leader's verdict */
+    bool is_cut;           /* that verdict is SLOW_LINK_DOWN */
     bool is_unresponsive;  /* silent for a second, or its disk alone has stalled for that long */
     uint64_t queued_bytes; /* of all loads */
 };

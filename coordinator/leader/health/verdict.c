@@ -256,7 +256,7 @@ static enum slow_cause proven_cause(const struct node_verdict *v)
 
 void verdict_update(const struct verdict_input *nodes, uint32_t count, uint32_t elapsed_ms)
 {
-    struct node_verdict *candidate = NULL, *recovered = NULL;
+    struct node_verdict *candidate = NULL, *recovered = NULL, *usable = NULL;
     uint32_t silent = 0, slow = 0;
 
     for (uint32_t i = 0; i < count; i++)
@@ -269,7 +269,8 @@ void verdict_update(const struct verdict_input *nodes, uint32_t count, uint32_t 
         const enum slow_cause cause = v->calm_ms == 0 ? proven_cause(v) : SLOW_NONE;
 
         if (v->cause == SLOW_NONE) {
-            candidate = cause != SLOW_NONE ? v : candidate;
+            if (cause != SLOW_NONE && (candidate == NULL || cause <= proven_cause(candidate)))
+                candidate = v;
         } else if (v->calm_ms >= hold_ms(v)) {
             v->cause = SLOW_NONE;
         } else {
@@ -277,9 +278,13 @@ void verdict_update(const struct verdict_input *nodes, uint32_t count, uint32_t 
             if (cause != SLOW_NONE && (cause < v->cause || v->scores_ms[v->cause] <= 0))
                 v->cause = cause;
             recovered = v->calm_ms >= VERDICT_HOLD_MS ? v : recovered;
+            usable = v->cause > SLOW_LINK_DOWN ? v : usable;
             slow++;
         }
     }
+    /* Loads can wait for a node that is merely slow, but not for one that they cannot reach. */
+    if (recovered == NULL && candidate != NULL && proven_cause(candidate) == SLOW_LINK_DOWN)
+        recovered = usable;
     /* One at a time, since a verdict on one end of a link clears the other end. */
     const bool is_full = 2 * (slow + 1) >= count;
     if (candidate == NULL || (is_full && recovered == NULL))
