@@ -255,10 +255,11 @@ def long(report):
 
 
 def slow(report):
-    """the slowest unprivileged tests, fault sweeps, and all of the simulator's scenarios"""
+    """the slowest unprivileged tests, fault sweeps, and more of the simulator's seeds and scenarios"""
     if build(report, "build", targets=["python_test_deps"]):
         pytest(report, "slow-tests", "build", "-m", "slow and not privileged")
-        if ninja(report, "scenarios-build", "build", "test_sim_scenarios"):
+        if ninja(report, "sim-build", "build", "test_sim_seeds", "test_sim_scenarios"):
+            ctest(report, "seeds", "build", "-R", "test_sim_seeds", env={"SEEDS": "31-150"})
             ctest(report, "scenarios", "build", "-R", "test_sim_scenarios", env={"SEEDS": "2"})
 
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Runs the cluster simulation for many seeds and prints statistics. SEEDS=1000 or SEEDS=501-700
- * selects them (default 60); OPERATIONS sets the client operations per seed (default 200). Exits
+ * selects them (default 30); OPERATIONS sets the client operations per seed (default 200). Exits
  * with 1 on a violation; replay it with SEEDS=n-n SIM_TRACE=1.
  *
  * Seeds run in batches in a child process, so that crashes and hangs are reported too. */
@@ -21,7 +21,7 @@
 #include "tests/sim/sim_seeds.h"
 
 enum {
-    SEEDS_DEFAULT = 60,
+    SEEDS_DEFAULT = 30,
     OPERATIONS_DEFAULT = 200,
     BATCH = 20,
     SPAN_US = 120 * 1000 * 1000,
