@@ -282,7 +282,7 @@ static void dispatch_script(void *data, uint16_t type, struct slice head,
 static int call_script(struct fixture *f, int first, int rest)
 {
     struct script script = {.first = first, .rest = rest};
-    struct leader_hooks hooks = {always_local, dispatch_script, &script};
+    struct leader_hooks hooks = {always_local, dispatch_script, &script, NULL};
 
     leader_client_close(f->link.client);
     f->link.client = leader_client_open_local(f->loop, &hooks, "s");
