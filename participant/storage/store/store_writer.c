@@ -42,6 +42,7 @@ struct store_writer {
     struct store_work **last;
     uint64_t bytes; /* of queued and running work items */
     struct store_waiter *waiters;
+    uint64_t ahead_bytes; /* of the work items that precede the oldest waiter */
     struct store_work *deferred;
     struct store_work **deferred_last;
     uint64_t deferred_bytes;  /* of those that are not done */
@@ -333,7 +334,9 @@ static void complete_batch(struct store_writer *writer, struct store_work *batch
     TG_CHECK(writer->bytes >= bytes);
     writer->bytes -= bytes;
     struct store_waiter *waiters = NULL;
-    if (!is_full(writer)) {
+    /* Small loads do not wait for capacity, and could keep the queue above its pace forever. */
+    writer->ahead_bytes -= MIN(writer->ahead_bytes, bytes);
+    if (!is_full(writer) || (writer->ahead_bytes == 0 && writer->bytes < writer->queue_bytes)) {
         waiters = writer->waiters;
         writer->waiters = NULL;
     }
@@ -501,6 +504,8 @@ bool store_writer_wait_capacity(struct store_writer *writer, struct store_waiter
     pthread_mutex_lock(&writer->lock);
     bool full = is_full(writer);
     if (full) {
+        if (writer->waiters == NULL)
+            writer->ahead_bytes = writer->bytes;
         waiter->next = writer->waiters;
         writer->waiters = waiter;
     }

@@ -403,6 +403,28 @@ static void test_filling_holes_keeps_the_floor(void **state)
     disk_reserve_close(env->disk);
 }
 
+static void test_later_work_starves_no_waiter(void **state)
+{
+    struct fixture *fixture = *state;
+    struct gate gates[2];
+    struct put_work items[2];
+    struct room room = {.waiter = {.ready = on_capacity}, .gate = &gates[0]};
+    store_writer_stop(fixture->writer);
+    fixture->writer = store_writer_start(&fixture->env, 1 << 30);
+    for (uint32_t i = 0; i < 2; i++) {
+        gate_init(&gates[i]);
+        init_work(&items[i], fixture, &gates[i], i);
+        items[i].holds = items[i].work.essential = true;
+        items[i].work.bytes = 1 << 28;
+    }
+    assert_int_equal(store_writer_submit(fixture->writer, &items[0].work), 0);
+    gate_wait_entered(&gates[0]);
+    assert_true(store_writer_wait_capacity(fixture->writer, &room.waiter));
+    assert_int_equal(store_writer_submit(fixture->writer, &items[1].work), 0);
+    gate_open_and_wait(&gates[0], 2);
+    gate_open_and_wait(&gates[1], 1);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -410,6 +432,7 @@ int main(void)
         TEST(test_queued_work_items_share_txn),   TEST(test_failed_work_is_isolated),
         TEST(test_map_full_work_is_isolated),     TEST(test_full_map_can_be_emptied),
         TEST(test_backpressure_and_hard_limit),   TEST(test_work_completes_after_sync),
+        TEST(test_later_work_starves_no_waiter),  TEST(test_work_completes_after_sync),
         TEST(test_filling_holes_keeps_the_floor),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
