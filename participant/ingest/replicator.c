@@ -82,6 +82,7 @@ struct replicator {
     uint32_t *seal_buckets;
     uint32_t seal_count;
     uint64_t seal_deadline_ms;
+    uint64_t grace_end_ms; /* 0 while the missing seals are worth the whole wait */
     uint64_t seals_sent_us;
 };
 
@@ -877,9 +878,16 @@ static bool decide_seals(struct replicator *r, int *err, struct tg_errmsg *msg)
         if (r->progress->links[i].in_flight > 0)
             note_lateness(r->progress, &r->progress->links[i], r->seals_sent_us,
                           clock_monotonic_us(r->options.clock));
-    if (unsealed == NULL || needs_omitted_replica(r, *unsealed))
-        r->seal_deadline_ms = MIN(r->seal_deadline_ms, now + REPLICATOR_GRACE_MS);
-    if (awaits_responses(r->progress) && now < r->seal_deadline_ms)
+    /* A quorum with a replica that is catching up needs a repair, so a healthy one is awaited. */
+    const bool hurries = unsealed != NULL
+                             ? needs_omitted_replica(r, *unsealed)
+                             : suffices(r, UNRESPONSIVE, true) || !suffices(r, SLOW, false);
+    if (!hurries)
+        r->grace_end_ms = 0;
+    else if (r->grace_end_ms == 0)
+        r->grace_end_ms = now + REPLICATOR_GRACE_MS;
+    if (awaits_responses(r->progress) && now < r->seal_deadline_ms &&
+        (!hurries || now < r->grace_end_ms))
         return false;
     if (unsealed != NULL)
         *err = no_quorum(r, *unsealed, true, msg);

@@ -374,18 +374,23 @@ static void test_queue_of_slow_replica_is_bounded_unless_needed(void **state)
 
 static void test_slow_replica_that_catches_up_replaces_a_failed_one(void **state)
 {
-    struct fixture f;
     (void)state;
-    setup(&f, false);
-    judge_third_slow(&f);
-    for (uint32_t b = 0; b < BUCKETS; b++)
-        for (unsigned i = 0; i < 3; i++)
-            if (f.plan.tablets[b].replicas[i] == 3)
-                f.plan.tablets[b].lagging = f.plan.tablets[b].catching_up = (uint8_t)(1u << i);
-    f.world.replicate_err[2] = TG_IO;
-    assert_int_equal(put_and_seal(&f), 0);
-    assert_true(replicator_needs_repair(f.replicator));
-    teardown(&f);
+    for (int has_failed = 0; has_failed < 2; has_failed++) {
+        struct fixture f;
+        setup(&f, false);
+        judge_third_slow(&f);
+        for (uint32_t b = 0; b < BUCKETS; b++)
+            for (unsigned i = 0; i < 3; i++)
+                if (f.plan.tablets[b].replicas[i] == 3)
+                    f.plan.tablets[b].lagging = f.plan.tablets[b].catching_up = (uint8_t)(1u << i);
+        f.world.replicate_err[2] = has_failed ? TG_IO : 0;
+        f.world.silent[2] = !has_failed;
+        const uint64_t began = now_us;
+        assert_int_equal(put_and_seal(&f), 0);
+        assert_int_equal(now_us - began < REPLICATOR_SEAL_MS * UINT64_C(1000), has_failed);
+        assert_true(replicator_needs_repair(f.replicator));
+        teardown(&f);
+    }
 }
 
 int main(void)
