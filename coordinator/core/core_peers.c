@@ -246,6 +246,7 @@ static void compare_with_peers(struct coordinator_core *core)
     const uint64_t now_us = clock_monotonic_us(core->env.clock);
     const struct sync_times syncs = sync_watch_read(&consensus->syncs, now_us);
 
+    peers->own.disk = core->dispatch.disk;
     peers->own.vitals.sync_us =
         syncs.samples > SYNC_WATCH_SAMPLES / 2 ? (uint32_t)MIN(syncs.recent_us, UINT32_MAX) : 0;
     peers->own.vitals.stalled_ms = core->dispatch.disk == STATUS_DISK_OK

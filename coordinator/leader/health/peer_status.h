@@ -83,7 +83,8 @@ bool peer_status_clock_offset(const struct peer_status *peer, uint64_t wall_us, 
 enum peer_clock peer_table_check_clock(const struct peer_table *peers, uint64_t id,
                                        uint64_t wall_us, uint64_t now_us);
 /* True if the peer may become leader: it is alive and not stopping, has a working disk with free
- * space and no verdict against it, and its clock agrees with the others. */
+ * space and no verdict against it, and its clock agrees with the others. It may be slow if this
+ * node's own disk is full or stalled. */
 bool peer_table_can_lead(const struct peer_table *peers, uint64_t id, uint64_t wall_us,
                          uint64_t now_us);
 /* Sets the state of a peer's disk. Returns false if the peer has not responded recently. */

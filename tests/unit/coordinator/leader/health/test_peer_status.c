@@ -179,6 +179,21 @@ static void test_disk_status_expires(void **state)
     assert_false(peer_table_disk(&peers, 3, 6 + PEER_FRESH_MS * 1000, &disk));
 }
 
+static void test_slow_peer_replaces_a_leader_that_cannot_write(void **state)
+{
+    struct peer_table peers = peers_of(1);
+
+    (void)state;
+    record_status(&peers, 2, 0, 5);
+    peers.list[0].fault.kind = PEER_SLOW;
+    assert_false(peer_table_can_lead(&peers, 2, WALL, 5));
+    peers.own.disk = STATUS_DISK_LOW;
+    assert_true(peer_table_can_lead(&peers, 2, WALL, 5));
+    peers.own.disk = STATUS_DISK_OK;
+    peers.own.vitals.stalled_ms = PEER_WRITE_MS_MAX + 1;
+    assert_true(peer_table_can_lead(&peers, 2, WALL, 5));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -190,6 +205,7 @@ int main(void)
         cmocka_unit_test(test_clock_set_back),
         cmocka_unit_test(test_some_clock_may_always_lead),
         cmocka_unit_test(test_peer_with_fast_clock_cannot_lead),
+        cmocka_unit_test(test_slow_peer_replaces_a_leader_that_cannot_write),
         cmocka_unit_test(test_liveness_expires),
         cmocka_unit_test(test_status_survives_membership_change),
         cmocka_unit_test(test_disk_status_expires),
