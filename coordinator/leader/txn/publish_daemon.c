@@ -123,7 +123,7 @@ static struct progress *progress_of(struct publish_daemon *d, const struct txn *
     if (p != NULL) {
         /* Slots may have been reassigned. Fall back to the replicated state and publish again. */
         p->moves = moves;
-        p->settled = p->settling = p->confirm_by_ms = 0;
+        p->settled = p->settling = p->confirm_by_ms = p->published_ms = 0;
         for (uint32_t i = 0; i < txn->publish_count; i++)
             p->bound[i] = txn->publish[i].confirmed;
         memset(p->missing, 0, txn->publish_count);
