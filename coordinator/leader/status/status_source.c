@@ -155,7 +155,12 @@ static bool collect_participants(struct status_source *source, const struct part
         struct node_facts *old = &facts->participants[i];
 
         memcpy(node.http, info->http, sizeof node.http);
-        node.is_reached = node.is_online || answers_pings(source->context, true, info->node) ||
+        /* A ping does not tell a lost node from a new one that has its address. */
+        bool shares_address = false;
+        for (uint32_t j = 0; j < sets->participants->count; j++)
+            shares_address |= j != i && strcmp(sets->participants->list[j].rpc, info->rpc) == 0;
+        node.is_reached = node.is_online ||
+                          (!shares_address && answers_pings(source->context, true, info->node)) ||
                           is_heard(source->context->health, info->node, now_ms);
         node.silent_s = health_heartbeat_age_ms(source->context->health, info->node, now_ms) / 1000;
         changed |=
