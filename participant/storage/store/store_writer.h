@@ -64,7 +64,8 @@ int store_writer_flush(struct store_writer *writer);
 /* Lowers batch_bytes and commit_ms to this writer's, if it has committed in the last seconds. */
 void store_writer_lower_pace(struct store_writer *writer, struct write_pace *pace);
 
-/* Notified when the queue is no longer full. Must stay valid until `ready` is called. */
+/* Notified when the queue is no longer full or, below its limit in bytes, when the work items before
+ * the oldest waiter are written. Must stay valid until `ready` is called. */
 struct store_waiter {
     void (*ready)(struct store_waiter *waiter); /* on the writer thread */
     struct store_waiter *next;
