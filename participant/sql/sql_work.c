@@ -558,7 +558,7 @@ uint64_t sql_work_close_time(struct sql_work *work)
 {
     struct msg_close_time_reply reply = {0};
     struct buf header = BUF_INIT;
-    struct tg_errmsg msg;
+    struct tg_errmsg msg = {0};
     const int err = sql_work_ask_leader(work, MSG_CLOSE_TIME, &header, msg_close_time_reply_record,
                                         &reply, &msg);
 

@@ -267,7 +267,7 @@ static void on_response(struct daemon *daemon, const void *arg, int err, const c
     }
     for (uint32_t i = 0; i < request->count; i++) {
         record_response(d, end_call(d, request->tablets[i], request->node), err,
-                        err == 0 ? &replies[i] : NULL);
+                        err == 0 ? &replies[i] : &(struct msg_clone_reply){0});
         if (err == 0 && index >= 0 &&
             (d->seen[index].epoch != request->epoch ||
              d->seen[index].seq < replies[i].corruption_seq))
