@@ -135,8 +135,8 @@ static void test_malformed_and_unknown_requests(void **state)
     struct buf header = BUF_INIT;
 
     for (uint16_t type = 2; type < 100; type++) {
-        if (type == MSG_BACKENDS || type == MSG_CLOSE_TIME)
-            continue; /* they have no request record */
+        if (type == MSG_BACKENDS || type == MSG_CLOSE_TIME || type == MSG_PING)
+            continue; /* a coordinator reads no request record for them */
         buf_append_str(&header, "\x95garbage");
         call(f, type, &header);
         assert_int_equal(f->responses, 1);
