@@ -5,6 +5,7 @@ import base64
 import contextlib
 import functools
 import itertools
+import json
 import random
 import re
 import socket
@@ -105,6 +106,20 @@ class Clients:
                     raise Refused(response)
             elif state == "Success":
                 self.visible[table] = number
+            self.acknowledged.add(number)
+
+        return attempt
+
+    def insert(self, table):
+        number = next(self.numbers)
+        self.sent[table][number] = 1
+        statement = f"INSERT INTO {table} WITH LABEL l{number} VALUES ({number * KEYS}, 'v')"
+        body = json.dumps({"stmt": statement}).encode()
+
+        def attempt():
+            response = self._send("POST", "/api/query/default_cluster/d", body=body).json()
+            if response["code"] != 0 and not re.search("COMMITTED|VISIBLE", str(response)):
+                raise Refused(response["data"])
             self.acknowledged.add(number)
 
         return attempt

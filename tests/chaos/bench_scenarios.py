@@ -44,14 +44,15 @@ def together(contexts):
 
 
 def workload(run, large=False, retry=True):
-    """Per second: 8 loads and 4 two-phase loads of 100 rows, 8 gets and 2 scans. With `large`, also
-    21 MB every 12 s."""
+    """Per second: 8 loads and 4 two-phase loads of 100 rows, 2 INSERTs, 8 gets and 2 scans. With
+    `large`, also 21 MB every 12 s."""
     clients = run.clients
     run.create_table("t")
     stream = partial(clients.open_loop, retry=retry)
     streams = [
         stream("write", 8, lambda: clients.load("t")),
         stream("write", 4, lambda: clients.load("t", two_phase=True)),
+        stream("write", 2, lambda: clients.insert("t")),
         stream("read", 8, lambda: clients.get("t")),
         stream("read", 2, lambda: clients.scan("t")),
     ]

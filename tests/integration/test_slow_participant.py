@@ -3,6 +3,7 @@
 
 import os
 import signal
+import time
 
 import pytest
 
@@ -88,15 +89,21 @@ def test_load_waits_for_the_slow_replica_after_another_fails(cluster):
     assert len(c.scan("t")) == before + 2
 
 
-def test_silent_participant_is_avoided_without_a_verdict(cluster):
+@pytest.mark.parametrize("inserts", [0, 3])
+def test_silent_participant_is_avoided_without_a_verdict(cluster, inserts):
     c, _ = start(cluster)
     load(c)
     wait_until(
         "pings run", lambda: all(n["round_trip_us"] for n in c.status("/api/nodes")["nodes"])
     )
+    for _ in c.participants:  # opens the connections
+        c.sql("SELECT k FROM d.t")
     c.participants[2].signal(signal.SIGSTOP)
+    time.sleep(0.02)  # a write that follows a response within 10 ms is sent without a ping
+    for k in range(inserts):
+        c.sql(f"INSERT INTO d.t (k) VALUES ({k + 100})")
     for _ in c.participants:
-        assert len(c.sql("SELECT k FROM d.t")["data"]) == 1
+        assert len(c.sql("SELECT k FROM d.t")["data"]) == 1 + inserts
     wait_until("it is avoided", lambda: not offered(c)[2])
     assert "lease_expired" not in c.leader().log()
     c.participants[2].signal(signal.SIGCONT)

@@ -22,6 +22,7 @@
 #include "sql/select/result_encoder.h"
 
 enum { FETCH_TIMEOUT_MS = SQL_FETCH_WAIT_MS + 18000, PARTICIPANTS_TRIED_MAX = 4 };
+enum { PING_AFTER_MS = 10 }; /* without a message from the participant */
 
 /* Of the statement's cursor on a participant. */
 enum cursor_state {
@@ -53,7 +54,7 @@ struct sql_call {
 
     /* On a participant. */
     struct backend backend;
-    struct loop_timer *check; /* of a SELECT's participant; may be NULL */
+    struct loop_timer *check; /* for the participant's silence; may be NULL */
     unsigned tried;
     enum cursor_state cursor;
     struct slice long_text; /* borrowed; open.text is its first piece */
@@ -313,6 +314,8 @@ static void send_request(struct sql_call *call, uint16_t type, rpc_done *done)
     memcpy(cursor.id, call->open.id, sizeof cursor.id);
     if (type == MSG_SQL_OPEN)
         msg_sql_open_encode(&call->open, &header);
+    else if (type == MSG_PING)
+        msg_ping_encode(&(struct msg_ping){.node = call->backend.node}, &header);
     else
         msg_sql_cursor_encode(&cursor, &header);
     if (client != NULL && header.err == 0 && payload.err == 0)
@@ -438,7 +441,22 @@ static void on_participant_reply(void *data, const struct rpc_reply *response)
     msg_sql_reply_close(&reply);
 }
 
-/* Leaves a silent participant if on_participant_error would restart the SELECT on another. */
+/* Any response will do, also a refusal. */
+static void on_pinged(void *data, const struct rpc_reply *response)
+{
+    struct sql_call *call = data;
+
+    if (finish_if_stopped(call))
+        return;
+    call->cursor = OPENING;
+    if (response->err == TG_TIMEOUT || response->err == TG_CLOSED ||
+        response->err == TG_UNREACHABLE || response->err == TG_CANCELED)
+        on_participant_error(call, TG_UNREACHABLE, response->message);
+    else
+        send_request(call, MSG_SQL_OPEN, on_participant_reply);
+}
+
+/* Leaves a silent participant if on_participant_error would restart the statement on another. */
 static void check_participant(void *data)
 {
     struct sql_call *call = data;
@@ -447,7 +465,7 @@ static void check_participant(void *data)
     if (call->result != FIRST_RUN || call->tried >= PARTICIPANTS_TRIED_MAX || client == NULL)
         loop_timer_stop(call->check);
     else if (backend_list_is_silent(&call->frontend->backends, call->backend.http))
-        rpc_client_expire(client, on_participant_reply, call);
+        rpc_client_expire(client, call->is_select ? on_participant_reply : on_pinged, call);
 }
 
 static void on_backend(struct backend_wait *wait, const struct backend *backend)
@@ -460,11 +478,20 @@ static void on_backend(struct backend_wait *wait, const struct backend *backend)
         call->backend = *backend;
     if (finish_if_stopped(call))
         return;
+    struct loop *loop = call->frontend->link->loop;
     uuid_generate(call->frontend->random, call->open.id);
     call->tried++;
-    if (call->is_select && call->check == NULL && !is_bound_to_participant(call)) {
-        call->check = loop_timer_open(call->frontend->link->loop, check_participant, call);
+    if (call->check == NULL && !is_bound_to_participant(call)) {
+        call->check = loop_timer_open(loop, check_participant, call);
         loop_timer_start(call->check, BACKEND_CHECK_MS, BACKEND_CHECK_MS);
+    }
+    /* Once a write is sent, its outcome is unknown until that participant responds. */
+    const struct rpc_client *client =
+        rpc_pool_find(&call->frontend->participants, call->backend.node);
+    if (!call->is_select && !is_bound_to_participant(call) &&
+        (client == NULL || loop_now_ms(loop) - rpc_client_received_ms(client) >= PING_AFTER_MS)) {
+        send_request(call, MSG_PING, on_pinged);
+        return;
     }
     call->cursor = OPENING;
     send_request(call, MSG_SQL_OPEN, on_participant_reply);
@@ -877,6 +904,8 @@ void sql_call_cancel(struct sql_call *call)
 
     atomic_store(&call->canceled, true);
     process_remove(&call->process);
+    if (call->check != NULL)
+        loop_timer_stop(call->check);
     close_cursor(call);
     if (is_idle)
         finish(call, (struct sql_outcome){0});
