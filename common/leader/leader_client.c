@@ -27,7 +27,8 @@ enum {
     ANY_TIMEOUT_MS = 1000,
     CONNECT_TIMEOUT_MS = 250, /* replaces the two above if the peer is not connected */
     CUT_OFF_MS = 2000,        /* outlasts a reconnection, and a follower's view of a dead leader */
-    WITNESS_MS = 1500,        /* how long a follower's report counts */
+    WITNESS_MS = 1500,        /* how long another node's report counts */
+    CONTACT_MS = 1000,        /* two heartbeats */
     SUSPECT_MS = 1000         /* hints that name an unresponsive peer are ignored for this long */
 };
 
@@ -84,7 +85,7 @@ struct leader_client {
     int probes; /* sent in this round */
     uint64_t discovery_backoff_ms;
     struct loop_timer *discovery_timer;
-    struct { /* the period of this discovery in which followers have reached one leader */
+    struct { /* the period of this discovery in which others have reached one leader */
         uint64_t term, first_ms, last_ms;
     } witnessed;
 };
@@ -224,17 +225,35 @@ static void end_calls_if_cut_off(struct leader_client *c)
     }
 }
 
-static void record_witness(struct leader_client *c, const struct msg_status_reply *status)
+/* `term` is 0 if it is not known. */
+static void record_witness(struct leader_client *c, uint64_t term)
 {
     const uint64_t now = loop_now_ms(c->loop);
 
-    if (!link_is_up(vitals_link(&status->vitals, false, status->leader)))
-        return;
-    if (status->term != c->witnessed.term || now - c->witnessed.last_ms > WITNESS_MS)
+    if (term != c->witnessed.term || now - c->witnessed.last_ms > WITNESS_MS)
         c->witnessed.first_ms = now;
-    c->witnessed.term = status->term;
+    c->witnessed.term = term;
     c->witnessed.last_ms = now;
     end_calls_if_cut_off(c);
+}
+
+static bool is_in_contact(const struct leader_client *c, int peer)
+{
+    return loop_now_ms(c->loop) - rpc_client_received_ms(c->peers[peer]) < CONTACT_MS;
+}
+
+bool leader_client_reaches_leader(const struct leader_client *c)
+{
+    return c->leader >= 0 && is_in_contact(c, c->leader);
+}
+
+void leader_client_suspect_own_links(struct leader_client *c)
+{
+    for (int i = 0; i < c->peer_count; i++)
+        if (is_in_contact(c, i))
+            return;
+    if (c->discovering)
+        record_witness(c, 0);
 }
 
 static void set_leader(struct leader_client *c, int leader)
@@ -335,7 +354,8 @@ static void on_probe_reply(void *data, const struct rpc_reply *reply)
     } else {
         c->suspect_until_ms[peer] = 0;
         learn_from_status(c, &status);
-        record_witness(c, &status);
+        if (link_is_up(vitals_link(&status.vitals, false, status.leader)))
+            record_witness(c, status.term);
         if (status.leader != 0 && status.leader == status.coordinator)
             set_leader(c, peer);
         else if (status.leader != 0 && c->probes < 2 * c->peer_count) /* hints can form a cycle */

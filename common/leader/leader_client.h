@@ -20,8 +20,7 @@
 
 enum { LEADER_CALLS_MAX = 65536, LEADER_ATTEMPT_MS = 5000 };
 
-#define LEADER_CUT_OFF \
-    "this node cannot reach the coordinator leader, although others can; use another node"
+#define LEADER_CUT_OFF "this node is cut off from the coordinator leader; use another node"
 
 struct leader_client;
 
@@ -60,9 +59,14 @@ bool leader_client_learn(struct leader_client *client, const char (*addresses)[A
  * not form another. If `exclusive`, the coordinators of other clusters are ignored. */
 void leader_client_set_cluster(struct leader_client *client, const char *uuid, bool exclusive);
 
-/* Whether this node has for some seconds failed to reach a leader that a follower does reach. Calls then
+/* Whether this node has for some seconds failed to reach a leader that other nodes reach. Calls then
  * end as if they had timed out, so that clients can turn to another node. */
 bool leader_client_is_cut_off(const struct leader_client *client);
+/* Whether the leader has responded within the last second. */
+bool leader_client_reaches_leader(const struct leader_client *client);
+/* Call repeatedly while another participant reaches the leader, or none responds. A node that reaches no
+ * coordinator could not otherwise tell a fault of its links from an outage of the coordinators. */
+void leader_client_suspect_own_links(struct leader_client *client);
 
 /* Sends a request to the leader, retrying for up to timeout_ms. Takes ownership of header. attempt_ms
  * bounds each attempt (0: LEADER_ATTEMPT_MS) and must exceed any wait that the request asks for.

@@ -77,7 +77,7 @@ static void judge(struct probe_daemon *d, const struct participants *participant
             continue;
         ping_times_begin(&health->speeds[i].probes, clock_monotonic_us(d->base.context->clock));
         daemon_send(&d->base, &participants->list[i], MSG_PING,
-                    &(struct msg_ping){participants->list[i].node}, HEALTH_UNREACHABLE_MS,
+                    &(struct msg_ping){.node = participants->list[i].node}, HEALTH_UNREACHABLE_MS,
                     on_pinged, DAEMON_ARG(participants->list[i].node));
     }
 }

@@ -126,6 +126,8 @@ static void handle_ping(const struct rpc_handlers *handlers, struct rpc_request 
         rpc_request_fail(request, TG_FENCED, "request is for another participant");
         return;
     }
+    if (message.reaches_leader && handlers->leader != NULL)
+        leader_client_suspect_own_links(handlers->leader);
     disk_times_encode(&disk, &header);
     rpc_request_reply_take(request, 0, &header, NULL);
     buf_close(&header);

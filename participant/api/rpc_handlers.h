@@ -28,7 +28,7 @@ struct rpc_handlers {
     struct cloner *cloner;              /* likewise */
     struct clone_source *source;        /* likewise */
     struct gc *gc;
-    const struct leader_client *leader;
+    struct leader_client *leader;
     struct load_context *loads;
     struct read_service *reads;
     struct sql_service *sql;

@@ -84,7 +84,8 @@ static void ping(struct peer_monitor *m, struct monitored_peer *peer, uint64_t n
         peer->padded_us = now_us;
     ping_times_begin(&peer->pings, now_us);
     struct buf header = BUF_INIT;
-    msg_ping_encode(&(struct msg_ping){peer->verdict.node}, &header);
+    msg_ping_encode(&(struct msg_ping){peer->verdict.node, leader_client_reaches_leader(m->leader)},
+                    &header);
     rpc_client_call(client, MSG_PING, buf_slice(&header),
                     slice_of(padding, peer->is_padded ? sizeof padding : 0), PING_TIMEOUT_MS,
                     on_ping_done, peer);
@@ -136,7 +137,7 @@ static void measure_peer(struct peer_monitor *m, struct monitored_peer *peer, ui
 }
 
 /* Calls without an alternative keep waiting, because the peer may only be paused. If the leader hears
- * both ends, they would wait in vain. */
+ * both ends, or this node is cut off, they would wait in vain. */
 static void end_calls(struct peer_monitor *m, const struct monitored_peer *peer)
 {
     struct rpc_client *client = peer_clients_find(m->clients, peer->verdict.node);
@@ -144,7 +145,8 @@ static void end_calls(struct peer_monitor *m, const struct monitored_peer *peer)
 
     peer_clients_fail_over(m->clients, peer->verdict.node);
     if (client != NULL && self != NULL && peer->pings.silent_us >= LATENCY_SILENT_US &&
-        (peer->verdict.cause == SLOW_LINK_DOWN || self->verdict.cause == SLOW_LINK_DOWN))
+        (peer->verdict.cause == SLOW_LINK_DOWN || self->verdict.cause == SLOW_LINK_DOWN ||
+         leader_client_is_cut_off(m->leader)))
         rpc_client_reset(client, "the link to this participant is down");
 }
 
@@ -162,27 +164,32 @@ static void on_tick(void *data)
     const bool is_idle = ++m->ticks > m->used_tick + IDLE_AFTER_TICKS;
     pthread_mutex_unlock(&m->lock);
     const uint32_t period = is_idle ? IDLE_PING_TICKS : 1 + m->count / PINGS_PER_TICK;
+    uint32_t silent = 0;
     for (uint32_t i = 0; i < m->count; i++) {
         struct monitored_peer *peer = &m->peers[i];
 
         if (peer->verdict.node == m->self)
             continue;
+        silent += peer->pings.silent_us >= LATENCY_SILENT_US;
         if (peer->state.is_unresponsive)
             end_calls(m, peer);
         if (!peer->pings.is_in_flight &&
             ((m->ticks + i) % period == 0 || peer->state.is_slow || peer->state.is_unresponsive))
             ping(m, peer, now_us);
     }
+    if (silent > 1 && silent == m->count - 1)
+        leader_client_suspect_own_links(m->leader);
 }
 
 int peer_monitor_start(struct peer_monitor *m, struct loop *loop, struct clock *clock,
-                       struct peer_clients *clients, const struct sync_watch *syncs,
-                       const char *secret, struct tg_errmsg *msg)
+                       struct peer_clients *clients, struct leader_client *leader,
+                       const struct sync_watch *syncs, const char *secret, struct tg_errmsg *msg)
 {
     memset(m, 0, sizeof *m);
     m->loop = loop;
     m->clock = clock;
     m->clients = clients;
+    m->leader = leader;
     m->syncs = syncs;
     pthread_mutex_init(&m->lock, NULL);
     const int err = rpc_pool_init(&m->pings, loop, secret, msg);

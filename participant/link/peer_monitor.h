@@ -9,6 +9,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/sync_watch.h"
+#include "common/leader/leader_client.h"
 #include "common/proto/msg_peer.h"
 #include "common/rpc/rpc_pool.h"
 #include "participant/link/peer_client.h"
@@ -27,6 +28,7 @@ struct peer_monitor {
     struct loop *loop;
     struct clock *clock;
     struct peer_clients *clients;
+    struct leader_client *leader;
     const struct sync_watch *syncs;
     struct rpc_pool pings;
     struct loop_timer *timer;
@@ -54,8 +56,8 @@ struct peer_monitor {
 
 /* Borrows the pointers, except the secret. Errors as for rpc_pool_init. */
 int peer_monitor_start(struct peer_monitor *monitor, struct loop *loop, struct clock *clock,
-                       struct peer_clients *clients, const struct sync_watch *syncs,
-                       const char *secret, struct tg_errmsg *msg);
+                       struct peer_clients *clients, struct leader_client *leader,
+                       const struct sync_watch *syncs, const char *secret, struct tg_errmsg *msg);
 /* Ends the pings. The other functions may still be called. */
 void peer_monitor_stop(struct peer_monitor *monitor);
 /* Replaces the participants and their verdicts with those of a heartbeat response. */

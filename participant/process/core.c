@@ -240,8 +240,8 @@ static int open_links(struct participant_core *core, struct tg_errmsg *msg)
             peer_clients_open(core->env.loop, core->env.options->cluster_secret, &core->peers, msg);
     if (err == 0)
         err = peer_monitor_start(&core->monitor, core->env.loop, core->env.clock, core->peers,
-                                 store_sync_watch(core->store), core->env.options->cluster_secret,
-                                 msg);
+                                 core->coordinators, store_sync_watch(core->store),
+                                 core->env.options->cluster_secret, msg);
     if (err == 0)
         core->requests = live_requests_open();
     return err;

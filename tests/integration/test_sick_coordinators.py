@@ -92,8 +92,8 @@ def test_follower_cut_off_from_leader(private_network, cluster):
     c, _ = start(cluster)
     node, txn = c.follower(), c.precommit("t", b"1\n")
     with faults.drop_packets([node.raft]):
-        wait_until("it is not ready", lambda: "although others can" in node.why_unready())
-        assert "although others can" in str(c.end_txn(txn, "commit", node=node.http))
+        wait_until("it is not ready", lambda: "is cut off" in node.why_unready())
+        assert "is cut off" in str(c.end_txn(txn, "commit", node=node.http))
         assert "no_leader" not in problems(node)
     c.wait_probes()
     c.commit(txn)

@@ -70,6 +70,9 @@ static uint64_t link_us(struct sim_net *net, int node, int other)
         return other == f->peer ? remaining_us(f) : 0;
     case SIM_CUT_FROM_PARTICIPANTS:
         return other >= SIM_COORDINATORS ? remaining_us(f) : 0;
+    case SIM_CUT_FROM_COORDINATORS:
+        return other != SIM_CLIENT && other < SIM_COORDINATORS ? remaining_us(f) : 0;
+    case SIM_CUT_FROM_ALL:
     case SIM_POWERED_OFF: /* clients have a connect timeout */
         return other != SIM_CLIENT ? remaining_us(f) : 0;
     default:

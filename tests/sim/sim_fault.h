@@ -18,6 +18,8 @@ enum sim_fault_kind {
     SIM_PAUSES,        /* stopped for `amount` ms, then running for twice as long */
     SIM_CUT_FROM_PEER, /* from one other node of its role */
     SIM_CUT_FROM_PARTICIPANTS,
+    SIM_CUT_FROM_COORDINATORS,
+    SIM_CUT_FROM_ALL,    /* other nodes; clients still reach it */
     SIM_CUT_FROM_LEADER, /* from the coordinator that leads when the fault begins */
     SIM_KILLED,
     SIM_POWERED_OFF, /* killed, and its connections are not reset */

@@ -314,6 +314,8 @@ static const struct scenario SCENARIOS[] = {
     {"long_pauses", one_sick_node, .fault = {SIM_PAUSES, 2000}},
     {"cut_from_peer", one_sick_node, .fault = {SIM_CUT_FROM_PEER, 0}},
     {"cut_from_peers", one_sick_node, .fault = {SIM_CUT_FROM_PARTICIPANTS, 0}},
+    {"cut_from_coordinators", one_sick_node, .fault = {SIM_CUT_FROM_COORDINATORS, 0}},
+    {"cut_from_all", one_sick_node, .fault = {SIM_CUT_FROM_ALL, 0}},
     {"cut_from_leader", one_sick_node, {SIM_CUT_FROM_LEADER, 0}, .hands_over = true},
     {"power_off", one_sick_node, .fault = {SIM_POWERED_OFF, 0}, .first_ms = 3000},
 
