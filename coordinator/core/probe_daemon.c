@@ -60,9 +60,11 @@ static void on_pinged(struct daemon *daemon, const void *arg, int err, const cha
     (void)error;
     if (err == 0 && node != NULL) /* a stalled disk can hold up the heartbeats */
         node->evidence.disk = *(const struct disk_times *)reply;
-    if (speed != NULL && speed->probes.is_in_flight)
-        ping_times_end(&speed->probes, err == 0 || err == TG_UNSUPPORTED,
-                       clock_monotonic_us(daemon->context->clock));
+    if (speed == NULL || !speed->probes.is_in_flight)
+        return;
+    const uint64_t now_us = clock_monotonic_us(daemon->context->clock);
+    latency_peak_add(&speed->pause, err == 0 ? now_us - speed->probes.sent_us : 0, now_us);
+    ping_times_end(&speed->probes, err == 0 || err == TG_UNSUPPORTED, now_us);
 }
 
 /* Pings are more frequent than probes, so that a silent node is noticed after about a second. */

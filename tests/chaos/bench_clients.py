@@ -160,6 +160,9 @@ class Clients:
         thread.start()
         self.threads.append(thread)
 
+    def start(self, kind, attempt):
+        self._spawn(self.perform, kind, attempt)
+
     @contextlib.contextmanager
     def _running(self, loop, count=1):
         stop = threading.Event()

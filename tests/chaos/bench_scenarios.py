@@ -90,6 +90,8 @@ def sick_node(run, role, fault, first_s=5, or_named=()):
     with contextlib.ExitStack() as stack, workload(run, large=role == "participant"):
         healthy = sleep(HEALTHY_S)
         stack.enter_context(fault(node))
+        if role == "participant":  # a limit on bandwidth has no effect until a load reaches it
+            run.clients.start("large", run.clients.load("large", 21000, 1000))
         period = run.hold_fault()
         stack.callback(time.sleep, 1)  # the last requests must not profit from the end of the fault
     report_fault(run, healthy, period, first_s)
@@ -256,7 +258,7 @@ def all_disks_stall(run):
 def sick_node_scenarios():
     for role in ("participant", "follower", "leader"):
         faults = {**sickness.OF_MACHINE, **sickness.OF_LINKS, "power-off": sickness.power_off}
-        if role != "leader":
+        if role == "follower":
             faults["cut-leader"] = lambda node: sickness.cut(node, [node.cluster.leader()])
         if role != "participant":  # a coordinator needs less than 1 MB/s here
             del faults["disk-1mbs"], faults["link-1mbs"]
@@ -265,6 +267,25 @@ def sick_node_scenarios():
             if (role, name) == ("participant", "hung-disk"):
                 first_s = 1.5
             yield f"{role}-{name}", partial(sick_node, role=role, fault=fault, first_s=first_s)
+
+
+def one_link_scenarios():
+    """One link of a participant. The status may name either end."""
+    faults = {
+        "cut": lambda net, link: net.dropping(link),
+        "lossy": lambda net, link: net.dropping(link, percent=10),
+        "rtt-50ms": lambda net, link: net.shaping(link, delay_ms=25),
+        "flapping": lambda net, link: net.flapping(link, down_s=3, up_s=3),
+    }
+
+    def scenario(run, end, fault):
+        other = run.cluster.leader() if end == "leader" else run.cluster.participants[0]
+        of_node = lambda node: fault(run.cluster.net, sickness.between([node], [other]))
+        sick_node(run, "participant", of_node, or_named=[other.name])
+
+    for name, fault in faults.items():
+        for end in ("peer", "leader"):
+            yield f"link-to-{end}-{name}", partial(scenario, end=end, fault=fault)
 
 
 # These use much CPU time or measure a rate, so each runs alone.
@@ -281,12 +302,7 @@ HEAVY = {
 }
 SCENARIOS = {
     **dict(sick_node_scenarios()),
-    "participant-cut-one-peer": partial(
-        sick_node,
-        role="participant",
-        fault=lambda node: sickness.cut(node, node.cluster.participants[:1]),
-        or_named=["participant-1"],
-    ),
+    **dict(one_link_scenarios()),
     "leader-clock-3s": partial(leader_clock, seconds=3),
     "leader-clock-5min": partial(leader_clock, seconds=300),
     "slow-disk-then-kill": partial(

@@ -70,6 +70,7 @@ struct health_speed {
     node_id node;
     uint64_t epoch;
     struct ping_times probes;
+    struct latency_peak pause; /* of the probes */
     struct node_verdict verdict;
 };
 

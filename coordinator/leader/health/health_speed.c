@@ -48,9 +48,12 @@ void health_judge(struct health *health, const struct participants *participants
 
         ping_times_tick(&speed->probes, elapsed_ms * 1000);
         before[i] = speed->verdict.cause;
-        nodes[i] = (struct verdict_input){speed->node, is_silent(health, speed->node, now_ms),
+        nodes[i] = (struct verdict_input){speed->node,
+                                          is_silent(health, speed->node, now_ms),
                                           speed->probes.round_trip_us,
-                                          reports ? &n->evidence : NULL, &speed->verdict};
+                                          reports ? &n->evidence : NULL,
+                                          &speed->verdict,
+                                          speed->pause.us};
     }
     verdict_update(nodes, health->speed_count,
                    (uint32_t)MIN(elapsed_ms, LATENCY_TICK_US_MAX / 1000));

@@ -131,7 +131,7 @@ static void weigh_links(struct round *r, enum slow_cause cause)
 static void weigh_node(struct round *r, uint32_t i)
 {
     const struct disk_times *disk = &r->nodes[i]->evidence->disk;
-    struct latency_group disks = {0}, disk_pauses = {0}, probes = {0};
+    struct latency_group disks = {0}, disk_pauses = {0}, probes = {0}, pauses = {0};
     const bool slow = is_slow(r, i);
     int32_t *weights = r->weights[i];
     uint32_t writers = 0, late = 0;
@@ -142,6 +142,7 @@ static void weigh_node(struct round *r, uint32_t i)
         latency_group_add(&disks, disk_times_usual(&r->nodes[j]->evidence->disk));
         latency_group_add(&disk_pauses, r->nodes[j]->evidence->disk.small_us);
         latency_group_add(&probes, r->nodes[j]->round_trip_us);
+        latency_group_add(&pauses, r->nodes[j]->pause_us);
     }
     const uint64_t usual_us = latency_group_usual(&disks) + busy_time(r, i);
     for (uint32_t j = 0; j < r->count; j++) {
@@ -154,6 +155,8 @@ static void weigh_node(struct round *r, uint32_t i)
     if (is_evidence(SLOW_LINK, r->nodes[i]->round_trip_us,
                     latency_group_usual(&probes) + busy_time(r, i), slow))
         weights[SLOW_LINK] = FULL;
+    if (is_evidence(SLOW_PAUSES, r->nodes[i]->pause_us, pauses.worst_us[0] + busy_time(r, i), slow))
+        weights[SLOW_PAUSES] = FULL;
     /* Large writes that delay nobody, as of a compaction or a move, explain a slow disk. */
     if (!slow && late == 0 && disk->large_us > 0 && disk->oldest_us < VERDICT_SCORE_MS * 1000)
         return;

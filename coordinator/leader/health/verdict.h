@@ -33,6 +33,7 @@ struct verdict_input {
     uint64_t round_trip_us;               /* from the leader */
     const struct node_evidence *evidence; /* NULL if it has sent none, or is stopping */
     struct node_verdict *verdict;
+    uint64_t pause_us; /* the recent peak of the leader's wait for a ping */
 };
 
 /* Advances the verdicts of all participants, at most NODES_MAX, by elapsed_ms. Fewer than half are slow

@@ -9,13 +9,24 @@ enum {
     REFRESH_TIMEOUT_MS = 2000, /* then the stale list is used */
     PATIENCE_MS = 100,         /* replaces that wait if the last refresh ended within RECENT_MS */
     RECENT_MS = 2 * HEALTH_LIST_CACHE_MS,
-    WAITING_MAX = 8192
+    WAITING_MAX = 8192,
+    LATE_ROUNDS_MIN = 2
 };
 
 void backend_list_init(struct backend_list *list, struct leader_link *link)
 {
     memset(list, 0, sizeof *list);
     list->link = link;
+}
+
+/* Loss on one link makes no verdict, because it may be the far end's. Avoiding that link costs little. */
+static bool is_only_late_link(const struct vitals *own, node_id node)
+{
+    for (const struct link_report *link = own->links; link < own->links + own->link_count; link++)
+        if ((link->to_participant && link->id == node) !=
+            (__builtin_popcount(link->late) >= LATE_ROUNDS_MIN))
+            return false;
+    return vitals_link(own, true, node) != NULL;
 }
 
 /* The leader's rank says nothing about this coordinator's own link to the participant. */
@@ -26,6 +37,8 @@ static unsigned rank_from_here(const struct backend_list *list, const struct bac
                         (peers->own.fault.participant == backend->node ||
                          !link_is_up(vitals_link(&peers->own.vitals, true, backend->node)));
 
+    if (!is_bad && peers != NULL && is_only_late_link(&peers->own.vitals, backend->node))
+        return MAX(backend_rank(backend), (unsigned)RANK_LAGGING);
     return is_bad ? MAX(backend_rank(backend), (unsigned)RANK_SLOW) : backend_rank(backend);
 }
 

@@ -18,7 +18,7 @@ static uint32_t count, ever_slow;
 static void heal(void)
 {
     for (uint32_t i = 0; i < count; i++) {
-        nodes[i] = (struct verdict_input){i + 1, false, 200, &evidence[i], &verdicts[i]};
+        nodes[i] = (struct verdict_input){i + 1, false, 200, &evidence[i], &verdicts[i], 0};
         evidence[i] = (struct node_evidence){.disk.sync_us = MS, .count = count};
         for (uint32_t j = 0; j < count; j++)
             evidence[i].peers[j] = (struct peer_report){.node = j + 1, .round_trip_us = 200};
@@ -126,6 +126,17 @@ static void test_reporters_that_blame_all_others_are_marked(void **state)
     assert_int_equal(ever_slow, 5);
 }
 
+static void test_loss_on_the_link_to_the_leader_is_marked(void **state)
+{
+    (void)state;
+    start(3);
+    nodes[0].pause_us = nodes[1].pause_us = 210 * MS; /* probably the leader's fault */
+    run(60000);
+    assert_int_equal(ever_slow, 0);
+    nodes[0].pause_us = MS;
+    assert_int_equal(run(4000), 2);
+}
+
 static void test_only_a_minority_is_marked(void **state)
 {
     (void)state;
@@ -190,6 +201,7 @@ int main(void)
         cmocka_unit_test(test_busy_nodes_among_idle_ones_are_not_marked),
         cmocka_unit_test(test_one_end_of_a_cut_link_is_marked),
         cmocka_unit_test(test_reporters_that_blame_all_others_are_marked),
+        cmocka_unit_test(test_loss_on_the_link_to_the_leader_is_marked),
         cmocka_unit_test(test_only_a_minority_is_marked),
         cmocka_unit_test(test_pauses_count_only_if_one_node_has_them),
         cmocka_unit_test(test_second_silence_makes_a_verdict),
