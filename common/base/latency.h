@@ -37,7 +37,7 @@ static inline uint64_t latency_group_usual(const struct latency_group *group)
     return group->worst_us[group->count >= 3];
 }
 
-/* The highest value, which the next one replaces after LATENCY_PEAK_US. */
+/* The highest recent time. Once it is LATENCY_PEAK_US old, any new time replaces it. */
 struct latency_peak {
     uint64_t us, at_us;
 };

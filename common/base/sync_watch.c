@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/latency.h"
 
 void sync_watch_begin(struct sync_watch *watch, unsigned slot, uint64_t bytes, uint64_t now_us)
 {
@@ -31,8 +32,7 @@ void sync_watch_end(struct sync_watch *watch, unsigned slot, unsigned syncs, uin
 struct sync_times sync_watch_read(const struct sync_watch *watch, uint64_t now_us)
 {
     struct sync_times times = {0};
-    uint64_t sorted[SYNC_WATCH_SAMPLES] = {0};
-    unsigned count = 0;
+    uint64_t recent_us[SYNC_WATCH_SAMPLES] = {0};
 
     for (unsigned i = 0; i < SYNC_WATCH_SLOTS; i++) {
         const uint64_t since_us = atomic_load(&watch->slots[i].since_us);
@@ -44,15 +44,10 @@ struct sync_times sync_watch_read(const struct sync_watch *watch, uint64_t now_u
     for (unsigned i = 0; i < SYNC_WATCH_SAMPLES; i++) {
         const uint64_t took_us = atomic_load(&watch->samples[i].took_us);
 
-        if (took_us == 0 ||
-            atomic_load(&watch->samples[i].ended_us) + SYNC_WATCH_RECENT_US < now_us)
-            continue;
-        unsigned at = count++;
-        for (; at > 0 && sorted[at - 1] > took_us; at--)
-            sorted[at] = sorted[at - 1];
-        sorted[at] = took_us;
+        if (took_us != 0 &&
+            atomic_load(&watch->samples[i].ended_us) + SYNC_WATCH_RECENT_US >= now_us)
+            recent_us[times.samples++] = took_us;
     }
-    times.recent_us = count > 0 ? sorted[(count - 1) / 2] : 0;
-    times.samples = count;
+    times.recent_us = times.samples > 0 ? latency_median(recent_us, times.samples) : 0;
     return times;
 }

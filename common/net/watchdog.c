@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The watchdog's thread never touches the disk. The log may be on it, so another thread writes that. */
+/* The watchdog must not block on the stalled disk, so a second thread writes its log lines. It
+ * exits without cleanup, and the next start recovers as after a crash. */
 #include "common/net/watchdog.h"
 
 #include <dirent.h>

@@ -18,22 +18,22 @@ enum {
 
 /* ---- the pure core ---- */
 
-/* Each includes the ones before it. */
+/* Each action includes the earlier ones. */
 enum watchdog_action {
     WATCHDOG_NONE,
     WATCHDOG_LOG,
     WATCHDOG_UNREADY,
-    WATCHDOG_DISCONNECT, /* only if the loop is blocked, because it cannot turn clients away */
+    WATCHDOG_DISCONNECT, /* only if the loop is blocked, and so cannot refuse requests */
     WATCHDOG_EXIT
 };
 
 struct watchdog_sample {
-    bool has_turned;              /* the loop, since the last tick */
+    bool has_turned;              /* the event loop has run since the last tick */
     uint64_t busy_ms;             /* for which its thread ran or waited for a CPU since then */
     uint64_t sync_ms, sync_bytes; /* the age of the oldest running sync, and the size of all */
 };
 
-/* How long each has been stalled. Starts zeroed. */
+/* How long the event loop and the disk have been stalled. Starts zeroed. */
 struct watchdog_stall {
     uint64_t loop_ms, disk_ms;
 };

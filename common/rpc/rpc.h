@@ -121,7 +121,7 @@ void rpc_client_reset(struct rpc_client *client, const char *reason);
 /* Makes the calls with this callback and, unless it is NULL, this data time out now. They complete
  * in a later turn. */
 void rpc_client_expire(struct rpc_client *client, rpc_done *done, const void *data);
-/* The loop's time when bytes last arrived on the current connection, or 0. */
+/* loop_now_ms() when bytes last arrived on the current connection, or 0. */
 uint64_t rpc_client_received_ms(const struct rpc_client *client);
 const char *rpc_client_address(const struct rpc_client *client);
 bool rpc_client_connected(const struct rpc_client *client);

@@ -83,10 +83,10 @@ void raft_node_transfer(struct raft_node *node, void (*done)(void *data, int err
  * iteration. May be called from a request's callback. */
 void raft_node_close(struct raft_node *node, void (*closed)(void *data), void *data);
 
-/* For metrics and tests. */
 /* For watchdog_open: the age of the oldest log write, unless it waits for space. */
 struct sync_times raft_node_stall(void *node);
 
+/* For metrics and tests. */
 struct raft_node_stats {
     uint64_t term, leader, applied_index, last_index;
     bool is_leader;

@@ -102,12 +102,10 @@ static void set_health_metrics(const struct coordinator *c, const struct state *
                                 "participants that requests avoid, by verdict (leader only)",
                                 &(struct metric_label){"verdict", verdict_name(cause)}, 1),
                    slow[cause]);
-    static const char *const faults[] = {
-        [PEER_SLOW] = "node_slow", [PEER_CUT] = "link_down", [PEER_STALLED] = "disk_stalled"};
     for (unsigned kind = PEER_SLOW; kind <= PEER_STALLED; kind++)
         metric_set(metric_gauge("tidegate_coordinator_slow",
                                 "1 if this coordinator has that verdict",
-                                &(struct metric_label){"verdict", faults[kind]}, 1),
+                                &(struct metric_label){"verdict", peer_fault_names[kind]}, 1),
                    c->core.peers.table.own.fault.kind == kind);
     metrics_set_gauge("tidegate_participants_offline",
                       "participants that are down or unreachable (leader only)",

@@ -62,9 +62,9 @@ struct progress {
     uint32_t last_link; /* of the last response */
     struct peer_monitor *monitor;
     struct clock *clock;
-    enum speed awaited; /* the seals of slower links are not */
+    enum speed awaited; /* the load does not wait for slower links */
     uint32_t links_sealed;
-    uint64_t sealed_us; /* when the last of those responded */
+    uint64_t sealed_us; /* when the last link sealed */
     uint32_t link_count;
     struct link *links;
     uint8_t *sealed; /* per bucket: bit per replica */
@@ -393,7 +393,7 @@ static uint32_t count_healthy(const struct replicator *r, uint32_t bucket, bool 
 
 /* Whether healthy replicas of at least this speed have given each tablet its quorum or, unless sealed_only,
  * still can. Before the seals, any tablet of the plan may yet be written. Requires the lock. */
-static bool suffices(const struct replicator *r, enum speed speed, bool sealed_only)
+static bool has_quorums(const struct replicator *r, enum speed speed, bool sealed_only)
 {
     for (uint32_t b = 0; b < (r->seal_buckets != NULL ? r->seal_count : r->tablet_count); b++) {
         const uint32_t bucket = r->seal_buckets != NULL ? r->seal_buckets[b] : b;
@@ -428,7 +428,7 @@ static void choose_awaited(struct replicator *r, uint64_t waited_ms)
         slowest = MAX(slowest, link->speed);
     }
     progress->awaited = NORMAL;
-    while (progress->awaited < slowest && !suffices(r, progress->awaited, false))
+    while (progress->awaited < slowest && !has_quorums(r, progress->awaited, false))
         progress->awaited++;
 }
 
@@ -879,15 +879,15 @@ static bool decide_seals(struct replicator *r, int *err, struct tg_errmsg *msg)
             note_lateness(r->progress, &r->progress->links[i], r->seals_sent_us,
                           clock_monotonic_us(r->options.clock));
     /* A quorum with a replica that is catching up needs a repair, so a healthy one is awaited. */
-    const bool hurries = unsealed != NULL
-                             ? needs_omitted_replica(r, *unsealed)
-                             : suffices(r, UNRESPONSIVE, true) || !suffices(r, SLOW, false);
-    if (!hurries)
+    const bool limits_wait =
+        unsealed != NULL ? needs_omitted_replica(r, *unsealed)
+                         : has_quorums(r, UNRESPONSIVE, true) || !has_quorums(r, SLOW, false);
+    if (!limits_wait)
         r->grace_end_ms = 0;
     else if (r->grace_end_ms == 0)
         r->grace_end_ms = now + REPLICATOR_GRACE_MS;
     if (awaits_responses(r->progress) && now < r->seal_deadline_ms &&
-        (!hurries || now < r->grace_end_ms))
+        (!limits_wait || now < r->grace_end_ms))
         return false;
     if (unsealed != NULL)
         *err = no_quorum(r, *unsealed, true, msg);
@@ -928,11 +928,11 @@ void replicator_wake(struct replicator *replicator)
 
 bool replicator_needs_repair(const struct replicator *replicator)
 {
-    /* Other nodes still reach the replicas that this one could not, so no repair is hurried. */
+    /* Other nodes still reach the replicas that this one could not, so no repair is urgent. */
     if (peer_monitor_state(replicator->progress->monitor, replicator->options.node).is_cut)
         return false;
     pthread_mutex_lock(&replicator->progress->lock);
-    const bool needs_repair = !suffices(replicator, UNRESPONSIVE, true);
+    const bool needs_repair = !has_quorums(replicator, UNRESPONSIVE, true);
     pthread_mutex_unlock(&replicator->progress->lock);
     return needs_repair;
 }

@@ -50,7 +50,7 @@ struct replicator_options {
     bool holds_pieces;
     bool (*stopped)(void *ctx, struct tg_errmsg *msg); /* true cancels a wait; sets msg */
     void *ctx;
-    struct replica_waits *waits; /* is kept up to date; may be NULL */
+    struct replica_waits *waits; /* borrowed, and updated by each wait; may be NULL */
 };
 
 struct replicator;

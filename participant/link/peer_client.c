@@ -152,7 +152,7 @@ int peer_call_wait(struct peer_clients *peers, node_id node, const char *address
                          stop, reply_head, reply_payload, msg);
 }
 
-/* Its address identifies the calls that may fail over. */
+/* A separate callback, by which peer_clients_fail_over finds the calls of peer_call_try. */
 static void on_tried(void *data, const struct rpc_reply *reply)
 {
     rpc_wait_reply(data, reply);

@@ -177,7 +177,7 @@ bool health_is_slow(const struct health *health, node_id node);
 /* The verdict to show to operators. That includes a stalled disk even if all disks have stalled, and is
  * SLOW_NONE for a node that is not online. */
 enum slow_cause health_slow_cause(const struct health *health, node_id node, uint64_t now_ms);
-/* The median time of the node's pings to other participants, or else that of the leader's probes, or 0. */
+/* The median time of the node's pings to other participants, or else that of the leader's pings, or 0. */
 uint64_t health_round_trip_us(const struct health *health, node_id node);
 /* How suitable the node is for new requests and tasks. */
 enum node_rank health_rank(const struct health *health, node_id node, uint64_t now_ms);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Feeds the verdicts from heartbeats and probes, and ranks participants by them. */
+/* Computes the verdicts from heartbeats and pings, and ranks the participants by verdict. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

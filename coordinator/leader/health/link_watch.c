@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Load must not look like a bad link. What counts against a link is therefore only the time for which
- * this node was idle. And rounds follow the wall clock, so that all coordinators ping a node at about the
- * same moment, and its own delays affect them alike. */
+/* A busy CPU must not look like a bad link, so only the time for which this node was idle counts
+ * against a link. Rounds follow the wall clock: all coordinators then ping a node at about the same
+ * moment, and a pause of that node delays all their pings alike. */
 #include "coordinator/leader/health/link_watch.h"
 
 #include <sys/param.h>
@@ -19,12 +19,12 @@ static uint64_t busy_us(const struct link_watch *watch)
     return watch->busy_us != NULL ? watch->busy_us() : 0;
 }
 
-static uint64_t less(uint64_t a, uint64_t b)
+static uint64_t excess(uint64_t a, uint64_t b)
 {
     return a - MIN(a, b);
 }
 
-/* The value that would be at this index if they were sorted, or 0 if there is none. */
+/* The value that would be at this index in sorted order, or 0 if there are no values. */
 static uint32_t value_at(const uint32_t *values, uint64_t count, uint64_t index)
 {
     uint32_t found = 0;
@@ -46,7 +46,7 @@ static void measure(struct link_probe *probe, uint64_t busy_now_us, bool respond
     struct link_report *report = &probe->report;
     const uint64_t total_us =
         MIN(clock_monotonic_us(probe->watch->clock) - probe->sent_us, UINT32_MAX);
-    const uint64_t idle_us = less(total_us, busy_now_us - probe->sent_busy_us);
+    const uint64_t idle_us = excess(total_us, busy_now_us - probe->sent_busy_us);
 
     report->late |= idle_us > 2 * (uint64_t)probe->median_us + LATE_US;
     report->uneven |= total_us > 2 * (uint64_t)probe->median_us + UNEVEN_US;
@@ -124,7 +124,8 @@ static void detect_pause(struct link_watch *watch)
 
     for (unsigned i = 0; i < LINKS_MAX && gap_us > PAUSE_US; i++) {
         watch->probes[i].report.uneven |= 1;
-        watch->probes[i].report.late |= less(gap_us, busy_now_us - watch->tick_busy_us) > PAUSE_US;
+        watch->probes[i].report.late |=
+            excess(gap_us, busy_now_us - watch->tick_busy_us) > PAUSE_US;
     }
     watch->tick_us = now_us;
     watch->tick_busy_us = busy_now_us;

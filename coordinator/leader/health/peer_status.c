@@ -5,6 +5,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+const char *const peer_fault_names[] = {"ok", "node_slow", "link_down", "disk_stalled"};
+
 const struct peer_status *peer_table_find(const struct peer_table *peers, uint64_t id)
 {
     for (uint32_t i = 0; i < peers->count; i++)

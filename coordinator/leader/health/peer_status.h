@@ -24,7 +24,7 @@ enum peer_clock {
     PEER_CLOCK_OK = 0,
     PEER_CLOCK_UNKNOWN, /* there are peers, but none has responded recently */
     PEER_CLOCK_AHEAD,   /* of most others */
-    PEER_CLOCK_BEHIND   /* a majority of all, so that some clock is always neither */
+    PEER_CLOCK_BEHIND   /* most coordinators, counting itself; so some clock is always OK */
 };
 
 /* See peer_verdict.h. */
@@ -32,6 +32,7 @@ struct peer_fault {
     enum { PEER_FINE = 0, PEER_SLOW, PEER_CUT, PEER_STALLED } kind;
     uint64_t coordinator, participant; /* if only one link is affected, its far end */
 };
+extern const char *const peer_fault_names[]; /* by kind, as in the API and the metrics */
 
 struct peer_status {
     uint64_t id;
@@ -62,7 +63,7 @@ struct peer_table {
     uint32_t count;
     struct peer_status list[PEER_TABLE_MAX]; /* without this node */
     uint64_t self;
-    struct peer_status own; /* only its vitals and verdict */
+    struct peer_status own; /* this node; only `disk`, `vitals`, `fault` and `score` */
     uint64_t hand_over_us;  /* no leader hands over before then */
 };
 

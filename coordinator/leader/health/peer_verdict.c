@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Two coordinators are compared by their links to third nodes: the best that one has measured against
- * nearly the worst of the other, so that noise favors neither. */
+/* Two coordinators are compared by their sync times and by their links to third nodes. To rule out
+ * noise, a link is slower only if its shortest round trip is far above the second longest of the
+ * other coordinator. Findings add to a score, so a single round makes no verdict. */
 #include "coordinator/leader/health/peer_verdict.h"
 
 #include <sys/param.h>
@@ -105,10 +106,10 @@ static struct peer_fault compare(const struct vitals *own, const struct vitals *
     return fault;
 }
 
-/* Whether a third coordinator reaches `other`, while neither of them reaches this node. Its own
- * connections, over which it learns that, do not show a fault of its port. */
-static bool is_closed_unlike(const struct peer_table *peers, const struct peer_status *other,
-                             uint64_t now_us)
+/* Whether a third coordinator reaches `other`, while neither of the two reaches this node. This
+ * node's own pings use outgoing connections, so they do not show that its port is blocked. */
+static bool is_unreachable_unlike(const struct peer_table *peers, const struct peer_status *other,
+                                  uint64_t now_us)
 {
     for (const struct peer_status *third = peers->list; third < peers->list + peers->count; third++)
         if (is_current(peers, third, now_us) &&
@@ -121,7 +122,7 @@ static bool is_closed_unlike(const struct peer_table *peers, const struct peer_s
 static void judge(const struct peer_table *peers, struct peer_status *peer, uint64_t now_us)
 {
     struct peer_fault found = {0};
-    bool is_closed = false;
+    bool is_unreachable = false;
 
     if (peer != &peers->own && !peer_table_is_alive(peers, peer->id, now_us))
         return; /* the verdict stays, because its link may be flapping */
@@ -135,11 +136,11 @@ static void judge(const struct peer_table *peers, struct peer_status *peer, uint
         const struct peer_fault fault = compare(&peer->vitals, &other->vitals);
         if (fault.kind > found.kind)
             found = fault;
-        is_closed |= peer == &peers->own && is_closed_unlike(peers, other, now_us);
+        is_unreachable |= peer == &peers->own && is_unreachable_unlike(peers, other, now_us);
     }
-    /* The port of a process that was suspended seems closed until the next reports. */
+    /* A process that was suspended seems unreachable until the next reports. */
     const unsigned weight = found.kind == PEER_CUT ? SCORE_CUT : 1;
-    if (is_closed)
+    if (is_unreachable)
         found = (struct peer_fault){.kind = PEER_CUT};
     if (found.kind == PEER_FINE)
         peer->score -= peer->score > 0;
@@ -166,7 +167,7 @@ uint64_t peer_verdict_update(struct peer_table *peers, const struct coordinators
         /* A bad link to one follower delays no commit. */
         const struct peer_fault fault = compare(&peers->own.vitals, &peer->vitals);
         if (((fault.kind != PEER_FINE && fault.coordinator == 0) ||
-             is_closed_unlike(peers, peer, now_us)) &&
+             is_unreachable_unlike(peers, peer, now_us)) &&
             (best == NULL || peer->vitals.round_trip_us < best->vitals.round_trip_us))
             best = peer;
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the coordinator that is the odd one out, by comparing what each measures of its own links and
- * disk. A fault that all of them see, such as a participant that is down, counts against none. Pure;
- * now_us is monotonic time. */
+/* Finds coordinators that are clearly worse than another, from what each measures of its own links
+ * and disk. A fault that all of them see, such as a participant that is down, counts against none.
+ * Pure; now_us is monotonic time. */
 #ifndef TG_COORDINATOR_LEADER_HEALTH_PEER_VERDICT_H
 #define TG_COORDINATOR_LEADER_HEALTH_PEER_VERDICT_H
 

@@ -21,8 +21,7 @@ enum { READY_TXN_AGE_MS_MAX = 10 * 60 * 1000 };
 
 /* Sets the reply's phase, since_rowset and reason. The heartbeat must have been recorded.
  * elapsed_ms is the replicated time. Visits the lagging tablets and, except in PHASE_SERVING, the
- * open transactions.
- * Returns whether it is unready because its replicas are being repaired. */
+ * open transactions. Returns whether the node is unready because its replicas await repair. */
 bool ready_check_participant(const struct state *state, const struct health *health,
                              const struct msg_heartbeat *message, uint64_t now_ms,
                              uint64_t elapsed_ms, struct msg_heartbeat_reply *reply);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Each round weighs the evidence for each cause against each node, and adds it to a score. */
+/* A fixed threshold would mark every node of a busy cluster, so only a time far above those of the
+ * other nodes is evidence. A node has one score per cause, which rises while there is evidence and
+ * falls otherwise. At VERDICT_SCORE_MS the node is slow. Verdicts are kept only in memory, and a
+ * wrong one costs no quorum: loads wait for a slow replica if they need it. */
 #include "coordinator/leader/health/verdict.h"
 
 #include <stdlib.h>
@@ -11,10 +14,10 @@
 enum {
     SETTLE_MS = 2500,       /* until the reports about a node no longer show its absence */
     SILENCE_GAP_MS = 15000, /* two silences within this time are one intermittent fault */
-    BUSY_US_MAX = 50000,    /* later timers are a fault */
+    BUSY_US_MAX = 50000,    /* a busy CPU explains timer delays up to this */
     /* Weights of evidence, in eighths of the elapsed time. */
     FULL = 8,
-    SHARED = 4,    /* it fits the other end of a link as well */
+    SHARED = 4,    /* either end of the link may be the cause */
     CONTRARY = -32 /* other nodes have the symptom, and this one does not */
 };
 
@@ -63,7 +66,7 @@ static uint64_t busy_time(const struct round *r, uint32_t i)
     return 3 * MIN(r->nodes[i]->evidence->busy_us, BUSY_US_MAX);
 }
 
-/* A lower margin keeps a verdict than makes one. */
+/* Hysteresis: half the margin is enough to keep a verdict, unless the cause is intermittent. */
 static bool is_evidence(enum slow_cause cause, uint64_t us, uint64_t usual_us, bool has_verdict)
 {
     const bool is_halved = has_verdict && !causes[cause].is_intermittent;
@@ -95,8 +98,8 @@ static uint64_t usual_link_time(const struct round *r, enum slow_cause cause)
     return times[count / 4];
 }
 
-/* A bad link counts against the end that has more of them, whichever end reports it. Between equals, it
- * counts against one that is slow already, or else against both. */
+/* A bad link counts against the end that has more bad links, whichever end reports it. In a tie, it
+ * counts against the end that is already slow, or else against both. */
 static void weigh_links(struct round *r, enum slow_cause cause)
 {
     const uint64_t usual_us = usual_link_time(r, cause);
@@ -168,7 +171,7 @@ static void weigh_node(struct round *r, uint32_t i)
 }
 
 /* The score of an intermittent cause fades slowly. It falls fast, and below zero, while the symptom is
- * elsewhere, so that pauses which strike all nodes in turn mark none. */
+ * elsewhere, so that pauses of all nodes in turn lead to no verdict. */
 static void add_scores(const struct round *r, enum slow_cause cause, int32_t elapsed_ms)
 {
     bool has_suspect = false;

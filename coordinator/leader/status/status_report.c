@@ -360,8 +360,8 @@ static void append_action(const struct report *report, enum problem_kind kind, s
         out->len--;
 }
 
-/* The first of `causes`, which ends with PROBLEM_KINDS, that has one of the problem's nodes, provided that
- * together they have them all. Otherwise the problem itself. */
+/* If every node of the problem has one of `causes`, returns the first cause that any of these nodes
+ * has. Otherwise returns `kind`. The list ends with PROBLEM_KINDS. */
 static enum problem_kind covering(const struct report *report, enum problem_kind kind,
                                   const enum problem_kind *causes)
 {

@@ -64,7 +64,7 @@ static bool answers_pings(const struct daemon_context *context, bool is_particip
         const struct peer_status *peer = i < peers->count ? &peers->list[i] : &peers->own;
         const struct link_report *link = vitals_link(&peer->vitals, is_participant, id);
 
-        if (link != NULL && link->high_us != 0 && link->silent <= LINK_UP_ROUNDS &&
+        if (link_is_up(link) &&
             (peer == &peers->own ||
              peer_table_is_alive(peers, peer->id, clock_monotonic_us(context->clock))))
             return true;
@@ -144,14 +144,13 @@ static bool collect_participants(struct status_source *source, const struct part
     for (uint32_t i = 0; i < facts->participant_count; i++) {
         const struct participant_info *info = &sets->participants->list[i];
         const struct health_node *health = health_find(source->context->health, info->node);
-        struct node_facts node = {.id = info->node,
-                                  .is_online = (sets->offline >> i & 1) == 0,
-                                  .is_full = (sets->full >> i & 1) != 0,
-                                  .slow =
-                                      health_slow_cause(source->context->health, info->node,
-                                                        clock_monotonic_ms(source->context->clock)),
-                                  .disk_free_bytes = health != NULL ? health->disk_free_bytes : 0,
-                                  .alarms = health != NULL ? health->alarms : 0};
+        struct node_facts node = {
+            .id = info->node,
+            .is_online = (sets->offline >> i & 1) == 0,
+            .is_full = (sets->full >> i & 1) != 0,
+            .slow = health_slow_cause(source->context->health, info->node, now_ms),
+            .disk_free_bytes = health != NULL ? health->disk_free_bytes : 0,
+            .alarms = health != NULL ? health->alarms : 0};
         struct node_facts *old = &facts->participants[i];
 
         memcpy(node.http, info->http, sizeof node.http);

@@ -33,16 +33,12 @@ struct gather {
 
 static const char *verdict_of(const struct dispatch *dispatch, uint64_t id)
 {
-    static const char *const names[] = {[PEER_FINE] = "ok",
-                                        [PEER_SLOW] = "node_slow",
-                                        [PEER_CUT] = "link_down",
-                                        [PEER_STALLED] = "disk_stalled"};
     const struct peer_table *peers = dispatch->peer_status;
     const struct peer_status *peer = peers == NULL          ? NULL
                                      : id == dispatch->self ? &peers->own
                                                             : peer_table_find(peers, id);
 
-    return names[peer != NULL ? peer->fault.kind : PEER_FINE];
+    return peer_fault_names[peer != NULL ? peer->fault.kind : PEER_FINE];
 }
 
 static void print_coordinator(const struct dispatch *dispatch, const struct status_probe *probe,

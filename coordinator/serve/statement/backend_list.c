@@ -7,7 +7,7 @@
 
 enum {
     REFRESH_TIMEOUT_MS = 2000, /* then the stale list is used */
-    PATIENCE_MS = 100,         /* replaces that wait if the last refresh ended within RECENT_MS */
+    OVERDUE_MS = 100,          /* replaces that wait if the last refresh ended within RECENT_MS */
     RECENT_MS = 2 * HEALTH_LIST_CACHE_MS,
     WAITING_MAX = 8192,
     LATE_ROUNDS_MIN = 2
@@ -85,7 +85,7 @@ static void on_refreshed(void *data, const struct rpc_reply *response)
 
     list->refreshing = list->is_overdue = false;
     list->tried_ms = loop_now_ms(list->link->loop);
-    loop_timer_close(list->patience);
+    loop_timer_close(list->overdue_timer);
     if (response->err == 0 && msg_backends_reply_decode(response->header, &reply) == 0) {
         list->backends = reply;
         list->from_leader = true;
@@ -103,10 +103,10 @@ static void refresh(struct backend_list *list)
     if (list->refreshing)
         return;
     list->refreshing = true;
-    list->patience = loop_timer_open(list->link->loop, on_overdue, list);
+    list->overdue_timer = loop_timer_open(list->link->loop, on_overdue, list);
     /* An older list may name participants that have stopped since. */
     if (list->from_leader && loop_now_ms(list->link->loop) - list->tried_ms < RECENT_MS)
-        loop_timer_start(list->patience, PATIENCE_MS, 0);
+        loop_timer_start(list->overdue_timer, OVERDUE_MS, 0);
     leader_client_call(list->link->client, MSG_BACKENDS, &header, REFRESH_TIMEOUT_MS,
                        REFRESH_TIMEOUT_MS, on_refreshed, list);
 }

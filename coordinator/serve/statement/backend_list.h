@@ -24,9 +24,9 @@ struct backend_list {
     uint32_t waiting_count;
     struct backend_wait *waiting; /* for the refresh */
     bool refreshing;
-    uint64_t tried_ms;           /* when the last refresh ended */
-    struct loop_timer *patience; /* during a refresh */
-    bool is_overdue;             /* the refresh is not waited for */
+    uint64_t tried_ms;                /* when the last refresh ended */
+    struct loop_timer *overdue_timer; /* during a refresh */
+    bool is_overdue;                  /* the refresh is not waited for */
 };
 
 void backend_list_init(struct backend_list *list, struct leader_link *link);

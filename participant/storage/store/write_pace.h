@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sizes a writer's transactions by time, so that on a slow disk its queue is short rather than old.
- * Slow syncs do not shrink them, since more commits would only take longer. Pure. */
+/* Limits the bytes of a writer's transactions so that writing them takes about WRITE_PACE_MS. That
+ * bounds the wait in the queue of a disk with low bandwidth. Slow syncs do not lower the limit,
+ * since more commits would only take longer. Pure; the caller locks. */
 #ifndef TG_PARTICIPANT_STORAGE_STORE_WRITE_PACE_H
 #define TG_PARTICIPANT_STORAGE_STORE_WRITE_PACE_H
 
