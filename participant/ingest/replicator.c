@@ -878,10 +878,11 @@ static bool decide_seals(struct replicator *r, int *err, struct tg_errmsg *msg)
         if (r->progress->links[i].in_flight > 0)
             note_lateness(r->progress, &r->progress->links[i], r->seals_sent_us,
                           clock_monotonic_us(r->options.clock));
-    /* A quorum with a replica that is catching up needs a repair, so a healthy one is awaited. */
+    /* A quorum with a slow replica rarely holds until the commit, because other loads make that replica
+     * lag. A healthy one is therefore awaited. */
     const bool limits_wait =
         unsealed != NULL ? needs_omitted_replica(r, *unsealed)
-                         : has_quorums(r, UNRESPONSIVE, true) || !has_quorums(r, SLOW, false);
+                         : has_quorums(r, r->progress->awaited, true) || !has_quorums(r, SLOW, false);
     if (!limits_wait)
         r->grace_end_ms = 0;
     else if (r->grace_end_ms == 0)

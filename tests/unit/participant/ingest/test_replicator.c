@@ -356,6 +356,19 @@ static void test_slow_replica_is_awaited_only_for_a_quorum(void **state)
     }
 }
 
+static void test_slow_replica_does_not_replace_a_late_one(void **state)
+{
+    (void)state;
+    struct fixture f;
+    setup(&f, false);
+    judge_third_slow(&f);
+    f.world.silent[2] = true;
+    const uint64_t began = now_us;
+    assert_int_equal(put_and_seal(&f), 0);
+    assert_true(now_us - began >= REPLICATOR_SEAL_MS * UINT64_C(1000));
+    teardown(&f);
+}
+
 static void test_queue_of_slow_replica_is_bounded_unless_needed(void **state)
 {
     (void)state;
@@ -406,6 +419,7 @@ int main(void)
         cmocka_unit_test(test_lagging_replica_is_skipped),
         cmocka_unit_test(test_catching_up_replica_is_not_in_quorum),
         cmocka_unit_test(test_slow_replica_is_awaited_only_for_a_quorum),
+        cmocka_unit_test(test_slow_replica_does_not_replace_a_late_one),
         cmocka_unit_test(test_queue_of_slow_replica_is_bounded_unless_needed),
         cmocka_unit_test(test_slow_replica_that_catches_up_replaces_a_failed_one),
         cmocka_unit_test(test_stop_cancels_wait),
