@@ -747,7 +747,7 @@ class Cluster:
 
     def load_ok(self, table, body, headers=None, **kwargs):
         response = self.load(table, body, headers, **kwargs)
-        assert response["Status"] == "Success", str(response)
+        assert response.get("Status") == "Success", str(response)
         return response
 
     def precommit(self, table, body, headers=None, **kwargs):
