@@ -157,6 +157,7 @@ def test_a_plain_rename_and_an_undone_swap_keep_loads_and_history(c):
 
 
 @replacements()
+@pytest.mark.usefixtures("runs_kafka_client")
 def test_a_job_does_not_load_a_replaced_table(c, statements):
     source = "FROM KAFKA ('kafka_broker_list' = '127.0.0.1:1', 'kafka_topic' = 'x')"
     run(c, [f"CREATE ROUTINE LOAD d.j ON t {source}", "PAUSE ROUTINE LOAD FOR d.j"])
@@ -308,6 +309,7 @@ def test_a_waiting_feed_notices_a_swap(fresh):
 
 
 @pytest.mark.long
+@pytest.mark.usefixtures("runs_kafka_client")
 def test_a_job_notices_the_reuse_of_a_forgotten_name(cluster):
     c = cluster()
     source = "FROM KAFKA ('kafka_broker_list' = '127.0.0.1:1', 'kafka_topic' = 'x')"

@@ -591,6 +591,7 @@ ENDPOINT = "http://127.0.0.2:1"
 STORE = f"'s3.endpoint' = '{ENDPOINT}', 's3.access_key' = hunter2, 'S3.Secret_Key' = 'hunter2'"
 
 
+@pytest.mark.usefixtures("runs_kafka_client")
 def test_jobs_show_their_endpoints(c):
     hosts = [f"127.0.0.{i}:1" for i in range(3, 200)]
     urls = ", ".join(f"'http://{host}/a?sig=hunter2'" for host in hosts)
@@ -612,6 +613,7 @@ def test_jobs_show_their_endpoints(c):
 
 
 @pytest.mark.long
+@pytest.mark.usefixtures("runs_kafka_client")
 def test_tuning_a_job_keeps_its_owner(c):
     ann = User(c, "ann", "ALL ON d.t")
     export = "EXPORT", f"TO 's3://b/t' PROPERTIES ({STORE})"
