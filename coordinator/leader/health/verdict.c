@@ -233,6 +233,10 @@ static void advance(struct node_verdict *v, bool is_silent, bool is_minority, ui
         memset(v->scores_ms, 0, sizeof v->scores_ms);
         v->scores_ms[SLOW_PAUSES] = MAX(earlier_ms, 0);
     }
+    v->silent_ms = is_silent ? v->silent_ms + elapsed_ms : 0;
+    if (v->silent_ms >=
+        SILENCE_GAP_MS) /* it is down, and must not count toward the limit on verdicts */
+        *v = (struct node_verdict){.relapses = v->relapses, .memory_ms = v->memory_ms};
     v->was_silent &= is_minority;
     if (is_silent && v->was_silent && v->gap_ms != 0)
         v->scores_ms[SLOW_PAUSES] = VERDICT_SCORE_MS;

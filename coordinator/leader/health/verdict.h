@@ -22,7 +22,8 @@ struct node_verdict {
     uint32_t relapses;
     uint32_t calm_ms;    /* since the last evidence, while it is slow */
     uint32_t present_ms; /* since it started or was last silent */
-    uint32_t gap_ms;     /* the time between its last two silences, if that was short */
+    uint32_t silent_ms;
+    uint32_t gap_ms; /* the time between its last two silences, if that was short */
     bool was_silent;
     uint32_t memory_ms; /* nonzero while it is slow, and counts down afterwards */
 };

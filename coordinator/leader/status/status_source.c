@@ -389,6 +389,7 @@ const struct status_facts *status_source_facts(struct status_source *source)
     collect_coordinators(source, &state->coordinators);
     if (facts->leader != context->self) {
         facts->participant_count = 0;
+        facts->replicas_left = 0;
         add_verdicts(facts, context->peers);
         clear_objects(source);
         return facts;

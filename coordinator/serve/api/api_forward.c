@@ -115,10 +115,11 @@ static void relay(struct api_request *request, struct http_relay_options *option
 static void relay_to_any(struct api_request *request, const struct backend *first)
 {
     const struct msg_backends_reply *all = &request->frontend->backends.backends;
-    struct http_relay_options options = {0};
+    struct http_relay_options options = {.server_count = 1};
 
+    memcpy(options.servers[0], first->http, ADDRESS_BYTES);
     for (unsigned rank = RANK_SERVING; rank != RANK_DEAD; rank++)
-        for (size_t i = 0; i < all->count && options.server_count < HTTP_RELAY_SERVERS_MAX; i++) {
+        for (size_t i = 1; i < all->count && options.server_count < HTTP_RELAY_SERVERS_MAX; i++) {
             const struct backend *backend =
                 &all->list[((size_t)(first - all->list) + i) % all->count];
 

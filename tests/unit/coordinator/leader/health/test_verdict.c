@@ -137,6 +137,17 @@ static void test_loss_on_the_link_to_the_leader_is_marked(void **state)
     assert_int_equal(run(4000), 2);
 }
 
+static void test_slow_node_that_dies_leaves_room_for_another(void **state)
+{
+    (void)state;
+    start(4);
+    evidence[0].disk.sync_us = 50 * MS;
+    assert_int_equal(run(4000), 1);
+    nodes[0].is_silent = true;
+    evidence[1].disk.sync_us = 50 * MS;
+    assert_int_equal(run(20000), 2);
+}
+
 static void test_only_a_minority_is_marked(void **state)
 {
     (void)state;
@@ -202,6 +213,7 @@ int main(void)
         cmocka_unit_test(test_one_end_of_a_cut_link_is_marked),
         cmocka_unit_test(test_reporters_that_blame_all_others_are_marked),
         cmocka_unit_test(test_loss_on_the_link_to_the_leader_is_marked),
+        cmocka_unit_test(test_slow_node_that_dies_leaves_room_for_another),
         cmocka_unit_test(test_only_a_minority_is_marked),
         cmocka_unit_test(test_pauses_count_only_if_one_node_has_them),
         cmocka_unit_test(test_second_silence_makes_a_verdict),
