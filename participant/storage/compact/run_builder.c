@@ -183,7 +183,7 @@ static void builder_free(struct builder *b)
 
 static unsigned write_flags(const struct builder *b)
 {
-    return b->build->reclaims ? RUN_RECLAIMS : 0;
+    return RUN_YIELDS | (b->build->reclaims ? RUN_RECLAIMS : 0);
 }
 
 /* Called after each block. */

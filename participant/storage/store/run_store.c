@@ -10,6 +10,7 @@
 #include "participant/storage/store/disk_reserve.h"
 #include "participant/storage/store/rowset_cache.h"
 #include "participant/storage/store/rowset_drop.h"
+#include "participant/storage/store/rowset_store.h"
 #include "participant/storage/store/store_internal.h"
 #include "participant/storage/store/store_keys.h"
 
@@ -133,7 +134,9 @@ static int write_extents(struct store *store, const struct rowset_meta *meta, st
                          unsigned flags)
 {
     bool finish = flags & RUN_FINISH;
-    const size_t step = RUN_WRITE_BYTES / EXTENT_64K_BYTES * EXTENT_64K_BYTES;
+    const struct write_pace pace = rowset_store_pace(store);
+    const uint64_t most = flags & RUN_YIELDS ? write_pace_background_bytes(&pace) : UINT64_MAX;
+    const size_t step = MAX(MIN(most, RUN_WRITE_BYTES) / EXTENT_64K_BYTES, 1) * EXTENT_64K_BYTES;
     struct extents self = {.meta = meta, .offset = meta->bytes - pending->len};
     size_t partial = pending->len % EXTENT_64K_BYTES;
     int err = 0;

@@ -13,7 +13,8 @@ enum { RUN_WRITE_BYTES = 2 * 1024 * 1024 /* per transaction, so that loads wait 
 
 enum run_flags {
     RUN_FINISH = 1,
-    RUN_RECLAIMS = 2 /* the work item frees space, so it may use space that loads cannot */
+    RUN_RECLAIMS = 2, /* the work item frees space, so it may use space that loads cannot */
+    RUN_YIELDS = 4    /* to loads, with smaller transactions on a slow disk */
 };
 
 /* Returns TG_NOSPACE unless `bytes` can be written and, without RUN_RECLAIMS, leave ample space for

@@ -3,6 +3,8 @@
 #include <unistd.h>
 
 #include "participant/storage/repair/gc.h"
+#include "participant/storage/store/store_internal.h"
+#include "participant/storage/store/store_keys.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/storage/tablet/publish_fixture.h"
 
@@ -77,6 +79,49 @@ static void test_drops_only_requested_txn(void **state)
     assert_true(rowset_exists(f, TABLET, 2));
     /* Late pieces of the dead transaction are refused. */
     assert_int_equal(fixture_put(f->store, 41, 3, TABLET, BYTES, 30000), TG_REFUSED);
+}
+
+static bool has_extent(struct store *store, rowset_id rowset)
+{
+    struct lmdb_txn txn;
+    struct store_key key;
+    struct slice bytes;
+
+    store_key_block(&key, TABLET, rowset, 0);
+    assert_int_equal(lmdb_txn_read(&store->blocks[BLOCKS_256K], &txn), 0);
+    const bool found =
+        lmdb_txn_get(&txn, store->db_block[BLOCKS_256K], store_key_slice(&key), &bytes);
+    lmdb_txn_abort(&txn);
+    return found;
+}
+
+static int apply_nothing(void *data, struct lmdb_txn *txn)
+{
+    (void)data;
+    return txn->err;
+}
+
+/* Under overload, the drop itself waits behind others. */
+static void test_queued_rows_of_dead_txn_not_written(void **state)
+{
+    static const uint8_t extent[EXTENT_256K_BYTES];
+    const struct slice piece = slice_of(extent, sizeof extent);
+    struct gc_fixture *f = *state;
+    struct store *store = f->store->store;
+    struct store_writer *writer = store->block_writer[BLOCKS_256K];
+
+    pthread_mutex_lock(&store->drop_lock);
+    assert_true(gc_drop_txn(f->gc, 40));
+    store_writer_gather(writer, 3600 * 1000);
+    assert_int_equal(fixture_send(f->store, 41, 1, TABLET, 0, piece, NULL), 0);
+    assert_int_equal(fixture_send(f->store, 42, 2, TABLET, 0, piece, NULL), 0);
+    assert_true(gc_drop_txn(f->gc, 41));
+    store_writer_gather(writer, 0);
+    assert_int_equal(store_writer_run(writer, true, 0, apply_nothing, NULL), 0);
+    const bool wrote_dead = has_extent(store, 1);
+    pthread_mutex_unlock(&store->drop_lock);
+    assert_false(wrote_dead);
+    assert_true(has_extent(store, 2));
 }
 
 static void test_bound_rowsets_kept(void **state)
@@ -171,13 +216,10 @@ static void test_queue_bounded(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_drops_only_requested_txn),
-        TEST(test_bound_rowsets_kept),
-        TEST(test_drop_tablet),
-        TEST(test_tablet_and_txn_ids_distinct),
-        TEST(test_pending_tablet_drop_visible),
-        TEST(test_duplicates_queued_once),
-        TEST(test_queue_bounded),
+        TEST(test_drops_only_requested_txn),    TEST(test_queued_rows_of_dead_txn_not_written),
+        TEST(test_bound_rowsets_kept),          TEST(test_drop_tablet),
+        TEST(test_tablet_and_txn_ids_distinct), TEST(test_pending_tablet_drop_visible),
+        TEST(test_duplicates_queued_once),      TEST(test_queue_bounded),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -32,10 +32,27 @@ static void test_batches_follow_bandwidth_but_not_syncs(void **state)
     }
 }
 
+static void test_background_commits_shrink_and_recover(void **state)
+{
+    (void)state;
+    for (uint64_t sync_ms = 2; sync_ms < 1000; sync_ms *= 2) {
+        struct write_pace pace = {.batch_bytes = MOST};
+
+        saturate(&pace, 10, 2);
+        assert_in_range(write_pace_background_bytes(&pace), MB / 4, MB);
+        for (int i = 0; i < 40; i++) { /* every other commit is a manifest */
+            const uint64_t bytes = i % 2 == 0 ? 1000 : write_pace_background_bytes(&pace);
+            write_pace_add(&pace, bytes, sync_ms + bytes / 1000 / 500, MOST);
+        }
+        assert_in_range(write_pace_background_bytes(&pace), MOST / 8, MOST);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_batches_follow_bandwidth_but_not_syncs)};
+        cmocka_unit_test(test_batches_follow_bandwidth_but_not_syncs),
+        cmocka_unit_test(test_background_commits_shrink_and_recover)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
