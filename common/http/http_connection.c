@@ -6,6 +6,7 @@
 #include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include "common/base/check.h"
@@ -54,7 +55,7 @@ static void http_connection_terminate(struct http_connection *connection, bool r
             http_exchange_fail_body(exchange, TG_CLOSED, "connection lost", 0);
         http_exchange_free(exchange);
     }
-    reset |= connection->probed; /* a lone "H" and EOF would be a complete HTTP/0.9 response */
+    reset |= connection->probe_bytes > 0; /* "H" and EOF would be a complete HTTP/0.9 response */
     reset |= connection->padded;
     if (reset)
         stream_reset(&connection->stream);
@@ -138,11 +139,12 @@ static void http_connection_flush(struct http_connection *connection)
     if (out->len == 0)
         return;
     struct buf *taken = &connection->taken;
-    size_t sent = connection->probed ? 1 : 0;
+    size_t sent = connection->probe_bytes;
     size_t split = taken->len > 0 ? connection->taken_at : out->len;
     uv_buf_t bufs[] = {{.base = (char *)out->data + sent, .len = split - sent},
                        {.base = (char *)taken->data, .len = taken->len},
                        {.base = (char *)out->data + split, .len = out->len - split}};
+    connection->probe_bytes = 0;
     connection->probed = false;
     if (connection->exchange != NULL)
         connection->exchange->response_sent = connection->exchange->responded;
@@ -542,9 +544,29 @@ static int http_connection_tcp_state(const struct http_connection *connection)
     return info.tcpi_state;
 }
 
-bool http_exchange_has_hung_up(const struct http_exchange *exchange)
+/* Sends the next of the bytes with which every response starts, unless only `reserve` remain. */
+static bool http_connection_send_early(struct http_connection *connection, size_t reserve)
 {
-    return http_connection_tcp_state(exchange->connection) != TCP_ESTABLISHED;
+    static char start[] = "HTTP/1.1 ";
+    uv_buf_t next = {.base = start + connection->probe_bytes, .len = 1};
+
+    if (strlen(next.base) <= reserve || connection->out.len > 0 || connection->stream.writing ||
+        http_connection_write(connection, &next, 1) < 0)
+        return false;
+    connection->probe_bytes++;
+    return true;
+}
+
+void http_exchange_probe(struct http_exchange *exchange)
+{
+    struct stream *stream = &exchange->connection->stream;
+    uv_os_fd_t fd;
+    int unread = 0;
+
+    if (!exchange->responded && !stream->reading &&
+        uv_fileno((const uv_handle_t *)&stream->tcp, &fd) == 0 &&
+        ioctl(fd, FIONREAD, &unread) == 0 && unread > 0)
+        (void)http_connection_send_early(exchange->connection, 1); /* the last is for after EOF */
 }
 
 /* EOF after a request body means that the client either half-closed and is waiting, or has gone.
@@ -554,7 +576,7 @@ bool http_exchange_has_hung_up(const struct http_exchange *exchange)
  * size serves instead. The delay keeps prompt responses in one piece. */
 static void http_connection_probe(struct http_connection *connection, uint64_t now_ms)
 {
-    static char first = 'H', zero = '0';
+    static char zero = '0';
     struct http_exchange *exchange = connection->exchange;
 
     if (connection->probe_at_ms == 0)
@@ -562,9 +584,8 @@ static void http_connection_probe(struct http_connection *connection, uint64_t n
     if (now_ms < connection->probe_at_ms || connection->probed || connection->out.len > 0 ||
         connection->stream.writing)
         return;
-    if (!exchange->responded && (exchange->has_sink || exchange->body_done)) {
-        connection->probed =
-            http_connection_write(connection, &(uv_buf_t){.base = &first, .len = 1}, 1) >= 0;
+    if (!exchange->responded) {
+        connection->probed = http_connection_send_early(connection, 0);
     } else if (exchange->may_pad_chunk && !exchange->response_done) {
         exchange->may_pad_chunk = false;
         http_connection_set_padded(connection, true);

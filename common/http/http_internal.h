@@ -102,7 +102,8 @@ struct http_connection {
     bool on_plain_port;
     bool detected;        /* it is known whether the client uses TLS */
     bool peer_ended;      /* the client shut down its write side */
-    bool probed;          /* the first byte of the next response has already been sent */
+    uint8_t probe_bytes;  /* of the next response, that have already been sent */
+    bool probed;          /* one of them was sent after the client's FIN */
     bool padded;          /* a probe was sent within the current response */
     uint64_t probe_at_ms; /* 0 until a sweep has seen the client's FIN */
     char peer[64];

@@ -263,6 +263,8 @@ static void on_read(void *data, const uint8_t *bytes, size_t len)
     stream_set_reading(&relay->stream, false);
     llhttp_errno_t rc = llhttp_execute(&relay->parser, (const char *)bytes, len);
     account(relay);
+    if (rc == HPE_OK && relay->parser.status_code == 0) /* the server has sent a probe */
+        http_exchange_probe(relay->exchange);
     if (rc == HPE_OK)
         wake(relay);
     else if (rc == HPE_PAUSED)

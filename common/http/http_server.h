@@ -153,9 +153,9 @@ struct loop *http_exchange_loop(const struct http_exchange *exchange);
  * lost. */
 void http_exchange_on_close(struct http_exchange *exchange, void (*on_close)(void *data),
                             void *data);
-/* Whether the client has closed at least its sending side. That is not seen while part of the body is
- * still in the client's socket. Makes a system call. */
-bool http_exchange_has_hung_up(const struct http_exchange *exchange);
+/* A client's FIN does not arrive while its body waits to be read. If that may be so, sends one byte of the
+ * response early. The exchange then closes within a sweep if the client has gone. Works 8 times. */
+void http_exchange_probe(struct http_exchange *exchange);
 /* Starts or resumes delivering the body to sink, which is copied. */
 void http_exchange_read_body(struct http_exchange *exchange, const struct http_body_sink *sink);
 /* Exempts the body from idle_timeout_ms. For a handler that streams it and has its own deadline. */

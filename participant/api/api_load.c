@@ -255,9 +255,6 @@ static void on_body_end(void *data)
                          DORIS_INVALID
                          "the body is empty after a redirect, which may have consumed it; "
                          "send the load without the Expect header");
-    else if (load_is_abandoned(upload->load))
-        body_queue_break(&upload->queue, TG_CLOSED,
-                         "sender is gone: the participant is overloaded, and had queued the load");
     else
         body_queue_end(&upload->queue);
     load_input_ready(upload->load);
@@ -293,14 +290,6 @@ static void receive_body(void *data)
         return;
     http_exchange_allow_slow_body(upload->exchange); /* Flink keeps one open between checkpoints */
     http_exchange_read_body(upload->exchange, &sink);
-}
-
-static void read_ahead(void *data)
-{
-    struct upload *upload = data;
-
-    upload->source.accept = NULL;
-    receive_body(upload);
 }
 
 static void on_accept(struct loop_call *call)
@@ -360,11 +349,12 @@ static bool peek_body(void *data, struct slice *body)
     return body_queue_peek(&upload->queue, body);
 }
 
-static bool has_hung_up(void *data)
+static void probe_client(void *data)
 {
     const struct upload *upload = data;
 
-    return upload->exchange == NULL || http_exchange_has_hung_up(upload->exchange);
+    if (upload->exchange != NULL)
+        http_exchange_probe(upload->exchange);
 }
 
 static void interrupt_source(void *data)
@@ -450,7 +440,7 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
                                    .source = &upload->source,
                                    .size_hint = has_length ? http->content_length : 0,
                                    .is_empty = has_length && http->content_length == 0,
-                                   .has_hung_up = has_hung_up,
+                                   .probe_client = probe_client,
                                    .interrupt = interrupt_source,
                                    .done = finish_upload,
                                    .data = upload};
@@ -483,8 +473,6 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
     if (has_length && http->content_length <= PREFETCH_BYTES_MAX) {
         request.prefetch = receive_body;
         request.peek = peek_body;
-    } else if (!http->expect_continue) {
-        request.read_ahead = read_ahead;
     }
     /* 100 Continue is withheld until the load has validated the column mapping. */
     if (request.prefetch == NULL || http->expect_continue)

@@ -13,10 +13,12 @@ enum {
     WEIGHT_UNKNOWN = 512 * 1024,
     SPARE_BYTES = 512 * 1024, /* of a limit, beyond what was finished; lets it grow */
     COMMITS_PER_LOAD = 10,    /* three in sequence, each after the one in progress, and a margin */
+    COMMITS_PER_SMALL = 4,    /* likewise, for a load that needs only one */
     TICK_MS_MAX = 400,
-    LAG_FACTOR = 8, /* a commit, or the arrival of a chunk, needs the CPU several times */
-    IDLE_MS = 250,  /* after which an idle load makes room */
-    PROBE_MS = 250, /* between loads beyond the limit, while none waits long */
+    LAG_FACTOR = 8,         /* a commit, or the arrival of a chunk, needs the CPU several times */
+    IDLE_MS = 250,          /* after which an idle load makes room */
+    CLIENT_PROBE_MS = 1000, /* to learn that a client has gone, also through a relay */
+    PROBE_MS = 250,         /* between loads beyond the limit, while none waits long */
     OVERLOADED_MS = 5000,
     /* In multiples of the target time. */
     AVERAGE_TARGETS = 2,
@@ -41,11 +43,14 @@ static void set_counted(struct admission_class *class, struct admission_ticket *
     ticket->is_counted = counts;
 }
 
-/* Long loads finish too seldom to raise the limit, so they show room by not waiting. */
+/* The limit is rounded to whole loads. Long ones finish too seldom to raise it, so they show room by
+ * not waiting. */
 static bool has_room(const struct admission_class *class)
 {
     return !class->is_limited || class->calm_ms >= ADMISSION_TARGET_MS + PROBE_MS ||
-           (double)class->running_bytes < class->finished_bytes + SPARE_BYTES;
+           class->running_bytes == 0 ||
+           class->running_bytes + weight_of(class->running) / 2 <
+               (uint64_t) class->finished_bytes + SPARE_BYTES;
 }
 
 bool admission_is_full(const struct admission *admission, uint64_t size)
@@ -83,6 +88,24 @@ void admission_run(struct admission *admission, struct admission_ticket *ticket)
     class->user_bytes[ticket->user % ADMISSION_USERS] += (double)weight_of(ticket);
 }
 
+static uint64_t patience_of(const struct admission_class *class)
+{
+    return MAX(class->patience_ms, ADMISSION_PATIENCE_MS);
+}
+
+/* The intervals grow, because a client can be probed only a few times. */
+bool admission_take_probe(const struct admission *admission, struct admission_ticket *ticket,
+                          uint64_t now_ms)
+{
+    const uint64_t age_ms = now_ms - ticket->arrived_ms;
+
+    if (age_ms < patience_of(&admission->classes[class_of(ticket->size)]) ||
+        age_ms < ticket->probed_age_ms * 3 / 2)
+        return false;
+    ticket->probed_age_ms = age_ms;
+    return true;
+}
+
 /* The oldest or the newest load of the user who has recently had the least. */
 static struct admission_ticket *choose(const struct admission_class *class, uint64_t now_ms)
 {
@@ -97,7 +120,7 @@ static struct admission_ticket *choose(const struct admission_class *class, uint
             oldest = newest = t;
     }
     const uint64_t age_ms = now_ms - oldest->arrived_ms;
-    const bool is_patient = age_ms > MAX(class->patience_ms, ADMISSION_PATIENCE_MS);
+    const bool is_patient = age_ms > patience_of(class) + CLIENT_PROBE_MS;
     return age_ms < ADMISSION_TARGET_MS || is_patient ? oldest : newest;
 }
 
@@ -171,10 +194,8 @@ static uint64_t measure(struct admission_class *class, uint64_t tick_ms, uint64_
 void admission_tick(struct admission *admission, uint64_t commit_ms, uint64_t now_ms)
 {
     const uint64_t sync_ms = commit_ms - MIN(commit_ms, LAG_FACTOR * admission->lag_ms);
-    const uint64_t target_ms = MAX(ADMISSION_TARGET_MS, COMMITS_PER_LOAD * sync_ms);
     const uint64_t elapsed_ms = now_ms - admission->ticked_ms;
     const uint64_t tick_ms = MIN(elapsed_ms, TICK_MS_MAX);
-    const double decay = 1 / (1 + (double)elapsed_ms / (double)(AVERAGE_TARGETS * target_ms));
     bool has_loads = false; /* otherwise no tick may have been due */
 
     for (unsigned i = 0; i < ADMISSION_CLASSES; i++)
@@ -183,6 +204,9 @@ void admission_tick(struct admission *admission, uint64_t commit_ms, uint64_t no
     admission->ticked_ms = now_ms;
     for (unsigned i = 0; i < ADMISSION_CLASSES; i++) {
         struct admission_class *class = &admission->classes[i];
+        const uint64_t commits = i == class_of(SMALL_BYTES) ? COMMITS_PER_SMALL : COMMITS_PER_LOAD;
+        const uint64_t target_ms = MAX(ADMISSION_TARGET_MS, commits * sync_ms);
+        const double decay = 1 / (1 + (double)elapsed_ms / (double)(AVERAGE_TARGETS * target_ms));
         const uint64_t wait_ms = measure(class, tick_ms, target_ms, admission->lag_ms);
 
         /* Adding 1 avoids subnormal numbers, which are slow. */

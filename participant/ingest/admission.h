@@ -26,9 +26,9 @@ enum {
 };
 
 enum admission_activity {
-    ADMISSION_IDLE,     /* waits for its input or for the leader */
+    ADMISSION_IDLE,     /* waits for its input or for its begin */
     ADMISSION_BUSY,     /* needs CPU or a quorum of stores */
-    ADMISSION_FINISHING /* waits only for replicas beyond the quorum */
+    ADMISSION_FINISHING /* waits only for replicas beyond the quorum, or for its commit */
 };
 
 /* One load. Its owner zeroes it, sets the first group, and updates the second before each tick. */
@@ -44,6 +44,7 @@ struct admission_ticket {
     /* Private. */
     bool is_counted;     /* in running_bytes */
     uint64_t arrived_ms; /* 0 unless it was queued */
+    uint64_t probed_age_ms;
     uint64_t run_ms, idle_ms;
     uint64_t step_ms, step_start; /* time spent busy since `progress` was step_start */
     struct admission_ticket *prev, *next;
@@ -78,6 +79,10 @@ void admission_run(struct admission *admission, struct admission_ticket *ticket)
 /* Does that to a queued load for which there is room and returns it, or returns NULL. Call it until
  * then after each of the next two functions. */
 struct admission_ticket *admission_next(struct admission *admission, uint64_t now_ms);
+
+/* Whether to check now that a queued load still has a client, because the load is about to go first. */
+bool admission_take_probe(const struct admission *admission, struct admission_ticket *ticket,
+                          uint64_t now_ms);
 
 /* Removes a ticket, if it is queued or running. */
 void admission_leave(struct admission *admission, struct admission_ticket *ticket, bool is_stored,

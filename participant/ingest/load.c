@@ -68,11 +68,11 @@ struct load {
     struct load_request request;
     struct load_result result;
     uint64_t started_ms;
-    uint64_t queued_ms; /* for how long */
     struct admission_ticket ticket;
     uint64_t writing_ms;        /* when the row pipeline began */
     uint64_t written_ms;        /* 0 until the rowsets are sealed */
     uint64_t state_deadline_ms; /* when to stop retrying the current request */
+    bool has_begun;             /* counted in context->begun */
     bool report_may_have_applied;
     bool needs_repair;
     bool is_small; /* it may be written on the loop */
@@ -419,6 +419,8 @@ static void begin(struct load *load)
     const struct load_request *request = &load->request;
 
     load->state = BEGINNING;
+    load->has_begun = true;
+    pipeline->context->begun++;
     if (may_use_lease(load) &&
         load_lease_cache_claim(pipeline->context->leases, request->db, request->table,
                                request->options, request->size_hint, &load->claim,
@@ -476,11 +478,14 @@ static bool must_queue(const struct load *load)
            admission_is_full(&load->pipeline.context->admission, load->request.size_hint);
 }
 
-/* A client may also close its end and still read the response, so a short delay is not enough. */
-bool load_is_abandoned(const struct load *load)
+/* Flink probes labels with empty loads, and fails if one is refused. An upload of unknown length may be
+ * empty. Only http_connections_max limits how many of these wait. */
+static bool waits_for_slot(const struct load *load)
 {
-    return load->queued_ms >= ADMISSION_TARGET_MS && load->request.has_hung_up != NULL &&
-           load->request.has_hung_up(load->request.data);
+    const struct load_request *request = &load->request;
+
+    return request->probe_client != NULL && request->size_hint == 0 &&
+           (request->is_empty || must_queue(load) || load->pipeline.context->admission.queued > 0);
 }
 
 static int fail_overloaded(struct load *load, const char *outcome)
@@ -495,38 +500,39 @@ static int fail_overloaded(struct load *load, const char *outcome)
 static void poll_queued(struct load *load)
 {
     struct load_pipeline *pipeline = &load->pipeline;
+    struct load_context *context = pipeline->context;
     const struct load_request *request = &load->request;
     /* An upload of unknown length may be empty. Statements, jobs and transactions have done other work. */
     const bool may_refuse =
-        request->has_hung_up != NULL && request->size_hint > 0 && request->options->join == 0;
+        request->probe_client != NULL && request->size_hint > 0 && request->options->join == 0;
     const uint64_t limit_ms = may_refuse ? (uint64_t)ADMISSION_QUEUE_MS_MAX : QUEUED_MS_UNREFUSED;
     int err = load_pipeline_check(pipeline, &pipeline->msg);
 
-    load->queued_ms = load->result.begin_ms = now_ms(load) - load->started_ms;
+    load->result.begin_ms = now_ms(load) - load->started_ms;
     if (load->kill_reason[0] != 0)
         err = tg_fail(&pipeline->msg, TG_CANCELED, DORIS_CANCELLED "%s", load->kill_reason);
-    if (err == 0 && (atomic_load(&pipeline->canceled) || load_is_abandoned(load)))
+    if (err == 0 && atomic_load(&pipeline->canceled))
         err = fail_overloaded(load, "was queued until its client gave up");
     if (err == 0 && load->ticket.state == TICKET_QUEUED) {
-        if (load->queued_ms < MIN(limit_ms, request->options->timeout_ms / 2)) {
+        if (request->probe_client != NULL &&
+            admission_take_probe(&context->admission, &load->ticket, now_ms(load)))
+            request->probe_client(request->data);
+        if (load->result.begin_ms < MIN(limit_ms, request->options->timeout_ms / 2)) {
             start_timer(load, QUEUED_POLL_MS);
             return;
         }
         if (may_refuse)
             err = fail_overloaded(load, "was queued for too long");
         else
-            admission_run(&pipeline->context->admission, &load->ticket);
+            admission_run(&context->admission, &load->ticket);
     }
     load->result.err = err;
-    if (err != 0) {
+    if (err != 0)
         finish(load, LOAD_FAIL, pipeline->msg.text);
-    } else if (request->read_ahead != NULL && load->queued_ms >= ADMISSION_PATIENCE_MS) {
-        request->read_ahead(request->data);
-        load->request.read_ahead = NULL;
+    else if (context->begun < context->loads_max + fair_share_reserve(context->loads_max) / 2)
+        begin(load); /* the other half of the reserve is for new loads of other users */
+    else
         start_timer(load, QUEUED_POLL_MS);
-    } else {
-        begin(load);
-    }
 }
 
 static void wake_admitted(struct load_context *context)
@@ -544,7 +550,10 @@ static enum admission_activity activity_of(const struct load *load)
                                                                 : ADMISSION_BUSY;
     if (load->state == WRITING)
         return atomic_load(&load->pipeline.is_reading) ? ADMISSION_IDLE : ADMISSION_BUSY;
-    return load->turn.waiting ? ADMISSION_BUSY : ADMISSION_IDLE;
+    if (load->state == REPORTING)
+        return ADMISSION_FINISHING;
+    /* The intent log can seal faster than the stores publish. */
+    return load->turn.waiting || load->state == PUBLISHING ? ADMISSION_BUSY : ADMISSION_IDLE;
 }
 
 static void tick_admission(void *data)
@@ -580,13 +589,16 @@ static void enter_admission(struct load *load)
     }
     if (needs_admission(&load->request))
         admission_run(&context->admission, &load->ticket);
-    begin(load);
+    if (context->begun >= context->loads_max && waits_for_slot(load))
+        start_timer(load, 0);
+    else
+        begin(load);
 }
 
-static void leave_admission(struct load *load, bool is_stored)
+static void leave_admission(struct load *load)
 {
-    admission_leave(&load->pipeline.context->admission, &load->ticket, is_stored,
-                    atomic_load(&load->pipeline.canceled) || load_is_abandoned(load), now_ms(load));
+    admission_leave(&load->pipeline.context->admission, &load->ticket, load->written_ms != 0,
+                    atomic_load(&load->pipeline.canceled), now_ms(load));
     wake_admitted(load->pipeline.context);
 }
 
@@ -738,7 +750,6 @@ static void end_writing(struct load *load, int err)
         start_over(load);
         return;
     }
-    leave_admission(load, err == 0);
     load->result.input_err = err;
     if (load->result.err == 0)
         load->result.err = err;
@@ -902,7 +913,8 @@ static void complete(struct load *load)
         live_requests_end(context->live, &load->pipeline.live);
     if (load->prev != NULL)
         DL_DELETE(context->admitted, load);
-    leave_admission(load, false);
+    context->begun -= load->has_begun;
+    leave_admission(load);
     if (context->admitted == NULL) {
         loop_timer_close(context->ticker);
         context->ticker = NULL;
@@ -1024,7 +1036,7 @@ static bool has_slot(const struct load *load)
     const bool queues = must_queue(load);
     unsigned held = 0, total = 0;
 
-    if (others < context->loads_max)
+    if (others < context->loads_max || waits_for_slot(load))
         return true;
     for (const struct load *other = context->admitted; other != NULL; other = other->next) {
         if (other->state == QUEUED && !queues) /* a full queue must not keep out other loads */
@@ -1056,7 +1068,7 @@ static int admit(struct load *load)
         return tg_fail(&pipeline->msg, err,
                        DORIS_INTERNAL "too many loads are running on this node; retry later or "
                                       "raise loads_max");
-    if (may_be_large &&
+    if (may_be_large && !request->is_empty &&
         memory_budget_share(context->memory,
                             memory_budget_user(context->memory, fair_share_user(request->user)),
                             0) <= LOAD_MEMORY_GUARANTEED) {
@@ -1134,11 +1146,9 @@ void load_cancel(struct load *load)
 void load_context_open(struct load_context *context)
 {
     /* One thread per load, so that a slow sender delays no other load. The queue covers the moment
-     * between a worker's last post and its return to the pool. Queued loads have slots of their own
-     * (has_slot), and may all begin. */
+     * between a worker's last post and its return to the pool. */
     const unsigned loads =
-        2 * (context->loads_max + (unsigned)fair_share_reserve(context->loads_max)) +
-        SYSTEM_LOADS_MAX;
+        context->loads_max + (unsigned)fair_share_reserve(context->loads_max) + SYSTEM_LOADS_MAX;
     struct thread_pool_options options = {
         .threads_max = loads, .queue_max = loads, .stack_bytes = WORKER_STACK_BYTES};
     context->workers = thread_pool_open(&options, context->memory);

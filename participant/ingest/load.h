@@ -89,6 +89,7 @@ struct load_context {
     atomic_uint active;
     atomic_ullong memory_refusals;            /* loads since startup */
     struct load *admitted;                    /* loop only */
+    unsigned begun;                           /* those of them that are not QUEUED; likewise */
     struct admission admission;               /* likewise */
     struct loop_timer *ticker;                /* of admission; exists while `admitted` has loads */
     uint64_t queued_total, overload_refusals; /* loads since startup; loop only */
@@ -179,11 +180,9 @@ struct load_request {
     /* Optional, with prefetch; called on the loop. Gets the whole input, size_hint bytes, if it has
      * arrived. Does not consume it: the worker may still read it from the source. */
     bool (*peek)(void *data, struct slice *body);
-    /* Optional; called on the loop. Whether the client has closed its end of the connection. */
-    bool (*has_hung_up)(void *data);
-    /* Optional, without prefetch; likewise called once, but before the begin of a load that was queued for
-     * long. Buffering the input shows at little cost whether its client is still there. */
-    void (*read_ahead)(void *data);
+    /* Set for uploads; called on the loop while the load is queued. Should lead to load_cancel() if the
+     * client has gone. */
+    void (*probe_client)(void *data);
     /* Optional; called on any thread. Must make source->read fail instead of block. */
     void (*interrupt)(void *data);
     /* Optional; called on the loop once the rows are written. Fills in the progress of a job that is
@@ -212,9 +211,6 @@ int load_check_size(const struct load_context *context, const struct load_option
 struct load *load_start(struct load_context *context, const struct load_request *request);
 /* Ends the prefetch wait, if any, because the input is complete or has failed. Loop only. */
 void load_input_ready(struct load *load);
-/* Whether the load was queued for long, and its client has hung up. That may show only at the end of the
- * input, which the caller should then fail. Loop only. */
-bool load_is_abandoned(const struct load *load);
 /* Aborts the load unless its rows are already written. The caller must also unblock the source.
  * done is still called. Loop only. */
 void load_cancel(struct load *load);

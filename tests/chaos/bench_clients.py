@@ -40,6 +40,7 @@ class Clients:
     def __init__(self, cluster):
         self.cluster = cluster
         self.nodes = cluster.coordinators  # where requests are sent
+        self.expects_continue = True  # otherwise a coordinator relays the load
         self.requests = []
         self.late_s = []  # how late each scheduled request began; shows a busy machine
         self.violations = []
@@ -61,7 +62,8 @@ class Clients:
         left = lambda: max(0.001, deadline - time.monotonic())
         address = random.choice(self.nodes).http
         headers = {**(headers or {}), "Content-Length": len(body)}
-        if body:
+        expects = body and self.expects_continue
+        if expects:
             headers["Expect"] = "100-continue"
         idle = getattr(self.local, "idle", None)
         while True:
@@ -70,7 +72,7 @@ class Clients:
                 sock = stack.enter_context(sock or tide.connect(address, CONNECT_S))
                 sock.settimeout(left())
                 sock.sendall(tide.request_header(method, path, headers))
-                if body and sock.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 100":
+                if not expects or sock.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 100":
                     sock.settimeout(left())
                     sock.sendall(body)
                     sock.settimeout(left())
@@ -110,14 +112,15 @@ class Clients:
 
         return attempt
 
-    def insert(self, table):
+    def insert(self, table, rows=1, width=4, timeout=ATTEMPT_S):
         number = next(self.numbers)
-        self.sent[table][number] = 1
-        statement = f"INSERT INTO {table} WITH LABEL l{number} VALUES ({number * KEYS}, 'v')"
+        self.sent[table][number] = rows
+        values = enumerate(rows_of(rows, width).decode().split()[1::2], number * KEYS)
+        statement = f"INSERT INTO {table} WITH LABEL l{number} VALUES {','.join(map(str, values))}"
         body = json.dumps({"stmt": statement}).encode()
 
         def attempt():
-            response = self._send("POST", "/api/query/default_cluster/d", body=body).json()
+            response = self._send("POST", "/api/query/default_cluster/d", {}, body, timeout).json()
             if response["code"] != 0 and not re.search("COMMITTED|VISIBLE", str(response)):
                 raise Refused(response["data"])
             self.acknowledged.add(number)

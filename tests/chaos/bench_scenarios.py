@@ -4,12 +4,13 @@
 import contextlib
 import datetime
 import math
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import sickness
-from bench_clients import rows_of
+from bench_clients import Clients, rows_of
 from checks import percentile
 
 HEALTHY_S = 8
@@ -156,12 +157,18 @@ def busy(run):
     return [*(sickness.cpu_limit(node, 0.15) for node in run.cluster.participants), writers]
 
 
-def overload(run, limit, rows, width):
-    """Loads of 1 MB at 2.5 times the measured capacity, and at half of it before and after."""
-    clients, writers = run.clients, 12
+def disk_mbs(rate):
+    return partial(sickness.slow_writes, bytes_per_s=int(rate * 10**6))
+
+
+def overload(run, limit, rows=1000, width=1000, writers=12, send=Clients.load):
+    """Loads at 2.5 times the capacity that `writers` reach, and at half of it before and after."""
+    clients = run.clients
     run.create_table("t")
-    load = partial(clients.load, "t", rows, width, timeout=5)
-    offer = lambda share: clients.open_loop("write", share * capacity, load, retry=False)
+    sys.setswitchinterval(0.5)  # or a thousand threads use the CPUs to ask for the interpreter
+    load = partial(send, clients, "t", rows, width)
+    impatient = partial(load, timeout=5)
+    offer = lambda share: clients.open_loop("write", share * capacity, impatient, retry=False)
     with together(map(limit, run.cluster.participants)):
         with clients.closed_loop("capacity", writers, load):
             sleep(2)
@@ -182,6 +189,13 @@ def overload(run, limit, rows, width):
     later = clients.between(*after, "write")
     run.report(f"failed of {len(later)} from 10 s after it", failures(later), 0)
     report_latency(run, healthy, after, "write")
+
+
+def overload_without_expect(run, role):
+    """The FIN of a client that gives up is behind its body, which nobody reads."""
+    run.clients.expects_continue = False
+    run.clients.nodes = getattr(run.cluster, role)
+    overload(run, disk_mbs(10))
 
 
 def participant_away(run):
@@ -291,9 +305,15 @@ def one_link_scenarios():
 # These use much CPU time or measure a rate, so each runs alone.
 HEAVY = {
     "busy": partial(no_sick_node, conditions=busy),
-    "overload-disk": partial(
-        overload, limit=partial(sickness.slow_writes, bytes_per_s=10**7), rows=1000, width=1000
+    "overload-disk": partial(overload, limit=disk_mbs(10)),
+    "overload-disk-10kb": partial(overload, limit=disk_mbs(2), rows=10, writers=48),
+    "overload-disk-10mb": partial(overload, limit=disk_mbs(20), rows=10000, writers=6),
+    "overload-disk-no-expect": partial(overload_without_expect, role="participants"),
+    "overload-disk-relayed": partial(overload_without_expect, role="coordinators"),
+    "overload-disk-two-phase": partial(
+        overload, limit=disk_mbs(10), send=partial(Clients.load, two_phase=True)
     ),
+    "overload-disk-inserts": partial(overload, limit=disk_mbs(3), rows=200, send=Clients.insert),
     "overload-cpu": partial(
         overload, limit=partial(sickness.cpu_limit, cores=0.1), rows=10000, width=96
     ),

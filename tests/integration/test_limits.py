@@ -299,6 +299,8 @@ def test_connection_and_load_limits(cluster):
     response = c.load("t", b"1\n", {"label": "fifth"})
     assert_load_failed(response, "[INTERNAL_ERROR]too many loads are running on this node")
     assert c.load_state("fifth") == "UNKNOWN"
+    probe = c.precommit("t", b"")  # as Flink sends it
+    assert c.two_phase({"txn_id": str(probe), "txn_operation": "abort"})["status"] == "Success"
     with contextlib.ExitStack() as idle:
         wait_until("further ones get 503", lambda: not tide.hold_connection(idle, node), every=0)
     for sock in stalled:

@@ -12,6 +12,7 @@ from overload import BODY
 
 pytestmark = pytest.mark.slow
 PATH = "/api/d/flood/_stream_load"
+LONG_LEASE = ["participant_lease_ms=60000"]  # a hung disk stops the heartbeats
 
 
 def test_patient_clients_are_only_slowed(cluster):
@@ -68,13 +69,57 @@ def test_empty_loads_are_not_refused(cluster):
         assert c.two_phase({"txn_id": str(txn), "txn_operation": "abort"})["status"] == "Success"
 
 
-def test_abandoned_loads_are_not_stored(cluster):
-    """The first client's FIN is behind its body, so it shows only once that is read."""
-    c = cluster(1, 1)
+def test_empty_loads_pass_a_full_queue(cluster):
+    c = cluster(1, 1, coordinator=LONG_LEASE, participant=["loads_max=32"])
+    chunked = {"Transfer-Encoding": "chunked"}
+    with contextlib.ExitStack() as stack:
+        with stalled(c, chunked, tide.chunk(BODY) + tide.chunk(b"")) as node:
+            empty = [
+                stack.enter_context(tide.send(node.http, "PUT", PATH, chunked, tide.chunk(b"")))
+                for _ in range(80)
+            ]
+            tide.wait_until("they are queued", lambda: node.metric("tidegate_loads_queued") > 40)
+        assert {tide.read_response(sock).json()["Status"] for sock in empty} == {"Success"}
+
+
+def wait_dropped(node, label, headers):
+    """Newer loads keep the load in the queue, since even a hung node admits one now and then."""
+    with contextlib.ExitStack() as stack:
+
+        def has_ended():
+            stack.enter_context(tide.send(node.http, "PUT", PATH, headers))
+            return f"label={label}" in node.log_path.read_text()
+
+        tide.wait_until("the load has ended", has_ended, every=0.05)
+    assert f"end status=fail txn=0 label={label}" in node.log_path.read_text()
+
+
+@pytest.mark.parametrize("is_relayed", [False, True])
+def test_queue_tells_closed_from_half_closed(cluster, is_relayed):
+    """The FIN of a client that has sent its whole body is behind that body."""
+    c = cluster(1, 1, coordinator=LONG_LEASE)
     length = {"Content-Length": len(BODY)}
     with stalled(c, length, BODY) as node:
-        tide.send(node.http, "PUT", PATH, {**length, "label": "whole"}, BODY).close()
+        address = c.address() if is_relayed else node.http
+        waiting = tide.send(address, "PUT", PATH, length, BODY)
+        waiting.shutdown(socket.SHUT_WR)
+        tide.send(address, "PUT", PATH, {**length, "label": "whole"}, BODY).close()
         tide.send(node.http, "PUT", PATH, {**length, "label": "part"}, b"1").close()
-        node.wait_log("end status=fail txn=0 label=part")
-    node.wait_log("label=whole")
-    assert c.load_state("whole") in ("ABORTED", "UNKNOWN")
+        wait_dropped(node, "whole", length)
+        wait_dropped(node, "part", length)
+    with waiting:
+        assert tide.read_response(waiting).json()["NumberLoadedRows"] == overload.ROWS
+    assert c.load_state("whole") == "UNKNOWN"
+
+
+def test_relay_passes_on_a_probe(cluster):
+    """The body fills the sockets on both sides of the coordinator, which then sees no FIN either."""
+    c = cluster(1, 1, coordinator=LONG_LEASE)
+    chunked = {"Transfer-Encoding": "chunked"}
+    with stalled(c, chunked, tide.chunk(BODY) + tide.chunk(b"")) as node:
+        with tide.send(c.address(), "PUT", PATH, {**chunked, "label": "gone"}) as sock:
+            sock.settimeout(1)
+            with contextlib.suppress(TimeoutError):
+                while True:
+                    sock.sendall(tide.chunk(BODY))
+        wait_dropped(node, "gone", chunked)

@@ -139,6 +139,19 @@ static void test_goodput_and_recovery(void **state)
     }
 }
 
+/* Several participants share the same disks, so one load too many on each doubles every wait. */
+static void test_limit_is_rounded_to_whole_loads(void **state)
+{
+    struct group *g = reset((struct group){.size = 15 * MB, .per_s = 3, .timeout_ms = 5000});
+
+    (void)state;
+    run(20);
+    for (int i = 0; i < 20; i++) {
+        run(1);
+        assert_int_equal(g->active - m.admission.queued, 1);
+    }
+}
+
 static void test_patient_writers_do_not_starve(void **state)
 {
     struct group *g = reset((struct group){.size = MB, .writers = 64});
@@ -204,6 +217,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_goodput_and_recovery),
+        cmocka_unit_test(test_limit_is_rounded_to_whole_loads),
         cmocka_unit_test(test_patient_writers_do_not_starve),
         cmocka_unit_test(test_others_pass_a_flood),
         cmocka_unit_test(test_what_is_not_overload),

@@ -39,6 +39,7 @@ static void test_background_commits_shrink_and_recover(void **state)
         struct write_pace pace = {.batch_bytes = MOST};
 
         saturate(&pace, 10, 2);
+        write_pace_add(&pace, 1000, 2, MOST);
         assert_in_range(write_pace_background_bytes(&pace), MB / 4, MB);
         for (int i = 0; i < 40; i++) { /* every other commit is a manifest */
             const uint64_t bytes = i % 2 == 0 ? 1000 : write_pace_background_bytes(&pace);
