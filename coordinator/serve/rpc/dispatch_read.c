@@ -17,6 +17,7 @@
 #include "common/proto/msg_read.h"
 #include "common/proto/msg_sql.h"
 #include "coordinator/machine/state/database_point.h"
+#include "coordinator/machine/state/table_schemas.h"
 #include "coordinator/serve/rpc/dispatch_request.h"
 
 enum {
@@ -155,7 +156,7 @@ static bool is_reusable(const struct table *table, const struct msg_read_point *
 {
     return table != NULL && message->bound.at == READ_LATEST && !message->with_changes &&
            !message->wants_lease && table->partitions.kind == PARTITION_NONE &&
-           table->schema.ttl.seconds == 0 && table->unpublished == 0;
+           table_schema_at(table, table->visible)->ttl.seconds == 0 && table->unpublished == 0;
 }
 
 static void reply_and_keep(struct dispatch_request *request, struct dispatch_point *kept)
@@ -177,9 +178,20 @@ static void reply_and_keep(struct dispatch_request *request, struct dispatch_poi
     buf_close(&header);
 }
 
-static void resolve(struct dispatch_request *request)
+/* The latest rows expire by the log's time, which no failover takes back. The clock may have passed
+ * another second during the barrier. */
+static uint64_t current_time(const struct dispatch_request *request)
 {
     const struct consensus *consensus = request->dispatch->consensus;
+    const struct msg_read_point *message = request->message;
+
+    return message->bound.at == READ_LATEST && !message->local && !message->with_changes
+               ? request->state->timestamp_us
+               : consensus->ops->now_us(consensus);
+}
+
+static void resolve(struct dispatch_request *request)
+{
     const struct msg_read_point *message = request->message;
     const struct table *table = find_table(request->state, message);
     struct dispatch_point *kept = is_reusable(table, message)
@@ -190,7 +202,7 @@ static void resolve(struct dispatch_request *request)
         dispatch_reply_encoded(request, slice_of(kept->bytes, kept->len));
         return;
     }
-    const uint64_t now_us = consensus->ops->now_us(consensus);
+    const uint64_t now_us = current_time(request);
     struct unpublished found = {0};
     struct tg_errmsg msg = {0};
 
@@ -277,10 +289,11 @@ static bool reads_history(const struct state *state, const struct msg_read_point
 static bool may_have_expired(const struct dispatch_request *request, const struct table *table)
 {
     const struct consensus *consensus = request->dispatch->consensus;
-    const struct schema_column *column = row_ttl_column(&table->schema);
+    const struct schema_column *column = row_ttl_column(table_schema_at(table, table->visible));
 
-    return column == NULL || column->type.scale > 0 || table->visible < table->committed ||
-           consensus->ops->now_us(consensus) / 1000000 != request->state->timestamp_us / 1000000;
+    return column != NULL &&
+           (column->type.scale > 0 ||
+            consensus->ops->now_us(consensus) / 1000000 != request->state->timestamp_us / 1000000);
 }
 
 /* Whether the result depends on the current time, which only a log entry keeps from going back. */
@@ -290,8 +303,7 @@ static bool depends_on_now(const struct dispatch_request *request)
     const struct table *table = find_table(request->state, message);
 
     return request->info == message_find(MSG_READ_DATABASE) ||
-           (table != NULL && table->schema.ttl.seconds > 0 && !message->with_changes &&
-            may_have_expired(request, table));
+           (table != NULL && !message->with_changes && may_have_expired(request, table));
 }
 
 static void handle(struct dispatch_request *request, void (*then)(struct dispatch_request *))

@@ -290,6 +290,31 @@ static uint64_t entries_of_read(struct fixture *f, uint16_t type, bool with_chan
     return consensus->ops->applied_index(consensus) - before;
 }
 
+/* The clock passes a second while each read waits for its barrier. */
+static void test_rows_expire_at_a_logged_time(void **state)
+{
+    struct fixture *f = *state;
+    struct table *table = (struct table *)(uintptr_t)coordinator_scene_table(&f->scene, "t");
+    struct msg_read_point_reply reply;
+
+    table->schema.ttl.seconds = 60;
+    table->schema.ttl.column = table->schema.columns[0].id;
+    table->schema.columns[0].type.kind = TYPE_DATETIME;
+    for (int i = 0; i < 4; i++) {
+        const uint64_t asked_us = clock_wall_us(&f->scene.clock.clock);
+        const bool local = i == 3;
+
+        read_at(f, (struct read_bound){.at = READ_LATEST}, local);
+        fake_clock_advance_ms(&f->scene.clock, 1000);
+        fake_consensus_run(f->scene.fake);
+        msg_read_point_reply_init(&reply);
+        assert_int_equal(msg_read_point_reply_decode(reply_header(f), &reply), 0);
+        assert_true(reply.ttl_us / 1000000 >= asked_us / 1000000);
+        assert_true(local || reply.ttl_us <= coordinator_scene_state(&f->scene)->timestamp_us);
+        msg_read_point_reply_close(&reply);
+    }
+}
+
 static void test_only_reads_of_the_current_time_write_an_entry(void **state)
 {
     struct fixture *f = *state;
@@ -582,6 +607,7 @@ int main(void)
         TEST(test_heartbeat_epoch),
         TEST(test_heartbeat_barrier_for_moved_tablet),
         TEST(test_read_waits_for_barrier),
+        TEST(test_rows_expire_at_a_logged_time),
         TEST(test_only_reads_of_the_current_time_write_an_entry),
         TEST(test_local_read_skips_barrier),
         TEST(test_follower_resolves_only_published_versions),
