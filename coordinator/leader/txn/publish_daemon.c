@@ -501,8 +501,9 @@ static void propose_progress(struct publish_daemon *d)
         propose_sealed(d);
 }
 
-/* A replica that seals but does not bind, as one that only the leader cannot reach, would keep every
- * transaction unfinished. It is left to repair, provided that a reachable majority has the version. */
+/* A replica that seals but does not bind, as one that only the leader cannot reach or whose
+ * catching up has stalled, would keep every transaction unfinished. It is left to repair, provided
+ * that a reachable majority has the version. */
 static void limit_backlog(struct publish_daemon *d)
 {
     const struct state *state = daemon_state(&d->base);
@@ -521,7 +522,8 @@ static void limit_backlog(struct publish_daemon *d)
             if (txn->tables[txn->publish[i].table_index].purged || txn->publish[i].lost)
                 continue;
             const struct tablet *tablet = catalog_tablet(&state->catalog, txn->publish[i].tablet);
-            const unsigned behind = tablet_healthy(tablet) & ~(unsigned)p->bound[i];
+            const version_t version = txn->tables[txn->publish[i].table_index].version;
+            const unsigned behind = tablet_awaited(tablet, version) & ~(unsigned)p->bound[i];
             uint8_t usable = p->bound[i];
 
             for (unsigned slot = 0; behind != 0 && slot < tablet->replica_count; slot++)

@@ -14,6 +14,7 @@
 
 #include "common/base/check.h"
 #include "common/proto/message.h"
+#include "coordinator/machine/state/replica.h"
 #include "tests/lib/coordinator_scene.h"
 #include "tests/lib/state_builder.h"
 
@@ -625,6 +626,30 @@ static void test_read_waits_for_no_durable_bind(void **state)
     assert_int_equal(published(f), 0);
 }
 
+static void test_backlog_of_catching_up_replica_is_bounded(void **state)
+{
+    struct fixture *f = *state;
+    struct state *replicated = fake_consensus_state(f->scene.fake);
+    struct tablet *tablet = coordinator_scene_table(&f->scene, "t")->tablets[0];
+    struct replica *replica = &tablet->replicas[tablet_slot(tablet, 3)];
+
+    replica_mark_lagging(&replicated->catalog, tablet, replica, 1);
+    replica_start_catch_up(tablet, replica);
+    for (int i = 0; i <= PUBLISH_BACKLOG_TXNS; i++) {
+        load_visibly(f);
+        for (node_id node = 1; node <= 3; node++)
+            if (has_call(f, node))
+                respond(f, node, 0, PUBLISH_BOUND);
+    }
+    confirm_late(f);
+    assert_true(replica->catching_up);
+    assert_int_equal(replicated->txns.publishing.count, PUBLISH_BACKLOG_TXNS + 1);
+    tick(f, PUBLISH_BACKLOG_MS);
+    assert_false(replica->catching_up);
+    confirm_late(f);
+    assert_int_equal(replicated->txns.publishing.count, 0);
+}
+
 static void test_backlog_of_silent_replica_is_bounded(void **state)
 {
     struct fixture *f = *state;
@@ -819,6 +844,7 @@ int main(void)
         TEST(test_commits_stop_waiting_after_a_slow_one),
         TEST(test_read_waits_for_majority),
         TEST(test_read_waits_for_no_durable_bind),
+        TEST(test_backlog_of_catching_up_replica_is_bounded),
         TEST(test_backlog_of_silent_replica_is_bounded),
         TEST(test_one_surviving_replica_serves_read),
         TEST(test_read_retries_failed_replicas_once),
