@@ -104,14 +104,14 @@ static void handle_publish(struct rpc_handlers *handlers, struct rpc_request *re
         return;
     }
     store_note_log_point(handlers->store, &message.applied);
+    const uint64_t pending = pending_binds_set(tablet_set_pending(handlers->tablets), message.binds,
+                                               message.bind_count, message.applied.recoveries);
     if (rpc_request_type(request) == MSG_ANNOUNCE) {
-        pending_binds_set(tablet_set_pending(handlers->tablets), message.binds, message.bind_count,
-                          message.applied.recoveries);
         msg_publish_close(&message);
         published(new_response(handlers, request), 0, &(struct msg_publish_reply){0});
         return;
     }
-    publish_apply(handlers->store, handlers->tablets, handlers->clock, &message, published,
+    publish_apply(handlers->store, handlers->tablets, handlers->clock, &message, pending, published,
                   new_response(handlers, request));
 }
 

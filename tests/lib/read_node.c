@@ -214,7 +214,7 @@ static void bind(struct read_node *node, struct publish_bind bind_one)
     message.binds[0] = bind_one;
     pthread_mutex_init(&bound.lock, NULL);
     pthread_cond_init(&bound.done, NULL);
-    publish_apply(node->store, node->tablets, clock_system(), &message, on_bound, &bound);
+    publish_apply(node->store, node->tablets, clock_system(), &message, 0, on_bound, &bound);
     pthread_mutex_lock(&bound.lock);
     while (!bound.is_done)
         pthread_cond_wait(&bound.done, &bound.lock);

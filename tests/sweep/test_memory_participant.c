@@ -345,7 +345,7 @@ static int bind(struct store_sweep *s, struct tablet_set *set, version_t version
     memset(&wait, 0, sizeof wait);
     pthread_mutex_init(&wait.lock, NULL);
     pthread_cond_init(&wait.finished, NULL);
-    publish_apply(s->fixture.store, set, clock_system(), &message, publish_wait_done, &wait);
+    publish_apply(s->fixture.store, set, clock_system(), &message, 0, publish_wait_done, &wait);
     pthread_mutex_lock(&wait.lock);
     while (!wait.is_done)
         pthread_cond_wait(&wait.finished, &wait.lock);

@@ -32,6 +32,8 @@ int clone_call(struct clone_tablet *clone, uint32_t peer, enum message_type type
     buf_close(payload);
     int err = clone->calls->call(clone->calls->ctx, request->source, address, (uint16_t)type,
                                  &header, clone->stop, &response, payload, msg);
+    if (peer < sources)
+        clone->source_err = err;
     if (err == 0 && reply != NULL &&
         (err = record_decode(info->reply, slice_of(response.data, response.len), reply)) != 0)
         tg_fail(msg, err, "malformed response from participant %u", request->source);

@@ -40,7 +40,8 @@ struct clone_tablet {
     /* Results. */
     atomic_uint_fast64_t bytes; /* fetched so far; read by other threads */
     bool took_snapshot, rebuilt_runs;
-    bool replaced; /* a snapshot was attempted because local data is wrong */
+    int source_err; /* of the last request to the source */
+    bool replaced;  /* a snapshot was attempted because local data is wrong */
     struct clone_damage damage;
 };
 

@@ -76,7 +76,7 @@ static void binding_start(void *data)
     struct binding *b = data;
 
     b->completion = (struct completion)COMPLETION_INIT;
-    publish_apply(b->clone->store, b->clone->tablets, b->clone->clock, &b->message, on_bound, b);
+    publish_apply(b->clone->store, b->clone->tablets, b->clone->clock, &b->message, 0, on_bound, b);
 }
 
 /* Leaves the binding empty. */
@@ -405,7 +405,8 @@ static void end_shared_page(struct clone_tablet *clone, const struct msg_clone_l
         clone->stage = CLONE_COPIED;
 }
 
-int clone_tablets_advance(struct clone_tablet *const *clones, uint32_t count, struct tg_errmsg *msg)
+void clone_tablets_advance(struct clone_tablet *const *clones, uint32_t count,
+                           struct tg_errmsg *msg)
 {
     struct clone_item items[CLONE_TABLETS_MAX];
     struct msg_clone_many message = {.count = count, .items = items};
@@ -432,13 +433,12 @@ int clone_tablets_advance(struct clone_tablet *const *clones, uint32_t count, st
             binding_add(&b, &clones[i]->request, &reply.lists[i].binds[j]);
     }
     if (err == 0)
-        err = binding_fetch_and_commit(&b, msg);
+        (void)binding_fetch_and_commit(&b, msg);
     for (uint32_t i = 0; i < count; i++)
         if (clones[i]->stage == CLONE_SHARING)
             end_shared_page(clones[i], &reply.lists[i]);
     msg_clone_lists_reply_close(&reply);
     buf_close(&payload);
-    return clone_source_is_silent(err) ? err : 0;
 }
 
 /* ---- the round ---- */

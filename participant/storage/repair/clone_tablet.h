@@ -19,10 +19,9 @@ struct clone_result {
 /* Whether the round may only have to append the versions of a healthy source. */
 bool clone_tablet_can_share(const struct msg_clone *request);
 /* Copies the next versions of up to CLONE_TABLETS_MAX such rounds with one source, in shared requests
- * and commits, and updates their `stage`. The first round counts all bytes. Fails only if the source does
- * not respond. */
-int clone_tablets_advance(struct clone_tablet *const *clones, uint32_t count,
-                          struct tg_errmsg *msg);
+ * and commits, and updates their `stage`. The first round counts all bytes and has `source_err`. */
+void clone_tablets_advance(struct clone_tablet *const *clones, uint32_t count,
+                           struct tg_errmsg *msg);
 
 /* Runs one round. Returns 0 if the tablet has what the source had at its start; progress is kept on
  * failure too. A replica that contradicts a healthy source or the Raft log is replaced. */

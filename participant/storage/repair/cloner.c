@@ -320,20 +320,28 @@ static void run_shared_page(struct worker *worker)
 
     for (uint32_t i = 0; i < worker->count; i++)
         clones[i] = &worker->works[i]->clone;
-    int err = clone_tablets_advance(clones, worker->count, &msg);
-    for (uint32_t i = 0; i < worker->count; i++) {
-        struct msg_clone_reply *reply = &worker->works[i]->reply;
+    clone_tablets_advance(clones, worker->count, &msg);
+    for (uint32_t i = 0; i < worker->count; i++)
+        if (clones[i]->stage == CLONE_COPIED)
+            run_round(worker->cloner, clones[i], &worker->works[i]->reply);
+}
 
-        if (clones[i]->stage == CLONE_COPIED) {
-            run_round(worker->cloner, clones[i], reply);
-        } else if (err != 0) {
-            *reply = (struct msg_clone_reply){
-                .state = CLONE_FAILED,
-                .err = err,
-                .bound = tablet_set_last(clones[i]->tablets, clones[i]->request.tablet)};
-            snprintf(reply->reason, sizeof reply->reason, "%.*s", (int)sizeof reply->reason - 1,
-                     msg.text);
-        }
+/* Fails the rounds that would each wait for a silent source in turn, so that the leader can choose
+ * another. A round without a healthy source must still examine its replica. Requires the lock. */
+static void fail_queued(struct cloner *cloner, node_id source, int err)
+{
+    for (struct work *work = cloner->works; work != NULL; work = work->hh.next) {
+        if (work->state != WORK_QUEUED || work->clone.request.source != source ||
+            !work->clone.request.trusted)
+            continue;
+        work->state = WORK_FINISHED;
+        work->finished_ms = clock_monotonic_ms(cloner->options.clock);
+        work->reply = (struct msg_clone_reply){
+            .state = CLONE_FAILED,
+            .err = err,
+            .bound = tablet_set_last(cloner->options.tablets, work->tablet)};
+        snprintf(work->reply.reason, sizeof work->reply.reason,
+                 "could not copy from participant %u: %s", source, tg_strerror(err));
     }
 }
 
@@ -341,6 +349,7 @@ static void run_worker(void *data)
 {
     struct worker *worker = data;
     struct cloner *cloner = worker->cloner;
+    struct clone_tablet *first = &worker->works[0]->clone;
     bool succeeded = false;
 
     if (atomic_load(&cloner->stop))
@@ -348,7 +357,7 @@ static void run_worker(void *data)
     if (worker->source != 0)
         run_shared_page(worker);
     else
-        run_round(cloner, &worker->works[0]->clone, &worker->works[0]->reply);
+        run_round(cloner, first, &worker->works[0]->reply);
     pthread_mutex_lock(&cloner->lock);
     for (uint32_t i = 0; i < worker->count; i++) {
         struct work *work = worker->works[i];
@@ -357,6 +366,8 @@ static void run_worker(void *data)
         work->finished_ms = clock_monotonic_ms(cloner->options.clock);
         succeeded |= work->reply.state == CLONE_DONE;
     }
+    if (clone_source_is_silent(first->source_err))
+        fail_queued(cloner, first->request.source, first->source_err);
     /* The first may have filled the page. It goes last, so that it cannot keep the others waiting. */
     HASH_DEL(cloner->works, worker->works[0]);
     HASH_ADD(hh, cloner->works, tablet, sizeof(tablet_id), worker->works[0]);

@@ -17,7 +17,7 @@ struct publish_call {
     struct clock *clock;
     struct msg_publish message;
     struct msg_publish_reply reply;
-    uint64_t pending; /* the number of its pending binds */
+    uint64_t pending; /* the number of its pending binds, or 0 */
     publish_done done;
     void *data;
 };
@@ -71,7 +71,8 @@ static void on_bound(void *data, int err)
     }
     if (err == 0) {
         tablet_set_expose(call->set, call->message.binds, call->reply.count, call->reply.status);
-        pending_binds_clear(tablet_set_pending(call->set), call->pending);
+        if (call->pending != 0)
+            pending_binds_clear(tablet_set_pending(call->set), call->pending);
     }
     if (refused > 0)
         log_refused(call, first, refused);
@@ -79,7 +80,7 @@ static void on_bound(void *data, int err)
 }
 
 void publish_apply(struct store *store, struct tablet_set *set, struct clock *clock,
-                   struct msg_publish *message, publish_done done, void *data)
+                   struct msg_publish *message, uint64_t pending, publish_done done, void *data)
 {
     struct publish_call *call = tg_must_calloc(1, sizeof *call);
     call->set = set;
@@ -100,8 +101,7 @@ void publish_apply(struct store *store, struct tablet_set *set, struct clock *cl
     }
     memset(call->reply.status, PUBLISH_FAILED, count);
     call->reply.count = count;
-    call->pending = pending_binds_set(tablet_set_pending(set), call->message.binds, count,
-                                      call->message.applied.recoveries);
+    call->pending = pending;
     int err = version_store_bind(store, call->message.binds, count, clock_wall_us(clock),
                                  publish_decide, call->reply.status, on_bound, call);
     if (err != 0)

@@ -19,8 +19,8 @@ typedef void (*publish_done)(void *data, int err, struct msg_publish_reply *repl
 
 /* Takes ownership of *message and clears it, even on failure. Does not block. `done` is called
  * once, on the meta writer's thread or synchronously. The caller must have checked the message's
- * node and epoch. */
+ * node and epoch. `pending` is the number of the pending binds that success clears, or 0. */
 void publish_apply(struct store *store, struct tablet_set *set, struct clock *clock,
-                   struct msg_publish *message, publish_done done, void *data);
+                   struct msg_publish *message, uint64_t pending, publish_done done, void *data);
 
 #endif

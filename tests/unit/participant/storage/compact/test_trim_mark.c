@@ -224,7 +224,8 @@ static void test_difference_waits_for_rebuilt_runs(void **state)
         load_keys(1);
     for (version_t v = LOADS + 1; v <= LAST; v++)
         empty.binds[v - LOADS - 1] = publish_bind_of(TABLET, v, v - 1, v, NULL);
-    publish_apply(local->store, local->tablets, clock_system(), &empty, on_published, &published);
+    publish_apply(local->store, local->tablets, clock_system(), &empty, 0, on_published,
+                  &published);
     assert_int_equal(completion_wait(&published), 0);
     tablet_set_note_visible(local->tablets, TABLET, LAST);
     while (manifest()->flushed < LAST)

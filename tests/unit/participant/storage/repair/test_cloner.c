@@ -64,6 +64,28 @@ static void test_round_ends_while_source_grows(void **state)
     assert_int_equal(bound, 2);
 }
 
+static void test_announced_binds_survive_a_clone(void **state)
+{
+    struct pair *pair = *state;
+    struct pending_binds *pending = tablet_set_pending(pair->here_set);
+    struct publish_rowset rowset = {.rowset = 9, .digest = fixture_digest(9, SMALL)};
+    const struct publish_bind bind = publish_bind_of(TABLET + 1, 1, 0, TXN, &rowset);
+    struct memory_charge charge = {0};
+    struct version_map map;
+    version_t bound;
+
+    assert_int_equal(fixture_put(pair->here, TXN, 9, bind.tablet, SMALL, 70000), 0);
+    pending_binds_set(pending, &bind, 1, 0);
+    add_version(pair->there, pair->there_set, 1, SMALL);
+    assert_int_equal(run(pair, 0, &bound), 0);
+    tablet_set_snapshot(pair->here_set, bind.tablet, &map);
+    assert_int_equal(
+        pending_binds_extend(pending, pair->here->store, bind.tablet, 1, &map, &charge), 0);
+    assert_int_equal(version_map_last(&map), 1);
+    version_map_close(&map);
+    memory_charge_set(&charge, 0);
+}
+
 static void test_small_rowsets_share_a_request(void **state)
 {
     static const size_t sizes[] = {100, SMALL, 40000, 0};
@@ -394,6 +416,48 @@ static void test_second_finding_is_reported(void **state)
     assert_int_equal(corruption_list_find(&pair->corruption, TABLET), 2);
 }
 
+static int time_out(void *ctx, node_id node, const char *address, uint16_t type, struct buf *header,
+                    const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
+                    struct tg_errmsg *msg)
+{
+    (void)address, (void)type, (void)stop, (void)reply_head, (void)reply_payload;
+    atomic_fetch_add((atomic_uint *)ctx + node, 1);
+    buf_close(header);
+    return tg_fail(msg, TG_TIMEOUT, "timed out");
+}
+
+static void test_queued_rounds_do_not_wait_for_a_silent_source(void **state)
+{
+    enum { ROUNDS = 100, UNTRUSTED = 30 };
+    static struct msg_clone requests[ROUNDS];
+    static struct msg_clone_reply replies[ROUNDS];
+    struct pair *pair = *state;
+    atomic_uint calls[4] = {0}; /* by source */
+    struct cloner *cloner = cloner_open(&(struct cloner_options){.store = pair->here->store,
+                                                                 .tablets = pair->here_set,
+                                                                 .corruption = &pair->corruption,
+                                                                 .clock = clock_system(),
+                                                                 .calls = {calls, time_out}});
+
+    for (unsigned i = 0; i < ROUNDS; i++)
+        requests[i] = (struct msg_clone){.tablet = i + 1,
+                                         .round = 1,
+                                         .source = i < UNTRUSTED    ? 3
+                                                   : i < ROUNDS - 1 ? 1
+                                                                    : 2,
+                                         .trusted = i >= UNTRUSTED};
+    cloner_request_all(cloner, requests, ROUNDS, replies);
+    for (unsigned i = 0; i < ROUNDS; i++) {
+        while (replies[i].state == CLONE_RUNNING)
+            assert_int_equal(cloner_request(cloner, &requests[i], &replies[i]), 0);
+        assert_int_equal(replies[i].err, TG_TIMEOUT);
+    }
+    cloner_close(cloner);
+    assert_in_range(calls[1], 1, CLONER_THREADS);
+    assert_int_equal(calls[2], 1);
+    assert_int_equal(calls[3], UNTRUSTED);
+}
+
 static void test_throttle_applies_only_beside_loads(void **state)
 {
     struct pair *pair = *state;
@@ -474,9 +538,11 @@ int main(void)
         TEST(test_repaired_finding_is_withdrawn),
         TEST(test_unrepaired_finding_is_reported),
         TEST(test_throttle),
+        TEST(test_queued_rounds_do_not_wait_for_a_silent_source),
         TEST(test_throttle_applies_only_beside_loads),
         TEST(test_second_finding_is_reported),
         TEST(test_round_ends_while_source_grows),
+        TEST(test_announced_binds_survive_a_clone),
         TEST(test_small_rowsets_share_a_request),
         TEST(test_first_corrupt_version_reported),
     };

@@ -51,7 +51,7 @@ static inline void publish_and_wait(struct fixture *fixture, struct tablet_set *
     memset(wait, 0, sizeof *wait);
     pthread_mutex_init(&wait->lock, NULL);
     pthread_cond_init(&wait->finished, NULL);
-    publish_apply(fixture->store, set, clock_system(), &message, publish_wait_done, wait);
+    publish_apply(fixture->store, set, clock_system(), &message, 0, publish_wait_done, wait);
     assert_null(message.binds);
     pthread_mutex_lock(&wait->lock);
     while (!wait->is_done)
