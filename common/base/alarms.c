@@ -60,6 +60,11 @@ static bool remember(uint64_t *until_ms, bool happened, uint64_t now_ms)
     return now_ms < *until_ms;
 }
 
+static bool many_fail(uint64_t failed, uint64_t all)
+{
+    return failed >= 5 && 20 * failed > all;
+}
+
 static uint32_t when(bool condition, enum alarm alarm)
 {
     return condition ? (uint32_t)alarm : 0;
@@ -74,13 +79,14 @@ uint32_t alarms_update(struct alarm_history *history, const struct alarm_inputs 
     }
 #define INCREASE(name, minutes) (now->name - ago(history, minutes)->name)
 #define HAPPENED(name, until)   remember(&history->until, now->name > history->last.name, now_ms)
-    const uint64_t slow = INCREASE(slow_commits, 5), failed = INCREASE(failed_loads, 1);
+    const uint64_t slow = INCREASE(slow_commits, 5);
     uint32_t alarms = when(count_elections(history, 15) > 5, ALARM_FREQUENT_ELECTIONS);
 
     alarms |= when(slow >= 10 && 100 * slow > INCREASE(commits, 5), ALARM_SLOW_COMMITS);
     alarms |= when(loop_is_slow(history, now), ALARM_SLOW_LOOP);
     alarms |= when(HAPPENED(snapshots_refused, snapshots_until_ms), ALARM_SNAPSHOTS_REFUSED);
-    alarms |= when(failed >= 5 && 20 * failed > INCREASE(loads, 1), ALARM_LOADS_FAILING);
+    alarms |= when(many_fail(INCREASE(failed_loads, 1), INCREASE(loads, 1)), ALARM_LOADS_FAILING);
+    alarms |= when(many_fail(INCREASE(failed_reads, 1), INCREASE(reads, 1)), ALARM_READS_FAILING);
     alarms |= when(INCREASE(delayed_loads, 1) > 0, ALARM_LOADS_DELAYED);
     alarms |= when(now->is_overloaded, ALARM_OVERLOADED);
     alarms |= when(disk_is_filling(history, now), ALARM_DISK_FILLING);

@@ -26,14 +26,15 @@ enum alarm {
     ALARM_CERTIFICATE_REFUSED = 1 << 14,
     ALARM_LOGINS_FAILING = 1 << 15,
     ALARM_OTHER_CLUSTER = 1 << 16,
-    ALARM_OVERLOADED = 1 << 17
+    ALARM_OVERLOADED = 1 << 17,
+    ALARM_READS_FAILING = 1 << 18
 };
 
 /* What does not apply to a node stays 0. */
 struct alarm_inputs {
     /* Totals since the process started. */
     uint64_t commits, slow_commits, snapshots_refused;
-    uint64_t loads, failed_loads, delayed_loads;
+    uint64_t loads, failed_loads, delayed_loads, reads, failed_reads;
     uint64_t compaction_failures, archive_failures, corruptions, mismatches, login_failures;
     uint64_t other_cluster_requests;
     /* Current values. */

@@ -233,7 +233,7 @@ static void on_chunk(struct loop_call *post)
     if (kind != CHUNK_TEXT && s->exchange != NULL && s->history != NULL)
         load_history_add_read(s->history, clock_wall_us(clock_system()),
                               clock_monotonic_us(clock_system()) - s->started_us,
-                              kind == CHUNK_FAIL);
+                              kind == CHUNK_FAIL ? chunk->status : 0);
     if (s->exchange == NULL) {
         mark_sent(s, chunk->text.len);
     } else if (kind == CHUNK_FAIL) {

@@ -111,11 +111,13 @@ void load_history_add(struct load_history *history, node_id node, uint64_t now_u
 }
 
 void load_history_add_read(struct load_history *history, uint64_t now_us, uint64_t latency_us,
-                           bool failed)
+                           int status)
 {
     struct load_interval *interval = interval_at(history->reads, now_us);
 
-    if (failed) {
+    history->read_count++;
+    history->failed_reads += status >= 500;
+    if (status != 0) {
         interval->failed++;
     } else {
         interval->succeeded++;

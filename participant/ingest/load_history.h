@@ -16,15 +16,17 @@ struct load_history {
     struct load_error errors[LOAD_ERRORS_MAX];
     uint64_t error_count; /* including overwritten ones */
     uint64_t last_error_us;
+    uint64_t read_count, failed_reads; /* totals; an invalid request is no failure */
 };
 
 /* Records a load that ended at the wall clock time now_us, also in the metrics. Ignores internal loads.
  * One that was refused for its label, which is how a retry normally ends, counts only in the metrics. */
 void load_history_add(struct load_history *history, node_id node, uint64_t now_us,
                       const struct load_request *request, const struct load_result *result);
-/* Records a read or SELECT that ended at the wall clock time now_us. */
+/* Records a read or SELECT that ended at the wall clock time now_us. `status` is 0, or the HTTP
+ * status of its error. */
 void load_history_add_read(struct load_history *history, uint64_t now_us, uint64_t latency_us,
-                           bool failed);
+                           int status);
 /* Appends the reply to MSG_LOAD_STATS or MSG_LOAD_ERRORS. */
 void load_history_encode(struct load_history *history, uint16_t type, struct buf *out);
 

@@ -121,6 +121,8 @@ static void update_alarms(struct participant *p)
     scrubber_get_state(p->core.scrubber, &scrub);
     struct alarm_inputs inputs = {
         .compaction_failures = compaction.failures,
+        .reads = p->core.load_history.read_count,
+        .failed_reads = p->core.load_history.failed_reads,
         .corruptions = scrub.corrupt,
         .longest_turn_us = loop_longest_turn_us(p->loop),
         .disk_free_bytes = atomic_load(&p->core.heartbeat.disk_free_bytes),

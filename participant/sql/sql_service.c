@@ -140,7 +140,8 @@ static void destroy(struct sql_cursor *base)
                1);
     if (c->is_query && err != TG_CANCELED && loads->history != NULL)
         load_history_add_read(loads->history, clock_wall_us(loads->clock),
-                              clock_monotonic_us(loads->clock) - c->opened_us, err != 0);
+                              clock_monotonic_us(loads->clock) - c->opened_us,
+                              err != 0 ? tg_err_http_status(err) : 0);
     (void)charge_text(c, base->work.node->memory, 0);
     sql_txn_detach(c->txn);
     sql_txn_detach_reader(c->read_txn);

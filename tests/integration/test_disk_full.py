@@ -269,7 +269,7 @@ def test_purge_ends_outage_of_only_host(cluster):
         return (
             f"no space left on coordinator 1 ({coordinator.http})" in message
             and c.members()[coordinator.id]["disk"] == "full"
-            and "PURGE" in actions.get("coordinators_full", "")
+            and "Add disk space" in actions.get("coordinators_full", "")
         )
 
     wait_until("the coordinator's disk is full", refused)

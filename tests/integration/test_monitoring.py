@@ -35,6 +35,33 @@ def test_every_alert_has_a_problem_in_the_status():
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("uses_sql", [False, True])
+def test_status_reports_failing_reads(cluster, uses_sql):
+    c = cluster(1, 2, participant=["heartbeat_ms=100"])
+    first, second = c.participants
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", buckets=2, replicas=1)
+    c.load_ok("t", "".join(f"{k}\n" for k in range(20)))
+    for _ in range(10):  # the client's mistakes do not count
+        assert second.get("/api/d/missing/_scan").status == 404
+    first.kill()
+
+    def problems():
+        return {p["name"]: p for p in c.status("/api/status")["problems"]}
+
+    tide.wait_until("it is down", lambda: "participant_down" in problems())
+    assert "reads_failing" not in problems()
+    for _ in range(5):
+        if uses_sql:
+            c.sql("SELECT sum(k) FROM d.t", fails=True)
+        else:
+            assert second.get("/api/d/t/_scan").status == 503
+    problem = tide.wait_until("reads fail", lambda: problems().get("reads_failing"))
+    assert [node["id"] for node in problem["nodes"]] == [second.id]
+    assert problem["caused_by"] == "participant_down"
+
+
+@pytest.mark.slow
 def test_status_follows_the_cluster(cluster):
     c = cluster(3, 3, coordinator=["participant_lease_ms=1000"], participant=["heartbeat_ms=100"])
     c.sql("CREATE DATABASE d")

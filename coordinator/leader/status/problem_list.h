@@ -32,7 +32,7 @@ PROBLEM(no_leader, OUTAGE, 0, "TidegateNoLeader",
     "runbook.md#coordinator-down")
 PROBLEM(coordinators_full, OUTAGE, 0, "TidegateDiskFilling",
     "No majority of the coordinators is running and has disk space, so new loads are refused.",
-    "Add disk space or delete files on these hosts. If a participant shares the disk, DROP and PURGE tables. {?down}Start the coordinators that have stopped.",
+    "Add disk space on these hosts. If a participant shares the disk, the runbook says how to free some. {?down}Start the coordinators that have stopped.",
     "runbook.md#disk-full")
 PROBLEM(no_participants, OUTAGE, 0, "TidegateNodeDown",
     "The leader reaches no participant, so nothing can be loaded or read.",
@@ -40,7 +40,7 @@ PROBLEM(no_participants, OUTAGE, 0, "TidegateNodeDown",
     "runbook.md#participant-down")
 PROBLEM(state_full, OUTAGE, 0, "TidegateStateNearLimit",
     "The metadata has reached state_memory_max, so new loads are refused.",
-    "Raise state_memory_max on every coordinator, shorten retention, or DROP and PURGE tables and partitions.",
+    "Raise state_memory_max on every coordinator. The metadata grows with tablets and retained versions, including those in `tidegate recycle-bin`.",
     "monitoring.md#tidegatestatenearlimit")
 PROBLEM(label_memory_full, OUTAGE, 0, "TidegateArchiveFailing",
     "Finished transactions that wait to be archived have reached label_memory_max, so new loads are refused.",
@@ -100,11 +100,11 @@ PROBLEM(node_slow, WARNING, 0, "TidegateNodeSlow",
     "runbook.md#slow-node")
 PROBLEM(disk_full, WARNING, 0, "TidegateDiskFilling",
     "These nodes have less than disk_reserve_bytes free. A participant then stores no loads, and a coordinator does not lead.",
-    "Add disk space, or DROP and PURGE tables: what `tidegate recycle-bin` lists still takes space. Or delete old versions: `tidegate clean DB.TABLE --keep 1`",
+    "Add disk space, or free some as the runbook describes. Old versions take space, and so does what `tidegate recycle-bin` lists.",
     "runbook.md#disk-full")
 PROBLEM(disk_filling, WARNING, ALARM_DISK_FILLING, "TidegateDiskFilling",
     "These nodes have less than twice disk_reserve_bytes free, or will run out of space within four hours.",
-    "Add disk space, or DROP and PURGE tables: what `tidegate recycle-bin` lists still takes space. Or delete old versions: `tidegate clean DB.TABLE --keep 1`",
+    "Add disk space, or free some as the runbook describes. Old versions take space, and so does what `tidegate recycle-bin` lists.",
     "runbook.md#disk-full")
 PROBLEM(store_near_limit, WARNING, ALARM_STORE_NEAR_LIMIT, "TidegateStoreNearLimit",
     "A file of these participants uses over 60% of its maximum size. Compaction may stop at 75%, and loads near 100%.",
@@ -124,7 +124,7 @@ PROBLEM(tables_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "monitoring.md#tidegatetabletsunderreplicated")
 PROBLEM(recycle_bin_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "Some tablets of these dropped tables have too few usable replicas, which can hold up a decommission.",
-    "{?down}Start the participants that have stopped. {?}Purge what nobody will recover; to list it: `tidegate recycle-bin`",
+    "{?down}Start the participants that have stopped. {?}Repair needs a surviving replica. To list the tables: `tidegate recycle-bin`",
     "monitoring.md#tidegatetabletsunderreplicated")
 PROBLEM(too_few_participants, WARNING, 0, "TidegateTabletsUnderReplicated",
     "The replication_num of these tables exceeds the number of participants, so their missing replicas cannot be replaced.",
@@ -148,11 +148,11 @@ PROBLEM(snapshots_refused, WARNING, ALARM_SNAPSHOTS_REFUSED, "TidegateSnapshotsR
     "monitoring.md#tidegatesnapshotsrefused")
 PROBLEM(state_near_limit, WARNING, 0, "TidegateStateNearLimit",
     "The metadata uses over 80% of state_memory_max. At the limit, new loads are refused.",
-    "Raise state_memory_max on every coordinator, shorten retention, or DROP and PURGE tables and partitions.",
+    "Raise state_memory_max on every coordinator. The metadata grows with tablets and retained versions, including those in `tidegate recycle-bin`.",
     "monitoring.md#tidegatestatenearlimit")
 PROBLEM(tablets_near_limit, WARNING, 0, "TidegateTabletsNearLimit",
     "The cluster has over 80% of max_tablets. At the limit, no table or partition is added.",
-    "DROP and PURGE tables and old partitions, give new ones fewer buckets, or raise max_tablets.",
+    "Raise max_tablets, or give new tables and partitions fewer buckets. What `tidegate recycle-bin` lists counts too.",
     "monitoring.md#tidegatetabletsnearlimit")
 PROBLEM(archive_failing, WARNING, ALARM_ARCHIVE_FAILING, "TidegateArchiveFailing",
     "Finished transactions could not be archived in the last minutes. They accumulate until new loads are refused.",
@@ -170,6 +170,10 @@ PROBLEM(loads_failing, WARNING, ALARM_LOADS_FAILING, "TidegateLoadsFailing",
     "Over 5% of the loads that these participants received in the last two minutes failed.",
     "Look up their reasons under Failed loads in the console, or with `GET /api/_load_errors`. The warning ends within two minutes of the last failure.",
     "monitoring.md#tidegateloadsfailing")
+PROBLEM(reads_failing, WARNING, ALARM_READS_FAILING, "",
+    "Over 5% of the reads and queries that these participants received in the last two minutes failed, not counting invalid requests.",
+    "The clients' errors have the cause, usually a lack of memory or of a reachable replica. The warning ends within two minutes of the last failure.",
+    "monitoring.md#status")
 PROBLEM(loads_delayed, WARNING, ALARM_LOADS_DELAYED, "TidegateLoadsDelayed",
     "Loads were delayed or refused in the last two minutes, because compaction or archiving cannot keep up.",
     "Send fewer and larger loads, or add participants.",

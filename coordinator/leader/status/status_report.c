@@ -239,7 +239,9 @@ static void judge(struct report *report, const struct status_facts *facts,
                0);
     }
     const struct problem *problems = report->problems;
-    if (problems[PROBLEM_publish_stuck].is_present && report->reads == WORKING)
+    if ((problems[PROBLEM_publish_stuck].is_present ||
+         problems[PROBLEM_reads_failing].is_present) &&
+        report->reads == WORKING)
         report->reads = PARTIAL;
     if (problems[PROBLEM_loads_failing].is_present && report->loads == WORKING)
         report->loads = PARTIAL;
@@ -407,6 +409,7 @@ static enum problem_kind cause_of(const struct report *report, enum problem_kind
         cause = covering(report, kind, faults);
         break;
     case PROBLEM_loads_failing:
+    case PROBLEM_reads_failing:
     case PROBLEM_publish_stuck:
     case PROBLEM_archive_failing:
         cause = report->problems[PROBLEM_tables_unreadable].is_present ? PROBLEM_tables_unreadable

@@ -15,8 +15,9 @@
 static const struct {
     const char *name;
     uint32_t alarm;
+    const char *action;
 } kinds[] = {
-#define PROBLEM(name, severity, alarm, ...) {#name, alarm},
+#define PROBLEM(name, severity, alarm, alert, reason, action, page) {#name, alarm, action},
 #include "coordinator/leader/status/problem_list.h"
 #undef PROBLEM
 };
@@ -141,8 +142,9 @@ static void test_every_problem_is_reported(void **state)
     CASE(o->export_late_s = 3601, FINE " export_lagging");
     CASE(o->has_failed = true, FINE " load_job_failed");
     for (size_t i = 0; i < KINDS; i++) {
-        snprintf(expected, sizeof expected, "%s working %s",
-                 kinds[i].alarm == ALARM_LOADS_FAILING ? "partial" : "working", kinds[i].name);
+        snprintf(expected, sizeof expected, "%s %s %s",
+                 kinds[i].alarm == ALARM_LOADS_FAILING ? "partial" : "working",
+                 kinds[i].alarm == ALARM_READS_FAILING ? "partial" : "working", kinds[i].name);
         if (kinds[i].alarm != 0) {
             CASE(p[0].alarms = kinds[i].alarm, expected);
             CASE(c[0].alarms = kinds[i].alarm, expected);
@@ -189,6 +191,23 @@ static void test_advice_fits_the_condition(void **state)
     assert_int_equal(occurrences("tart ") + occurrences("room") + occurrences("{?"), 0);
 }
 
+static void test_only_advice_for_lost_nodes_deletes_data(void **state)
+{
+    static const char *const words[] = {"drop ", "purge", "clean ", "truncate", "declare-lost"};
+
+    (void)state;
+    for (size_t i = 0; i < KINDS; i++) {
+        const char *gone = strstr(kinds[i].action, "{?gone}");
+
+        for (size_t j = 0; j < sizeof words / sizeof *words; j++) {
+            const char *word = strcasestr(kinds[i].action, words[j]);
+
+            if (word != NULL && (gone == NULL || word < gone))
+                fail_msg("%s advises: %s", kinds[i].name, word);
+        }
+    }
+}
+
 static void test_consequences_name_their_cause(void **state)
 {
     (void)state;
@@ -223,6 +242,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_problem_is_reported),
         cmocka_unit_test(test_advice_fits_the_condition),
+        cmocka_unit_test(test_only_advice_for_lost_nodes_deletes_data),
         cmocka_unit_test(test_consequences_name_their_cause),
         cmocka_unit_test(test_tables_are_limited_and_hidden),
     };
