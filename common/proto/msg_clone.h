@@ -42,6 +42,8 @@ static inline bool clone_damage_is_flushed(const struct clone_damage *damage)
     F(CHARS(ADDRESS_BYTES), address)
 RECORD_DECLARE(clone_peer, CLONE_PEER_FIELDS);
 
+enum { CLONE_SMALL_BYTES = 1 << 20 };
+
 /* The first request with a new, higher round starts a clone; repeats poll its progress. */
 #define MSG_CLONE_FIELDS(F)                                                                   \
     F(UINT(node_id), node)                                                                    \
@@ -69,7 +71,8 @@ RECORD_DECLARE(clone_peer, CLONE_PEER_FIELDS);
     /* Live replicas besides the source, for what is corrupt both here and there. */          \
     F(ARRAY(RECORD(clone_peer), peer_count, REPLICAS_MAX), peers)                             \
     F(ADDED(BOOL), batched) /* level 3: sources serve MSG_CLONE_LISTS and _ROWSETS */         \
-    F(ADDED(BOOL), urgent)  /* loads wait for this replica */
+    F(ADDED(BOOL), urgent)  /* loads wait for this replica */                                 \
+    F(ADDED(BOOL), small)   /* the source last reported under CLONE_SMALL_BYTES */
 MESSAGE_DECLARE(msg_clone, MSG_CLONE_FIELDS);
 
 enum clone_state {

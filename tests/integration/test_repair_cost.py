@@ -6,6 +6,7 @@ import random
 import pytest
 
 import background
+import faults
 import tide
 from tide import wait_until
 
@@ -77,6 +78,25 @@ def maintain(c, route):
         return response["data"]["state"] == "COMPLETED"
 
     wait_until(f"{route} completes", completed)
+
+
+def test_snapshots_of_small_tablets_share_commits(cluster):
+    c = cluster(1, 3, participant=["heartbeat_ms=100"])
+    c.sql("CREATE DATABASE d")
+    source, _, away = c.participants
+    c.create_table("t", "k INT", key="UNIQUE", buckets=100, replicas=3)
+    away.kill()
+    for _ in range(3):
+        c.load_ok("t", KEYS, node=source.http)
+    maintain(c, "_compact")
+    maintain(c, "_clean?keep=1")
+    disk = faults.FaultPage(away)
+    disk.delay_syncs(30)
+    away.start(env=disk.env)
+    c.wait_repaired()
+    assert away.log().count("snapshot_installed") == 100
+    assert away.metric(COMMITS) < 150  # two at a time take over 300
+    assert len(c.read("t", node=away.http)) == 1000
 
 
 def test_snapshot_stores_retained_rowsets_together(cluster):

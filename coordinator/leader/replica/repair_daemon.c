@@ -336,6 +336,10 @@ static struct msg_clone begin_clone(struct repair_daemon *d, const struct repair
                                 .batched = state->feature_level >= 3,
                                 .urgent = step->urgent,
                                 .replace = replica->diverged && !repair->verified};
+    const struct replica_report *report =
+        replica_reports_find(&d->base.context->health->reports, message.tablet, message.source);
+    message.small = message.batched && report != NULL &&
+                    report->live_bytes + report->reclaimable_bytes < CLONE_SMALL_BYTES;
     add_peers(d, step->tablet, &message);
     repair_set_expected(step->tablet, replica, &message);
     memcpy(message.address, source->rpc, sizeof message.address);

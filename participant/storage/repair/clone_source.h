@@ -10,9 +10,9 @@
 
 enum {
     CLONE_SOURCE_THREADS = 2,
-    CLONE_SOURCE_QUEUE_MAX = 256,
-    CLONE_LEASES_MAX = 64,
-    CLONE_LEASE_MS = 30000, /* since the last request */
+    CLONE_SOURCE_QUEUE_MAX = 1024,
+    CLONE_LEASES_MAX = 1024, /* one for each cloner thread of every other participant */
+    CLONE_LEASE_MS = 30000,  /* since the last request */
     CLONE_LINGER_MS =
         2000 /* once the requester has caught up, so that its next round needs no snapshot */
 };

@@ -18,7 +18,7 @@ enum work_state { WORK_QUEUED, WORK_RUNNING, WORK_FINISHED };
 /* The lowest runs first. A repair that has begun ends before others begin. */
 enum work_rank { RANK_URGENT, RANK_CATCHING_UP, RANK_BEGUN, RANK_NEW, RANKS };
 
-enum { ALONE_WORKERS = CLONER_THREADS + 1, WORKERS = ALONE_WORKERS + CLONER_GROUPS };
+enum { ALONE_WORKERS = CLONER_THREADS + 1 + CLONER_SMALL, WORKERS = ALONE_WORKERS + CLONER_GROUPS };
 
 /* A tablet's latest round. */
 struct work {
@@ -114,11 +114,14 @@ static bool can_take(const struct cloner *cloner, const struct worker *worker,
 
     if (index < ALONE_WORKERS)
         return work->clone.stage == CLONE_ALONE && worker->count == 0 &&
-               (index < CLONER_THREADS || work->rank <= RANK_CATCHING_UP);
+               (index < CLONER_THREADS || (index == CLONER_THREADS ? work->rank <= RANK_CATCHING_UP
+                                                                   : work->clone.request.small));
+    if (work->clone.stage != CLONE_SHARING)
+        return false;
     for (const struct worker *other = cloner->workers; other < cloner->workers + WORKERS; other++)
         if (other->count > 0 && (other == worker) != (other->source == source))
             return false;
-    return work->clone.stage == CLONE_SHARING && worker->count < CLONE_TABLETS_MAX;
+    return worker->count < CLONE_TABLETS_MAX;
 }
 
 static void run_worker(void *data);

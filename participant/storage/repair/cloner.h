@@ -9,6 +9,7 @@
 
 enum {
     CLONER_THREADS = 2, /* for rounds that run alone; one more if loads wait for a round */
+    CLONER_SMALL = 13,  /* more for small tablets, whose rounds mostly wait and so share commits */
     CLONER_GROUPS = 3,  /* threads for rounds that share their work, each with another source */
     CLONER_RESULT_MS = 60000,     /* how long a finished round can be polled */
     CLONER_WORK_MAX = 1024,       /* queued, running or finished */

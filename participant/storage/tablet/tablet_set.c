@@ -77,9 +77,10 @@ struct tablet_set {
     struct part_registry parts;
     struct window_cache *windows;
     struct pending_binds *pending;
-    pthread_mutex_t commit_lock; /* serializes writes of manifests; taken before `lock` */
-    pthread_rwlock_t lock;       /* protects everything below */
-    struct tablet *tablets;      /* ascending by id */
+    pthread_mutex_t commit_queue; /* held while waiting for commit_lock, so that nobody starves */
+    pthread_rwlock_t commit_lock; /* serializes writes of manifests; taken before `lock` */
+    pthread_rwlock_t lock;        /* protects everything below */
+    struct tablet *tablets;       /* ascending by id */
     uint32_t count;
     uint32_t capacity;
     uint32_t suspects;   /* number of suspect tablets */
@@ -87,6 +88,14 @@ struct tablet_set {
     struct buf changed;  /* tablet ids */
     struct run_stats stats;
 };
+
+/* Snapshots share the lock, and thereby their commits: a tablet has only one clone at a time. */
+static void lock_commits(struct tablet_set *set, bool is_snapshot)
+{
+    pthread_mutex_lock(&set->commit_queue);
+    (is_snapshot ? pthread_rwlock_rdlock : pthread_rwlock_wrlock)(&set->commit_lock);
+    pthread_mutex_unlock(&set->commit_queue);
+}
 
 /* Index of the first tablet at or above id. */
 static uint32_t lower_bound(const struct tablet_set *set, tablet_id id)
@@ -404,7 +413,8 @@ int tablet_set_open(struct store *store, struct tablet_set **set)
 {
     struct tablet_set *self = tg_must_calloc(1, sizeof *self);
     pthread_rwlock_init(&self->lock, NULL);
-    pthread_mutex_init(&self->commit_lock, NULL);
+    pthread_mutex_init(&self->commit_queue, NULL);
+    pthread_rwlock_init(&self->commit_lock, NULL);
     self->store = store;
     self->windows = window_cache_open(store != NULL ? store_memory(store) : NULL);
     self->pending = pending_binds_open();
@@ -439,7 +449,8 @@ void tablet_set_close(struct tablet_set *set)
     window_cache_close(set->windows);
     pending_binds_close(set->pending);
     buf_close(&set->changed);
-    pthread_mutex_destroy(&set->commit_lock);
+    pthread_mutex_destroy(&set->commit_queue);
+    pthread_rwlock_destroy(&set->commit_lock);
     free(set->tablets);
     pthread_rwlock_destroy(&set->lock);
     free(set);
@@ -662,7 +673,7 @@ void tablet_set_commit_all(struct tablet_set *set, struct tablet_commit *commits
     int err = FAILPOINT_ERROR("compact.before_swap", TG_NOSPACE);
 
     TG_CHECK(count <= TABLET_COMMITS_MAX);
-    pthread_mutex_lock(&set->commit_lock);
+    lock_commits(set, false);
     for (uint32_t i = 0; i < count; i++) {
         commits[i].err = edit_manifest(set, &commits[i], &edited[i].manifest, &edited[i].record);
         if (commits[i].err == 0)
@@ -679,7 +690,7 @@ void tablet_set_commit_all(struct tablet_set *set, struct tablet_commit *commits
         if (commits[i].err == 0)
             commits[i].err = install(set, commits[i].state, edited[i].manifest);
     }
-    pthread_mutex_unlock(&set->commit_lock);
+    pthread_rwlock_unlock(&set->commit_lock);
     for (uint32_t i = 0; i < count; i++) {
         buf_close(&edited[i].record);
         manifest_release(edited[i].manifest);
@@ -751,11 +762,11 @@ int tablet_set_collect_garbage(struct tablet_set *set)
         size_t count = 0;
         for (struct part_pin *pin = list; pin != NULL && count < GARBAGE_BATCH; pin = pin->next)
             keys[count++] = pin->key;
-        pthread_mutex_lock(&set->commit_lock);
+        lock_commits(set, false);
         for (size_t i = 0; i < count && err == 0; i++)
             if (i == 0 || keys[i].tablet != keys[i - 1].tablet)
                 err = delete_obsolete_manifest(set, keys[i].tablet);
-        pthread_mutex_unlock(&set->commit_lock);
+        pthread_rwlock_unlock(&set->commit_lock);
         if (err == 0)
             err = run_store_drop(set->store, keys, count);
         for (size_t i = 0; i < count; i++) {
@@ -871,7 +882,7 @@ int tablet_set_change(struct tablet_set *set, const struct tablet_state *state,
 
     if (manifest != NULL && manifest != manifest_empty())
         manifest_encode(manifest, &change->manifest);
-    pthread_mutex_lock(&set->commit_lock);
+    lock_commits(set, change->kind == CHANGE_REPLACE);
     pthread_rwlock_wrlock(&set->lock);
     struct tablet *found =
         manifest != NULL ? find_or_insert(set, state->tablet) : find_generation(set, state);
@@ -887,7 +898,7 @@ int tablet_set_change(struct tablet_set *set, const struct tablet_state *state,
         (manifest != NULL || version_map_last(&found->map) >= change->checkpoint.version))
         expose_change(set, found, change, &map, manifest);
     pthread_rwlock_unlock(&set->lock);
-    pthread_mutex_unlock(&set->commit_lock);
+    pthread_rwlock_unlock(&set->commit_lock);
     version_map_close(&map);
     if (err == 0)
         changelog_store_finish(set->store, change);
