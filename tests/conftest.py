@@ -46,7 +46,7 @@ def mariadb(tmp_path_factory):
         yield server
 
 
-@pytest.fixture
+@pytest.fixture(scope="session")
 def runs_kafka_client():
     """For tests that start a Routine Load, which crashes a participant under TSan."""
     if tide.has_tsan():

@@ -880,9 +880,9 @@ static bool decide_seals(struct replicator *r, int *err, struct tg_errmsg *msg)
                           clock_monotonic_us(r->options.clock));
     /* A quorum with a slow replica rarely holds until the commit, because other loads make that replica
      * lag. A healthy one is therefore awaited. */
-    const bool limits_wait =
-        unsealed != NULL ? needs_omitted_replica(r, *unsealed)
-                         : has_quorums(r, r->progress->awaited, true) || !has_quorums(r, SLOW, false);
+    const bool limits_wait = unsealed != NULL ? needs_omitted_replica(r, *unsealed)
+                                              : has_quorums(r, r->progress->awaited, true) ||
+                                                    !has_quorums(r, SLOW, false);
     if (!limits_wait)
         r->grace_end_ms = 0;
     else if (r->grace_end_ms == 0)

@@ -23,7 +23,7 @@ CHANGING = "SHOW PROCESSLIST", "SHOW CLUSTER STATUS"  # their rows come and go
 
 
 @pytest.fixture(scope="module")
-def c():
+def c(runs_kafka_client):
     with tide.Cluster(1, 1) as c:
         c.sql("CREATE DATABASE d")
         c.create_table("t", "k INT, n INT", key="UNIQUE")
