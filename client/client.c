@@ -21,7 +21,7 @@
 #include "common/base/err_legacy.h"
 #include "common/base/percent.h"
 
-enum { CONNECT_TIMEOUT_MS = 10000 };
+enum { CONNECT_TIMEOUT_MS = 10000, PROBE_TIMEOUT_MS = 1000 };
 enum { DOWNLOAD_BUFFER_BYTES = 64 * 1024, UPLOAD_BUFFER_BYTES = 256 * 1024 };
 
 struct request {
@@ -535,6 +535,19 @@ int client_request(struct client *client, const char *method, const char *target
         .method = method, .body = body, .len = len, .reply = reply, .msg = msg};
 
     return perform(client, &request, target, headers);
+}
+
+void client_choose_address(struct client *client)
+{
+    const uint64_t timeout_ms = client->timeout_ms;
+    struct http_reply reply = {0};
+    struct tg_errmsg ignored; /* the next request reports it */
+
+    client->timeout_ms = PROBE_TIMEOUT_MS;
+    if (client->address_count > 1)
+        (void)client_request(client, "GET", "/api/live", NULL, NULL, 0, &reply, &ignored);
+    client->timeout_ms = timeout_ms;
+    http_reply_close(&reply);
 }
 
 int client_upload(struct client *client, const char *target, const char *headers,

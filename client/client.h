@@ -55,6 +55,9 @@ void client_set_allocators(void);
 int client_open(const struct client_options *options, struct client **client,
                 struct tg_errmsg *msg);
 void client_close(struct client *client);
+/* Of several addresses, makes the first that responds within a second the one to try first. A frozen node
+ * still accepts connections, and a request that it has received cannot always be repeated. */
+void client_choose_address(struct client *client);
 
 /* Sends a request and buffers the response. target starts with "/"; headers is NULL or a sequence
  * of "Name: value\r\n" lines. Returns 0 for any complete response, whatever its status. Errors:

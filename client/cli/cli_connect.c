@@ -56,7 +56,10 @@ int cli_connect(const struct cli_connect *connect, struct client **client)
 
     if (cli_client_options(connect, &options) != CLI_OK)
         return CLI_FAILED;
-    return client_open(&options, client, &msg) == 0 ? CLI_OK : cli_failed(&msg);
+    if (client_open(&options, client, &msg) != 0)
+        return cli_failed(&msg);
+    client_choose_address(*client);
+    return CLI_OK;
 }
 
 bool cli_take_table(struct cli_args *args, size_t index, struct cli_connect *connect,

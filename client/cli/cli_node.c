@@ -16,6 +16,9 @@ static void print_node(const struct json_value *node, int address_width)
     struct slice zone = json_value_text(json_value_get(node, "zone"));
     uint64_t waits = client_json_uint(node, "waits_for_txn");
     struct slice error = json_value_text(json_value_get(node, "placement_error"));
+    const bool is_alive = json_value_bool(json_value_get(node, "alive"));
+    const struct slice verdict =
+        is_alive ? json_value_text(json_value_get(node, "verdict")) : slice_str("-");
     char disk_free[SIZE_TEXT_BYTES];
     char disk_total[SIZE_TEXT_BYTES];
 
@@ -26,12 +29,11 @@ static void print_node(const struct json_value *node, int address_width)
     printf("%-4" PRIu64 " %-*.*s %-6s %-15.*s %-8" PRIu64 " %-8" PRIu64 " %-6" PRIu64
            " %-12s %-12s %-8.1f %-7.1f %-12.*s %.*s",
            client_json_uint(node, "id"), address_width, MEMBER(node, "http"),
-           json_value_bool(json_value_get(node, "alive")) ? "yes" : "no", MEMBER(node, "state"),
-           client_json_uint(node, "tablets"), client_json_uint(node, "behind"),
-           client_json_uint(node, "live_loads"), disk_free, disk_total,
-           (double)client_json_uint(node, "sync_us") / 1000,
-           (double)client_json_uint(node, "round_trip_us") / 1000, MEMBER(node, "verdict"),
-           (int)zone.len, (const char *)zone.data);
+           is_alive ? "yes" : "no", MEMBER(node, "state"), client_json_uint(node, "tablets"),
+           client_json_uint(node, "behind"), client_json_uint(node, "live_loads"), disk_free,
+           disk_total, (double)client_json_uint(node, "sync_us") / 1000,
+           (double)client_json_uint(node, "round_trip_us") / 1000, (int)verdict.len,
+           (const char *)verdict.data, (int)zone.len, (const char *)zone.data);
     if (waits != 0)
         printf("  waiting for transaction %" PRIu64, waits);
     if (json_value_bool(json_value_get(node, "disk_full")))

@@ -3,6 +3,7 @@
 """A leader that is the odd one out, nodes that are cut off from the leader, and stalled disks.
 tests/chaos/bench_faults.py measures how long clients notice them."""
 
+import signal
 import subprocess
 import time
 
@@ -10,7 +11,7 @@ import pytest
 
 import background
 import faults
-from tide import wait_until
+from tide import run, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -97,6 +98,13 @@ def test_follower_cut_off_from_leader(private_network, cluster):
         assert "no_leader" not in problems(node)
     c.wait_probes()
     c.commit(txn)
+
+
+def test_command_line_skips_a_frozen_coordinator(cluster):
+    c = cluster(3, 1)
+    frozen, other = c.follower(), c.leader()
+    frozen.signal(signal.SIGSTOP)
+    run("tidegate", "sql", "--url", f"{frozen.http},{other.http}", "CREATE DATABASE d")
 
 
 def test_nodes_resume_after_their_disks_stalled(cluster):
