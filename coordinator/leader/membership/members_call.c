@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
@@ -119,8 +120,10 @@ static void fill_status(const struct members_calls *calls, const struct consensu
         return;
     status->disk = peer->disk;
     status->disk_free_bytes = peer->disk_free_bytes;
+    /* The offset is known only to within a round trip. Report the value nearest to zero. */
     if (peer_status_clock_offset(peer, clock_wall_us(calls->clock), now_us, &offset_us))
-        status->clock_offset_us = -offset_us;
+        status->clock_offset_us =
+            MIN(-offset_us, MAX(-offset_us - (int64_t)(peer->received_us - peer->sent_us), 0));
 }
 
 static void respond(struct call *call, bool admitted)

@@ -95,8 +95,8 @@ PROBLEM(link_down, WARNING, 0, "TidegateLinkDown",
     "Check the firewalls and routes between the nodes; the fault may be at either end of the link.",
     "runbook.md#slow-node")
 PROBLEM(node_slow, WARNING, 0, "TidegateNodeSlow",
-    "These nodes are much slower than the others. Requests avoid them wherever the other nodes have a quorum.",
-    "Check their disks, network and CPU. They are used again when they recover. For their sync and round-trip times: `tidegate node list` or `tidegate coordinator list`",
+    "These nodes are much slower than the others, lose packets or keep pausing. Requests avoid them wherever the other nodes have a quorum.",
+    "Check their disks, network and CPU. They are used again when they recover. For the details: `tidegate node list` or `tidegate coordinator list`",
     "runbook.md#slow-node")
 PROBLEM(disk_full, WARNING, 0, "TidegateDiskFilling",
     "These nodes have less than disk_reserve_bytes free. A participant then stores no loads, and a coordinator does not lead.",
@@ -120,7 +120,7 @@ PROBLEM(clock_skew, WARNING, 0, "",
     "runbook.md#coordinator-down")
 PROBLEM(tables_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "Some tablets of these tables have fewer usable replicas than replication_num.",
-    "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?}Repair is automatic: `tidegate node list`",
+    "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?}Repair is automatic. To follow it: `tidegate node list`",
     "monitoring.md#tidegatetabletsunderreplicated")
 PROBLEM(recycle_bin_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "Some tablets of these dropped tables have too few usable replicas, which can hold up a decommission.",
