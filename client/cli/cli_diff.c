@@ -17,6 +17,7 @@ enum { NUMBER_BYTES = 24, VERSION_DIGITS_MAX = 14 /* longer numbers are times */
 
 struct revision {
     char version[NUMBER_BYTES];
+    char table_id[NUMBER_BYTES]; /* "" below feature level 3 */
     char time[TIME_TEXT_SIZE];
     struct buf columns;         /* their names as a line of CSV, without its end */
     bool has_columns;           /* that line is complete */
@@ -57,6 +58,12 @@ static bool take_all(void *data, const void *bytes, size_t len)
     return true;
 }
 
+/* Both revisions must belong to the table of the first. */
+static void add_table_id(const struct diff *d, struct buf *target)
+{
+    cli_parameter(target, "table_id", d->from.table_id[0] != '\0' ? d->from.table_id : NULL);
+}
+
 static int fetch_column_ids(struct client *client, const struct diff *d, struct revision *revision)
 {
     struct buf target = BUF_INIT, text = BUF_INIT;
@@ -67,6 +74,7 @@ static int fetch_column_ids(struct client *client, const struct diff *d, struct 
     cli_parameter(&target, "limit", "1");
     cli_parameter(&target, "explain", "true");
     cli_parameter(&target, "version", revision->version);
+    add_table_id(d, &target);
     int rc = cli_download(client, &target, take_all, &text, &reply);
     if (rc == CLI_OK && json_doc_parse(text.data, text.len, NULL, &revision->explained, &msg) != 0)
         rc = cli_failed(&msg);
@@ -102,6 +110,8 @@ static int resolve(struct client *client, const struct diff *d, const char *text
         (http_reply_header(&reply, "X-Tidegate-Version", out->version, sizeof out->version) != 0 ||
          http_reply_header(&reply, "X-Tidegate-As-Of", us, sizeof us) != 0))
         rc = cli_failed(&(struct tg_errmsg){.text = "the response has no version; check --url"});
+    if (rc == CLI_OK)
+        (void)http_reply_header(&reply, "X-Tidegate-Table-Id", out->table_id, sizeof out->table_id);
     time_text_print(strtoull(us, NULL, 10), out->time);
     http_reply_close(&reply);
     return rc == CLI_OK ? fetch_column_ids(client, d, out) : rc;
@@ -227,6 +237,7 @@ static int print_diff(struct client *client, struct diff *d)
     d->reversed = strtoull(d->from.version, NULL, 10) > strtoull(d->to.version, NULL, 10);
     client_target(&target, d->connect.db, d->table, "_changes");
     cli_parameter(&target, "mode", "net");
+    add_table_id(d, &target);
     cli_parameter(&target, "before", "true");
     cli_parameter(&target, "after", d->reversed ? d->to.version : d->from.version);
     cli_parameter(&target, "until", d->reversed ? d->from.version : d->to.version);

@@ -139,43 +139,45 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
 /* Errors: TG_NOT_FOUND, TG_NOT_YET (no such version yet), TG_FUTURE (more than 500 ms ahead),
  * TG_EXPIRED (with CAUSE_HISTORY_EXPIRED or CAUSE_NAME_REUSED). The number of CAUSE_NOT_A_TABLE is
  * the closed timestamp, or 0 from 0.2.0. */
-#define MSG_READ_POINT_REPLY_FIELDS(F)                                                             \
-    F(UINT(table_id), table)                                                                       \
-    F(UINT(version_t), version)                                                                    \
-    F(UINT(uint64_t), time_us) /* its completion time; the creation time for version 0 */          \
-    F(UINT(version_t), after)  /* with_changes: the resolved exclusive lower bound */              \
-    F(RECORD(schema), schema)                                                                      \
-    F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)                         \
-    /* Those that exist in a version being read. One with nothing to read may have no buckets. */  \
-    F(RECORD(partition_map), partitions)                                                           \
-    /* By partition, then by bucket. */                                                            \
-    F(LIST(RECORD(read_point_tablet), tablet_count, TABLE_TABLETS_MAX), tablets)                   \
-    F(LIST(RECORD(read_point_node), node_count, NODES_MAX), nodes)                                 \
-    /* with_changes only. If the list is truncated, `version` is its last entry. */                \
-    F(LIST(RECORD(read_point_version), version_count, READ_VERSIONS_MAX), versions)                \
-    /* Raised by whatever invalidates a read point. */                                             \
-    F(ADDED(UINT(uint64_t)), read_epoch)                                                           \
-    F(ADDED(UINT(version_t)),                                                                      \
-      changes_after)     /* with_changes: changelogs have all later versions */                    \
-    F(ADDED(BOOL), more) /* `versions` is truncated */                                             \
-    F(ADDED(RECORD(index_list)), indexes)                                                          \
-    F(ADDED(UINT(uint64_t)), ttl_us) /* the time at which a row TTL is evaluated */                \
-    F(ADDED(BOOL), revives_column)   /* a listed version does; without a list, the range */        \
-    F(ADDED(RECORD(read_lease)), lease)                                                            \
-    /* With a lease: all times from time_us to this one resolve to the version. */                 \
-    F(ADDED(UINT(uint64_t)), last_us)                                                              \
-    F(ADDED(RECORD(table_zones)), zones)    /* the current ones, whichever version is read */      \
-    F(ADDED(RECORD(read_ranges)), ranges)   /* partitions outside them are omitted */              \
-    F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */                                   \
-    /* If not 0, replicas may still be waiting for the binds of this version and later ones. */    \
-    F(ADDED(UINT(version_t)), first_unpublished)                                                   \
-    F(ADDED(RECORD(hidden_loads)), hidden) /* those that any version being read lacks */           \
-    /* If the name meant another table at time_us: a later time of the version, or 0. */           \
-    F(ADDED(UINT(uint64_t)), named_us)                                                             \
-    /* Unless the bound is a version: `after` may be a version of an earlier table of the name. */ \
-    F(ADDED(BOOL), after_precedes_name)                                                            \
-    /* A later version may have become visible out of commit order; see txn_note_delay. */         \
-    F(ADDED(BOOL), precedes_delayed)
+#define MSG_READ_POINT_REPLY_FIELDS(F)                                                            \
+    F(UINT(table_id), table)                                                                      \
+    F(UINT(version_t), version)                                                                   \
+    F(UINT(uint64_t), time_us) /* its completion time; the creation time for version 0 */         \
+    F(UINT(version_t), after)  /* with_changes: the resolved exclusive lower bound */             \
+    F(RECORD(schema), schema)                                                                     \
+    F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)                        \
+    /* Those that exist in a version being read. One with nothing to read may have no buckets. */ \
+    F(RECORD(partition_map), partitions)                                                          \
+    /* By partition, then by bucket. */                                                           \
+    F(LIST(RECORD(read_point_tablet), tablet_count, TABLE_TABLETS_MAX), tablets)                  \
+    F(LIST(RECORD(read_point_node), node_count, NODES_MAX), nodes)                                \
+    /* with_changes only. If the list is truncated, `version` is its last entry. */               \
+    F(LIST(RECORD(read_point_version), version_count, READ_VERSIONS_MAX), versions)               \
+    /* Raised by whatever invalidates a read point. */                                            \
+    F(ADDED(UINT(uint64_t)), read_epoch)                                                          \
+    F(ADDED(UINT(version_t)),                                                                     \
+      changes_after)     /* with_changes: changelogs have all later versions */                   \
+    F(ADDED(BOOL), more) /* `versions` is truncated */                                            \
+    F(ADDED(RECORD(index_list)), indexes)                                                         \
+    F(ADDED(UINT(uint64_t)), ttl_us) /* the time at which a row TTL is evaluated */               \
+    F(ADDED(BOOL), revives_column)   /* a listed version does; without a list, the range */       \
+    F(ADDED(RECORD(read_lease)), lease)                                                           \
+    /* With a lease: all times from time_us to this one resolve to the version. */                \
+    F(ADDED(UINT(uint64_t)), last_us)                                                             \
+    F(ADDED(RECORD(table_zones)), zones)    /* the current ones, whichever version is read */     \
+    F(ADDED(RECORD(read_ranges)), ranges)   /* partitions outside them are omitted */             \
+    F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */                                  \
+    /* If not 0, replicas may still be waiting for the binds of this version and later ones. */   \
+    F(ADDED(UINT(version_t)), first_unpublished)                                                  \
+    F(ADDED(RECORD(hidden_loads)), hidden) /* those that any version being read lacks */          \
+    /* If the name meant another table at time_us: a later time of the version, or 0. */          \
+    F(ADDED(UINT(uint64_t)), named_us)                                                            \
+    /* `after` may be a version of an earlier table of the name. */                               \
+    F(ADDED(BOOL), after_precedes_name)                                                           \
+    /* A later version may have become visible out of commit order; see txn_note_delay. */        \
+    F(ADDED(BOOL), precedes_delayed)                                                              \
+    /* The bound is a version that an earlier table of the name had too. */                       \
+    F(ADDED(BOOL), is_ambiguous)
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

@@ -410,6 +410,7 @@ paths:
         - $ref: '#/components/parameters/version'
         - $ref: '#/components/parameters/as_of'
         - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/table_id'
         - $ref: '#/components/parameters/columns'
         - $ref: '#/components/parameters/where'
         - $ref: '#/components/parameters/partitions'
@@ -425,13 +426,9 @@ paths:
           in: query
           description: With format=arrow, adds hidden rows and tombstones
           schema: {type: boolean}
-        - name: table_id
-          in: query
-          description: With for_backup and version, reads this table; needs SELECT_PRIV on its database
-          schema: {type: integer, format: int64}
         - name: partition_id
           in: query
-          description: With table_id, reads only this partition
+          description: With for_backup and table_id, reads only this partition
           schema: {type: integer, format: int64}
       responses:
         '200': {$ref: '#/components/responses/Rows'}
@@ -451,6 +448,7 @@ paths:
         - $ref: '#/components/parameters/version'
         - $ref: '#/components/parameters/as_of'
         - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/table_id'
         - $ref: '#/components/parameters/columns'
         - $ref: '#/components/parameters/where'
         - $ref: '#/components/parameters/partitions'
@@ -487,6 +485,7 @@ paths:
         - $ref: '#/components/parameters/version'
         - $ref: '#/components/parameters/as_of'
         - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/table_id'
         - $ref: '#/components/parameters/columns'
         - $ref: '#/components/parameters/where'
         - $ref: '#/components/parameters/partitions'
@@ -522,6 +521,7 @@ paths:
         - $ref: '#/components/parameters/version'
         - $ref: '#/components/parameters/as_of'
         - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/table_id'
         - $ref: '#/components/parameters/columns'
         - $ref: '#/components/parameters/where'
         - $ref: '#/components/parameters/partitions'
@@ -577,6 +577,7 @@ paths:
         - $ref: '#/components/parameters/version'
         - $ref: '#/components/parameters/as_of'
         - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/table_id'
         - $ref: '#/components/parameters/columns'
         - $ref: '#/components/parameters/where'
         - $ref: '#/components/parameters/partitions'
@@ -2308,6 +2309,13 @@ components:
       in: query
       description: A time, instead of a version
       schema: {type: string}
+    table_id:
+      name: table_id
+      in: query
+      description: >-
+        The read fails if the name means another table. With for_backup and version, it reads this
+        table instead, which needs SELECT_PRIV on its database.
+      schema: {type: integer, format: int64}
     savepoint:
       name: savepoint
       in: query
@@ -2529,6 +2537,9 @@ components:
           schema: {type: integer, format: int64}
         X-Tidegate-As-Of:
           description: Its completion time, or a later one if the name meant another table then
+          schema: {type: integer, format: int64}
+        X-Tidegate-Table-Id:
+          description: For table_id; from feature level 3
           schema: {type: integer, format: int64}
         X-Tidegate-Token: {description: Where a feed continues, schema: {type: string}}
         X-Tidegate-More: {description: The page ended before until, schema: {type: boolean}}

@@ -90,6 +90,7 @@ bool planned_query_open(struct sql_work *work, uint64_t plan_ttl_s, const struct
         !parse(work, buf_slice(&plan->sql), &query->statement))
         return false;
     name->bound = (struct read_bound){.at = READ_VERSION, .value = plan->version};
+    name->is_planned = true;
     if (!sql_table_open(work, name, &query->table, &query->description))
         return false;
     if (point->table != plan->table || point->time_us != plan->version_us)

@@ -308,14 +308,13 @@ static int get_backup(struct parser *p, struct read_request *request)
                                 request->include_deleted))
         return tg_fail(p->msg, TG_INVALID,
                        "for_backup needs format=arrow, and excludes where and include_deleted");
-    if (err == 0)
-        err = get_number(p, "table_id", UINT64_MAX, &request->by_id.table);
+    request->by_id.table = request->for_backup ? request->expected_table : 0;
     if (err == 0)
         err = get_number(p, "partition_id", UINT64_MAX, &request->by_id.partition);
-    if (request->by_id.table != 0 ? !request->for_backup || request->bound.at != READ_VERSION
+    if (request->by_id.table != 0 ? request->bound.at != READ_VERSION
                                   : request->by_id.partition != 0)
         return tg_fail(p->msg, TG_INVALID,
-                       "table_id needs for_backup and version, and partition_id needs table_id");
+                       "for_backup with table_id needs version, and partition_id needs all three");
     return err;
 }
 
@@ -347,6 +346,9 @@ static int get_all(struct parser *p, struct read_request *request)
         err = get_time(p, "as_of", &request->bound);
     if (err == 0)
         err = get_savepoint(p, &request->bound);
+    if (err == 0)
+        err = get_number(p, "table_id", UINT64_MAX, &request->expected_table);
+    request->checks_versions = request->expected_table == 0;
     if (err == 0)
         err = get_choice(p, "consistency", "strong", "local", &request->local);
     if (err == 0)
@@ -396,12 +398,12 @@ static int get_all(struct parser *p, struct read_request *request)
 
 #define COMMON_PARAMETERS                                                               \
     "version", "as_of", "savepoint", "columns", "where", "timezone", "limit", "format", \
-        "consistency", "include_deleted", "partitions"
+        "consistency", "include_deleted", "partitions", "table_id"
 #define ROW_PARAMETERS COMMON_PARAMETERS, "order", "ignore_indexes", "explain"
 
 const char *const *read_request_parameters(enum read_kind kind, size_t *count)
 {
-    static const char *const scan[] = {ROW_PARAMETERS, "for_backup", "table_id", "partition_id"};
+    static const char *const scan[] = {ROW_PARAMETERS, "for_backup", "partition_id"};
     static const char *const get[] = {ROW_PARAMETERS, "key"};
     static const char *const range[] = {ROW_PARAMETERS, "from", "to"};
     static const char *const changes[] = {COMMON_PARAMETERS, "after", "until", "token",

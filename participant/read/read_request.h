@@ -33,6 +33,8 @@ struct read_request {
     struct read_bound bound; /* version=, as_of=, savepoint=, until= */
     struct read_bound after; /* _changes */
     struct feed_token token; /* _changes; zero without one */
+    table_id expected_table; /* table_id=; 0 for whichever has the name */
+    bool checks_versions;    /* they come from a client, who may have them from another table */
     enum feed_mode mode;
     bool with_before; /* _changes: an update is two rows, the old one and the new one */
     bool of_database; /* _changes: of all tables */

@@ -31,6 +31,7 @@
  * read checks its stop flag before it uses them. */
 #include "participant/read/read_service.h"
 
+#include <inttypes.h>
 #include <utlist.h>
 
 #include "common/base/check.h"
@@ -575,12 +576,33 @@ static void accept_point(struct read_work *work, size_t bytes)
     pin_and_schedule(work);
 }
 
+/* Fails if the client may mean another table than the one that has the name now. */
+static int check_table(const struct read_work *work, struct tg_errmsg *msg)
+{
+    const struct read_request *request = work->request;
+    const struct msg_read_point_reply *point = &work->point;
+
+    if (request->expected_table != 0 && request->expected_table != point->table)
+        return tg_fail(msg, CAUSE_NAME_REUSED,
+                       "table %s was replaced, or table_id is not its id; start the read again",
+                       request->table);
+    if (request->checks_versions && request->token.id == 0 &&
+        (point->after_precedes_name || (point->is_ambiguous && request->bound.at == READ_VERSION)))
+        return tg_fail(msg, CAUSE_NAME_REUSED,
+                       "table %s was replaced, and version %" PRIu64 " may be that of the earlier "
+                       "one; give a time or a savepoint, or over HTTP add the X-Tidegate-Table-Id "
+                       "of your read as table_id",
+                       request->table, point->after_precedes_name ? point->after : point->version);
+    return 0;
+}
+
 static void on_resolved(struct read_work *work, int err, const struct tg_errmsg *msg, size_t bytes)
 {
     /* A token from a dropped table would skip the first versions of one recreated under its name. */
     bool of_database = work->request->of_database;
     table_id token_table = of_database ? 0 : work->request->token.id;
     db_id token_database = of_database ? work->request->token.id : 0;
+    struct tg_errmsg replaced;
 
     if (atomic_load(work->sink.stop))
         finish(work, TG_CANCELED, TG_ERRMSG(""));
@@ -602,11 +624,8 @@ static void on_resolved(struct read_work *work, int err, const struct tg_errmsg 
         finish(work, TG_EXPIRED,
                TG_ERRMSG("the name meant another database at the time of after or until; give "
                          "later times, or restart with after=earliest"));
-    else if (token_table == 0 && work->point.after_precedes_name)
-        finish(work, TG_EXPIRED,
-               TG_ERRMSG("the table was replaced, and after may be a version of the earlier one; "
-                         "give a token or the X-Tidegate-As-Of of your read, or restart with "
-                         "after=earliest"));
+    else if (check_table(work, &replaced) != 0)
+        finish(work, TG_EXPIRED, &replaced);
     else if (work->polled_table != 0 && work->polled_table != work->point.table)
         finish(work, TG_EXPIRED,
                TG_ERRMSG("the table was replaced by another; restart with after=earliest"));
@@ -653,7 +672,7 @@ static void resolve(struct read_work *work)
     message.wants_outline = message.wants_outline && !work->outlined;
     message.ranges = work->ranges;
     work->cached = point_resolver_find(resolver, &message, &work->point);
-    if (work->cached != NULL && pin(work)) {
+    if (work->cached != NULL && check_table(work, NULL) == 0 && pin(work)) {
         schedule_after_turn(work);
         return;
     }

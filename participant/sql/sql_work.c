@@ -257,6 +257,7 @@ static bool open_table(struct sql_work *work, const struct sql_table_name *name,
     memcpy(request.table, name->table, sizeof request.table);
     if (where != NULL && text_bytes(where) <= QUERY_TEXT_MAX) /* the loop may examine it */
         request.where.root = where;
+    request.checks_versions = !name->is_planned;
     request.now_us = work->ctx.env.now_us;
     if (session->time_zone[0] != '\0')
         request.zone = work->ctx.zone; /* borrowed */

@@ -204,7 +204,8 @@ def test_a_time_does_not_select_another_table(c, statements):
         fetch(c, f"_changes?after={time}", status=410)
 
 
-def test_the_past_of_a_swapped_table_stays_readable(c):
+def test_the_past_of_a_swapped_table_stays_readable(fresh):
+    c = fresh
     time = load_time(c)
     c.sql(SWAP)
     assert c.scan("s", "&version=1") == [["1"]]
@@ -256,6 +257,26 @@ def test_a_version_of_two_tables_is_refused(fresh, statements):
     assert restore(as_of()) == 200
 
 
+@pytest.mark.slow
+@replacements()
+def test_a_read_refuses_a_version_of_two_tables(fresh, statements):
+    c = fresh
+    old = fetch(c, "t/_scan?version=1")[1].get("x-tidegate-table-id")
+    run(c, [*statements, "INSERT INTO d.t VALUES (2)"])
+    headers = fetch(c, "t/_scan")[1]
+    c.load_ok("t", "3\n")
+    ranges = "_changes?after=0&until=1", "_changes?after=1&until=2&mode=net"
+    for read in ("_scan?version=1", *ranges) * 2:  # the second scan finds a cached point
+        fetch(c, f"t/{read}", status=410)
+        fetch(c, f"t/{read}&table_id={old}", status=410)
+        assert len(fetch(c, f"t/{read}&table_id={headers['x-tidegate-table-id']}")[0]) == 1
+    assert "was replaced" in c.sql("SELECT * FROM d.t FOR VERSION AS OF 1", fails=True)
+    assert len(c.scan("t", "&version=2")) == 2
+    diff = "tidegate", "diff", "--url", c.address(), "d.t"
+    assert "was replaced" in tide.run(*diff, "1", status=1)
+    assert "version 1" in tide.run(*diff, headers["x-tidegate-as-of"])
+
+
 def test_a_version_of_one_table_is_accepted(fresh):
     c = fresh
     run(c, ["INSERT INTO d.s VALUES (1)"] * 2 + ["DROP DATABASE d FORCE", "CREATE DATABASE d"])
@@ -288,12 +309,13 @@ def test_the_command_line_resumes_with_a_time(c):
     assert json.loads(tide.run(*changes, str(time)))["k"] == 2
 
 
-def test_a_feed_refuses_a_version_that_the_name_never_had(c):
-    run(c, ["INSERT INTO d.s VALUES (2)", "INSERT INTO d.s VALUES (3)", SWAP])
+def test_a_feed_refuses_a_version_that_the_name_never_had(fresh):
+    c = fresh
+    run(c, [f"INSERT INTO d.s VALUES ({k})" for k in (2, 3, 4)] + [SWAP])
     for mode in "log", "net":
-        fetch(c, f"t/_changes?mode={mode}&after=1", status=410)
-        assert len(fetch(c, f"t/_changes?mode={mode}&after=1&until=2")[0]) == 1
-    assert len(sum(pages(c, "t/_changes?limit=1", "after=0"), [])) == 2
+        fetch(c, f"t/_changes?mode={mode}&after=2", status=410)
+        assert len(fetch(c, f"t/_changes?mode={mode}&after=2&until=3")[0]) == 1
+    assert len(sum(pages(c, "t/_changes?limit=1", "after=0"), [])) == 3
 
 
 def test_a_waiting_feed_notices_a_swap(fresh):

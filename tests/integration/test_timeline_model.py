@@ -141,8 +141,17 @@ class Model:
     def address(self, nodes):
         return self.random.choice([node for node in nodes if node.alive()]).http
 
+    table_id = {}  # after a swap, versions need it
+
     def call(self, route, method="GET", expect=(200,), table="t", **query):
         """Repeats the request while the cluster is unavailable."""
+        if (
+            method == "GET"
+            and route != "_timeline"
+            and table
+            and {"version", "after", "until"} & set(query)
+        ):
+            query |= self.table_id
         address = self.address(self.c.participants if method == "GET" else self.c.coordinators)
         text = urllib.parse.urlencode(query, doseq=True, quote_via=urllib.parse.quote)
         path = f"/api/d/{table}/{route}" if table else f"/api/d/{route}"
@@ -438,6 +447,7 @@ class History(Model):
             assert all(tuple(row) == version.columns for row in found)
             assert bag(found, version.columns) == bag(rows, version.columns), table
 
+        self.table_id = {"table_id": self.call("_scan", limit=1).headers["x-tidegate-table-id"]}
         self.c.sql(f"CREATE TABLE d.{other} LIKE d.t")
         expect(other, [])
         copied = [row for row in live(version.images) if row["k"] < 2]

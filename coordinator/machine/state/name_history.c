@@ -44,7 +44,7 @@ static int check(const struct name_history *history, const struct database *db, 
     return tg_fail(
         msg, CAUSE_NAME_REUSED,
         "could not read '%s' as of %s: the name %s another %s until %s; use a later time "
-        "or a new transaction, or select a version by its number",
+        "or a new transaction, or a savepoint",
         name, requested, is_forgotten ? "may have meant" : "meant", kind, until);
 }
 

@@ -106,6 +106,7 @@ export class Api {
     return {
       rows: rows.slice(0, max),
       truncated: truncated || rows.length > max,
+      tableId: headers.get("X-Tidegate-Table-Id"),
       next: headers.get("X-Tidegate-More") === "true" ? headers.get("X-Tidegate-Token") : null,
     };
   }

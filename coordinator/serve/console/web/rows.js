@@ -43,9 +43,13 @@ async function scan(api, { db, table }, params) {
   return { ...result, names: result.rows.shift() };
 }
 
+// Without the id, reads refuse a version that an earlier table of the name had too.
+const tableId = async (api, table) => (await scan(api, table, { limit: 1 })).tableId;
+
 export async function versionRows(view, table, version) {
   const { where } = view.params;
-  const params = { version, where, order: "key", limit: PAGE_ROWS + 1 };
+  const table_id = await tableId(view.api, table);
+  const params = { table_id, version, where, order: "key", limit: PAGE_ROWS + 1 };
   const { names, rows, truncated } = await scan(view.api, table, params).catch((error) => {
     // Not every table can be read in key order. Any other error occurs again.
     if (error.code !== 400 && error.code !== 503) throw error;
@@ -78,11 +82,12 @@ const changed = (tag, text) => h(tag, text === "" ? h("i.muted", "empty") : valu
 
 export async function versionChanges(view, { db, table }, version) {
   const { where, token } = view.params;
-  const start = token ? { token } : { after: version - 1 };
+  const table_id = await tableId(view.api, { db, table });
+  const start = token ? { token } : { table_id, after: version - 1 };
   const params = { ...start, until: version, where, mode: "net", before: true, limit: PAGE_ROWS };
   // The feed refuses to name the columns if one of them is called _op or the like.
   const [{ names }, { rows, truncated, next }] = await Promise.all([
-    scan(view.api, { db, table }, { version, limit: 1 }),
+    scan(view.api, { db, table }, { table_id, version, limit: 1 }),
     view.api.rows([db, table, "_changes"], params, CHANGES_MAX),
   ]);
   if (rows.length === 0 && !truncated && !next && !token) {
