@@ -62,13 +62,11 @@ bool column_time_parse_instant(struct slice text, uint8_t scale, int64_t *utc)
     return value.i64 != east.i64;
 }
 
-bool column_time_is_second_pass(struct slice text, const struct time_zone *zone)
+bool column_time_lacks(const struct schema_column *column, const struct time_zone *table,
+                       uint64_t us)
 {
-    int64_t utc;
-
-    return (zone->has_dst || zone->period_count > 0) &&
-           column_time_parse_instant(text, DATETIME_SCALE_MAX, &utc) &&
-           column_time_shift(&utc, NULL, zone) == SHIFT_AMBIGUOUS;
+    return declared_type_is_timestamp(column) &&
+           time_zone_repeats(table, (int64_t)(us / SECOND_US));
 }
 
 const char *column_time_default(const struct schema_column *column, uint64_t now_us,
@@ -76,7 +74,8 @@ const char *column_time_default(const struct schema_column *column, uint64_t now
                                 char buffer[TYPE_TEXT_MAX])
 {
     const struct column_type now_type = {.kind = column->type.kind, .scale = column->default_scale};
-    const bool in_utc = declared_type_is_timestamp(column) && !time_zone_equal(table, request);
+    const bool in_utc = (declared_type_is_timestamp(column) && !time_zone_equal(table, request)) ||
+                        column_time_lacks(column, table, now_us);
     const char *text = column->default_text;
     union type_value value;
 

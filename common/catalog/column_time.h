@@ -28,8 +28,10 @@ enum time_shift column_time_shift(void *time, const struct time_zone *from,
                                   const struct time_zone *to);
 /* Returns false unless the text is a time with a UTC offset. *utc is a packed DATETIME(scale). */
 bool column_time_parse_instant(struct slice text, uint8_t scale, int64_t *utc);
-/* Whether the text has a UTC offset, and is in the second pass of an hour that the zone repeats. */
-bool column_time_is_second_pass(struct slice text, const struct time_zone *zone);
+
+/* Whether the column is a TIMESTAMP, and the Unix time is in the second pass of a repeated hour. */
+bool column_time_lacks(const struct schema_column *column, const struct time_zone *table,
+                       uint64_t us);
 
 /* The text that gives the column its literal default or the current time in a load whose zone is
  * `request`, or NULL if it has neither. The result points into `buffer` or the column. */

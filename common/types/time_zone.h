@@ -71,4 +71,10 @@ int64_t time_zone_earliest_local(const struct time_zone *zone, int64_t instant);
 /* Whether an earlier instant had the same local time, because clocks were just set back. */
 bool time_zone_repeats(const struct time_zone *zone, int64_t instant);
 
+/* Accepts NULL, which is UTC. */
+static inline bool time_zone_is_fixed(const struct time_zone *zone)
+{
+    return zone == NULL || (!zone->has_dst && zone->period_count == 0);
+}
+
 #endif

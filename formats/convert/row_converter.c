@@ -333,6 +333,13 @@ static uint64_t count_expired(const struct row_converter *c, uint32_t rows)
 
 /* ---- checking a column ---- */
 
+/* The delete signs, or NULL. Only the key and the sequence value of a delete matter. */
+static const uint8_t *ignored_rows(const struct row_converter *c, const struct row_target *target)
+{
+    return c->mapping->unique && !is_exact(target) ? c->columns[c->mapping->target_count - 1].fixed
+                                                   : NULL;
+}
+
 /* Drops the rows whose value in this column is unacceptable, and clears c->bad. Returns whether any
  * were dropped. */
 static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index)
@@ -340,10 +347,7 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
     const struct row_target *target = &c->mapping->targets[index];
     const struct vector *column = &c->columns[index];
     const bool strict = c->options->strict_mode;
-    /* Only the key and the sequence value of a delete matter. */
-    const uint8_t *deletes = c->mapping->unique && !is_exact(target)
-                                 ? c->columns[c->mapping->target_count - 1].fixed
-                                 : NULL;
+    const uint8_t *deletes = ignored_rows(c, target);
     bool any = false;
 
     for (uint32_t r = 0; r < rows; r++) {
@@ -517,9 +521,7 @@ static bool check_declared(struct row_converter *c, uint32_t rows, uint32_t inde
 {
     const struct row_target *target = &c->mapping->targets[index];
     const struct vector *column = &c->columns[index];
-    const uint8_t *deletes = c->mapping->unique && !is_exact(target)
-                                 ? c->columns[c->mapping->target_count - 1].fixed
-                                 : NULL;
+    const uint8_t *deletes = ignored_rows(c, target);
     bool any = false;
 
     if (target->declared.kind == DECLARED_ANY ||
@@ -538,61 +540,41 @@ static bool check_declared(struct row_converter *c, uint32_t rows, uint32_t inde
     return any;
 }
 
-static bool is_default_text(const struct row_target *target, struct slice text)
-{
-    return target->absent != NULL && slice_equal(text, slice_str(target->absent));
-}
-
-/* Drops the TIMESTAMPs that would be stored as an instant of the hour before. The conversion has
- * marked them as rounded. Returns whether there were any. */
-static bool drop_second_passes(struct row_converter *c, const struct field_rows *rows,
-                               uint32_t index)
-{
-    const struct row_target *target = &c->mapping->targets[index];
-    bool any = false;
-
-    if (!c->options->strict_mode || target->needs_shift ||
-        !declared_type_is_timestamp(target->declared.column))
-        return false;
-    for (uint32_t r = 0; r < rows->rows; r++) {
-        if (c->bad[r] == CONVERT_BAD_ROUNDED &&
-            column_time_is_second_pass(field_text(c, rows, r, target->field), &c->options->zone)) {
-            drop(c, r, DROP_ZONE, index);
-            any = true;
-        }
-    }
-    return any;
-}
-
-/* Converts a TIMESTAMP to the table's zone, after the conditions have seen it in the load's. Returns
- * whether rows were dropped. */
+/* Converts a TIMESTAMP to the table's zone, after the conditions have seen it in the load's. Drops
+ * the rows that would be stored as another instant, in any mode, and returns whether there were any. */
 static bool shift_times(struct row_converter *c, const struct field_rows *rows, uint32_t index)
 {
     const struct row_target *target = &c->mapping->targets[index];
     const bool is_given = has_field(c, rows, target->field);
     const bool has_text = is_given && copied_values(rows, target->field) == NULL;
     const bool is_default = !is_given && target->expr == NULL && target->absent != NULL;
+    const struct time_zone *zone = &c->options->zone;
+    const uint8_t *deletes = ignored_rows(c, target);
     struct vector *column = &c->columns[index];
     bool any = false;
 
+    if (!target->needs_shift && time_zone_is_fixed(zone))
+        return false;
     for (uint32_t r = 0; r < rows->rows; r++) {
         if (vector_is_null(column, r))
             continue;
+        int64_t *time = (int64_t *)column->fixed + r, utc;
+        const bool repeats = expr_time_repeats(zone, *time);
+
+        if (!repeats && !target->needs_shift)
+            continue;
         const struct slice text = has_text ? field_text(c, rows, r, target->field)
                                            : slice_str(is_default ? target->absent : "");
-        uint8_t *time = column->fixed + (size_t)r * column->width;
-        int64_t utc;
         /* Its local time in the load's zone may occur twice. */
         const bool is_instant = column_time_parse_instant(text, column->type.scale, &utc);
 
         if (is_instant)
-            memcpy(time, &utc, sizeof utc);
-        const enum time_shift result =
-            column_time_shift(time, is_instant ? NULL : &c->options->zone, &c->options->now_zone);
-        if (result == SHIFT_AMBIGUOUS && is_instant && !is_exact(target) &&
-            (!c->options->strict_mode || is_default_text(target, text))) {
-            note_change(c, r, index, CONVERT_BAD_ROUNDED); /* as in a load in the table's zone */
-        } else if (result != SHIFT_EXACT) {
+            *time = utc;
+        const bool is_lost =
+            column_time_shift(time, is_instant ? NULL : zone,
+                              target->needs_shift ? &c->options->now_zone : zone) != SHIFT_EXACT ||
+            (repeats && target->expr != NULL && expr_made_second_pass(c->mapping->program, r));
+        if (is_lost && (deletes == NULL || deletes[r] == 0)) {
             drop(c, r, DROP_ZONE, index);
             any = true;
         }
@@ -635,10 +617,7 @@ static int convert_values(struct row_converter *c, const struct field_rows *rows
         convert_boolean_words(c, rows, index);
     if ((flags & CONVERT_BAD) && allows_empty(c->options, target))
         allow_empty(c, rows, target->field);
-    if (flags == 0)
-        return 0;
-    const bool any = drop_second_passes(c, rows, index);
-    return filter_column(c, rows->rows, index) || any;
+    return flags != 0 && filter_column(c, rows->rows, index);
 }
 
 static int convert_target(struct row_converter *c, const struct field_rows *rows, uint32_t index)
@@ -888,7 +867,7 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
         c->any_dropped |= err > 0;
     }
     for (uint32_t i = 0; err >= 0 && i < count; i++)
-        if (c->mapping->targets[i].needs_shift)
+        if (declared_type_is_timestamp(c->mapping->targets[i].declared.column))
             c->any_dropped |= shift_times(c, rows, i);
     if (err >= 0 && c->mapping->by_row)
         c->any_dropped |= check_conditions(c, rows->rows);

@@ -318,6 +318,10 @@ bool row_sink_push(struct row_sink *s, const struct vector *columns, uint32_t ro
     /* A transaction does not know the keys of a larger write, and so refuses more reads after it. */
     const size_t small_bytes = s->work->txn != NULL ? SMALL_WRITE_BYTES : KNOB(SMALL_WRITE_BYTES);
 
+    for (uint32_t i = 0; i < s->options.column_count && !s->options.has_stored_keys; i++)
+        sql_check_timestamps(s->ctx,
+                             &s->options.table->pinned.point.schema.columns[s->options.columns[i]],
+                             &columns[i], rows);
     if (s->constants.column_count > 0 && s->ctx->err == 0)
         columns = with_constants(s, columns, rows);
     if (rows > 0 && !s->has_rows)

@@ -47,6 +47,7 @@ void sql_write(struct sql_work *work, struct sql_statement *statement, const cha
 
     if (work->txn != NULL && !sql_txn_begin_write(work, statement))
         return;
+    work->ctx.env.made_second_pass = &work->ctx.made_second_pass;
     for (unsigned n = 1;; n++) {
         const uint64_t started_ms = now_ms(work);
 

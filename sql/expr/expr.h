@@ -52,6 +52,8 @@ struct expr_env {
     /* NULL unless inputs can be TIMESTAMPs that were converted to `zone`. Whether one of them so far
      * was in the second pass of a repeated hour, which its local time does not show. */
     const bool *has_second_pass;
+    /* Optional. Set once a function or cast makes a local time of an instant in such a pass. */
+    bool *made_second_pass;
 };
 
 /* Whether the zone has this packed DATETIME twice, because its clocks are set back. */
@@ -69,6 +71,9 @@ void expr_program_close(struct expr_program *p); /* accepts NULL */
 /* How many rows, up to `max`, the next batch should have so that the strings computed for it take a few
  * megabytes. The estimate comes from the previous batch. */
 uint32_t expr_batch_rows(const struct expr_program *p, uint32_t max);
+void expr_program_note_second_pass(struct expr_program *p); /* in expr_env; before binding */
+/* The same as expr_env.made_second_pass, for one row of the expressions evaluated in this batch. */
+bool expr_made_second_pass(const struct expr_program *p, uint32_t row);
 size_t expr_program_memory(const struct expr_program *p); /* accepts NULL */
 /* Errors are sticky: after the first, the functions below accept and return NULL. This returns 0,
  * TG_INVALID, TG_UNSUPPORTED, TG_TOO_LARGE, TG_CANCELED or TG_NOMEM. */

@@ -205,6 +205,8 @@ static void compute(struct expr *e, uint32_t rows)
     if (e->function->finish != NULL)
         e->function->finish(e, rows);
     e->result.rows = rows;
+    if (e->program->on_computed != NULL)
+        e->program->on_computed(e, rows);
 }
 
 static void evaluate(struct expr *e)

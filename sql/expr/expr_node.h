@@ -157,7 +157,8 @@ struct expr {
 struct expr_program {
     struct expr_env env;
     expr_substitute *substitute;
-    const struct time_zone *now_zone; /* only during expr_bind_in_zone */
+    void (*on_computed)(const struct expr *e, uint32_t rows); /* optional */
+    const struct time_zone *now_zone;                         /* only during expr_bind_in_zone */
     uint64_t nested_cost; /* with refuses_text_folding: element types that binding has visited */
     bool refuses_text_folding; /* binding then takes time in proportion to the expression */
     struct expr *newest;       /* owns all nodes, through `older` */

@@ -445,9 +445,8 @@ static bool written_instant(const struct expr *e, uint32_t row, int64_t *unix_us
     return true;
 }
 
-/* For a time that repeats. Returns false, with the first pass, if the node does not know its instant.
- * That fails the program if it may be a TIMESTAMP of the second pass. */
-static bool find_instant(const struct expr *e, uint32_t row, int64_t *unix_us)
+/* Whether the node made the row, which has a value, from an instant. */
+static bool known_instant(const struct expr *e, uint32_t row, int64_t *unix_us)
 {
     const struct expr_env *env = &e->program->env;
     expr_row *const function = e->function != NULL ? e->function->row : NULL;
@@ -458,17 +457,60 @@ static bool find_instant(const struct expr *e, uint32_t row, int64_t *unix_us)
 
         if (!written_instant(e->args[0], row, unix_us))
             *unix_us = to_unix_us(&c->zones[0], civil_to_us((int64_t)expr_at(e->args[0], row).i));
-    } else if (function == from_epoch) {
-        *unix_us = (int64_t)expr_at(e->args[0], row).i * unit;
+    } else if (function == from_epoch || function == format_epoch) {
+        *unix_us = (int64_t)(expr_at(e->args[0], row).i *
+                             decimal_power(DATETIME_SCALE_MAX - epoch_scale(e)));
     } else if (function == now && e->function->variant != IN_UTC && e->type.kind != TYPE_DATE) {
         *unix_us = (int64_t)env->now_us / unit * unit;
-    } else if (!written_instant(e, row, unix_us)) {
-        if (e->has_instant && (e->function != NULL || *env->has_second_pass))
-            expr_fail(e->program, TG_INVALID, "%s", EXPR_REPEATED_HOUR_TEXT);
-        *unix_us = to_unix_us(env->zone, civil_to_us((int64_t)expr_at(e, row).i));
-        return false;
+    } else {
+        return written_instant(e, row, unix_us);
     }
     return true;
+}
+
+/* For a time that repeats. Returns false, with the first pass, if the node does not know its instant.
+ * That fails the program if it may be a TIMESTAMP of the second pass. */
+static bool find_instant(const struct expr *e, uint32_t row, int64_t *unix_us)
+{
+    const struct expr_env *env = &e->program->env;
+
+    if (known_instant(e, row, unix_us))
+        return true;
+    if (e->has_instant && (e->function != NULL || *env->has_second_pass))
+        expr_fail(e->program, TG_INVALID, "%s", EXPR_REPEATED_HOUR_TEXT);
+    *unix_us = to_unix_us(env->zone, civil_to_us((int64_t)expr_at(e, row).i));
+    return false;
+}
+
+static bool makes_second_pass(const struct expr *e, uint32_t row)
+{
+    int64_t us;
+
+    return (e->type.kind == TYPE_DATETIME || e->function->row == format_epoch) &&
+           e->program->err == 0 && expr_at(e, row).state == EXPR_VALUE &&
+           known_instant(e, row, &us) &&
+           time_zone_repeats(e->program->env.zone, calendar_floor_div(us, US_PER_SECOND));
+}
+
+static void note_second_pass(const struct expr *e, uint32_t rows)
+{
+    for (uint32_t row = 0; row < rows; row++)
+        *e->program->env.made_second_pass |= makes_second_pass(e, row);
+}
+
+void expr_program_note_second_pass(struct expr_program *p)
+{
+    if (p->env.made_second_pass != NULL && !time_zone_is_fixed(p->env.zone))
+        p->on_computed = note_second_pass;
+}
+
+bool expr_made_second_pass(const struct expr_program *p, uint32_t row)
+{
+    for (const struct expr *e = p->newest; e != NULL; e = e->older)
+        if (e->function != NULL && (e->is_constant || e->batch == p->batch) &&
+            makes_second_pass(e, row))
+            return true;
+    return false;
 }
 
 static int order_of(__int128 a, __int128 b)

@@ -111,12 +111,16 @@ static struct expr *resolve(void *data, const char *name)
 }
 
 static const struct sql_node *now_of(struct assigner *a, struct sql_builder *b,
-                                     struct column_type type, uint8_t scale)
+                                     const struct schema_column *column, uint8_t scale)
 {
+    const struct column_type type = column->type;
     const struct column_type now_type = {.kind = type.kind, .scale = scale};
     char text[TYPE_TEXT_MAX];
     union type_value now;
 
+    if (column_time_lacks(column, a->table_zone, a->ctx->env.now_us))
+        sql_fail(a->ctx, TG_DATA_QUALITY, "nothing was written: " SHIFT_FAILED_FORMAT, column->name,
+                 a->ctx->zone.name, a->table_zone->name);
     if (!type_from_instant(now_type, (int64_t)a->ctx->env.now_us, a->table_zone, &now))
         return sql_node_new(b, SQL_NODE_NULL, "");
     return sql_node_string(b, slice_of(text, type_print(type, &now, text)));
@@ -141,7 +145,7 @@ static const struct sql_node *default_of(struct assigner *a, struct sql_builder 
 {
     sql_check_default(a->ctx, column);
     if (column->default_kind == DEFAULT_NOW)
-        return now_of(a, b, column->type, column->default_scale);
+        return now_of(a, b, column, column->default_scale);
     if (column->default_kind != DEFAULT_TEXT)
         return sql_node_new(b, SQL_NODE_NULL, "");
     return column->type.kind == TYPE_VARBINARY
@@ -190,14 +194,6 @@ static struct expr *convert(struct expr_program *p, struct sql_builder *b, struc
                            (is_integer(column->type) && type_is_bytes(from)));
 }
 
-/* The value becomes a local time in the statement's zone, which stands for the first pass. */
-static void check_instant(struct assigner *a, const struct schema_column *column, struct slice text)
-{
-    if (column_time_is_second_pass(text, &a->ctx->zone))
-        sql_fail(a->ctx, TG_DATA_QUALITY, "nothing was written: column '%s': %s", column->name,
-                 EXPR_REPEATED_HOUR_TEXT);
-}
-
 static void assign(struct assigner *a, struct sql_builder *b, uint32_t at,
                    const struct sql_node *node, bool is_default)
 {
@@ -213,8 +209,6 @@ static void assign(struct assigner *a, struct sql_builder *b, uint32_t at,
                          : node != NULL ? expr_bind_in_zone(p, node, resolve, a, zone)
                                         : NULL;
 
-    if (node != NULL && node->kind == SQL_NODE_STRING && declared_type_is_timestamp(column))
-        check_instant(a, column, slice_of(node->text, node->len));
     a->needs_shift[at] = converts(a, column) && !is_copy && !is_default;
     sql_check_zones(a->ctx, column, zones_of(a, column) | expr_zones(value));
     if (value != NULL && node->kind != SQL_NODE_NULL)
@@ -248,7 +242,7 @@ static void assign_all(struct assigner *a, const struct sql_terms *assignments)
     a->named_count = a->target_count;
     for (uint32_t at = 0; at < a->schema->column_count && a->ctx->err == 0; at++)
         if (columns[at].updates_now && a->values[at] == NULL)
-            assign(a, &b, at, now_of(a, &b, columns[at].type, columns[at].type.scale), true);
+            assign(a, &b, at, now_of(a, &b, &columns[at], columns[at].type.scale), true);
     sql_tree_close(&tree);
 }
 
@@ -397,6 +391,8 @@ bool assigner_run(struct assigner *a, const struct vector *columns, uint32_t beg
 
         TG_CHECK(results->columns[i].width == columns[at].width);
         check_losses(a, at, count);
+        if (a->needs_shift[at] || !converts(a, type.column))
+            sql_check_timestamps(a->ctx, type.column, &results->columns[i], count);
         if (a->needs_shift[at])
             shift_times(a, at, &results->columns[i], count);
         if (type.kind == DECLARED_TIME || type.column->is_normalized)

@@ -110,6 +110,7 @@ struct expr_program *sql_program_open(struct sql_context *ctx)
     struct expr_program *program = expr_program_open(&ctx->env);
 
     expr_program_refuse_ambiguous_comparisons(program);
+    expr_program_note_second_pass(program);
     expr_program_watch(program, ctx->stop);
     expr_program_share_pattern_cost(program, &ctx->pattern_cost);
     return program;
@@ -147,6 +148,30 @@ bool sql_check_instants(struct sql_context *ctx, const struct vector *values, ui
                 expr_time_repeats(&ctx->zone, *(const int64_t *)vector_fixed(values, row)))
                 sql_fail(ctx, TG_INVALID, "%s", EXPR_REPEATED_HOUR_TEXT);
     return ctx->err == 0;
+}
+
+void sql_check_timestamps(struct sql_context *ctx, const struct schema_column *column,
+                          const struct vector *values, uint32_t rows)
+{
+    if (!(ctx->made_second_pass || ctx->has_second_pass) || !declared_type_is_timestamp(column))
+        return;
+    for (uint32_t row = 0; row < rows && ctx->err == 0; row++) {
+        char printed[TYPE_TEXT_MAX];
+        union type_value time;
+
+        if (vector_is_null(values, row))
+            continue;
+        const struct slice text =
+            values->width == 0
+                ? vector_bytes(values, row)
+                : slice_of(printed, type_print(values->type, vector_fixed(values, row), printed));
+        if (!column_time_parse_instant(text, 0, &time.i64) &&
+            type_parse(column->type, (const char *)text.data, text.len, NULL, &time) ==
+                TYPE_PARSED &&
+            expr_time_repeats(&ctx->zone, time.i64))
+            sql_fail(ctx, TG_DATA_QUALITY, "nothing was written: column '%s': %s", column->name,
+                     EXPR_REPEATED_HOUR_TEXT);
+    }
 }
 
 bool sql_json_key(struct sql_context *ctx, struct slice document, struct buf *key)

@@ -28,6 +28,7 @@ struct sql_context {
     bool is_dry_run;       /* no SELECT outputs a row, so every scan that could run does */
     bool refuses_losses;   /* a projection fails instead of making NULL of a value it cannot read */
     bool has_second_pass;  /* see struct expr_env */
+    bool made_second_pass; /* likewise */
     uint64_t joined_pairs; /* of rows that its joins have compared */
     uint64_t pattern_cost; /* of all its programs */
     int err;
@@ -64,6 +65,9 @@ bool sql_charge(struct sql_context *ctx, struct memory_charge *charged, size_t b
 /* Call it for values whose order or equality decides a result. Fails if one may be a TIMESTAMP whose
  * local time does not tell its instant. */
 bool sql_check_instants(struct sql_context *ctx, const struct vector *values, uint32_t rows);
+/* Fails if a TIMESTAMP column gets a local time that may stem from the second pass of its hour. */
+void sql_check_timestamps(struct sql_context *ctx, const struct schema_column *column,
+                          const struct vector *values, uint32_t rows);
 /* Replaces `key` by that of a JSON value; see json_key.h. */
 bool sql_json_key(struct sql_context *ctx, struct slice document, struct buf *key);
 /* Appends the value of an expression without columns to a STRING vector. */

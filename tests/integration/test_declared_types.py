@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """What MySQL's types, a table's dialect and a session's time zone mean for the stored values."""
 
+import re
 import subprocess
+import time
 from datetime import datetime, timedelta
 
 import mysql.connector
@@ -9,6 +11,7 @@ import pymysql
 import pytest
 
 import tide
+from faults import FaultPage
 from mysql_client import connect, query
 from test_backup import backup
 from test_mysql_ddl import check_round_trip, stored_types
@@ -466,9 +469,76 @@ def test_a_table_with_daylight_saving_time_refuses_the_second_pass(c, db):
     assert run(db, f"SELECT k FROM t WHERE at = '{first}' AND plain = '{second}'") == [1]
     assert run(db, f"SET time_zone = '+00:00'; SELECT k FROM t WHERE at < '{second}'") == [1]
     refuse(db, "repeats", writes)
-    for strict, status in ("true", "Fail"), ("false", "Success"):
-        headers = {"columns": "k,at", "strict_mode": strict}
-        assert c.load("t", f"2\t{second}\n".encode(), headers)["Status"] == status
+    for strict in "true", "false":
+        for zone in {}, {"timezone": "+00:00"}:
+            headers = {"columns": "k,at", "strict_mode": strict, **zone}
+            assert c.load("t", f"2\t{second}\n".encode(), headers)["Status"] == "Fail"
+
+
+FIRST_PASS, SECOND_PASS = 1792888200, 1792891800  # 02:30 in Berlin
+
+
+@pytest.mark.parametrize("zone", ["Europe/Berlin", "UTC"])
+@pytest.mark.parametrize(
+    "value",
+    [
+        "from_unixtime(n)",
+        "from_unixtime(n, '%Y-%m-%d %H:%i:%s')",
+        "coalesce(from_millisecond(n * 1000), now())",
+        "convert_tz(seconds_add('1970-01-01', n), 'UTC', 'Europe/Berlin')",
+        "cast(concat(seconds_add('1970-01-01', n), 'Z') AS DATETIME)",
+    ],
+)
+def test_a_computed_second_pass_is_refused(c, db, tmp_path, zone, value):
+    def writes(n):
+        (tmp_path / "f").write_text(f"{n}\n")
+        constant, variable = (re.sub(r"\bn\b", text, value) for text in (str(n), "@n"))
+        run(db, f"INSERT INTO t VALUES (1, {n}, NULL)")
+        return f"""INSERT INTO t VALUES (2, 0, {constant}); UPDATE t SET at = {value} WHERE k = 1;
+            INSERT INTO t SELECT 3, 0, max(v) FROM (SELECT {value} v FROM t WHERE k = 1) x;
+            LOAD DATA LOCAL INFILE '{tmp_path}/f' INTO TABLE t (@n) SET k = 4, at = {variable}"""
+
+    run(
+        db,
+        f"""CREATE TABLE t (k INT KEY, n BIGINT);
+        ALTER TABLE t SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = '{zone}');
+        ALTER TABLE t ADD at TIMESTAMP; SET time_zone = 'Europe/Berlin'""",
+    )
+    refuse(db, "repeats", writes(SECOND_PASS))
+    run(db, writes(FIRST_PASS))
+    headers = {"columns": f"k,n,at={value}", "timezone": "Europe/Berlin", "max_filter_ratio": 1}
+    c.load_ok("t", f"5\t{FIRST_PASS}\n6\t{SECOND_PASS}\n", headers)
+    assert stored(c, "unix_timestamp(at)") == [FIRST_PASS] * 5
+
+
+@pytest.mark.slow
+def test_the_current_time_in_a_second_pass(cluster):
+    c = cluster(1, 1)
+    now = 2140045500  # 2037-10-25 01:05 UTC
+    stamp = "TIMESTAMP DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP"
+    c.sql("CREATE DATABASE d")
+    for table, zone in ("t", "UTC"), ("b", "Europe/Berlin"):
+        c.sql(f"CREATE TABLE d.{table} (k INT KEY, n INT)")
+        c.sql(
+            f"ALTER TABLE d.{table} SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = '{zone}')"
+        )
+        c.sql(f"ALTER TABLE d.{table} ADD at {stamp}")
+    for node in c.coordinators + c.participants:
+        node.stop()
+        clock = FaultPage(node)
+        clock.set_clock(now - time.time())
+        node.start(env=clock.env)
+    c.load_eventually("b", b"1\t1\t2020-01-01\n", {"label": "first"})
+    with connect(c.coordinators[0], database="d", autocommit=True) as db:
+        writes = "INSERT @ (k) VALUES (2); INSERT @ VALUES (3, 0, DEFAULT); UPDATE @ SET n = 2"
+        for zone in "+00:00", "Europe/Berlin":
+            run(db, f"SET time_zone = '{zone}'; {writes.replace('@', 't')}")
+            refuse(db, "repeats", f"{writes.replace('@', 'b')}; INSERT b VALUES (4, 0, now())")
+        refuse(db, "repeats", f"ALTER TABLE b ADD later {stamp}")
+        run(db, "INSERT b VALUES (5, 0, now() + INTERVAL 1 DAY); DELETE FROM b WHERE k = 1")
+    for body, headers in (b"6\n", {"columns": "k"}), (b'{"k":6}', {"format": "json"}):
+        assert c.load("b", body, headers)["NumberFilteredRows"] == 1
+    assert min(stored(c, "unix_timestamp(at)")) >= now
 
 
 def test_text_in_a_union_with_a_uuid_has_one_spelling(db):

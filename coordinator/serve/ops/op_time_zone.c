@@ -71,11 +71,17 @@ static int record_offset(const struct op_call *call, const struct table *table,
     int err = time_zone_open_recorded(table_zones_for_timestamps(&zones), &zone, msg);
     if (err != 0)
         return err;
+    const uint64_t now_us = clock_wall_us(call->context.clock);
     change->has_utc_offset = true;
-    change->utc_offset =
-        time_zone_offset(&zone, (int64_t)(clock_wall_us(call->context.clock) / 1000000));
+    change->utc_offset = time_zone_offset(&zone, (int64_t)(now_us / 1000000));
+    for (uint32_t i = 0; i < change->count; i++) {
+        const struct schema_column *column = &change->list[i].column;
+
+        if (column->default_kind == DEFAULT_NOW && column_time_lacks(column, &zone, now_us))
+            err = tg_fail(msg, TG_REFUSED, SHIFT_FAILED_FORMAT, column->name, zone.name, zone.name);
+    }
     time_zone_close(&zone);
-    return 0;
+    return err;
 }
 
 /* Compares them four times a year, over the range of MySQL's TIMESTAMP. A zone that cannot be read
