@@ -53,13 +53,13 @@ static bool add_keys(void *data, const struct vector *columns, uint32_t rows)
 static bool add_images(void *data, const struct vector *columns, uint32_t rows)
 {
     struct change *c = data;
-    const struct row_buffer *changed = &c->assigner.changed;
+    const struct row_buffer *images = &c->assigner.images;
 
     c->matched += rows;
     for (uint32_t begin = 0, n; begin < rows && c->ctx->err == 0; begin += n) {
         n = expr_batch_rows(c->assigner.projection.program, MIN(rows - begin, SQL_BATCH_ROWS));
         if (assigner_run(&c->assigner, columns, begin, n))
-            row_sink_push(c->sink, changed->columns, changed->rows);
+            row_sink_push(c->sink, images->columns, images->rows);
     }
     return c->ctx->err == 0;
 }
@@ -141,6 +141,7 @@ static void update_rows(struct change *c, struct msg_sql_reply *reply)
                       &c->table.times.zone) &&
         load_rows(c, &(struct sql_output){.rows = add_images, .data = c}, reply)) {
         reply->is_update = true;
+        reply->affected_rows = c->assigner.changed_rows;
         reply->matched_rows = c->matched;
         reply->changed_values += c->assigner.rounded;
     }

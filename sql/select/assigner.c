@@ -263,7 +263,7 @@ bool assigner_open(struct sql_context *ctx, struct assigner *a, const struct sch
     for (uint32_t i = 0; i < a->target_count && ctx->err == 0; i++)
         projection_add_output(ctx, &a->projection, a->values[a->targets[i]]);
     for (uint32_t i = 0; i < schema->column_count && ctx->err == 0; i++)
-        row_buffer_add_column(ctx, &a->changed,
+        row_buffer_add_column(ctx, &a->images,
                               a->values[i] != NULL ? expr_type(a->values[i])
                                                    : schema->columns[i].type);
     return ctx->err == 0;
@@ -282,7 +282,7 @@ bool assigner_reads(const struct assigner *a, uint32_t column)
 void assigner_close(struct assigner *a)
 {
     projection_close(&a->projection);
-    row_buffer_close(&a->changed);
+    row_buffer_close(&a->images);
     memory_free(a->values);
     memory_free(a->needs_shift);
     memory_free(a->targets);
@@ -380,9 +380,8 @@ bool assigner_run(struct assigner *a, const struct vector *columns, uint32_t beg
 {
     struct row_buffer *results = &a->projection.out;
     bool differs[SQL_BATCH_ROWS] = {0};
-    uint32_t rows[SQL_BATCH_ROWS];
 
-    row_buffer_clear(&a->changed);
+    row_buffer_clear(&a->images);
     if (a->ctx->err == 0 && !projection_run(a->ctx, &a->projection, columns, begin, count))
         name_fault(a);
     for (uint32_t i = 0; i < a->target_count && a->ctx->err == 0; i++) {
@@ -403,20 +402,22 @@ bool assigner_run(struct assigner *a, const struct vector *columns, uint32_t beg
                 differs[row] =
                     check_change(a, type, &results->columns[i], row, &columns[at], begin + row);
     }
-    uint32_t changed = 0;
     for (uint32_t row = 0; row < count; row++)
-        if (differs[row])
-            rows[changed++] = row;
-    if (a->ctx->err != 0 || changed == 0)
-        return a->ctx->err == 0;
-    for (uint32_t i = 0; i < a->target_count; i++)
-        sql_check(a->ctx, vector_gather(&a->changed.columns[a->targets[i]], &results->columns[i],
-                                        rows, changed));
-    for (uint32_t i = 0; i < changed; i++)
-        rows[i] += begin;
-    for (uint32_t at = 0; at < a->schema->column_count; at++)
+        a->changed_rows += differs[row];
+    for (uint32_t i = 0; i < a->target_count && a->ctx->err == 0; i++) {
+        struct vector *out = &a->images.columns[a->targets[i]];
+
+        if (i < a->named_count)
+            sql_check(a->ctx, vector_append_range(out, &results->columns[i], 0, count));
+        for (uint32_t row = 0; i >= a->named_count && row < count; row++)
+            sql_check(a->ctx, differs[row]
+                                  ? vector_append_row(out, &results->columns[i], row)
+                                  : vector_append_row(out, &columns[a->targets[i]], begin + row));
+    }
+    for (uint32_t at = 0; at < a->schema->column_count && a->ctx->err == 0; at++)
         if (a->values[at] == NULL)
-            sql_check(a->ctx, vector_gather(&a->changed.columns[at], &columns[at], rows, changed));
-    a->changed.rows = changed;
+            sql_check(a->ctx,
+                      vector_append_range(&a->images.columns[at], &columns[at], begin, count));
+    a->images.rows = count;
     return a->ctx->err == 0;
 }

@@ -22,9 +22,10 @@ struct assigner {
     bool *needs_shift;            /* by column: the value is a TIMESTAMP in the statement's zone */
     uint32_t *targets;
     uint32_t target_count;
-    uint32_t named_count;      /* the other targets have ON UPDATE CURRENT_TIMESTAMP */
-    struct row_buffer changed; /* all columns; an assigned one of variable length is text */
-    uint64_t rounded;          /* values that lost digits */
+    uint32_t named_count;     /* the other targets have ON UPDATE CURRENT_TIMESTAMP */
+    struct row_buffer images; /* all columns; an assigned one of variable length is text */
+    uint64_t changed_rows;    /* so far */
+    uint64_t rounded;         /* values that lost digits */
 };
 
 /* `table_zone` is that of DEFAULT CURRENT_TIMESTAMP. Borrows the arguments. Close it even on failure. */
@@ -33,8 +34,9 @@ bool assigner_open(struct sql_context *ctx, struct assigner *a, const struct sch
 /* Whether an assignment uses the old value of the column with this index. */
 bool assigner_reads(const struct assigner *a, uint32_t column);
 void assigner_close(struct assigner *a);
-/* Takes 1..SQL_BATCH_ROWS rows with all columns of the schema, and sets a->changed to the new images of
- * those that differ. Fails if a value is lost or NULL in a NOT NULL column, if a key changes, or if a
+/* Takes 1..SQL_BATCH_ROWS rows with all columns of the schema, and sets a->images to their new
+ * images. Unchanged rows are included, because a revert must know what was assigned to them.
+ * Fails if a value is lost or NULL in a NOT NULL column, if a key changes, or if a
  * sequence value falls, because writing such an image would not replace the row. */
 bool assigner_run(struct assigner *a, const struct vector *columns, uint32_t begin, uint32_t count);
 

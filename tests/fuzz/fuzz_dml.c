@@ -100,7 +100,7 @@ static void run_update(struct sql_context *ctx, const struct sql_statement *stat
     if (assigner_open(ctx, &assigner, &schema, &statement->assignments, &utc) &&
         vectors[COLUMNS - 1].rows == ROWS && assigner_run(&assigner, vectors, 1, ROWS - 1))
         for (int i = 0; i < COLUMNS; i++)
-            TG_CHECK(assigner.changed.columns[i].rows == assigner.changed.rows);
+            TG_CHECK(assigner.images.columns[i].rows == assigner.images.rows);
     assigner_close(&assigner);
     for (int i = 0; i < COLUMNS; i++)
         vector_close(&vectors[i]);

@@ -307,6 +307,17 @@ def test_update_does_not_keep_a_reverted_value(c, kind, autocommit):
     assert scan(c, table) == updated
 
 
+def test_update_to_the_reverted_value_stays(c):
+    c.sql(f"CREATE TABLE d.same (k INT, a INT, b INT) UNIQUE KEY(k) {LAYOUT}")
+    c.sql("INSERT INTO d.same VALUES (1, 0, 0), (2, 0, 0), (3, 0, 0)")
+    c.sql("INSERT INTO d.same VALUES (1, 7, 9), (2, 8, 9), (3, 7, 9)")
+    with connect(c.coordinators[0], autocommit=True) as session:
+        for condition, changed in ("k < 3", 1), ("k = 3", 0):
+            assert session.cursor().execute(f"UPDATE d.same SET a = 7 WHERE {condition}") == changed
+    revert(c, "same", "version=2")
+    assert scan(c, "same") == [(1, 7, 0), (2, 7, 0), (3, 7, 0)]
+
+
 @pytest.mark.parametrize("kind", ["plain", "sequence"])
 def test_value_computed_from_a_reverted_one_is_refused(c, kind):
     table = f"computed_{kind}"

@@ -165,7 +165,9 @@ def test_update(cluster):
     assert affected(c, "UPDATE t SET v = k") == 2
     assert rows(c, others) == before
     assert affected(c, "UPDATE t SET v = k") == 0
-    assert c.status("/api/d/t/_timeline")["version"] == 2
+    assert rows(c, others) == before
+    assert affected(c, "UPDATE t SET v = 0 WHERE k = 9") == 0
+    assert c.status("/api/d/t/_timeline")["version"] == 3
     for statement, message in {
         "UPDATE t SET k = k + 10": "key column 'k'",
         "UPDATE t SET __DORIS_SEQUENCE_COL__ = 4": "cannot lower",

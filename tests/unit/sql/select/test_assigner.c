@@ -12,7 +12,7 @@
 enum { COLUMNS = 3, ROWS = 3 };
 
 /* Applies the statement to (k, v, seq) = (1, 1, 1), (2, 2, 2), (3, 3, 3), except for the first row.
- * `expected` lists the changed rows, or is part of the error. */
+ * `expected` lists the new rows, or is part of the error. */
 static void check(const char *text, const char *expected)
 {
     const struct column_type type = {.kind = TYPE_INT};
@@ -38,13 +38,13 @@ static void check(const char *text, const char *expected)
     assert_true(sql_statement_parse(&ctx, slice_str(text), &statement));
     if (assigner_open(&ctx, &a, &schema, &statement.assignments, &(struct time_zone){0}) &&
         assigner_run(&a, vectors, 1, ROWS - 1)) {
-        for (uint32_t at = 0; at < a.changed.rows * COLUMNS; at++)
+        for (uint32_t at = 0; at < a.images.rows * COLUMNS; at++)
             buf_printf(
                 &found, "%d%s",
-                *(const int32_t *)vector_fixed(&a.changed.columns[at % COLUMNS], at / COLUMNS),
+                *(const int32_t *)vector_fixed(&a.images.columns[at % COLUMNS], at / COLUMNS),
                 at % COLUMNS == COLUMNS - 1 ? ";" : ",");
         assert_string_equal(buf_cstr(&found), expected);
-    } else if (expected[0] == 0 || strstr(ctx.msg.text, expected) == NULL) {
+    } else if (strstr(ctx.msg.text, expected) == NULL) {
         fail_msg("%s: %s", text, ctx.msg.text);
     }
     buf_close(&found);
@@ -59,9 +59,9 @@ static void test_assignments(void **state)
 {
     (void)state;
     check("UPDATE t SET v = v * 10, seq = v + 1, v = v + 5", "2,25,21;3,35,31;");
-    check("UPDATE t SET v = DEFAULT", "2,3,2;");
+    check("UPDATE t SET v = DEFAULT", "2,3,2;3,3,3;");
     check("UPDATE t SET v = v * 1.25", "2,3,2;3,4,3;");
-    check("UPDATE t SET k = v, seq = seq", "");
+    check("UPDATE t SET k = v, seq = seq", "2,2,2;3,3,3;");
     check("UPDATE t SET v = nullif(v, 3)", "cannot be null");
     check("UPDATE t SET v = coalesce(cast('x' AS INT), 0)", "column 'v'");
 }
