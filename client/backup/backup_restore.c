@@ -310,6 +310,39 @@ static int keep_timestamp_zone(struct restore *r, const struct json_value *table
                     " SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = '%s')", zone);
 }
 
+/* Copies what follows `prefix`, up to a quote. */
+static bool find_value(const char *text, const char *prefix, char value[64])
+{
+    const char *at = strstr(text, prefix);
+
+    return at != NULL && sscanf(at + strlen(prefix), "%63[^\"']", value) == 1;
+}
+
+/* Whether a partition with rows is before today's window. Returns 1, 0 or an error. */
+static int would_drop_rows(struct restore *r, const struct json_value *table,
+                           const char *properties)
+{
+    char start[64], unit[64], end[64], first[64] = "9999-12-31", zone[64] = TIME_ZONE_LEGACY;
+    struct json_iter iter;
+
+    if (strcasestr(properties, ".enable\" = \"false") != NULL ||
+        !find_value(properties, ".start\" = \"", start) ||
+        !find_value(properties, ".time_unit\" = \"", unit))
+        return 0;
+    (void)find_value(properties, ".time_zone\" = \"", zone);
+    json_iter_init(&iter, json_value_get(table, "partitions"));
+    for (const struct json_value *p; json_iter_element(&iter, &p);)
+        if (client_json_uint(p, "written_version") > 0 &&
+            find_value(backup_text(p, "definition"), "), (\"", end) && strcmp(end, first) < 0)
+            strcpy(first, end);
+    buf_printf(&r->sql,
+               "SELECT 1 WHERE timestampdiff(%s, '%s', convert_tz(utc_timestamp(), '+00:00', "
+               "'%s')) >= -(%s) AND '%s' <= convert_tz(utc_timestamp(), '+00:00', '%s')",
+               unit, first, zone, start, first, zone);
+    const int err = backup_session_sql(&r->session, &r->sql);
+    return err != 0 ? err : json_value_count(json_value_get(r->session.data, "data")) > 0;
+}
+
 /* This comes last, or it could drop partitions that are still to be loaded. The time zone is always
  * set, because it is also that of the table's values. */
 static int resume_dynamic_partitions(struct restore *r, const struct json_value *table)
@@ -325,8 +358,31 @@ static int resume_dynamic_partitions(struct restore *r, const struct json_value 
 
     if (r->options->without_dynamic_partitions)
         properties = "\"dynamic_partition.enable\" = \"false\"";
-    const int err = on_table(r, "ALTER TABLE", table, " SET (%s, %.*s)", properties,
-                             (int)strcspn(zone, ","), zone);
+    const int drops = would_drop_rows(r, table, properties);
+    struct buf kept = BUF_INIT;
+    struct tg_errmsg text;
+
+    for (const char *line = properties; *line != '\0'; line += strspn(line, ",\n")) {
+        const char *end = strstr(line, ",\n");
+        const int len = end != NULL ? (int)(end - line) : (int)strlen(line);
+
+        if (drops > 0 && (strstr(line, "\"dynamic_partition.start\"") == line ||
+                          strstr(line, "\"dynamic_partition.create_history") == line)) {
+            tg_fail(&text, 0,
+                    "table %s.%s has rows before today's window; to keep them, it is restored "
+                    "without %.*s",
+                    r->target->name, backup_text(table, "name"), len, line);
+            r->options->notice(text.text);
+        } else {
+            buf_printf(&kept, "%.*s, ", len, line);
+        }
+        line += len;
+    }
+    TG_CHECK_MEMORY(buf_cstr(&kept) != NULL);
+    const int err = drops < 0 ? drops
+                              : on_table(r, "ALTER TABLE", table, " SET (%s%.*s)", buf_cstr(&kept),
+                                         (int)strcspn(zone, ","), zone);
+    buf_close(&kept);
     return err != 0
                ? tg_wrap(r->session.msg, err, "could not resume the dynamic partitions of %s.%s",
                          r->target->name, backup_text(table, "name"))

@@ -361,6 +361,7 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
          strcasecmp(survey->format, "parquet") == 0))
         rc = cli_usage_error(usage, "--separator and --quote do not apply to --format %s",
                              survey->format);
+    f->files.overwrites = f->overwrite;
     /* Repeating an overwrite is harmless, and skipping it would keep rows loaded in between. */
     f->files.identity =
         f->overwrite ? random_u64(random_system()) : checksum64(lines.data, lines.len);

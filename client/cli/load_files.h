@@ -19,6 +19,7 @@ struct load_files_options {
     uint64_t parallel;
     bool create, dry_run, strict, two_phase, quiet;
     bool is_partial;   /* `headers` ask for a partial update */
+    bool overwrites;   /* for an overwrite */
     bool may_delete;   /* they have a merge_type */
     bool allows_empty; /* with `strict`: an empty field is NULL in a column that cannot hold it */
 };

@@ -200,6 +200,19 @@ static int find_instant(struct destination *d, const char *filter, uint64_t *ver
     }
 }
 
+int destination_check_unrestored(struct destination *d)
+{
+    uint64_t version, us;
+    const int err = find_instant(d, "version=1&label=restore-________________-%25", &version, &us);
+
+    if (err != 0)
+        return err == TG_NOT_FOUND ? 0 : err;
+    return tg_fail(&d->msg, TG_REFUSED,
+                   "nothing was loaded: table %s was restored from a backup that may have this "
+                   "input; if its rows are missing, give a new --label",
+                   d->table);
+}
+
 int destination_check_loaded(struct destination *d)
 {
     static const char *const undoing[] = {"restore", "replacecommit", "revert"};

@@ -18,6 +18,7 @@ import pytest
 
 import background
 import tide
+from faults import FaultPage
 from object_server import SECRET, ObjectServer, show_load, wait_load, with_s3
 
 VALUES = {
@@ -196,6 +197,56 @@ def test_partitions_that_no_statement_created(cluster):
         assert restored["t"] == contents(c, "d")["t"]
         assert "VALUES" in restored["days"][0] and 'enable" = "false"' in restored["days"][0]
         assert c.load_state("odd", db) == "UNKNOWN"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("unit", ["HOUR", "day", "WEEK", "MONTH", "YEAR"])
+def test_partitions_that_have_left_their_window_are_kept(cluster, unit):
+    c, folder = start(cluster)
+    c.sql(f"""CREATE TABLE d.t (k DATETIME NOT NULL) PARTITION BY RANGE(k) () PROPERTIES (
+        'dynamic_partition.time_unit' = '{unit}', 'dynamic_partition.end' = '1',
+        'dynamic_partition.start' = '-2', 'dynamic_partition.create_history_partition' = 'true')""")
+    c.sql("INSERT INTO d.t VALUES (now())")
+    backup(c.address(), "create", folder, "-D", "d")
+    backup(c.address(), "restore", folder, "-D", "e")
+    assert 'start" = "-2"' in contents(c, "e")["t"][0]
+    for node in c.coordinators + c.participants:
+        node.stop()
+        clock = FaultPage(node)
+        clock.set_clock(4 * 366 * 86400)
+        node.start(env=clock.env)
+    output = backup(c.address(), "restore", folder, "-D", "f")
+    headers = {"columns": "unused,k=now()"}
+    tide.wait_until(
+        "today has a partition", lambda: c.load("t", b"1\n", headers, db="f")["Status"] == "Success"
+    )
+    assert len(c.scan("t", db="f")) == 2
+    assert 'start" = "-2"' in output and 'start"' not in contents(c, "f")["t"][0]
+
+
+@pytest.mark.slow
+def test_a_file_is_not_loaded_again_after_a_restore(cluster, tmp_path):
+    def load(table, *flags, **kwargs):
+        return tide.run("tidegate", "load", "--url", c.address(), table, file, *flags, **kwargs)
+
+    c, folder = start(cluster)
+    file = tmp_path / "rows.csv"
+    file.write_text("k\n1\n")
+    load("d.t", "--create")
+    backup(c.address(), "create", folder, "-D", "d")
+    backup(c.address(), "restore", folder, "-D", "e")
+    assert "restored from a backup" in load("e.t", status=1)
+    load("e.t", "--overwrite")
+    load("e.t", "--label", "again")
+    for db in "de":
+        c.sql(f"ALTER TABLE {db}.t SET ('retention_seconds' = '0', 'retention_versions' = '1')")
+        c.sql(f"INSERT INTO {db}.t VALUES (3)")
+        c.sql(f"CLEAN TABLE {db}.t")
+    assert "Already loaded" in load("d.t")
+    assert "restored from a backup" in load("e.t", status=1)
+    file.write_text("k\n2\n")
+    load("e.t")
+    assert sorted(c.scan("t", db="e")) == [["1"], ["1"], ["2"], ["3"]]
 
 
 def test_labels_match_the_rows(cluster):

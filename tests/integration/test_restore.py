@@ -89,6 +89,7 @@ def test_restore_that_dynamic_partitioning_would_make_permanent(cluster):
     c.sql(f"ALTER TABLE d.t SET ({pairs})")
     wait_until("the partition is dropped", lambda: "old" not in partitions(c))
     assert "would drop partition 'old' again" in post(c, "_restore?version=1").text()
+    assert "drop it again" in c.sql("RECOVER PARTITION old FROM d.t", fails=True)
     restore(c, "version=2")
 
 

@@ -112,14 +112,18 @@ static bool replaces_expired_rows(const struct table *table, const struct partit
 
 /* Apply reads no time zone files, so this takes the zone in which a day begins first. */
 static bool has_left_window(const struct state *state, const struct table *table,
-                            const struct dynamic_policy *policy, struct partition partition)
+                            struct partition partition)
 {
     struct partition_map one = table->partitions, expired = partition_map_like(&one);
+    struct dynamic_policy policy;
 
+    if (dynamic_policy_parse(&table->dynamic, &one, &table->schema, &policy, NULL) != 0 ||
+        !policy.enabled)
+        return false;
     partition.dropped = 0;
     one.list = &partition;
     one.count = 1;
-    TG_CHECK_MEMORY(dynamic_policy_expired(policy, &one, &(struct time_zone){.offset = 14 * 3600},
+    TG_CHECK_MEMORY(dynamic_policy_expired(&policy, &one, &(struct time_zone){.offset = 14 * 3600},
                                            state->timestamp_us, &expired) == 0);
     const bool has_left = expired.count > 0;
     partition_map_close(&expired);
@@ -133,10 +137,6 @@ static int check_revived(const struct state *state, const struct table *table,
 {
     const struct partition_map *map = &table->partitions;
     struct partition_names names = {.map = map};
-    struct dynamic_policy policy;
-    const bool is_dynamic =
-        dynamic_policy_parse(&table->dynamic, map, &table->schema, &policy, NULL) == 0 &&
-        policy.enabled;
 
     for (uint32_t i = 0; i < map->count; i++) {
         const struct partition *p = &map->list[i];
@@ -153,8 +153,8 @@ static int check_revived(const struct state *state, const struct table *table,
                 "those of its drop, which only export %s may still have; stop the export, or use "
                 "force",
                 table->name, p->name, keeper->name);
-        if (is_dynamic && (keeper != NULL || table_recycled_partition(table, p->id) != NULL) &&
-            differs_from_drop(table, p, parent) && has_left_window(state, table, &policy, *p))
+        if ((keeper != NULL || table_recycled_partition(table, p->id) != NULL) &&
+            differs_from_drop(table, p, parent) && has_left_window(state, table, *p))
             return tg_fail(
                 msg, TG_REFUSED,
                 "could not restore table %s: dynamic partitioning would drop partition '%s' "
@@ -344,6 +344,11 @@ int restore_dropped_partition(struct state *state, struct table *table, struct p
                        " restored other columns of table %s, which may not hold its rows; restore "
                        "version %" PRIu64 " instead, which also undoes every later load",
                        partition->name, table->history.narrowed, table->name, last);
+    if (state->feature_level >= 3 && has_left_window(state, table, *partition))
+        return tg_fail(&result->msg, TG_REFUSED,
+                       "could not recover partition '%s': dynamic partitioning of table %s would "
+                       "drop it again; lower dynamic_partition.start first",
+                       partition->name, table->name);
     int err = check_limits(state, table, table->committed, &result->msg);
     if (err != 0)
         return err;
