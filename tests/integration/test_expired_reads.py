@@ -89,8 +89,7 @@ def test_reads_of_the_past_follow_each_statement(cluster):
     for value in range(5):
         write(c, value)
         write(c, "later")
-        route = "_get?key=0" + c.table_id("t")
-        times = [int(get(c, f"{route}&version={v}").headers["x-tidegate-as-of"]) for v in (1, 2)]
+        times = [int(get(c, f"_get?key=0&version={v}").headers["x-tidegate-as-of"]) for v in (1, 2)]
         for at in (times[0], times[1] - 1, times[1], times[1] - 1):
             expected = "later" if at == times[1] else str(value)
             assert get(c, f"_get?key=0&as_of={at}").json()["v"] == expected
@@ -99,9 +98,9 @@ def test_reads_of_the_past_follow_each_statement(cluster):
             ("ALTER TABLE d.u RENAME t", 200),
             ("DROP TABLE d.t", 404),
         ):
-            get(c, f"{route}&version=1")
+            get(c, "_get?key=0&version=1")
             c.sql(statement)
-            assert get(c, f"{route}&version=1").status == status
+            assert get(c, "_get?key=0&version=1").status == status
         c.create_table("t", "k INT, v STRING", "UNIQUE", 2)
 
 

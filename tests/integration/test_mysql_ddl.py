@@ -64,7 +64,7 @@ def test_key_in_any_position(c, db):
     assert [column["name"] for column in schema["properties"]] == list("abcd")
     check_round_trip(c, db, "t")
     query(db, "UPDATE t SET a = 'new' WHERE b = 2")
-    changes = f"_changes?after=2&until=3{c.table_id('t')}&mode="
+    changes = "_changes?after=2&until=3&mode="
     for route in changes + "net", changes + "log", "_history?key=x&key=2":
         assert c.read("t", route)[-1].endswith("new,2,1.5,x"), route
     c.sql("REVERT TABLE t VERSION 3", "d")
@@ -111,7 +111,7 @@ def test_no_column_can_be_a_key(c, db, tmp_path):
     c.sql("REVERT TABLE t VERSION 2", "d")
     tide.run("tidegate", "recluster", "--url", c.address(), "d.t", "--buckets", "2")
     assert c.scan("t") == [["a", "1"], ["a", "1"], ["c", "3"]]
-    assert c.read("t", "_changes?after=2&until=3" + c.table_id("t"))[0].endswith(",c,3")
+    assert c.read("t", "_changes?after=2&until=3")[0].endswith(",c,3")
     query(db, "ALTER TABLE t ADD c INT DEFAULT 5, ADD d INT FIRST, DROP a")
     assert query(db, "SELECT * FROM t WHERE b = 3") == [(None, 3, 5)]
     check_round_trip(c, db, "u")

@@ -258,11 +258,11 @@ def test_a_version_of_two_tables_is_refused(fresh, statements):
 
 
 @pytest.mark.slow
-@replacements()
-def test_a_read_refuses_a_version_of_two_tables(fresh, statements):
+@pytest.mark.parametrize("replacement", [name for name in REPLACEMENTS if name != "create"])
+def test_a_read_refuses_a_version_of_two_tables(fresh, replacement):
     c = fresh
     old = fetch(c, "t/_scan?version=1")[1].get("x-tidegate-table-id")
-    run(c, [*statements, "INSERT INTO d.t VALUES (2)"])
+    run(c, ["INSERT INTO d.s VALUES (2)", "INSERT INTO e.t VALUES (2)", *REPLACEMENTS[replacement]])
     headers = fetch(c, "t/_scan")[1]
     c.load_ok("t", "3\n")
     ranges = "_changes?after=0&until=1", "_changes?after=1&until=2&mode=net"

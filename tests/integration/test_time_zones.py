@@ -72,8 +72,7 @@ def test_all_entry_points_agree(c, tmp_path, zone, local):
     c.create_table("t", "k DATETIME, via STRING")
     with connect(c.coordinators[0], database="d", autocommit=True) as db:
         c.load_ok("t", f"{local}\tlocal")
-        first = "&version=1" + c.table_id("t")
-        assert len(c.scan("t", first + "&where=unix_timestamp(k)>0")) == 1  # caches its point
+        assert len(c.scan("t", "&version=1&where=unix_timestamp(k)>0")) == 1  # caches its point
         if zone:
             set_zone(c, zone)
         (tmp_path / "f").write_text(f"k,via\n{INSTANT},tool\n")
@@ -87,7 +86,7 @@ def test_all_entry_points_agree(c, tmp_path, zone, local):
         for where in grafana, f"k = '{INSTANT}'":
             parameter = "&where=" + urllib.parse.quote(where)
             assert len(c.scan("t", parameter)) == 5
-            assert len(c.scan("t", parameter + first)) == 1
+            assert len(c.scan("t", parameter + "&version=1")) == 1
             assert len(query(db, f"SELECT * FROM t WHERE {where}")) == 5
             assert len(connector.read(connector.make_plan(c, rest=f"where {where}"))) == 5
         assert query(db, "SELECT DISTINCT UNIX_TIMESTAMP(k) DIV 60 * 60 FROM t") == [(1704067200,)]

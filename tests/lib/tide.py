@@ -825,11 +825,6 @@ class Cluster:
         assert response.status == 200, response.text()
         return response.text().splitlines()
 
-    def table_id(self, table):
-        """The parameter that a read by version needs if earlier tables had the name."""
-        response = request(self.address(), "GET", f"/api/d/{table}/_scan?limit=1")
-        return f"&table_id={response.headers['x-tidegate-table-id']}"
-
     def scan(self, table, query="", db="d", node=None):
         """Returns the rows, sorted, as lists of strings. `query` starts with "&"."""
         path = f"/api/{db}/{table}/_scan?format=csv{query}"

@@ -512,13 +512,17 @@ static void describe_name(const struct state *state, const struct table *table,
         return;
     if (message->bound.at == READ_TIME && precedes_name(state, table, reply->version))
         reply->named_us = message->bound.value;
-    reply->is_ambiguous =
-        message->bound.at == READ_VERSION && is_ambiguous(state, table, reply->version);
+    /* A version that was committed under this name stays readable by its number. */
+    reply->is_ambiguous = message->bound.at == READ_VERSION &&
+                          precedes_name(state, table, reply->version) &&
+                          is_ambiguous(state, table, reply->version);
     if (message->with_changes && message->after.at == READ_VERSION && reply->after > 0)
         reply->after_precedes_name =
-            is_ambiguous(state, table, reply->after) ||
-            ((message->bound.at == READ_LATEST || message->bound.at == READ_TIME) &&
-             precedes_name(state, table, reply->after + 1));
+            message->bound.at == READ_LATEST || message->bound.at == READ_TIME
+                ? precedes_name(state, table, reply->after + 1) ||
+                      is_ambiguous(state, table, reply->after)
+                : precedes_name(state, table, reply->after) &&
+                      is_ambiguous(state, table, reply->after);
     if (message->bound.at != READ_LATEST)
         return;
     if (reply->version == table->visible && precedes_name(state, table, reply->version))
