@@ -869,6 +869,9 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
     for (uint32_t i = 0; err >= 0 && i < count; i++)
         if (declared_type_is_timestamp(c->mapping->targets[i].declared.column))
             c->any_dropped |= shift_times(c, rows, i);
+    /* The time may be the server's own, so the row is not bad input that could be filtered. */
+    if (err >= 0 && c->mapping->is_second_pass && memchr(c->dropped, DROP_ZONE, rows->rows) != NULL)
+        return TG_DATA_QUALITY;
     if (err >= 0 && c->mapping->by_row)
         c->any_dropped |= check_conditions(c, rows->rows);
     if (err >= 0 && has_field(c, rows, c->mapping->sign_field)) {

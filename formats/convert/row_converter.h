@@ -65,7 +65,8 @@ void row_converter_close(struct row_converter *converter);
 
 /* A batch takes two steps. The first leaves the tally unchanged, so converters that do not share
  * mapping->program can take it in parallel. Both return 0, TG_NOMEM, TG_LIMIT or the error of
- * mapping->program, and the second also that of the tally's auto_values. */
+ * mapping->program, and the second also that of the tally's auto_values. TG_DATA_QUALITY means that
+ * a TIMESTAMP cannot be stored while mapping->is_second_pass. */
 int row_converter_convert(struct row_converter *converter, const struct field_rows *rows);
 /* Must be called in input order. *batch is valid until the next conversion. */
 int row_converter_finish(struct row_converter *converter, const struct field_rows *rows,

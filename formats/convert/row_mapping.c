@@ -425,6 +425,8 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         (options->columns.count > 0 ? options->columns.count : schema->column_count) +
         options->path_columns.count + 1;
     mapping->long_key_count = row_key_may_be_too_long(schema) ? schema->key_count : 0;
+    mapping->is_second_pass = time_zone_repeats(&options->zone, (int64_t)(now_us / 1000000)) ||
+                              time_zone_repeats(&options->now_zone, (int64_t)(now_us / 1000000));
     mapping->target_count = schema_stored_count(schema);
     mapping->targets = tg_must_calloc(mapping->target_count, sizeof *mapping->targets);
     mapping->fields = tg_must_calloc(capacity, sizeof *mapping->fields);

@@ -60,7 +60,8 @@ struct row_mapping {
     bool sign_optional;
     bool by_row;       /* a partial update from JSON, whose rows can omit fields; see row_rules.h */
     bool marks_copies; /* as in the options; such rows also have rules of their own */
-    bool *reads;       /* the memory of row_target.reads */
+    bool is_second_pass; /* now, of an hour that the zone of the table or of the load repeats */
+    bool *reads;         /* the memory of row_target.reads */
     /* The column of the row TTL, and its latest value that has expired; -1 without one. */
     int ttl_target;
     union type_value ttl_bound;

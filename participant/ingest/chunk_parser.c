@@ -165,6 +165,12 @@ static int consume_chunk(struct chunk_parser *p, struct lane *lane)
             err = row_converter_finish(&lane->converter, &lane->rows, &batch);
         if (err != 0 && program != NULL && expr_program_error(program, o->msg) != 0)
             return tg_wrap(o->msg, err, DORIS_INTERNAL "could not evaluate expressions");
+        if (err == TG_DATA_QUALITY && lane->converter.mapping->is_second_pass)
+            return tg_fail(
+                o->msg, err,
+                DORIS_INTERNAL
+                "a TIMESTAMP cannot hold a time in the current hour, which the time zone of the "
+                "table or the load repeats; retry after this hour, or use UTC");
         if (err != 0)
             return err;
         measure(p, lane);

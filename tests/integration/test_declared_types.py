@@ -537,7 +537,7 @@ def test_the_current_time_in_a_second_pass(cluster):
         refuse(db, "repeats", f"ALTER TABLE b ADD later {stamp}")
         run(db, "INSERT b VALUES (5, 0, now() + INTERVAL 1 DAY); DELETE FROM b WHERE k = 1")
     for body, headers in (b"6\n", {"columns": "k"}), (b'{"k":6}', {"format": "json"}):
-        assert c.load("b", body, headers)["NumberFilteredRows"] == 1
+        assert "current hour" in c.load("b", body, headers | {"max_filter_ratio": 1})["Message"]
     assert min(stored(c, "unix_timestamp(at)")) >= now
 
 
