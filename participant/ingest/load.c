@@ -1039,7 +1039,8 @@ static bool has_slot(const struct load *load)
     if (others < context->loads_max || waits_for_slot(load))
         return true;
     for (const struct load *other = context->admitted; other != NULL; other = other->next) {
-        if (other->state == QUEUED && !queues) /* a full queue must not keep out other loads */
+        /* A full queue must not keep out other loads, nor must uploads that wait without a slot. */
+        if (other->state == QUEUED && (!queues || waits_for_slot(other)))
             continue;
         total++;
         held += load->request.system ? other->request.system
