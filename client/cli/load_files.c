@@ -253,7 +253,7 @@ static int derive_label(struct file_load *job)
             *c = '_';
     job->destination.label = job->label;
     if (err == 0 && is_older && !job->options->overwrites)
-        err = destination_check_unrestored(&job->destination);
+        err = destination_check_unrestored(&job->destination, created_us);
     return err;
 }
 
@@ -457,8 +457,10 @@ int load_files(const struct load_files_options *options, const char *const *path
     control.timeout_ms = MIN(control.timeout_ms, CONTROL_TIMEOUT_MS);
     int err = client_open(&control, &job.destination.client, &job.destination.msg);
 
-    if (err == 0)
+    if (err == 0) {
+        client_choose_address(job.destination.client);
         err = run_job(&job, paths, count);
+    }
     for (size_t i = 0; i < job.count; i++) {
         input_file_close(&job.uploads[i].file);
         buf_close(&job.uploads[i].headers);

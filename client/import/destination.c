@@ -200,11 +200,16 @@ static int find_instant(struct destination *d, const char *filter, uint64_t *ver
     }
 }
 
-int destination_check_unrestored(struct destination *d)
+int destination_check_unrestored(struct destination *d, uint64_t created_us)
 {
+    const uint64_t week_us =
+        UINT64_C(7) * 24 * 3600 * 1000000; /* bounds the search of the archive */
     uint64_t version, us;
-    const int err = find_instant(d, "version=1&label=restore-________________-%25", &version, &us);
+    char filter[96];
 
+    snprintf(filter, sizeof filter, "version=1&label=restore-________________-%%25&to=%" PRIu64,
+             created_us + week_us);
+    const int err = find_instant(d, filter, &version, &us);
     if (err != 0)
         return err == TG_NOT_FOUND ? 0 : err;
     return tg_fail(&d->msg, TG_REFUSED,

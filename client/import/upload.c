@@ -72,6 +72,8 @@ static void send_file(struct batch *batch, struct upload *upload)
     const char *headers = buf_cstr(&upload->headers);
     int err = client_open(batch->options->client, &client, &msg);
 
+    if (err == 0)
+        client_choose_address(client);
     TG_CHECK_MEMORY(headers != NULL);
     input_pass_open(&transfer.pass, &upload->file);
     transfer.text = input_text_open(&upload->form, &transfer.pass.source);

@@ -100,11 +100,14 @@ def test_follower_cut_off_from_leader(private_network, cluster):
     c.commit(txn)
 
 
-def test_command_line_skips_a_frozen_coordinator(cluster):
+def test_command_line_skips_a_frozen_coordinator(cluster, tmp_path):
     c = cluster(3, 1)
     frozen, other = c.follower(), c.leader()
     frozen.signal(signal.SIGSTOP)
-    run("tidegate", "sql", "--url", f"{frozen.http},{other.http}", "CREATE DATABASE d")
+    url = "--url", f"{frozen.http},{other.http}"
+    run("tidegate", "sql", *url, "CREATE DATABASE d")
+    (tmp_path / "f.csv").write_text("k,v\n1,2\n")
+    run("tidegate", "load", *url, "--create", "d.t", tmp_path / "f.csv")
 
 
 def test_nodes_resume_after_their_disks_stalled(cluster):
