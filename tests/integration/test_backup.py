@@ -577,6 +577,7 @@ def test_sums_that_outgrew_their_types(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.skipif(tide.has_tsan(), reason="under TSan, the snapshot outlasts an election timeout")
 def test_definitions_that_only_alter_can_make(cluster):
     c, folder = start(cluster, 3)
     for table in "a_", "b_":  # together they need more than one response

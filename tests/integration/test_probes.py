@@ -238,6 +238,7 @@ def test_rolling_restart_fails_no_load(cluster):
             leader = c.leader()
             coordinators = sorted(c.coordinators, key=lambda node: node is leader)
             list(pool.map(roll, [c.participants, coordinators]))
+            roll([c.leader()])  # a busy machine may have caused an election before its turn
         finally:
             writers.stopping = True
     for writer in running:
