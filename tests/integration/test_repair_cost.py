@@ -112,7 +112,9 @@ def test_snapshot_stores_retained_rowsets_together(cluster):
     for k in range(400):
         c.load_ok("t", f"{k % 4}\t{rng.randbytes(20000).hex()}\n", node=source.http)
     maintain(c, "_compact")
-    away.start()
+    page = faults.FaultPage(away)
+    page.delay_syncs(30)  # writes share a commit only if they arrive during the one before it
+    away.start(env=page.env)
     c.wait_repaired()
     assert "snapshot_installed" in away.log()
     assert away.metric(COMMITS) < 200  # each rowset alone takes three

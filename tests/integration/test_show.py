@@ -43,6 +43,7 @@ def c(runs_kafka_client):
                 "('kafka_broker_list' = '127.0.0.1:1', 'kafka_topic' = 'x')",
                 f"PAUSE ROUTINE LOAD FOR r{name}",
                 f"LOAD LABEL l{name} (DATA INFILE ('http://127.0.0.1:1/f') INTO TABLE t)",
+                f"CANCEL LOAD WHERE LABEL = 'l{name}'",  # each retry would add a transaction
             ):
                 c.sql(statement, "d")
         yield c
