@@ -102,6 +102,41 @@ int pthread_mutex_unlock(pthread_mutex_t *mutex)
     return 0;
 }
 
+/* The first word counts the readers, or is -1 for a writer. The second counts the waiters. */
+static int take_rwlock(pthread_rwlock_t *lock, bool writes)
+{
+    int *words = (int *)lock;
+
+    while (writes ? words[0] != 0 : words[0] < 0) {
+        TG_CHECK(fiber_current() != NULL);
+        words[1]++;
+        fiber_wait(lock, UINT64_MAX);
+        words[1]--;
+    }
+    words[0] = writes ? -1 : words[0] + 1;
+    return 0;
+}
+
+int pthread_rwlock_rdlock(pthread_rwlock_t *lock)
+{
+    return take_rwlock(lock, false);
+}
+
+int pthread_rwlock_wrlock(pthread_rwlock_t *lock)
+{
+    return take_rwlock(lock, true);
+}
+
+int pthread_rwlock_unlock(pthread_rwlock_t *lock)
+{
+    int *words = (int *)lock;
+
+    words[0] = words[0] < 0 ? 0 : words[0] - 1;
+    if (words[0] == 0 && words[1] != 0)
+        fiber_wake_all(lock);
+    return 0;
+}
+
 int pthread_mutex_consistent(pthread_mutex_t *mutex)
 {
     (void)mutex;
