@@ -80,13 +80,15 @@ class Final:
         """Waits until every transaction has finished, aborting abandoned precommitted ones."""
         begin = time.monotonic()
         labels = list(dict.fromkeys(op.label for op in self.history.ops))
-        while labels and time.monotonic() - begin < QUIET_S * self.slow:
-            pending = []
+        is_late = lambda: time.monotonic() - begin > QUIET_S * self.slow
+        is_last = False  # one pass can outlast the deadline, so the last begins after it
+        while labels and not is_last:
+            pending, is_last = [], is_late()
             for at, label in enumerate(labels):
-                if time.monotonic() - begin > QUIET_S * self.slow:
+                state = self.state(label, random.choice(self.run.coordinators), tries=3)
+                if state == "no response" and is_late():
                     pending += labels[at:]
                     break
-                state = self.state(label, random.choice(self.run.coordinators), tries=3)
                 if state == "PRECOMMITTED":
                     self.abort(label)
                 if state not in FINAL_STATES:

@@ -194,7 +194,8 @@ class LakeFeatures(Features):
     def is_running(self, job):
         """Resumes it otherwise. No fault may pause or cancel an export."""
         assert job is not None, "an export has ended"
-        if job["State"] != "RUNNING":
+        # While the table is dropped, Reason says so instead of who paused the export.
+        if job["State"] != "RUNNING" and "waits for RECOVER" not in job["Reason"]:
             assert job["Reason"].startswith("paused by user"), job
             self.sql(f"RESUME EXPORT {job['Name']}")
         return job["State"] == "RUNNING"
