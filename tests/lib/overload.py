@@ -50,7 +50,11 @@ def flood(c, chunked=True):
             for page in pages:
                 page.slow_writes(2_000_000)
             writers = [pool.submit(write) for _ in range(32)]
-            tide.wait_until("the status reports overload", lambda: is_reported(c), every=0.5)
+            failed = lambda: [writer.exception() for writer in writers if writer.done()]
+            tide.wait_until(
+                "the status reports overload", lambda: failed() or is_reported(c), every=0.5
+            )
+            assert not failed(), failed()[0]
             yield
         finally:
             stop.set()
