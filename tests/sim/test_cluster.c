@@ -32,10 +32,18 @@ static void test_without_faults(void **state)
     assert_int_equal(result.leaders, 1);
 }
 
+static bool has_rare_operations(const struct cluster_sim_result *sum)
+{
+    return sum->restores > 0 && sum->rebucketings > 0 && sum->recovered_tables > 0 &&
+           sum->reverts > 0;
+}
+
+/* What a seed does changes with the code and the build, so more run until each operation has occurred. */
 static void test_with_faults(void **state)
 {
     (void)state;
     struct sim_seeds seeds = sim_seeds_of(SEEDS_DEFAULT);
+    const uint64_t last_max = seeds.last + 2 * SEEDS_DEFAULT;
     struct cluster_sim_result sum = {0};
     for (uint64_t seed = seeds.first; seed <= seeds.last; seed++) {
         struct cluster_sim_options options = {
@@ -81,6 +89,8 @@ static void test_with_faults(void **state)
         sum.unbound_elections += result.unbound_elections;
         sum.unbound_lagging += result.unbound_lagging;
         sum.unbound_survivors += result.unbound_survivors;
+        if (seed == seeds.last && seed < last_max && !has_rare_operations(&sum))
+            seeds.last++;
     }
     print_message(
         "seeds %lu-%lu: %lu loads, %lu committed, %lu aborted, %lu unknown, %lu "
@@ -94,8 +104,7 @@ static void test_with_faults(void **state)
     assert_true(sum.clones > 0 && sum.snapshot_clones > 0 && sum.comparisons > 0);
     assert_true(sum.merges > 0 && sum.history_reads > 0 && sum.resumes > 0);
     assert_true(sum.archive_reads > 0 && sum.archive_table_reads > 0);
-    assert_true(sum.restores > 0 && sum.rebucketings > 0 && sum.recovered_tables > 0);
-    assert_true(sum.reverts > 0);
+    assert_true(has_rare_operations(&sum));
     assert_true(sum.partial_updates > 0 && sum.differences > 0 && sum.ttl_reads > 0);
     assert_true(sum.pinned_reads > 0 && sum.released_reads > 0 && sum.kept_reads > 0);
     assert_true(sum.run_change_reads > 0);
