@@ -289,7 +289,7 @@ def run_transactions(table, images, random):
                     assert error_of(query, db, f"{change} WHERE k = {k}") == 1235
                 else:
                     query(db, f"{change} WHERE k = {k}")
-                    if k in rows and (value or action == "DELETE"):
+                    if k in rows:
                         a, b = rows.pop(k)
                         rows |= {k: (a + value, b)} if action == "UPDATE" else {}
                         written.add(k)
