@@ -3,13 +3,13 @@
 #include "tests/sim/fiber.h"
 
 #include <errno.h>
+#include <link.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <ucontext.h>
 
 #include "common/base/check.h"
-#include "common/base/memory_account.h"
 
 #if defined(__SANITIZE_ADDRESS__)
 #include <sanitizer/common_interface_defs.h>
@@ -38,6 +38,7 @@ struct fiber {
     bool ended;
     bool detached; /* freed on exit instead of by fiber_join */
     int saved_errno;
+    char locals[]; /* its thread-local variables, while it does not run */
 };
 
 static struct {
@@ -50,6 +51,10 @@ static struct {
     unsigned pooled;
     struct fiber_process *exiting;
     int exit_code;
+    void
+        *locals; /* the program's thread-local variables; those of shared libraries lie elsewhere */
+    size_t locals_bytes;
+    void *scheduler_locals;
 #ifdef FIBER_ASAN
     const void *scheduler_stack;
     size_t scheduler_bytes;
@@ -86,6 +91,28 @@ static void stack_release(char *stack)
         munmap(stack, FIBER_STACK_BYTES);
 }
 
+/* The first object is the program. */
+static int find_locals(struct dl_phdr_info *program, size_t size, void *data)
+{
+    (void)size;
+    (void)data;
+    for (unsigned i = 0; i < program->dlpi_phnum; i++)
+        if (program->dlpi_phdr[i].p_type == PT_TLS)
+            fibers.locals_bytes = program->dlpi_phdr[i].p_memsz;
+    fibers.locals = program->dlpi_tls_data;
+    TG_CHECK(fibers.locals != NULL);
+    fibers.scheduler_locals = tg_must_calloc(1, fibers.locals_bytes);
+    memcpy(fibers.scheduler_locals, fibers.locals, fibers.locals_bytes);
+    return 1;
+}
+
+/* Otherwise all fibers would share each variable, and one node would use another's thread pool. */
+static void switch_locals(void *from, const void *to)
+{
+    memcpy(from, fibers.locals, fibers.locals_bytes);
+    memcpy(fibers.locals, to, fibers.locals_bytes);
+}
+
 static void fiber_unlink(struct fiber *fiber)
 {
     if (fiber->prev != NULL)
@@ -107,7 +134,6 @@ static void fiber_free(struct fiber *fiber)
 
 static void fiber_to_scheduler(struct fiber *fiber, bool exiting)
 {
-    struct memory_account *account = memory_account_enter(NULL); /* it is per thread, like errno */
     fiber->saved_errno = errno;
     fibers.current = NULL;
 #ifdef FIBER_ASAN
@@ -120,7 +146,6 @@ static void fiber_to_scheduler(struct fiber *fiber, bool exiting)
 #ifdef FIBER_ASAN
     __sanitizer_finish_switch_fiber(fake, &fibers.scheduler_stack, &fibers.scheduler_bytes);
 #endif
-    memory_account_enter(account);
     errno = fiber->saved_errno;
 }
 
@@ -164,7 +189,9 @@ static void fiber_resume(struct fiber *fiber)
     void *fake = NULL;
     __sanitizer_start_switch_fiber(&fake, fiber->stack, FIBER_STACK_BYTES);
 #endif
+    switch_locals(fibers.scheduler_locals, fiber->locals);
     swapcontext(&fibers.scheduler, &fiber->context);
+    switch_locals(fiber->locals, fibers.scheduler_locals);
 #ifdef FIBER_ASAN
     __sanitizer_finish_switch_fiber(fake, NULL, NULL);
 #endif
@@ -286,8 +313,11 @@ void fiber_wake_all(const void *key)
 struct fiber *fiber_spawn(struct fiber_process *process, bool detached, void *(*run)(void *data),
                           void *data)
 {
-    struct fiber *fiber = calloc(1, sizeof *fiber);
+    if (fibers.locals == NULL)
+        dl_iterate_phdr(find_locals, NULL);
+    struct fiber *fiber = calloc(1, sizeof *fiber + fibers.locals_bytes);
     TG_CHECK(fiber != NULL && process->alive);
+    memcpy(fiber->locals, fibers.scheduler_locals, fibers.locals_bytes);
     fiber->process = process;
     fiber->detached = detached;
     fiber->run = run;

@@ -366,6 +366,34 @@ static void test_deterministic(void **state)
     assert_true(run_crash_loop(4, FAULTS, &rig) != first);
 }
 
+static void *keep_own_value(void *kept)
+{
+    static _Thread_local void *volatile own;
+
+    own = kept;
+    fiber_sleep(2 * FIBER_JITTER_US);
+    *(bool *)kept = own == kept;
+    return NULL;
+}
+
+static void test_each_fiber_has_its_own_thread_locals(void **state)
+{
+    (void)state;
+    struct sim_world world;
+    struct fiber_process process;
+    bool kept[2] = {false};
+
+    sim_world_init(&world, 1);
+    fiber_process_init(&process, &world, 0);
+    fiber_process_start(&process);
+    fiber_spawn(&process, true, keep_own_value, &kept[0]);
+    fiber_spawn(&process, true, keep_own_value, &kept[1]);
+    sim_world_run(&world, 1000);
+    fiber_kill_all();
+    sim_world_close(&world);
+    assert_true(kept[0] && kept[1]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -376,6 +404,7 @@ int main(void)
         cmocka_unit_test(test_interrupted_creation_is_resumed),
         cmocka_unit_test(test_ignored_sync_detected),
         cmocka_unit_test(test_deterministic),
+        cmocka_unit_test(test_each_fiber_has_its_own_thread_locals),
     };
     fiber_pthread_use();
     sim_disk_calls_use();
