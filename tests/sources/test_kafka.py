@@ -230,11 +230,11 @@ def test_recreated_topic_without_a_message_to_compare(cluster, kafka, offset):
     producer.init_transactions(tide.DEADLINE_S)
     for value in messages([2, 3]):
         producer.begin_transaction()
-        producer.produce(topic, value)
+        producer.produce(topic, value, timestamp=0 if offset == "2" else 1000)  # now, or old
         producer.commit_transaction()
     for _ in range(2):
         job.control("RESUME")
-        job.wait_paused("is newer than the job's offset 2")
+        job.wait_paused("is newer than the job's offset 2" if offset == "2" else "has changed")
     job.resume_with({"kafka_partitions": 0, "kafka_offsets": 0})
     job.wait_keys([0, 1, 2, 3] if offset == "OFFSET_BEGINNING" else [2, 3])
 

@@ -489,9 +489,12 @@ int apply_load_job_position(struct state *state, const struct command_job_step *
         return fail_stale(&result->msg);
     for (uint32_t i = 0; i < command->batch.range_count; i++) {
         const struct job_range *range = &command->batch.ranges[i];
+        struct job_cursor cursor = {.partition = range->partition, .offset = range->from};
+
+        if (state->feature_level >= 3)
+            cursor.last = range->last;
         if (range->from >= 0 && job_lacks_offset(job, range->partition))
-            job_set_cursor(
-                job, (struct job_cursor){.partition = range->partition, .offset = range->from});
+            job_set_cursor(job, cursor);
     }
     date_new_offsets(state, job);
     return 0;

@@ -10,6 +10,7 @@
 #include "common/base/fair_share.h"
 #include "formats/text/frame.h"
 #include "participant/task/kafka/kafka_fetch.h"
+#include "participant/task/kafka/kafka_probe.h"
 
 #define REPOSITION "set kafka_partitions and kafka_offsets with ALTER ROUTINE LOAD, then resume"
 
@@ -96,6 +97,14 @@ static struct job_fingerprint fingerprint(const rd_kafka_message_t *message)
 typedef int message_check(struct partition_state *p, const rd_kafka_message_t *message,
                           struct tg_errmsg *msg);
 
+static int fail_changed(const struct partition_state *p, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_CONFLICT,
+                   "the message at offset %" PRId64 " of partition %d has changed, so the topic "
+                   "was recreated or lost data; " REPOSITION,
+                   p->known.offset, p->range->partition);
+}
+
 /* A message that retention or compaction has removed proves nothing. But the job saw no other between
  * that one and the start of this batch. */
 static int compare_known(struct partition_state *p, const rd_kafka_message_t *message,
@@ -109,14 +118,11 @@ static int compare_known(struct partition_state *p, const rd_kafka_message_t *me
         p->is_same_log = known->offset < p->range->from;
         return 0;
     }
-    return tg_fail(msg, TG_CONFLICT,
-                   "the message at offset %" PRId64
-                   " of partition %d has changed, so the topic was "
-                   "recreated or lost data; " REPOSITION,
-                   known->offset, message->partition);
+    return fail_changed(p, msg);
 }
 
-/* The first message of the partition is the one least affected by a difference between clocks. A time
+/* Only compaction removes a known message and leaves older ones, and a compacted topic has keys.
+ * The first message of the partition is the one least affected by a difference between clocks. A time
  * in the future does not say when a message was written. */
 static int compare_first(struct partition_state *p, const rd_kafka_message_t *message,
                          struct tg_errmsg *msg)
@@ -124,8 +130,11 @@ static int compare_first(struct partition_state *p, const rd_kafka_message_t *me
     enum { SKEW_S_MAX = 60 };
     const int64_t written_ms = rd_kafka_message_timestamp(message, NULL);
 
-    if (message->offset >= p->range->from || written_ms <= p->reached_ms ||
-        written_ms / 1000 > time(NULL) + SKEW_S_MAX)
+    if (message->offset >= p->range->from)
+        return 0;
+    if (p->known.hash != 0 && p->known.offset < p->range->from && message->key == NULL)
+        return fail_changed(p, msg);
+    if (written_ms <= p->reached_ms || written_ms / 1000 > time(NULL) + SKEW_S_MAX)
         return 0;
     return tg_fail(msg, TG_CONFLICT,
                    "the message at offset %" PRId64 " of partition %d is newer than the job's "
@@ -185,6 +194,40 @@ static int verify_logs(struct batch *b, struct tg_errmsg *msg)
             err = kafka_fetch_add(&b->fetch, id, RD_KAFKA_OFFSET_BEGINNING, msg);
     }
     return err != 0 ? err : check_each(b, compare_first, msg);
+}
+
+static int keep_previous(struct partition_state *p, const rd_kafka_message_t *message,
+                         struct tg_errmsg *msg)
+{
+    (void)msg;
+    if (message->offset < p->range->from)
+        p->range->last = fingerprint(message);
+    return 0;
+}
+
+void kafka_batch_find_previous(struct kafka_client *client, struct task *task)
+{
+    enum { DISTANCE_MAX = 4 }; /* transaction markers have offsets too */
+    struct batch *b = tg_must_calloc(1, sizeof *b);
+    struct tg_errmsg msg;
+    int err = 0;
+
+    b->task = task;
+    for (int64_t distance = 1; err == 0 && distance <= DISTANCE_MAX; distance++) {
+        kafka_fetch_open(&b->fetch, client);
+        for (int32_t id = 0; err == 0 && id < (int32_t)task->reply.batch.range_count; id++) {
+            struct job_range *range = b->partitions[id].range = &task->reply.batch.ranges[id];
+            const int64_t start = kafka_cursor_of(&task->order, id)->offset;
+
+            if ((start == JOB_OFFSET_END || start == JOB_OFFSET_TIME) && range->last.hash == 0 &&
+                range->from >= distance)
+                err = kafka_fetch_add(&b->fetch, id, range->from - distance, &msg);
+        }
+        if (err == 0)
+            err = check_each(b, keep_previous, &msg);
+        kafka_fetch_close(&b->fetch);
+    }
+    free(b);
 }
 
 /* ---- reading ---- */

@@ -63,7 +63,7 @@ static int list_offsets(struct probe *p, rd_kafka_topic_partition_list_t *list,
     return error != 0 ? fail_request(p, error, msg) : 0;
 }
 
-static const struct job_cursor *cursor_of(const struct msg_task *order, int32_t partition)
+const struct job_cursor *kafka_cursor_of(const struct msg_task *order, int32_t partition)
 {
     for (uint32_t i = 0; i < order->cursor_count; i++)
         if (order->cursors[i].partition == partition)
@@ -79,7 +79,7 @@ static int find_ranges(struct probe *p, const struct msg_task *order, struct job
     rd_kafka_topic_partition_list_t *starts = rd_kafka_topic_partition_list_new(count);
 
     for (int32_t partition = 0; partition < count; partition++) {
-        const struct job_cursor *cursor = cursor_of(order, partition);
+        const struct job_cursor *cursor = kafka_cursor_of(order, partition);
 
         ranges[partition] = (struct job_range){.partition = partition, .from = cursor->offset};
         if (order->fixed_partitions && cursor == &order->start)

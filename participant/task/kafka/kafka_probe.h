@@ -8,5 +8,7 @@
 
 /* Implements task_source.probe. */
 int kafka_probe(struct kafka_client *client, struct task *task, struct tg_errmsg *msg);
+/* The order's cursor of a partition, or its start if it has none. */
+const struct job_cursor *kafka_cursor_of(const struct msg_task *order, int32_t partition);
 
 #endif

@@ -88,6 +88,8 @@ static int probe(void *source, struct task *task, struct tg_errmsg *msg)
 
     if (err == 0)
         err = kafka_probe(&cached->client, task, msg);
+    if (err == 0)
+        kafka_batch_find_previous(&cached->client, task);
     return release(source, cached, kafka_task_error(task, err, msg));
 }
 

@@ -24,9 +24,8 @@ static struct task_source source;
 static struct task task;
 static struct memory_budget memory;
 
-static void create_topic(const char *topic, int64_t time_ms)
+static void produce(const char *topic, int64_t time_ms)
 {
-    assert_int_equal(rd_kafka_mock_topic_create(mock, topic, 1, 1), 0);
     for (int i = 0; i < MESSAGES; i++) {
         const rd_kafka_vu_t fields[] = {{.vtype = RD_KAFKA_VTYPE_TOPIC, .u.cstr = topic},
                                         {.vtype = RD_KAFKA_VTYPE_TIMESTAMP, .u.i64 = time_ms}};
@@ -34,6 +33,12 @@ static void create_topic(const char *topic, int64_t time_ms)
         assert_null(rd_kafka_produceva(producer, fields, 2));
         assert_int_equal(rd_kafka_flush(producer, -1), 0);
     }
+}
+
+static void create_topic(const char *topic, int64_t time_ms)
+{
+    assert_int_equal(rd_kafka_mock_topic_create(mock, topic, 1, 1), 0);
+    produce(topic, time_ms);
     properties_set(&task.order.source, "kafka_topic", topic);
     task.order.generation++;
 }
@@ -122,6 +127,18 @@ static void test_another_log_is_detected(void **state)
     run(TASK_LOAD, cursor, "offset 0 of partition 0 has changed");
 }
 
+static void test_another_log_is_detected_before_the_first_message(void **state)
+{
+    (void)state;
+    const struct job_cursor cursor = run(TASK_PROBE, at(JOB_OFFSET_END), NULL);
+
+    produce("t", 1000);
+    run(TASK_LOAD, cursor, NULL);
+    create_topic("older", 500);
+    produce("older", 500);
+    run(TASK_LOAD, cursor, "has changed");
+}
+
 static void test_a_log_that_is_newer_than_the_offset_is_detected(void **state)
 {
     (void)state;
@@ -194,6 +211,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_only_a_backlog_is_charged, setup, teardown),
         cmocka_unit_test_setup_teardown(test_errors_skip_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_another_log_is_detected, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_another_log_is_detected_before_the_first_message,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_log_that_is_newer_than_the_offset_is_detected, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_advertised_brokers_are_restricted, setup, teardown),
