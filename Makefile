@@ -18,7 +18,7 @@
 ## make format        format the C and Python sources
 ## make docs          build the documentation site in build/docs/site
 ## make reference     regenerate the pages of options, commands and metrics
-## make bench         benchmarks; also bench-peers, -growth, -aging and -faults
+## make bench         benchmarks; also bench-peers, -growth, -soak, -aging and -faults
 ## make clean         remove the builds; distclean also removes the dependencies
 ##
 ## Every target installs what it needs. For the long runs (simulate, chaos, fuzz
@@ -46,7 +46,7 @@ PYTHON = $(VENV)/python
 
 .PHONY: all help install deb dist image setup setup-test setup-ci rigs demo playground check test ci \
 	nightly coverage docs reference format bench bench-aging bench-peers bench-growth tsan \
-	bench-faults failpoints simulate chaos failover powercut sweep fuzz mutants clean distclean \
+	bench-soak bench-faults failpoints simulate chaos failover powercut sweep fuzz mutants clean distclean \
 	$(SUITES:%=suite-%)
 .NOTPARALLEL:
 .SILENT:
@@ -184,8 +184,9 @@ bench bench-aging:
 
 bench-peers: GROUPS = peers
 bench-peers: REPORT_PYTHON = $${TIDEGATE_DEPS:-build/deps}/peers/venv/bin/python
-bench-growth: REPORT_PYTHON = python3
-bench-peers bench-growth:
+bench-soak: GROUPS = soak
+bench-growth bench-soak: REPORT_PYTHON = python3
+bench-peers bench-growth bench-soak:
 	scripts/setup build plot $(GROUPS)
 	$(CONFIGURE) -DBENCH=ON
 	$(NINJA) programs bench

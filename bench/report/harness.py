@@ -186,6 +186,7 @@ def main(part, description, subjects, show, write):
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     commit = subprocess.getoutput(f"git -C '{SOURCE}' rev-parse --short HEAD 2>/dev/null")
     saved, failed = json.loads(RESULTS.read_text()), []
+    saved.setdefault(part, {})
 
     for name in [] if options.render else options.subjects or subjects:
         machine, began = describe_machine(), time.monotonic()
