@@ -10,7 +10,7 @@
 #include "common/net/loop.h"
 #include "common/rpc/rpc.h"
 
-enum { RPC_POOL_NODES_MAX = 64, RPC_POOL_SECRET_BYTES = 256 };
+enum { RPC_POOL_NODES_MAX = 256, RPC_POOL_SECRET_BYTES = 256 };
 
 struct rpc_pool {
     struct loop *loop;

@@ -32,7 +32,7 @@ enum {
     TXN_TABLETS_MAX = 65536,  /* written by one transaction */
     REPLICATION_MAX = 3,      /* highest replication_num */
     REPLICAS_MAX = 4,         /* a moving tablet has one extra replica */
-    NODES_MAX = 64,           /* participants; a set of them fits a 64-bit mask */
+    NODES_MAX = 256,          /* participants; an index among them fits a byte */
     NODE_ID_MAX = 1000000000, /* highest participant id; leaves headroom to compute the next one */
     TABLES_PER_TXN_MAX = 64,
     LOADS_PER_TXN_MAX = 1024,

@@ -13,7 +13,7 @@ enum { PERIOD_MS = 125 };
 
 struct probe_daemon {
     struct daemon base;
-    uint64_t expired_seen; /* last logged, one bit per index in the list of participants */
+    bool expired_seen[NODES_MAX]; /* last logged, by index in the list of participants */
     uint64_t next_probe_ms;
     uint64_t judged_ms;
 };
@@ -121,10 +121,9 @@ static void run(struct daemon *daemon)
     for (uint32_t i = 0; i < participants->count; i++) {
         const struct participant_info *participant = &participants->list[i];
         const bool alive = health_is_alive(daemon->context->health, participant->node, now_ms);
-        const uint64_t bit = UINT64_C(1) << i;
 
-        if (alive == ((d->expired_seen & bit) != 0)) {
-            d->expired_seen ^= bit;
+        if (alive == d->expired_seen[i]) {
+            d->expired_seen[i] = !alive;
             log_liveness(daemon->context->health, participant, alive);
         }
         if (alive && probes)

@@ -21,6 +21,8 @@ enum {
     PADDING_INTERVAL_US = 400 * 1000 /* times the number of participants */
 };
 
+_Static_assert((int)RPC_POOL_NODES_MAX >= NODES_MAX, "a pool must not evict a participant");
+
 static struct monitored_peer *find(struct peer_monitor *m, node_id node)
 {
     for (uint32_t i = 0; i < m->count; i++)
@@ -125,9 +127,9 @@ static void measure_peer(struct peer_monitor *m, struct monitored_peer *peer, ui
         peer->disk = m->disk;
     ping_times_tick(&peer->pings, now_us - m->tick_us);
     latency_peak_add(&peer->pause, peer->pings.silent_us, now_us);
-    for (const struct monitored_peer *other = m->peers; other < m->peers + m->count; other++)
-        if (other != peer)
-            latency_group_add(&disks, disk_times_usual(&other->disk));
+    for (uint32_t i = 0; disk_times_is_stalled(&peer->disk, 0) && i < m->count; i++)
+        if (&m->peers[i] != peer)
+            latency_group_add(&disks, disk_times_usual(&m->peers[i].disk));
     if (loop_now_ms(m->loop) - received_ms < TICK_MS)
         peer->pings.silent_us = MIN(peer->pings.silent_us, LATENCY_SILENT_US / 4);
     /* If this node is short of CPU, the peer probably is too. */
@@ -162,7 +164,7 @@ static void on_tick(void *data)
     m->tick_us = now_us;
     const bool is_idle = ++m->ticks > m->used_tick + IDLE_AFTER_TICKS;
     pthread_mutex_unlock(&m->lock);
-    const uint32_t period = is_idle ? IDLE_PING_TICKS : 1 + m->count / PINGS_PER_TICK;
+    const uint32_t period = MAX(is_idle ? IDLE_PING_TICKS : 1u, 1 + m->count / PINGS_PER_TICK);
     uint32_t silent = 0;
     for (uint32_t i = 0; i < m->count; i++) {
         struct monitored_peer *peer = &m->peers[i];

@@ -32,7 +32,7 @@ bool health_is_full(const struct health *health, node_id node)
 
 void health_init(struct health *health, uint64_t lease_ms, uint64_t now_ms)
 {
-    memset(health, 0, sizeof *health);
+    memset(health, 0, offsetof(struct health, nodes));
     health->lease_ms = lease_ms;
     health->since_ms = now_ms;
 }
@@ -63,18 +63,19 @@ void health_reset(struct health *health, uint64_t now_ms)
 
 const struct health_node *health_find(const struct health *health, node_id node)
 {
-    for (uint32_t i = 0; i < health->count; i++)
-        if (health->nodes[i].node == node)
-            return &health->nodes[i];
-    return NULL;
+    uint32_t at;
+
+    BINARY_SEARCH(at, health->count, health->nodes[at].node < node);
+    return at < health->count && health->nodes[at].node == node ? &health->nodes[at] : NULL;
 }
 
 struct health_speed *health_speed(const struct health *health, node_id node)
 {
-    for (uint32_t i = 0; i < health->speed_count; i++)
-        if (health->speeds[i].node == node)
-            return (struct health_speed *)&health->speeds[i];
-    return NULL;
+    struct health_speed *speeds = (struct health_speed *)health->speeds;
+    uint32_t at;
+
+    BINARY_SEARCH(at, health->speed_count, speeds[at].node < node);
+    return at < health->speed_count && speeds[at].node == node ? &speeds[at] : NULL;
 }
 
 bool health_is_slow(const struct health *health, node_id node)
@@ -94,7 +95,7 @@ void health_evict_unregistered(struct health *health, const struct participants 
             continue;
         }
         close_node(node);
-        *node = health->nodes[--health->count];
+        memmove(node, node + 1, (--health->count - i) * sizeof *node);
     }
 }
 
@@ -133,6 +134,8 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
         if (health->count == NODES_MAX)
             return TG_LIMIT;
         node = &health->nodes[health->count++];
+        for (; node > health->nodes && node[-1].node > message->node; node--)
+            *node = node[-1];
         memset(node, 0, sizeof *node);
         node->node = message->node;
     }

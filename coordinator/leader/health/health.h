@@ -95,12 +95,12 @@ struct health {
     uint64_t lease_ms;
     uint64_t listed_ms; /* when the participants were last listed, to choose one for a client */
     uint32_t count;
-    struct health_node nodes[NODES_MAX];
     uint32_t speed_count;
     struct health_speed speeds[NODES_MAX]; /* in the order of the participants */
     bool has_verdicts; /* those of the previous leader were taken from a heartbeat */
     struct replica_reports reports;
     struct log_reports log_reports;
+    struct health_node nodes[NODES_MAX]; /* by id; last, so that unused ones take no memory */
 };
 
 void health_init(struct health *health, uint64_t lease_ms, uint64_t now_ms);

@@ -11,7 +11,7 @@
 /* A restart ends a verdict. */
 static void follow_participants(struct health *health, const struct participants *participants)
 {
-    struct health_speed speeds[NODES_MAX] = {0};
+    struct health_speed speeds[NODES_MAX];
 
     for (uint32_t i = 0; i < participants->count; i++) {
         const struct participant_info *info = &participants->list[i];

@@ -11,48 +11,55 @@ struct participant_sets participant_sets_of(const struct health *health,
     struct participant_sets sets = {.participants = participants};
 
     for (uint32_t i = 0; i < participants->count; i++) {
-        if (!health_is_online(health, participants->list[i].node, now_ms))
-            sets.offline |= UINT64_C(1) << i;
-        else if (health_is_full(health, participants->list[i].node))
-            sets.full |= UINT64_C(1) << i;
+        const bool is_online = health_is_online(health, participants->list[i].node, now_ms);
+
+        if (!is_online || health_is_full(health, participants->list[i].node)) {
+            node_set_put(is_online ? &sets.full : &sets.offline, i, true);
+            sets.has_any = true;
+        }
     }
     return sets;
 }
 
-static void add(struct tablet_defect *defect, uint64_t participants)
+static void add(struct tablet_defect *defect, const struct node_set *participants)
 {
     defect->tablets++;
-    defect->participants |= participants;
+    node_set_add_all(&defect->participants, participants);
 }
 
 static void add_tablet(struct table_health *health, const struct tablet *tablet,
                        const struct participant_sets *sets)
 {
     const unsigned healthy = tablet_healthy(tablet);
-    uint64_t all = 0, readable = 0;
+    struct node_set all = {0}, unwritable = {0};
+    uint32_t readable = 0, writable = 0;
 
-    if ((sets->offline | sets->full) == 0 && !tablet->disputed &&
+    if (!sets->has_any && !tablet->disputed &&
         __builtin_popcount(healthy) >= MAX(tablet->table->replication, tablet_replication(tablet)))
         return;
     for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
         const int index = participants_index(sets->participants, tablet->replicas[slot].node);
-        const uint64_t bit = index >= 0 ? UINT64_C(1) << index : 0;
+        if (index < 0)
+            continue;
+        const uint32_t at = (uint32_t)index;
+        const bool reads = (healthy >> slot & 1) != 0 && !node_set_has(&sets->offline, at);
+        const bool writes = reads && !node_set_has(&sets->full, at);
 
-        all |= bit;
-        readable |= (healthy >> slot & 1) != 0 ? bit & ~sets->offline : 0;
+        node_set_put(&all, at, true);
+        node_set_put(&unwritable, at, !writes);
+        readable += reads;
+        writable += writes;
     }
-    const uint64_t writable = readable & ~sets->full;
-    const uint32_t count = (uint32_t)__builtin_popcountll(writable);
     const bool fails =
-        count < tablet_write_quorum(tablet) && tablet_partition(tablet)->dropped == 0;
+        writable < tablet_write_quorum(tablet) && tablet_partition(tablet)->dropped == 0;
     if (fails && readable == 0)
-        add(&health->unreadable, all);
+        add(&health->unreadable, &all);
     if (fails)
-        add(&health->without_quorum, all & ~writable);
-    else if (count < tablet->table->replication)
-        add(&health->under_replicated, all & ~writable);
+        add(&health->without_quorum, &unwritable);
+    else if (writable < tablet->table->replication)
+        add(&health->under_replicated, &unwritable);
     if (tablet->disputed)
-        add(&health->disputed, all);
+        add(&health->disputed, &all);
 }
 
 struct table_health table_health_of(const struct table *table, const struct participant_sets *sets)

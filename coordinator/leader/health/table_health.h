@@ -4,12 +4,14 @@
 #define TG_COORDINATOR_LEADER_HEALTH_TABLE_HEALTH_H
 
 #include "coordinator/leader/health/health.h"
+#include "coordinator/leader/health/node_set.h"
 
-/* A set of participants has bit i for participants.list[i]. */
+/* The sets hold indexes of participants.list. */
 struct participant_sets {
     const struct participants *participants;
-    uint64_t offline;
-    uint64_t full; /* online, but without space for loads */
+    bool has_any;
+    struct node_set offline;
+    struct node_set full; /* online, but without space for loads */
 };
 struct participant_sets participant_sets_of(const struct health *health,
                                             const struct participants *participants,
@@ -18,7 +20,7 @@ struct participant_sets participant_sets_of(const struct health *health,
 /* Tablets with some defect, and the participants whose replicas are its cause. */
 struct tablet_defect {
     uint32_t tablets;
-    uint64_t participants;
+    struct node_set participants;
 };
 
 struct table_health {

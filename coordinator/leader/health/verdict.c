@@ -10,11 +10,13 @@
 #include <sys/param.h>
 
 #include "common/base/search.h"
+#include "coordinator/leader/health/node_set.h"
 
 enum {
     SETTLE_MS = 2500,       /* until the reports about a node no longer show its absence */
     SILENCE_GAP_MS = 15000, /* two silences within this time are one intermittent fault */
     BUSY_US_MAX = 50000,    /* a busy CPU explains timer delays up to this */
+    SAMPLED_LINKS = 16, /* of each node, for the usual time of a link */
     /* Weights of evidence, in eighths of the elapsed time. */
     FULL = 8,
     SHARED = 4,    /* either end of the link may be the cause */
@@ -40,7 +42,7 @@ static const struct {
 struct round {
     uint32_t count;
     const struct verdict_input *nodes[NODES_MAX];            /* those that can be compared */
-    const struct peer_report *reports[NODES_MAX][NODES_MAX]; /* by reporter, then subject */
+    uint32_t places[NODES_MAX]; /* their indexes among all participants */
     int32_t weights[NODES_MAX][SLOW_CAUSES];
 };
 
@@ -52,6 +54,15 @@ const char *verdict_name(enum slow_cause cause)
 bool verdict_wants_syncs(const struct node_verdict *v)
 {
     return v->cause != SLOW_NONE || v->scores_ms[SLOW_DISK] >= VERDICT_SCORE_MS / 4;
+}
+
+/* What node i says about node j. Reports are in the order of the participants, unless that has just changed. */
+static const struct peer_report *report_of(const struct round *r, uint32_t i, uint32_t j)
+{
+    static const struct peer_report nothing = {0};
+    const struct peer_report *report = &r->nodes[i]->evidence->peers[r->places[j]];
+
+    return report->node == r->nodes[j]->node ? report : &nothing;
 }
 
 static bool is_slow(const struct round *r, uint32_t i)
@@ -78,7 +89,7 @@ static bool is_evidence(enum slow_cause cause, uint64_t us, uint64_t usual_us, b
 
 static uint64_t link_time(const struct round *r, enum slow_cause cause, uint32_t i, uint32_t j)
 {
-    const struct peer_report *a = r->reports[i][j], *b = r->reports[j][i];
+    const struct peer_report *a = report_of(r, i, j), *b = report_of(r, j, i);
 
     return cause == SLOW_LINK_DOWN ? MAX(a->silent_us, b->silent_us)
            : cause == SLOW_PAUSES  ? MAX(a->pause_us, b->pause_us)
@@ -88,11 +99,11 @@ static uint64_t link_time(const struct round *r, enum slow_cause cause, uint32_t
 /* The lower quartile, since a minority of the nodes can have most of the links. */
 static uint64_t usual_link_time(const struct round *r, enum slow_cause cause)
 {
-    uint64_t times[NODES_MAX * NODES_MAX / 2] = {0};
+    uint64_t times[NODES_MAX * SAMPLED_LINKS] = {0};
     size_t count = 0;
 
     for (uint32_t i = 0; i < r->count; i++)
-        for (uint32_t j = 0; j < i; j++)
+        for (uint32_t j = i - MIN(i, SAMPLED_LINKS); j < i; j++)
             times[count++] = link_time(r, cause, i, j);
     qsort(times, count, sizeof *times, compare_u64);
     return times[count / 4];
@@ -103,24 +114,25 @@ static uint64_t usual_link_time(const struct round *r, enum slow_cause cause)
 static void weigh_links(struct round *r, enum slow_cause cause)
 {
     const uint64_t usual_us = usual_link_time(r, cause);
-    uint64_t bad[NODES_MAX] = {0};
+    struct node_set bad[NODES_MAX] = {0};
+    int bad_count[NODES_MAX] = {0};
     uint32_t suspects = 0;
 
     for (uint32_t i = 0; i < r->count; i++)
         for (uint32_t j = 0; j < r->count; j++)
             if (i != j && is_evidence(cause, link_time(r, cause, i, j),
                                       usual_us + MAX(busy_time(r, i), busy_time(r, j)),
-                                      is_slow(r, i) || is_slow(r, j)))
-                bad[i] |= UINT64_C(1) << j;
+                                      is_slow(r, i) || is_slow(r, j))) {
+                node_set_put(&bad[i], j, true);
+                bad_count[i]++;
+            }
     for (uint32_t i = 0; i < r->count; i++) {
         int32_t *weight = &r->weights[i][cause];
 
-        for (uint64_t rest = bad[i]; rest != 0; rest &= rest - 1) {
-            const uint32_t j = (uint32_t)__builtin_ctzll(rest);
-            const int lead = 2 * (__builtin_popcountll(bad[i]) - __builtin_popcountll(bad[j])) +
-                             is_slow(r, i) - is_slow(r, j);
+        for (uint32_t j = 0; bad_count[i] > 0 && j < r->count; j++) {
+            const int lead = 2 * (bad_count[i] - bad_count[j]) + is_slow(r, i) - is_slow(r, j);
 
-            if (lead >= 0)
+            if (node_set_has(&bad[i], j) && lead >= 0)
                 *weight = MAX(*weight, lead == 0 && cause == SLOW_PAUSES ? SHARED : FULL);
         }
         suspects += *weight > 0;
@@ -149,10 +161,10 @@ static void weigh_node(struct round *r, uint32_t i)
     }
     const uint64_t usual_us = latency_group_usual(&disks) + busy_time(r, i);
     for (uint32_t j = 0; j < r->count; j++) {
-        if (j == i || is_slow(r, j) || !r->reports[j][i]->was_written)
+        if (j == i || is_slow(r, j) || !report_of(r, j, i)->was_written)
             continue;
         writers++;
-        late += is_evidence(SLOW_WRITES, r->reports[j][i]->late_us, usual_us, slow);
+        late += is_evidence(SLOW_WRITES, report_of(r, j, i)->late_us, usual_us, slow);
     }
     weights[SLOW_WRITES] = FULL * (late > 0 && 2 * late >= writers);
     if (is_evidence(SLOW_LINK, r->nodes[i]->round_trip_us,
@@ -197,18 +209,12 @@ static void add_scores(const struct round *r, enum slow_cause cause, int32_t ela
 
 static void compare(const struct verdict_input *nodes, uint32_t count, uint32_t elapsed_ms)
 {
-    static const struct peer_report nothing = {0};
     struct round r = {0};
 
     for (uint32_t i = 0; i < count; i++)
-        if (nodes[i].evidence != NULL && nodes[i].verdict->present_ms >= SETTLE_MS)
+        if (nodes[i].evidence != NULL && nodes[i].verdict->present_ms >= SETTLE_MS) {
+            r.places[r.count] = i;
             r.nodes[r.count++] = &nodes[i];
-    for (uint32_t i = 0; i < r.count; i++)
-        for (uint32_t j = 0; j < r.count; j++) {
-            /* Reports are in the order of the participants, unless that has just changed. */
-            const struct peer_report *report = &r.nodes[i]->evidence->peers[r.nodes[j] - nodes];
-
-            r.reports[i][j] = report->node == r.nodes[j]->node ? report : &nothing;
         }
     weigh_links(&r, SLOW_LINK_DOWN);
     weigh_links(&r, SLOW_LINK);

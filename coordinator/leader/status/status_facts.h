@@ -56,7 +56,7 @@ struct status_facts {
     struct node_facts participants[NODES_MAX];
     /* Sets of participants with a replica of a tablet that has no healthy one. Repair is either still at work
      * on that replica, or has found nothing with which to complete it. */
-    uint64_t verifying, incomplete;
+    struct node_set verifying, incomplete;
     uint64_t replicas_left; /* to be repaired or copied */
     uint64_t repair_s;      /* an estimate of how long that takes; 0: unknown */
     bool log_is_old;        /* rule 28 */

@@ -33,7 +33,8 @@ enum { OBJECTS_LISTED = 20 };
 
 struct problem {
     bool is_present;
-    uint64_t coordinators, participants; /* bit i stands for element i in the facts */
+    uint64_t coordinators; /* bit i stands for element i in the facts */
+    struct node_set participants;
     uint64_t object_count;
     const struct object_facts *objects[OBJECTS_LISTED];
 };
@@ -50,7 +51,7 @@ struct report {
 /* ---- Judging ---- */
 
 static void add_if(struct report *report, bool condition, enum problem_kind kind,
-                   uint64_t coordinators, uint64_t participants)
+                   uint64_t coordinators, const struct node_set *participants)
 {
     struct problem *problem = &report->problems[kind];
 
@@ -59,11 +60,11 @@ static void add_if(struct report *report, bool condition, enum problem_kind kind
         return;
     problem->is_present = true;
     problem->coordinators |= coordinators;
-    problem->participants |= participants;
+    node_set_add_all(&problem->participants, participants);
 }
 
 static void judge_node(struct report *report, const struct node_facts *node, uint64_t coordinator,
-                       uint64_t participant)
+                       const struct node_set *participant)
 {
     const uint32_t alarms = node->alarms & ~(uint32_t)(node->is_full ? ALARM_DISK_FILLING : 0);
 
@@ -119,26 +120,29 @@ static void judge_coordinators(struct report *report)
 static void judge_participants(struct report *report)
 {
     const struct status_facts *facts = report->facts;
-    uint64_t all = 0;
+    struct node_set all = {0};
     bool any_online = false;
 
     for (uint32_t i = 0; i < facts->participant_count; i++) {
-        judge_node(report, &facts->participants[i], 0, UINT64_C(1) << i);
-        all |= UINT64_C(1) << i;
+        struct node_set one = {0};
+
+        node_set_put(&one, i, true);
+        node_set_put(&all, i, true);
+        judge_node(report, &facts->participants[i], 0, &one);
         any_online |= facts->participants[i].is_online;
     }
-    add_if(report, !any_online, PROBLEM_no_participants, 0, all);
+    add_if(report, !any_online, PROBLEM_no_participants, 0, &all);
 }
 
 static void add_object_if(struct report *report, bool condition, enum problem_kind kind,
-                          const struct object_facts *object, uint64_t participants)
+                          const struct object_facts *object, const struct node_set *participants)
 {
     struct problem *problem = &report->problems[kind];
 
     if (!condition)
         return;
     problem->is_present = true;
-    problem->participants |= participants;
+    node_set_add_all(&problem->participants, participants);
     if (problem->object_count < OBJECTS_LISTED)
         problem->objects[problem->object_count] = object;
     problem->object_count++;
@@ -147,23 +151,25 @@ static void add_object_if(struct report *report, bool condition, enum problem_ki
 static void judge_object(struct report *report, const struct object_facts *object)
 {
     const struct table_health *health = &object->health;
+    struct node_set unusable = health->without_quorum.participants;
 
+    node_set_add_all(&unusable, &health->under_replicated.participants);
     /* A table is listed under the first of these that applies. */
     if (object->in_recycle_bin)
         add_object_if(report, health->without_quorum.tablets + health->under_replicated.tablets > 0,
                       PROBLEM_recycle_bin_under_replicated, object,
-                      health->without_quorum.participants | health->under_replicated.participants);
+                      &unusable);
     else if (health->unreadable.tablets > 0)
         add_object_if(report, true, PROBLEM_tables_unreadable, object,
-                      health->without_quorum.participants);
+                      &health->without_quorum.participants);
     else if (health->without_quorum.tablets > 0)
         add_object_if(report, true, PROBLEM_tables_without_quorum, object,
-                      health->without_quorum.participants);
+                      &health->without_quorum.participants);
     else
         add_object_if(report, health->under_replicated.tablets > 0, PROBLEM_tables_under_replicated,
-                      object, health->under_replicated.participants);
+                      object, &health->under_replicated.participants);
     add_object_if(report, health->disputed.tablets > 0, PROBLEM_replicas_differ, object,
-                  health->disputed.participants);
+                  &health->disputed.participants);
     add_object_if(report, object->is_overloaded, PROBLEM_tables_overloaded, object, 0);
     add_object_if(report, object->is_at_txn_limit, PROBLEM_too_many_transactions, object, 0);
     add_object_if(report, object->lacks_participants, PROBLEM_too_few_participants, object, 0);
@@ -280,9 +286,9 @@ static const char *participant_condition(const struct status_facts *facts, uint3
                                          enum problem_kind kind)
 {
     if (kind == PROBLEM_tables_unreadable && facts->participants[index].is_online) {
-        if ((facts->verifying >> index & 1) != 0)
+        if (node_set_has(&facts->verifying, index))
             return "verifying";
-        if ((facts->incomplete >> index & 1) != 0)
+        if (node_set_has(&facts->incomplete, index))
             return "incomplete";
     }
     return condition_of(&facts->participants[index], kind);
@@ -301,7 +307,7 @@ static void each_node(const struct report *report, enum problem_kind kind, node_
             print("coordinator", &facts->coordinators[i],
                   condition_of(&facts->coordinators[i], kind), out);
     for (uint32_t i = 0; i < facts->participant_count; i++)
-        if ((report->problems[kind].participants >> i & 1) != 0)
+        if (node_set_has(&report->problems[kind].participants, i))
             print("participant", &facts->participants[i], participant_condition(facts, i, kind),
                   out);
 }
@@ -309,6 +315,7 @@ static void each_node(const struct report *report, enum problem_kind kind, node_
 struct condition_count {
     const char *condition;
     unsigned matches, gone, all;
+    uint64_t last_id;
 };
 
 static void count_node(const char *role, const struct node_facts *node, const char *condition,
@@ -318,6 +325,7 @@ static void count_node(const char *role, const struct node_facts *node, const ch
 
     (void)role;
     count->all++;
+    count->last_id = node->id;
     count->matches += strcmp(condition, count->condition) == 0;
     count->gone += !node->is_online && !node->is_reached && node->silent_s >= STATUS_GONE_S;
 }
@@ -339,7 +347,9 @@ static void append_action(const struct report *report, enum problem_kind kind, s
     const struct problem *problem = &report->problems[kind];
     const struct object_facts *object = problem->objects[0];
     const char *pattern = types[kind].action;
+    struct condition_count nodes = {.condition = ""};
 
+    each_node(report, kind, count_node, &nodes);
     for (char name[NAME_BYTES]; op_next_placeholder(&pattern, name, out);) {
         if (name[0] == '?') {
             const char *next = strstr(pattern, "{?");
@@ -348,11 +358,11 @@ static void append_action(const struct report *report, enum problem_kind kind, s
                 pattern = next != NULL ? next : "";
             continue;
         }
-        if (strcmp(name, "participant") == 0 && __builtin_popcountll(problem->participants) > 1)
+        if (strcmp(name, "participant") == 0 && nodes.all > 1)
             buf_append_str(out, "ID");
         else if (strcmp(name, "participant") == 0)
             buf_printf(out, "%" PRIu64,
-                       report->facts->participants[__builtin_ctzll(problem->participants)].id);
+                       nodes.last_id);
         else if (strcmp(name, "replicas") == 0)
             buf_printf(out, "%u", MIN(report->facts->participant_count, (unsigned)REPLICATION_MAX));
         else if (strcmp(name, "table") == 0)
@@ -369,20 +379,24 @@ static void append_action(const struct report *report, enum problem_kind kind, s
 static enum problem_kind covering(const struct report *report, enum problem_kind kind,
                                   const enum problem_kind *causes)
 {
-    uint64_t coordinators = report->problems[kind].coordinators;
-    uint64_t participants = report->problems[kind].participants;
+    const struct problem *problem = &report->problems[kind];
+    uint64_t coordinators = problem->coordinators, left = 0;
+    struct node_set participants = problem->participants;
     enum problem_kind first = kind;
 
     for (; *causes != PROBLEM_KINDS; causes++) {
         const struct problem *cause = &report->problems[*causes];
+        uint64_t shared = coordinators & cause->coordinators;
 
-        if (first == kind &&
-            ((coordinators & cause->coordinators) | (participants & cause->participants)) != 0)
+        left = coordinators &= ~cause->coordinators;
+        for (unsigned i = 0; i < NODES_MAX / 64; i++) {
+            shared |= participants.words[i] & cause->participants.words[i];
+            left |= participants.words[i] &= ~cause->participants.words[i];
+        }
+        if (first == kind && shared != 0)
             first = *causes;
-        coordinators &= ~cause->coordinators;
-        participants &= ~cause->participants;
     }
-    return (coordinators | participants) == 0 ? first : kind;
+    return left == 0 ? first : kind;
 }
 
 /* The problem under which this one is shown, or else itself. */

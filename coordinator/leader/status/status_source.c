@@ -147,8 +147,8 @@ static bool collect_participants(struct status_source *source, const struct part
         const struct health_node *health = health_find(source->context->health, info->node);
         struct node_facts node = {
             .id = info->node,
-            .is_online = (sets->offline >> i & 1) == 0,
-            .is_full = (sets->full >> i & 1) != 0,
+            .is_online = !node_set_has(&sets->offline, i),
+            .is_full = node_set_has(&sets->full, i),
             .slow = health_slow_cause(source->context->health, info->node, now_ms),
             .disk_free_bytes = health != NULL ? health->disk_free_bytes : 0,
             .alarms = health != NULL ? health->alarms : 0};
@@ -157,7 +157,7 @@ static bool collect_participants(struct status_source *source, const struct part
         memcpy(node.http, info->http, sizeof node.http);
         /* A ping does not tell a lost node from a new one that has its address. */
         bool shares_address = false;
-        for (uint32_t j = 0; j < sets->participants->count; j++)
+        for (uint32_t j = 0; !node.is_online && j < sets->participants->count; j++)
             shares_address |= j != i && strcmp(sets->participants->list[j].rpc, info->rpc) == 0;
         node.is_reached = node.is_online ||
                           (!shares_address && answers_pings(source->context, true, info->node)) ||
@@ -266,7 +266,7 @@ static void collect_repairs(struct status_source *source, const struct state *st
 {
     struct status_facts *facts = &source->facts;
 
-    facts->verifying = facts->incomplete = 0;
+    facts->verifying = facts->incomplete = (struct node_set){0};
     facts->replicas_left = state->catalog.lagging_count;
     facts->repair_s = *source->repairs != NULL ? repair_daemon_seconds_left(*source->repairs) : 0;
     for (const struct tablet *t = state->catalog.lagging; t != NULL && *source->repairs != NULL;
@@ -275,12 +275,10 @@ static void collect_repairs(struct status_source *source, const struct state *st
             continue;
         for (const struct replica *r = t->replicas; r < t->replicas + t->replica_count; r++) {
             const int index = participants_index(&state->participants, r->node);
-            const uint64_t bit = index >= 0 ? UINT64_C(1) << index : 0;
+            const bool is_stalled = repair_daemon_is_stalled(*source->repairs, t, r);
 
-            if (repair_daemon_is_stalled(*source->repairs, t, r))
-                facts->incomplete |= bit;
-            else
-                facts->verifying |= bit;
+            if (index >= 0)
+                node_set_put(is_stalled ? &facts->incomplete : &facts->verifying, (uint32_t)index, true);
         }
     }
 }

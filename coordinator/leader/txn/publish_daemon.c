@@ -25,6 +25,7 @@
 #include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
+#include "coordinator/leader/health/node_set.h"
 #include "coordinator/leader/txn/publish_message.h"
 
 enum { VISIBLE_TXN_BYTES = 32 /* encoded size per transaction, plus one byte per tablet */ };
@@ -40,8 +41,8 @@ struct progress {
     uint8_t *bound;         /* per publish tablet: slots that have bound it */
     uint8_t *missing;       /* per publish tablet: slots with a missing or corrupt rowset */
     uint64_t moves;         /* catalog.moves for which the slot masks are valid */
-    uint64_t settled;       /* peers, by index, that have bound all their replicas */
-    uint64_t settling;      /* and those whose last request had all that they lack */
+    struct node_set settled;       /* peers, by index, that have bound all their replicas */
+    struct node_set settling;      /* and those whose last request had all that they lack */
     bool proposed;          /* a TXN_VISIBLE for it is in flight */
     uint64_t confirm_by_ms; /* deadline for proposing the next; 0 if not ready */
     uint64_t published_ms;  /* when this leader first saw it published, or 0 */
@@ -51,6 +52,7 @@ struct progress {
 /* Publishing state of one participant. */
 struct peer {
     node_id node;
+    uint32_t index; /* in the daemon's list */
     uint64_t epoch;          /* of the registration that last responded */
     struct msg_publish sent; /* the request in flight; without binds if there is none */
     uint64_t not_before_ms;  /* backoff after a failure */
@@ -91,6 +93,7 @@ struct publish_daemon {
     struct progress *progress;
     struct peer peers[NODES_MAX];
     uint32_t peer_count;
+    uint8_t last_found[NODES_MAX]; /* where the search for a node starts, by a hash of its id */
     uint64_t request_seq;   /* counts requests */
     uint64_t due_us;        /* commits up to this time are being sent */
     uint64_t seen_us;       /* and up to this one, counted in `batched` */
@@ -123,7 +126,8 @@ static struct progress *progress_of(struct publish_daemon *d, const struct txn *
     if (p != NULL) {
         /* Slots may have been reassigned. Fall back to the replicated state and publish again. */
         p->moves = moves;
-        p->settled = p->settling = p->confirm_by_ms = p->published_ms = 0;
+        p->settled = p->settling = (struct node_set){0};
+        p->confirm_by_ms = p->published_ms = 0;
         for (uint32_t i = 0; i < txn->publish_count; i++)
             p->bound[i] = txn->publish[i].confirmed;
         memset(p->missing, 0, txn->publish_count);
@@ -141,17 +145,13 @@ static struct progress *progress_of(struct publish_daemon *d, const struct txn *
     return p;
 }
 
-static uint64_t peer_bit(const struct publish_daemon *d, const struct peer *peer)
-{
-    _Static_assert(NODES_MAX <= 64, "a set of peers must fit a mask");
-    return UINT64_C(1) << (peer - d->peers);
-}
-
 static struct peer *peer_of(struct publish_daemon *d, node_id node)
 {
-    for (uint32_t i = 0; i < d->peer_count; i++)
-        if (d->peers[i].node == node)
-            return &d->peers[i];
+    uint8_t *at = &d->last_found[node % NODES_MAX];
+
+    for (uint32_t i = 0; i < d->peer_count; i++, *at = (uint8_t)((*at + 1u) % d->peer_count))
+        if (d->peers[*at].node == node)
+            return &d->peers[*at];
     struct peer *peer = d->peer_count < NODES_MAX ? &d->peers[d->peer_count++] : NULL;
     for (uint32_t i = 0; i < NODES_MAX && peer == NULL; i++) /* reuse a dropped node's entry */
         if (d->peers[i].sent.bind_count == 0 && !d->peers[i].announcing &&
@@ -159,7 +159,7 @@ static struct peer *peer_of(struct publish_daemon *d, node_id node)
             peer = &d->peers[i];
     if (peer == NULL)
         return NULL;
-    *peer = (struct peer){.node = node, .retry_ms = PUBLISH_RETRY_MS_MIN};
+    *peer = (struct peer){.node = node, .index = (uint32_t)(peer - d->peers), .retry_ms = PUBLISH_RETRY_MS_MIN};
     return peer;
 }
 
@@ -248,8 +248,8 @@ static uint32_t record_txn(struct publish_daemon *d, const struct peer *peer, co
         record_status(d, peer->node, &binds[end], status[end], p, at);
         all_bound &= status[end] == PUBLISH_BOUND;
     }
-    if (p != NULL && all_bound)
-        p->settled |= p->settling & peer_bit(d, peer);
+    if (p != NULL && all_bound && node_set_has(&p->settling, peer->index))
+        node_set_put(&p->settled, peer->index, true);
     return end;
 }
 
@@ -566,7 +566,6 @@ static bool collect_commits(struct publish_daemon *d, bool urgent)
 static void add_binds(struct publish_daemon *d, struct peer *peer)
 {
     const struct state *state = daemon_state(&d->base);
-    const uint64_t bit = peer_bit(d, peer);
     uint32_t capacity = PUBLISH_ROWSETS_MAX;
 
     for (const struct txn *txn = state->txns.publishing.first;
@@ -576,13 +575,13 @@ static void add_binds(struct publish_daemon *d, struct peer *peer)
         struct progress *p = progress_of(d, txn);
         uint32_t before = peer->sent.bind_count;
 
-        if ((p->settled & bit) != 0)
+        if (node_set_has(&p->settled, peer->index))
             continue;
         enum publish_added added =
             publish_message_add(state, txn, p->bound, &capacity, &peer->sent);
-        p->settling = added == PUBLISH_ADDED_ALL ? p->settling | bit : p->settling & ~bit;
+        node_set_put(&p->settling, peer->index, added == PUBLISH_ADDED_ALL);
         if (peer->sent.bind_count == before)
-            p->settled |= p->settling & bit;
+            node_set_put(&p->settled, peer->index, added == PUBLISH_ADDED_ALL);
         if (added == PUBLISH_MESSAGE_FULL)
             break;
     }
@@ -623,7 +622,7 @@ static void announce(struct publish_daemon *d, const struct participant_info *to
     for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
         const struct progress *p = progress_of(d, txn);
 
-        if ((p->settled & peer_bit(d, peer)) == 0 &&
+        if (!node_set_has(&p->settled, peer->index) &&
             publish_message_add(state, txn, p->bound, &capacity, &message) == PUBLISH_MESSAGE_FULL)
             break;
         sent.complete_us = txn->commit_us;

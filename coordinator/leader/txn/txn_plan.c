@@ -50,7 +50,7 @@ static int fill_tablets(const struct state *state, const struct table *table, pa
                         bool all, struct msg_txn_begin_reply *reply)
 {
     reply->tablets = tg_must_malloc((table->tablet_count + 1) * sizeof *reply->tablets);
-    reply->nodes = tg_must_calloc(NODES_MAX, sizeof *reply->nodes);
+    reply->nodes = tg_must_calloc(state->participants.count + 1, sizeof *reply->nodes);
     reply->distribution =
         tg_must_calloc(table->distribution_count + 1, sizeof *reply->distribution);
     /* A load that does not ask for the source of a rebucketing cannot conflict with it. */

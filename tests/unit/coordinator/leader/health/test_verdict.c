@@ -34,7 +34,7 @@ static uint32_t run(uint32_t ms)
         verdict_update(nodes, count, ROUND_MS);
         slow = 0;
         for (uint32_t i = 0; i < count; i++)
-            slow |= (uint32_t)(verdicts[i].cause != SLOW_NONE) << i;
+            slow |= (uint32_t)(verdicts[i].cause != SLOW_NONE) << i % 32;
         ever_slow |= slow;
     }
     return slow;
@@ -204,9 +204,23 @@ static void test_late_writes_need_half_of_the_writers(void **state)
     assert_int_equal(run(4000), 1);
 }
 
+static void test_slow_link_in_a_large_cluster(void **state)
+{
+    (void)state;
+    for (uint32_t n = NODES_MAX / 4; n <= NODES_MAX; n *= 2) {
+        start(n);
+        for (uint32_t i = 0; i < n; i++)
+            evidence[i].peers[n - 1].round_trip_us = 50 * MS;
+        run(5000);
+        for (uint32_t i = 0; i < n; i++)
+            assert_int_equal(verdicts[i].cause, i == n - 1 ? SLOW_LINK : SLOW_NONE);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_slow_link_in_a_large_cluster),
         cmocka_unit_test(test_slow_disk_is_marked_and_cleared),
         cmocka_unit_test(test_uniform_slowness_marks_nothing),
         cmocka_unit_test(test_busy_nodes_among_idle_ones_are_not_marked),

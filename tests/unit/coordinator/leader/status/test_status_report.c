@@ -83,7 +83,7 @@ static void test_every_problem_is_reported(void **state)
 {
     struct node_facts *c = f.coordinators, *p = f.participants;
     struct object_facts *o = objects;
-    const struct tablet_defect defect = {1, 2};
+    const struct tablet_defect defect = {1, {{2}}};
     char expected[128];
 
     (void)state;
@@ -115,10 +115,10 @@ static void test_every_problem_is_reported(void **state)
     CASE(f.tablets = 81, FINE " tablets_near_limit");
     CASE(o->health.unreadable = o->health.without_quorum = defect,
          "partial partial tables_unreadable");
-    CASE((o->health.unreadable = o->health.without_quorum = defect, f.verifying = f.incomplete = 2),
+    CASE((o->health.unreadable = o->health.without_quorum = defect, f.verifying = f.incomplete = defect.participants),
          "partial partial tables_unreadable");
     assert_non_null(strstr(json, "\"condition\":\"verifying\""));
-    CASE((o->health.unreadable = o->health.without_quorum = defect, f.incomplete = 2),
+    CASE((o->health.unreadable = o->health.without_quorum = defect, f.incomplete = defect.participants),
          "partial partial tables_unreadable");
     assert_non_null(strstr(json, "\"condition\":\"incomplete\""));
     CASE(o->health.without_quorum = defect, "partial working tables_without_quorum");
@@ -171,7 +171,7 @@ static void lose(uint64_t mask, uint64_t silent_s, bool is_reached)
         if ((mask >> i & 1) != 0)
             f.participants[i] =
                 (struct node_facts){.id = i + 1, .is_reached = is_reached, .silent_s = silent_s};
-    objects->health.unreadable = objects->health.without_quorum = (struct tablet_defect){1, mask};
+    objects->health.unreadable = objects->health.without_quorum = (struct tablet_defect){1, {{mask}}};
 }
 
 static void test_advice_fits_the_condition(void **state)
@@ -187,7 +187,7 @@ static void test_advice_fits_the_condition(void **state)
     assert_int_equal(occurrences("node drop ID`"), 1);
     CASE(lose(2, STATUS_GONE_S, true), "partial partial tables_unreadable link_down");
     assert_int_equal(occurrences("drop") + occurrences("declare-lost") + occurrences("tart "), 0);
-    objects->health.under_replicated = (struct tablet_defect){1, 2};
+    objects->health.under_replicated = (struct tablet_defect){1, {{2}}};
     expect_as("root", FINE " tables_under_replicated");
     assert_int_equal(occurrences("tart ") + occurrences("room") + occurrences("{?"), 0);
 }
@@ -216,10 +216,30 @@ static void test_consequences_name_their_cause(void **state)
     CASE(lose(7, 15, false), "failing failing no_participants tables_unreadable participant_down");
     assert_int_equal(occurrences("\"caused_by\":\"no_participants\""), 2);
     f.participants[0].alarms = ALARM_LOADS_FAILING;
-    objects[1].health.under_replicated = (struct tablet_defect){1, 6}; /* one of them runs */
+    objects[1].health.under_replicated = (struct tablet_defect){1, {{6}}}; /* one of them runs */
     CASE(lose(2, 15, false), "partial partial tables_unreadable participant_down "
                              "tables_under_replicated loads_failing");
     assert_int_equal(occurrences("\"caused_by\":\"participant_down\""), 2);
+}
+
+static void test_any_participant_can_be_named(void **state)
+{
+    char advice[32];
+
+    (void)state;
+    reset();
+    for (uint32_t lost = 0; lost < NODES_MAX; lost++) {
+        f.participant_count = NODES_MAX;
+        for (uint32_t i = 0; i < NODES_MAX; i++)
+            f.participants[i] =
+                (struct node_facts){.id = i + 1, .is_online = i != lost, .silent_s = STATUS_GONE_S};
+        objects->health.under_replicated.tablets = 1;
+        node_set_put(&objects->health.under_replicated.participants, lost, true);
+        expect_as("root", FINE " participant_down tables_under_replicated");
+        snprintf(advice, sizeof advice, "node drop %u`", lost + 1);
+        assert_int_equal(occurrences(advice), 1);
+        assert_int_equal(occurrences("\"caused_by\":\"participant_down\""), 1);
+    }
 }
 
 static void test_tables_are_limited_and_hidden(void **state)
@@ -241,6 +261,7 @@ static void test_tables_are_limited_and_hidden(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_any_participant_can_be_named),
         cmocka_unit_test(test_every_problem_is_reported),
         cmocka_unit_test(test_advice_fits_the_condition),
         cmocka_unit_test(test_only_advice_for_lost_nodes_deletes_data),
