@@ -16,7 +16,7 @@ enum {
     SETTLE_MS = 2500,       /* until the reports about a node no longer show its absence */
     SILENCE_GAP_MS = 15000, /* two silences within this time are one intermittent fault */
     BUSY_US_MAX = 50000,    /* a busy CPU explains timer delays up to this */
-    SAMPLED_LINKS = 16, /* of each node, for the usual time of a link */
+    SAMPLED_LINKS = 16,     /* of each node, for the usual time of a link */
     /* Weights of evidence, in eighths of the elapsed time. */
     FULL = 8,
     SHARED = 4,    /* either end of the link may be the cause */
@@ -41,8 +41,8 @@ static const struct {
 
 struct round {
     uint32_t count;
-    const struct verdict_input *nodes[NODES_MAX];            /* those that can be compared */
-    uint32_t places[NODES_MAX]; /* their indexes among all participants */
+    const struct verdict_input *nodes[NODES_MAX]; /* those that can be compared */
+    uint32_t places[NODES_MAX];                   /* their indexes among all participants */
     int32_t weights[NODES_MAX][SLOW_CAUSES];
 };
 

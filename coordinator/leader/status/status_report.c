@@ -157,8 +157,7 @@ static void judge_object(struct report *report, const struct object_facts *objec
     /* A table is listed under the first of these that applies. */
     if (object->in_recycle_bin)
         add_object_if(report, health->without_quorum.tablets + health->under_replicated.tablets > 0,
-                      PROBLEM_recycle_bin_under_replicated, object,
-                      &unusable);
+                      PROBLEM_recycle_bin_under_replicated, object, &unusable);
     else if (health->unreadable.tablets > 0)
         add_object_if(report, true, PROBLEM_tables_unreadable, object,
                       &health->without_quorum.participants);
@@ -361,8 +360,7 @@ static void append_action(const struct report *report, enum problem_kind kind, s
         if (strcmp(name, "participant") == 0 && nodes.all > 1)
             buf_append_str(out, "ID");
         else if (strcmp(name, "participant") == 0)
-            buf_printf(out, "%" PRIu64,
-                       nodes.last_id);
+            buf_printf(out, "%" PRIu64, nodes.last_id);
         else if (strcmp(name, "replicas") == 0)
             buf_printf(out, "%u", MIN(report->facts->participant_count, (unsigned)REPLICATION_MAX));
         else if (strcmp(name, "table") == 0)

@@ -278,7 +278,8 @@ static void collect_repairs(struct status_source *source, const struct state *st
             const bool is_stalled = repair_daemon_is_stalled(*source->repairs, t, r);
 
             if (index >= 0)
-                node_set_put(is_stalled ? &facts->incomplete : &facts->verifying, (uint32_t)index, true);
+                node_set_put(is_stalled ? &facts->incomplete : &facts->verifying, (uint32_t)index,
+                             true);
         }
     }
 }

@@ -38,21 +38,21 @@ _Static_assert((size_t)PUBLISH_BYTES_MAX <= RPC_HEADER_BYTES_MAX,
 struct progress {
     txn_id txn;
     uint32_t tablet_count;
-    uint8_t *bound;         /* per publish tablet: slots that have bound it */
-    uint8_t *missing;       /* per publish tablet: slots with a missing or corrupt rowset */
-    uint64_t moves;         /* catalog.moves for which the slot masks are valid */
-    struct node_set settled;       /* peers, by index, that have bound all their replicas */
-    struct node_set settling;      /* and those whose last request had all that they lack */
-    bool proposed;          /* a TXN_VISIBLE for it is in flight */
-    uint64_t confirm_by_ms; /* deadline for proposing the next; 0 if not ready */
-    uint64_t published_ms;  /* when this leader first saw it published, or 0 */
+    uint8_t *bound;           /* per publish tablet: slots that have bound it */
+    uint8_t *missing;         /* per publish tablet: slots with a missing or corrupt rowset */
+    uint64_t moves;           /* catalog.moves for which the slot masks are valid */
+    struct node_set settled;  /* peers, by index, that have bound all their replicas */
+    struct node_set settling; /* and those whose last request had all that they lack */
+    bool proposed;            /* a TXN_VISIBLE for it is in flight */
+    uint64_t confirm_by_ms;   /* deadline for proposing the next; 0 if not ready */
+    uint64_t published_ms;    /* when this leader first saw it published, or 0 */
     UT_hash_handle hh;
 };
 
 /* Publishing state of one participant. */
 struct peer {
     node_id node;
-    uint32_t index; /* in the daemon's list */
+    uint32_t index;          /* in the daemon's list */
     uint64_t epoch;          /* of the registration that last responded */
     struct msg_publish sent; /* the request in flight; without binds if there is none */
     uint64_t not_before_ms;  /* backoff after a failure */
@@ -94,12 +94,12 @@ struct publish_daemon {
     struct peer peers[NODES_MAX];
     uint32_t peer_count;
     uint8_t last_found[NODES_MAX]; /* where the search for a node starts, by a hash of its id */
-    uint64_t request_seq;   /* counts requests */
-    uint64_t due_us;        /* commits up to this time are being sent */
-    uint64_t seen_us;       /* and up to this one, counted in `batched` */
-    uint32_t batched;       /* commits that are not due */
-    uint64_t next_batch_ms; /* when they are */
-    uint64_t wanted_us;     /* commits up to this time are being announced */
+    uint64_t request_seq;          /* counts requests */
+    uint64_t due_us;               /* commits up to this time are being sent */
+    uint64_t seen_us;              /* and up to this one, counted in `batched` */
+    uint32_t batched;              /* commits that are not due */
+    uint64_t next_batch_ms;        /* when they are */
+    uint64_t wanted_us;            /* commits up to this time are being announced */
     uint64_t eager_until_ms;
     struct frontier *bound; /* received by a majority, although not yet published */
     struct held_read *reads;
@@ -159,7 +159,8 @@ static struct peer *peer_of(struct publish_daemon *d, node_id node)
             peer = &d->peers[i];
     if (peer == NULL)
         return NULL;
-    *peer = (struct peer){.node = node, .index = (uint32_t)(peer - d->peers), .retry_ms = PUBLISH_RETRY_MS_MIN};
+    *peer = (struct peer){
+        .node = node, .index = (uint32_t)(peer - d->peers), .retry_ms = PUBLISH_RETRY_MS_MIN};
     return peer;
 }
 

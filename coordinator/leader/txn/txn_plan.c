@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/knob.h"
@@ -50,7 +51,8 @@ static int fill_tablets(const struct state *state, const struct table *table, pa
                         bool all, struct msg_txn_begin_reply *reply)
 {
     reply->tablets = tg_must_malloc((table->tablet_count + 1) * sizeof *reply->tablets);
-    reply->nodes = tg_must_calloc(state->participants.count + 1, sizeof *reply->nodes);
+    reply->nodes = tg_must_calloc(MIN(NODES_MAX, table->tablet_count * REPLICAS_MAX + 1),
+                                  sizeof *reply->nodes);
     reply->distribution =
         tg_must_calloc(table->distribution_count + 1, sizeof *reply->distribution);
     /* A load that does not ask for the source of a rebucketing cannot conflict with it. */

@@ -4,6 +4,7 @@
 
 #include <stddef.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
@@ -259,8 +260,9 @@ static uint32_t event_timestamps(const struct command *command)
         return 2 * command->change_tables.changes.count + 1;
     if (command->type == COMMAND_RENAME_DBS)
         return command->rename_dbs.count + 1;
-    if (command->type == COMMAND_LOAD_JOB_CONTROL)
-        return command->job_control.count * TABLES_PER_TXN_MAX + 1;
+    if (command->type == COMMAND_LOAD_JOB_CONTROL) /* only a Broker Load has several tables */
+        return command->job_control.count + 1 +
+               MIN(command->job_control.count, BROKER_JOBS_MAX) * (TABLES_PER_TXN_MAX - 1);
     return command_job(command) != NULL ? TABLES_PER_TXN_MAX + AUDIT_PLACE_EVENTS_MAX : 2;
 }
 

@@ -479,7 +479,7 @@ RECORD_DECLARE(replica_step, REPLICA_STEP_FIELDS);
 #define COMMAND_JOB_CONTROL_FIELDS(F)                 \
     F(INLINE(request_key), key)                       \
     F(RANGE(enum job_state, 0, JOB_CANCELLED), state) \
-    F(ARRAY(UINT(uint64_t), count, JOBS_MAX), jobs)
+    F(LIST(UINT(uint64_t), count, JOBS_MAX), jobs)
 
 /* The leader's commands. Each is refused unless the job is running in the batch's generation.
  *

@@ -128,16 +128,24 @@ static void begin_attempt(struct state *state, struct database *db, struct job *
 }
 
 /* Jobs from a backup got their shares in another order, and may have lost their owners. */
-static bool can_add(const struct state *state, const char *owner, bool is_import)
+static int check_room(const struct state *state, const char *owner, bool is_import, bool of_brokers,
+                      struct tg_errmsg *msg)
 {
+    const uint32_t limit = of_brokers || state->feature_level < 3 ? BROKER_JOBS_LIMIT : JOBS_LIMIT;
     const struct jobs *jobs = &state->jobs;
-    uint32_t held = 0;
+    uint32_t count = 0, held = 0;
 
-    if (is_import && state->feature_level >= 3)
-        return jobs->count < JOBS_MAX;
-    for (uint32_t i = 0; i < jobs->count; i++)
-        held += state_replays_level_1(state) || strcmp(jobs->list[i].owner, owner) == 0;
-    return fair_share_available(JOBS_LIMIT, jobs->count, held) > 0;
+    for (uint32_t i = 0; jobs->count >= limit && i < jobs->count; i++)
+        if (!of_brokers || jobs->list[i].kind == BROKER_LOAD) {
+            count++;
+            held += state_replays_level_1(state) || strcmp(jobs->list[i].owner, owner) == 0;
+        }
+    if (is_import && state->feature_level >= 3 ? count < limit + fair_share_reserve(limit)
+                                               : fair_share_available(limit, count, held) > 0)
+        return 0;
+    return tg_fail(msg, TG_LIMIT,
+                   "the cluster already has %u %s; stop some or wait for them to finish", count,
+                   of_brokers ? "Broker Loads" : "load jobs");
 }
 
 static int check_new_job(const struct state *state, const struct job *job,
@@ -145,11 +153,10 @@ static int check_new_job(const struct state *state, const struct job *job,
 {
     if (db == NULL || db->id == SYSTEM_DB_ID)
         return tg_fail(msg, TG_NOT_FOUND, "the database was dropped or is read-only");
-    if (!can_add(state, job->owner, is_import))
-        return tg_fail(msg, TG_LIMIT,
-                       "the cluster already has %u load jobs; stop some or wait for them to finish",
-                       state->jobs.count);
-    return 0;
+    if (job->kind == BROKER_LOAD && state->feature_level >= 3 &&
+        check_room(state, job->owner, is_import, true, msg) != 0)
+        return TG_LIMIT;
+    return check_room(state, job->owner, is_import, false, msg);
 }
 
 static int check_name(const struct state *state, const struct job *job, const struct database *db,

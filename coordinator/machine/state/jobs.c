@@ -5,25 +5,57 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/search.h"
 
-RECORD_DEFINE(jobs, JOBS_FIELDS, );
+_Static_assert(JOBS_MAX <= UINT16_MAX, "an index must fit by_name");
+
+static int compare_name(const struct job *job, enum job_kind kind, db_id db, const char *name)
+{
+    return job->kind != kind ? (int)job->kind - (int)kind
+           : job->db != db   ? compare_u64(&job->db, &db)
+                             : strcmp(job->name, name);
+}
+
+/* Adds list[i] to by_name, which has all earlier jobs. */
+static void index_job(struct jobs *jobs, uint32_t i)
+{
+    const struct job *job = &jobs->list[i];
+    uint16_t *index = jobs->by_name;
+    uint32_t at;
+
+    BINARY_SEARCH(at, i, compare_name(&jobs->list[index[at]], job->kind, job->db, job->name) <= 0);
+    memmove(index + at + 1, index + at, (i - at) * sizeof *index);
+    index[at] = (uint16_t)i;
+}
+
+static bool index_jobs(void *record)
+{
+    struct jobs *jobs = record;
+    uint32_t i = 0;
+
+    for (; i < jobs->count && (i == 0 || jobs->list[i - 1].id < jobs->list[i].id); i++)
+        index_job(jobs, i);
+    return i == jobs->count;
+}
+
+RECORD_DEFINE(jobs, JOBS_FIELDS, .validate = index_jobs);
 
 struct job *jobs_find(const struct jobs *jobs, uint64_t id)
 {
-    for (uint32_t i = 0; i < jobs->count; i++)
-        if (jobs->list[i].id == id)
-            return &jobs->list[i];
-    return NULL;
+    uint32_t at;
+
+    BINARY_SEARCH(at, jobs->count, jobs->list[at].id < id);
+    return at < jobs->count && jobs->list[at].id == id ? &jobs->list[at] : NULL;
 }
 
 struct job *jobs_named(const struct jobs *jobs, enum job_kind kind, db_id db, const char *name)
 {
-    for (uint32_t i = 0; i < jobs->count; i++) {
-        struct job *job = &jobs->list[i];
-        if (job->kind == kind && job->db == db && strcmp(job->name, name) == 0)
-            return job;
-    }
-    return NULL;
+    uint32_t at;
+
+    BINARY_SEARCH(at, jobs->count,
+                  compare_name(&jobs->list[jobs->by_name[at]], kind, db, name) < 0);
+    struct job *job = at < jobs->count ? &jobs->list[jobs->by_name[at]] : NULL;
+    return job != NULL && compare_name(job, kind, db, name) == 0 ? job : NULL;
 }
 
 static uint64_t properties_bytes(const struct properties *properties)
@@ -64,6 +96,7 @@ struct job *jobs_add(struct jobs *jobs, const struct job *job)
     TG_CHECK(jobs->count < JOBS_MAX);
     jobs->list = tg_must_reallocarray(jobs->list, jobs->count + 1u, sizeof *job);
     record_copy(job_record, job, &jobs->list[jobs->count]);
+    index_job(jobs, jobs->count);
     return &jobs->list[jobs->count++];
 }
 
@@ -85,6 +118,9 @@ void jobs_retire(struct jobs *jobs, struct job *job, uint32_t feature_level)
     }
     jobs->ended = tg_must_reallocarray(jobs->ended, jobs->ended_count + 1u, sizeof *job);
     jobs->ended[jobs->ended_count++] = *job;
+    for (uint32_t i = 0, kept = 0, gone = (uint32_t)(job - jobs->list); i < jobs->count; i++)
+        if (jobs->by_name[i] != gone)
+            jobs->by_name[kept++] = (uint16_t)(jobs->by_name[i] - (jobs->by_name[i] > gone));
     jobs->count--;
     memmove(job, job + 1, (size_t)(jobs->list + jobs->count - job) * sizeof *job);
 }

@@ -6,8 +6,11 @@
 #include "common/catalog/job.h"
 
 enum {
-    JOBS_LIMIT = 256,                       /* which one user may take */
+    JOBS_LIMIT = 32768,                     /* which one user may take */
     JOBS_MAX = JOBS_LIMIT + JOBS_LIMIT / 8, /* with the reserve of fair_share.h */
+    /* The same for Broker Loads, which each keep a transaction open. Below feature level 3, for all jobs. */
+    BROKER_JOBS_LIMIT = 256,
+    BROKER_JOBS_MAX = BROKER_JOBS_LIMIT + BROKER_JOBS_LIMIT / 8,
     JOBS_KEPT = 1000
 };
 
@@ -15,16 +18,20 @@ enum {
 #define JOBS_FIELDS(F)                          \
     F(LIST(RECORD(job), count, JOBS_MAX), list) \
     F(LIST(RECORD(job), ended_count, JOBS_KEPT), ended)
-RECORD_DECLARE(jobs, JOBS_FIELDS);
+struct jobs {
+    JOBS_FIELDS(RECORD_MEMBER)
+    uint16_t by_name[JOBS_MAX]; /* indexes of `list`, ordered by kind, database and name */
+};
+record_type jobs_record;
 
-/* These return a job that has not ended, or NULL. */
+/* These return a job that has not ended, or NULL, in logarithmic time. */
 struct job *jobs_find(const struct jobs *jobs, uint64_t id);
 struct job *jobs_named(const struct jobs *jobs, enum job_kind kind, db_id db, const char *name);
 
 /* Estimated memory. */
 uint64_t jobs_bytes(const struct jobs *jobs);
 
-/* Adds a copy. There must be room. */
+/* Adds a copy. There must be room, and the caller gives it the highest id. */
 struct job *jobs_add(struct jobs *jobs, const struct job *job);
 /* Moves a job to the ended ones, without its secrets, paths and headers. */
 void jobs_retire(struct jobs *jobs, struct job *job, uint32_t feature_level);

@@ -45,7 +45,7 @@ static void print_namespace(const struct database *db, struct json_writer *out)
 static void print_namespaces(const struct op_call *call, struct json_writer *out)
 {
     const struct jobs *jobs = &op_state(call)->jobs;
-    db_id printed[JOBS_MAX];
+    db_id printed[DATABASES_MAX + 1];
     uint32_t count = 0;
 
     json_member_array(out, "namespaces");

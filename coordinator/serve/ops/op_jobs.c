@@ -248,10 +248,12 @@ static int propose_control(struct op_call *call, const struct database *db, stru
 {
     struct command command = {.type = COMMAND_LOAD_JOB_CONTROL,
                               .job_control = {.key = call->key, .state = call->stmt.job.state}};
-    int err = build_control(call, db, &command.job_control, msg);
 
+    command.job_control.jobs = tg_must_calloc(op_state(call)->jobs.count + 1, sizeof(uint64_t));
+    const int err = build_control(call, db, &command.job_control, msg);
     if (err == 0)
         op_submit(call, &command);
+    command_close(&command);
     return err;
 }
 

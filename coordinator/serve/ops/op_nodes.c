@@ -129,7 +129,8 @@ int op_nodes(const struct op_call *call, struct json_writer *out, struct tg_errm
     json_writer_object(out);
     json_member_array(out, "nodes");
     for (uint32_t i = 0; i < state->participants.count; i++)
-        print_node(call, &state->participants.list[i], &by_node[i], node_set_has(&sets.full, i), out);
+        print_node(call, &state->participants.list[i], &by_node[i], node_set_has(&sets.full, i),
+                   out);
     json_writer_array_end(out);
     json_member_uint(out, "tablets_moving", counts.moving);
     json_writer_key(out, "moves_wait_for_txn");

@@ -447,7 +447,6 @@ int op_list_jobs(const struct op_call *call, struct result *out, struct tg_errms
     const struct jobs *jobs = &op_state(call)->jobs;
     const struct statement *stmt = &call->stmt;
     void (*print)(const struct row *row, struct result *out) = print_routine;
-    struct row rows[JOBS_MAX + JOBS_KEPT] = {{0}};
     const struct database *db;
     uint32_t count = 0;
 
@@ -456,13 +455,13 @@ int op_list_jobs(const struct op_call *call, struct result *out, struct tg_errms
         if (err != 0 || (err = op_find_db(call, &db, msg)) != 0)
             return err;
     }
+    struct row *rows = tg_must_calloc(jobs->count + jobs->ended_count + 1, sizeof *rows);
     for (uint32_t i = 0; i < jobs->count + (stmt->full ? jobs->ended_count : 0); i++) {
         const struct job *job = i < jobs->count ? &jobs->list[i] : &jobs->ended[i - jobs->count];
         if (op_selects_job(call, job, PRIV_ALL))
             rows[count++] = row_of(call, job);
     }
-    if (count > 0)
-        qsort(rows, count, sizeof *rows, compare_rows);
+    qsort(rows, count, sizeof *rows, compare_rows);
     if (stmt->kind == STATEMENT_SHOW_TASKS) {
         print = print_tasks;
         result_begin(out, RESULT_COLUMNS(task_columns));
@@ -477,5 +476,6 @@ int op_list_jobs(const struct op_call *call, struct result *out, struct tg_errms
     }
     for (uint32_t i = 0; i < count; i++)
         print(&rows[i], out);
+    free(rows);
     return 0;
 }

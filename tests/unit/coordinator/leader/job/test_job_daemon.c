@@ -692,10 +692,10 @@ static void test_lists_are_bounded(void **state)
         sql("STOP ROUTINE LOAD FOR j");
     }
     assert_int_equal(coordinator_scene_state(&f.scene)->jobs.ended_count, JOBS_KEPT);
-    for (int i = 0; i <= JOBS_LIMIT; i++) {
+    for (int i = 0; i <= BROKER_JOBS_LIMIT; i++) {
         char text[128];
         snprintf(text, sizeof text, "LOAD LABEL l%d (DATA INFILE ('http://h/a') INTO TABLE t)", i);
-        expect(text, i < JOBS_LIMIT ? "exec_status" : "already has 256 load jobs");
+        expect(text, i < BROKER_JOBS_LIMIT ? "exec_status" : "already has 256 Broker Loads");
     }
     run();
     assert_int_equal(f.call_count, 8);

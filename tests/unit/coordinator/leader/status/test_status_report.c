@@ -115,10 +115,12 @@ static void test_every_problem_is_reported(void **state)
     CASE(f.tablets = 81, FINE " tablets_near_limit");
     CASE(o->health.unreadable = o->health.without_quorum = defect,
          "partial partial tables_unreadable");
-    CASE((o->health.unreadable = o->health.without_quorum = defect, f.verifying = f.incomplete = defect.participants),
+    CASE((o->health.unreadable = o->health.without_quorum = defect,
+          f.verifying = f.incomplete = defect.participants),
          "partial partial tables_unreadable");
     assert_non_null(strstr(json, "\"condition\":\"verifying\""));
-    CASE((o->health.unreadable = o->health.without_quorum = defect, f.incomplete = defect.participants),
+    CASE((o->health.unreadable = o->health.without_quorum = defect,
+          f.incomplete = defect.participants),
          "partial partial tables_unreadable");
     assert_non_null(strstr(json, "\"condition\":\"incomplete\""));
     CASE(o->health.without_quorum = defect, "partial working tables_without_quorum");
@@ -171,7 +173,8 @@ static void lose(uint64_t mask, uint64_t silent_s, bool is_reached)
         if ((mask >> i & 1) != 0)
             f.participants[i] =
                 (struct node_facts){.id = i + 1, .is_reached = is_reached, .silent_s = silent_s};
-    objects->health.unreadable = objects->health.without_quorum = (struct tablet_defect){1, {{mask}}};
+    objects->health.unreadable = objects->health.without_quorum =
+        (struct tablet_defect){1, {{mask}}};
 }
 
 static void test_advice_fits_the_condition(void **state)

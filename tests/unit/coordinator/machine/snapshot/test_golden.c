@@ -784,6 +784,7 @@ static void test_golden_level_2(void **unused)
 /* The commands that no log has. Fields are named, so that reordering them changes the bytes. */
 static void test_golden_records(void **unused)
 {
+    static uint64_t job = 3;
     (void)unused;
     static uint8_t bytes[GOLDEN_BYTES_MAX];
     static struct partition partition = {.name = "p", .bucket_count = 2, .id = 3};
@@ -820,7 +821,7 @@ static void test_golden_records(void **unused)
                               .versions = 6,
                               .instants = 7}}},
         {.type = COMMAND_LOAD_JOB_CONTROL,
-         .job_control = {.state = JOB_STOPPED, .count = 1, .jobs = {3}}},
+         .job_control = {.state = JOB_STOPPED, .count = 1, .jobs = &job}},
         {.type = COMMAND_LOAD_JOB_COMMIT, .job_step = {.batch.job = 1, .loads = 2, .objects = 3}},
         {.type = COMMAND_LOAD_DONE, .load_done = {.auto_used = 1, .batch.job = 2}},
         {.type = COMMAND_LABELS_IMPORT, .labels = {.db = "d", .count = 1, .list = &label}},
