@@ -227,6 +227,34 @@ def load_size(run):
     return curve("megabytes", map(point, (1, 10, 100)))
 
 
+def freed_space(run):
+    """after a purge of up to 5 GB of CSV; fails unless three quarters of the space return"""
+    dataset = replace(datasets.lineorder(run, run.scaled(1_770_000)), name="bulk")
+
+    def point(times):
+        with Tidegate(run) as cluster:
+            create_probe(cluster)
+            cluster.create(dataset)
+            kept = cluster.disk_bytes()
+            cluster.load(dataset, times=times)
+            freed = cluster.disk_bytes() - kept
+            slack = 2 * len(cluster.participants) * (16 << 20)
+
+            def purge():
+                cluster.drop(dataset)
+                goal = kept + max(freed / 4, slack)
+                harness.wait_until("the space to return", lambda: cluster.disk_bytes() < goal, 120)
+                return freed / 1e6
+
+            point = Point(cluster)
+            point.measure("purge, µs/MB", purge)
+            point.idle()
+            point.probe()
+            return point.result(round(document.rounded(freed / 1e6)))
+
+    return curve("megabytes freed", map(point, (1, 5, 25)))
+
+
 def show(data):
     first = data["points"][0]
     return document.table(
@@ -293,5 +321,5 @@ def write(results):
 
 
 if __name__ == "__main__":
-    subjects = clients, tablets, partitions, participants, columns, load_size
+    subjects = clients, tablets, partitions, participants, columns, load_size, freed_space
     harness.main("growth", __doc__, {s.__name__: s for s in subjects}, show, write)

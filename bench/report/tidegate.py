@@ -75,6 +75,9 @@ class Tidegate:
     def data_files(self):
         return list(self.directory.glob("participant-*/**/data.mdb"))
 
+    def disk_bytes(self):
+        return sum(file.stat().st_blocks * 512 for file in self.data_files())
+
     def restart_cold(self):
         """Restarts the nodes without their data in the page cache, which keeps mapped pages."""
         self.control("stop")
@@ -189,7 +192,7 @@ class Tidegate:
 
         def used():
             free = sum(self.metric(node, "store_free_bytes") for node in self.participants)
-            return sum(file.stat().st_size for file in self.data_files()) - free
+            return self.disk_bytes() - free
 
         def stable():
             before = used()

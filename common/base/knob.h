@@ -67,6 +67,8 @@
     X(WRITE_BLOCKS, 1, 4)              /* an index build takes another transaction */       \
     X(CLONE_LIST_VERSIONS_MAX, 2, 16)  /* a clone takes another page of versions */         \
     X(CLONE_READ_BYTES_MAX, 256, 8192) /* a clone takes another piece of data */            \
+    X(SPACE_SLACK_BYTES, 1, 65536)     /* free pages return to the file system */           \
+    X(SCRUB_SAVE_MS, 1, 100)           /* the scrubber stores its position */               \
     /* Exports */                                                                           \
     X(MERGE_FILES, 2, 4) /* small files are merged */
 

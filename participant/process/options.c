@@ -130,7 +130,8 @@ const struct config_option participant_option_table[] = {
           "beside loads, and has no limit while they leave the disk idle.",
           NULL),
     BYTES(scrub_bytes_per_s, 0, 1024 * GIB, "16m",
-          "Rate limit for the background corruption scan, in bytes per second; 0 means unlimited.",
+          "Rate of the background corruption scan, in bytes per second; 0 means unlimited. It is "
+          "raised if a scan would take more than two thirds of scrub_interval_s.",
           NULL),
     NUMBER(scrub_interval_s, 0, 366ull * 86400, "86400",
            "Seconds between the starts of two corruption scans; 0 disables them.", NULL),

@@ -351,6 +351,8 @@ static void refresh_metrics(void *data)
     metrics_set_counter("tidegate_scrub_bytes_total", "bytes read by the scrubber", scrub.bytes);
     metrics_set_counter("tidegate_scrub_damaged_total", "corrupt tablets found by the scrubber",
                         scrub.corrupt);
+    metrics_set_gauge("tidegate_scrub_rate_bytes", "bytes that the scrubber may read per second",
+                      scrub.bytes_per_s);
     metrics_set_gauge("tidegate_scrub_tablet", "tablet being scrubbed, 0 if idle", scrub.tablet);
     metric_set(metric_gauge("tidegate_build_info", "always 1; the label is the program's version",
                             &(struct metric_label){"version", TIDEGATE_VERSION}, 1),

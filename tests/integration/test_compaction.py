@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Every version of a table equals a model, whatever its replicas have compacted."""
 
+import base64
 import json
 import os
 import subprocess
@@ -134,6 +135,32 @@ def test_all_versions_match_model(cluster, key_model):
     for node in c.participants:
         for gauge in ("tidegate_run_bytes", "tidegate_run_garbage_parts"):
             wait_until(f"{gauge} is 0 on {node}", lambda: node.metric(gauge) == 0)
+
+
+@pytest.mark.slow
+def test_purged_table_returns_its_space(cluster):
+    c = cluster(1, 1, participant=["heartbeat_ms=50"])
+    node = c.participants[0]
+    c.sql("CREATE DATABASE d")
+
+    def disk_bytes():
+        return sum(path.stat().st_blocks * 512 for path in Path(node.data).glob("*/data.mdb"))
+
+    for table in "t", "big":
+        c.create_table(table, "k INT, v STRING")
+    rows = [(k, base64.b64encode(os.urandom(30000)).decode()) for k in range(600)]
+    lines = [f"{k}\t{v}\n" for k, v in rows]
+    for i in range(5):
+        c.load_ok("big", "".join(lines))
+        c.load_ok("t", "".join(lines[10 * i : 10 * i + 10]))
+    before = disk_bytes()
+    c.sql("DROP TABLE big FORCE", "d")
+    c.sql("PURGE TABLE big", "d")
+    wait_until("the space is returned", lambda: disk_bytes() < before / 4)
+    node.kill()
+    node.start()
+    c.load_eventually("t", "".join(lines[50:100]).encode(), {"label": "into-holes"})
+    assert sorted((int(k), v) for k, v in c.scan("t")) == rows[:100]
 
 
 @pytest.mark.long

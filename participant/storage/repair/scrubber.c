@@ -5,9 +5,11 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/cond.h"
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "participant/storage/repair/tablet_verify.h"
 #include "participant/storage/repair/throttle.h"
@@ -87,20 +89,50 @@ static void scrub_tablet(struct scrubber *scrubber, tablet_id tablet)
         log_warn("scrub", "verify_failed tablet=%lu error=%s", tablet, tg_err_name(err));
 }
 
-static void scrub_all(struct scrubber *scrubber)
+/* Stores the position, and adapts the rate to the size of the store. A pass can read more than that,
+ * because it reads a shared block once for each tablet. */
+static void checkpoint(struct scrubber *scrubber, tablet_id tablet)
+{
+    const struct scrubber_options *options = &scrubber->options;
+    struct store_usage usage;
+
+    if (store_scrub_position(options->store) != tablet) /* a failure only repeats some work */
+        (void)store_save_scrub_position(options->store, tablet);
+    if (options->bytes_per_s == 0 || store_measure(options->store, &usage) != 0)
+        return;
+    const uint64_t bytes = MAX(usage.meta_bytes + usage.blocks_64k_bytes + usage.blocks_256k_bytes,
+                               scrubber->state.pass_bytes);
+    const uint64_t needed = bytes * 1000 / options->interval_ms * 100 / SCRUB_PASS_PERCENT;
+    pthread_mutex_lock(&scrubber->lock);
+    scrubber->state.bytes_per_s = scrubber->throttle.bytes_per_s =
+        MAX(options->bytes_per_s, needed);
+    pthread_mutex_unlock(&scrubber->lock);
+}
+
+static void scrub_after(struct scrubber *scrubber, tablet_id tablet)
 {
     uint64_t began = clock_monotonic_ms(scrubber->options.clock);
     uint64_t bytes = scrubber->state.bytes;
-    tablet_id tablet = 0;
+    uint64_t checkpoint_ms = began;
 
     pthread_mutex_lock(&scrubber->lock);
     scrubber->state.running = true;
     pthread_mutex_unlock(&scrubber->lock);
-    while (!atomic_load(&scrubber->stop) &&
-           tablet_set_list(scrubber->options.tablets, tablet, &tablet, 1) == 1)
+    while (!atomic_load(&scrubber->stop)) {
+        const uint64_t now = clock_monotonic_ms(scrubber->options.clock);
+
+        if (now >= checkpoint_ms) {
+            checkpoint(scrubber, tablet);
+            checkpoint_ms = now + KNOB(SCRUB_SAVE_MS);
+        }
+        if (tablet_set_list(scrubber->options.tablets, tablet, &tablet, 1) == 0) {
+            checkpoint(scrubber, 0);
+            break;
+        }
         /* Otherwise a repair is pending. */
         if (corruption_list_find(scrubber->options.corruption, tablet) == 0)
             scrub_tablet(scrubber, tablet);
+    }
     /* Blocks that a sweep had to leave, because a clone held their tablet. */
     int err = shared_store_sweep(scrubber->options.store, 0, UINT64_MAX, NULL);
     if (err != 0)
@@ -123,7 +155,10 @@ static void *scrubber_main(void *data)
     struct scrubber *scrubber = data;
     uint64_t interval = scrubber->options.interval_ms;
     uint64_t due = clock_monotonic_ms(scrubber->options.clock);
+    const tablet_id position = store_scrub_position(scrubber->options.store);
 
+    if (interval != 0 && position != 0)
+        scrub_after(scrubber, position);
     while (!atomic_load(&scrubber->stop)) {
         uint64_t now = clock_monotonic_ms(scrubber->options.clock);
 
@@ -132,7 +167,7 @@ static void *scrubber_main(void *data)
             continue;
         }
         due = now + interval;
-        scrub_all(scrubber);
+        scrub_after(scrubber, 0);
     }
     return NULL;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Periodically reads all bound data on a throttled background thread, so that latent corruption is
- * found while other replicas are still healthy. Findings go to the corruption list. */
+ * found while other replicas are still healthy. Findings go to the corruption list. After a restart
+ * it finishes the interrupted pass, if any, and then begins a new one. */
 #ifndef TG_PARTICIPANT_STORAGE_REPAIR_SCRUBBER_H
 #define TG_PARTICIPANT_STORAGE_REPAIR_SCRUBBER_H
 
@@ -10,8 +11,10 @@
 #include "participant/storage/tablet/tablet_set.h"
 
 enum {
-    SCRUB_POLL_MS = 200,   /* polling interval while waiting */
-    SCRUB_RECHECK_MS = 500 /* delay before confirming corruption; a repair may be running */
+    SCRUB_SAVE_MS = 10000,   /* between two updates of the stored position and of the rate */
+    SCRUB_PASS_PERCENT = 67, /* of the interval; the rest allows for a busy disk */
+    SCRUB_POLL_MS = 200,     /* polling interval while waiting */
+    SCRUB_RECHECK_MS = 500   /* delay before confirming corruption; a repair may be running */
 };
 
 struct scrubber_options {
@@ -19,19 +22,20 @@ struct scrubber_options {
     struct tablet_set *tablets;
     struct corruption_list *corruption;
     struct clock *clock;
-    uint64_t bytes_per_s; /* 0: no limit */
+    uint64_t bytes_per_s; /* raised if a pass needs more to end in time; 0: no limit */
     uint64_t interval_ms; /* between the starts of two passes; 0 disables scrubbing */
 };
 
 struct scrubber_state {
-    bool running;        /* a pass is running */
-    tablet_id tablet;    /* being read */
-    uint64_t passes;     /* completed */
-    uint64_t bytes;      /* read in total */
-    uint64_t rowsets;    /* read in total */
-    uint64_t corrupt;    /* tablets found corrupt */
-    uint64_t pass_ms;    /* duration of the last complete pass */
-    uint64_t pass_bytes; /* bytes read by that pass */
+    bool running;         /* a pass is running */
+    tablet_id tablet;     /* being read */
+    uint64_t bytes_per_s; /* the current limit */
+    uint64_t passes;      /* completed */
+    uint64_t bytes;       /* read in total */
+    uint64_t rowsets;     /* read in total */
+    uint64_t corrupt;     /* tablets found corrupt */
+    uint64_t pass_ms;     /* duration of the last complete pass */
+    uint64_t pass_bytes;  /* bytes read by that pass */
 };
 
 struct scrubber;

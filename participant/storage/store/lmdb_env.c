@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/checksum.h"
 #include "common/base/log.h"
 #include "participant/storage/store/lmdb_guard.h"
 
@@ -24,8 +25,12 @@ enum {
     BLOCK_UNIT_BYTES = 512, /* the unit of st_blocks */
     HEADER_PAGES = 2,
     /* Shorter ranges of free pages stay on disk: they are mostly B-tree pages, which deletions need. */
-    HOLE_PAGES_MIN = 4
+    HOLE_PAGES_MIN = 4,
+    CORE_DATABASES = 2 /* the free list, and the list of named databases */
 };
+
+/* The work of one lmdb_env_punch_holes, in entries of the free list. A record may need a disk read. */
+enum { PUNCH_WORK_MAX = 32 * 1024, RECORD_WORK = 256, SEEK_WORK = 16, HOLE_WORK = 512 };
 
 #define COPY_PATH "%s/shrink.tmp"
 
@@ -114,44 +119,94 @@ static void guard_map(const struct lmdb_env *env)
     lmdb_guard_add(env->path, (void *)begin, found ? end - begin : 0);
 }
 
-/* A record of the free list is a count followed by page numbers in descending order. */
-static size_t free_page_count(const MDB_val *list)
+/* Parses a line of mdb_reader_list: process, thread, and transaction id or "-". */
+static int track_oldest_reader(const char *line, void *ctx)
 {
-    size_t count;
-    if (list->mv_size < sizeof count)
-        return 0;
-    memcpy(&count, list->mv_data, sizeof count);
-    return MIN(count, list->mv_size / sizeof count - 1);
+    size_t *oldest = ctx;
+    const char *last = strrchr(line, ' ');
+    if (last != NULL && last[1] >= '0' && last[1] <= '9')
+        *oldest = MIN(*oldest, strtoull(last + 1, NULL, 10));
+    return 0;
 }
 
-static size_t free_page_at(const MDB_val *list, size_t index)
+/* A cursor on LMDB's free list, which is database 0 and maps a transaction id to the pages it freed. */
+struct free_list {
+    MDB_txn *txn;
+    MDB_cursor *cursor;
+    int code; /* the first error */
+    /* The oldest reader, which may be `txn`. Only the pages that earlier transactions freed are usable. */
+    size_t oldest;
+    /* The current record: a count, followed by page numbers in descending order. */
+    size_t freed_by;
+    MDB_val record;
+    size_t count;
+};
+
+static struct free_list free_list_open(struct lmdb_env *env)
+{
+    struct free_list list = {0};
+    list.code = mdb_txn_begin(env->env, NULL, MDB_RDONLY, &list.txn);
+    if (list.code != 0)
+        return list;
+    list.oldest = mdb_txn_id(list.txn);
+    list.code = mdb_reader_list(env->env, track_oldest_reader, &list.oldest) < 0
+                    ? EINVAL
+                    : mdb_cursor_open(list.txn, 0, &list.cursor);
+    return list;
+}
+
+static int free_list_close(struct free_list *list)
+{
+    mdb_cursor_close(list->cursor);
+    mdb_txn_abort(list->txn);
+    return list->code;
+}
+
+/* Moves to the first record of a transaction in [from, before), if there is one. */
+static bool free_list_seek(struct free_list *list, size_t from, size_t before)
+{
+    MDB_val key = {.mv_size = sizeof from, .mv_data = &from};
+    int code = list->code;
+    if (code == 0)
+        code = mdb_cursor_get(list->cursor, &key, &list->record, MDB_SET_RANGE);
+    if (code == 0 && (key.mv_size != sizeof from || list->record.mv_size < sizeof list->count))
+        code = MDB_CORRUPTED;
+    list->code = code == MDB_NOTFOUND ? 0 : code;
+    if (code != 0)
+        return false;
+    memcpy(&list->freed_by, key.mv_data, sizeof list->freed_by);
+    memcpy(&list->count, list->record.mv_data, sizeof list->count);
+    list->count = MIN(list->count, list->record.mv_size / sizeof list->count - 1);
+    return list->freed_by >= from && list->freed_by < before;
+}
+
+static size_t free_page_at(const struct free_list *list, size_t index)
 {
     size_t page;
-    memcpy(&page, (const uint8_t *)list->mv_data + (index + 1) * sizeof page, sizeof page);
+    memcpy(&page, (const uint8_t *)list->record.mv_data + (index + 1) * sizeof page, sizeof page);
     return page;
 }
 
-/* Returns MDB_CORRUPTED unless the free list (database 0) has all pages from `first` to `last`. */
+/* The number of consecutive pages from this index on, up to `max`. */
+static size_t free_range_length(const struct free_list *list, size_t index, size_t max)
+{
+    size_t length = 1;
+    while (length < MIN(max, list->count - index) &&
+           free_page_at(list, index + length) + length == free_page_at(list, index))
+        length++;
+    return length;
+}
+
+/* Returns MDB_CORRUPTED unless the free list has all pages from `first` to `last`. */
 static int check_pages_are_free(struct lmdb_env *env, size_t first, size_t last)
 {
-    MDB_txn *txn;
-    MDB_cursor *cursor;
-    MDB_val key, list;
+    struct free_list list = free_list_open(env);
     size_t found = 0;
-    int code = mdb_txn_begin(env->env, NULL, MDB_RDONLY, &txn);
-    if (code != 0)
-        return code;
-    code = mdb_cursor_open(txn, 0, &cursor);
-    if (code == 0) {
-        while ((code = mdb_cursor_get(cursor, &key, &list, MDB_NEXT)) == 0)
-            for (size_t i = 0, count = free_page_count(&list); i < count; i++)
-                found += free_page_at(&list, i) >= first;
-        mdb_cursor_close(cursor);
-    }
-    mdb_txn_abort(txn);
-    if (code != MDB_NOTFOUND)
-        return code;
-    return found == last + 1 - first ? 0 : MDB_CORRUPTED;
+    for (size_t from = 0; free_list_seek(&list, from, SIZE_MAX); from = list.freed_by + 1)
+        for (size_t i = 0; i < list.count && free_page_at(&list, i) >= first; i++)
+            found++;
+    const int code = free_list_close(&list);
+    return code != 0 || found == last + 1 - first ? code : MDB_CORRUPTED;
 }
 
 /* LMDB does not validate the pages it reads, so detect a truncated file up front. An intact file may
@@ -351,97 +406,41 @@ int lmdb_env_database(struct lmdb_env *env, const char *name, MDB_dbi *database)
     return lmdb_env_commit(env, txn);
 }
 
-/* Parses a line of mdb_reader_list: process, thread, and transaction id or "-". */
-static int track_oldest_reader(const char *line, void *ctx)
+/* A range that continues in another record is not recognized, so the result may be too high. */
+uint64_t lmdb_env_fragments(struct lmdb_env *env)
 {
-    size_t *oldest = ctx;
-    const char *last = strrchr(line, ' ');
-    char *end;
-    if (last == NULL || last[1] < '0' || last[1] > '9')
+    uint64_t fragments = 0;
+    if (env->extent_pages == 0)
         return 0;
-    unsigned long long txn = strtoull(last + 1, &end, 10);
-    if (txn < *oldest)
-        *oldest = (size_t)txn;
-    return 0;
-}
-
-/* A range that continues in another list is not recognized, so the result may be too high. */
-static uint64_t count_fragments(const MDB_val *list, size_t count, uint32_t extent_pages)
-{
-    size_t previous = 0, length = 0, extents = 0;
-
-    for (size_t i = 0; i < count; i++) {
-        size_t page = free_page_at(list, i);
-
-        length = page + 1 == previous ? length + 1 : 1;
-        previous = page;
-        extents += length % extent_pages == 0;
-    }
-    return count - extents * extent_pages;
-}
-
-/* A record of the free list. */
-struct free_list {
-    MDB_val pages;
-    size_t count;
-    size_t freed_by; /* a transaction id */
-    bool is_usable;
-};
-
-/* LMDB's free list is database 0 and maps a transaction id to the pages it freed. Pages can be
- * reused only once every reader is newer than that transaction; this function is one of the readers.
- * Stops when `visit` returns false. */
-static int visit_free_lists(struct lmdb_env *env,
-                            bool (*visit)(void *ctx, const struct free_list *list), void *ctx)
-{
-    MDB_txn *txn;
-    MDB_cursor *cursor;
-    MDB_val key;
-    struct free_list list;
-    int code = mdb_txn_begin(env->env, NULL, MDB_RDONLY, &txn);
-    if (code != 0)
-        return code;
-    size_t oldest = mdb_txn_id(txn);
-    code = mdb_reader_list(env->env, track_oldest_reader, &oldest) < 0
-               ? EINVAL
-               : mdb_cursor_open(txn, 0, &cursor);
-    if (code == 0) {
-        while ((code = mdb_cursor_get(cursor, &key, &list.pages, MDB_NEXT)) == 0) {
-            if (key.mv_size < sizeof list.freed_by)
-                continue;
-            memcpy(&list.freed_by, key.mv_data, sizeof list.freed_by);
-            list.count = free_page_count(&list.pages);
-            list.is_usable = list.freed_by < oldest;
-            if (!visit(ctx, &list))
-                break;
+    struct free_list list = free_list_open(env);
+    for (size_t from = 0; free_list_seek(&list, from, list.oldest); from = list.freed_by + 1) {
+        for (size_t i = 0, length; i < list.count; i += length) {
+            length = free_range_length(&list, i, SIZE_MAX);
+            fragments += length % env->extent_pages;
         }
-        mdb_cursor_close(cursor);
     }
-    mdb_txn_abort(txn);
-    return code == MDB_NOTFOUND ? 0 : code;
+    return free_list_close(&list) == 0 ? fragments : env->map_bytes / env->page_bytes;
 }
 
-struct page_count {
-    uint32_t extent_pages;
-    size_t last_txn;
-    struct lmdb_pages *pages;
-};
-
-static bool count_free(void *ctx, const struct free_list *list)
+/* A page is usable unless a database has it or it was freed too recently. `last` was read before this
+ * snapshot, so a commit in between can only lower the result. */
+static int count_free_pages(struct lmdb_env *env, struct lmdb_pages *pages)
 {
-    const struct page_count *count = ctx;
-    if (list->is_usable && count->extent_pages > 0)
-        count->pages->fragmented += count_fragments(&list->pages, list->count, count->extent_pages);
-    if (list->is_usable)
-        count->pages->usable += list->count;
-    else if (list->freed_by == count->last_txn)
-        count->pages->fresh += list->count;
-    else
-        count->pages->pinned += list->count;
-    return true;
+    struct free_list list = free_list_open(env);
+    uint64_t used = HEADER_PAGES, recent = 0;
+    MDB_stat stat;
+    for (MDB_dbi db = 0; list.code == 0 && db < CORE_DATABASES + LMDB_DATABASES_MAX; db++)
+        if (mdb_stat(list.txn, db, &stat) == 0) /* else the handle is not in use */
+            used += stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;
+    for (size_t from = list.oldest; free_list_seek(&list, from, SIZE_MAX); from = list.freed_by + 1)
+        recent += list.count;
+    pages->fresh = list.oldest == mdb_txn_id(list.txn) ? recent : 0;
+    pages->pinned = recent - pages->fresh;
+    pages->usable = pages->last - MIN(pages->last, used + recent);
+    return free_list_close(&list);
 }
 
-int lmdb_env_pages(struct lmdb_env *env, bool scan_free_list, struct lmdb_pages *pages)
+int lmdb_env_pages(struct lmdb_env *env, bool count_free, struct lmdb_pages *pages)
 {
     MDB_envinfo info;
     struct stat file;
@@ -452,10 +451,9 @@ int lmdb_env_pages(struct lmdb_env *env, bool scan_free_list, struct lmdb_pages 
         return lmdb_env_err(env, "info", code);
     pages->map = info.me_mapsize / env->page_bytes;
     pages->last = info.me_last_pgno + 1;
-    if (!scan_free_list)
+    if (!count_free)
         return 0;
-    code = visit_free_lists(env, count_free,
-                            &(struct page_count){env->extent_pages, info.me_last_txnid, pages});
+    code = count_free_pages(env, pages);
     if (code != 0)
         return lmdb_env_err(env, "free list", code);
     if (mdb_env_get_fd(env->env, &fd) == 0 && fstat(fd, &file) == 0) {
@@ -468,52 +466,70 @@ int lmdb_env_pages(struct lmdb_env *env, bool scan_free_list, struct lmdb_pages 
 }
 
 struct punch {
-    int fd;
-    uint64_t page_bytes;
-    uint64_t bytes;
-    uint64_t max_bytes;
+    struct lmdb_env *env;
+    uint64_t wanted_bytes;
+    size_t work;
 };
 
 /* Returns false if the file system refuses. */
 static bool punch_range(struct punch *punch, size_t first, size_t count)
 {
-    const off_t end = (off_t)((first + count) * punch->page_bytes);
-    const off_t data = lseek(punch->fd, (off_t)(first * punch->page_bytes), SEEK_DATA);
+    int fd = -1;
+    (void)mdb_env_get_fd(punch->env->env, &fd);
+    const off_t end = (off_t)((first + count) * punch->env->page_bytes);
+    const off_t data = lseek(fd, (off_t)(first * punch->env->page_bytes), SEEK_DATA);
+    punch->work += SEEK_WORK;
     if (data < 0 || data >= end)
         return true;
-    if (fallocate(punch->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, data, end - data) != 0)
+    if (fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, data, end - data) != 0)
         return false;
-    punch->bytes += (uint64_t)(end - data);
+    punch->work += HOLE_WORK;
+    punch->wanted_bytes -= MIN(punch->wanted_bytes, (uint64_t)(end - data));
     return true;
 }
 
-static bool punch_list(void *ctx, const struct free_list *list)
+static bool is_finished(const struct punch *punch)
 {
-    struct punch *punch = ctx;
-    size_t length = 0;
-    if (!list->is_usable)
-        return false; /* nor are those of later transactions */
-    for (size_t i = 0; i < list->count && punch->bytes < punch->max_bytes; i++) {
-        const size_t page = free_page_at(&list->pages, i);
-        length++;
-        if (i + 1 < list->count && free_page_at(&list->pages, i + 1) + 1 == page &&
-            length * punch->page_bytes < punch->max_bytes)
-            continue;
-        if (length >= HOLE_PAGES_MIN && page >= HEADER_PAGES && !punch_range(punch, page, length))
-            return false;
-        length = 0;
-    }
-    return punch->bytes < punch->max_bytes;
+    return punch->wanted_bytes == 0 || punch->work >= PUNCH_WORK_MAX;
 }
 
-uint64_t lmdb_env_punch_holes(struct lmdb_env *env, uint64_t max_bytes)
+/* Returns whether to continue with the next record. */
+static bool punch_record(struct punch *punch, const struct free_list *list)
 {
-    struct punch punch = {.page_bytes = env->page_bytes,
-                          .max_bytes = MAX(max_bytes, (uint64_t)HOLE_PAGES_MIN * env->page_bytes)};
+    struct punch_position *at = &punch->env->punched;
+    if (at->freed_by != list->freed_by)
+        *at = (struct punch_position){list->freed_by, 0,
+                                      checksum64(list->record.mv_data, list->record.mv_size)};
+    punch->work += RECORD_WORK;
+    while (at->index < list->count && !is_finished(punch)) {
+        const size_t length = free_range_length(
+            list, at->index, punch->wanted_bytes / punch->env->page_bytes + HOLE_PAGES_MIN);
+        const size_t first = free_page_at(list, at->index + length - 1);
+        if (length >= HOLE_PAGES_MIN && first >= HEADER_PAGES && !punch_range(punch, first, length))
+            return false;
+        at->index += length;
+        punch->work += length;
+    }
+    return !is_finished(punch);
+}
+
+/* LMDB takes records in order, and stores the pages that it has left over under the same or lower keys.
+ * So while the record at the position is unchanged, all before it are done. Once it has changed, only
+ * those leftovers precede it, and starting over is cheap. */
+bool lmdb_env_punch_holes(struct lmdb_env *env, uint64_t *wanted_bytes)
+{
     TG_CHECK(env->is_sparse);
-    if (mdb_env_get_fd(env->env, &punch.fd) == 0)
-        (void)visit_free_lists(env, punch_list, &punch);
-    return punch.bytes;
+    struct punch punch = {.env = env, .wanted_bytes = *wanted_bytes};
+    struct punch_position *at = &env->punched;
+    struct free_list list = free_list_open(env);
+    if (!free_list_seek(&list, at->freed_by, at->freed_by + 1) ||
+        at->checksum != checksum64(list.record.mv_data, list.record.mv_size))
+        *at = (struct punch_position){0};
+    size_t from = at->freed_by;
+    while (free_list_seek(&list, from, list.oldest) && punch_record(&punch, &list))
+        from = list.freed_by + 1;
+    *wanted_bytes = punch.wanted_bytes;
+    return free_list_close(&list) == 0 && is_finished(&punch);
 }
 
 int lmdb_env_advance(struct lmdb_env *env)

@@ -19,6 +19,13 @@ struct disk_reserve;
 struct page_cache;
 struct sync_watch;
 
+/* Where lmdb_env_punch_holes continues. Zero it to start over. */
+struct punch_position {
+    size_t freed_by;   /* the key of a record of the free list */
+    size_t index;      /* in that record */
+    uint64_t checksum; /* of that record */
+};
+
 struct lmdb_env {
     MDB_env *env;
     struct disk_reserve *disk;           /* borrowed; may be NULL */
@@ -28,8 +35,9 @@ struct lmdb_env {
     int lock_fd; /* lock.mdb, or -1; valid while `env` is set */
     uint64_t map_bytes;
     uint32_t page_bytes;
-    uint32_t extent_pages; /* set by the owner if values have a fixed size; else 0 */
-    bool is_sparse;        /* set by the owner if it may call lmdb_env_punch_holes */
+    uint32_t extent_pages;         /* set by the owner if values have a fixed size; else 0 */
+    bool is_sparse;                /* set by the owner if it may call lmdb_env_punch_holes */
+    struct punch_position punched; /* writer thread only */
     /* Where the writer reports its commits; set by the owner. May be NULL. */
     struct sync_watch *syncs;
     unsigned sync_slot;
@@ -52,30 +60,34 @@ int lmdb_env_shrink(struct lmdb_env *env, uint64_t *freed_bytes, struct tg_errms
 int lmdb_env_database(struct lmdb_env *env, const char *name, MDB_dbi *database);
 
 struct lmdb_pages {
-    uint64_t map;        /* size of the map */
-    uint64_t last;       /* high-water mark, including free pages */
-    uint64_t usable;     /* free and reusable by the next transaction */
-    uint64_t fragmented; /* usable, but not in ranges of extent_pages */
-    uint64_t fresh;      /* freed by the last transaction; reusable after one more commit */
-    uint64_t pinned;     /* free, but still visible to a reader */
-    uint64_t spare;      /* allocated on disk beyond `last` */
-    uint64_t holes;      /* usable, but without disk space */
+    uint64_t map;    /* size of the map */
+    uint64_t last;   /* high-water mark, including free pages */
+    uint64_t usable; /* free and reusable by the next transaction */
+    uint64_t fresh;  /* freed by the last transaction; reusable after one more commit */
+    uint64_t pinned; /* free, but still visible to a reader */
+    uint64_t spare;  /* allocated on disk beyond `last` */
+    uint64_t holes;  /* usable, but without disk space */
 };
 /* The usable and fresh pages that can be written without taking space from the file system. */
 static inline uint64_t lmdb_pages_on_disk(const struct lmdb_pages *pages)
 {
     return pages->usable + pages->fresh - pages->holes;
 }
-/* Counts pages. Without scan_free_list, only `map` and `last` are set. */
-int lmdb_env_pages(struct lmdb_env *env, bool scan_free_list, struct lmdb_pages *pages);
+/* Counts pages. Without count_free, only `map` and `last` are set. All databases must be open. Of the
+ * free list, it reads only the records of fresh and pinned pages. */
+int lmdb_env_pages(struct lmdb_env *env, bool count_free, struct lmdb_pages *pages);
+/* The usable pages that are not in ranges of extent_pages. Reads the whole free list, so call it only
+ * when space is short. */
+uint64_t lmdb_env_fragments(struct lmdb_env *env);
 
 /* Commits a minimal transaction so that fresh pages become usable. Writer thread only. */
 int lmdb_env_advance(struct lmdb_env *env);
 
-/* Returns about max_bytes of usable pages to the file system, if it supports that, and reports how many
- * bytes. These are the pages that the next transaction may overwrite, so no reader needs them, and
- * neither does a restart after a crash. Writer thread only, outside a transaction. */
-uint64_t lmdb_env_punch_holes(struct lmdb_env *env, uint64_t max_bytes);
+/* Returns usable pages to the file system, if it supports that, and subtracts them from *wanted_bytes.
+ * These are the pages that the next transaction may overwrite, so no reader needs them, and neither
+ * does a restart after a crash. One call does a bounded amount of work, and returns whether another
+ * may find more. Writer thread only, outside a transaction. */
+bool lmdb_env_punch_holes(struct lmdb_env *env, uint64_t *wanted_bytes);
 
 /* Frees the reader slots of processes that have exited. */
 void lmdb_env_check_readers(struct lmdb_env *env);

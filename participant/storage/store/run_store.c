@@ -49,7 +49,7 @@ static bool fits_large_extents(struct store *store, uint64_t bytes)
     struct lmdb_pages pages;
 
     return bytes > EXTENT_64K_BYTES && lmdb_env_pages(env, true, &pages) == 0 &&
-           bytes + pages.fragmented * env->page_bytes <=
+           bytes + lmdb_env_fragments(env) * env->page_bytes <=
                lmdb_pages_on_disk(&pages) * env->page_bytes;
 }
 
@@ -57,7 +57,7 @@ static bool fits_large_extents(struct store *store, uint64_t bytes)
 static int find_space(struct store *store, uint64_t bytes, unsigned flags, enum block_class *file)
 {
     *file = BLOCKS_64K;
-    /* Counting free pages is slow and rarely needed. */
+    /* Counting free pages is slower and rarely needed. */
     if (has_space(store, false, bytes, false) || has_space(store, true, bytes, false))
         return 0;
     if (!(flags & RUN_RECLAIMS))

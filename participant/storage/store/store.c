@@ -107,6 +107,7 @@ int store_identity_load(struct store *store, struct store_identity *identity)
 struct save {
     struct store *store;
     const struct store_identity *identity;
+    tablet_id scrubbed;
 };
 
 static int apply_save(void *data, struct lmdb_txn *txn)
@@ -119,12 +120,43 @@ static int apply_save(void *data, struct lmdb_txn *txn)
 
 int store_identity_save(struct store *store, const struct store_identity *identity)
 {
-    struct save save = {store, identity};
+    struct save save = {.store = store, .identity = identity};
     /* May use the reserve: a node must be able to start on a full disk. */
     int err = store_writer_run(store->meta_writer, true, IDENTITY_BYTES, apply_save, &save);
     if (err == 0)
         intent_log_start(store->intents);
     return err;
+}
+
+/* ---- the scrubber's position; it needs no checksum, because a whole pass follows a resumed one ---- */
+
+tablet_id store_scrub_position(struct store *store)
+{
+    struct lmdb_txn txn;
+    struct slice value;
+    tablet_id tablet = 0;
+    if (lmdb_txn_read(&store->meta, &txn) == 0 &&
+        lmdb_txn_get(&txn, store->db_meta, slice_str("scrub"), &value) &&
+        value.len == sizeof tablet)
+        tablet = load_u64le(value.data);
+    lmdb_txn_abort(&txn);
+    return tablet;
+}
+
+static int put_scrub_position(void *data, struct lmdb_txn *txn)
+{
+    const struct save *save = data;
+    uint8_t value[sizeof save->scrubbed];
+
+    store_u64le(value, save->scrubbed);
+    lmdb_txn_put(txn, save->store->db_meta, slice_str("scrub"), slice_of(value, sizeof value));
+    return txn->err;
+}
+
+int store_save_scrub_position(struct store *store, tablet_id tablet)
+{
+    struct save save = {.store = store, .scrubbed = tablet};
+    return store_writer_run(store->meta_writer, false, sizeof tablet, put_scrub_position, &save);
 }
 
 /* ---- opening and closing ---- */

@@ -99,12 +99,15 @@ void store_save_log_points(struct store *store, bool is_last);
 /* Makes the next store_save_log_points commit even if nothing has changed, which times a sync. */
 void store_touch_log_points(struct store *store);
 
+/* The last tablet that the scrubber's unfinished pass has verified; 0 if none or unknown. Both block. */
+tablet_id store_scrub_position(struct store *store);
+int store_save_scrub_position(struct store *store, tablet_id tablet);
+
 /* Free and total bytes of the store's file system. */
 int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_bytes);
 
-/* If the disk has less than three reserves free, has the writers return some free pages of the block
- * environments to the file system, so that the other files and a coordinator on that disk can use them.
- * Does not wait for them. Call it periodically. */
+/* Has the writer of each block environment return its free pages to the file system, if they exceed
+ * a slack. Does not wait for the writers. Call it periodically. */
 void store_return_space(struct store *store);
 
 struct store_usage {

@@ -24,10 +24,9 @@ enum { SYNC_SLOT_META = BLOCK_CLASSES, SYNC_SLOT_INTENTS };
 struct space_return {
     struct store_work work; /* must be first */
     struct lmdb_env *env;
-    atomic_bool queued;
-    /* The rest belongs to the thread that set `queued`, and then to the writer. */
-    uint64_t wanted_bytes;
-    uint64_t kept_pages; /* free pages that the last attempt could not return */
+    struct store_writer *writer;
+    bool has_advanced;  /* see lmdb_env_advance */
+    atomic_bool queued; /* the rest belongs to the thread that set it, and then to the writer */
 };
 
 struct stored_points {

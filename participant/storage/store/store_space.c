@@ -8,6 +8,7 @@
 #include <sys/statvfs.h>
 
 #include "common/base/disk_space.h"
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "participant/storage/store/disk_reserve.h"
 #include "participant/storage/store/intent_log.h"
@@ -18,9 +19,11 @@
 #define MAP_GROWTH_MIN   (UINT64_C(64) << 20)
 
 enum {
-    RETURN_BELOW_RESERVES = 3,    /* compaction needs two */
-    RETURN_BYTES_MAX = 256 << 20, /* at a time, because the writer does nothing else meanwhile */
-    RETURN_PAGES_MIN = 256
+    SPACE_SLACK_BYTES = 16 << 20, /* free pages that a file may keep */
+    LOW_SLACK_BYTES = 1 << 20,    /* the same on a disk with less than LOW_RESERVES free */
+    LOW_RESERVES = 3,             /* compaction needs two */
+    RETURN_STEP_BYTES = 8 << 20,  /* the writer does nothing else meanwhile */
+    ADVANCE_PAGES_MIN = 128       /* fresh pages that justify an extra commit */
 };
 
 static uint64_t file_bytes(const struct store *store, const char *name)
@@ -70,40 +73,40 @@ static int write_nothing(struct store_work *work, struct lmdb_txn *txn)
     return txn->err;
 }
 
-/* Runs on the writer thread, between its transactions. */
+/* Runs on the writer thread, between its transactions. Each step queues the next behind the work that
+ * has arrived meanwhile. It keeps no pages for reuse, because LMDB would fill the holes first. */
 static void return_pages(struct store_work *work, int err)
 {
     struct space_return *self = (struct space_return *)work;
+    uint64_t bytes = RETURN_STEP_BYTES;
     struct lmdb_pages pages;
-    if (err == 0 && lmdb_env_pages(self->env, true, &pages) == 0) {
-        self->kept_pages = MIN(self->kept_pages, lmdb_pages_on_disk(&pages));
-        if (lmdb_pages_on_disk(&pages) >= self->kept_pages + RETURN_PAGES_MIN) {
-            if (pages.fresh >= RETURN_PAGES_MIN / 2)
-                (void)lmdb_env_advance(self->env);
-            const uint64_t bytes = lmdb_env_punch_holes(self->env, self->wanted_bytes);
-            if (bytes > 0)
-                log_debug("store", "space_returned environment=%s bytes=%lu", self->env->name,
-                          bytes);
-            if (bytes < self->wanted_bytes && lmdb_env_pages(self->env, true, &pages) == 0)
-                self->kept_pages = lmdb_pages_on_disk(&pages);
-        }
-    }
-    atomic_store(&self->queued, false);
+    bool more = err == 0 && lmdb_env_punch_holes(self->env, &bytes);
+    if (!more && !self->has_advanced && lmdb_env_pages(self->env, true, &pages) == 0 &&
+        pages.fresh >= ADVANCE_PAGES_MIN)
+        more = self->has_advanced = lmdb_env_advance(self->env) == 0;
+    if (!more || store_writer_submit(self->writer, work) != 0)
+        atomic_store(&self->queued, false);
 }
 
 void store_return_space(struct store *store)
 {
-    const uint64_t goal = RETURN_BELOW_RESERVES * store->options.disk_reserve_bytes;
-    const uint64_t free_bytes = disk_reserve_free_bytes(store->disk);
-    for (int i = 0; i < BLOCK_CLASSES && free_bytes < goal; i++) {
+    const bool is_low =
+        disk_reserve_free_bytes(store->disk) < LOW_RESERVES * store->options.disk_reserve_bytes;
+    const uint64_t slack_bytes = is_low ? LOW_SLACK_BYTES : KNOB(SPACE_SLACK_BYTES);
+    for (int i = 0; i < BLOCK_CLASSES; i++) {
         struct space_return *self = &store->returns[i];
-        if (atomic_exchange(&self->queued, true))
+        struct lmdb_env *env = &store->blocks[i];
+        struct lmdb_pages pages;
+        if (lmdb_env_pages(env, true, &pages) != 0 ||
+            lmdb_pages_on_disk(&pages) * env->page_bytes < slack_bytes ||
+            atomic_exchange(&self->queued, true))
             continue;
         self->work =
             (struct store_work){.essential = true, .apply = write_nothing, .done = return_pages};
-        self->env = &store->blocks[i];
-        self->wanted_bytes = MIN(goal - free_bytes, RETURN_BYTES_MAX);
-        if (store_writer_submit(store->block_writer[i], &self->work) != 0)
+        self->env = env;
+        self->writer = store->block_writer[i];
+        self->has_advanced = false;
+        if (store_writer_submit(self->writer, &self->work) != 0)
             atomic_store(&self->queued, false);
     }
 }

@@ -87,9 +87,11 @@ static uint64_t reserve_pages(uint64_t total)
 }
 
 /* The pages that the next transaction can fill with extents, and that have disk space. */
-static uint64_t reusable_pages(const struct lmdb_pages *pages)
+static uint64_t reusable_pages(struct lmdb_env *env, const struct lmdb_pages *pages)
 {
-    return pages->usable - MIN(pages->usable, pages->fragmented + pages->holes) + pages->spare;
+    const uint64_t on_disk = pages->usable - pages->holes;
+    const uint64_t fragments = on_disk > 0 ? lmdb_env_fragments(env) : 0;
+    return on_disk - MIN(on_disk, fragments) + pages->spare;
 }
 
 /* Computes how many bytes non-essential work items may write before reaching the map's reserve or the
@@ -114,9 +116,9 @@ static int available_space(struct store_writer *writer, uint64_t write_bytes, ui
         return err;
     uint64_t left = pages->map + pages->usable - pages->last;
     *available = left > reserve ? (left - reserve) * env->page_bytes : 0;
-    uint64_t reusable = reusable_pages(pages);
-    if (growth < UINT64_MAX / 2 && reusable > RESERVE_PAGES_MIN &&
-        pages->holes <= growth / env->page_bytes + RESERVE_PAGES_MIN)
+    const bool holes_fit = pages->holes <= growth / env->page_bytes + RESERVE_PAGES_MIN;
+    uint64_t reusable = growth < 2 * plenty && holes_fit ? reusable_pages(env, pages) : 0;
+    if (reusable > RESERVE_PAGES_MIN)
         growth += (reusable - RESERVE_PAGES_MIN) * env->page_bytes;
     if (growth < *available)
         *available = growth;
@@ -152,9 +154,12 @@ static int reclaim_space(struct store_writer *writer, const struct store_work *l
         err = available_space(writer, total, available, &pages);
     /* As holes, the free pages behind the other holes count as free disk space. */
     if (err == 0 && *available < total && pages.holes > RESERVE_PAGES_MIN &&
-        reusable_pages(&pages) > RESERVE_PAGES_MIN &&
-        lmdb_env_punch_holes(writer->env, total + STORE_WRITER_BATCH_BYTES) > 0)
+        pages.usable > pages.holes + RESERVE_PAGES_MIN) {
+        uint64_t bytes = total + STORE_WRITER_BATCH_BYTES;
+        while (bytes > 0 && lmdb_env_punch_holes(writer->env, &bytes))
+            continue;
         err = available_space(writer, total, available, &pages);
+    }
     if (err == 0 && *available < wanted)
         log_no_space(writer, wanted, *available, &pages);
     return err;
@@ -192,8 +197,8 @@ static int commit_timed(struct store_writer *writer, const struct store_work *li
     /* LMDB syncs twice, or not at all if nothing has changed. */
     const bool wrote = mdb_env_info(env->env, &info) == 0 && info.me_last_txnid == id;
     sync_watch_end(env->syncs, env->sync_slot, wrote ? 2 : 0, ended_us);
-    metric_observe(writer->commit_duration, ended_us - started_us);
     if (wrote) {
+        metric_observe(writer->commit_duration, ended_us - started_us);
         pthread_mutex_lock(&writer->lock);
         write_pace_add(&writer->pace, bytes, (ended_us - started_us) / 1000,
                        STORE_WRITER_BATCH_BYTES);
@@ -226,8 +231,10 @@ static int commit_list(struct store_writer *writer, struct store_work *list)
     if (txn.err == 0)
         txn.err = FAILPOINT_ERROR("part.rowset_written_before_fsync", TG_NOSPACE);
     err = commit_timed(writer, list, &txn);
-    if (err != 0)
+    if (err != 0) {
         writer->disk = (struct disk_estimate){0};
+        writer->env->punched = (struct punch_position){0}; /* it may have filled holes */
+    }
     return err;
 }
 

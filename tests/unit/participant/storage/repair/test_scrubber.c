@@ -161,7 +161,7 @@ static void test_throttled_pass_interruptible(void **state)
     struct pair *pair = *state;
 
     add_version(pair->here, pair->here_set, 1, LARGE);
-    struct scrubber *scrubber = begin(pair, 1000, 1);
+    struct scrubber *scrubber = begin(pair, 1000, 24 * 3600 * 1000);
     usleep(50000);
     struct scrubber_state seen;
     scrubber_get_state(scrubber, &seen);
@@ -170,6 +170,64 @@ static void test_throttled_pass_interruptible(void **state)
     assert_true(clock_monotonic_ms(clock_system()) - began < WAIT_MS);
     assert_int_equal(seen.passes, 0);
     assert_true(seen.bytes < LARGE);
+}
+
+static void test_rate_follows_the_size(void **state)
+{
+    enum { INTERVAL_MS = 100 };
+    struct pair *pair = *state;
+
+    for (version_t v = 1, last = 1; last <= 4; last *= 2) {
+        for (; v <= last; v++)
+            add_version(pair->here, pair->here_set, v, LARGE);
+        struct scrubber *scrubber = begin(pair, 1, INTERVAL_MS);
+        const struct scrubber_state seen = wait_passes(scrubber, 1);
+        scrubber_close(scrubber);
+        assert_in_range(seen.pass_bytes * 1000 / seen.bytes_per_s, INTERVAL_MS / 3,
+                        INTERVAL_MS * 3 / 4);
+    }
+}
+
+/* Makes a checkpoint due before each tablet. */
+static uint64_t leap(struct clock *clock)
+{
+    static uint64_t now_us;
+
+    (void)clock;
+    return now_us += SCRUB_SAVE_MS * 1000;
+}
+
+static void test_interrupted_pass_resumes(void **state)
+{
+    const uint64_t year_ms = UINT64_C(365) * 24 * 3600 * 1000;
+    struct pair *pair = *state;
+    struct clock clock = {.monotonic_us = leap};
+    const struct scrubber_options slow = {.store = pair->here->store,
+                                          .tablets = pair->here_set,
+                                          .corruption = &pair->corruption,
+                                          .clock = &clock,
+                                          .bytes_per_s = 1,
+                                          .interval_ms = year_ms};
+    struct scrubber_state seen = {0};
+
+    tablet_set_add(pair->here_set, TABLET - 1);
+    add_version(pair->here, pair->here_set, 1, LARGE);
+    struct scrubber *scrubber = scrubber_open(&slow);
+    for (; seen.bytes == 0; usleep(1000))
+        scrubber_get_state(scrubber, &seen);
+    scrubber_close(scrubber);
+    assert_int_equal(store_scrub_position(pair->here->store), TABLET - 1);
+
+    /* The rest of the pass, and a whole one. */
+    scrubber = begin(pair, 0, year_ms);
+    assert_int_equal(wait_passes(scrubber, 2).bytes, 2 * LARGE);
+    scrubber_close(scrubber);
+    assert_int_equal(store_scrub_position(pair->here->store), 0);
+
+    assert_int_equal(store_save_scrub_position(pair->here->store, TABLET), 0);
+    scrubber = begin(pair, 0, year_ms);
+    assert_int_equal(wait_passes(scrubber, 2).bytes, LARGE);
+    scrubber_close(scrubber);
 }
 
 static void test_zero_interval_disables(void **state)
@@ -194,6 +252,8 @@ int main(void)
         TEST(test_finding_older_than_repair_is_verified_again),
         TEST(test_inline_corruption_bypasses_cache),
         TEST(test_throttled_pass_interruptible),
+        TEST(test_rate_follows_the_size),
+        TEST(test_interrupted_pass_resumes),
         TEST(test_zero_interval_disables),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

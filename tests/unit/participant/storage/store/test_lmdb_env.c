@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -100,6 +101,16 @@ static void check_all(struct lmdb_txn *txn)
     }
 }
 
+static unsigned steps; /* of the last punch() */
+
+static uint64_t punch(uint64_t bytes)
+{
+    uint64_t wanted = bytes;
+    for (steps = 1; lmdb_env_punch_holes(&env, &wanted) && wanted > 0; steps++)
+        continue;
+    return bytes - wanted;
+}
+
 static void test_holes_replace_only_usable_pages(void **state)
 {
     enum { ALL_BYTES = VALUES * VALUE_BYTES };
@@ -110,13 +121,13 @@ static void test_holes_replace_only_usable_pages(void **state)
     assert_int_equal(lmdb_txn_read(&env, &reader), 0);
     put_all();
     assert_int_equal(lmdb_env_advance(&env), 0);
-    assert_true(lmdb_env_punch_holes(&env, MAP_BYTES) < VALUE_BYTES);
+    assert_true(punch(MAP_BYTES) < VALUE_BYTES);
     check_all(&reader);
     lmdb_txn_abort(&reader);
 
-    assert_in_range(lmdb_env_punch_holes(&env, ALL_BYTES / 4), ALL_BYTES / 4, ALL_BYTES / 2 + 4096);
-    assert_true(lmdb_env_punch_holes(&env, MAP_BYTES) > ALL_BYTES / 3);
-    assert_int_equal(lmdb_env_punch_holes(&env, MAP_BYTES), 0);
+    assert_int_equal(punch(ALL_BYTES / 4), ALL_BYTES / 4);
+    assert_true(punch(MAP_BYTES) > ALL_BYTES / 3);
+    assert_int_equal(punch(MAP_BYTES), 0);
     const struct lmdb_pages pages = pages_now();
     assert_true(pages.holes * env.page_bytes > ALL_BYTES / 10 * 9);
     assert_true(lmdb_pages_on_disk(&pages) < 32);
@@ -124,7 +135,7 @@ static void test_holes_replace_only_usable_pages(void **state)
     /* The holes are reused, and the pages that the last commit freed are kept for the one before. */
     put_all();
     assert_true(pages_now().last <= pages.last + 32);
-    assert_true(lmdb_env_punch_holes(&env, MAP_BYTES) < VALUE_BYTES);
+    assert_true(punch(MAP_BYTES) < VALUE_BYTES);
     assert_int_equal(lmdb_txn_read(&env, &reader), 0);
     check_all(&reader);
     lmdb_txn_abort(&reader);
@@ -137,6 +148,7 @@ static void test_reader_pins_pages(void **state)
     put_all();
     assert_int_equal(lmdb_txn_read(&env, &reader), 0);
     delete_all();
+    assert_int_equal(pages_now().fresh, 0);
     assert_int_equal(lmdb_env_advance(&env), 0);
     assert_int_equal(lmdb_env_advance(&env), 0);
     struct lmdb_pages pages = pages_now();
@@ -144,6 +156,128 @@ static void test_reader_pins_pages(void **state)
     assert_true(pages.usable < 16);
     lmdb_txn_abort(&reader);
     assert_true(pages_now().usable >= VALUES * VALUE_BYTES / 4096);
+}
+
+/* Without syncs, for tests with many commits. */
+static void prepare_large(void)
+{
+    env.is_sparse = true;
+    assert_int_equal(mdb_env_set_mapsize(env.env, 16 * MAP_BYTES), 0);
+    assert_int_equal(mdb_env_set_flags(env.env, MDB_NOSYNC, 1), 0);
+}
+
+/* Commits values for some keys, or with 0 bytes deletes them. */
+static void change(unsigned first, unsigned count, size_t bytes)
+{
+    static uint8_t value[VALUE_BYTES];
+    struct lmdb_txn txn;
+    memset(value, 'v', sizeof value);
+    assert_int_equal(lmdb_txn_write(&env, &txn), 0);
+    for (unsigned key = first; key < first + count; key++)
+        if (bytes == 0)
+            lmdb_txn_delete(&txn, db, slice_of(&key, sizeof key));
+        else
+            lmdb_txn_put(&txn, db, slice_of(&key, sizeof key), slice_of(value, bytes));
+    assert_int_equal(lmdb_txn_commit(&txn), 0);
+}
+
+/* Checks that no value has a hole, and returns the pages in the free list. */
+static uint64_t check_snapshot(struct lmdb_txn *txn)
+{
+    struct lmdb_cursor cursor;
+    size_t pages = 0, count;
+    assert_true(lmdb_cursor_open(&cursor, txn, db));
+    while (lmdb_cursor_next(&cursor))
+        assert_null(memchr(cursor.value.data, 0, cursor.value.len));
+    lmdb_cursor_close(&cursor);
+    assert_true(lmdb_cursor_open(&cursor, txn, 0));
+    for (; lmdb_cursor_next(&cursor); pages += count)
+        memcpy(&count, cursor.value.data, sizeof count);
+    lmdb_cursor_close(&cursor);
+    return pages;
+}
+
+static void test_counts_and_holes_under_random_changes(void **state)
+{
+    struct lmdb_txn old = {0}, now;
+    (void)state;
+    prepare_large();
+    for (unsigned round = 0, seed = 1; round < 400; round++) {
+        const unsigned first = (unsigned)rand_r(&seed) % 100, count = (unsigned)rand_r(&seed) % 60;
+        change(first, count, rand_r(&seed) % 2 ? 0 : (size_t)rand_r(&seed) % VALUE_BYTES);
+        punch((uint64_t)rand_r(&seed) % (4 * VALUE_BYTES));
+        const struct lmdb_pages pages = pages_now();
+        assert_int_equal(lmdb_txn_read(&env, &now), 0);
+        assert_int_equal(pages.usable + pages.fresh + pages.pinned, check_snapshot(&now));
+        if (round % 20 == 0)
+            old = now;
+        else
+            lmdb_txn_abort(&now);
+        if (round % 20 == 9) {
+            punch(UINT64_MAX);
+            check_snapshot(&old);
+            lmdb_txn_abort(&old);
+        }
+        if (round % 20 == 19) { /* the position has skipped next to nothing */
+            punch(UINT64_MAX);
+            env.punched = (struct punch_position){0};
+            assert_in_range(punch(UINT64_MAX), 0, 4 * VALUE_BYTES);
+        }
+    }
+}
+
+/* Sets the access to the usable records of the free list that have pages of their own. */
+static unsigned protect_free_list(int access)
+{
+    struct lmdb_txn txn;
+    struct lmdb_cursor cursor;
+    unsigned records = 0;
+    assert_int_equal(lmdb_txn_read(&env, &txn), 0);
+    assert_true(lmdb_cursor_open(&cursor, &txn, 0));
+    while (lmdb_cursor_next(&cursor)) {
+        const uintptr_t page = (uintptr_t)cursor.value.data / env.page_bytes * env.page_bytes;
+        const size_t fresh = mdb_txn_id(txn.txn);
+        if (cursor.value.len > env.page_bytes / 2 &&
+            memcmp(cursor.key.data, &fresh, sizeof fresh) != 0)
+            records += mprotect((void *)page, cursor.value.len, access) == 0;
+    }
+    lmdb_cursor_close(&cursor);
+    lmdb_txn_abort(&txn);
+    return records;
+}
+
+static void test_counting_reads_no_usable_record(void **state)
+{
+    (void)state;
+    put_all();
+    delete_all();
+    assert_int_equal(lmdb_env_advance(&env), 0);
+    assert_true(protect_free_list(PROT_NONE) > 0);
+    assert_true(pages_now().usable >= VALUES * VALUE_BYTES / 4096);
+    protect_free_list(PROT_READ);
+}
+
+static void test_punching_takes_bounded_steps_and_repeats_none(void **state)
+{
+    enum { BYTES = 16000 };
+    for (unsigned ranges = 128; ranges <= 2048; ranges *= 4) {
+        teardown(state);
+        setup(state);
+        prepare_large();
+        change(0, ranges + 1, BYTES);
+        struct lmdb_txn reader; /* keeps LMDB from merging the records */
+        assert_int_equal(lmdb_txn_read(&env, &reader), 0);
+        for (unsigned key = 0; key < ranges; key++)
+            change(key, 1, 0);
+        assert_int_equal(lmdb_env_advance(&env), 0);
+        lmdb_txn_abort(&reader);
+        assert_true(punch(UINT64_MAX) >= ranges * BYTES);
+        assert_in_range(steps, ranges / 64, ranges / 16);
+        change(ranges, 1, 0);
+        assert_int_equal(lmdb_env_advance(&env), 0);
+        assert_true(punch(UINT64_MAX) >= BYTES);
+        assert_int_equal(steps, 1);
+    }
 }
 
 /* Simulates an external tool that was killed while reading. */
@@ -328,6 +462,9 @@ int main(void)
         TEST(test_freed_pages_usable_after_next_commit),
         TEST(test_holes_replace_only_usable_pages),
         TEST(test_reader_pins_pages),
+        TEST(test_counts_and_holes_under_random_changes),
+        TEST(test_counting_reads_no_usable_record),
+        TEST(test_punching_takes_bounded_steps_and_repeats_none),
         TEST(test_unwritten_free_pages_are_not_corruption),
         TEST(test_missing_used_page_is_corruption),
         TEST(test_stale_reader_is_cleared),

@@ -388,7 +388,9 @@ static void test_filling_holes_keeps_the_floor(void **state)
         lmdb_txn_delete(&txn, fixture->db, slice_of(key, sizeof key));
         assert_int_equal(lmdb_txn_commit(&txn), 0);
     }
-    assert_true(lmdb_env_punch_holes(env, LARGE_COUNT * LARGE_BYTES) >= LARGE_COUNT * LARGE_BYTES);
+    uint64_t wanted = LARGE_COUNT * LARGE_BYTES;
+    assert_true(lmdb_env_punch_holes(env, &wanted));
+    assert_int_equal(wanted, 0);
 
     assert_int_equal(mdb_env_get_fd(env->env, &disk_file), 0);
     disk_bytes = allocated_bytes() + FLOOR_BYTES;
