@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Measures CPU time and memory as one quantity grows, and updates docs/operate/performance.md."""
 
+import contextlib
 import random
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from pathlib import Path
 
 import datasets
 import document
@@ -255,14 +258,84 @@ def freed_space(run):
     return curve("megabytes freed", map(point, (1, 5, 25)))
 
 
+def slow_tables(run):
+    """250 small loads a second, into one table or spread over up to 2,000"""
+    most, gap_s = run.scaled(2000), 8
+    loads = most * 4 * run.rounds
+
+    def point(count):
+        tables = [replace(PROBE, name=f"slow{i}") for i in range(count)]
+        with Tidegate(run) as cluster, ThreadPoolExecutor(CLIENTS) as pool:
+
+            def load(i):
+                time.sleep(max(0, began + i * gap_s / most - time.monotonic()))
+                cluster.load(tables[i % count], probe_rows(range(100 * i, 100 * i + 100)))
+
+            for table in tables:
+                cluster.create(table, model="UNIQUE")
+            point, began = Point(cluster), time.monotonic()
+            point.measure("load, µs", lambda: len(list(pool.map(load, range(loads)))))
+            names = "compaction_flushes_total", "compaction_merges_total"
+            jobs = sum(cluster.metric(cluster.participants[0], name) for name in names)
+            time.sleep(1)  # for the last publishes
+            point.measure("between loads, ms/s", lambda: time.sleep(3) or 3, unit=1e-3)
+            point.idle()
+            expect("rows in Tidegate", sum(map(cluster.count, tables)), 100 * loads)
+            return point.result(count) | {"other": {"jobs per load": jobs / loads}}
+
+    return curve("slow tables", map(point, (1, run.scaled(200), most)))
+
+
+def thread_times(node):
+    """{thread: nanoseconds on a CPU}"""
+    times = {}
+    for path in Path(f"/proc/{node['pid']}/task").glob("*/schedstat"):
+        with contextlib.suppress(OSError):  # it has exited
+            times[path] = int(path.read_text().split()[0])
+    return times
+
+
+def merges(run):
+    """compacting up to 16 million rows with random keys in ten tablets"""
+    table = datasets.Dataset("merged", {"k": "VARCHAR(32)", "v": "VARCHAR(48)"}, ("k",), "k")
+    generator, loads = random.Random(1), 48
+
+    def row():
+        return f"{generator.randbytes(16).hex()},{generator.randbytes(24).hex()}\n"
+
+    def point(rows):
+        with Tidegate(run, 1) as cluster, ThreadPoolExecutor(1) as pool:
+            cluster.create(table, replicas=1, buckets=10, model="UNIQUE")
+            for _ in range(loads):
+                cluster.load(table, "".join(row() for _ in range(rows // loads)).encode())
+            point, before, after = Point(cluster), thread_times(cluster.participants[0]), {}
+
+            def compact():
+                done = pool.submit(cluster.maintain, table, "_compact")
+                while not done.done():
+                    time.sleep(SAMPLE_MEMORY_S)
+                    after.update(thread_times(cluster.participants[0]))
+                done.result()
+                return rows
+
+            point.measure("compact a row, ns", compact, unit=1e-9)
+            expect("rows in Tidegate", cluster.count(table), rows // loads * loads)
+            used = [ns - before.get(thread, 0) for thread, ns in after.items()]
+            return point.result(rows) | {
+                "other": {"busiest thread, %": 100 * max(used) / sum(used)}
+            }
+
+    return curve("rows", (point(run.scaled(n)) for n in (1_000_000, 4_000_000, 16_000_000)))
+
+
 def show(data):
-    first = data["points"][0]
+    def figures(point):
+        memory = {f"{kind}, MB": size for kind, size in point["memory"].items()}
+        return point["cpu"] | point.get("other", {}) | memory
+
     return document.table(
-        [data["label"], *first["cpu"], *(f"{kind}, MB" for kind in first["memory"])],
-        [
-            [f"{p['x']:,}", *map(number, (*p["cpu"].values(), *p["memory"].values()))]
-            for p in data["points"]
-        ],
+        [data["label"], *figures(data["points"][0])],
+        [[f"{p['x']:,}", *map(number, figures(p).values())] for p in data["points"]],
         text_columns=0,
     )
 
@@ -322,4 +395,5 @@ def write(results):
 
 if __name__ == "__main__":
     subjects = clients, tablets, partitions, participants, columns, load_size, freed_space
+    subjects += slow_tables, merges
     harness.main("growth", __doc__, {s.__name__: s for s in subjects}, show, write)

@@ -61,6 +61,7 @@
     X(FLUSH_ROWSETS_MAX, 2, 8)         /* a flush leaves rowsets for the next */            \
     X(BATCH_ROWSET_ROWS, 1, 4)         /* a flush merges instead of sorting */              \
     X(STRETCH_BLOCKS_MIN, 1, 2)        /* a merge copies blocks without decoding them */    \
+    X(WORK_ROWS_MAX, 16, 4096)         /* a merge is large; at 32 times, runs are pruned */ \
     X(PACK_TARGET_BYTES, 64, 4096)     /* versions take another pack */                     \
     X(TRIM_VERSIONS, 2, 8)             /* trimming takes another step */                    \
     X(DROP_ROWSETS, 1, 4)              /* deleting takes another transaction */             \

@@ -20,6 +20,7 @@ enum { MESSAGE_VERSION = 2 };
     /* To the leader. */                                                              \
     X(REGISTER, 10, msg_register_record, msg_register_reply_record)                   \
     X(HEARTBEAT, 11, msg_heartbeat_record, msg_heartbeat_reply_record)                \
+    X(RENEW, 96, msg_renew_record, NULL)                                              \
     X(COORDINATOR, 12, msg_coordinator_record, msg_coordinator_reply_record)          \
     X(NODE_ADMIN, 13, msg_node_admin_record, msg_node_admin_reply_record)             \
     X(DECLARE_LOST, 14, msg_declare_lost_record, msg_declare_lost_reply_record)       \

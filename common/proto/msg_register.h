@@ -66,14 +66,15 @@ RECORD_DECLARE(corrupt_version, CORRUPT_VERSION_FIELDS);
 
 /* Work that compaction has yet to do on a replica. It must exclude whatever compaction cannot reduce,
  * or the leader would refuse loads indefinitely. */
-#define TABLET_BACKLOG_FIELDS(F)                                      \
-    F(UINT(tablet_id), tablet)                                        \
-    F(UINT(uint32_t), tail) /* visible rowsets whose flush is late */ \
-    F(UINT(uint32_t), runs) /* runs that await a merge */
+#define TABLET_BACKLOG_FIELDS(F)                                                  \
+    F(UINT(tablet_id), tablet)                                                    \
+    F(UINT(uint32_t), tail)       /* visible rowsets whose flush is late */       \
+    F(UINT(uint32_t), runs)       /* runs that await a merge, weighted by size */ \
+    F(ADDED(UINT(uint32_t)), mib) /* MiB that flushes have to copy */
 RECORD_DECLARE(tablet_backlog, TABLET_BACKLOG_FIELDS);
 
-/* A backlog below both is normal and is not reported. */
-enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64 };
+/* A backlog below all of these is normal and is not reported. */
+enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64, BACKLOG_MIB_MIN = 32 };
 
 /* What a heartbeat asks the leader to check; see coordinator/leader/health/ready_check.h. */
 enum heartbeat_phase {
@@ -112,6 +113,12 @@ enum { HEARTBEAT_REASON_BYTES = 128 };
     F(ADDED(UINT(rowset_id)), since_rowset) /* from the last response in this phase, or 0 */ \
     F(ADDED(RECORD(node_evidence)), evidence)
 MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
+
+/* Renews the lease while a heartbeat takes long to prepare. The sender ignores the response. */
+#define MSG_RENEW_FIELDS(F) \
+    F(UINT(node_id), node)  \
+    F(UINT(uint64_t), epoch)
+MESSAGE_DECLARE(msg_renew, MSG_RENEW_FIELDS);
 
 #define VISIBLE_VERSION_FIELDS(F) \
     F(UINT(tablet_id), tablet)    \

@@ -37,6 +37,7 @@ struct registration {
     struct msg_heartbeat heartbeat;
     int work_err;
     bool busy;
+    bool filling; /* the step is to prepare a heartbeat; the timer renews the lease meanwhile */
     bool joined;
     bool fenced;
     bool recovering; /* repeating a previous run's registration */
@@ -379,6 +380,8 @@ static void heartbeat_filled(struct loop_work *work)
     struct buf header = BUF_INIT;
     int err = m->work_err;
 
+    m->filling = false;
+    loop_timer_stop(m->timer);
     if (err == 0)
         msg_heartbeat_encode(&m->heartbeat, &header);
     msg_heartbeat_close(&m->heartbeat);
@@ -396,10 +399,23 @@ static void heartbeat_filled(struct loop_work *work)
                        HEARTBEAT_ATTEMPT_MS, on_heartbeat_reply, m);
 }
 
+static void on_renewed(void *data, const struct rpc_reply *reply)
+{
+    (void)data;
+    (void)reply;
+}
+
 static void on_timer(void *data)
 {
     struct registration *m = data;
 
+    if (m->filling) {
+        struct buf header = BUF_INIT;
+
+        msg_renew_encode(&(struct msg_renew){m->record.node, m->record.epoch}, &header);
+        leader_client_call(m->coordinators, MSG_RENEW, &header, HEARTBEAT_ATTEMPT_MS, 0, on_renewed,
+                           NULL);
+    }
     if (m->busy || m->fenced)
         return;
     if (m->after_retry != NULL) {
@@ -420,7 +436,8 @@ static void on_timer(void *data)
     m->heartbeat.since_rowset = m->since_rowset;
     if (m->asked_ms == 0)
         m->asked_ms = loop_now_ms(m->loop);
-    m->busy = true;
+    m->busy = m->filling = true;
+    loop_timer_start(m->timer, m->options.heartbeat_ms, m->options.heartbeat_ms);
     m->work = (struct loop_work){.work = fill_heartbeat, .done = heartbeat_filled, .data = m};
     loop_work_start(m->loop, &m->work);
 }

@@ -302,6 +302,8 @@ static void open_compactor(struct participant_core *core)
         .tablets = core->tablets,
         .clock = core->env.clock,
         .memory = core->env.memory,
+        /* With one per GiB, the memory that they are guaranteed is about a third of the budget. */
+        .workers = (uint32_t)MAX(2, MIN(machine_cpus() / 4, core->env.memory->limit >> 30)),
         .flush_rowsets = (uint32_t)core->env.options->compaction_flush_rowsets,
         .merge_runs = (uint32_t)core->env.options->compaction_merge_runs,
         .block_rows = (uint32_t)core->env.options->compaction_block_rows,

@@ -148,7 +148,8 @@ const struct config_option participant_option_table[] = {
     NUMBER(compaction_pack_versions, 0, 65536, "256",
            "Flushed versions of a tablet that are packed together; 0 disables packing.", NULL),
     NUMBER(compaction_idle_ms, 1, 86400000, "5000",
-           "Milliseconds without loads after which a tablet is compacted more thoroughly.", NULL),
+           "Minimum milliseconds without loads before a tablet is compacted more thoroughly.",
+           NULL),
 };
 const size_t participant_option_count =
     sizeof participant_option_table / sizeof participant_option_table[0];

@@ -262,6 +262,8 @@ static void refresh_compaction_metrics(struct participant *p)
                       "most rowsets that await a flush in one tablet", stats.tail_max);
     metrics_set_gauge("tidegate_compaction_runs_max", "most runs that await a merge in one tablet",
                       stats.runs_max);
+    metrics_set_gauge("tidegate_compaction_unflushed_bytes", "bytes of loads whose flush is due",
+                      stats.unflushed_bytes);
     metrics_set_counter("tidegate_clean_freed_bytes_total", "bytes freed by cleaning",
                         stats.freed_bytes);
     metrics_set_gauge("tidegate_live_bytes", "estimated bytes that retained versions need",

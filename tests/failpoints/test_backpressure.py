@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """New loads are delayed and then refused while compaction is stalled, and accepted once it has caught up."""
 
+import base64
+import os
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -56,3 +58,30 @@ def test_stalled_flush_refuses_only_new_loads(cluster, tmp_path):
     wait_until("the tail is flushed", lambda: node.metric("tidegate_compaction_flushes_total") > 0)
     c.load_eventually("t", b"2\n", {"label": "new"})
     assert len(c.scan("t")) == TAIL_MAX + 3
+
+
+@pytest.mark.slow
+@pytest.mark.failpoints
+def test_unflushed_bytes_delay_only_keyed_loads(cluster, tmp_path):
+    failpoints = tmp_path / "failpoints"
+    failpoints.write_text("compact.before_swap hold:600000 1\n")
+    c = cluster(1, 1, participant=["heartbeat_ms=50"])
+    node, leader = c.participants[0], c.leader()
+    node.stop()
+    node.start(env={"TIDEGATE_FAILPOINTS": str(failpoints)})
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, v STRING", "UNIQUE", buckets=1)
+    c.create_table("bulk", "k INT, v STRING", "DUPLICATE", buckets=1)
+    rows = b"".join(b"%d\t%s\n" % (k, base64.b64encode(os.urandom(6000))) for k in range(2000))
+
+    for txn in [c.precommit("t", rows) for _ in range(12)]:
+        c.commit(txn)
+    wait_until("the status says so", lambda: "tables_overloaded" in str(c.status("/api/status")))
+    assert node.metric("tidegate_compaction_unflushed_bytes") >= 128 << 20
+    for _ in range(6):
+        c.load_ok("bulk", rows)
+    c.load_ok("t", b"")
+    assert leader.metric("tidegate_loads_delayed_total") == 0
+    assert_load_failed(c.load("t", rows[:200_000], {"timeout": "6"}), "MiB (limit 128)")
+    wait_until("another worker flushes", lambda: node.metric("tidegate_compaction_flushes_total"))
+    node.kill()

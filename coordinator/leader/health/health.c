@@ -167,7 +167,7 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
     node->stopping = message->phase == PHASE_STOPPING;
     node->epoch = message->epoch;
     node->previous_heartbeat_ms = node->heartbeat_ms;
-    node->heartbeat_ms = now_ms;
+    node->heartbeat_ms = node->renewed_ms = now_ms;
     node->suspect = node->starting = false;
     node->request_high = message->request_high;
     bool was_low = is_disk_low(node);
@@ -230,7 +230,19 @@ uint64_t health_heartbeat_age_ms(const struct health *health, node_id node, uint
 
 bool health_is_alive(const struct health *health, node_id node, uint64_t now_ms)
 {
-    return health_heartbeat_age_ms(health, node, now_ms) <= health->lease_ms;
+    const struct health_node *n = health_find(health, node);
+
+    return now_ms - (n != NULL ? n->renewed_ms : health->since_ms) <= health->lease_ms;
+}
+
+void health_renew(struct health *health, const struct msg_renew *message, uint64_t now_ms)
+{
+    struct health_node *n = (struct health_node *)health_find(health, message->node);
+
+    if (n != NULL && n->epoch == message->epoch && health_is_alive(health, n->node, now_ms) &&
+        now_ms - n->heartbeat_ms <= 2 * health->lease_ms &&
+        n->evidence.disk.oldest_us < LATENCY_SILENT_US)
+        n->renewed_ms = now_ms;
 }
 
 void health_record_error(struct health *health, node_id node, int err)

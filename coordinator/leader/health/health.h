@@ -33,6 +33,7 @@ struct health_node {
     node_id node;
     uint64_t epoch;        /* of the last heartbeat; 0 = none yet under this leader */
     uint64_t heartbeat_ms; /* time of the last heartbeat */
+    uint64_t renewed_ms;   /* of that, or of a later renewal */
     uint64_t request_high; /* from that heartbeat */
     uint64_t *live;        /* ascending; owned */
     uint32_t live_count;
@@ -110,6 +111,9 @@ void health_reset(struct health *health, uint64_t now_ms);
 /* Records a heartbeat, taking ownership of its live load, corruption, backlog and pin lists. Returns
  * TG_LIMIT if the table is full. */
 int health_record_heartbeat(struct health *health, struct msg_heartbeat *message, uint64_t now_ms);
+/* Renews a valid lease, unless the node's disk is stalled or its last heartbeat is two leases old: a node
+ * that cannot report holds up cleaning and the ends of loads. */
+void health_renew(struct health *health, const struct msg_renew *message, uint64_t now_ms);
 /* A registration counts as a heartbeat, so that the node can be given replicas immediately. */
 void health_record_registration(struct health *health, node_id node, uint64_t epoch,
                                 uint64_t now_ms);

@@ -2,6 +2,8 @@
 /* Turns compaction and archive backlogs into load delays. */
 #include "coordinator/leader/txn/backpressure.h"
 
+#include <sys/param.h>
+
 static const struct command_begin *begin_of(const struct command *command)
 {
     return command->type == COMMAND_LOAD ? &command->load.begin : &command->begin;
@@ -44,7 +46,8 @@ static struct backpressure plan_replica(const struct tablet_backlog *backlog)
 {
     uint64_t tail_ms = delay_for(backlog->tail, BACKLOG_TAIL_MIN, BACKPRESSURE_TAIL_MAX);
     uint64_t runs_ms = delay_for(backlog->runs, BACKLOG_RUNS_MIN, BACKPRESSURE_RUNS_MAX);
-    uint64_t delay_ms = tail_ms > runs_ms ? tail_ms : runs_ms;
+    uint64_t mib_ms = delay_for(backlog->mib, BACKLOG_MIB_MIN, BACKPRESSURE_MIB_MAX);
+    uint64_t delay_ms = MAX(MAX(tail_ms, runs_ms), mib_ms);
 
     return (struct backpressure){
         .delay_ms = delay_ms, .refuse = delay_ms == TXN_BEGIN_DELAY_MS_MAX, .backlog = *backlog};
@@ -89,7 +92,7 @@ struct backpressure backpressure_of_table(const struct health *health, const str
     for (uint32_t i = 0; table != NULL && i < table->tablet_count; i++) {
         struct backpressure plan = plan_tablet(health, table->tablets[i], now_ms);
 
-        if (plan.delay_ms > worst.delay_ms)
+        if (plan.delay_ms > worst.delay_ms || backpressure_is_at_ceiling(&plan.backlog))
             worst = plan;
     }
     return worst;

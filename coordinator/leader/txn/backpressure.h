@@ -11,9 +11,10 @@
 #include "coordinator/machine/apply/command.h"
 
 enum {
-    /* Delays start at BACKLOG_TAIL_MIN or BACKLOG_RUNS_MIN and reach TXN_BEGIN_DELAY_MS_MAX here. */
+    /* Delays start at the minimums in msg_register.h and reach TXN_BEGIN_DELAY_MS_MAX here. */
     BACKPRESSURE_TAIL_MAX = 2000,
-    BACKPRESSURE_RUNS_MAX = 256
+    BACKPRESSURE_RUNS_MAX = 256,
+    BACKPRESSURE_MIB_MAX = 128
 };
 
 struct backpressure {
@@ -25,7 +26,8 @@ struct backpressure {
 /* Whether even a load with BACKLOG_ADMIT is refused, so that the backlog stays bounded. */
 static inline bool backpressure_is_at_ceiling(const struct tablet_backlog *backlog)
 {
-    return backlog->tail >= 2 * BACKPRESSURE_TAIL_MAX || backlog->runs >= 2 * BACKPRESSURE_RUNS_MAX;
+    return backlog->tail >= 2 * BACKPRESSURE_TAIL_MAX ||
+           backlog->runs >= 2 * BACKPRESSURE_RUNS_MAX || backlog->mib >= 2 * BACKPRESSURE_MIB_MAX;
 }
 
 /* What a new transaction meets in any table. */

@@ -207,6 +207,13 @@ static void handle_coordinator(struct dispatch_request *request)
         dispatch_release(request);
 }
 
+static void handle_renew(struct dispatch_request *request)
+{
+    health_renew(request->dispatch->health, request->message,
+                 clock_monotonic_ms(request->dispatch->clock));
+    dispatch_reply(request);
+}
+
 static const struct handler {
     dispatch_step *run;
     bool on_followers;
@@ -217,6 +224,7 @@ static const struct handler {
     [MSG_CLOSE_TIME] = {.run = handle_close_time},
     [MSG_REGISTER] = {.run = handle_register},
     [MSG_HEARTBEAT] = {.run = handle_heartbeat},
+    [MSG_RENEW] = {.run = handle_renew},
     [MSG_COORDINATOR] = {.run = handle_coordinator},
     [MSG_NODE_ADMIN] = {.run = handle_node_admin},
     [MSG_DECLARE_LOST] = {.run = handle_declare_lost},

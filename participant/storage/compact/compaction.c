@@ -15,6 +15,10 @@
 
 enum {
     FLUSH_ROWSETS_MAX = 1024,
+    EARLY_FLUSH_SHARE = 8, /* see tail_is_long */
+    EARLY_FLUSH_BYTES = 1024 * 1024,
+    KEYED_IDLE_BYTES = 256 * 1024, /* see tail_replaces_many */
+    KEYED_BUSY_BYTES = 1024 * 1024,
     BATCH_ROWSET_ROWS = 1024, /* on average; a merge cursor is as fast for larger rowsets */
     FLUSH_KEY_SHARE = 4,      /* see keyed_flush_rows */
     /* One step of clustering. The merge, and every scan meanwhile, holds a block of each segment. */
@@ -161,6 +165,65 @@ version_t compaction_next_restore(const struct tablet_state *state)
         if (version_map_parent(&state->map, era) != 0)
             next = era;
     return next;
+}
+
+/* A flush has a fixed cost, and a smaller run must be merged more often. So a tail of small loads may grow
+ * long, unless reads pay for that. */
+static bool tail_is_long(uint32_t flush_rowsets, const struct tablet_state *state, bool idle)
+{
+    uint32_t rowsets = compaction_tail(state).count;
+
+    if (rowsets >= flush_rowsets)
+        return true;
+    if (idle || rowsets < IDLE_FLUSH_ROWSETS)
+        return rowsets >= IDLE_FLUSH_ROWSETS;
+    return rowsets >= flush_rowsets / EARLY_FLUSH_SHARE &&
+           (state->tail_read || version_map_bytes(&state->map, state->manifest->flushed,
+                                                  state->visible) >= EARLY_FLUSH_BYTES);
+}
+
+/* Reads of a keyed tablet also pay for the rows that its tail replaces, however few rowsets it has. */
+static bool tail_replaces_many(const struct tablet_state *state, bool idle)
+{
+    const struct manifest *manifest = state->manifest;
+
+    if (compaction_tail(state).count == 0)
+        return false;
+    uint64_t bytes = version_map_bytes(&state->map, manifest->flushed, state->visible);
+    if (idle)
+        return bytes >= KEYED_IDLE_BYTES;
+    if (bytes < KEYED_BUSY_BYTES || manifest->run_count == 0)
+        return bytes >= KEYED_BUSY_BYTES;
+    uint32_t base = manifest_group(manifest, manifest->run_count - 1).begin;
+    return bytes >= MIN(manifest->runs[base].newest.bytes, FLUSH_BYTES);
+}
+
+bool compaction_flush_is_due(const struct compactor_options *options,
+                             const struct tablet_state *state, bool keyed, bool idle)
+{
+    if (compaction_tail_has(state,
+                            MAX(state->manifest->retention.horizon, state->manifest->clustered)))
+        return true;
+    return options->flush_rowsets > 0 &&
+           (tail_is_long(options->flush_rowsets, state, idle) ||
+            compaction_next_restore(state) != UINT64_MAX ||
+            (keyed && tail_replaces_many(state, idle)) ||
+            (changelog_tail_is_packed(state) && compaction_tail_has(state, state->visible)));
+}
+
+uint32_t compaction_backlog_mib(const struct tablet_state *state)
+{
+    const struct version_view tail = compaction_tail(state);
+    version_t after = state->manifest->flushed;
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < MIN(tail.count, FLUSH_ROWSETS_MAX);
+         after = tail.rowsets[i++].version) {
+        uint64_t bytes = version_map_bytes(&state->map, after, tail.rowsets[i].version);
+
+        sum += bytes > WORK_BYTES_MAX ? 0 : MIN(bytes, FLUSH_BYTES);
+    }
+    return (uint32_t)(sum >> 20);
 }
 
 /* Finds the cost of flushing one version, and whether it stays in the changelog instead. */
@@ -489,6 +552,7 @@ static int merge_runs(struct compaction *work, struct merge_plan plan)
                 .last = MIN(runs[plan.count - 1].last, group.top),
                 .era = runs->era,
                 .absorbed = runs->parent != 0 ? work->state.manifest->clustered : runs->absorbed,
+                .pruned = runs[plan.count - 1].pruned,
                 .base = runs->base},
         .merged = runs[plan.count - 1].last};
     struct inputs inputs = {.list = BUF_INIT};
@@ -505,7 +569,20 @@ static int merge_runs(struct compaction *work, struct merge_plan plan)
         if (i > 0 || !plan.frozen)
             add_part(&inputs, &runs[i].history);
     }
+    const struct cost own = inputs.cost;
+    const uint32_t own_count = (uint32_t)(inputs.list.len / sizeof(struct merge_input));
+    for (uint32_t i = plan.later; i < plan.later + plan.later_count; i++) {
+        const struct run *later = &work->state.manifest->runs[i];
+
+        TG_CHECK(work->state.manifest->keyed && later->first > edit.merged && i < group.end);
+        add_part(&inputs, &later->newest);
+        edit.run.pruned = later->last;
+    }
+    const uint64_t later_rows = inputs.cost.rows - own.rows;
+    inputs.cost = own;
     struct run_build build = describe_build(work, &inputs, group.top);
+    build.later_rows = later_rows;
+    build.later_count = build.input_count - own_count;
     build.reclaims = plan.cleans;
     build.keeps_tombstones = keeps_tombstones;
     build.filtered = runs->parent != 0;

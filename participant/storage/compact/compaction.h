@@ -9,6 +9,11 @@
 #include "participant/storage/compact/flush_batch.h"
 #include "participant/storage/compact/merge_plan.h"
 
+enum {
+    IDLE_FLUSH_ROWSETS = 4,        /* a shorter tail is cheap to read and not worth a copy */
+    FLUSH_BYTES = 16 * 1024 * 1024 /* a keyed tail of this size is always flushed */
+};
+
 /* The rowsets of the tail that are visible, and may therefore be flushed. */
 struct version_view compaction_tail(const struct tablet_state *state);
 
@@ -18,6 +23,12 @@ bool compaction_tail_has(const struct tablet_state *state, version_t version);
 
 /* The first visible restore in the tail, or UINT64_MAX. */
 version_t compaction_next_restore(const struct tablet_state *state);
+
+bool compaction_flush_is_due(const struct compactor_options *options,
+                             const struct tablet_state *state, bool keyed, bool idle);
+/* The size of a keyed tail for back-pressure. A version counts as at most FLUSH_BYTES, so that a few large
+ * loads delay nothing, and not at all if its size makes it a bulk version. */
+uint32_t compaction_backlog_mib(const struct tablet_state *state);
 
 struct compaction {
     const struct compactor_options *options;

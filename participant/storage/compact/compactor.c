@@ -7,15 +7,16 @@
  * deleted only according to a retention record that the leader has issued.
  *
  * A tablet becomes active when it gets a visible version, loses its runs or receives an order. It stays
- * active until it is idle and nothing is left to do. Two threads each visit the active tablets in turn.
- * One only flushes, so that a long merge does not let the tails grow. It takes the tablets of a table
- * together, so that they share decoded blocks and a commit. On each visit, the other:
+ * active until it is idle and nothing is left to do. It is examined only after such an event, after work on
+ * it, or at a time that it waits for, and is then queued for two pools of workers. One only flushes, so that
+ * long merges do not let the tails grow. It takes small tails of a table together, so that they share decoded
+ * blocks and a commit. A tablet has at most one worker of each pool. On each visit, that of the other:
  *
  *   1. Stores the leader's newest retention record, clustering mark and trim mark in the manifest.
  *   2. Trims the changelog, once no reader has an older manifest that needs the expired entries.
  *   3. Packs the flushed entries of the changelog, if there are enough of them.
  *   4. Notes which requested actions are finished, so that a heartbeat reports them.
- *   5. Runs one merge. A large one goes to a third thread, and small ones continue meanwhile.
+ *   5. Runs one merge. A large one goes to a third pool, and small ones continue meanwhile.
  *
  * Each step works on a snapshot of the tablet and takes effect in one transaction. A flush and a merge of
  * the same tablet can overlap, because they write different versions and tablet_set_commit applies each
@@ -48,26 +49,26 @@ enum {
     FORGET_MS = 5000, /* between searches for dropped tablets */
     FLUSH_MEMORY_BYTES = 64 * 1024 * 1024,
     FLUSH_ROWS = 64 * 1024,
-    KEYED_IDLE_BYTES = 256 * 1024, /* see tail_replaces_many */
-    KEYED_BUSY_BYTES = 1024 * 1024,
+    PENDING_MS = 200,     /* between visits while a step is held up */
+    WHEEL_SLOTS = 1024,   /* of POLL_MS each; a longer wait takes several turns */
+    IDLE_GAPS = 10,       /* a tablet is idle after this many of its usual gaps between loads... */
+    IDLE_SCALE_MAX = 120, /* ...or this many times idle_ms */
     RETRY_MIN_MS = 500,
     RETRY_MAX_MS = 30000,
-    READER_WAIT_MS =
-        2000,            /* a requested clean then finishes, and the trim follows the last reader */
-    IDLE_PACK_SHARE = 8, /* an idle tablet is packed at this fraction of pack_versions */
-    IDLE_FLUSH_ROWSETS = 4, /* a shorter tail is cheap to read and not worth a copy */
-    EARLY_FLUSH_SHARE = 8,  /* see tail_is_long */
-    EARLY_FLUSH_BYTES = 1024 * 1024,
-    COLLECT_MS = 500 /* the inputs of small merges are deleted together, in one transaction */
+    READER_WAIT_MS = 2000, /* a requested clean then finishes without the trim */
+    IDLE_PACK_SHARE = 8,   /* an idle tablet is packed at this fraction of pack_versions */
+    COLLECT_MS = 500       /* the inputs of small merges are deleted together, in one transaction */
 };
 
-enum worker { WORKER_FLUSH, WORKER_MERGE, WORKER_LARGE, WORKERS };
+enum pool { POOL_DISPATCH, POOL_COLLECT, POOL_FLUSH, POOL_MERGE, POOL_LARGE, POOLS };
 enum work_kind { WORK_FLUSH, WORK_MERGE, WORK_PACK, WORK_CLEAN, WORK_MARK, WORK_KINDS };
 static const char *const work_names[WORK_KINDS] = {"flush", "merge", "pack", "clean", "trim_mark"};
 
 struct tablet_work {
     tablet_id id;
-    uint64_t changed_ms;
+    struct compactor *compactor;
+    version_t last;              /* as of changed_ms */
+    uint64_t changed_ms, gap_ms; /* the gap between changes is a moving average */
     bool flushed; /* idle, with no flush due or running; only then may it become inactive */
     uint64_t backoff_ms[WORK_KINDS]; /* 0 unless the last attempt failed */
     uint64_t retry_at_ms[WORK_KINDS];
@@ -84,13 +85,25 @@ struct tablet_work {
     uint64_t clean_seq;           /* the record that came with clean_action */
     struct replica_report report; /* without spans */
 
+    /* As of when it was last examined. */
+    table_id table;
+    bool flush_due;
+    uint64_t tail_bytes;
+    struct tablet_backlog backlog;
+
+    bool flushing, visiting; /* queued or running */
+    bool revisit;            /* it was examined after its visit began */
+    version_t large_last;    /* of the inputs of a running large merge, or 0 */
+    struct thread_pool_item flush, visit;
+    struct tablet_work *flush_next; /* flushed by the same work item */
+    uint64_t tick;                  /* when it is examined, if wheel_prev is set */
+    struct tablet_work *wheel_prev, *wheel_next;
     struct tablet_work *prev, *next; /* in the active list; otherwise prev is NULL */
     UT_hash_handle hh;
 };
 
 struct large_merge {
-    struct tablet_work *tablet; /* NULL if none is running */
-    version_t last;             /* of its inputs; later runs are merged meanwhile */
+    struct tablet_work *tablet;
     struct compaction work;
     struct merge_plan plan;
     struct thread_pool_item task;
@@ -98,13 +111,16 @@ struct large_merge {
 
 struct compactor {
     struct compactor_options options;
-    struct thread_pool *pools[WORKERS];
+    struct thread_pool *pools[POOLS];
     atomic_bool stop;
     pthread_mutex_t lock; /* protects everything below; released during I/O */
     uint64_t collect_at_ms, forget_at_ms;
     struct tablet_work *tablets; /* by id */
     struct tablet_work *active;
-    struct large_merge large;
+    struct tablet_work *wheel[WHEEL_SLOTS]; /* active tablets, by their tick */
+    uint64_t tick;         /* monotonic time in units of POLL_MS, as of the last dispatch */
+    uint32_t large_merges; /* running */
+    atomic_bool may_prune; /* the feature level allows it; needs no lock */
     struct compactor_stats stats;
 };
 
@@ -118,6 +134,7 @@ static struct tablet_work *find_or_add(struct compactor *c, tablet_id id)
     if (tablet == NULL) {
         tablet = tg_must_calloc(1, sizeof *tablet);
         tablet->id = tablet->report.tablet = id;
+        tablet->compactor = c;
         HASH_ADD(hh, c->tablets, id, sizeof id, tablet);
     }
     return tablet;
@@ -145,24 +162,60 @@ static void forget_dropped(struct compactor *c)
     }
 }
 
+static void unschedule(struct compactor *c, struct tablet_work *tablet)
+{
+    if (tablet->wheel_prev != NULL)
+        DL_DELETE2(c->wheel[tablet->tick % WHEEL_SLOTS], tablet, wheel_prev, wheel_next);
+    tablet->wheel_prev = NULL;
+}
+
+/* Has an active tablet examined after about delay_ms, or earlier. */
+static void schedule(struct compactor *c, struct tablet_work *tablet, uint64_t delay_ms)
+{
+    uint64_t tick = c->tick + MIN(howmany(delay_ms, POLL_MS), WHEEL_SLOTS - 1);
+
+    if (tablet->wheel_prev != NULL && tablet->tick <= tick)
+        return;
+    unschedule(c, tablet);
+    tablet->tick = tick;
+    DL_APPEND2(c->wheel[tick % WHEEL_SLOTS], tablet, wheel_prev, wheel_next);
+}
+
+static void submit(struct compactor *c, enum pool pool, struct thread_pool_item *item)
+{
+    int err = atomic_load(&c->stop) ? 0 : thread_pool_submit(c->pools[pool], item);
+
+    TG_CHECK(err == 0); /* the pool has a thread, and no limit on its queue */
+}
+
 static void activate(struct compactor *c, struct tablet_work *tablet)
 {
     if (tablet->prev == NULL)
         DL_APPEND(c->active, tablet);
     tablet->flushed = false;
+    schedule(c, tablet, 0);
 }
 
 static void activate_changed(struct compactor *c)
 {
+    const uint64_t now_ms = clock_monotonic_ms(c->options.clock);
     struct buf changed;
 
     tablet_set_take_changed(c->options.tablets, &changed);
     const tablet_id *ids = (const void *)changed.data;
     for (size_t i = 0; i < changed.len / sizeof *ids && c->options.flush_rowsets > 0; i++) {
         struct tablet_work *tablet = find_or_add(c, ids[i]);
+        const version_t last = tablet_set_last(c->options.tablets, ids[i]);
+        const uint64_t gap_ms = now_ms - tablet->changed_ms;
 
-        tablet->changed_ms = clock_monotonic_ms(c->options.clock);
         activate(c, tablet);
+        if (last == tablet->last)
+            continue;
+        /* A tablet with longer gaps becomes idle after each load anyway, so it need not wait. */
+        bool counts = tablet->last != 0 && gap_ms < IDLE_SCALE_MAX * c->options.idle_ms;
+        tablet->gap_ms = counts ? (7 * tablet->gap_ms + gap_ms) / 8 : 0;
+        tablet->changed_ms = now_ms;
+        tablet->last = last;
     }
     buf_close(&changed);
 }
@@ -220,54 +273,6 @@ static void refresh_state(struct compactor *c, struct compaction *work)
     tablet_set_state(c->options.tablets, work->state.tablet, &work->state);
 }
 
-/* A flush has a fixed cost, and a smaller run must be merged more often. So a tail of small loads may grow
- * long, unless reads pay for that. */
-static bool tail_is_long(const struct compactor *c, const struct tablet_state *state, bool idle)
-{
-    uint32_t rowsets = compaction_tail(state).count;
-
-    if (rowsets >= c->options.flush_rowsets)
-        return true;
-    if (idle || rowsets < IDLE_FLUSH_ROWSETS)
-        return rowsets >= IDLE_FLUSH_ROWSETS;
-    return rowsets >= c->options.flush_rowsets / EARLY_FLUSH_SHARE &&
-           (state->tail_read || version_map_bytes(&state->map, state->manifest->flushed,
-                                                  state->visible) >= EARLY_FLUSH_BYTES);
-}
-
-/* Reads of a keyed tablet also pay for the rows that its tail replaces, however few rowsets it has. */
-static bool tail_replaces_many(const struct tablet_work *tablet, const struct tablet_state *state,
-                               bool idle)
-{
-    const struct manifest *manifest = state->manifest;
-
-    if (!(tablet->keyed || manifest->keyed) || compaction_tail(state).count == 0)
-        return false;
-    uint64_t bytes = version_map_bytes(&state->map, manifest->flushed, state->visible);
-    if (idle)
-        return bytes >= KEYED_IDLE_BYTES;
-    if (bytes < KEYED_BUSY_BYTES || manifest->run_count == 0)
-        return bytes >= KEYED_BUSY_BYTES;
-    uint32_t base = manifest_group(manifest, manifest->run_count - 1).begin;
-    return bytes >= manifest->runs[base].newest.bytes;
-}
-
-static bool flush_is_due(const struct compactor *c, struct tablet_work *tablet,
-                         const struct tablet_state *state)
-{
-    bool idle = clock_monotonic_ms(c->options.clock) >= tablet->changed_ms + c->options.idle_ms;
-    bool due = compaction_tail_has(
-                   state, MAX(state->manifest->retention.horizon, tablet->compact_version)) ||
-               compaction_tail_has(state, state->manifest->clustered);
-
-    if (c->options.flush_rowsets > 0)
-        due = due || tail_is_long(c, state, idle) || compaction_next_restore(state) != UINT64_MAX ||
-              tail_replaces_many(tablet, state, idle) ||
-              (changelog_tail_is_packed(state) && compaction_tail_has(state, state->visible));
-    tablet->flushed = idle && !due;
-    return due;
-}
-
 static struct compaction begin_work(struct compactor *c, tablet_id tablet)
 {
     struct compaction work = {.options = &c->options,
@@ -277,40 +282,6 @@ static struct compaction begin_work(struct compactor *c, tablet_id tablet)
 
     tablet_set_state(c->options.tablets, tablet, &work.state);
     return work;
-}
-
-/* A tablet that is due for a flush, or may join one. */
-struct candidate {
-    table_id table;
-    tablet_id tablet;
-    uint32_t tail; /* rowsets */
-    bool due;
-};
-
-static int by_table(const void *a, const void *b)
-{
-    const struct candidate *x = a, *y = b;
-
-    if (x->table != y->table)
-        return x->table < y->table ? -1 : 1;
-    return (x->tablet > y->tablet) - (x->tablet < y->tablet);
-}
-
-/* Keeps the lock. If memory runs out, the remaining tablets wait for the next round. */
-static void list_candidates(struct compactor *c, struct buf *list)
-{
-    for (struct tablet_work *tablet = c->active; tablet != NULL; tablet = tablet->next) {
-        struct tablet_state state;
-
-        tablet_set_state(c->options.tablets, tablet->id, &state);
-        const struct candidate candidate = {state.table, tablet->id, compaction_tail(&state).count,
-                                            flush_is_due(c, tablet, &state)};
-        tablet_state_close(&state);
-        if ((candidate.due ||
-             (c->options.flush_rowsets > 0 && candidate.tail >= IDLE_FLUSH_ROWSETS)) &&
-            !in_backoff(c, tablet, WORK_FLUSH))
-            buf_append(list, &candidate, sizeof candidate);
-    }
 }
 
 /* Called without the lock. Returns true if a flush could not take the whole tail. */
@@ -339,29 +310,20 @@ static bool commit_flushes(struct compactor *c, struct compaction *works, uint32
     return more;
 }
 
-/* Flushes the candidates of one table that are due, and those with at least half as long a tail as one of
- * them. Called without the lock. Returns as commit_flushes does. */
-static bool flush_table(struct compactor *c, const struct candidate *list, size_t count)
+/* Flushes a list of tablets. Called without the lock. Returns as commit_flushes does. */
+static bool flush_tablets(struct compactor *c, const struct tablet_work *list)
 {
-    uint32_t due_tail = 0, prepared = 0;
-    uint64_t bytes = 0;
-    bool any_due = false, more = false;
-
-    for (size_t i = 0; i < count; i++) {
-        any_due = any_due || list[i].due;
-        due_tail = MAX(due_tail, list[i].due ? list[i].tail : 0);
-    }
-    if (!any_due)
-        return false;
-    struct compaction *works = tg_must_calloc(MIN(count, TABLET_COMMITS_MAX), sizeof *works);
+    struct compaction *works = tg_must_malloc(TABLET_COMMITS_MAX * sizeof *works);
     struct flush_batch *batch = flush_batch_open(c->options.memory, FLUSH_BATCH_BYTES);
-    for (size_t i = 0; i < count && !atomic_load(&c->stop); i++) {
+    uint32_t prepared = 0;
+    uint64_t bytes = 0;
+    bool more = false;
+
+    for (; list != NULL && !atomic_load(&c->stop); list = list->flush_next) {
         struct compaction *work = &works[prepared];
 
-        if (!list[i].due && (due_tail < IDLE_FLUSH_ROWSETS || 2 * list[i].tail < due_tail))
-            continue;
-        tablet_set_note_tail_read(c->options.tablets, list[i].tablet, false);
-        *work = begin_work(c, list[i].tablet);
+        tablet_set_note_tail_read(c->options.tablets, list->id, false);
+        *work = begin_work(c, list->id);
         work->batch = batch;
         compaction_prepare_flush(work);
         bytes += work->written_bytes;
@@ -475,7 +437,7 @@ static void raise_trim_mark(struct compactor *c, struct tablet_work *tablet,
     visit->pending = true;
     bool merge_first = compaction_tail_has(&work->state, tablet->compact_version) ||
                        merge_plan_requested(work->state.manifest, &requested).count > 0;
-    if (in_backoff(c, tablet, WORK_MARK) || c->large.tablet == tablet ||
+    if (in_backoff(c, tablet, WORK_MARK) || tablet->large_last != 0 ||
         (merge_first && tablet->backoff_ms[WORK_FLUSH] + tablet->backoff_ms[WORK_MERGE] == 0))
         return;
     pthread_mutex_unlock(&c->lock);
@@ -526,7 +488,7 @@ static void trim_changelog(struct compactor *c, struct tablet_work *tablet, stru
     else if (freed > 0)
         add_work(&tablet->report.logcompaction, freed, 0);
     visit->worked |= err == 0;
-    if (err == TG_BUSY && c->large.tablet != tablet)
+    if (err == TG_BUSY && tablet->large_last == 0)
         tablet->reader_deadline_ms =
             deadline_ms != 0 ? deadline_ms : clock_monotonic_ms(c->options.clock) + READER_WAIT_MS;
 }
@@ -584,29 +546,33 @@ static void run_merge(struct compactor *c, struct tablet_work *tablet, struct co
 
 static void run_large_merge(void *data)
 {
-    struct compactor *c = data;
+    struct large_merge *large = data;
+    struct compactor *c = large->tablet->compactor;
 
     pthread_mutex_lock(&c->lock);
-    run_merge(c, c->large.tablet, &c->large.work, c->large.plan);
-    c->large.tablet = NULL;
+    run_merge(c, large->tablet, &large->work, large->plan);
+    large->tablet->large_last = 0;
+    c->large_merges--;
+    activate(c, large->tablet);
     pthread_mutex_unlock(&c->lock);
+    free(large);
 }
 
 /* Takes ownership of work->state. */
 static void start_large_merge(struct compactor *c, struct tablet_work *tablet,
                               struct compaction *work, struct merge_plan plan)
 {
-    c->large =
-        (struct large_merge){.tablet = tablet,
-                             .last = work->state.manifest->runs[plan.first + plan.count - 1].last,
-                             .work = *work,
-                             .plan = plan,
-                             .task = {.run = run_large_merge, .data = c}};
-    work->state = (struct tablet_state){0};
-    if (thread_pool_submit(c->pools[WORKER_LARGE], &c->large.task) != 0) {
-        c->large.tablet = NULL;
-        run_merge(c, tablet, &c->large.work, plan);
+    struct large_merge *large = tg_must_malloc(sizeof *large);
+
+    *large = (struct large_merge){tablet, *work, plan, {.run = run_large_merge, .data = large}};
+    if (thread_pool_submit(c->pools[POOL_LARGE], &large->task) != 0) {
+        free(large);
+        run_merge(c, tablet, work, plan);
+        return;
     }
+    tablet->large_last = work->state.manifest->runs[plan.first + plan.count - 1].last;
+    c->large_merges++;
+    work->state = (struct tablet_state){0};
 }
 
 static struct merge_policy policy_of(const struct compactor *c, const struct tablet_work *tablet,
@@ -619,6 +585,7 @@ static struct merge_policy policy_of(const struct compactor *c, const struct tab
         .merge_runs = c->options.merge_runs,
         .history_rows = c->options.history_rows,
         .idle = tablet->flushed,
+        .may_prune = c->may_prune,
         .thorough = clean_requested(tablet) && (flushed || tablet->backoff_ms[WORK_FLUSH] != 0),
         .compact =
             compaction_tail_has(state, tablet->compact_version) ? 0 : tablet->compact_version};
@@ -646,8 +613,7 @@ static void finish_orders(const struct compactor *c, struct tablet_work *tablet,
 static struct visit visit_to_merge(struct compactor *c, struct tablet_work *tablet,
                                    struct compaction *work)
 {
-    /* The tablet must have been flushed and idle for all the steps. */
-    struct visit visit = {.pending = !tablet->flushed};
+    struct visit visit = {0};
 
     adopt_retention(c, tablet, work);
     adopt_mark(c, tablet, work);
@@ -656,13 +622,13 @@ static struct visit visit_to_merge(struct compactor *c, struct tablet_work *tabl
     pack_changelog(c, tablet, work, &visit);
     struct merge_policy policy = policy_of(c, tablet, &work->state);
     finish_orders(c, tablet, &work->state, &policy);
-    visit.pending |= c->large.tablet == tablet || tablet->offered.seq != 0;
+    visit.pending |= tablet->large_last != 0 || tablet->offered.seq != 0;
     if (merge_plan_next(work->state.manifest, &policy).count == 0)
         return visit;
     visit.pending = true;
-    policy.small_only = c->large.tablet != NULL;
-    policy.after = MAX(in_backoff(c, tablet, WORK_MERGE) ? tablet->failed_merge : 0,
-                       c->large.tablet == tablet ? c->large.last : 0);
+    policy.small_only = tablet->large_last != 0 || 2 * c->large_merges >= c->options.workers;
+    policy.after =
+        MAX(in_backoff(c, tablet, WORK_MERGE) ? tablet->failed_merge : 0, tablet->large_last);
     struct merge_plan plan = merge_plan_next(work->state.manifest, &policy);
     if (plan.count == 0)
         return visit;
@@ -674,72 +640,188 @@ static struct visit visit_to_merge(struct compactor *c, struct tablet_work *tabl
 
 /* ---- workers ---- */
 
+static void run_visit(void *data)
+{
+    struct tablet_work *tablet = data;
+    struct compactor *c = tablet->compactor;
+
+    if (atomic_load(&c->stop))
+        return;
+    pthread_mutex_lock(&c->lock);
+    tablet->revisit = false;
+    struct compaction work = begin_work(c, tablet->id);
+    const struct visit visit = visit_to_merge(c, tablet, &work);
+    tablet_state_close(&work.state);
+    if (visit.pending)
+        schedule(c, tablet, visit.worked ? 0 : PENDING_MS);
+    tablet->visiting = visit.worked || tablet->revisit;
+    if (tablet->visiting) {
+        submit(c, POOL_MERGE, &tablet->visit);
+    } else if (!visit.pending && tablet->flushed) {
+        unschedule(c, tablet);
+        DL_DELETE(c->active, tablet);
+        tablet->prev = NULL;
+        tablet->backlog = (struct tablet_backlog){0};
+        memset(tablet->backoff_ms, 0, sizeof tablet->backoff_ms);
+    }
+    pthread_mutex_unlock(&c->lock);
+}
+
+/* Queues a visit, and returns whether the tablet is due for a flush or may join one. Keeps the lock. */
+static bool examine(struct compactor *c, struct tablet_work *tablet, uint64_t now_ms)
+{
+    const struct compactor_options *o = &c->options;
+    const uint64_t idle_at_ms =
+        tablet->changed_ms +
+        MIN(MAX(IDLE_GAPS * tablet->gap_ms, o->idle_ms), IDLE_SCALE_MAX * o->idle_ms);
+    const bool idle = now_ms >= idle_at_ms;
+    const struct merge_policy policy = {
+        .merge_runs = o->merge_runs, .history_rows = o->history_rows, .after = tablet->large_last};
+    struct tablet_state state;
+
+    c->stats.examined++;
+    tablet_set_state(o->tablets, tablet->id, &state);
+    tablet->table = state.table;
+    tablet->keyed |= state.manifest->keyed;
+    tablet->tail_bytes = version_map_bytes(&state.map, state.manifest->flushed, state.visible);
+    tablet->flush_due = compaction_tail_has(&state, tablet->compact_version) ||
+                        compaction_flush_is_due(o, &state, tablet->keyed, idle);
+    tablet->backlog = (struct tablet_backlog){
+        tablet->id, compaction_tail(&state).count,
+        merge_plan_tiered(state.manifest, &policy).backlog,
+        tablet->keyed && tablet->flush_due ? compaction_backlog_mib(&state) : 0};
+    tablet_state_close(&state);
+    tablet->flushed = idle && !tablet->flush_due && !tablet->flushing;
+    if (!tablet->flushed)
+        schedule(c, tablet, idle || tablet->flush_due ? PENDING_MS : idle_at_ms - now_ms);
+    if (!tablet->visiting) {
+        tablet->visit = (struct thread_pool_item){.run = run_visit, .data = tablet};
+        submit(c, POOL_MERGE, &tablet->visit);
+    }
+    tablet->visiting = tablet->revisit = true;
+    return !tablet->flushing && !in_backoff(c, tablet, WORK_FLUSH) &&
+           (tablet->flush_due ||
+            (o->flush_rowsets > 0 && tablet->backlog.tail >= IDLE_FLUSH_ROWSETS));
+}
+
+static void dispatch(struct compactor *c);
+
+static void run_flush(void *data)
+{
+    struct tablet_work *list = data;
+    struct compactor *c = list->compactor;
+    const bool more = flush_tablets(c, list);
+
+    pthread_mutex_lock(&c->lock);
+    for (; list != NULL; list = list->flush_next) {
+        list->flushing = false;
+        schedule(c, list, 0);
+    }
+    if (more)
+        dispatch(c);
+    pthread_mutex_unlock(&c->lock);
+}
+
+/* Within a table, the longest tail that is due comes first. */
+static int by_table(const struct tablet_work *x, const struct tablet_work *y)
+{
+    if (x->table != y->table)
+        return x->table < y->table ? -1 : 1;
+    if (x->flush_due != y->flush_due)
+        return x->flush_due ? -1 : 1;
+    return (x->backlog.tail < y->backlog.tail) - (x->backlog.tail > y->backlog.tail);
+}
+
+/* Queues the tablets that are due, and those of their tables with at least half as long a tail. */
+static void queue_flushes(struct compactor *c, struct tablet_work *list)
+{
+    const struct tablet_work *longest = NULL;
+    struct tablet_work *group = NULL;
+    uint64_t bytes = 0;
+
+    LL_SORT2(list, by_table, flush_next);
+    for (struct tablet_work *tablet; (tablet = list) != NULL;) {
+        list = tablet->flush_next;
+        if (longest == NULL || longest->table != tablet->table)
+            longest = tablet;
+        const uint32_t due_tail = longest->flush_due ? longest->backlog.tail : 0;
+        if (tablet->flush_due ||
+            (due_tail >= IDLE_FLUSH_ROWSETS && 2 * tablet->backlog.tail >= due_tail)) {
+            TG_CHECK(!tablet->flushed); /* or it could be forgotten meanwhile */
+            tablet->flushing = true;
+            bytes += tablet->tail_bytes;
+            LL_PREPEND2(group, tablet, flush_next);
+        }
+        if (group != NULL &&
+            (list == NULL || list->table != tablet->table || bytes >= FLUSH_BYTES / 2)) {
+            group->flush = (struct thread_pool_item){.run = run_flush, .data = group};
+            submit(c, POOL_FLUSH, &group->flush);
+            group = NULL;
+            bytes = 0;
+        }
+    }
+}
+
+/* Examines the tablets whose time has come. Keeps the lock. */
+static void dispatch(struct compactor *c)
+{
+    const uint64_t now_ms = clock_monotonic_ms(c->options.clock), now = now_ms / POLL_MS;
+    struct tablet_work *due = NULL, *flushes = NULL;
+
+    for (uint64_t tick = c->tick; tick <= now && tick < c->tick + WHEEL_SLOTS; tick++) {
+        DL_CONCAT2(due, c->wheel[tick % WHEEL_SLOTS], wheel_prev, wheel_next);
+        c->wheel[tick % WHEEL_SLOTS] = NULL;
+    }
+    c->tick = now;
+    for (struct tablet_work *tablet; (tablet = due) != NULL;) {
+        due = tablet->wheel_next;
+        tablet->wheel_prev = NULL;
+        if (examine(c, tablet, now_ms))
+            LL_PREPEND2(flushes, tablet, flush_next);
+    }
+    queue_flushes(c, flushes);
+}
+
 /* Both return the milliseconds until their next round. */
-static uint64_t flush_round(void *data)
+static uint64_t dispatch_round(void *data)
 {
     struct compactor *c = data;
-    struct buf candidates = BUF_INIT;
-    bool more = false;
 
     pthread_mutex_lock(&c->lock);
     activate_changed(c);
-    list_candidates(c, &candidates);
+    dispatch(c);
     pthread_mutex_unlock(&c->lock);
-    struct candidate *list = (void *)candidates.data;
-    size_t count = candidates.len / sizeof *list;
-    if (count > 0)
-        qsort(list, count, sizeof *list, by_table);
-    for (size_t begin = 0, end = 0; begin < count; begin = end) {
-        while (end < count && list[end].table == list[begin].table)
-            end++;
-        more |= flush_table(c, list + begin, end - begin);
-    }
-    buf_close(&candidates);
-    return more ? 0 : POLL_MS;
+    return POLL_MS;
 }
 
-static uint64_t merge_round(void *data)
+static uint64_t collect_round(void *data)
 {
     struct compactor *c = data;
-    uint64_t wait_ms = POLL_MS;
 
     pthread_mutex_lock(&c->lock);
     collect_garbage(c);
     forget_dropped(c);
-    activate_changed(c);
-    for (struct tablet_work *tablet = c->active, *next; tablet != NULL && !atomic_load(&c->stop);
-         tablet = next) {
-        struct compaction work = begin_work(c, tablet->id);
-        struct visit visit = visit_to_merge(c, tablet, &work);
-
-        if (visit.worked)
-            wait_ms = 0;
-        tablet_state_close(&work.state);
-        next = tablet->next; /* the list may have changed while the lock was released */
-        if (!visit.pending && tablet->flushed) {
-            DL_DELETE(c->active, tablet);
-            tablet->prev = NULL;
-            memset(tablet->backoff_ms, 0, sizeof tablet->backoff_ms);
-        }
-    }
     pthread_mutex_unlock(&c->lock);
-    return wait_ms;
+    return POLL_MS;
 }
 
 struct compactor *compactor_open(const struct compactor_options *options)
 {
     TG_CHECK(options->merge_runs >= 2 && options->block_rows > 0);
     struct compactor *c = tg_must_calloc(1, sizeof *c);
+    const unsigned workers = options->workers;
 
     c->options = *options;
     pthread_mutex_init(&c->lock, NULL);
-    const struct thread_pool_options pools[WORKERS] = {
-        [WORKER_FLUSH] = {.threads_min = 1, .threads_max = 1, .on_idle = flush_round, .data = c},
-        [WORKER_MERGE] = {.threads_min = 1, .threads_max = 1, .on_idle = merge_round, .data = c},
-        [WORKER_LARGE] = {.threads_max = 1, .queue_max = 1}};
-    /* The merge worker uses the last pool, which is therefore opened first and closed last. */
-    for (int worker = WORKERS; worker-- > 0;)
-        c->pools[worker] = thread_pool_open(&pools[worker], THREAD_POOL_BACKGROUND);
+    const struct thread_pool_options pools[POOLS] = {
+        [POOL_DISPATCH] = {1, 1, .on_idle = dispatch_round, .data = c},
+        [POOL_COLLECT] = {1, 1, .on_idle = collect_round, .data = c},
+        [POOL_FLUSH] = {.threads_min = 1, .threads_max = workers, .queue_max = INT32_MAX},
+        [POOL_MERGE] = {.threads_min = 1, .threads_max = workers, .queue_max = INT32_MAX},
+        [POOL_LARGE] = {.threads_max = workers, .queue_max = workers}};
+    /* Workers use later pools, which are therefore opened first and closed last. */
+    for (int pool = POOLS; pool-- > 0;)
+        c->pools[pool] = thread_pool_open(&pools[pool], THREAD_POOL_BACKGROUND);
     return c;
 }
 
@@ -747,9 +829,11 @@ void compactor_close(struct compactor *c)
 {
     if (c == NULL)
         return;
+    pthread_mutex_lock(&c->lock); /* see submit */
     atomic_store(&c->stop, true);
-    for (int worker = 0; worker < WORKERS; worker++)
-        thread_pool_close(c->pools[worker]);
+    pthread_mutex_unlock(&c->lock);
+    for (int pool = 0; pool < POOLS; pool++)
+        thread_pool_close(c->pools[pool]);
     while (c->tablets != NULL)
         forget(c, c->tablets);
     pthread_mutex_destroy(&c->lock);
@@ -759,36 +843,22 @@ void compactor_close(struct compactor *c)
 /* ---- heartbeats ---- */
 
 /* Until the first flush, only the rowsets have the key model. It matters once there are two. */
-static void learn_key_model(struct compactor *c, tablet_id id)
+static void learn_key_model(struct compactor *c, const struct tablet_state *state)
 {
-    struct tablet_state state;
+    const struct version_view tail = compaction_tail(state);
     struct rowset_reader reader;
 
-    pthread_mutex_lock(&c->lock);
-    struct tablet_work *tablet = find_or_add(c, id);
-    bool wanted = !tablet->model_known;
-    pthread_mutex_unlock(&c->lock);
-    if (!wanted)
+    if (rowset_reader_open_version(state->store, state->tablet, tail.rowsets[0].version,
+                                   tail.rowsets[0].rowset, &reader) != 0)
         return;
-    tablet_set_state(c->options.tablets, id, &state);
-    struct version_view tail = compaction_tail(&state);
-    bool keyed = state.manifest->keyed;
-    bool known = keyed;
-    if (!known && tail.count > 1 &&
-        rowset_reader_open_version(c->options.store, id, tail.rowsets[0].version,
-                                   tail.rowsets[0].rowset, &reader) == 0) {
-        known = true;
-        keyed = reader.meta->key_model != KEY_DUPLICATE;
-        rowset_reader_close(&reader);
-    }
-    tablet_state_close(&state);
     pthread_mutex_lock(&c->lock);
-    if (known) {
-        tablet = find_or_add(c, id);
-        tablet->model_known = true;
-        tablet->keyed = keyed;
-    }
+    struct tablet_work *tablet = find_or_add(c, state->tablet);
+    tablet->model_known = true;
+    tablet->keyed = reader.meta->key_model != KEY_DUPLICATE;
+    if (tablet->prev != NULL)
+        activate(c, tablet);
     pthread_mutex_unlock(&c->lock);
+    rowset_reader_close(&reader);
 }
 
 static void report_tablet(struct compactor *c, tablet_id id, struct replica_report *report)
@@ -796,11 +866,19 @@ static void report_tablet(struct compactor *c, tablet_id id, struct replica_repo
     struct replica_report usage = {.spans = tg_must_calloc(REPORT_SPANS_MAX, sizeof *usage.spans)};
     struct tablet_state state;
 
-    learn_key_model(c, id);
     /* Under the lock, so that a finished action is never reported with the sizes before it. */
     pthread_mutex_lock(&c->lock);
     struct tablet_work *tablet = find_or_add(c, id);
     tablet_set_state(c->options.tablets, id, &state);
+    tablet->keyed |= state.manifest->keyed;
+    if (!tablet->keyed && !tablet->model_known && compaction_tail(&state).count > 1) {
+        pthread_mutex_unlock(&c->lock);
+        learn_key_model(c, &state);
+        tablet_state_close(&state);
+        pthread_mutex_lock(&c->lock);
+        tablet = find_or_add(c, id);
+        tablet_set_state(c->options.tablets, id, &state);
+    }
     garbage_report(&state, tablet->keyed, &usage);
     c->stats.live_bytes += usage.live_bytes - tablet->report.live_bytes;
     c->stats.reclaimable_bytes += usage.reclaimable_bytes - tablet->report.reclaimable_bytes;
@@ -857,6 +935,7 @@ void compactor_on_heartbeat_response(struct compactor *c,
     for (uint32_t i = 0; i < response->visible_count; i++)
         tablet_set_note_visible(c->options.tablets, response->visible[i].tablet,
                                 response->visible[i].version);
+    c->may_prune = response->feature_level >= 3;
     if (response->order_count == 0)
         return;
     pthread_mutex_lock(&c->lock);
@@ -867,27 +946,11 @@ void compactor_on_heartbeat_response(struct compactor *c,
 
 /* ---- backlog ---- */
 
-static struct tablet_backlog backlog_of(struct compactor *c, tablet_id tablet)
+/* The largest ratio of a backlog to its minimum. */
+static double severity(struct tablet_backlog backlog, double tail_min, double runs_min)
 {
-    const struct merge_policy policy = {.merge_runs = c->options.merge_runs,
-                                        .history_rows = c->options.history_rows};
-    struct tablet_state state;
-
-    tablet_set_state(c->options.tablets, tablet, &state);
-    struct tablet_backlog backlog = {.tablet = tablet,
-                                     .tail = compaction_tail(&state).count,
-                                     .runs = merge_plan_tiered(state.manifest, &policy).backlog};
-    tablet_state_close(&state);
-    return backlog;
-}
-
-/* The larger of tail / tail_min and runs / runs_min, multiplied by both minimums. */
-static uint64_t severity(struct tablet_backlog backlog, uint64_t tail_min, uint64_t runs_min)
-{
-    uint64_t tail = backlog.tail * runs_min;
-    uint64_t runs = backlog.runs * tail_min;
-
-    return tail > runs ? tail : runs;
+    return MAX(MAX(backlog.tail / tail_min, backlog.runs / runs_min),
+               (double)backlog.mib / BACKLOG_MIB_MIN);
 }
 
 uint32_t compactor_backlog(struct compactor *c, uint32_t tail_min, uint32_t runs_min,
@@ -896,21 +959,19 @@ uint32_t compactor_backlog(struct compactor *c, uint32_t tail_min, uint32_t runs
     uint32_t count = 0;
 
     pthread_mutex_lock(&c->lock);
-    activate_changed(c);
     for (struct tablet_work *tablet = c->active; tablet != NULL; tablet = tablet->next) {
-        struct tablet_backlog backlog = backlog_of(c, tablet->id);
+        struct tablet_backlog backlog = tablet->backlog;
 
         backlog.tail -= MIN(backlog.tail, c->options.flush_rowsets);
         if (tablet->backoff_ms[WORK_FLUSH] != 0 || c->options.flush_rowsets == 0)
-            backlog.tail = 0;
+            backlog.tail = backlog.mib = 0;
         if (tablet->backoff_ms[WORK_MERGE] != 0)
             backlog.runs = 0;
-        if (backlog.tail < tail_min && backlog.runs < runs_min)
+        if (severity(backlog, tail_min, runs_min) < 1)
             continue;
         /* Insertion sort, worst first. */
         for (uint32_t i = 0; i < count; i++) {
             struct tablet_backlog other = list[i];
-
             if (severity(backlog, tail_min, runs_min) > severity(other, tail_min, runs_min)) {
                 list[i] = backlog;
                 backlog = other;
@@ -929,11 +990,10 @@ void compactor_stats(struct compactor *c, struct compactor_stats *stats)
     activate_changed(c);
     *stats = c->stats;
     for (struct tablet_work *tablet = c->active; tablet != NULL; tablet = tablet->next) {
-        struct tablet_backlog backlog = backlog_of(c, tablet->id);
-
         stats->tablets++;
-        stats->tail_max = backlog.tail > stats->tail_max ? backlog.tail : stats->tail_max;
-        stats->runs_max = backlog.runs > stats->runs_max ? backlog.runs : stats->runs_max;
+        stats->tail_max = MAX(stats->tail_max, tablet->backlog.tail);
+        stats->runs_max = MAX(stats->runs_max, tablet->backlog.runs);
+        stats->unflushed_bytes += tablet->flush_due ? tablet->tail_bytes : 0;
     }
     pthread_mutex_unlock(&c->lock);
 }

@@ -14,12 +14,13 @@ struct compactor_options {
     struct tablet_set *tablets;
     struct clock *clock;
     struct memory_budget *memory; /* may be NULL */
-    uint32_t flush_rowsets;       /* a tail this long is always flushed; 0: work only on orders */
-    uint32_t merge_runs;          /* runs of similar size that trigger a merge; at least 2 */
-    uint32_t block_rows;          /* rows per block of a run */
-    uint32_t pack_versions;       /* flushed versions that trigger packing; 0: never */
-    uint64_t history_rows;        /* a run with less history than this is never frozen */
-    uint64_t idle_ms;             /* a tablet without new versions for this long is idle */
+    uint32_t workers; /* threads that flush; as many merge, and half as many run large merges */
+    uint32_t flush_rowsets; /* a tail this long is always flushed; 0: work only on orders */
+    uint32_t merge_runs;    /* runs of similar size that trigger a merge; at least 2 */
+    uint32_t block_rows;    /* rows per block of a run */
+    uint32_t pack_versions; /* flushed versions that trigger packing; 0: never */
+    uint64_t history_rows;  /* a run with less history than this is never frozen */
+    uint64_t idle_ms;       /* the least time without new versions after which a tablet is idle */
 };
 
 struct compactor;
@@ -29,8 +30,8 @@ struct compactor *compactor_open(const struct compactor_options *options);
 /* Cancels running flushes and merges and joins the threads. Accepts NULL. */
 void compactor_close(struct compactor *compactor);
 
-/* Lists the `max` worst tablets with tail >= tail_min or runs >= runs_min (both positive), and
- * returns their count. A tail counts only beyond flush_rowsets. Omits work that is failing, which
+/* Lists the `max` worst tablets with tail >= tail_min, runs >= runs_min (both positive) or BACKLOG_MIB_MIN,
+ * and returns their count. A tail counts only beyond flush_rowsets. Omits work that is failing, which
  * slowing loads would not help. No I/O. */
 uint32_t compactor_backlog(struct compactor *compactor, uint32_t tail_min, uint32_t runs_min,
                            struct tablet_backlog *list, uint32_t max);
@@ -42,13 +43,14 @@ void compactor_on_heartbeat_response(struct compactor *compactor,
                                      const struct msg_heartbeat_reply *response);
 
 struct compactor_stats {
-    uint64_t flushes, merges, packs, failures;
+    uint64_t examined, flushes, merges, packs, failures;
     uint64_t packed_bytes, pack_bytes; /* read and written by packing */
     uint64_t flushed_bytes;            /* of load rowsets copied into runs */
     uint64_t written_bytes;            /* by flushes and merges */
     uint64_t tablets;                  /* that are not yet idle and fully compacted */
     uint64_t tail_max;                 /* the largest backlogs of any tablet */
     uint64_t runs_max;
+    uint64_t unflushed_bytes;               /* of the tails that are due */
     uint64_t freed_bytes;                   /* by cleaning */
     uint64_t live_bytes, reclaimable_bytes; /* the sums of each tablet's last report */
 };

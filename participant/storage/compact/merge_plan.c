@@ -4,10 +4,13 @@
 
 #include <sys/param.h>
 
+#include "common/base/knob.h"
 #include "participant/storage/compact/garbage.h"
 
 enum {
-    LARGE_WORK_SCALE = 32,   /* times the ordinary limits; a larger part's metadata might not fit */
+    LARGE_WORK_SCALE = 32, /* times the ordinary limits; a larger part's metadata might not fit */
+    HEAVY_RUN_BYTES = 1024 * 1024, /* see backlog_weight */
+    HEAVY_RUN_WEIGHT = 4,
     PARENTS_MAX = 2,         /* that a read falls through before its restore is copied */
     FREEZE_RATIO = 2,        /* history rows per newest row at which a base is frozen */
     EAGER_ROWS = 256 * 1024, /* an idle merge-on-write run this small absorbs any later ones... */
@@ -28,7 +31,7 @@ static struct size add_run(struct size size, const struct run *run, bool frozen)
 
 static bool fits(struct size size, uint64_t scale)
 {
-    return size.rows <= WORK_ROWS_MAX * scale && size.bytes <= WORK_BYTES_MAX * scale;
+    return size.rows <= KNOB(WORK_ROWS_MAX) * scale && size.bytes <= WORK_BYTES_MAX * scale;
 }
 
 static bool should_freeze(const struct run *run, const struct merge_policy *policy)
@@ -93,34 +96,50 @@ static struct merge_plan plan_tier(const struct manifest *manifest,
                                    const struct merge_policy *policy, uint32_t first, uint32_t end)
 {
     const struct run *runs = manifest->runs + first;
-    struct merge_plan plan = {.first = first,
-                              .count = 1,
-                              .tiered = true,
-                              .backlog = end - first,
-                              .frozen = should_freeze(runs, policy)};
+    struct merge_plan plan = {
+        .first = first, .count = 1, .tiered = true, .frozen = should_freeze(runs, policy)};
     struct size own = add_run((struct size){0}, runs, plan.frozen);
     struct size all = own;
     uint64_t later_keys = 0;
 
     /* Taking much more than is due would slow the reads of the first run's versions. */
-    while (plan.count < plan.backlog && plan.count < MERGE_INPUT_RUNS_MAX &&
+    while (plan.count < end - first && plan.count < MERGE_INPUT_RUNS_MAX &&
            all.rows - own.rows <= own.rows * policy->merge_runs + policy->history_rows) {
         struct size more = add_run(all, &runs[plan.count], false);
+        /* A large DUPLICATE run would hold up the trim mark until it expires. */
+        bool may_be_large =
+            !policy->small_only &&
+            (manifest->keyed || runs[plan.count].last <= manifest->retention.horizon);
 
-        if (runs->bulk || runs[plan.count].bulk || !fits(more, 1))
+        if (runs->bulk || runs[plan.count].bulk || !fits(more, may_be_large ? LARGE_WORK_SCALE : 1))
             break;
         all = more;
         later_keys += runs[plan.count++].newest.rows;
     }
     uint64_t later_rows = all.rows - own.rows;
+    plan.large = !fits(all, 1);
     /* Half a run of slack, so that merge_runs runs of nearly equal size qualify. */
     bool due = 2 * later_rows >= own.rows * (2 * policy->merge_runs - 3);
-    if (policy->idle && manifest->keyed && later_keys * IDLE_RATIO >= runs->newest.rows)
+    if (policy->idle && !plan.large && manifest->keyed &&
+        later_keys * IDLE_RATIO >= runs->newest.rows)
         due = due || later_rows * IDLE_REWRITE_MAX >= own.rows;
-    if (policy->idle && manifest->merge_on_write)
+    if (policy->idle && !plan.large && manifest->merge_on_write)
         due = due || own.rows <= EAGER_ROWS || later_rows * EAGER_RATIO >= own.rows;
     due = end_at_time_split(manifest, policy, &plan) || due;
     return due && plan.count > 1 ? plan : (struct merge_plan){0};
+}
+
+/* Runs that are too large for another tier are no backlog. Those of large keyed loads count more, because
+ * each costs a get a read from disk, and ordinary merges can remove them soon. */
+static uint32_t backlog_weight(const struct manifest *manifest, const struct merge_policy *policy,
+                               const struct run *run)
+{
+    const struct size own = add_run((struct size){0}, run, false);
+    const struct size tier = {own.rows * policy->merge_runs, own.bytes * policy->merge_runs};
+
+    if (!fits(tier, 1))
+        return manifest->keyed && fits(tier, LARGE_WORK_SCALE);
+    return manifest->keyed && own.bytes >= HEAVY_RUN_BYTES ? HEAVY_RUN_WEIGHT : 1;
 }
 
 struct merge_plan merge_plan_tiered(const struct manifest *manifest,
@@ -134,8 +153,10 @@ struct merge_plan merge_plan_tiered(const struct manifest *manifest,
 
             if (plan.count == 0 || manifest->runs[first].first <= policy->after)
                 continue;
-            if (group.end < manifest->run_count)
-                plan.backlog = 0;
+            for (const struct run *run = manifest->runs + first;
+                 group.end == manifest->run_count && run < manifest->runs + group.end && !run->bulk;
+                 run++)
+                plan.backlog += backlog_weight(manifest, policy, run);
             return plan;
         }
     }
@@ -169,7 +190,7 @@ static struct merge_plan plan_all(const struct manifest *manifest,
         const struct run *run = &runs[plan.count];
 
         size = add_run(size, run, false);
-        if (run->bulk || run->first > limit || !fits(size, LARGE_WORK_SCALE))
+        if (run->bulk || run->first > limit || (plan.count > 0 && !fits(size, LARGE_WORK_SCALE)))
             break;
         /* Reading the changes of trimmed versions scans their run, so it must not grow large. */
         if (plan.count > 0 && !fits(size, 1) && runs->first <= manifest->trim_mark &&
@@ -201,6 +222,44 @@ struct merge_plan merge_plan_requested(const struct manifest *manifest,
     return (struct merge_plan){0};
 }
 
+/* Expired runs that no merge can combine are pruned: each is rewritten without the images that later ones
+ * replace. A pass starts with the base, and leaves one image per key up to the version that the base reached.
+ * The next is due when as many rows again have expired, so at most half of all rows are replaced ones. */
+static struct merge_plan plan_pruning(const struct manifest *manifest,
+                                      const struct merge_policy *policy, struct run_group group,
+                                      bool thorough)
+{
+    const struct run *runs = manifest->runs;
+    const version_t reached = MAX(runs[group.begin].pruned, runs[group.begin].last);
+    uint32_t first = group.begin, end = group.begin;
+    struct size all = {0}, passed = {0};
+
+    for (; end < group.end && runs[end].last <= manifest->retention.horizon; end++) {
+        all = add_run(all, &runs[end], true);
+        passed = runs[end].last <= reached ? all : passed;
+    }
+    while (first + 1 < end && (runs[first].bulk || MAX(runs[first].pruned, runs[first].last) >=
+                                                       MIN(reached, runs[end - 1].last)))
+        first++;
+    if (first + 1 >= end && (thorough || all.rows >= 2 * passed.rows))
+        first = group.begin;
+    uint32_t later = first + 1;
+    while (later < end && runs[later].last <= runs[first].pruned)
+        later++;
+    if (later >= end || policy->small_only || runs[first].bulk ||
+        plan_all(manifest, &(struct merge_policy){0}, group.begin, end, UINT64_MAX).count >=
+            MIN(end - group.begin, MERGE_INPUT_RUNS_MAX))
+        return (struct merge_plan){0};
+    /* Earlier passes may have kept images for savepoints that are gone. */
+    later = MIN(later, end - MIN(end - first - 1, MERGE_INPUT_RUNS_MAX));
+    return (struct merge_plan){.first = first,
+                               .count = runs[first].first > policy->after,
+                               .large = true,
+                               .cleans = true,
+                               .later = later,
+                               .later_count = MIN(end - later, MERGE_INPUT_RUNS_MAX)};
+}
+
 static struct merge_plan clean_group(const struct manifest *manifest,
                                      const struct merge_policy *policy, struct run_group group)
 {
@@ -227,7 +286,8 @@ static struct merge_plan clean_group(const struct manifest *manifest,
             garbage_has_columns(manifest, &manifest->runs[first]))
             return plan;
     }
-    return (struct merge_plan){0};
+    return manifest->keyed && policy->may_prune ? plan_pruning(manifest, policy, group, thorough)
+                                                : (struct merge_plan){0};
 }
 
 struct merge_plan merge_plan_clean(const struct manifest *manifest,

@@ -19,6 +19,7 @@ struct merge_policy {
     bool idle;         /* merge more eagerly */
     bool thorough;     /* remove all garbage, however little */
     bool small_only;   /* plan no large merge */
+    bool may_prune;    /* feature level 3 */
     version_t compact; /* merge the current runs up to this version into one */
     version_t after;   /* runs that start at or before this version are left alone */
 };
@@ -32,7 +33,8 @@ struct merge_plan {
     bool tiered;     /* its purpose is only to leave fewer runs */
     bool cleans;     /* its purpose is to free space... */
     uint64_t garbage_bytes; /* ...about this much */
-    uint32_t backlog;       /* runs from the first onward, if current reads use them */
+    uint32_t backlog;       /* weighted runs from the first onward, if current reads use them */
+    uint32_t later, later_count; /* pruning: runs that are only read, to find replaced images */
 };
 
 /* A rewrite that removes garbage. */

@@ -12,6 +12,7 @@
 #include "participant/storage/compact/block_copies.h"
 #include "participant/storage/compact/garbage.h"
 #include "participant/storage/compact/history_hash.h"
+#include "participant/storage/compact/merge_plan.h"
 #include "participant/storage/rowset/input_schema.h"
 #include "participant/storage/rowset/key_order.h"
 #include "participant/storage/rowset/rowset_writer.h"
@@ -89,6 +90,12 @@ static enum destination destination_of(const struct builder *b, struct image ima
         return (b->run->base || image.version >= b->run->first) && image.version <= b->run->last
                    ? TO_NEWEST
                    : TO_NOWHERE;
+    if (b->build->later_count > 0 && image.version > b->run->last)
+        return TO_NOWHERE;
+    if (b->build->later_count > 0 && image.superseded > b->run->last) {
+        newest = true;
+        to = b->older_kept ? b->build->top : to; /* a key with history needs a newest image */
+    }
     if (from > to || (b->cleans && !retention_keeps_any(b->build->retention, from, to)))
         return TO_NOWHERE;
     if (image.tombstone && image.version <= b->run->purged && !b->older_kept)
@@ -445,7 +452,7 @@ static int write_rows(struct builder *b, struct tg_errmsg *msg)
     int err = open_inputs(b, &source, msg);
 
     if (err == 0)
-        err = scan(b, &source, b->build->rows, true, msg);
+        err = scan(b, &source, b->build->rows + b->build->later_rows, true, msg);
     merge_cursor_close(source.cursor);
     block_copies_close(source.copies);
     return err;
@@ -454,7 +461,7 @@ static int write_rows(struct builder *b, struct tg_errmsg *msg)
 /* Dropping an image cannot be undone, so check that every retained version still reads the same. */
 static int check_output(struct builder *b, struct tg_errmsg *msg)
 {
-    struct merge_input parts[TO_NOWHERE] = {{0}};
+    struct merge_input parts[TO_NOWHERE + MERGE_INPUT_RUNS_MAX] = {{0}};
     struct source source = {0};
     uint64_t expected = b->hash.sum;
     uint32_t count = 0;
@@ -462,9 +469,12 @@ static int check_output(struct builder *b, struct tg_errmsg *msg)
     for (int i = 0; i < TO_NOWHERE; i++)
         if (b->parts[i].part->id != 0)
             parts[count++].rowset = b->parts[i].part->id;
+    for (uint32_t i = b->build->later_count; i > 0; i--)
+        parts[count++] = b->build->inputs[b->build->input_count - i];
     int err = open_cursor(b, parts, count, 0, &source, msg);
     if (err == 0)
-        err = scan(b, &source, b->run->newest.rows + b->run->history.rows, false, msg);
+        err = scan(b, &source, b->run->newest.rows + b->run->history.rows + b->build->later_rows,
+                   false, msg);
     merge_cursor_close(source.cursor);
     if (rowset_error_is_corruption(err))
         return tg_wrap(msg, TG_IO, "could not read back the new run");

@@ -94,20 +94,21 @@ static bool is_valid(void *record)
     F(UINT(uint64_t), bytes)
 static RECORD_DEFINE(run_part, PART_FIELDS);
 
-#define RUN_FIELDS(F)                   \
-    F(UINT(version_t), first)           \
-    F(UINT(version_t), last)            \
-    F(UINT(version_t), era)             \
-    F(BOOL, base)                       \
-    F(BOOL, bulk)                       \
-    F(RECORD(run_part), newest)         \
-    F(RECORD(run_part), history)        \
-    F(UINT(uint64_t), expired)          \
-    F(UINT(version_t), purged)          \
-    F(UINT(uint64_t), tombstones)       \
-    F(ADDED(UINT(version_t)), parent)   \
-    F(ADDED(UINT(version_t)), absorbed) \
-    F(ADDED(UINT(uint32_t)), expired_columns)
+#define RUN_FIELDS(F)                         \
+    F(UINT(version_t), first)                 \
+    F(UINT(version_t), last)                  \
+    F(UINT(version_t), era)                   \
+    F(BOOL, base)                             \
+    F(BOOL, bulk)                             \
+    F(RECORD(run_part), newest)               \
+    F(RECORD(run_part), history)              \
+    F(UINT(uint64_t), expired)                \
+    F(UINT(version_t), purged)                \
+    F(UINT(uint64_t), tombstones)             \
+    F(ADDED(UINT(version_t)), parent)         \
+    F(ADDED(UINT(version_t)), absorbed)       \
+    F(ADDED(UINT(uint32_t)), expired_columns) \
+    F(ADDED(UINT(version_t)), pruned)
 static RECORD_DEFINE(run, RUN_FIELDS);
 
 #define SPAN_FIELDS(F)        \

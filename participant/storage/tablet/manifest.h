@@ -53,6 +53,7 @@ struct run {
     version_t purged;         /* tombstones up to this version were dropped where possible */
     uint64_t tombstones;      /* of later versions */
     uint32_t expired_columns; /* how many were left out */
+    version_t pruned;         /* images that later runs replaced up to this version were dropped */
 };
 /* Add and remove a reference to both parts. */
 void run_acquire(const struct run *run);

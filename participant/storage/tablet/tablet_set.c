@@ -62,7 +62,7 @@ struct tablet {
     tablet_id id;
     table_id table;
     bool suspect;
-    atomic_bool tail_read;    /* see tablet_set_note_tail_read; needs only the read lock */
+    bool tail_read;           /* see tablet_set_note_tail_read */
     bool changed;             /* listed in set->changed */
     uint32_t loss_generation; /* the highest of any manifest that it has had */
     version_t visible;
@@ -524,10 +524,12 @@ version_t tablet_set_visible(struct tablet_set *set, tablet_id tablet)
 
 void tablet_set_note_tail_read(struct tablet_set *set, tablet_id tablet, bool read)
 {
-    pthread_rwlock_rdlock(&set->lock);
+    pthread_rwlock_wrlock(&set->lock);
     struct tablet *found = find(set, tablet);
     if (found != NULL)
-        atomic_store(&found->tail_read, read);
+        found->tail_read = read;
+    if (found != NULL && read)
+        mark_changed(set, found);
     pthread_rwlock_unlock(&set->lock);
 }
 
@@ -571,7 +573,7 @@ void tablet_set_state(struct tablet_set *set, tablet_id tablet, struct tablet_st
         atomic_fetch_add(&state->readers->refs, 1);
         state->table = found->table;
         state->visible = found->visible;
-        state->tail_read = atomic_load(&found->tail_read);
+        state->tail_read = found->tail_read;
         state->loss_generation = found->loss_generation;
         state->generation = found->generation;
     }

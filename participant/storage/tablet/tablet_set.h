@@ -79,8 +79,8 @@ void tablet_set_state(struct tablet_set *set, tablet_id tablet, struct tablet_st
 /* Accepts a zeroed state. */
 void tablet_state_close(struct tablet_state *state);
 
-/* Returns the ids of the tablets that have had new visible versions, or have lost their runs, since
- * the last call. The caller closes the buffer. */
+/* Returns the ids of the tablets that have had new visible versions or a first read of their tail, or have lost
+ * their runs, since the last call. The caller closes the buffer. */
 void tablet_set_take_changed(struct tablet_set *set, struct buf *tablets);
 
 /* Allocates the id of a new part. */

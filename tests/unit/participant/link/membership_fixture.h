@@ -34,7 +34,7 @@ struct fixture {
     struct registration_record record; /* initial value */
 
     pthread_mutex_t lock; /* protects the fields below */
-    unsigned registrations, saves, beats;
+    unsigned registrations, saves, beats, renewals;
     struct msg_register registered[REGISTERED_MAX];
     struct registration_record saved[SAVED_MAX];
     struct msg_heartbeat beat; /* most recent */
@@ -46,6 +46,7 @@ struct fixture {
     unsigned fills, ticks;
     struct loop_timer *ticker;
     int fill_err;
+    atomic_bool blocks_fill;
     bool hold; /* withhold all responses */
     struct rpc_request *held[8];
     unsigned held_count;
@@ -106,7 +107,10 @@ static inline void handle(void *data, struct rpc_request *request)
     struct fixture *f = data;
 
     pthread_mutex_lock(&f->lock);
-    if (f->hold)
+    f->renewals += rpc_request_type(request) == MSG_RENEW;
+    if (rpc_request_type(request) == MSG_RENEW)
+        rpc_request_fail(request, TG_UNSUPPORTED, "as in release 0.2.0");
+    else if (f->hold)
         f->held[f->held_count++] = request;
     else if (rpc_request_type(request) == MSG_REGISTER)
         handle_register(f, request);
@@ -155,6 +159,8 @@ static inline int fill(void *data, struct msg_heartbeat *message)
 {
     struct fixture *f = data;
 
+    while (f->blocks_fill)
+        usleep(1000);
     message->live = malloc(2 * sizeof *message->live);
     message->live[0] = 3;
     message->live[1] = 8;

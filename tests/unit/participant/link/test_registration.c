@@ -252,9 +252,21 @@ static void test_heartbeat_fences_node(void **state)
     assert_int_equal(f->fenced, 1);
 }
 
+static void test_renewals_wait_for_no_report(void **state)
+{
+    struct fixture *f = *state;
+
+    f->blocks_fill = true;
+    start(f);
+    expect(f, &f->renewals, 3);
+    f->blocks_fill = false;
+    expect(f, &f->answered, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_renewals_wait_for_no_report),
         TEST(test_first_registration),
         TEST(test_restart_presents_last_nonce),
         TEST(test_pending_nonce_is_registered_first),

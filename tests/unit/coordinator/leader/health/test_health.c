@@ -176,9 +176,33 @@ static void test_failed_probes_outweigh_heartbeats(void **state)
     health_close(&health);
 }
 
+static void test_renewals_extend_a_lease_for_a_while(void **state)
+{
+    static const struct {
+        uint64_t epoch, sync_us, from_ms, alive_until_ms;
+    } cases[] = {
+        {1, 0, 0, 15000}, {2, 0, 0, 5000}, {1, LATENCY_SILENT_US, 0, 5000}, {1, 0, 5500, 5000}};
+    struct health health;
+
+    (void)state;
+    for (int i = 0; i < 4; i++) {
+        struct msg_heartbeat message = {
+            .node = 1, .epoch = 1, .evidence.disk.oldest_us = cases[i].sync_us};
+
+        health_init(&health, 5000, 0);
+        assert_int_equal(health_record_heartbeat(&health, &message, 0), 0);
+        for (uint64_t ms = cases[i].from_ms; ms < 20000; ms += 500) {
+            health_renew(&health, &(struct msg_renew){1, cases[i].epoch}, ms);
+            assert_int_equal(health_is_alive(&health, 1, ms), ms <= cases[i].alive_until_ms);
+        }
+        health_close(&health);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_renewals_extend_a_lease_for_a_while),
         cmocka_unit_test(test_failed_probes_outweigh_heartbeats),
         cmocka_unit_test(test_lease_starts_with_leadership),
         cmocka_unit_test(test_node_limit),

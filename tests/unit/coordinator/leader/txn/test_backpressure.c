@@ -20,6 +20,7 @@ struct fixture {
     struct tablet *tablet;
     struct command command;
     uint64_t now_ms;
+    uint32_t mib; /* of each report */
 };
 
 static int setup(void **state)
@@ -58,9 +59,9 @@ static void report(struct fixture *f, node_id node, uint32_t tail, uint32_t runs
     struct msg_heartbeat message = {.node = node, .backlog_count = 3};
 
     message.backlog = calloc(3, sizeof *message.backlog);
-    message.backlog[0] = (struct tablet_backlog){999999, UINT32_MAX, 0};
-    message.backlog[1] = (struct tablet_backlog){999998, UINT32_MAX, 0};
-    message.backlog[2] = (struct tablet_backlog){f->tablet->id, tail, runs};
+    message.backlog[0] = (struct tablet_backlog){999999, UINT32_MAX, 0, 0};
+    message.backlog[1] = (struct tablet_backlog){999998, UINT32_MAX, 0, 0};
+    message.backlog[2] = (struct tablet_backlog){f->tablet->id, tail, runs, f->mib};
     assert_int_equal(health_record_heartbeat(&f->health, &message, f->now_ms), 0);
 }
 
@@ -172,9 +173,26 @@ static void test_joining_load(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+static void test_bytes_delay_and_refuse(void **state)
+{
+    static const uint32_t mib[] = {32, 80, 128, 256}, delay_ms[] = {0, 250, 1000, 1000};
+    struct fixture *f = *state;
+
+    for (int i = 0; i < 4; i++) {
+        f->mib = mib[i];
+        report(f, 1, 0, 0);
+        report(f, 2, 0, 0);
+        const struct backpressure result = plan(f);
+        assert_int_equal(result.delay_ms, delay_ms[i]);
+        assert_int_equal(result.refuse, i >= 2);
+        assert_int_equal(backpressure_is_at_ceiling(&result.backlog), i == 3);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_bytes_delay_and_refuse, setup, teardown),
         TEST(test_thresholds),
         TEST(test_needs_healthy_majority),
         TEST(test_reports_expire),

@@ -183,6 +183,11 @@ static void test_heartbeat_epoch(void **state)
     assert_int_equal(reply.closed_us, coordinator_scene_state(&f->scene)->timestamp_us);
     msg_heartbeat_reply_close(&reply);
     assert_non_null(health_find(&f->health, 2));
+    struct health_node *node = (struct health_node *)health_find(&f->health, 2);
+    node->renewed_ms--;
+    msg_renew_encode(&(struct msg_renew){2, message.epoch}, &header);
+    call(f, MSG_RENEW, &header);
+    assert_int_equal(node->renewed_ms, node->heartbeat_ms);
     message.seen.count = 1;
     message.seen.list[0].cluster = 1; /* the same id and epoch in another cluster */
     msg_heartbeat_encode(&message, &header);

@@ -104,6 +104,7 @@ static inline void open_world(bool unique, bool text_keys, uint64_t seed)
     random_seeded_init(&world.random, seed);
     for (uint32_t i = 0; i < REPLICAS; i++) {
         world.replicas[i].options = (struct compactor_options){.clock = clock_system(),
+                                                               .workers = 2,
                                                                .flush_rowsets = 2,
                                                                .merge_runs = 2 + i,
                                                                .pack_versions = 4,
@@ -386,6 +387,7 @@ static inline struct merge_plan merge_by(struct replica *r, struct merge_policy 
 {
     struct compaction work = begin_work(r);
 
+    policy.may_prune = true;
     policy.merge_runs = r->options.merge_runs;
     policy.history_rows = r->options.history_rows;
     struct merge_plan plan = merge_plan_next(work.state.manifest, &policy);

@@ -388,9 +388,64 @@ static void test_shared_blocks_are_decoded_once(void **state)
     }
 }
 
+static atomic_uint_fast64_t fake_ms;
+
+static uint64_t fake_us(struct clock *clock)
+{
+    (void)clock;
+    return 1000 * fake_ms;
+}
+
+/* Each table has a load every 8 s, which is longer than idle_ms. */
+static void test_slow_tables_cost_little(void **state)
+{
+    enum { TABLES = 8, LOADS = 6 * TABLES };
+    struct compactor_stats stats = {0};
+
+    (void)state;
+    open_world(false, false, 1);
+    local->clock = &(struct clock){fake_us, fake_us};
+    local->flush_rowsets = 256;
+    local->idle_ms = 5000;
+    struct compactor *compactor = compactor_open(local);
+    for (uint32_t i = 0; i < LOADS; i++) {
+        fake_ms += 1000;
+        load_tablet(TABLET + i % TABLES, 1 + i % TABLES, 1);
+        for (const uint64_t before = stats.examined; stats.examined == before; usleep(1000))
+            compactor_stats(compactor, &stats);
+    }
+    assert_int_equal(stats.flushes + stats.merges, 0);
+    assert_in_range(stats.examined, LOADS, 2 * LOADS);
+    for (compactor_stats(compactor, &stats); stats.tablets > 0; usleep(1000)) {
+        fake_ms += 1000;
+        compactor_stats(compactor, &stats);
+    }
+    compactor_close(compactor);
+    assert_int_equal(stats.flushes + stats.merges, TABLES);
+}
+
+static void test_backlog_counts_bytes_that_flushes_copy(void **state)
+{
+    static const uint64_t mib[] = {3, 5, 500, 2000}, backlog[] = {3, 8, 24, 24};
+    struct tablet_state tablet = {.manifest = manifest_empty(), .visible = 4};
+
+    (void)state;
+    for (version_t v = 0; v < 4; v++) {
+        struct publish_rowset load = {.rowset = v + 1};
+        struct publish_bind bind = publish_bind_of(TABLET, v + 1, v, v + 1, &load);
+
+        bind.bytes = mib[v] << 20;
+        assert_int_equal(version_map_append(&tablet.map, &bind), 0);
+        assert_int_equal(compaction_backlog_mib(&tablet), backlog[v]);
+    }
+    tablet_state_close(&tablet);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(test_slow_tables_cost_little, close_world),
+        cmocka_unit_test(test_backlog_counts_bytes_that_flushes_copy),
         cmocka_unit_test_teardown(test_tail_is_flushed_when_long_read_or_large, close_world),
         cmocka_unit_test_teardown(test_small_run_and_manifest_take_one_commit, close_world),
         cmocka_unit_test(test_keyed_tablet_flushes_one_large_load),

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tablets that exceed the limits of a merge, which a knob makes small. */
+#include "common/base/knob.h"
+#include "participant/storage/compact/compaction.h"
+#include "tests/lib/rowset_maker.h"
+#include "tests/lib/test_dir.h"
+#include "tests/unit/participant/storage/compact/replica_world.h"
+
+static uint64_t stored_rows(void)
+{
+    uint64_t rows = 0;
+
+    for (uint32_t i = 0; i < manifest()->run_count; i++)
+        rows += manifest()->runs[i].newest.rows + manifest()->runs[i].history.rows;
+    return rows;
+}
+
+/* The tablets have about 1, 3 and 19 times the rows of the largest merge. The last has more runs than one
+ * merge reads. */
+static void test_replaced_rows_are_freed_at_any_size(void **state)
+{
+    static const struct {
+        uint32_t keys, step; /* a load has one of every `step` keys */
+    } sizes[] = {{240, 12}, {840, 12}, {4800, 24}};
+
+    knobs_drawn[KNOB_WORK_ROWS_MAX] = 8;
+    for (int i = 0; i < 3; i++) {
+        const uint32_t keys = sizes[i].keys, step = sizes[i].step;
+        uint64_t peak = 0;
+
+        open_world(true, false, 1);
+        world.replicas[1].down = true;
+        local->merge_runs = 4;
+        local->block_rows = 1024;
+        for (uint32_t load = 0; load < 4 * step; load++) {
+            for (uint32_t k = 0; k < keys; k += step)
+                add_row((int32_t)(k + (load < step ? load : below(step))), false);
+            stage(keys / step, keys / step);
+            publish(false, true);
+            assert_int_equal(flush(first), 0);
+            expire(world.version, 0);
+            assert_int_equal(adopt(first, &world.retention), 0);
+            peak = MAX(peak, stored_rows());
+            for (int merges = 0; merge(first, false, false).count > 0; merges++)
+                assert_true(merges < 200);
+        }
+        print_message("%u keys: at most %lu rows\n", keys, peak);
+        assert_in_range(peak, keys, keys * 22 / 10);
+        restart(first);
+        assert_int_equal(merge(first, false, false).count, 0);
+        assert_int_equal(clean(), keys);
+        check_local_scans();
+        close_world(state);
+    }
+}
+
+static void test_pruning_keeps_retained_versions(void **state)
+{
+    knobs_drawn[KNOB_WORK_ROWS_MAX] = 1;
+    for (unsigned seed = 0; seed < 3; seed++) {
+        unsigned pruned = 0;
+
+        open_world(true, seed == 1, seed);
+        if (seed > 0)
+            use_rules(seed == 2);
+        for (int step = 0; step < 50; step++) {
+            load_random(false);
+            if (below(3) == 0)
+                expire_at_random();
+            if (below(30) == 0)
+                restore_at_random();
+            for (struct replica *r = first; r < first + REPLICAS; r++)
+                maintain_at_random(r);
+            for (int i = 0; i < 4; i++)
+                pruned += merge(first, false, i == 0).later_count > 0;
+            check_local_scans();
+            check_all_modes(world.version);
+        }
+        assert_true(pruned > 0);
+        close_world(state);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_replaced_rows_are_freed_at_any_size),
+        cmocka_unit_test(test_pruning_keeps_retained_versions),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
