@@ -125,7 +125,7 @@ static void choose_options(struct sim_participant *participant)
     o->compaction_merge_runs = sim_world_between(world, 2, 4);
     o->compaction_block_rows = UINT64_C(2) << sim_world_below(world, 6);
     o->compaction_history_rows = UINT64_C(1) << sim_world_below(world, 8);
-    o->compaction_idle_ms = sim_world_between(world, 50, 2000);
+    o->compaction_idle_ms = sim_world_between(world, 5, 100); /* up to 120 times as long */
     o->compaction_pack_versions = sim_world_below(world, 8);
 }
 
