@@ -81,6 +81,8 @@ function(tidegate_link_included target scope)
       if(folder IN_LIST modules)
         tidegate_module_target("${folder}" module_target)
         target_link_libraries(${target} ${scope} ${module_target})
+      elseif(folder MATCHES "^tests/unit/") # a fixture
+        tidegate_link_included(${target} ${scope} "${CMAKE_SOURCE_DIR}/${folder}/${header}.h")
       elseif(folder MATCHES "^tests/" AND TARGET tg_tests_${header}
              AND NOT target STREQUAL "tg_tests_${header}")
         target_link_libraries(${target} ${scope} tg_tests_${header})

@@ -37,7 +37,7 @@ struct task_source {
     int (*probe)(void *ctx, struct task *task, struct tg_errmsg *msg);
     /* Routine Load: reply.batch.ranges[i] starts empty at order.cursors[i], and the source raises `to`
      * as it delivers or skips messages, up to the end of the input. It calls task_load() once, at the
-     * first message, or returns 0 if none arrives within limits.batch_seconds.
+     * first message, or returns 0 if none arrives soon.
      *
      * Broker Load: loads all of order.objects, with one or a few calls of task_load().
      *

@@ -11,7 +11,7 @@
 #include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 
-enum { WAITING_MAX = 4096 };
+enum { WAITING_MAX = 4096, THREAD_IDLE_MS = 200 };
 
 struct entry {
     struct task task;
@@ -91,6 +91,13 @@ static void run(void *data)
 
     task_run(&entry->task, &entry->source);
     loop_post(entry->task.loads->loop, &entry->post);
+}
+
+/* Threads take tasks in turn, so with the usual time, the probes of idle jobs would keep all alive. */
+static uint64_t on_idle(void *data)
+{
+    (void)data;
+    return THREAD_IDLE_MS;
 }
 
 static void on_timer(void *data)
@@ -175,9 +182,10 @@ struct task_service *task_service_open(struct load_context *loads,
 {
     struct task_service *s = tg_must_calloc(1, sizeof *s);
 
-    s->threads = thread_pool_open(
-        &(struct thread_pool_options){.threads_max = running_max, .queue_max = WAITING_MAX},
-        loads->memory);
+    s->threads = thread_pool_open(&(struct thread_pool_options){.threads_max = running_max,
+                                                                .queue_max = WAITING_MAX,
+                                                                .on_idle = on_idle},
+                                  loads->memory);
     s->loads = loads;
     memcpy(s->sources, sources, sizeof s->sources);
     return s;

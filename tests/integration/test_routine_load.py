@@ -2,6 +2,7 @@
 """Routine Load from a mock broker. tests/sources/test_kafka.py has the cases that need a real one."""
 
 import contextlib
+import os
 import re
 import urllib.parse
 
@@ -218,3 +219,26 @@ def test_hosts_are_restricted_also_when_advertised(cluster, broker):
     job = start(c, broker.address.replace("127.0.0.1", "localhost"), "t")
     job.wait("the probe ends", lambda r: r["State"] == "PAUSED" or r["Statistic"]["loadedRows"])
     assert "may not connect to 127.0.0.1" in job.show()["ReasonOfStateChanged"]
+
+
+@pytest.mark.slow
+def test_idle_jobs_hold_no_threads(cluster, broker):
+    def threads():
+        return len(os.listdir(f"/proc/{c.participants[0].pid}/task"))
+
+    c = cluster(1, 1)
+    before, jobs = threads(), []
+    for count in 3, 30, 300:
+        for n in range(len(jobs), count):
+            broker.create_topic(f"t{n}")
+            source = {"property.group.id": n}
+            jobs.append(start(c, broker.address, f"t{n}", source=source, max_batch_interval=10))
+        for job in jobs:
+            job.wait("it has its offsets", lambda row: row["State"] == "RUNNING")
+        assert c.sql("SHOW ROUTINE LOAD TASK", "d")["data"] == []
+        tide.wait_until("few threads are left", lambda: threads() < before + 100)
+        print(f"{count} jobs: {threads() - before} more threads")
+    for n in range(0, 300, 50):
+        broker.produce(f"t{n}", messages([n]))
+    for n in range(0, 300, 50):
+        jobs[n].wait_keys([n])

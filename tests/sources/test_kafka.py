@@ -340,14 +340,18 @@ def test_exactly_once_through_kills(cluster, kafka):
     job = Job(c, kafka.address, "kills", max_batch_rows=total // kills // 20)
     feed = Feed(kafka, "kills", 8)
     tasks = "SHOW ROUTINE LOAD TASK WHERE JobName = 'kills'"
-    tide.wait_until(
-        "each node has a task", lambda: len({row[2] for row in c.sql(tasks, "d")["data"]}) == 3
-    )
     victims = itertools.cycle([c.leader, lambda: random.choice(c.participants), lambda: kafka])
 
     with concurrent.futures.ThreadPoolExecutor() as pool, contextlib.ExitStack() as stack:
         feeding = pool.submit(feed.run)
         stack.callback(feed.stopping.set)
+        nodes = set()
+
+        def all_have_run():
+            nodes.update(row[2] for row in c.sql(tasks, "d")["data"])
+            return len(nodes) == 3
+
+        tide.wait_until("each node has had a task", all_have_run)
         for number in range(1, kills + 1):
             victim, first = next(victims)(), feed.count
             feed.target = first + -(-total // kills)

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Requests in flight name their planner instead of pointing to it, so that it can end at any time. */
+/* Requests in flight name their planner instead of pointing to it, so that it can end at any time.
+ *
+ * A tick plans the jobs that have had an outcome, and a bounded share of the others. */
 #include "coordinator/leader/job/job_daemon.h"
 
 #include <inttypes.h>
@@ -7,15 +9,22 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/fair_share.h"
 #include "common/base/log.h"
+#include "common/base/search.h"
 #include "common/proto/message.h"
 
-enum { CALL_MS = TASK_LEASE_MS / 2 };
+enum {
+    CALL_MS = TASK_LEASE_MS / 2,
+    TICK_JOBS = 512, /* JOBS_MAX then take less than half of TASK_LEASE_MS */
+    TICK_CANCELS = 4 /* applying one moves all later jobs in the state */
+};
 
 struct job_daemon {
     struct daemon base;
-    struct job_planner *planners[JOBS_MAX];
-    uint32_t planner_count;
+    struct job_planner *planners; /* by job */
+    uint32_t ticks, routine_loads;
+    uint32_t cancels; /* proposed in this tick */
 };
 
 /* What a request or proposal belongs to. */
@@ -28,11 +37,11 @@ static struct job_planner *find_planner(const struct daemon *daemon, uint64_t jo
                                         uint64_t generation)
 {
     const struct job_daemon *d = (const struct job_daemon *)daemon;
+    struct job_planner *planner = NULL;
 
-    for (uint32_t i = 0; d != NULL && i < d->planner_count; i++)
-        if (d->planners[i]->job == job && d->planners[i]->generation == generation)
-            return d->planners[i];
-    return NULL;
+    if (d != NULL)
+        HASH_FIND(hh, d->planners, &job, sizeof job, planner);
+    return planner != NULL && planner->generation == generation ? planner : NULL;
 }
 
 const struct job_planner *job_daemon_find(const struct daemon *daemon, const struct job *job)
@@ -70,8 +79,10 @@ static void on_replied(struct daemon *daemon, const void *arg, int err, const ch
 
     (void)error;
     health_record_error(daemon->context->health, call->node, err);
-    if (planner != NULL)
-        job_planner_replied(&view, planner, call->task, err, reply);
+    if (planner == NULL)
+        return;
+    planner->is_due |= err == 0 && ((const struct msg_task_reply *)reply)->outcome != TASK_RUNNING;
+    job_planner_replied(&view, planner, call->task, err, reply);
 }
 
 static void send_task(void *daemon, const struct job_planner *planner, node_id node,
@@ -103,6 +114,7 @@ static void propose(void *daemon, const struct command *command)
     if (step->reason[0] != '\0')
         log_warn("job", "failed id=%" PRIu64 " command=%s reason=%s", call.job,
                  command_type_name(command->type), log_quote(step->reason));
+    ((struct job_daemon *)daemon)->cancels += command->type == COMMAND_LOAD_JOB_CANCEL;
     daemon_propose(daemon, command, on_applied, DAEMON_ARG(call));
 }
 
@@ -115,8 +127,8 @@ static struct job_view view_of(struct daemon *daemon)
                              .random = daemon->context->random,
                              .now_ms = daemon_now_ms(daemon),
                              .elapsed_ms = daemon_elapsed_ms(daemon),
-                             .planners = d->planners,
-                             .planner_count = d->planner_count,
+                             .routine_loads = d->routine_loads,
+                             .may_cancel = d->cancels < TICK_CANCELS,
                              .send = send_task,
                              .propose = propose,
                              .data = daemon};
@@ -124,32 +136,108 @@ static struct job_view view_of(struct daemon *daemon)
 
 /* ---- Planners ---- */
 
-static void remove_planner(struct job_daemon *d, uint32_t i, const struct job_view *view)
+static void remove_planner(struct job_daemon *d, struct job_planner *planner,
+                           const struct job_view *view)
 {
-    job_planner_close(view, d->planners[i]);
-    free(d->planners[i]);
-    d->planners[i] = d->planners[--d->planner_count];
+    HASH_DEL(d->planners, planner);
+    d->routine_loads -= planner->kind == ROUTINE_LOAD;
+    job_planner_close(view, planner);
+    free(planner);
+}
+
+static void follow_job(struct job_daemon *d, const struct job *job, const struct job_view *view)
+{
+    struct job_planner *planner;
+
+    HASH_FIND(hh, d->planners, &job->id, sizeof job->id, planner);
+    if (planner != NULL && planner->generation == job->generation)
+        return;
+    if (planner != NULL)
+        remove_planner(d, planner, view);
+    planner = tg_must_malloc(sizeof *planner);
+    job_planner_init(planner, job, view->now_ms);
+    HASH_ADD(hh, d->planners, job, sizeof planner->job, planner);
+    d->routine_loads += job->kind == ROUTINE_LOAD;
+}
+
+static void plan(struct daemon *daemon, struct job_planner *planner, const struct job_nodes *nodes)
+{
+    struct job_view view = view_of(daemon);
+
+    view.nodes = nodes;
+    planner->is_due = false;
+    job_planner_plan(&view, planner);
+}
+
+static int by_place(const void *a, const void *b)
+{
+    const struct job_planner *x = *(struct job_planner *const *)a,
+                             *y = *(struct job_planner *const *)b;
+
+    return x->place != y->place ? compare_u64(&x->place, &y->place) : compare_u64(&x->job, &y->job);
+}
+
+static bool uses_turn(const struct job_planner *planner)
+{
+    return planner->kind == EXPORT_JOB ? planner->slots[0].task != 0 : planner->has_turn;
+}
+
+/* `queue` has the jobs that use a turn, and then those that wait. A turn has no deadline, because a table
+ * can have any size, so other users get the reserve of fair_share.h. */
+static void give_turns(struct daemon *daemon, struct job_planner **queue, enum job_kind kind,
+                       uint32_t limit, const struct job_nodes *nodes)
+{
+    uint64_t users[2 * EXPORT_ROUNDS_PER_NODE * NODES_MAX], refused = 0;
+    uint32_t running = 0;
+
+    for (struct job_planner *planner; (planner = *queue) != NULL; queue++) {
+        if (planner->kind != kind || planner->user == refused || !is_current(daemon, planner))
+            continue;
+        uint32_t held = 0;
+        for (uint32_t i = 0; planner->place != 0 && i < running; i++)
+            held += users[i] == planner->user;
+        if (planner->place != 0 && fair_share_available(limit, running, held) == 0) {
+            refused = planner->user;
+        } else if (planner->place != 0) {
+            planner->place = 0;
+            planner->has_turn = true;
+            plan(daemon, planner, nodes);
+            planner->has_turn = kind == BROKER_LOAD; /* the next round waits again */
+        }
+        if (uses_turn(planner))
+            users[running++] = planner->user;
+    }
 }
 
 static void plan_jobs(struct daemon *daemon)
 {
     struct job_daemon *d = (struct job_daemon *)daemon;
-    struct job_view view = view_of(daemon);
+    const struct job_view view = view_of(daemon);
+    const struct job_nodes nodes = job_usable_nodes(&view);
     const struct jobs *jobs = &view.state->jobs;
+    const uint32_t shares = jobs->count / TICK_JOBS + 1, share = d->ticks++ % shares;
+    uint32_t queued = 0;
 
-    for (uint32_t i = d->planner_count; i-- > 0;)
-        if (!is_current(daemon, d->planners[i]))
-            remove_planner(d, i, &view);
-    for (uint32_t i = 0; i < jobs->count; i++) {
-        struct job_planner *planner =
-            find_planner(daemon, jobs->list[i].id, jobs->list[i].generation);
-        if (planner == NULL) {
-            planner = d->planners[d->planner_count++] = tg_must_malloc(sizeof *planner);
-            job_planner_init(planner, &jobs->list[i], view.now_ms);
+    d->cancels = 0;
+    for (uint32_t i = share; i < jobs->count; i += shares)
+        follow_job(d, &jobs->list[i], &view);
+    struct job_planner **queue = tg_must_calloc(HASH_COUNT(d->planners) + 1, sizeof *queue);
+    for (struct job_planner *planner = d->planners, *next; planner != NULL; planner = next) {
+        next = planner->hh.next;
+        planner->is_due |= planner->hh.hashv % shares == share;
+        if (planner->is_due && !is_current(daemon, planner)) {
+            remove_planner(d, planner, &view);
+            continue;
         }
-        view.planner_count = d->planner_count;
-        job_planner_plan(&view, planner);
+        if (planner->is_due)
+            plan(daemon, planner, &nodes);
+        if (planner->place != 0 || uses_turn(planner))
+            queue[queued++] = planner;
     }
+    qsort(queue, queued, sizeof *queue, by_place);
+    give_turns(daemon, queue, BROKER_LOAD, BROKER_LOADS_MAX, &nodes);
+    give_turns(daemon, queue, EXPORT_JOB, EXPORT_ROUNDS_PER_NODE * nodes.count, &nodes);
+    free(queue);
 }
 
 /* A deposed leader stops its tasks. Those of a leader that shuts down end with their leases. */
@@ -158,8 +246,9 @@ static void release(struct daemon *daemon)
     struct job_daemon *d = (struct job_daemon *)daemon;
     const struct job_view view = view_of(daemon);
 
-    while (d->planner_count > 0)
-        remove_planner(d, 0, consensus_is_leader(daemon->context->consensus) ? NULL : &view);
+    while (d->planners != NULL)
+        remove_planner(d, d->planners,
+                       consensus_is_leader(daemon->context->consensus) ? NULL : &view);
 }
 
 const struct daemon_type job_daemon = {

@@ -20,7 +20,9 @@ enum {
     BACKOFF_MS_MAX = 5000,
     PROBE_SECONDS_MAX = 10,
     OVERDUE_SECONDS = 600, /* after the batch interval; beyond the timeouts of the task itself */
-    BROKER_LOADS_MAX = 8,  /* at a time; later ones wait */
+    IDLE_PROBE_MS_MIN = 500,
+    IDLE_PROBE_GAP_MS = 50,        /* between those of all jobs on one participant, on average */
+    ROUTINE_TASKS_PER_NODE = 64,   /* shared by the jobs that do not set their number of tasks */
     OBJECT_COST_BYTES = 256 * 1024 /* what a request is worth when objects are divided */
 };
 
@@ -42,6 +44,7 @@ void job_planner_init(struct job_planner *planner, const struct job *job, uint64
         (struct job_planner){.job = job->id,
                              .generation = job->generation,
                              .kind = job->kind,
+                             .user = fair_share_user(job->owner),
                              .probes = tg_must_calloc(job->target_count, sizeof *planner->probes)};
     if (job->kind == BROKER_LOAD && job->generation > 1)
         planner->slots[JOB_PROBE_SLOT].due_ms = now_ms + backoff_ms(job->generation);
@@ -68,6 +71,8 @@ uint32_t job_planner_task_count(const struct job_planner *planner)
 
 static const struct job_range *find_range(const struct job_batch *batch, int32_t partition)
 {
+    if ((uint32_t)partition < batch->range_count && batch->ranges[partition].partition == partition)
+        return &batch->ranges[partition];
     for (uint32_t i = 0; i < batch->range_count; i++)
         if (batch->ranges[i].partition == partition)
             return &batch->ranges[i];
@@ -280,9 +285,23 @@ static bool is_ready(const struct job_view *view, const struct job_slot *slot)
     return slot->task == 0 && !slot->done && view->now_ms >= slot->due_ms;
 }
 
+/* The ids of jobs that a script has created often have a common divisor. */
+static uint64_t scatter(const struct job *job)
+{
+    return job->id * UINT64_C(0x9e3779b97f4a7c15) >> 32;
+}
+
+/* How often a Routine Load looks for messages while it has none. */
+static uint64_t idle_probe_ms(const struct job_view *view, const struct job *job)
+{
+    const uint64_t ms = IDLE_PROBE_GAP_MS * view->routine_loads / view->nodes->count;
+
+    return MAX(IDLE_PROBE_MS_MIN, MIN(ms, 500 * MIN(job->limits.batch_seconds, PROBE_SECONDS_MAX)));
+}
+
 /* Completes the order with what all tasks have in common, and sends it. */
 static void start_task(const struct job_view *view, struct job_planner *planner,
-                       const struct job_nodes *nodes, struct msg_task order)
+                       struct msg_task order)
 {
     const struct job *job = job_of(view, planner);
     const struct catalog *catalog = &view->state->catalog;
@@ -290,8 +309,8 @@ static void start_task(const struct job_view *view, struct job_planner *planner,
     const struct table *table = catalog_table_by_id(catalog, job->targets[slot->target].table);
 
     slot->task = random_u64(view->random) | 1;
-    slot->node =
-        nodes->list[(job->id + job->generation + order.slot + slot->failures) % nodes->count];
+    slot->node = view->nodes->list[(scatter(job) + job->generation + order.slot + slot->failures) %
+                                   view->nodes->count];
     slot->started_ms = view->now_ms;
     slot->awaits_reply = true;
     order.action = order.slot == JOB_PROBE_SLOT ? TASK_PROBE : TASK_LOAD;
@@ -303,6 +322,8 @@ static void start_task(const struct job_view *view, struct job_planner *planner,
     order.target = job->targets[slot->target];
     order.schema = table->schema.id;
     order.limits = job->limits;
+    if (slot->is_caught_up) /* its first message may have waited this long */
+        order.limits.batch_seconds -= idle_probe_ms(view, job) / 1000;
     order.txn = job->txn;
     memcpy(order.name, job->name, sizeof order.name);
     memcpy(order.owner, job->owner, sizeof order.owner);
@@ -333,9 +354,24 @@ static void poll_task(const struct job_view *view, struct job_planner *planner,
 
 /* ---- Routine Load ---- */
 
+/* Whether the last probe found the partition's end at the cursor. In any doubt, a task finds out. */
+static bool is_at_end(const struct job_planner *planner, const struct job_cursor *cursor)
+{
+    const struct job_range *range = find_range(&planner->probes[0].batch, cursor->partition);
+
+    return range != NULL && range->to == cursor->offset &&
+           planner->slots[JOB_PROBE_SLOT].failures == 0;
+}
+
+/* Jobs have different phases, because probes that run at once need a thread and a client each. */
+static void hasten_probe(struct job_slot *probe, uint64_t period_ms, uint64_t phase)
+{
+    probe->due_ms =
+        MIN(probe->due_ms, probe->started_ms + period_ms - (probe->started_ms + phase) % period_ms);
+}
+
 /* When the number of tasks changes, two may read the same partition. Only one of them commits. */
-static void plan_routine(const struct job_view *view, struct job_planner *planner,
-                         const struct job_nodes *nodes, uint32_t tasks)
+static void plan_routine(const struct job_view *view, struct job_planner *planner, uint32_t tasks)
 {
     const struct job *job = job_of(view, planner);
     /* A partition that appears later is read whole, or its first messages would be lost. */
@@ -344,7 +380,7 @@ static void plan_routine(const struct job_view *view, struct job_planner *planne
     bool is_failing = planner->slots[JOB_PROBE_SLOT].failures > 0;
 
     if (is_ready(view, &planner->slots[JOB_PROBE_SLOT]))
-        start_task(view, planner, nodes,
+        start_task(view, planner,
                    (struct msg_task){.slot = JOB_PROBE_SLOT,
                                      .cursor_count = job->cursor_count,
                                      .cursors = job->cursors,
@@ -356,15 +392,22 @@ static void plan_routine(const struct job_view *view, struct job_planner *planne
     tasks = job_is_positioned(job) ? MIN(tasks, job->cursor_count) : 0;
     for (uint32_t slot = 0; slot < tasks; slot++) {
         struct job_cursor cursors[JOB_CURSORS_MAX];
+        bool is_caught_up = planner->slots[slot].failures == 0;
         uint32_t count = 0;
 
         is_failing = is_failing || planner->slots[slot].failures > 0;
         if (!is_ready(view, &planner->slots[slot]))
             continue;
-        for (uint32_t i = slot; i < job->cursor_count; i += tasks)
+        for (uint32_t i = slot; i < job->cursor_count; i += tasks) {
             cursors[count++] = job->cursors[i];
-        start_task(view, planner, nodes,
-                   (struct msg_task){.slot = slot, .cursor_count = count, .cursors = cursors});
+            is_caught_up = is_caught_up && is_at_end(planner, &job->cursors[i]);
+        }
+        if (is_caught_up)
+            hasten_probe(&planner->slots[JOB_PROBE_SLOT], idle_probe_ms(view, job), scatter(job));
+        else
+            start_task(view, planner,
+                       (struct msg_task){.slot = slot, .cursor_count = count, .cursors = cursors});
+        planner->slots[slot].is_caught_up = is_caught_up;
     }
     if (!is_failing)
         planner->error[0] = '\0';
@@ -439,38 +482,17 @@ static bool end_attempt(const struct job_view *view, struct job_planner *planner
     return true;
 }
 
-/* Admits the Broker Loads in the order of their age, and by fair_share.h between their owners. */
-static bool has_turn(const struct job *list, const struct job *job)
-{
-    const char *owners[JOBS_MAX];
-    uint32_t running = 0;
-
-    for (const struct job *next = list;; next++) {
-        uint32_t held = 0;
-
-        if (next->kind != BROKER_LOAD || next->state == JOB_PAUSED)
-            continue;
-        for (uint32_t i = 0; i < running; i++)
-            held += strcmp(owners[i], next->owner) == 0;
-        const bool fits = fair_share_available(BROKER_LOADS_MAX, running, held) > 0;
-        if (next == job)
-            return fits;
-        if (fits)
-            owners[running++] = next->owner;
-    }
-}
-
-static void plan_broker(const struct job_view *view, struct job_planner *planner,
-                        const struct job_nodes *nodes, uint32_t tasks)
+static void plan_broker(const struct job_view *view, struct job_planner *planner, uint32_t tasks)
 {
     const struct job *job = job_of(view, planner);
     uint32_t done = 0;
 
     if (planner->probe_count < job->target_count) {
         planner->slots[JOB_PROBE_SLOT].target = planner->probe_count;
-        if (is_ready(view, &planner->slots[JOB_PROBE_SLOT]) &&
-            has_turn(view->state->jobs.list, job))
-            start_task(view, planner, nodes, (struct msg_task){.slot = JOB_PROBE_SLOT});
+        if (!planner->has_turn)
+            planner->place = job->id; /* also for a later attempt */
+        else if (is_ready(view, &planner->slots[JOB_PROBE_SLOT]))
+            start_task(view, planner, (struct msg_task){.slot = JOB_PROBE_SLOT});
         return;
     }
     _Static_assert((int)JOB_TASKS_MAX >= TABLES_PER_TXN_MAX, "each target needs a slot");
@@ -483,7 +505,7 @@ static void plan_broker(const struct job_view *view, struct job_planner *planner
         done += slot->done;
         if (is_ready(view, slot) && job_planner_task_count(planner) < tasks)
             start_task(
-                view, planner, nodes,
+                view, planner,
                 (struct msg_task){.slot = i,
                                   .object_count = slot->count,
                                   .objects = planner->probes[slot->target].objects + slot->first});
@@ -521,29 +543,7 @@ static uint64_t sum_savepoints(const struct table_retention *retention)
     return sum;
 }
 
-/* Rounds start in the order in which they became due. They have no deadline, because a table can have any
- * size, so other users get the reserve of fair_share.h. */
-static bool round_has_turn(const struct job_view *view, const struct job_planner *planner,
-                           uint32_t limit)
-{
-    uint32_t running = 0, ahead = 0, own_ahead = 0;
-
-    for (uint32_t i = 0; i < view->planner_count; i++) {
-        const struct job_planner *other = view->planners[i];
-        const bool runs = other->kind == EXPORT_JOB && other->slots[0].task != 0;
-
-        if (runs ||
-            (other->round.waits_ms != 0 && other->round.waits_ms < planner->round.waits_ms)) {
-            running += runs;
-            ahead++;
-            own_ahead += other->round.user == planner->round.user;
-        }
-    }
-    return running < limit ? ahead < limit : fair_share_available(limit, running, own_ahead) > 0;
-}
-
-static void plan_export(const struct job_view *view, struct job_planner *planner,
-                        const struct job_nodes *nodes)
+static void plan_export(const struct job_view *view, struct job_planner *planner)
 {
     const struct job *job = job_of(view, planner);
     const struct table *table = catalog_table_by_id(&view->state->catalog, job->targets[0].table);
@@ -553,22 +553,17 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
         return;
     /* The round could fail on a version that this restore undoes; see jobs_follow_undo(). */
     if (retention->restore_count > 0 &&
-        retention->restores[retention->restore_count - 1].version > table->visible) {
-        planner->round.waits_ms = 0;
+        retention->restores[retention->restore_count - 1].version > table->visible)
         return;
-    }
     const uint64_t savepoints = sum_savepoints(retention);
     if (planner->round.is_done && planner->round.version == table->visible &&
         planner->round.savepoints == savepoints &&
-        (planner->round.expiry_ms == 0 || view->now_ms < planner->round.expiry_ms)) {
-        planner->round.waits_ms = 0;
+        (planner->round.expiry_ms == 0 || view->now_ms < planner->round.expiry_ms))
+        return;
+    if (!planner->has_turn) {
+        planner->place = planner->place != 0 ? planner->place : view->now_ms + 1;
         return;
     }
-    if (planner->round.waits_ms == 0)
-        planner->round.waits_ms = view->now_ms + 1;
-    planner->round.user = fair_share_user(job->owner);
-    if (!round_has_turn(view, planner, EXPORT_ROUNDS_PER_NODE * nodes->count))
-        return;
 
     _Static_assert((int)TASK_TAGS_MAX >= SAVEPOINTS_MAX, "every savepoint becomes a tag");
     struct export_tag tags[SAVEPOINTS_MAX];
@@ -582,10 +577,9 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
     order.lake.progress.version = export_held_version(table, job);
     snprintf(order.cluster, sizeof order.cluster, "%s", view->state->cluster_uuid);
     planner->round.is_done = false;
-    planner->round.waits_ms = 0;
     planner->round.version = table->visible;
     planner->round.savepoints = savepoints;
-    start_task(view, planner, nodes, order);
+    start_task(view, planner, order);
 }
 
 /* ---- All kinds ---- */
@@ -604,13 +598,13 @@ void job_planner_plan(const struct job_view *view, struct job_planner *planner)
             catalog_stored_table(&view->state->catalog, job->targets[i].table);
         /* A new export could not continue without a gap, so this one waits for RECOVER. */
         if (job->kind == EXPORT_JOB && table != NULL && !table_is_live(table)) {
-            planner->round.waits_ms = 0;
             planner->error[0] = '\0';
             return;
         }
         if (!table_is_live(table)) {
-            give_up(view, planner, COMMAND_LOAD_JOB_CANCEL, "table %s was dropped",
-                    job->targets[i].name);
+            if (view->may_cancel)
+                give_up(view, planner, COMMAND_LOAD_JOB_CANCEL, "table %s was dropped",
+                        job->targets[i].name);
             return;
         }
     }
@@ -627,13 +621,14 @@ void job_planner_plan(const struct job_view *view, struct job_planner *planner)
                 is_export ? "SELECT_PRIV" : "LOAD_PRIV");
         return;
     }
-    const struct job_nodes nodes = job_usable_nodes(view);
-    if ((job->kind == BROKER_LOAD && end_attempt(view, planner)) || nodes.count == 0)
+    uint32_t tasks = view->nodes->count;
+    if ((job->kind == BROKER_LOAD && end_attempt(view, planner)) || tasks == 0)
         return;
-    const uint32_t tasks =
-        (uint32_t)MIN(job->limits.tasks > 0 ? job->limits.tasks : nodes.count, JOB_TASKS_MAX);
+    if (job->kind == ROUTINE_LOAD && view->routine_loads > ROUTINE_TASKS_PER_NODE)
+        tasks = MAX(tasks * ROUTINE_TASKS_PER_NODE / view->routine_loads, 1);
+    tasks = (uint32_t)MIN(job->limits.tasks > 0 ? job->limits.tasks : tasks, JOB_TASKS_MAX);
     if (is_export)
-        plan_export(view, planner, &nodes);
+        plan_export(view, planner);
     else
-        (job->kind == ROUTINE_LOAD ? plan_routine : plan_broker)(view, planner, &nodes, tasks);
+        (job->kind == ROUTINE_LOAD ? plan_routine : plan_broker)(view, planner, tasks);
 }

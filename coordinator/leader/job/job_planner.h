@@ -4,6 +4,7 @@
 #ifndef TG_COORDINATOR_LEADER_JOB_JOB_PLANNER_H
 #define TG_COORDINATOR_LEADER_JOB_JOB_PLANNER_H
 
+#include "common/base/hash.h"
 #include "common/base/random.h"
 #include "common/proto/msg_task.h"
 #include "coordinator/leader/health/health.h"
@@ -15,6 +16,7 @@ enum {
     EXPORT_REST_FACTOR = 4, /* an export rests this many times as long as its rounds take */
     /* Rest that may be postponed, so that an occasional merge does not delay the next rows. */
     EXPORT_POSTPONED_REST_MS = 10000,
+    BROKER_LOADS_MAX = 8,      /* at a time; later ones wait */
     EXPORT_ROUNDS_PER_NODE = 4 /* at a time, on average; later ones wait */
 };
 
@@ -24,6 +26,7 @@ struct job_slot {
     node_id node;
     uint64_t started_ms;
     bool awaits_reply;
+    bool is_caught_up; /* Routine Load: it has no task until a probe finds messages */
     uint32_t failures; /* in a row */
     uint64_t due_ms;   /* of the next request */
     /* Broker Load: a part of one listing. */
@@ -33,8 +36,14 @@ struct job_slot {
 };
 
 struct job_planner {
+    UT_hash_handle hh; /* this and the next belong to the daemon */
+    bool is_due;
     uint64_t job, generation;
     enum job_kind kind;
+    /* A Broker Load or a round of an export starts when the daemon gives it a turn. */
+    bool has_turn;
+    uint64_t place;     /* among those that wait for one, lowest first; 0 if it does not wait */
+    uint64_t user;      /* fair_share_user() of the owner */
     uint32_t proposals; /* in flight; no task starts meanwhile */
     struct job_slot slots[JOB_TASKS_MAX + 1];
     uint64_t failures;
@@ -56,9 +65,12 @@ struct job_planner {
         uint64_t savepoints; /* a checksum */
         uint64_t expiry_ms;  /* when a snapshot expires; 0 for never */
         uint64_t rested_ms;  /* when it would have had the rest for all its rounds */
-        uint64_t waits_ms;   /* since when it waits for other exports; 0 if it does not */
-        uint64_t user;       /* fair_share_user() of the owner */
     } round;
+};
+
+struct job_nodes {
+    uint32_t count;
+    node_id list[NODES_MAX];
 };
 
 /* The callbacks copy their arguments. Outcomes arrive later, through the two functions below. */
@@ -67,8 +79,10 @@ struct job_view {
     const struct health *health;
     struct random_source *random;
     uint64_t now_ms, elapsed_ms;
-    struct job_planner *const *planners; /* of all jobs */
-    uint32_t planner_count;
+    /* Only job_planner_plan needs these three. */
+    const struct job_nodes *nodes; /* from job_usable_nodes */
+    uint32_t routine_loads;        /* in the cluster */
+    bool may_cancel;               /* a job whose table was dropped */
     void (*send)(void *data, const struct job_planner *planner, node_id node,
                  const struct msg_task *task);
     void (*propose)(void *data, const struct command *command);
@@ -86,11 +100,6 @@ void job_planner_plan(const struct job_view *view, struct job_planner *planner);
 void job_planner_init(struct job_planner *planner, const struct job *job, uint64_t now_ms);
 /* Stops its tasks, unless view is NULL. */
 void job_planner_close(const struct job_view *view, struct job_planner *planner);
-
-struct job_nodes {
-    uint32_t count;
-    node_id list[NODES_MAX];
-};
 
 /* The participants that can run a task. Needs only the view's state, health and now_ms. */
 struct job_nodes job_usable_nodes(const struct job_view *view);

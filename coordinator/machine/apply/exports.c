@@ -35,6 +35,19 @@ version_t export_held_version(const struct table *table, const struct job *job)
     return hold != NULL ? hold->version : table->visible;
 }
 
+const struct job *export_of(const struct state *state, const struct table *table)
+{
+    for (uint32_t i = 0; i < table->retention.hold_count; i++) { /* oldest first */
+        uint64_t id = 0;
+        const bool is_export = sscanf(table->retention.holds[i].name, "export/%" SCNu64, &id) == 1;
+        const struct job *job = is_export ? jobs_find(&state->jobs, id) : NULL;
+
+        if (job != NULL && job->lake.progress.number > 0)
+            return job;
+    }
+    return NULL;
+}
+
 void export_add_hold(struct state *state, const struct job *job)
 {
     struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);

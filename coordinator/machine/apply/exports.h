@@ -16,6 +16,8 @@ void export_add_hold(struct state *state, const struct job *job);
 void export_drop_hold(struct state *state, const struct job *job);
 /* The version that the hold of a job on a live table keeps. */
 version_t export_held_version(const struct table *table, const struct job *job);
+/* The oldest export of a live table that has metadata, or NULL. */
+const struct job *export_of(const struct state *state, const struct table *table);
 /* TG_REFUSED if the table is exported and `draft` has a row TTL. */
 int export_check_schema(const struct state *state, const struct table *table,
                         const struct schema *draft, struct tg_errmsg *msg);

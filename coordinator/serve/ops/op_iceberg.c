@@ -5,21 +5,10 @@
 
 #include "common/proto/msg_task.h"
 #include "coordinator/leader/job/job_planner.h"
+#include "coordinator/machine/apply/exports.h"
 #include "coordinator/serve/ops/op_call.h"
 
 enum { FETCH_MS = 20000, CALL_MS = TASK_LEASE_MS / 2 };
-
-/* The oldest export of the table that has metadata, or NULL. */
-static const struct job *export_of(const struct state *state, table_id table)
-{
-    for (uint32_t i = 0; i < state->jobs.count; i++) {
-        const struct job *job = &state->jobs.list[i];
-
-        if (job->lake.progress.number > 0 && job->targets[0].table == table)
-            return job;
-    }
-    return NULL;
-}
 
 /* The job's table, if the catalog serves it from this job and the user may read it. */
 static const struct table *listed_table(const struct op_call *call, const struct job *job,
@@ -29,7 +18,7 @@ static const struct table *listed_table(const struct op_call *call, const struct
     const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
 
     return job->kind == EXPORT_JOB && job->db == db->id && table_is_live(table) &&
-                   export_of(state, table->id) == job &&
+                   export_of(state, table) == job &&
                    op_authorize(call, PRIV_SELECT, db->name, table->name, NULL) == 0
                ? table
                : NULL;
@@ -148,7 +137,7 @@ static int fetch_table(struct op_call *call, struct tg_errmsg *msg)
 
     if (err != 0 || (err = op_find_table(call, &table, msg)) != 0)
         return err;
-    const struct job *job = export_of(op_state(call), table->id);
+    const struct job *job = export_of(op_state(call), table);
     if (job == NULL)
         return tg_fail(msg, TG_NOT_FOUND, "table %s has not been exported; see SHOW EXPORT",
                        table->name);

@@ -16,7 +16,7 @@
 
 enum {
     RESPONSE_MS = 30000, /* for a partition to deliver a message or report its end */
-    TURN_MS = 5000,      /* the longest interval while other tasks wait for a thread */
+    TURN_MS = 5000,      /* the longest interval without a message, or while other tasks wait */
     QUIET_MS = 1000,     /* without a backlog, after which a task returns its memory */
     MEMORY_POLL_MS = 10,
     BACKLOG_MESSAGES =
@@ -294,8 +294,9 @@ static int take(struct batch *b, const rd_kafka_message_t *message, struct tg_er
 static bool time_is_up(const struct batch *b)
 {
     const uint64_t elapsed = now_ms() - b->began_ms;
-    const bool is_due = elapsed >= b->task->order.limits.batch_seconds * 1000 ||
-                        (elapsed >= TURN_MS && atomic_load(&b->task->others_wait));
+    const bool is_due =
+        elapsed >= b->task->order.limits.batch_seconds * 1000 ||
+        (elapsed >= TURN_MS && (b->messages == 0 || atomic_load(&b->task->others_wait)));
 
     return is_due && (b->responded == b->fetch.active_count || elapsed >= RESPONSE_MS ||
                       (b->responded > 0 && b->fetch.outage.text[0] != '\0'));

@@ -140,6 +140,14 @@ int kafka_client_open(struct kafka_client *client, const struct properties *sour
                    ? TG_NOMEM
                    : TG_INVALID;
     }
+    return kafka_client_set_topic(client, source, msg);
+}
+
+int kafka_client_set_topic(struct kafka_client *client, const struct properties *source,
+                           struct tg_errmsg *msg)
+{
+    if (client->topic != NULL)
+        rd_kafka_topic_destroy(client->topic);
     client->topic = rd_kafka_topic_new(client->handle, properties_get(source, "kafka_topic"), NULL);
     if (client->topic == NULL)
         return tg_fail(msg, TG_INVALID, "%s", rd_kafka_err2str(rd_kafka_last_error()));

@@ -27,6 +27,9 @@ struct kafka_client {
  * be closed also after a failure. Returns 0, TG_INVALID or TG_NOMEM. */
 int kafka_client_open(struct kafka_client *client, const struct properties *source,
                       const struct host_policy *hosts, struct tg_errmsg *msg);
+/* Turns to the topic of a source that has the same other settings. Returns 0 or TG_INVALID. */
+int kafka_client_set_topic(struct kafka_client *client, const struct properties *source,
+                           struct tg_errmsg *msg);
 /* Waits for librdkafka's threads. */
 void kafka_client_close(struct kafka_client *client);
 

@@ -1,22 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A cache of idle clients. They hold no messages or positions, so any task of their job can use them. */
+/* A cache of idle clients. They hold no messages or positions, so any task of their job can use them.
+ * A client has several threads, so the probes of all jobs with the same brokers and settings share theirs. */
 #include "participant/task/kafka/kafka_source.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/thread_pool.h"
+#include "common/source/kafka_settings.h"
 #include "participant/task/kafka/kafka_batch.h"
 #include "participant/task/kafka/kafka_probe.h"
 
-enum { IDLE_MAX = 64, IDLE_MS = 30000 };
+enum {
+    IDLE_MAX = 64,
+    IDLE_MS = 30000,
+    LIFE_MS = 3600 * 1000 /* because a client remembers every topic */
+};
 
 struct cached_client {
     struct kafka_client client;
-    uint64_t job;
-    uint64_t generation;
-    uint64_t expires_ms;
+    struct buf key;
+    uint64_t opened_ms, expires_ms;
     struct thread_pool_item closing;
 };
 
@@ -32,14 +39,33 @@ static void close_client(void *data)
 {
     struct cached_client *cached = data;
 
-    if (cached != NULL)
-        kafka_client_close(&cached->client);
+    if (cached == NULL)
+        return;
+    kafka_client_close(&cached->client);
+    buf_close(&cached->key);
     free(cached);
+}
+
+static struct buf key_of(const struct msg_task *order)
+{
+    struct buf key = BUF_INIT;
+
+    if (order->action != TASK_PROBE)
+        buf_printf(&key, "%" PRIu64 " %" PRIu64 " ", order->job, order->generation);
+    for (uint32_t i = 0; i < order->source.count; i++) {
+        const char *name = order->source.list[i].name, *value = order->source.list[i].value;
+
+        if (strcmp(name, "kafka_broker_list") == 0 || kafka_settings_client_name(name) != NULL)
+            buf_printf(&key, "%s %zu %s", name, strlen(value), value);
+    }
+    TG_CHECK_MEMORY(key.err == 0);
+    return key;
 }
 
 static int acquire(struct kafka_source *source, const struct msg_task *order,
                    struct cached_client **cached, struct tg_errmsg *msg)
 {
+    struct buf key = key_of(order);
     struct tg_errmsg earlier;
 
     *cached = NULL;
@@ -47,7 +73,7 @@ static int acquire(struct kafka_source *source, const struct msg_task *order,
     for (size_t i = 0; i < IDLE_MAX && *cached == NULL; i++) {
         struct cached_client *idle = source->idle[i];
 
-        if (idle != NULL && idle->job == order->job && idle->generation == order->generation) {
+        if (idle != NULL && slice_equal(buf_slice(&idle->key), buf_slice(&key))) {
             *cached = idle;
             source->idle[i] = NULL;
         }
@@ -55,11 +81,14 @@ static int acquire(struct kafka_source *source, const struct msg_task *order,
     pthread_mutex_unlock(&source->lock);
     if (*cached != NULL) {
         (void)kafka_client_poll(&(*cached)->client, &earlier); /* drops queued connection errors */
-        return 0;
+        buf_close(&key);
+        return order->action == TASK_PROBE
+                   ? kafka_client_set_topic(&(*cached)->client, &order->source, msg)
+                   : 0;
     }
     *cached = tg_must_calloc(1, sizeof **cached);
-    (*cached)->job = order->job;
-    (*cached)->generation = order->generation;
+    (*cached)->key = key;
+    (*cached)->opened_ms = clock_monotonic_ms(clock_system());
     (*cached)->closing = (struct thread_pool_item){.run = close_client, .data = *cached};
     return kafka_client_open(&(*cached)->client, &order->source, source->hosts, msg);
 }
@@ -67,13 +96,15 @@ static int acquire(struct kafka_source *source, const struct msg_task *order,
 /* After an error, the next task starts again from kafka_broker_list. Returns err. */
 static int release(struct kafka_source *source, struct cached_client *cached, int err)
 {
-    cached->expires_ms = clock_monotonic_ms(clock_system()) + IDLE_MS;
+    cached->expires_ms =
+        MIN(clock_monotonic_ms(clock_system()) + IDLE_MS, cached->opened_ms + LIFE_MS);
     pthread_mutex_lock(&source->lock);
     for (size_t i = 0; err == 0 && i < IDLE_MAX && cached != NULL; i++) {
-        if (source->idle[i] == NULL) {
-            source->idle[i] = cached;
-            cached = NULL;
-        }
+        struct cached_client *older =
+            source->idle[i]; /* the last is closed if all places are taken */
+
+        source->idle[i] = cached;
+        cached = older;
     }
     pthread_mutex_unlock(&source->lock);
     if (cached != NULL && thread_pool_submit(source->closer, &cached->closing) != 0)

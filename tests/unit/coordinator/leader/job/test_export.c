@@ -1,0 +1,284 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The rounds of exports. */
+#include "tests/unit/coordinator/leader/job/job_fixture.h"
+
+#define EXPORT(location) "CREATE EXPORT e ON t TO '" location "' "
+#define KEYS             "'s3.access_key' = 'a', 's3.secret_key' = 'hunter2'"
+
+static const struct table_retention *retention(void)
+{
+    return &coordinator_scene_table(&f.scene, "t")->retention;
+}
+
+static void commit_version(void)
+{
+    char label[LABEL_BYTES];
+
+    snprintf(label, sizeof label, "v%lu", ++f.requests);
+    coordinator_scene_load(&f.scene, f.requests, label, LOAD_FINISH_COMMIT);
+}
+
+static struct call *start_export(void)
+{
+    coordinator_scene_commit_visibly(&f.scene);
+    sql(EXPORT("s3://b/t/") "PROPERTIES ('interval' = '10', " KEYS ")");
+    return take(TASK_LOAD);
+}
+
+static void end_round(struct call *call, uint64_t number, version_t version)
+{
+    answer(call, (struct msg_task_reply){
+                     .outcome = TASK_DONE,
+                     .exported = {.number = number, .version = version, .bytes_written = 100}});
+}
+
+/* The number of requests that the leader sends at the end of that time. */
+static unsigned calls_after(uint64_t ms)
+{
+    const unsigned before = f.call_count;
+
+    fake_clock_advance_ms(&f.scene.clock, ms);
+    run();
+    return f.call_count - before;
+}
+
+static int advance(const struct call *call, uint64_t number, version_t version)
+{
+    const struct command command = {
+        .type = COMMAND_EXPORT_ADVANCE,
+        .job_step = {.batch = {.job = call->order.job, .generation = call->order.generation},
+                     .exported = {.number = number, .version = version}}};
+
+    return fake_consensus_do(f.scene.fake, &command).err;
+}
+
+static void test_export_rounds_are_scheduled(void **state)
+{
+    (void)state;
+    struct call *call = start_export();
+    assert_string_equal(call->order.lake.location, "s3://b/t");
+    end_round(call, 1, 0);
+    commit_version();
+    assert_int_equal(calls_after(9000), 0);
+    expect("SHOW EXPORT", "RUNNING,s3://b/t,0,1,8,1,");
+    assert_int_equal(calls_after(1000), 1);
+
+    call = take(TASK_LOAD);
+    assert_int_equal(call->order.lake.progress.number, 1);
+    commit_version();
+    fake_clock_advance_ms(&f.scene.clock, 5000);
+    end_round(call, 2, 1);
+    assert_int_equal(retention()->holds[0].version, 1);
+    expect("SHOW TIMELINE FROM t ACTION 'export'", "[[1,export,COMPLETED");
+    assert_int_equal(calls_after(9000), 0); /* it rests, but postpones 10 of the 20 s */
+    assert_int_equal(calls_after(1000), 1);
+    call = take(TASK_LOAD);
+    fake_clock_advance_ms(&f.scene.clock, 5000);
+    answer(call, (struct msg_task_reply){.outcome = TASK_DONE, .due_in_ms = 1});
+    assert_int_equal(calls_after(19000), 0); /* it cannot postpone more */
+    assert_int_equal(calls_after(1000), 1);
+    end_round(take(TASK_LOAD), 3, 2);
+    assert_int_equal(calls_after(100000), 0); /* nothing has changed */
+    expect("SHOW EXPORT", "s3://b/t,2,2,0,3,0,0,0,0,300,");
+
+    expect("CREATE SAVEPOINT s ON t", "[[s,2,");
+    call = take(TASK_LOAD);
+    assert_string_equal(call->order.tags[0].name, "s");
+    answer(call, (struct msg_task_reply){.outcome = TASK_RETRY, .error = "slow down"});
+    expect("SHOW EXPORT", "slow down");
+    answer(take(TASK_LOAD), (struct msg_task_reply){.outcome = TASK_DONE, .due_in_ms = 60000});
+    assert_int_equal(calls_after(59000), 0);
+    assert_int_equal(calls_after(1000), 1); /* a snapshot expires */
+}
+
+static void test_export_is_fenced(void **state)
+{
+    (void)state;
+    const struct call *old = start_export();
+    commit_version();
+    commit_version();
+    sql("PAUSE EXPORT e");
+    assert_int_equal(advance(old, 1, 1), TG_STALE);
+    sql("ALTER EXPORT e PROPERTIES ('s3.secret_key' = 'new')");
+    sql("RESUME EXPORT e");
+    assert_int_equal(advance(old, 1, 1), TG_STALE);
+    assert_int_equal(retention()->holds[0].version, 0);
+
+    struct call *call = take(TASK_LOAD);
+    assert_string_equal(properties_get(&call->order.source, "s3.secret_key"), "new");
+    assert_int_equal(advance(call, 1, 3), TG_STALE);
+    assert_int_equal(advance(call, 2, 1), 0);
+    assert_int_equal(advance(call, 2, 2), TG_STALE);
+    assert_int_equal(advance(call, 3, 0), TG_STALE);
+
+    /* What a failed round has committed still counts. */
+    answer(call, (struct msg_task_reply){.outcome = TASK_FAILED,
+                                         .error = "denied",
+                                         .exported = {.number = 3, .version = 2}});
+    expect("SHOW EXPORT", "PAUSED,s3://b/t,2,2,0,3,");
+    expect("SHOW EXPORT", "denied");
+    assert_int_equal(retention()->holds[0].version, 2);
+    sql("STOP EXPORT e");
+    assert_int_equal(retention()->hold_count, 0);
+    expect("SHOW ALL EXPORT", "STOPPED,s3://b/t");
+}
+
+static void test_export_rounds_take_turns(void **state)
+{
+    enum { LIMIT = 3 * EXPORT_ROUNDS_PER_NODE };
+    char statement[100];
+
+    (void)state;
+    struct call *first = start_export();
+    for (int i = 0; i < LIMIT; i++) {
+        snprintf(statement, sizeof statement, "CREATE EXPORT e%d ON t TO '/x/%d'", i, i);
+        sql(statement);
+    }
+    assert_int_equal(calls_after(0), LIMIT - 1);
+    commit_version();
+    coordinator_scene_reply(MSG_TASK, first->done, first->data, 0,
+                            &(struct msg_task_reply){.outcome = TASK_DONE});
+    first->done = NULL;
+    assert_int_equal(calls_after(10000), 1); /* both the first and the last are due */
+    assert_string_equal(take(TASK_LOAD)->order.name, "e11");
+}
+
+static void test_endless_rounds_leave_room_for_other_users(void **state)
+{
+    enum { LIMIT = 3 * EXPORT_ROUNDS_PER_NODE };
+    char statement[200];
+
+    (void)state;
+    start_export();
+    for (int i = 0; i < 2 * LIMIT; i++) {
+        snprintf(statement, sizeof statement, "CREATE EXPORT e%d ON t TO '/x/%d'", i, i);
+        sql(statement);
+    }
+    assert_int_equal(calls_after(0), LIMIT - 1);
+    sql("CREATE USER ann IDENTIFIED BY 'a'");
+    sql("GRANT SELECT_PRIV, ALTER_PRIV ON d.t TO ann");
+    f.user = "ann";
+    for (int i = 0; i < 4; i++) {
+        snprintf(statement, sizeof statement,
+                 "CREATE EXPORT a%d ON t TO 's3://a/%d' PROPERTIES (" KEYS ")", i, i);
+        sql(statement);
+    }
+    assert_int_equal(calls_after(24 * 3600 * 1000), 2); /* half of the reserve */
+    assert_string_equal(f.calls[f.call_count - 1].order.owner, "ann");
+}
+
+static void test_export_and_its_table(void **state)
+{
+    (void)state;
+    start_export();
+    expect("CREATE EXPORT other ON t TO 's3://b/t'", "overlaps");
+    expect("CREATE EXPORT other ON t TO 's3://b/t/data'", "overlaps");
+    expect("CREATE EXPORT other ON t TO 's3://b'", "overlaps");
+    expect("CREATE EXPORT other ON t TO 's3://b/x/../t'", "invalid location");
+    expect("CREATE EXPORT other ON t TO 's3://a:hunter2@b/t'", "invalid location");
+    expect("CREATE EXPORT other ON t TO 'x'", "invalid location");
+    expect("CREATE EXPORT other ON t TO '/x' PROPERTIES (" KEYS ")", "unknown property");
+    expect("CREATE EXPORT other ON t TO 's3://b/u' PROPERTIES ('format' = 'csv')",
+           "unknown property");
+    expect("ALTER EXPORT e PROPERTIES ('interval' = '1')", "PAUSED");
+
+    sql("CREATE TABLE u (k INT, day DATE)");
+    sql("ALTER TABLE u SET ('row_ttl.column' = 'day', 'row_ttl.seconds' = '60')");
+    expect("CREATE EXPORT u ON u TO 's3://b/t2'", "row TTL");
+    sql("ALTER TABLE u SET ('row_ttl.seconds' = '0')");
+    sql("CREATE EXPORT u ON d.u TO 's3://b/t2'");
+    expect("ALTER TABLE u SET ('row_ttl.column' = 'day', 'row_ttl.seconds' = '60')",
+           "stop export u");
+    expect("ALTER TABLE u REPLACE WITH TABLE t", "exports it");
+    sql("ALTER TABLE u RENAME v");
+    expect("SHOW EXPORT FOR u", "u,d,v,RUNNING");
+
+    const struct table *table = coordinator_scene_table(&f.scene, "v");
+    const struct command drop = {.type = COMMAND_DROP_TABLE, .name = {"d", "v", .recycle_s = 60}};
+    assert_int_equal(fake_consensus_do(f.scene.fake, &drop).err, 0);
+    run();
+    assert_int_equal(table->retention.hold_count, 1);
+    expect("SHOW EXPORT FOR u", "u,d,v,RUNNING");
+    expect("SHOW EXPORT FOR u", "waits for RECOVER");
+    expect("RECOVER TABLE v AS w", "[[w]]");
+    run();
+    expect("SHOW EXPORT FOR u", "u,d,w,RUNNING");
+    sql("DROP TABLE w");
+    sql("DROP TABLE t"); /* without a recycle bin */
+    run();
+    expect("SHOW EXPORT", "data:[]");
+}
+
+static void test_jobs_stop_when_their_name_is_reused(void **state)
+{
+    (void)state;
+    sql(CREATE KAFKA(""));
+    sql(LOAD);
+    sql(EXPORT("s3://b/t"));
+    sql("RENAME TABLE t TO u");
+    sql("RENAME TABLE u TO old");
+    expect("SHOW EXPORT", "e,d,old,RUNNING");
+    sql("CREATE TABLE u (k INT)");
+    run();
+    expect("SHOW ROUTINE LOAD", "PAUSED");
+    expect("SHOW LOAD", "CANCELLED");
+    expect("SHOW EXPORT", "e,d,old,PAUSED");
+    sql("RESUME EXPORT e");
+    sql("DROP TABLE u");
+    sql("CREATE TABLE u (k INT)");
+    expect("SHOW EXPORT", "e,d,old,RUNNING");
+}
+
+static void test_export_grants(void **state)
+{
+    (void)state;
+    coordinator_scene_commit_visibly(&f.scene);
+    sql("CREATE USER ann IDENTIFIED BY 'a'");
+    sql("CREATE USER bob IDENTIFIED BY 'b'");
+    sql("GRANT SELECT_PRIV ON d.t TO ann");
+    sql("GRANT ALTER_PRIV ON d.t TO bob");
+    f.user = "bob";
+    expect(EXPORT("s3://b/t"), "SELECT_PRIV");
+    f.user = "ann";
+    expect(EXPORT("s3://b/t"), "ALTER_PRIV");
+    f.user = "root";
+    sql("GRANT ALTER_PRIV ON d.t TO ann");
+    f.user = "ann";
+    expect(EXPORT("/x"), "ADMIN_PRIV");
+    sql(EXPORT("s3://b/t") "PROPERTIES (" KEYS ")");
+    expect("SHOW EXPORT", "s3.secret_key:******");
+    f.user = "bob";
+    expect("SHOW EXPORT", "RUNNING,(needs SELECT_PRIV)");
+    sql("PAUSE EXPORT e");
+    expect("ALTER EXPORT e PROPERTIES ('s3.endpoint' = 'bob')", "ADMIN_PRIV");
+    expect("RESUME EXPORT e", "ADMIN_PRIV");
+    f.user = "ann";
+    sql("RESUME EXPORT e");
+    f.user = "root";
+    sql("REVOKE SELECT_PRIV ON d.t FROM ann");
+    assert_int_equal(calls_after(0), 0);
+    expect("SHOW EXPORT", "owner 'ann' needs SELECT_PRIV");
+    sql("GRANT SELECT_PRIV ON d.t TO ann");
+    sql("RESUME EXPORT e");
+    sql("DROP USER ann");
+    expect("SHOW EXPORT", "owner 'ann' was dropped");
+    sql("CREATE USER ann IDENTIFIED BY 'a'");
+    sql("GRANT SELECT_PRIV, ALTER_PRIV ON d.t TO ann");
+    f.user = "ann";
+    expect("RESUME EXPORT e", "ADMIN_PRIV");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_export_rounds_are_scheduled, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_export_is_fenced, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_export_rounds_take_turns, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_endless_rounds_leave_room_for_other_users, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_export_and_its_table, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_jobs_stop_when_their_name_is_reused, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_export_grants, setup, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
