@@ -199,16 +199,16 @@ groups:
           summary: The replicated state uses over 80% of state_memory_max.
           runbook: docs/operate/monitoring.md#tidegatestatenearlimit
 
-      - alert: TidegatePartitionsNearLimit
-        expr: tidegate_partitions_used_percent >= 80
+      - alert: TidegateNearLimit
+        expr: tidegate_limit_used_percent{limit!~"state|tablets"} >= 80
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: A table has 80% of the partitions that it can have.
-          runbook: docs/operate/monitoring.md#tidegatepartitionsnearlimit
+          summary: The cluster or a table has used 80% of a limit.
+          runbook: docs/operate/monitoring.md#tidegatenearlimit
 
       - alert: TidegateTabletsNearLimit
-        expr: tidegate_cluster_tablets / tidegate_cluster_tablets_limit > 0.8
+        expr: tidegate_limit_used_percent{limit="tablets"} >= 80
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -280,25 +280,21 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: tidegate_partitions_used_percent{cluster="bad"}
+      - series: tidegate_limit_used_percent{limit="partitions",cluster="bad"}
         values: 80+0x60
-      - series: tidegate_partitions_used_percent{cluster="good"}
+      - series: tidegate_limit_used_percent{limit="partitions",cluster="good"}
         values: 79+0x60
     promql_expr_test:
-      - expr: sum by (cluster) (ALERTS{alertname="TidegatePartitionsNearLimit", alertstate="firing"})
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateNearLimit", alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{cluster="bad"}', value: 1}]
 
   - interval: 1m
     input_series:
-      - series: tidegate_cluster_tablets{cluster="bad"}
-        values: 90+0x60
-      - series: tidegate_cluster_tablets_limit{cluster="bad"}
-        values: 100+0x60
-      - series: tidegate_cluster_tablets{cluster="good"}
-        values: 70+0x60
-      - series: tidegate_cluster_tablets_limit{cluster="good"}
-        values: 100+0x60
+      - series: tidegate_limit_used_percent{limit="tablets",cluster="bad"}
+        values: 80+0x60
+      - series: tidegate_limit_used_percent{limit="tablets",cluster="good"}
+        values: 79+0x60
     promql_expr_test:
       - expr: sum by (cluster) (ALERTS{alertname="TidegateTabletsNearLimit", alertstate="firing"})
         eval_time: 30m

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Updates the coordinator's metrics before each GET /metrics. */
 #include "common/base/metrics.h"
-#include "coordinator/machine/state/partitions.h"
+#include "coordinator/leader/status/limit_usage.h"
 #include "coordinator/machine/state/replication.h"
 #include "coordinator/process/coordinator_parts.h"
 
@@ -236,18 +236,21 @@ static void set_transaction_metrics(const struct coordinator *c, const struct st
     }
 }
 
-static void set_partition_metrics(const struct state *state)
+static void set_limit_metrics(const struct state *state, uint64_t bytes_max)
 {
-    uint64_t highest = 0;
+#define LIMIT_LABEL(name) {"limit", #name},
+    static const struct metric_label labels[] = {LIMIT_LIST(LIMIT_LABEL)};
+    uint64_t percent[LIMIT_KINDS] = {0}, bytes = state_bytes(state);
 
-    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
-        const uint64_t percent = table_is_live(table) ? partitions_used_percent(table) : 0;
-
-        if (percent > highest)
-            highest = percent;
-    }
-    metrics_set_gauge("tidegate_partitions_used_percent",
-                      "how near any table is to a limit on its partitions", highest);
+    metrics_set_gauge("tidegate_state_bytes", "memory of the replicated state", bytes);
+    limit_usage_of_cluster(state, bytes, bytes_max, percent);
+    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
+        if (table_is_live(table))
+            limit_usage_of_table(table, percent);
+    for (unsigned i = 0; i < LIMIT_KINDS; i++)
+        metric_set(metric_gauge("tidegate_limit_used_percent",
+                                "how near the cluster or any table is to a limit", &labels[i], 1),
+                   (int64_t)percent[i]);
 }
 
 static void set_memory_metrics(const struct coordinator *c)
@@ -277,8 +280,7 @@ void coordinator_metrics_refresh(void *data)
                       "1 if the log lacks commits that participants have seen",
                       c->core.dispatch.consensus->log_check == LOG_OLD);
     set_transaction_metrics(c, state);
-    set_partition_metrics(state);
-    metrics_set_gauge("tidegate_state_bytes", "memory of the replicated state", state_bytes(state));
+    set_limit_metrics(state, c->options->state_memory_max);
     metrics_set_gauge("tidegate_state_limit_bytes", "the option state_memory_max",
                       c->options->state_memory_max);
     metrics_set_gauge("tidegate_cluster_tablets", "tablets of all tables",

@@ -8,6 +8,8 @@ import gzip
 import json
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 import tide
 from tide import assert_load_failed, connect, read_response, request, request_header, wait_until
 
@@ -374,3 +376,27 @@ def test_metric_types(cluster):
             counts = name.endswith("_total")
             if kind != "histogram":
                 assert kind == ("counter" if counts else "gauge"), f"{node.name}: type of {name}"
+
+
+@pytest.mark.slow
+def test_warnings_precede_limits(cluster):
+    def expect(limit, statements):
+        """The last statement reaches 80%."""
+
+        def warns():
+            return f"{limit}_near_limit" in str(c.status("/api/status")["problems"])
+
+        for statement in statements[:-1]:
+            c.sql(statement)
+        assert c.leader().metric(f'tidegate_limit_used_percent{{limit="{limit}"}}') == 79
+        assert not warns()
+        c.sql(statements[-1])
+        tide.wait_until(f"the status warns of {limit}", warns)
+
+    c = cluster(1, 1, coordinator=["max_tablets=1024"])
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE TABLE d.t (k TINYINT AUTO_INCREMENT PRIMARY KEY, v INT)")
+    expect("auto_increment", ["INSERT INTO d.t (v) VALUES (1)"] * 102)
+    expect("savepoints", [f"CREATE SAVEPOINT s{n} ON d.t" for n in range(410)])
+    layout = "(k INT) DISTRIBUTED BY HASH (k) BUCKETS 1"
+    expect("tablets", [f"CREATE TABLE d.t{n} {layout}" for n in range(102)])

@@ -433,7 +433,7 @@ def test_warning_precedes_the_limit_on_partitions(cluster):
         "DISTRIBUTED BY HASH (k) BUCKETS 1"
     )
     names = lambda: [problem["name"] for problem in c.status("/api/status")["problems"]]
-    assert c.leader().metric("tidegate_partitions_used_percent") == 79
+    assert c.leader().metric('tidegate_limit_used_percent{limit="partitions"}') == 79
     assert "partitions_near_limit" not in names()
     c.sql("ALTER TABLE d.t ADD PARTITION last VALUES LESS THAN (4000)")
     tide.wait_until("the status warns", lambda: "partitions_near_limit" in names())

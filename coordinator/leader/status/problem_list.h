@@ -150,14 +150,30 @@ PROBLEM(state_near_limit, WARNING, 0, "TidegateStateNearLimit",
     "The metadata uses over 80% of state_memory_max. At the limit, new loads are refused.",
     "Raise state_memory_max on every coordinator. The metadata grows with tablets and retained versions, including those in `tidegate recycle-bin`.",
     "monitoring.md#tidegatestatenearlimit")
-PROBLEM(partitions_near_limit, WARNING, 0, "TidegatePartitionsNearLimit",
+PROBLEM(partitions_near_limit, WARNING, 0, "TidegateNearLimit",
     "A table has 80% of the partitions, tablets or partition values that one table can have. At the limit, loads that need a new partition fail.",
     "Continue {db}.{table} in a table with wider partitions or fewer buckets, or keep fewer old partitions. What `tidegate recycle-bin` lists counts too.",
-    "monitoring.md#tidegatepartitionsnearlimit")
+    "monitoring.md#tidegatenearlimit")
 PROBLEM(tablets_near_limit, WARNING, 0, "TidegateTabletsNearLimit",
-    "The cluster has over 80% of max_tablets. At the limit, no table or partition is added.",
+    "The cluster has 80% of the tablets or tables that max_tablets allows. At the limit, no table or partition is added.",
     "Raise max_tablets, or give new tables and partitions fewer buckets. What `tidegate recycle-bin` lists counts too.",
     "monitoring.md#tidegatetabletsnearlimit")
+PROBLEM(databases_near_limit, WARNING, 0, "TidegateNearLimit",
+    "The cluster has 80% of the databases that it can have. At the limit, none is added.",
+    "Put new tables into existing databases. What `tidegate recycle-bin` lists counts too.",
+    "monitoring.md#tidegatenearlimit")
+PROBLEM(jobs_near_limit, WARNING, 0, "TidegateNearLimit",
+    "The cluster has 80% of the load jobs and exports that it can have. At the limit, none is added.",
+    "Look for jobs that are no longer needed with `SHOW ROUTINE LOAD` and `SHOW EXPORT`. Paused ones count too.",
+    "monitoring.md#tidegatenearlimit")
+PROBLEM(savepoints_near_limit, WARNING, 0, "TidegateNearLimit",
+    "These tables have 80% of the savepoints that a table can have. At the limit, none is added.",
+    "Keep fewer savepoints of {db}.{table}, and use backups for older states.",
+    "monitoring.md#tidegatenearlimit")
+PROBLEM(auto_increment_near_limit, WARNING, 0, "TidegateNearLimit",
+    "These tables have used 80% of the values of their AUTO_INCREMENT column. At the limit, loads that need a value fail.",
+    "Continue {db}.{table} in a table whose column is a BIGINT with a low start.",
+    "monitoring.md#tidegatenearlimit")
 PROBLEM(archive_failing, WARNING, ALARM_ARCHIVE_FAILING, "TidegateArchiveFailing",
     "Finished transactions could not be archived in the last minutes. They accumulate until new loads are refused.",
     "Bring back the participants that hold the archive, or make room on them.",

@@ -6,6 +6,7 @@
 
 #include "common/proto/msg_status.h"
 #include "coordinator/leader/health/table_health.h"
+#include "coordinator/leader/status/limit_usage.h"
 
 struct node_facts {
     uint64_t id;
@@ -27,7 +28,7 @@ struct object_facts {
     bool is_for_admins; /* it is internal or dropped, or has other tables too */
     /* Tables only. */
     struct table_health health;
-    bool is_near_partition_limit;
+    uint32_t near_limits; /* see limit_usage.h */
     bool has_one_replica, lacks_participants, in_recycle_bin;
     bool is_overloaded;   /* its compaction backlog is at the limit */
     bool is_at_txn_limit; /* its database admits no further transaction */
@@ -61,8 +62,7 @@ struct status_facts {
     uint64_t repair_s;      /* an estimate of how long that takes; 0: unknown */
     bool log_is_old;        /* rule 28 */
     bool is_state_full, is_label_memory_full;
-    uint64_t state_bytes, state_bytes_max;
-    uint64_t tablets, tablets_max;
+    uint32_t near_limits;
     uint64_t user_tables; /* including those without a defect */
     size_t object_count;
     struct object_facts *objects; /* owned */

@@ -29,6 +29,9 @@ static const struct problem_type {
 #undef PROBLEM
 };
 
+#define LIMIT_PROBLEM(name) PROBLEM_##name##_near_limit,
+static const enum problem_kind limit_problems[] = {LIMIT_LIST(LIMIT_PROBLEM)};
+
 enum { OBJECTS_LISTED = 20 };
 
 struct problem {
@@ -79,14 +82,14 @@ static void judge_node(struct report *report, const struct node_facts *node, uin
            coordinator, participant);
     /* If the leader's log is the old one, that coordinator must not be replaced. */
     add_if(report, node->has_diverged && !report->facts->log_is_old, PROBLEM_coordinator_diverged,
-           coordinator, 0);
+           coordinator, NULL);
     add_if(report, node->slow != SLOW_NONE,
            node->slow == SLOW_DISK_STALLED ? PROBLEM_disk_stalled
            : node->slow == SLOW_LINK_DOWN  ? PROBLEM_link_down
                                            : PROBLEM_node_slow,
            coordinator, participant);
-    add_if(report, node->is_lagging, PROBLEM_coordinator_lagging, coordinator, 0);
-    add_if(report, node->has_wrong_clock, PROBLEM_clock_skew, coordinator, 0);
+    add_if(report, node->is_lagging, PROBLEM_coordinator_lagging, coordinator, NULL);
+    add_if(report, node->has_wrong_clock, PROBLEM_clock_skew, coordinator, NULL);
     for (enum problem_kind kind = 0; kind < PROBLEM_KINDS; kind++)
         add_if(report, (alarms & types[kind].alarm) != 0, kind, coordinator, participant);
 }
@@ -103,18 +106,18 @@ static void judge_coordinators(struct report *report)
 
         /* One that is down may hold the only newer log, so do not advise starting or dropping it. */
         if (node->is_online || !facts->log_is_old)
-            judge_node(report, node, bit, 0);
+            judge_node(report, node, bit, NULL);
         voters += node->votes;
         down |= node->votes && !node->is_online ? bit : 0;
         full |= node->votes && node->is_online && node->is_full ? bit : 0;
         leader |= node->id == facts->leader ? bit : 0;
     }
-    add_if(report, facts->log_is_old, PROBLEM_log_is_old, down, 0);
-    add_if(report, facts->leader == 0, PROBLEM_no_leader, down, 0);
+    add_if(report, facts->log_is_old, PROBLEM_log_is_old, down, NULL);
+    add_if(report, facts->leader == 0, PROBLEM_no_leader, down, NULL);
     add_if(report, facts->leader != 0 && facts->leader != facts->self,
-           PROBLEM_leader_not_responding, leader, 0);
+           PROBLEM_leader_not_responding, leader, NULL);
     add_if(report, full != 0 && 2 * (voters - __builtin_popcountll(down | full)) <= voters,
-           PROBLEM_coordinators_full, down | full, 0); /* rule 19 */
+           PROBLEM_coordinators_full, down | full, NULL); /* rule 19 */
 }
 
 static void judge_participants(struct report *report)
@@ -169,24 +172,24 @@ static void judge_object(struct report *report, const struct object_facts *objec
                       object, &health->under_replicated.participants);
     add_object_if(report, health->disputed.tablets > 0, PROBLEM_replicas_differ, object,
                   &health->disputed.participants);
-    add_object_if(report, object->is_overloaded, PROBLEM_tables_overloaded, object, 0);
-    add_object_if(report, object->is_at_txn_limit, PROBLEM_too_many_transactions, object, 0);
-    add_object_if(report, object->lacks_participants, PROBLEM_too_few_participants, object, 0);
-    add_object_if(report, object->is_near_partition_limit, PROBLEM_partitions_near_limit, object,
-                  0);
+    add_object_if(report, object->is_overloaded, PROBLEM_tables_overloaded, object, NULL);
+    add_object_if(report, object->is_at_txn_limit, PROBLEM_too_many_transactions, object, NULL);
+    add_object_if(report, object->lacks_participants, PROBLEM_too_few_participants, object, NULL);
+    for (unsigned i = 0; i < LIMIT_KINDS; i++)
+        add_object_if(report, object->near_limits >> i & 1, limit_problems[i], object, NULL);
     /* With one participant, nothing can be done about it. */
     add_object_if(report, object->has_one_replica && report->facts->participant_count > 1,
-                  PROBLEM_single_replica, object, 0);
+                  PROBLEM_single_replica, object, NULL);
     add_object_if(report, object->unpublished_s > STATUS_UNPUBLISHED_S, PROBLEM_publish_stuck,
-                  object, 0);
-    add_object_if(report, object->open_s > STATUS_OPEN_S, PROBLEM_transaction_stuck, object, 0);
-    add_object_if(report, object->is_paused, PROBLEM_routine_load_paused, object, 0);
-    add_object_if(report, object->is_retrying, PROBLEM_routine_load_retrying, object, 0);
-    add_object_if(report, object->lag > STATUS_LAG, PROBLEM_routine_load_lagging, object, 0);
-    add_object_if(report, object->export_fails, PROBLEM_export_failing, object, 0);
+                  object, NULL);
+    add_object_if(report, object->open_s > STATUS_OPEN_S, PROBLEM_transaction_stuck, object, NULL);
+    add_object_if(report, object->is_paused, PROBLEM_routine_load_paused, object, NULL);
+    add_object_if(report, object->is_retrying, PROBLEM_routine_load_retrying, object, NULL);
+    add_object_if(report, object->lag > STATUS_LAG, PROBLEM_routine_load_lagging, object, NULL);
+    add_object_if(report, object->export_fails, PROBLEM_export_failing, object, NULL);
     add_object_if(report, object->export_late_s > STATUS_EXPORT_LATE_S, PROBLEM_export_lagging,
-                  object, 0);
-    add_object_if(report, object->has_failed, PROBLEM_load_job_failed, object, 0);
+                  object, NULL);
+    add_object_if(report, object->has_failed, PROBLEM_load_job_failed, object, NULL);
 }
 
 /* Of the users' tables that fail: how many there are, and how many of them the user sees. */
@@ -238,12 +241,11 @@ static void judge(struct report *report, const struct status_facts *facts,
     if (facts->leader == facts->self && !facts->log_is_old) {
         judge_participants(report);
         judge_objects(report, users, user);
-        add_if(report, facts->is_state_full, PROBLEM_state_full, 0, 0);
-        add_if(report, facts->is_label_memory_full, PROBLEM_label_memory_full, 0, 0);
-        add_if(report, !facts->is_state_full && 5 * facts->state_bytes > 4 * facts->state_bytes_max,
-               PROBLEM_state_near_limit, 0, 0);
-        add_if(report, 5 * facts->tablets > 4 * facts->tablets_max, PROBLEM_tablets_near_limit, 0,
-               0);
+        add_if(report, facts->is_state_full, PROBLEM_state_full, 0, NULL);
+        add_if(report, facts->is_label_memory_full, PROBLEM_label_memory_full, 0, NULL);
+        for (unsigned i = 0; i < LIMIT_KINDS; i++)
+            if (i != LIMIT_state || !facts->is_state_full)
+                add_if(report, facts->near_limits >> i & 1, limit_problems[i], 0, NULL);
     }
     const struct problem *problems = report->problems;
     if ((problems[PROBLEM_publish_stuck].is_present ||

@@ -14,7 +14,6 @@
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/leader/replica/repair_daemon.h"
 #include "coordinator/leader/txn/backpressure.h"
-#include "coordinator/machine/state/partitions.h"
 
 enum {
     KEEP_MS_MIN = 200,
@@ -238,7 +237,7 @@ static void collect_tables(struct status_source *source, const struct state *sta
 
             if (db->id != SYSTEM_DB_ID) {
                 source->facts.user_tables++;
-                object.is_near_partition_limit = partitions_used_percent(table) >= 80;
+                object.near_limits = limit_usage_of_table(table, (uint64_t[LIMIT_KINDS]){0});
                 object.has_one_replica = table->replication == 1;
                 object.lacks_participants = table->replication > sets->participants->count;
                 object.is_overloaded =
@@ -246,8 +245,7 @@ static void collect_tables(struct status_source *source, const struct state *sta
                 object.is_at_txn_limit = db->running_txns >= state->limits.running_txns_per_db_max;
             }
             if (object.has_one_replica || object.lacks_participants || object.is_overloaded ||
-                object.is_at_txn_limit || object.is_near_partition_limit ||
-                has_defect(&object.health))
+                object.is_at_txn_limit || object.near_limits != 0 || has_defect(&object.health))
                 add_object(source, catalog, db->id, table, NULL, object);
         }
     }
@@ -405,14 +403,13 @@ const struct status_facts *status_source_facts(struct status_source *source)
     clear_objects(source);
     facts->is_state_full = state->limits.state_full;
     facts->is_label_memory_full = backpressure_of_archive(state).refuse;
-    facts->state_bytes = state_bytes(state);
-    facts->state_bytes_max = context->options.state_memory_max;
-    facts->tablets = HASH_CNT(hh, state->catalog.tablets);
-    facts->tablets_max = state_tablets_max(state);
+    facts->near_limits = limit_usage_of_cluster(
+        state, state_bytes(state), context->options.state_memory_max, (uint64_t[LIMIT_KINDS]){0});
     collect_tables(source, state, &sets, now_ms);
     collect_repairs(source, state);
     collect_txns(source, state, consensus->ops->elapsed_ms(consensus));
     collect_jobs(source, state, consensus->ops->elapsed_ms(consensus));
-    source->until_ms = now_ms + KEEP_MS_MIN + facts->tablets / KEEP_TABLETS_PER_MS;
+    source->until_ms =
+        now_ms + KEEP_MS_MIN + HASH_COUNT(state->catalog.tablets) / KEEP_TABLETS_PER_MS;
     return facts;
 }

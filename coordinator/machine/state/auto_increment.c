@@ -73,6 +73,17 @@ static uint64_t first_unused(const struct table *table)
     return first;
 }
 
+uint64_t auto_increment_used_percent(const struct table *table)
+{
+    uint64_t used = first_unused(table);
+    const struct schema_column *column = used > 0 ? schema_auto_column(&table->schema) : NULL;
+
+    for (uint32_t i = 0; i < table->auto_range_count; i++)
+        used -=
+            table->auto_ranges[i].end - MIN(table->auto_ranges[i].next, table->auto_ranges[i].end);
+    return column != NULL ? (uint64_t)((__uint128_t)used * 100 / end_of(column)) : 0;
+}
+
 /* Extends the range if it is the highest, and otherwise moves it above all others. */
 static void refill(const struct table *table, struct auto_range *range, uint64_t start,
                    uint64_t end)

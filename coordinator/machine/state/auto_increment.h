@@ -26,6 +26,8 @@ int auto_increment_check(const struct state *state, const struct table *table,
 /* Lends a range to a new load that has passed the check, if the table has such a column. */
 void auto_increment_lend(const struct state *state, struct table *table, txn_id txn,
                          rowset_id load);
+/* The share of the column's values that can no longer be generated; 0 without such a column. */
+uint64_t auto_increment_used_percent(const struct table *table);
 /* The load's range, or NULL. */
 struct auto_range *auto_increment_find(const struct table *table, rowset_id load);
 /* Takes back all but the first `used` values of the load's range, if it has one. */

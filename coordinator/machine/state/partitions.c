@@ -1,19 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The limits on partitions, and their removal. */
+/* The removal of partitions. */
 #include "coordinator/machine/state/partitions.h"
-
-#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "coordinator/machine/state/dependents.h"
-
-uint64_t partitions_used_percent(const struct table *table)
-{
-    const uint64_t of_bytes = 100 * partitions_bytes(&table->partitions) / PARTITIONS_BYTES_MAX;
-
-    return MAX(of_bytes, MAX(100 * table->partitions.count / PARTITIONS_MAX,
-                             100 * table->tablet_count / TABLE_TABLETS_MAX));
-}
 
 /* A partition's tablets have consecutive ids. */
 static bool load_writes(const struct txn_load *load, tablet_id first, uint32_t count)

@@ -7,9 +7,6 @@
 
 enum { PARTITIONS_BYTES_MAX = 2 * 1024 * 1024 /* of a table, so that they fit in a response */ };
 
-/* How near the table is to PARTITIONS_MAX, TABLE_TABLETS_MAX or PARTITIONS_BYTES_MAX, whichever
- * is nearest. */
-uint64_t partitions_used_percent(const struct table *table);
 /* An open transaction with a finished load into the partition, or NULL. */
 const struct txn *partition_open_txn(const struct state *state, const struct table *table,
                                      const struct partition *partition);

@@ -36,8 +36,6 @@ static void reset(void)
                               .leader = 1,
                               .coordinator_count = 3,
                               .participant_count = 3,
-                              .state_bytes_max = 100,
-                              .tablets_max = 100,
                               .user_tables = OBJECTS,
                               .object_count = OBJECTS,
                               .objects = objects};
@@ -110,9 +108,13 @@ static void test_every_problem_is_reported(void **state)
     CASE(f.participant_count = 0, "failing failing no_participants");
     CASE(f.is_state_full = true, "failing working state_full");
     CASE(f.is_label_memory_full = true, "failing working label_memory_full");
-    CASE(f.state_bytes = 81, FINE " state_near_limit");
-    CASE(o->is_near_partition_limit = true, FINE " partitions_near_limit");
-    CASE(f.tablets = 81, FINE " tablets_near_limit");
+    CASE(f.near_limits = 1 << LIMIT_state, FINE " state_near_limit");
+    CASE(o->near_limits = 1 << LIMIT_partitions, FINE " partitions_near_limit");
+    CASE(o->near_limits = 1 << LIMIT_savepoints, FINE " savepoints_near_limit");
+    CASE(o->near_limits = 1 << LIMIT_auto_increment, FINE " auto_increment_near_limit");
+    CASE(f.near_limits = 1 << LIMIT_jobs, FINE " jobs_near_limit");
+    CASE(f.near_limits = 1 << LIMIT_databases, FINE " databases_near_limit");
+    CASE(f.near_limits = 1 << LIMIT_tablets, FINE " tablets_near_limit");
     CASE(o->health.unreadable = o->health.without_quorum = defect,
          "partial partial tables_unreadable");
     CASE((o->health.unreadable = o->health.without_quorum = defect,

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Limits that have the same remedy share a name. */
+#include "coordinator/leader/status/limit_usage.h"
+
+#include <sys/param.h>
+
+#include "coordinator/machine/state/auto_increment.h"
+#include "coordinator/machine/state/partitions.h"
+
+static uint32_t use(uint64_t *percent, unsigned kind, uint64_t used, uint64_t limit)
+{
+    const uint64_t share = limit > 0 ? 100 * used / limit : 0;
+
+    percent[kind] = MAX(percent[kind], share);
+    return (uint32_t)(share >= 80) << kind;
+}
+
+uint32_t limit_usage_of_cluster(const struct state *state, uint64_t bytes, uint64_t bytes_max,
+                                uint64_t percent[LIMIT_KINDS])
+{
+    const struct catalog *catalog = &state->catalog;
+
+    return use(percent, LIMIT_state, bytes, bytes_max) |
+           use(percent, LIMIT_tablets, HASH_COUNT(catalog->tablets), state_tablets_max(state)) |
+           use(percent, LIMIT_tablets, HASH_COUNT(catalog->tables), state_tables_max(state)) |
+           use(percent, LIMIT_databases, HASH_CNT(hh_id, catalog->databases_by_id), DATABASES_MAX) |
+           use(percent, LIMIT_jobs, state->jobs.count, JOBS_LIMIT);
+}
+
+uint32_t limit_usage_of_table(const struct table *table, uint64_t percent[LIMIT_KINDS])
+{
+    const struct partition_map *map = &table->partitions;
+
+    return use(percent, LIMIT_partitions, map->count, PARTITIONS_MAX) |
+           use(percent, LIMIT_partitions, table->tablet_count, TABLE_TABLETS_MAX) |
+           use(percent, LIMIT_partitions, partitions_bytes(map), PARTITIONS_BYTES_MAX) |
+           use(percent, LIMIT_savepoints, table->retention.savepoint_count, SAVEPOINTS_MAX) |
+           use(percent, LIMIT_auto_increment, auto_increment_used_percent(table), 100);
+}
