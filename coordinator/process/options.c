@@ -129,7 +129,7 @@ const struct config_option coordinator_option_table[] = {
            "Maximum committed but not yet published transactions per table. The leader's value "
            "applies.",
            NULL),
-    NUMBER(max_tablets, 1024, 1048576, "131072",
+    NUMBER(max_tablets, 1024, 1048576, "262144",
            "Maximum tablets in the cluster; tables are limited to an eighth of it. The leader's "
            "value applies.",
            NULL),
