@@ -18,7 +18,7 @@
 #include "tests/lib/coordinator_scene.h"
 #include "tests/lib/state_builder.h"
 
-enum { CALLS_MAX = 64, LEASE_MS = 60000, HOLD_MS = 4000 };
+enum { CALLS_MAX = NODES_MAX, LEASE_MS = 60000, HOLD_MS = 4000 };
 
 /* A request in flight to a participant. */
 struct call {
@@ -824,10 +824,42 @@ static void test_move_while_unbound(void **state)
     assert_int_equal(published(f), 1);
 }
 
+static void test_each_of_the_most_participants_gets_its_binds_once(void **state)
+{
+    struct fixture *f = *state;
+    struct state_builder builder;
+
+    state_builder_init(&builder);
+    for (node_id i = 1; i <= NODES_MAX; i++) /* ids with many equal remainders */
+        state_builder_participants(&builder, i * i, i * i);
+    assert_int_equal(state_builder_db(&builder, "d"), 0);
+    const struct state_builder_table table = {
+        .db = "d", .table = "t", .buckets = NODES_MAX, .replication = 3};
+    assert_int_equal(state_builder_table(&builder, &table), 0);
+    state_builder_restore(&builder);
+    state_close(fake_consensus_state(f->scene.fake));
+    *fake_consensus_state(f->scene.fake) = builder.state;
+    buf_close(&builder.log);
+
+    const txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_COMMIT);
+    respond(f, NODES_MAX * NODES_MAX, TG_TIMEOUT, 0);
+    for (node_id i = 1; i < NODES_MAX; i++)
+        respond(f, i * i, 0, PUBLISH_BOUND);
+    assert_int_equal(state_of(f, txn), TXN_VISIBLE);
+    fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MIN);
+    daemon_run(f->daemon);
+    assert_int_equal(f->participants.count, 1);
+    respond(f, NODES_MAX * NODES_MAX, 0, PUBLISH_BOUND);
+    confirm_late(f);
+    assert_true(coordinator_scene_txn(&f->scene, txn)->confirmed);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_each_of_the_most_participants_gets_its_binds_once,
+                                        setup, teardown),
         TEST(test_visible_at_quorum_then_confirmed),
         TEST(test_reused_slot_ignores_old_response),
         TEST(test_confirm_is_batched_with_visible),
