@@ -31,6 +31,7 @@ struct file_load {
     struct upload *uploads;
     size_t count; /* of open files */
     char label[LABEL_BYTES];
+    uint64_t created_us;         /* of the table */
     char table_zone[NAME_BYTES]; /* "" if it has none, or the user chose a zone */
 };
 
@@ -229,30 +230,71 @@ static int create_table(struct file_load *job)
 /* Covers the name of each file, because two days' files may be equal, but not its directory or its
  * position, because the order of a shell pattern depends on the locale. It starts with the first of the
  * names, so that people can find the load in a timeline. */
-static int derive_label(struct file_load *job)
+static void print_label(const struct file_load *job, size_t from, size_t to, char *label)
 {
-    uint64_t created_us, files = 0;
+    uint64_t files = 0;
     const char *first = "";
-    int err = destination_created_us(&job->destination, &created_us);
 
-    for (size_t i = 0; i < job->count; i++) {
+    for (size_t i = from; i < to; i++) {
         const struct input_file *file = &job->uploads[i].file;
         const char *name = file->spool >= 0 ? "" : basename(file->path);
 
         files += checksum64_named(name, strlen(name), &file->digest, sizeof file->digest);
-        if (i == 0 || strcmp(name, first) < 0)
+        if (i == from || strcmp(name, first) < 0)
             first = name;
     }
-    snprintf(job->label, sizeof job->label, "%.64s-%08" PRIx32 "%016" PRIx64,
-             first[0] != '\0' ? first : "load", (uint32_t)(job->options->identity ^ created_us),
-             files);
-    for (char *c = job->label; *c != '\0'; c++)
+    snprintf(label, LABEL_BYTES, "%.64s-%08" PRIx32 "%016" PRIx64,
+             first[0] != '\0' ? first : "load",
+             (uint32_t)(job->options->identity ^ job->created_us), files);
+    for (char *c = label; *c != '\0'; c++)
         if (!txn_label_is_valid((char[]){*c, '\0'}))
             *c = '_';
+}
+
+static int derive_label(struct file_load *job)
+{
+    int err = destination_created_us(&job->destination, &job->created_us);
+
+    print_label(job, 0, job->count, job->label);
     job->destination.label = job->label;
     if (err == 0 && !job->options->overwrites)
         err = destination_check_unrestored(&job->destination);
     return err;
+}
+
+/* The label of a set does not show that another set has one of its files. So before a set commits, empty
+ * transactions take the label that each file would have by itself. A last one, LABEL-files, tells a
+ * repeated run that those are its own. `step` checks or takes a label, and returns TG_EXISTS if it is used. */
+static int for_file_labels(struct file_load *job, int (*step)(struct destination *))
+{
+    struct destination d = job->destination;
+    char all[LABEL_BYTES + 8];
+
+    if (job->count == 1 || job->options->label != NULL || job->options->overwrites)
+        return 0;
+    char(*labels)[LABEL_BYTES] = tg_must_calloc(job->count, sizeof *labels);
+    snprintf(all, sizeof all, "%s-files", job->label);
+    d.label = all;
+    int err = destination_check_unused(&d);
+    for (size_t i = 0; err == 0 && i < job->count; i++) {
+        size_t same = 0;
+
+        print_label(job, i, i + 1, labels[i]);
+        d.label = labels[i];
+        while (strcmp(labels[same], d.label) != 0)
+            same++;
+        if (same == i && job->uploads[i].file.size > 0 && (err = step(&d)) == TG_EXISTS)
+            err = tg_fail(&d.msg, TG_REFUSED,
+                          "\"%s\" was part of an earlier load into this table; name only the new "
+                          "files, or give a --label to load all of them",
+                          job->uploads[i].file.path);
+    }
+    d.label = all;
+    if (err == 0)
+        err = step(&d);
+    free(labels);
+    job->destination.msg = d.msg;
+    return err == TG_EXISTS ? 0 : err;
 }
 
 static bool on_progress(void *data, uint64_t sent)
@@ -373,7 +415,8 @@ static int run_transaction(struct file_load *job)
 
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
-    bool sent = send_files(job) && !interrupted;
+    int err = for_file_labels(job, destination_check_unused);
+    bool sent = err == 0 && send_files(job) && !interrupted;
     for (size_t i = 0; i < job->count; i++) {
         const struct upload *upload = &job->uploads[i];
         const struct json_value *response =
@@ -383,7 +426,7 @@ static int run_transaction(struct file_load *job)
         rows += client_json_uint(response, "NumberLoadedRows");
         bad_rows |= upload->err != 0 && has_bad_rows(response);
     }
-    if (!sent || (changed && options->strict)) {
+    if (err == 0 && (!sent || (changed && options->strict))) {
         destination_end(d, "abort"); /* otherwise the timeout or the next run does it */
         return tg_fail(&d->msg, TG_CANCELED, "nothing was loaded%s%s",
                        sent       ? ", because --strict allows no changed values"
@@ -391,7 +434,8 @@ static int run_transaction(struct file_load *job)
                                   : "",
                        job->columns.inferred ? "; the new table remains" : "");
     }
-    int err = destination_end(d, options->two_phase ? "precommit" : "commit");
+    if (err == 0 && (err = for_file_labels(job, destination_take_label)) == 0)
+        err = destination_end(d, options->two_phase ? "precommit" : "commit");
     if (err != 0) {
         struct tg_errmsg reason = d->msg;
         bool aborted = destination_end(d, "abort") == 0;

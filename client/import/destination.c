@@ -224,10 +224,11 @@ int destination_check_loaded(struct destination *d)
             (size_t)snprintf(filter + len, sizeof filter - len, "%s%c", *c == '_' ? "%5C" : "", *c);
     int err = find_instant(d, filter, &version, &loaded_us);
     if (err == TG_NOT_FOUND)
-        return tg_fail(&d->msg, TG_REFUSED,
-                       "label %s was used, but not by a load into this table; choose another "
-                       "--label, unless the table was restored from a backup that has this input",
-                       d->label);
+        return tg_fail(
+            &d->msg, TG_REFUSED,
+            "label %s was used, but not by a load into this table; choose another --label, "
+            "unless this input was loaded with other files, or restored from a backup",
+            d->label);
     for (size_t i = 0; err == 0 && loaded_us > 0 && i < sizeof undoing / sizeof *undoing; i++) {
         /* The label of a revert ends with the version that it undoes. One that failed has made none. */
         const bool by_label = strcmp(undoing[i], "revert") == 0;
@@ -273,7 +274,7 @@ static int two_phase(struct destination *d, const char *headers)
     return err;
 }
 
-int destination_begin(struct destination *d)
+static int check_label(struct destination *d, bool cancels)
 {
     char text[QUERY_BYTES];
     const struct json_value *data;
@@ -286,11 +287,32 @@ int destination_begin(struct destination *d)
     if (slice_equal_str(state, "VISIBLE") || slice_equal_str(state, "COMMITTED"))
         err = TG_EXISTS;
     json_doc_close(doc);
-    if (is_open) {
+    if (is_open && cancels) {
         snprintf(text, sizeof text, "_cancel?label=%s", d->label);
         err = call(d, "POST", NULL, text, &doc, &data);
         json_doc_close(doc);
     }
+    return err;
+}
+
+int destination_check_unused(struct destination *d)
+{
+    return check_label(d, false);
+}
+
+int destination_take_label(struct destination *d)
+{
+    const int err = destination_begin(d);
+
+    return err != 0 ? err : destination_end(d, "commit");
+}
+
+int destination_begin(struct destination *d)
+{
+    char text[QUERY_BYTES];
+    const int err = check_label(d, true);
+
+    d->txn = 0;
     snprintf(text, sizeof text, "txn_operation: begin\r\nlabel: %s\r\n", d->label);
     return err != 0 ? err : two_phase(d, text);
 }

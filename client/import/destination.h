@@ -33,6 +33,9 @@ int destination_created_us(struct destination *destination, uint64_t *created_us
 /* Begins a transaction, first aborting one that an interrupted run left open under the label.
  * TG_EXISTS if the label has committed, however long ago. */
 int destination_begin(struct destination *destination);
+/* The same result without a transaction, and with an empty one that is committed. */
+int destination_check_unused(struct destination *destination);
+int destination_take_label(struct destination *destination);
 /* TG_REFUSED if is_from_backup, because labels that are derived from the creation time then differ. */
 int destination_check_unrestored(struct destination *destination);
 /* For a committed label: TG_REFUSED if it loaded another table, or its rows may have been undone. */

@@ -552,6 +552,29 @@ def test_running_again(tool):
     assert "this table" in tool.load("u", "k\n1\n", "--create", "-lleft_open", status=1)
 
 
+def test_sets_that_share_a_file(tool):
+    def load(names, *flags, status=0):
+        paths = [tool.directory / name for name in names]
+        return tide.run("tidegate", "load", "d.t", *paths, *flags, status=status)
+
+    (tool.directory / "copy").mkdir()
+    for name in [*"abcdefg", "copy/g"]:
+        (tool.directory / name).write_text(f"k,v\n1,{name[-1]}\n")
+    load("a", "--create")
+    load("bc")
+    for names, old in ("ad", "a"), ("bcd", "b"), ("dc", "c"):
+        assert f'/{old}" was part of an earlier load' in load(names, status=1)
+    assert "with other files" in load("b", status=1)
+    assert "Already loaded" in load("cb")
+    txn = re.search(r"transaction (\d+)", load("de", "--two-phase"))[1]
+    abort = {"txn_operation": "abort", "txn_id": txn}
+    tide.request(tool.c.address(), "PUT", "/api/d/_stream_load_2pc", b"", abort)
+    load("de")
+    load("af", "--label", "again")
+    load(["g", "copy/g"])
+    assert sorted(v for _, v in tool.rows("t")) == list("aabcdefgg")
+
+
 def test_label_names_the_first_file(tool):
     paths = [tool.directory / name for name in ("z.csv", "März 1" + "x" * 200)]
     for path in paths:
