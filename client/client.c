@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "common/base/address.h"
 #include "common/base/ascii.h"
@@ -36,6 +37,7 @@ struct request {
 
     char peer[ADDRESS_BYTES]; /* host:port of the current hop, for error messages */
     bool https;               /* of the current hop */
+    bool is_statement;        /* silent while it runs */
     bool source_used;
     bool connected; /* the current hop may have received the request */
     bool headers_complete;
@@ -52,6 +54,7 @@ struct client {
     unsigned address_count;
     unsigned current; /* the address to try first */
     uint64_t timeout_ms;
+    char *ca_file;
     bool no_redirects;
     char curl_error[CURL_ERROR_SIZE];
     struct request request; /* the request in flight */
@@ -206,6 +209,28 @@ static size_t on_upload(char *bytes, size_t size, size_t count, void *data)
     return CURL_READFUNC_ABORT;
 }
 
+/* A frozen node accepts connections too, but does not respond. */
+static bool peer_is_live(const struct client *client)
+{
+    char url[ADDRESS_BYTES + sizeof "https://"];
+    const struct client_options options = {.url = url,
+                                           .ca_file = client->ca_file,
+                                           .timeout_ms =
+                                               MIN(client->timeout_ms, CONNECT_TIMEOUT_MS)};
+    struct http_reply reply = {0};
+    struct client *probe = NULL;
+
+    snprintf(url, sizeof url, "http%s://%s", client->request.https ? "s" : "",
+             client->request.peer);
+    const bool is_live =
+        client_open(&options, &probe, NULL) == 0 &&
+        client_request(probe, "GET", "/api/live", NULL, NULL, 0, &reply, NULL) == 0 &&
+        reply.status == 200;
+    http_reply_close(&reply);
+    client_close(probe);
+    return is_live;
+}
+
 /* Enforces the idle timeout. libcurl's low-speed limit would also count the time spent waiting
  * for a slow source or sink. */
 static int on_progress(void *data, curl_off_t receive_total, curl_off_t received,
@@ -217,7 +242,9 @@ static int on_progress(void *data, curl_off_t receive_total, curl_off_t received
 
     (void)receive_total;
     (void)send_total;
-    if (received + sent != request->transferred)
+    if (received + sent != request->transferred ||
+        (request->is_statement && request->connected && request->err == 0 &&
+         now - request->active_ms > client->timeout_ms && peer_is_live(client)))
         request->active_ms = now;
     request->transferred = received + sent;
     if (request->err == 0 && now - request->active_ms > client->timeout_ms)
@@ -245,9 +272,10 @@ static bool configure(struct client *client, const struct client_options *option
     if (ca_file != NULL && !(SET(client, CAINFO, ca_file) && SET(client, CAPATH, (char *)NULL)))
         return false;
     return SET(client, HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(client, PROXY, "") &&
-           SET(client, NOSIGNAL, 1L) && SET(client, PATH_AS_IS, 1L) &&
-           SET(client, USERNAME, options->user) && SET(client, PASSWORD, options->password) &&
-           SET(client, USERAGENT, "tidegate") && SET(client, ERRORBUFFER, client->curl_error) &&
+           SET(client, NOSIGNAL, 1L) && SET(client, TCP_KEEPALIVE, 1L) &&
+           SET(client, PATH_AS_IS, 1L) && SET(client, USERNAME, options->user) &&
+           SET(client, PASSWORD, options->password) && SET(client, USERAGENT, "tidegate") &&
+           SET(client, ERRORBUFFER, client->curl_error) &&
            SET(client, EXPECT_100_TIMEOUT_MS, expect_ms) &&
            SET(client, BUFFERSIZE, (long)DOWNLOAD_BUFFER_BYTES) &&
            SET(client, UPLOAD_BUFFERSIZE, (long)UPLOAD_BUFFER_BYTES) &&
@@ -316,6 +344,7 @@ int client_open(const struct client_options *options, struct client **out, struc
         return err;
     struct client *client = tg_must_malloc(sizeof *client);
     *client = initial;
+    client->ca_file = has_ca(options) ? tg_must_strdup(options->ca_file) : NULL;
     client->curl = curl_easy_init();
     if (client->curl == NULL || !configure(client, options)) {
         client_close(client);
@@ -330,6 +359,7 @@ void client_close(struct client *client)
     if (client == NULL)
         return;
     curl_easy_cleanup(client->curl);
+    free(client->ca_file);
     free(client);
 }
 
@@ -520,6 +550,7 @@ static int perform(struct client *client, const struct request *request, const c
 
     *request->reply = (struct http_reply){0};
     client->request = *request;
+    client->request.is_statement = strstr(target, "/api/query/default_cluster") == target;
     bool ready = append_headers(&list, headers, true) && append_headers(&list, defaults, false) &&
                  SET(client, HTTPHEADER, list) && set_method(client, request);
     int err = ready ? route(client, target) : out_of_memory(request->msg);

@@ -92,7 +92,8 @@ int client_unexpected_response(const struct http_reply *reply, struct tg_errmsg 
 /* client_request without a body, then client_envelope. A NULL target (from buf_cstr) is TG_NOMEM. */
 int client_call(struct client *client, const char *method, const char *target,
                 struct json_doc **doc, const struct json_value **data, struct tg_errmsg *msg);
-/* Runs a statement in database db ("" for none). Results as for client_envelope. */
+/* Runs a statement in database db ("" for none). Results as for client_envelope. The idle
+ * timeout ends it only if the node does not respond to a probe either. */
 int client_sql(struct client *client, const char *db, const char *statement, struct json_doc **doc,
                const struct json_value **data, struct tg_errmsg *msg);
 

@@ -1,15 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Holds one version of each table, then copies labels and rows, partition by partition.
+/* Holds one version of each table, then copies labels and rows, in parts that threads take in order.
+ *
+ * A part is taken from an earlier manifest if that has its key: the base's, or the progress file of an
+ * interrupted run. The key is the leader's fingerprint of the partition, or else unique to the snapshot.
+ *
+ * The progress file is written before any other, and lists only whole parts. A file's name follows from
+ * its contents, and files are removed only by the command that has created the manifest. So neither a
+ * crash nor a second command damages a file that a manifest lists.
  *
  * From feature level 3, the snapshot takes the holds, and tables are read by id. Below it, each table is
  * held and read by name, so one that loses its name meanwhile is missing from the backup. */
 #include <inttypes.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "client/backup/backup.h"
-#include "client/backup/backup_session.h"
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/random.h"
@@ -20,31 +29,51 @@ enum {
     HOLD_TTL_S = 3600,
     RENEW_MS = 300 * 1000,
     RENEW_BY_ID_MS = 10 * 1000,
+    SAVE_PAUSE_FACTOR = 20, /* writing the progress file takes at most this fraction of the time */
     SNAPSHOT_ATTEMPTS = 5
 };
 
-struct source_table {
+/* A table, or the labels of a database. */
+struct source {
     const char *db;
-    const struct json_value *table;
-    uint64_t id;
+    const struct json_value *json; /* the snapshot of that table or database */
+    uint64_t id, rows;
+    atomic_bool failed;
+};
+
+struct part {
+    struct backup_part files; /* its thread's until `done` */
+    struct source *source;
+    const struct json_value
+        *partition; /* NULL for labels, and for an empty part that ends each table */
+    char *error;
+    bool done;
 };
 
 struct creation {
-    struct backup_session session;
-    struct client *reader;
     const struct backup_options *options;
-    struct storage *storage;
-    struct backup_files files;
+    struct backup_manifest progress, base;
     struct json_doc *doc;
     const struct json_value *snapshot;
-    struct source_table *tables;         /* of the snapshot, by id */
-    size_t table_count, released;        /* the others are held */
-    uint64_t bytes, rows, expected_rows; /* for the progress */
-    char hold[32];
-    uint64_t held_ms;
+    struct source *tables, *labels; /* the tables are sorted by id */
+    struct part *parts;
+    size_t table_count, part_count;
+    char hold[24];
     bool by_id;
-    bool is_broken; /* the last error is not about one object */
+    _Atomic uint64_t bytes, rows, reused_rows; /* for the progress bar */
+    pthread_mutex_t lock;                      /* guards the rest */
+    struct backup_session session;
+    struct storage *storage;
+    struct buf missing;
+    size_t reported; /* parts */
+    uint64_t expected_rows, held_ms, save_ms;
+    bool has_unsaved;
 };
+
+static uint64_t now_ms(void)
+{
+    return clock_monotonic_ms(clock_system());
+}
 
 static int call(struct creation *c, const char *method)
 {
@@ -59,8 +88,8 @@ static int hold_tables(struct creation *c)
 {
     int result = 0;
 
-    for (size_t i = c->released; i < c->table_count; i++) {
-        const struct json_value *table = c->tables[i].table;
+    for (size_t i = 0; i < c->table_count; i++) {
+        const struct json_value *table = c->tables[i].json;
         const char *name = backup_text(table, "name");
 
         c->session.db = c->tables[i].db;
@@ -78,56 +107,38 @@ static int hold_tables(struct creation *c)
     return result;
 }
 
-/* Also drops the holds of the tables that are done. */
-static int renew_by_id(struct creation *c)
+static int renew_by_id(struct creation *c, const char *more)
 {
     c->session.db = "";
-    backup_session_target(&c->session, NULL, "_backup_hold?name=%s&first_table=%" PRIu64, c->hold,
-                          c->released < c->table_count ? c->tables[c->released].id : INT64_MAX);
+    backup_session_target(&c->session, NULL, "_backup_hold?name=%s%s", c->hold, more);
     return call(c, "POST");
 }
 
-static int renew_holds(struct creation *c)
+/* A hold that cannot be dropped expires. */
+static void release_holds(struct creation *c)
 {
-    const uint64_t now_ms = clock_monotonic_ms(clock_system());
+    int err = c->by_id ? renew_by_id(c, "&first_table=9223372036854775807") : 0;
 
-    if (now_ms - c->held_ms < (c->by_id ? RENEW_BY_ID_MS : RENEW_MS))
-        return 0;
-    c->held_ms = now_ms;
-    c->session.is_hurried = false;
-    const int err = c->by_id ? renew_by_id(c) : hold_tables(c);
-    c->is_broken = err != 0 && err != TG_EXPIRED;
-    return c->is_broken ? err : 0;
+    for (size_t i = 0; !c->by_id && i < c->table_count && (err == 0 || err == TG_REFUSED); i++) {
+        c->session.db = c->tables[i].db;
+        backup_session_target(&c->session, backup_text(c->tables[i].json, "name"), "_hold?name=%s",
+                              c->hold);
+        err = call(c, "DELETE");
+    }
 }
 
-/* Returns false if none is left or the cluster is unavailable. A hold that cannot be dropped expires. */
-static bool release_table(struct creation *c)
-{
-    if (c->released == c->table_count)
-        return false;
-    const struct source_table *source = &c->tables[c->released++];
-    const struct json_value *table = source->table;
-    struct tg_errmsg ignored;
-    struct backup_session once = {.client = c->session.client, .db = source->db, .msg = &ignored};
-
-    if (c->by_id)
-        return true;
-    backup_session_target(&once, backup_text(table, "name"), "_hold?name=%s", c->hold);
-    const int err = backup_session_call(&once, "DELETE", slice_of(NULL, 0));
-    backup_session_close(&once);
-    return err == 0 || err == TG_REFUSED;
-}
+/* ---- The snapshot ---- */
 
 static int by_id(const void *a, const void *b)
 {
-    const struct source_table *x = a, *y = b;
+    const struct source *x = a, *y = b;
 
     return (x->id > y->id) - (x->id < y->id);
 }
 
 static void list_tables(struct creation *c)
 {
-    c->table_count = c->released = c->expected_rows = 0;
+    c->table_count = c->expected_rows = 0;
     for (size_t i = 0; i < backup_database_count(c->snapshot); i++) {
         const struct json_value *database = backup_database(c->snapshot, i);
         const struct json_value *tables = json_value_get(database, "tables");
@@ -137,8 +148,9 @@ static void list_tables(struct creation *c)
                                          sizeof *c->tables);
         json_iter_init(&iter, tables);
         for (const struct json_value *table; json_iter_element(&iter, &table);) {
-            c->tables[c->table_count++] = (struct source_table){
-                backup_text(database, "database"), table, client_json_uint(table, "id")};
+            c->tables[c->table_count++] = (struct source){.db = backup_text(database, "database"),
+                                                          .json = table,
+                                                          .id = client_json_uint(table, "id")};
             c->expected_rows += client_json_uint(table, "row_estimate");
         }
     }
@@ -150,53 +162,147 @@ static int request_snapshot(struct creation *c, const char *more)
 {
     c->session.db = c->options->db;
     if (c->by_id)
-        backup_session_target(&c->session, NULL, "_backup?hold=%s%s", c->hold, more);
+        backup_session_target(&c->session, NULL, "_backup?brief=true&hold=%s%s", c->hold, more);
     else
         backup_session_target(&c->session, NULL, "_backup");
     return backup_session_snapshot(&c->session, c->options->db[0] != '\0' ? "GET" : "POST");
 }
 
+/* Replaces each "partitions_query" with the members of its response. Within strings quotes are escaped,
+ * so the text has that name only as a member. */
+static int fetch_partitions(struct creation *c)
+{
+    static const char member[] = "\"partitions_query\":\"";
+    struct buf brief = BUF_INIT, full = BUF_INIT;
+    int err = 0;
+
+    json_value_print(c->session.data, &brief);
+    const char *at = buf_cstr(&brief);
+    TG_CHECK_MEMORY(at != NULL);
+    c->session.db = "";
+    for (const char *query; err == 0 && (query = strstr(at, member)) != NULL; at++) {
+        buf_append(&full, at, (size_t)(query - at));
+        query += strlen(member);
+        at = strchr(query, '"');
+        backup_session_target(&c->session, NULL, "_backup_partitions?%.*s", (int)(at - query),
+                              query);
+        const size_t start = full.len;
+        if ((err = backup_session_snapshot(&c->session, "GET")) == 0) {
+            json_value_print(c->session.data, &full);
+            TG_CHECK_MEMORY(full.err == 0);
+            full.data[start] = full.data[full.len - 1] = ' '; /* its braces */
+        } else if (err == TG_REFUSED || err == TG_EXPIRED) {
+            buf_append_str(&full, "\"problem\":");
+            json_append_cstr(&full, c->session.msg->text);
+            err = 0;
+        }
+    }
+    buf_append_str(&full, at);
+    TG_CHECK_MEMORY(full.err == 0);
+    json_doc_close(c->doc);
+    c->doc = NULL;
+    c->table_count = 0;
+    if (err == 0)
+        err = json_doc_parse(full.data, full.len, NULL, &c->doc, c->session.msg);
+    buf_close(&brief);
+    buf_close(&full);
+    return err;
+}
+
 static int take_snapshot(struct creation *c)
 {
-    c->held_ms = clock_monotonic_ms(clock_system());
+    c->held_ms = now_ms();
     int err = request_snapshot(c, "");
 
     if (err == TG_BUSY && c->by_id) /* a table without its replicas must not stop the others */
         err = request_snapshot(c, "&skip_unsettled=true");
-    if (err != 0)
+    if (err != 0 || (err = fetch_partitions(c)) != 0)
         return c->options->db[0] != '\0'
                    ? err
                    : tg_wrap(c->session.msg, err, "could not back up the cluster");
-    json_doc_close(c->doc);
-    c->doc = c->session.doc;
-    c->session.doc = NULL;
-    c->snapshot = c->session.data;
+    c->snapshot = json_doc_root(c->doc);
     list_tables(c);
     return c->by_id ? 0 : hold_tables(c);
 }
 
-static int put_file(struct creation *c, const char *db, const char *table,
-                    const struct buf *contents, uint64_t rows)
+/* Only the same user in the same cluster finds the holds of the interrupted run. */
+static int choose_snapshot(struct creation *c)
 {
-    const int err = backup_put_file(c->storage, &c->files, db, table, buf_slice(contents), rows,
-                                    c->session.msg);
+    int err = TG_EXPIRED;
 
-    c->is_broken = err != 0;
+    if (c->by_id && c->progress.doc != NULL &&
+        strcmp(backup_text(c->progress.snapshot, "database"), c->options->db) == 0 &&
+        sscanf(backup_text(json_doc_root(c->progress.doc), "hold"), "%23[-0-9a-z]", c->hold) == 1)
+        err = renew_by_id(c, "&required=true");
+    if (err == 0) {
+        c->options->notice("resuming the interrupted backup, as of its instant");
+        c->snapshot = c->progress.snapshot;
+        list_tables(c);
+        return 0;
+    }
+    snprintf(c->hold, sizeof c->hold, "backup-%016" PRIx64, random_u64(random_system()));
+    for (int attempt = 0; err == TG_EXPIRED && attempt < SNAPSHOT_ATTEMPTS; attempt++)
+        err = take_snapshot(c);
     return err;
 }
 
-/* Takes the outcome of copying a table, or labels if `table` is "". Returns 0 if the backup goes on. */
-static int note_outcome(struct creation *c, const char *db, const char *table, int err)
+/* ---- Progress ---- */
+
+/* Writes the progress file, or the manifest if `hold` is NULL. */
+static int save(struct creation *c, const char *hold)
 {
-    c->session.is_hurried = false;
-    if (err == 0 || c->is_broken)
-        return err;
-    backup_put_missing(&c->files, db, table, c->session.msg->text);
-    c->session.db = "";
-    backup_session_target(&c->session, NULL, "backends"); /* is the cluster still there? */
-    const int result = call(c, "GET");
-    c->session.is_hurried = err == TG_BUSY || backup_is_disconnected(err);
-    return result;
+    const uint64_t started_ms = now_ms();
+    struct buf entries = BUF_INIT;
+
+    for (size_t i = 0; i < c->part_count; i++) {
+        const struct part *p = &c->parts[i];
+        size_t at, left = p->done ? 0 : backup_find_files(&c->progress, p->files.key, &at);
+
+        TG_CHECK(p->done || hold != NULL);
+        if (p->done && !p->source->failed)
+            buf_append(&entries, p->files.entries.data, p->files.entries.len);
+        for (; left > 0; left--) {
+            buf_append_str(&entries, ",\n");
+            json_value_print(c->progress.sorted[at++].file, &entries);
+        }
+    }
+    const int err =
+        backup_put_manifest(c->storage, c->snapshot, hold, &entries, &c->missing, c->session.msg);
+    buf_close(&entries);
+    c->save_ms = now_ms() + (now_ms() - started_ms) * SAVE_PAUSE_FACTOR;
+    c->has_unsaved = false;
+    return err;
+}
+
+/* Does what is due, unless another thread is at it. The total size is extrapolated from the rows. */
+static int tick(struct creation *c, struct backup_worker *w)
+{
+    const uint64_t rows = c->rows, reused = c->reused_rows;
+    int err = 0;
+
+    if (pthread_mutex_trylock(&c->lock) != 0)
+        return 0;
+    const __uint128_t total = MAX(c->expected_rows, rows + reused) - reused;
+    c->options->progress(c->bytes, rows > 0 ? (uint64_t)(c->bytes * total / rows) : 0);
+    if (now_ms() - c->held_ms >= (c->by_id ? RENEW_BY_ID_MS : RENEW_MS)) {
+        c->held_ms = now_ms();
+        err = c->by_id ? renew_by_id(c, "") : hold_tables(c);
+    }
+    if (err == 0 || err == TG_EXPIRED)
+        err = c->has_unsaved && now_ms() >= c->save_ms ? save(c, c->hold) : 0;
+    if ((w->is_broken = err != 0))
+        w->msg = *c->session.msg;
+    pthread_mutex_unlock(&c->lock);
+    return err;
+}
+
+static int put_file(struct backup_worker *w, struct part *p, const struct buf *contents,
+                    uint64_t rows)
+{
+    const int err = backup_put_file(w->storage, &p->files, buf_slice(contents), rows, &w->msg);
+
+    w->is_broken = err != 0;
+    return err;
 }
 
 /* ---- Labels ---- */
@@ -209,7 +315,7 @@ static bool lacks_table(const struct creation *c, const struct json_value *ids)
     json_iter_init(&iter, ids);
     for (const struct json_value *id; json_iter_element(&iter, &id);) {
         const struct slice digits = json_value_text(id);
-        struct source_table key = {0};
+        struct source key = {0};
 
         for (size_t i = 0; i < digits.len; i++)
             key.id = 10 * key.id + (uint64_t)(digits.data[i] - '0');
@@ -236,8 +342,9 @@ static void append_tables(const struct creation *c, const struct json_value *ids
     }
 }
 
-static int put_labels(struct creation *c, const char *db, const struct json_value *page)
+static int put_labels(const struct creation *c, struct backup_worker *w, struct part *p)
 {
+    const struct json_value *page = w->session.data;
     struct buf text = BUF_INIT;
     struct json_iter labels, tables;
     uint64_t count = 0;
@@ -251,30 +358,30 @@ static int put_labels(struct creation *c, const char *db, const struct json_valu
         buf_append_u8(&text, '\n');
     }
     TG_CHECK_MEMORY(text.err == 0);
-    int err = count > 0 ? put_file(c, db, "", &text, count) : 0;
+    int err = count > 0 ? put_file(w, p, &text, count) : 0;
     buf_close(&text);
     return err;
 }
 
-static int copy_labels(struct creation *c, const struct json_value *database)
+static int copy_labels(struct creation *c, struct backup_worker *w, struct part *p)
 {
-    struct backup_session *s = &c->session;
+    const struct json_value *database = p->source->json;
+    struct backup_session *s = &w->session;
     uint64_t first = client_json_uint(database, "first_txn");
 
     while (first < client_json_uint(database, "next_txn")) {
-        s->db = backup_text(database, "database");
         backup_session_target(s, NULL, "_labels?first_txn=%" PRIu64 "&time_us=%" PRIu64, first,
                               client_json_uint(c->snapshot, "time_us"));
         if (c->by_id)
             buf_printf(&s->target, "&database_id=%" PRIu64, client_json_uint(database, "id"));
-        int err = call(c, "GET");
+        int err = backup_session_call(s, "GET", slice_of(NULL, 0));
         if (err == 0 && client_json_uint(s->data, "next_txn") <= first)
             err = tg_fail(s->msg, TG_CORRUPT, "the response has no next_txn");
         if (err != 0)
             return tg_wrap(s->msg, err,
                            "could not list the labels of %s (--without-labels skips them)", s->db);
         first = client_json_uint(s->data, "next_txn");
-        if ((err = put_labels(c, s->db, s->data)) != 0 || (err = renew_holds(c)) != 0)
+        if ((err = put_labels(c, w, p)) != 0 || (err = tick(c, w)) != 0)
             return err;
     }
     return 0;
@@ -285,11 +392,12 @@ static int copy_labels(struct creation *c, const struct json_value *database)
 /* Cuts an Arrow stream into files that are complete streams, so that each can be one load. */
 struct download {
     struct creation *creation;
-    const char *db, *table;
+    struct backup_worker *worker;
+    struct part *part;
     struct arrow_reader reader;
     struct buf input, file;
     size_t schema_len; /* the file starts with it */
-    uint64_t file_rows, rows;
+    uint64_t file_rows;
     int err;
 };
 
@@ -302,26 +410,15 @@ static int add_message(struct download *d, struct slice message)
     if (d->reader.in_stream)
         buf_append(&d->file, message.data, message.len);
     d->file_rows += d->reader.rows;
+    c->rows += d->reader.rows;
     if (d->file_rows == 0 || (d->reader.in_stream && d->file.len < c->options->file_bytes))
         return 0;
     arrow_writer_end(&d->file);
     TG_CHECK_MEMORY(d->file.err == 0);
-    int err = put_file(c, d->db, d->table, &d->file, d->file_rows);
-    d->rows += d->file_rows;
+    int err = put_file(d->worker, d->part, &d->file, d->file_rows);
     d->file_rows = 0;
     d->file.len = d->schema_len;
     return err;
-}
-
-/* The size is extrapolated from the rows so far. */
-static void report_progress(const struct download *d)
-{
-    const struct creation *c = d->creation;
-    const uint64_t rows = c->rows + d->rows + d->file_rows;
-
-    c->options->progress(
-        c->bytes,
-        rows > 0 ? (uint64_t)((__uint128_t)c->bytes * MAX(c->expected_rows, rows) / rows) : 0);
 }
 
 static bool on_bytes(void *data, const void *bytes, size_t len)
@@ -331,23 +428,22 @@ static bool on_bytes(void *data, const void *bytes, size_t len)
 
     buf_append(&d->input, bytes, len);
     TG_CHECK_MEMORY(d->input.err == 0);
-    d->err = renew_holds(d->creation);
+    d->err = tick(d->creation, d->worker);
     while (d->err == 0 && (d->err = arrow_reader_next(&d->reader, buf_slice(&d->input), &used,
-                                                      d->creation->session.msg)) == 0) {
+                                                      &d->worker->msg)) == 0) {
         d->err = add_message(d, slice_of(d->input.data, used));
         buf_consume(&d->input, used);
     }
     if (d->err == TG_INCOMPLETE)
         d->err = 0;
     d->creation->bytes += len;
-    report_progress(d);
     return d->err == 0;
 }
 
 static int check_download(const struct download *d, const struct json_value *table,
                           const struct http_reply *reply)
 {
-    struct backup_session *s = &d->creation->session;
+    struct backup_session *s = &d->worker->session;
     char time[24] = "";
     int err;
 
@@ -363,126 +459,243 @@ static int check_download(const struct download *d, const struct json_value *tab
     return 0;
 }
 
-static int copy_partition(struct creation *c, const struct source_table *source,
-                          const struct json_value *partition)
+static int copy_partition(struct creation *c, struct backup_worker *w, struct part *p)
 {
-    const struct json_value *table = source->table;
-    const struct backup_files before = c->files;
-    struct download d = {.creation = c, .db = source->db, .table = backup_text(table, "name")};
+    struct download d = {.creation = c, .worker = w, .part = p};
+    struct buf *target = &w->session.target;
     struct http_reply reply;
     struct tg_errmsg msg;
 
-    c->session.db = d.db;
-    backup_session_target(&c->session, d.table,
+    backup_session_target(&w->session, p->files.table,
                           "_scan?format=arrow&version=%" PRIu64 "&for_backup=true",
-                          client_json_uint(table, "version"));
-    struct buf target = c->session.target; /* renewing holds needs the session */
-    buf_init(&c->session.target);
+                          client_json_uint(p->source->json, "version"));
     if (c->by_id) {
-        buf_printf(&target, "&table_id=%" PRIu64 "&partition_id=%" PRIu64, source->id,
-                   client_json_uint(partition, "id"));
-    } else if (backup_text(partition, "definition")[0] != '\0') {
-        buf_append_str(&target, "&partitions=");
-        client_url_encode(backup_text(partition, "name"), &target);
+        buf_printf(target, "&table_id=%" PRIu64 "&partition_id=%" PRIu64, p->source->id,
+                   client_json_uint(p->partition, "id"));
+    } else if (backup_text(p->partition, "definition")[0] != '\0') {
+        buf_append_str(target, "&partitions=");
+        client_url_encode(backup_text(p->partition, "name"), target);
     }
-    TG_CHECK_MEMORY(buf_cstr(&target) != NULL);
-    int err = client_download(c->reader, buf_cstr(&target), on_bytes, &d, &reply, &msg);
+    TG_CHECK_MEMORY(buf_cstr(target) != NULL);
+    int err = client_download(w->session.client, buf_cstr(target), on_bytes, &d, &reply, &msg);
     if (d.err != 0)
         err = d.err;
     else if (err != 0)
-        *c->session.msg = msg;
+        w->msg = msg;
     else
-        err = check_download(&d, table, &reply);
-    if (err == 0) {
-        c->rows += d.rows;
-    } else { /* the next attempt replaces its files */
-        c->files.count = before.count;
-        c->files.entries.len = before.entries.len;
-    }
+        err = check_download(&d, p->source->json, &reply);
+    if (err != 0)
+        p->files.rows = p->files.entries.len = 0;
     http_reply_close(&reply);
     arrow_reader_close(&d.reader);
     buf_close(&d.input);
     buf_close(&d.file);
-    buf_close(&target);
     return err;
 }
 
-static int copy_table(struct creation *c, const struct source_table *source)
+/* ---- Parts ---- */
+
+/* Takes all files of the part from an earlier manifest, or none. */
+static bool reuse(struct creation *c, struct backup_worker *w, struct part *p,
+                  const struct backup_manifest *earlier, struct storage *from)
 {
-    const struct json_value *table = source->table;
-    const uint64_t before = c->rows;
-    const struct backup_files files = c->files;
-    const char *problem = backup_text(table, "problem");
-    struct json_iter partitions;
-    int err = problem[0] != '\0' ? tg_fail(c->session.msg, TG_REFUSED, "%s", problem) : 0;
+    size_t at, count = backup_find_files(earlier, p->files.key, &at);
 
-    json_iter_init(&partitions, json_value_get(table, "partitions"));
-    for (const struct json_value *partition;
-         err == 0 && json_iter_element(&partitions, &partition);) {
-        uint64_t since_ms = 0;
-
-        if (client_json_uint(partition, "written_version") == 0)
+    for (size_t i = at; i < at + count; i++) {
+        if (backup_reuse_file(w->storage, &p->files, from, earlier->sorted[i].file, &w->msg) == 0 &&
+            tick(c, w) == 0)
             continue;
-        do
-            err = copy_partition(c, source, partition);
-        while (backup_session_retry(&c->session, err, &since_ms));
+        p->files.rows = p->files.entries.len = 0;
+        tg_wrap(&w->msg, TG_IO, "could not reuse a file of %s.%s, so the cluster is read instead",
+                p->files.db, p->files.table);
+        pthread_mutex_lock(&c->lock);
+        c->options->notice(w->msg.text);
+        pthread_mutex_unlock(&c->lock);
+        return w->is_broken = false;
     }
-    if (err != 0) {
-        c->files.count = files.count;
-        c->files.entries.len = files.entries.len;
-        return tg_wrap(c->session.msg, err, "could not back up table %s.%s", source->db,
-                       backup_text(table, "name"));
-    }
-    c->expected_rows += c->rows - before - client_json_uint(table, "row_estimate");
-    c->options->table_done(source->db, backup_text(table, "name"), c->rows - before,
-                           client_json_uint(table, "replication_num"));
-    return 0;
+    c->reused_rows += p->partition != NULL ? p->files.rows : 0;
+    return count > 0;
 }
 
-int backup_create(struct client *control, struct client *reader,
-                  const struct backup_options *options, struct storage *storage,
-                  struct tg_errmsg *msg)
+static int copy_part(struct creation *c, struct backup_worker *w, struct part *p)
+{
+    const char *problem = backup_text(p->source->json, "problem");
+    int err = problem[0] != '\0' ? tg_fail(&w->msg, TG_REFUSED, "%s", problem) : 0;
+    uint64_t since_ms = 0;
+
+    w->session.db = p->files.db;
+    if (err == 0 && (reuse(c, w, p, &c->progress, w->storage) || reuse(c, w, p, &c->base, w->base)))
+        return 0;
+    if (p->files.table[0] == '\0')
+        return copy_labels(c, w, p);
+    if (err == 0 && p->partition != NULL)
+        do
+            err = copy_partition(c, w, p);
+        while (!w->is_broken && backup_session_retry(&w->session, err, &since_ms));
+    w->session.is_hurried &= p->partition == NULL;
+    return err != 0
+               ? tg_wrap(&w->msg, err, "could not back up table %s.%s", p->files.db, p->files.table)
+               : 0;
+}
+
+/* Reports outcomes in the order of the parts. */
+static void finish_part(struct creation *c, struct part *p)
+{
+    pthread_mutex_lock(&c->lock);
+    p->done = c->has_unsaved = true;
+    for (; c->reported < c->part_count && (p = &c->parts[c->reported])->done; c->reported++) {
+        p->source->rows += p->files.rows;
+        if (p->error != NULL)
+            backup_put_missing(&c->missing, p->files.db, p->files.table, p->error);
+        if (p->partition != NULL || p->files.table[0] == '\0' || p->source->failed)
+            continue;
+        c->expected_rows += p->source->rows - client_json_uint(p->source->json, "row_estimate");
+        c->options->table_done(p->files.db, p->files.table, p->source->rows,
+                               client_json_uint(p->source->json, "replication_num"));
+    }
+    pthread_mutex_unlock(&c->lock);
+}
+
+static int run_part(void *data, struct backup_worker *w, size_t index)
+{
+    struct creation *c = data;
+    struct part *p = &c->parts[index];
+    const bool is_skipped =
+        p->source->failed || (p->files.table[0] == '\0' && c->options->without_labels);
+    const int err = is_skipped ? 0 : copy_part(c, w, p);
+
+    if (err != 0) {
+        const struct tg_errmsg reason = w->msg;
+
+        w->session.db = "";
+        w->session.is_hurried = false;
+        backup_session_target(&w->session, NULL, "backends"); /* is the cluster still there? */
+        if (w->is_broken || backup_session_call(&w->session, "GET", slice_of(NULL, 0)) != 0)
+            return err;
+        w->session.is_hurried = err == TG_BUSY || backup_is_disconnected(err);
+        if (!atomic_exchange(&p->source->failed, true))
+            p->error = tg_must_strdup(reason.text);
+    }
+    finish_part(c, p);
+    return tick(c, w);
+}
+
+static void add_part(struct creation *c, struct buf *parts, struct source *source,
+                     const struct json_value *partition)
+{
+    struct part p = {{.db = source->db, .table = backup_text(source->json, "name")},
+                     .source = source,
+                     .partition = partition};
+
+    if (sscanf(backup_text(partition, "fingerprint"), "%47[0-9a-f]", p.files.key) != 1)
+        snprintf(p.files.key, sizeof p.files.key, "%s-%zu", c->hold, c->part_count);
+    buf_append(parts, &p, sizeof p);
+    TG_CHECK_MEMORY(parts->err == 0);
+    c->parts = (void *)parts->data;
+    c->part_count++;
+}
+
+/* Labels come first, because they expire. A snapshot always gives the same list, on which keys depend. */
+static int copy_parts(struct creation *c, struct buf *parts)
+{
+    const struct backup_options *o = c->options;
+    const size_t databases = backup_database_count(c->snapshot);
+    struct json_iter iter;
+
+    c->labels = tg_must_calloc(databases + 1, sizeof *c->labels);
+    for (size_t i = 0; i < databases; i++) {
+        c->labels[i].json = backup_database(c->snapshot, i);
+        c->labels[i].db = backup_text(c->labels[i].json, "database");
+        add_part(c, parts, &c->labels[i], NULL);
+    }
+    for (size_t i = 0; i < c->table_count; i++) {
+        json_iter_init(&iter, json_value_get(c->tables[i].json, "partitions"));
+        for (const struct json_value *partition; json_iter_element(&iter, &partition);)
+            if (client_json_uint(partition, "written_version") != 0)
+                add_part(c, parts, &c->tables[i], partition);
+        add_part(c, parts, &c->tables[i], NULL);
+    }
+    int err = save(c, c->hold);
+    if (err == 0)
+        err = backup_run(o->workers, o->parallel, 0, databases, run_part, c, c->session.msg);
+    if (err == 0)
+        err = backup_run(o->workers, o->parallel, databases, c->part_count, run_part, c,
+                         c->session.msg);
+    return err != 0 ? err : save(c, NULL);
+}
+
+/* ---- The location ---- */
+
+static int read_earlier(struct creation *c, struct storage *base, struct tg_errmsg *msg)
+{
+    struct buf names = BUF_INIT;
+    int err = backup_get_manifest(c->storage, BACKUP_PROGRESS, "key", &c->progress, msg);
+
+    err = err == 0 || err == TG_NOT_FOUND ? storage_list(c->storage, &names, msg)
+                                          : tg_wrap(msg, err, "could not use " BACKUP_PROGRESS);
+    TG_CHECK_MEMORY(names.err == 0);
+    for (size_t at = 0; err == 0 && at < names.len; at += strlen((char *)names.data + at) + 1)
+        if (c->progress.doc != NULL ? strcmp((char *)names.data + at, BACKUP_MANIFEST) == 0
+                                    : strcmp((char *)names.data + at, "." BACKUP_PROGRESS) != 0)
+            err = tg_fail(msg, TG_EXISTS,
+                          "the location is not empty, but has \"%s\"; give each backup a new one",
+                          (char *)names.data + at);
+    buf_close(&names);
+    if (err == 0 && base != NULL &&
+        (err = backup_get_manifest(base, BACKUP_MANIFEST, "key", &c->base, msg)) != 0)
+        return tg_wrap(msg, err, "could not use --base");
+    return err;
+}
+
+void backup_remove_unlisted(struct storage *storage, const struct backup_manifest *manifest)
+{
+    struct buf names = BUF_INIT;
+
+    (void)storage_list(storage, &names, NULL);
+    for (size_t at = 0, first; at < names.len; at += strlen((char *)names.data + at) + 1) {
+        const char *name = (char *)names.data + at;
+
+        if ((strstr(name, ".arrows.zst") != NULL || strstr(name, ".labels.zst") != NULL) &&
+            backup_find_files(manifest, name, &first) == 0)
+            storage_remove(storage, name);
+    }
+    storage_remove(storage, BACKUP_PROGRESS);
+    buf_close(&names);
+}
+
+int backup_create(struct client *client, const struct backup_options *options,
+                  struct storage *storage, struct tg_errmsg *msg)
 {
     struct creation c = {
-        .session = {.client = control, .db = "", .retry_s = options->retry_s, .msg = msg},
-        .reader = reader,
+        .session = {.client = client, .db = "", .retry_s = options->retry_s, .msg = msg},
+        .lock = PTHREAD_MUTEX_INITIALIZER,
         .options = options,
         .storage = storage};
-    int err = backup_session_probe(&c.session, &c.by_id);
-
-    snprintf(c.hold, sizeof c.hold, "backup-%016" PRIx64, random_u64(random_system()));
-    if (err == 0)
-        err = take_snapshot(&c);
-    for (int attempt = 1; err == TG_EXPIRED && attempt < SNAPSHOT_ATTEMPTS; attempt++)
-        err = take_snapshot(&c);
-    /* Labels come first, because they expire. */
-    for (size_t i = 0;
-         err == 0 && !options->without_labels && i < backup_database_count(c.snapshot); i++) {
-        const struct json_value *database = backup_database(c.snapshot, i);
-
-        err = note_outcome(&c, backup_text(database, "database"), "", copy_labels(&c, database));
-    }
-    options->progress(0, 0);
-    while (err == 0 && c.released < c.table_count) {
-        const struct source_table *source = &c.tables[c.released];
-
-        err = note_outcome(&c, source->db, backup_text(source->table, "name"),
-                           copy_table(&c, source));
-        release_table(&c);
-    }
-    if (err == 0)
-        err = backup_put_manifest(storage, c.snapshot, &c.files, msg);
-    while (release_table(&c))
-        continue;
+    struct buf parts = BUF_INIT;
     struct tg_errmsg ignored;
+    int err = read_earlier(&c, options->workers[0].base, msg);
+
+    if (err == 0)
+        err = backup_session_probe(&c.session, &c.by_id);
+    if (err == 0 && (err = choose_snapshot(&c)) == 0)
+        err = copy_parts(&c, &parts);
     c.session.msg = &ignored;
     c.session.is_hurried = true;
-    if (c.by_id)
-        (void)renew_by_id(&c);
+    if (c.has_unsaved)
+        (void)save(&c, c.hold);
+    if (err == 0 || !c.by_id || c.snapshot == NULL) /* otherwise the next run needs them */
+        release_holds(&c);
+    for (size_t i = 0; i < c.part_count; i++) {
+        buf_close(&c.parts[i].files.entries);
+        free(c.parts[i].error);
+    }
     backup_session_close(&c.session);
+    backup_manifest_close(&c.progress);
+    backup_manifest_close(&c.base);
     json_doc_close(c.doc);
     free(c.tables);
-    buf_close(&c.files.entries);
-    buf_close(&c.files.missing);
+    free(c.labels);
+    buf_close(&parts);
+    buf_close(&c.missing);
     return err;
 }

@@ -65,65 +65,103 @@ static const char *sha256(struct slice bytes, char hex[HEX_BYTES])
 
 /* ---- Writing ---- */
 
-int backup_put_file(struct storage *storage, struct backup_files *files, const char *db,
-                    const char *table, struct slice contents, uint64_t rows, struct tg_errmsg *msg)
+static void add_entry(struct storage *storage, struct backup_part *part, const char *name,
+                      uint64_t rows, uint64_t bytes, const char *hex)
+{
+    struct json_writer out;
+
+    buf_append_str(&part->entries, ",\n");
+    json_writer_init(&out, &part->entries, 0);
+    json_writer_object(&out);
+    json_member_str(&out, "name", name);
+    json_member_str(&out, "database", part->db);
+    json_member_str(&out, "table", part->table);
+    json_member_str(&out, "key", part->key);
+    json_member_uint(&out, "rows", rows);
+    json_member_uint(&out, "bytes", bytes);
+    json_member_str(&out, "sha256", hex);
+    json_member_str(&out, "etag", storage_etag(storage, name));
+    json_writer_object_end(&out);
+    TG_CHECK_MEMORY(part->entries.err == 0);
+    part->rows += rows;
+}
+
+int backup_put_file(struct storage *storage, struct backup_part *part, struct slice contents,
+                    uint64_t rows, struct tg_errmsg *msg)
 {
     const size_t bound = ZSTD_compressBound(contents.len);
     void *bytes = tg_must_malloc(bound);
     const size_t len = ZSTD_compress(bytes, bound, contents.data, contents.len, ZSTD_LEVEL);
-    char name[48], hex[HEX_BYTES];
+    char name[96], hex[HEX_BYTES];
 
     TG_CHECK_MEMORY(!ZSTD_isError(len));
-    snprintf(name, sizeof name, "%06" PRIu64 ".%s.zst", ++files->count,
-             table[0] != '\0' ? "arrows" : "labels");
-    buf_printf(&files->entries, "%s{\"name\":\"%s\",\"database\":", files->count > 1 ? ",\n" : "",
-               name);
-    json_append_cstr(&files->entries, db);
-    buf_append_str(&files->entries, ",\"table\":");
-    json_append_cstr(&files->entries, table);
-    buf_printf(&files->entries, ",\"rows\":%" PRIu64 ",\"bytes\":%zu,\"sha256\":\"%s\"}", rows, len,
-               sha256(slice_of(bytes, len), hex));
-    int err = storage->put(storage, name, slice_of(bytes, len), msg);
+    snprintf(name, sizeof name, "%s-%.16s.%s.zst", part->key, sha256(slice_of(bytes, len), hex),
+             part->table[0] != '\0' ? "arrows" : "labels");
+    int err = storage_put(storage, name, slice_of(bytes, len), msg);
+    if (err == 0)
+        add_entry(storage, part, name, rows, len, hex);
     free(bytes);
     return err;
 }
 
-void backup_put_missing(struct backup_files *files, const char *db, const char *table,
-                        const char *text)
+int backup_reuse_file(struct storage *storage, struct backup_part *part, struct storage *from,
+                      const struct json_value *file, struct tg_errmsg *msg)
+{
+    const char *name = backup_text(file, "name"), *etag = backup_text(file, "etag");
+    const bool is_intact = etag[0] != '\0' && strcmp(storage_etag(from, name), etag) == 0;
+    struct buf bytes = BUF_INIT;
+    int err = is_intact ? 0 : backup_get_file(from, file, &bytes, msg);
+
+    if (err == 0 && from != storage && !storage_share(storage, from, name) &&
+        (!is_intact || (err = backup_get_file(from, file, &bytes, msg)) == 0))
+        err = storage_put(storage, name, buf_slice(&bytes), msg);
+    if (err == 0)
+        add_entry(storage, part, name, client_json_uint(file, "rows"),
+                  client_json_uint(file, "bytes"), backup_text(file, "sha256"));
+    buf_close(&bytes);
+    return err;
+}
+
+void backup_put_missing(struct buf *missing, const char *db, const char *table, const char *text)
 {
     struct json_writer out;
 
-    buf_append_str(&files->missing, files->missing.len > 0 ? ",\n" : "");
-    json_writer_init(&out, &files->missing, 0);
+    buf_append_str(missing, missing->len > 0 ? ",\n" : "");
+    json_writer_init(&out, missing, 0);
     json_writer_object(&out);
     json_member_str(&out, "database", db);
     json_member_str(&out, "table", table);
     json_member_str(&out, "error", text);
     json_writer_object_end(&out);
-    TG_CHECK_MEMORY(files->missing.err == 0);
+    TG_CHECK_MEMORY(missing->err == 0);
 }
 
 int backup_put_manifest(struct storage *storage, const struct json_value *snapshot,
-                        const struct backup_files *files, struct tg_errmsg *msg)
+                        const char *hold, const struct buf *entries, const struct buf *missing,
+                        struct tg_errmsg *msg)
 {
     struct buf text = BUF_INIT;
     char hex[HEX_BYTES];
 
     buf_printf(&text, "{\"format\":%d,\n\"snapshot\":",
-               files->missing.len > 0           ? FORMAT_INCOMPLETE
+               missing->len > 0                 ? FORMAT_INCOMPLETE
                : backup_is_of_cluster(snapshot) ? FORMAT_CLUSTER
                                                 : FORMAT_DATABASE);
     json_value_print(snapshot, &text);
-    buf_append_str(&text, ",\n\"files\":[\n");
-    buf_append(&text, files->entries.data, files->entries.len);
-    if (files->missing.len > 0) {
+    if (hold != NULL)
+        buf_printf(&text, ",\n\"hold\":\"%s\"", hold);
+    buf_append_str(&text, ",\n\"files\":[");
+    if (entries->len > 0)
+        buf_append(&text, entries->data + 1, entries->len - 1);
+    if (missing->len > 0) {
         buf_append_str(&text, "\n],\n\"missing\":[\n");
-        buf_append(&text, files->missing.data, files->missing.len);
+        buf_append(&text, missing->data, missing->len);
     }
     buf_append_str(&text, "\n],\n");
     buf_printf(&text, TRAILER, sha256(buf_slice(&text), hex));
-    TG_CHECK_MEMORY(text.err == 0 && files->entries.err == 0);
-    int err = storage->put(storage, BACKUP_MANIFEST, buf_slice(&text), msg);
+    TG_CHECK_MEMORY(text.err == 0 && entries->err == 0);
+    int err = hold != NULL ? storage_put(storage, BACKUP_PROGRESS, buf_slice(&text), msg)
+                           : storage_create(storage, BACKUP_MANIFEST, buf_slice(&text), msg);
     buf_close(&text);
     return err;
 }
@@ -163,9 +201,39 @@ static bool is_complete(const struct json_value *snapshot, uint64_t format)
            is_array(json_value_get(snapshot, "jobs"));
 }
 
-static int parse_manifest(struct slice text, struct backup_manifest *m, struct tg_errmsg *msg)
+static int by_text(const void *a, const void *b)
+{
+    const struct backup_entry *x = a, *y = b;
+    const int order = strcmp(x->text, y->text);
+
+    return order != 0 ? order
+                      : ((uintptr_t)x->file > (uintptr_t)y->file) -
+                            ((uintptr_t)x->file < (uintptr_t)y->file);
+}
+
+size_t backup_find_files(const struct backup_manifest *manifest, const char *text, size_t *first)
+{
+    const size_t count = json_value_count(manifest->files);
+    size_t end = count;
+
+    for (*first = 0; *first < end;) {
+        const size_t middle = (*first + end) / 2;
+
+        if (strcmp(manifest->sorted[middle].text, text) < 0)
+            *first = middle + 1;
+        else
+            end = middle;
+    }
+    while (end < count && strcmp(manifest->sorted[end].text, text) == 0)
+        end++;
+    return end - *first;
+}
+
+static int parse_manifest(struct slice text, const char *sort_by, struct backup_manifest *m,
+                          struct tg_errmsg *msg)
 {
     struct json_iter files;
+    size_t count = 0;
 
     if (!has_checksum(text) || json_doc_parse(text.data, text.len, NULL, &m->doc, NULL) != 0)
         return tg_fail(msg, TG_CORRUPT, BACKUP_MANIFEST " is corrupt or truncated");
@@ -181,6 +249,7 @@ static int parse_manifest(struct slice text, struct backup_manifest *m, struct t
     m->missing = json_value_get(root, "missing");
     if (!is_complete(m->snapshot, format) || !is_array(m->files))
         return tg_fail(msg, TG_CORRUPT, BACKUP_MANIFEST " lacks the list of tables or files");
+    m->sorted = tg_must_calloc(json_value_count(m->files) + 1, sizeof *m->sorted);
     json_iter_init(&files, m->files);
     for (const struct json_value *file; json_iter_element(&files, &file);) {
         const char *name = backup_text(file, "name");
@@ -189,19 +258,27 @@ static int parse_manifest(struct slice text, struct backup_manifest *m, struct t
             name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-.")] != '\0')
             return tg_fail(msg, TG_CORRUPT, BACKUP_MANIFEST " has an invalid file name");
         m->bytes += client_json_uint(file, "bytes");
+        m->sorted[count++] = (struct backup_entry){backup_text(file, sort_by), file};
     }
+    qsort(m->sorted, count, sizeof *m->sorted, by_text);
     return 0;
 }
 
-int backup_get_manifest(struct storage *storage, struct backup_manifest *manifest,
-                        struct tg_errmsg *msg)
+void backup_manifest_close(struct backup_manifest *manifest)
+{
+    json_doc_close(manifest->doc);
+    free(manifest->sorted);
+}
+
+int backup_get_manifest(struct storage *storage, const char *name, const char *sort_by,
+                        struct backup_manifest *manifest, struct tg_errmsg *msg)
 {
     struct buf text = BUF_INIT;
-    int err = storage->get(storage, BACKUP_MANIFEST, &text, msg);
+    int err = storage_get(storage, name, &text, msg);
 
     *manifest = (struct backup_manifest){0};
     if (err == 0)
-        err = parse_manifest(buf_slice(&text), manifest, msg);
+        err = parse_manifest(buf_slice(&text), sort_by, manifest, msg);
     buf_close(&text);
     return err == TG_NOT_FOUND ? tg_wrap(msg, err, "not a complete backup") : err;
 }
@@ -212,7 +289,7 @@ int backup_get_file(struct storage *storage, const struct json_value *file, stru
     const char *name = backup_text(file, "name");
     const uint64_t bytes = client_json_uint(file, "bytes");
     char hex[HEX_BYTES];
-    int err = storage->get(storage, name, out, msg);
+    int err = storage_get(storage, name, out, msg);
 
     if (err != 0)
         return err;
@@ -230,7 +307,7 @@ int backup_decompress(struct slice file, struct buf *out, struct tg_errmsg *msg)
     const unsigned long long len = ZSTD_getFrameContentSize(file.data, file.len);
 
     buf_clear(out);
-    if (len > STORAGE_OBJECT_BYTES_MAX || buf_reserve(out, len) != 0 ||
+    if (len > CLIENT_BODY_BYTES_MAX || buf_reserve(out, len) != 0 ||
         ZSTD_decompress(out->data, len, file.data, file.len) != len)
         return tg_fail(msg, TG_CORRUPT, "could not decompress the file");
     out->len = len;

@@ -4,6 +4,7 @@
  *
  * Labels and paused jobs are part of their database. Users cannot be staged; see backup_users.h. */
 #include <inttypes.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -39,8 +40,10 @@ struct restore {
     const struct backup_options *options;
     struct storage *storage;
     const struct backup_manifest *manifest;
-    uint64_t id, loads, participants;
-    uint64_t bytes, total_bytes; /* for the progress */
+    uint64_t id, participants;
+    const struct json_value *table;    /* the one being loaded */
+    pthread_mutex_t lock;              /* meanwhile guards the counts below and is_broken */
+    uint64_t rows, bytes, total_bytes; /* for the progress */
     struct target *targets;
     size_t target_count;
     const struct target *target; /* the one that a step works on */
@@ -72,12 +75,9 @@ __attribute__((format(printf, 4, 5))) static int on_table(struct restore *r, con
     return backup_session_sql(&r->session, &r->sql);
 }
 
-static int get_file(struct restore *r, const struct json_value *file)
+static bool is_storage_failure(int err)
 {
-    const int err = backup_get_file(r->storage, file, &r->file, r->session.msg);
-
-    r->is_broken = err != 0 && err != TG_CORRUPT && err != TG_NOT_FOUND;
-    return err;
+    return err != 0 && err != TG_CORRUPT && err != TG_NOT_FOUND;
 }
 
 /* ---- The staging database ---- */
@@ -255,9 +255,9 @@ static int import_table(struct restore *r, const struct json_value *table)
 {
     struct buf body = BUF_INIT;
 
-    buf_printf(&body, "%" PRIu64 " %s",
+    buf_printf(&body, "%" PRIu64 " %s %s",
                r->options->replication == 0 && follows_cluster(table) ? 0 : replicas_of(r, table),
-               backup_text(table, "record"));
+               backup_text(table, "record"), backup_text(table, "partition_record"));
     TG_CHECK_MEMORY(body.err == 0);
     backup_session_target(&r->session, NULL, "_table");
     const int err = backup_session_call(&r->session, "POST", buf_slice(&body));
@@ -415,25 +415,25 @@ static int check_load(struct backup_session *s, const struct json_value *result,
                                                               : check_visible(s, label);
 }
 
-/* Loads r->file, unless an earlier attempt has. */
-static int load(struct restore *r, const struct json_value *table, uint64_t rows)
+/* Loads a file, unless an earlier attempt has. */
+static int load(const struct restore *r, struct backup_session *s, size_t number, struct slice file,
+                uint64_t rows)
 {
-    const struct json_value *tombstones = json_value_get(table, "has_tombstones");
-    struct backup_session *s = &r->session;
+    const struct json_value *tombstones = json_value_get(r->table, "has_tombstones");
     struct json_doc *doc = NULL;
     struct http_reply reply;
     char label[64], headers[256];
 
     /* By this form, the cluster knows that the table comes from a backup. */
-    snprintf(label, sizeof label, "restore-%016" PRIx64 "-%" PRIu64, r->id, r->loads);
+    snprintf(label, sizeof label, "restore-%016" PRIx64 "-%zu", r->id, number);
     snprintf(headers, sizeof headers,
              "label: %s\r\nformat: arrow\r\ncompress_type: zstd\r\nstrict_mode: true\r\n%s", label,
              tombstones != NULL && json_value_bool(tombstones)
                  ? "hidden_columns: __DORIS_DELETE_SIGN__\r\n"
                  : "");
-    backup_session_target(s, backup_text(table, "name"), "_stream_load");
-    int err = client_request(s->client, "PUT", buf_cstr(&s->target), headers, r->file.data,
-                             r->file.len, &reply, s->msg);
+    backup_session_target(s, backup_text(r->table, "name"), "_stream_load");
+    int err = client_request(s->client, "PUT", buf_cstr(&s->target), headers, file.data, file.len,
+                             &reply, s->msg);
     if (err == 0)
         err = json_doc_parse(reply.body.data, reply.body.len, NULL, &doc, NULL) == 0
                   ? check_load(s, json_doc_root(doc), label, rows)
@@ -443,34 +443,50 @@ static int load(struct restore *r, const struct json_value *table, uint64_t rows
     return err;
 }
 
+static int load_file(void *data, struct backup_worker *w, size_t index)
+{
+    struct restore *r = data;
+    const struct json_value *file = r->manifest->sorted[index].file;
+    struct buf bytes = BUF_INIT;
+    uint64_t since_ms = 0;
+
+    if (!backup_file_is_in(file, r->target->snapshot))
+        return 0;
+    w->session.db = r->session.db;
+    w->session.is_hurried = r->session.is_hurried;
+    int err = backup_get_file(w->storage, file, &bytes, &w->msg);
+    w->is_broken = is_storage_failure(err);
+    if (err == 0) {
+        do
+            err = load(r, &w->session, index, buf_slice(&bytes), client_json_uint(file, "rows"));
+        while (backup_session_retry(&w->session, err, &since_ms));
+        if (err != 0)
+            tg_wrap(&w->msg, err, "could not load %s", backup_text(file, "name"));
+    }
+    pthread_mutex_lock(&r->lock);
+    r->is_broken |= w->is_broken;
+    r->rows += client_json_uint(file, "rows");
+    r->options->progress(r->bytes += bytes.len, r->total_bytes);
+    pthread_mutex_unlock(&r->lock);
+    buf_close(&bytes);
+    return err;
+}
+
+/* No row of a backup replaces another, so files load in any order. Under occ they would conflict. */
 static int load_table(struct restore *r, const struct json_value *table)
 {
     const char *name = backup_text(table, "name");
-    struct json_iter files;
-    uint64_t rows = 0;
+    const bool is_occ = strstr(backup_text(table, "properties"), "= \"occ\"") != NULL;
+    size_t first, count = backup_find_files(r->manifest, name, &first);
 
-    json_iter_init(&files, r->manifest->files);
-    for (const struct json_value *file; json_iter_element(&files, &file);) {
-        uint64_t since_ms = 0;
-
-        if (strcmp(backup_text(file, "table"), name) != 0 ||
-            !backup_file_is_in(file, r->target->snapshot))
-            continue;
-        r->options->progress(r->bytes, r->total_bytes);
-        int err = get_file(r, file);
-        if (err != 0)
-            return err;
-        r->loads++;
-        do
-            err = load(r, table, client_json_uint(file, "rows"));
-        while (backup_session_retry(&r->session, err, &since_ms));
-        if (err != 0)
-            return tg_wrap(r->session.msg, err, "could not load %s", backup_text(file, "name"));
-        r->bytes += r->file.len;
-        rows += client_json_uint(file, "rows");
-    }
-    r->options->table_done(r->target->name, name, rows, replicas_of(r, table));
-    return 0;
+    r->table = table;
+    r->rows = 0;
+    r->options->progress(r->bytes, r->total_bytes);
+    const int err = backup_run(r->options->workers, is_occ ? 1 : r->options->parallel, first,
+                               first + count, load_file, r, r->session.msg);
+    if (err == 0)
+        r->options->table_done(r->target->name, name, r->rows, replicas_of(r, table));
+    return err;
 }
 
 static bool is_missing(const struct restore *r, const char *table)
@@ -536,7 +552,7 @@ static int find_table_ids(struct restore *r)
     int err = backup_session_call(s, "GET", slice_of(NULL, 0));
     if (err != 0 || json_value_get(s->data, "tables") == NULL)
         return err;
-    backup_session_target(s, NULL, "_backup");
+    backup_session_target(s, NULL, "_backup%s", r->has_level_3 ? "?brief=true" : "");
     if ((err = backup_session_snapshot(s, "GET")) != 0)
         return err;
     r->ids = tg_must_reallocarray(r->ids, json_value_count(saved) + 1, sizeof *r->ids);
@@ -588,7 +604,8 @@ static int import_labels(struct restore *r, const struct json_value *file)
 
     if (backup_text(file, "table")[0] != '\0' || !backup_file_is_in(file, r->target->snapshot))
         return 0;
-    int err = get_file(r, file);
+    int err = backup_get_file(r->storage, file, &r->file, r->session.msg);
+    r->is_broken = is_storage_failure(err);
     if (err == 0)
         err = backup_decompress(buf_slice(&r->file), &text, r->session.msg);
     backup_session_target(&r->session, NULL, "_labels");
@@ -797,6 +814,7 @@ int backup_restore(struct client *client, const struct backup_options *options,
         .options = options,
         .storage = storage,
         .manifest = manifest,
+        .lock = PTHREAD_MUTEX_INITIALIZER,
         .id = random_u64(random_system())};
     int err = list_targets(&r);
 

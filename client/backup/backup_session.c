@@ -3,9 +3,11 @@
 #include "client/backup/backup_session.h"
 
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "client/import/upload.h"
 #include "common/base/base64.h"
 #include "common/base/check.h"
 #include "common/base/clock.h"
@@ -142,4 +144,38 @@ int backup_session_sql(struct backup_session *s, struct buf *statement)
     buf_close(&body);
     buf_close(statement);
     return err;
+}
+
+struct run {
+    struct backup_worker *workers, *failed;
+    atomic_size_t started, next;
+    size_t end;
+    backup_task *task;
+    void *data;
+    atomic_int err;
+};
+
+static void *work(void *data)
+{
+    struct run *run = data;
+    struct backup_worker *worker = &run->workers[run->started++];
+
+    for (size_t i; run->err == 0 && (i = run->next++) < run->end;) {
+        int none = 0, err = run->task(run->data, worker, i);
+
+        if (err != 0 && atomic_compare_exchange_strong(&run->err, &none, err))
+            run->failed = worker;
+    }
+    return NULL;
+}
+
+int backup_run(struct backup_worker *workers, size_t threads, size_t from, size_t to,
+               backup_task *task, void *data, struct tg_errmsg *msg)
+{
+    struct run run = {.workers = workers, .next = from, .end = to, .task = task, .data = data};
+
+    upload_run_threads(MIN(threads, to - from), work, &run);
+    if (run.failed != NULL)
+        *msg = run.failed->msg;
+    return run.err;
 }

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The requests of a backup or restore, and their retries. Private to this module. */
+/* The requests of a backup or restore, their retries and their threads. */
 #ifndef TG_CLIENT_BACKUP_BACKUP_SESSION_H
 #define TG_CLIENT_BACKUP_BACKUP_SESSION_H
 
+#include "client/backup/storage.h"
 #include "client/client.h"
 
 /* The caller sets the first four members and zeroes the rest. */
@@ -40,5 +41,19 @@ int backup_session_parse(struct backup_session *s, const struct http_reply *repl
 /* Returns true, after a pause, if a request that ended with err should be repeated. *since_ms starts
  * as 0. */
 bool backup_session_retry(const struct backup_session *s, int err, uint64_t *since_ms);
+
+/* What one thread uses. */
+struct backup_worker {
+    struct backup_session session;  /* its msg is the one below */
+    struct storage *storage, *base; /* the base may be NULL */
+    struct tg_errmsg msg;
+    bool is_broken; /* the last error is not about one object */
+};
+
+typedef int backup_task(void *data, struct backup_worker *worker, size_t index);
+/* Runs the task for each index in [from, to), on up to `threads` workers. After an error it starts no
+ * more, and returns that error. */
+int backup_run(struct backup_worker *workers, size_t threads, size_t from, size_t to,
+               backup_task *task, void *data, struct tg_errmsg *msg);
 
 #endif

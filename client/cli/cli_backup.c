@@ -8,6 +8,7 @@
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
 #include "client/cli/progress_bar.h"
+#include "client/import/upload.h"
 #include "common/base/time_text.h"
 #include "common/types/ids.h"
 
@@ -183,22 +184,31 @@ static int check_scope(const struct backup_options *options, bool all, struct tg
                          "grants and jobs, or --only to restore one database");
 }
 
-static int run(enum verb verb, const char *path, const char *only, bool all,
-               struct client *clients[2], struct backup_options *options)
+static int run(enum verb verb, const char *path, const char *base, const char *only, bool all,
+               struct client **clients, struct backup_options *options)
 {
+    struct backup_worker *workers = options->workers;
     struct backup_manifest manifest = {0};
     struct tg_errmsg msg = {0};
     struct storage *storage;
-    int err = strstr(path, "://") != NULL
-                  ? storage_open_s3(path, verb == CREATE, options->retry_s, &storage, &msg)
-                  : storage_open_directory(path, verb == CREATE, &storage, &msg);
+    int err = storage_open(path, verb == CREATE, options->retry_s, &storage, &msg);
 
-    if (err != 0)
-        return cli_failed(&msg);
-    if (verb == CREATE)
-        err = backup_create(clients[0], clients[1], options, storage, &msg);
+    for (size_t i = 0; err == 0 && i < options->parallel; i++) {
+        workers[i].session = (struct backup_session){.client = clients[i + 1],
+                                                     .retry_s = options->retry_s,
+                                                     .msg = &workers[i].msg,
+                                                     .has_connected = true};
+        err = storage_open(path, false, options->retry_s, &workers[i].storage, &msg);
+        if (err == 0 && base != NULL)
+            err = storage_open(base, false, options->retry_s, &workers[i].base, &msg);
+    }
+    if (err == 0 && verb == CREATE)
+        err = backup_create(clients[0], options, storage, &msg);
     if (err == 0)
-        err = backup_get_manifest(storage, &manifest, &msg);
+        err = backup_get_manifest(storage, BACKUP_MANIFEST, verb == CREATE ? "name" : "table",
+                                  &manifest, &msg);
+    if (err == 0 && verb == CREATE)
+        backup_remove_unlisted(storage, &manifest);
     if (err == 0)
         err = select_database(manifest.snapshot, only, options, &msg);
     if (err == 0)
@@ -215,8 +225,13 @@ static int run(enum verb verb, const char *path, const char *only, bool all,
         err = tg_fail(&msg, TG_INCOMPLETE,
                       "the %s is incomplete: it lacks the %zu object%s named above",
                       verb == RESTORE ? "restore" : "backup", failures, failures == 1 ? "" : "s");
-    json_doc_close(manifest.doc);
-    storage->close(storage);
+    for (size_t i = 0; i < options->parallel; i++) {
+        backup_session_close(&workers[i].session);
+        storage_close(workers[i].storage);
+        storage_close(workers[i].base);
+    }
+    backup_manifest_close(&manifest);
+    storage_close(storage);
     return err == 0 ? CLI_OK : cli_failed(&msg);
 }
 
@@ -224,17 +239,23 @@ int cli_backup(int argc, char **argv)
 {
     static const char *const verbs[] = {"create", "verify", "restore"};
     struct cli_connect connect = CLI_CONNECT_INIT;
+    struct backup_worker workers[UPLOAD_THREADS_MAX] = {0};
     struct backup_options options = {.retry_s = 120,
+                                     .workers = workers,
+                                     .parallel = 4,
                                      .progress = show_progress,
                                      .table_done = print_table,
                                      .notice = print_line,
                                      .failure = print_failure};
-    const char *only = NULL;
+    const char *only = NULL, *base = NULL;
     bool all = false;
     uint64_t file_mb = FILE_MB_DEFAULT;
     const struct cli_flag flags[] = {
         {"all", 0, CLI_BOOL, &all, 0, NULL, "create, restore: all databases, users and jobs"},
         {"only", 0, CLI_TEXT, &only, 0, "DB", "restore: one database of a cluster's backup"},
+        {"base", 0, CLI_TEXT, &base, 0, "DIRECTORY", "create: reuse this backup's unchanged files"},
+        {"parallel", 'j', CLI_UINT, &options.parallel, UPLOAD_THREADS_MAX, "N",
+         "create, restore: partitions or files at once (default 4)"},
         {"file-mb", 0, CLI_UINT, &file_mb, FILE_MB_MAX, "N",
          "create: MiB per file, before compression (default 64)"},
         {"replication-num", 0, CLI_UINT, &options.replication, REPLICATION_MAX, "N",
@@ -251,12 +272,12 @@ int cli_backup(int argc, char **argv)
         "Copies a database or the whole cluster as of one instant, while loads continue.\n"
         "DIRECTORY may be s3://BUCKET/PREFIX; set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,\n"
         "AWS_REGION and, for other servers than Amazon's, AWS_ENDPOINT_URL.\n\n"
-        "  create   back up the cluster or DB into a new or empty directory\n"
+        "  create   back up the cluster or DB into an empty directory, or resume that\n"
         "  verify   check every file of a backup; needs no cluster\n"
         "  restore  create what it has; -D renames a single database\n\n"
         "If an object fails, the rest is still copied, and the exit status is 1.",
         flags, sizeof flags / sizeof flags[0]};
-    struct client *clients[2] = {NULL, NULL};
+    struct client *clients[UPLOAD_THREADS_MAX + 1] = {0};
     struct cli_args args;
     enum verb verb = CREATE;
     int rc = cli_flags_parse(&usage, argc, argv, &args);
@@ -278,17 +299,17 @@ int cli_backup(int argc, char **argv)
     if (verb != RESTORE && (options.replication != 0 || options.without_dynamic_partitions))
         return cli_usage_error(
             &usage, "--replication-num and --without-dynamic-partitions are for restore");
-    if (verb != CREATE && file_mb != FILE_MB_DEFAULT)
-        return cli_usage_error(&usage, "--file-mb is for create");
+    if (verb != CREATE && (file_mb != FILE_MB_DEFAULT || base != NULL))
+        return cli_usage_error(&usage, "--file-mb and --base are for create");
+    if (options.parallel == 0)
+        return cli_usage_error(&usage, "--parallel must be at least 1");
     options.db = connect.db;
     options.file_bytes = file_mb << 20;
-    if (verb != VERIFY)
-        rc = cli_connect(&connect, &clients[0]);
-    if (rc == CLI_OK && verb == CREATE)
-        rc = cli_connect(&connect, &clients[1]);
+    for (size_t i = 0; rc == CLI_OK && verb != VERIFY && i <= options.parallel; i++)
+        rc = cli_connect(&connect, &clients[i]);
     if (rc == CLI_OK)
-        rc = run(verb, args.items[1], only, all, clients, &options);
-    client_close(clients[0]);
-    client_close(clients[1]);
+        rc = run(verb, args.items[1], base, only, all, clients, &options);
+    for (size_t i = 0; i <= options.parallel; i++)
+        client_close(clients[i]);
     return rc;
 }

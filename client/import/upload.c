@@ -109,6 +109,19 @@ static void *work(void *data)
     return NULL;
 }
 
+void upload_run_threads(size_t count, void *(*run)(void *data), void *data)
+{
+    pthread_t threads[UPLOAD_THREADS_MAX];
+    size_t started = 0;
+
+    TG_CHECK(count <= UPLOAD_THREADS_MAX);
+    while (started + 1 < count && pthread_create(&threads[started], NULL, run, data) == 0)
+        started++;
+    run(data);
+    while (started > 0)
+        pthread_join(threads[--started], NULL);
+}
+
 bool upload_all(const struct upload_options *options, struct upload *uploads, size_t count)
 {
     struct batch batch = {.options = options,
@@ -116,15 +129,7 @@ bool upload_all(const struct upload_options *options, struct upload *uploads, si
                           .count = count,
                           .beginning = PTHREAD_MUTEX_INITIALIZER,
                           .reporting = PTHREAD_MUTEX_INITIALIZER};
-    pthread_t threads[UPLOAD_THREADS_MAX];
-    unsigned started = 0;
 
-    TG_CHECK(options->threads <= UPLOAD_THREADS_MAX);
-    while (started + 1 < options->threads && started + 1 < count &&
-           pthread_create(&threads[started], NULL, work, &batch) == 0)
-        started++;
-    work(&batch);
-    while (started > 0)
-        pthread_join(threads[--started], NULL);
+    upload_run_threads(options->threads < count ? options->threads : count, work, &batch);
     return !batch.failed;
 }

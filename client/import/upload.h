@@ -30,5 +30,7 @@ struct upload_options {
 /* Returns whether all loads succeeded; the first failure stops the others. Loads begin in the order
  * given, so a later file's row replaces an earlier file's. */
 bool upload_all(const struct upload_options *options, struct upload *uploads, size_t count);
+/* Runs `run` on up to `count` threads, one of them the caller's, and waits for all. */
+void upload_run_threads(size_t count, void *(*run)(void *data), void *data);
 
 #endif

@@ -386,7 +386,15 @@ OPERATION(AUDIT, 90, step, op_audit, .need = PRIV_ADMIN,
 
 OPERATION(BACKUP, 23, step, op_backup, .need = PRIV_SELECT,
     .method = "GET", .path = "/api/{db}/_backup",
-    .parameters = {{"hold", .type = OP_NAME}, {"skip_unsettled", .type = OP_SWITCH}})
+    .parameters = {
+        {"hold", .type = OP_NAME}, {"skip_unsettled", .type = OP_SWITCH}, {"brief", .type = OP_SWITCH}})
+
+/* The handler checks SELECT_PRIV on the table's database. */
+OPERATION(BACKUP_PARTITIONS, 127, step, op_backup_partitions, .need = NEED_LOGIN,
+    .method = "GET", .path = "/api/_backup_partitions",
+    .parameters = {
+        {"table_id", NULL, OP_NUMBER, .max = INT64_MAX}, {"version", NULL, VERSION_NUMBER},
+        {"below", NULL, OP_NUMBER, .max = INT64_MAX}, {"used", NULL, OP_NUMBER, .max = INT64_MAX}})
 
 /* These two act only on what the same user's request for a snapshot has left. */
 OPERATION(BACKUP_PIECE, 123, printer, op_print_backup_piece, .need = NEED_LOGIN,
@@ -397,7 +405,8 @@ OPERATION(BACKUP_PIECE, 123, printer, op_print_backup_piece, .need = NEED_LOGIN,
 
 OPERATION(BACKUP_RENEW, 124, step, op_renew_backup, .need = NEED_LOGIN,
     .method = "POST", .path = "/api/_backup_hold", .handler_audits = true,
-    .parameters = {NAME_PARAMETER, {"first_table", NULL, OP_NUMBER, .max = INT64_MAX}})
+    .parameters = {NAME_PARAMETER, {"first_table", NULL, OP_NUMBER, .max = INT64_MAX},
+        {"required", .type = OP_SWITCH}})
 
 OPERATION(SKIP_IDS, 125, step, op_skip_ids, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/_skip_ids",
@@ -423,7 +432,7 @@ OPERATION(LABELS_IMPORT, 25, step, op_import_labels, .need = PRIV_ADMIN,
 OPERATION(CLUSTER_BACKUP, 100, step, op_backup_cluster, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/_backup",
     .parameters = {
-        {"users_only", NULL, .type = OP_SWITCH},
+        {"users_only", NULL, .type = OP_SWITCH}, {"brief", .type = OP_SWITCH},
         {"hold", .type = OP_NAME}, {"skip_unsettled", .type = OP_SWITCH}})
 
 OPERATION(JOB_IMPORT, 101, step, op_import_job, .need = PRIV_ADMIN,

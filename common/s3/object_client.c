@@ -346,6 +346,31 @@ int object_create(struct object_client *client, const char *url, struct slice by
     return client->transfer.status == 501 ? object_put(client, url, bytes, msg) : err;
 }
 
+int object_copy(struct object_client *client, const char *from, const char *url,
+                struct tg_errmsg *msg)
+{
+    struct buf text = BUF_INIT;
+
+    buf_append_str(&text, "x-amz-copy-source: ");
+    percent_encode(slice_str(strchr(from, '/') + 1), "/", &text);
+    const struct transfer_request request = {
+        .method = "PUT", .url = url, .headers = {buf_cstr(&text)}};
+    int err = text.err != 0 ? no_memory(msg) : transfer_call(&client->transfer, &request, msg);
+    if (err == 0) /* a copy can fail after status 200 */
+        err = expect_element(&client->transfer, "/CopyObjectResult/ETag", &text, msg);
+    buf_close(&text);
+    return err;
+}
+
+const char *object_etag(struct object_client *client, const char *url)
+{
+    const struct transfer_request request = {.method = "HEAD", .url = url};
+
+    return transfer_call(&client->transfer, &request, NULL) == 0
+               ? transfer_header(&client->transfer, "ETag")
+               : "";
+}
+
 int object_delete(struct object_client *client, const char *url, struct tg_errmsg *msg)
 {
     const int err = transfer_call(&client->transfer,

@@ -44,6 +44,11 @@ int object_put(struct object_client *client, const char *url, struct slice bytes
  * Servers without conditional writes replace it. */
 int object_create(struct object_client *client, const char *url, struct slice bytes,
                   struct tg_errmsg *msg);
+/* Copies an object of up to 5 GiB within the server. Both URLs start with s3://. */
+int object_copy(struct object_client *client, const char *from, const char *url,
+                struct tg_errmsg *msg);
+/* The ETag of an object on S3, or "" after any error. Valid until the next operation. */
+const char *object_etag(struct object_client *client, const char *url);
 /* Succeeds if the object does not exist. */
 int object_delete(struct object_client *client, const char *url, struct tg_errmsg *msg);
 

@@ -124,7 +124,8 @@ static bool set_s3_request(struct transfer *t, const struct transfer_request *r,
     if (r->query != NULL)
         buf_printf(&text, "?%s", r->query);
     bool ok = buf_cstr(&text) != NULL && SET(t, URL, buf_cstr(&text)) && SET(t, PATH_AS_IS, 1L) &&
-              SET(t, CUSTOMREQUEST, r->method);
+              SET(t, CUSTOMREQUEST, r->method) &&
+              SET(t, NOBODY, (long)(strcmp(r->method, "HEAD") == 0));
     buf_close(&text);
     if (ok && (strcmp(r->method, "PUT") == 0 || strcmp(r->method, "POST") == 0))
         ok = SET(t, POSTFIELDSIZE_LARGE, (curl_off_t)r->body.len) &&

@@ -10,11 +10,35 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct slice input;
 
-static int get(struct storage *storage, const char *name, struct buf *out, struct tg_errmsg *msg)
+/* These take the place of storage.c. A reader writes nothing. */
+int storage_put(struct storage *s, const char *name, struct slice bytes, struct tg_errmsg *msg)
+{
+    (void)s, (void)name, (void)bytes, (void)msg;
+    abort();
+}
+
+int storage_create(struct storage *s, const char *name, struct slice bytes, struct tg_errmsg *msg)
+{
+    return storage_put(s, name, bytes, msg);
+}
+
+bool storage_share(struct storage *s, struct storage *from, const char *name)
+{
+    (void)s, (void)from, (void)name;
+    abort();
+}
+
+const char *storage_etag(struct storage *s, const char *name)
+{
+    (void)s, (void)name;
+    return "";
+}
+
+int storage_get(struct storage *s, const char *name, struct buf *out, struct tg_errmsg *msg)
 {
     uint8_t digest[SHA256_DIGEST_LENGTH];
 
-    (void)storage;
+    (void)s;
     (void)msg;
     TG_CHECK(name[0] != '.' && strchr(name, '/') == NULL);
     buf_clear(out);
@@ -31,12 +55,11 @@ static int get(struct storage *storage, const char *name, struct buf *out, struc
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct storage storage = {.get = get};
     struct backup_manifest manifest;
 
     input = slice_of(data, size);
-    if (backup_get_manifest(&storage, &manifest, NULL) == 0)
-        backup_verify(&storage, &manifest, NULL, NULL, NULL);
-    json_doc_close(manifest.doc);
+    if (backup_get_manifest(NULL, BACKUP_MANIFEST, "key", &manifest, NULL) == 0)
+        backup_verify(NULL, &manifest, NULL, NULL, NULL);
+    backup_manifest_close(&manifest);
     return 0;
 }

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The leader's part of a backup and a restore (docs/operate/backup.md).
  *
- * A snapshot is printed in one turn of the loop, so its versions, offsets and users belong to one instant. */
+ * A snapshot is printed in one turn of the loop, so its versions, offsets and users belong to one instant.
+ * Partitions can be too many for that. A brief snapshot leaves them to a request for each table, which
+ * finds those of that instant because the table's version is held. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/base64.h"
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
@@ -16,7 +19,9 @@
 #include "common/proto/txn_2pc_response.h"
 #include "common/types/time_zone.h"
 #include "coordinator/machine/state/backup_holds.h"
+#include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/replication.h"
+#include "coordinator/machine/state/table_schemas.h"
 #include "coordinator/serve/ops/op_call.h"
 #include "coordinator/serve/ops/table_record.h"
 #include "coordinator/serve/ops/table_text.h"
@@ -115,33 +120,102 @@ static void print_text(struct json_writer *out, const char *key, struct buf *tex
     buf_close(text);
 }
 
-static void print_partitions(const struct table *table, struct json_writer *out)
+static void encode_record(record_type *type, const void *record, struct buf *text)
 {
-    struct buf text = BUF_INIT;
+    struct buf bytes = BUF_INIT;
 
+    record_encode(type, record, &bytes);
+    TG_CHECK_MEMORY(bytes.err == 0);
+    base64_encode(buf_slice(&bytes), text);
+    buf_close(&bytes);
+}
+
+static void mix(struct digest *digest, const void *bytes, size_t len)
+{
+    const struct digest both[] = {*digest, digest_of(bytes, len)};
+
+    *digest = digest_of(both, sizeof both);
+}
+
+/* Equal fingerprints mean that a backup reads the same rows. Version numbers would not tell, because a
+ * cluster that starts from older directories uses them again; the chains cover what was loaded.
+ * `digest` is that of the schema. Prints nothing if the chains do not describe the version. */
+static void print_fingerprint(const struct table *table, const struct partition *partition,
+                              version_t version, struct digest digest, struct slice hidden,
+                              struct json_writer *out)
+{
+    const uint64_t numbers[] = {table->created_us, partition->id, partition->changed};
+    const version_t *loads = (const void *)hidden.data;
+    size_t count = hidden.len / sizeof *loads;
+    char hex[2 * sizeof digest + 1];
+
+    while (count > 0 && loads[count - 1] > partition->written)
+        count--;
+    mix(&digest, loads, count * sizeof *loads);
+    mix(&digest, numbers, sizeof numbers);
+    for (uint32_t i = 0; i < partition->bucket_count; i++) {
+        const struct tablet *tablet = table->tablets[partition->first_tablet + i];
+
+        if (MAX(partition->changed, tablet_last_touched(tablet)) > version ||
+            !tablet->chain_known || tablet->salvage != NULL || tablet->disputed)
+            return;
+        mix(&digest, &tablet->chain, sizeof tablet->chain);
+        mix(&digest, &tablet->loss_generation, sizeof tablet->loss_generation);
+    }
+    ascii_print_hex(digest.bytes, sizeof digest, hex);
+    json_member_str(out, "fingerprint", hex);
+}
+
+/* Prints those of a stored version with ids below `below`, and adds them to `printed` unless it is NULL. */
+static void print_partitions(const struct table *table, version_t version, partition_id below,
+                             struct partition_map *printed, struct json_writer *out)
+{
+    struct buf text = BUF_INIT, hidden = BUF_INIT;
+
+    record_encode(schema_record, table_schema_at(table, version), &text);
+    hidden_loads_at(&table->retention.hidden, version, &hidden);
+    TG_CHECK_MEMORY(text.err == 0 && hidden.err == 0);
+    const struct digest schema = digest_of(text.data, text.len);
+    buf_close(&text);
     json_member_array(out, "partitions");
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
 
-        if (partition->dropped != 0)
+        if (partition->id >= below || partition_is_dropped_at(partition, version) ||
+            (partition->rebucketed && partition->created > version))
             continue;
+        TG_CHECK_MEMORY(printed == NULL || partition_map_append(printed, partition) != NULL);
         json_writer_object(out);
         json_member_str(out, "name", partition->name);
         json_member_uint(out, "id", partition->id);
         json_member_uint(out, "written_version", partition->written);
+        print_fingerprint(table, partition, version, schema, buf_slice(&hidden), out);
         if (table->partitions.kind != PARTITION_NONE)
             table_text_print_partition(table, partition, &text);
         print_text(out, "definition", &text);
         json_writer_object_end(out);
     }
     json_writer_array_end(out);
+    buf_close(&hidden);
+}
+
+static void check_record_size(size_t len, struct json_writer *out)
+{
+    if (len + strlen("3  ") > QUERY_RECORD_MAX)
+        json_member_str(out, "problem", "its definition exceeds 6 MiB; shorten its comments");
 }
 
 static void print_table(const struct op_call *call, const struct table *table,
                         struct json_writer *out)
 {
+    const bool is_brief =
+        op_call_arg(call, "brief")->number != 0 && table->partitions.kind != PARTITION_NONE;
+    struct table defined = *table;
     struct buf text = BUF_INIT;
+    char more[128];
 
+    if (is_brief)
+        defined.partitions.count = 0;
     json_writer_object(out);
     json_member_str(out, "name", table->name);
     json_member_uint(out, "id", table->id);
@@ -156,19 +230,25 @@ static void print_table(const struct op_call *call, const struct table *table,
     if (zones.table[0] == '\0' && column_time_has_timestamp(&table->schema))
         json_member_str(out, "timestamp_zone",
                         zones.cluster[0] != '\0' ? zones.cluster : TIME_ZONE_LEGACY);
-    table_text_print_definition(table, &text);
+    table_text_print_definition(&defined, &text);
     print_text(out, "definition", &text);
     table_text_print_properties(table, &text);
     print_text(out, "properties", &text);
     table_text_print_dynamic(table, &text);
     print_text(out, "dynamic_properties", &text);
-    json_member_uint(out, "feature_level", table_record_print(table, &text));
+    json_member_uint(out, "feature_level", table_record_print(&defined, &text));
     if (skips_unsettled(call) && table->committed > table->visible)
         json_member_str(out, "problem", "its last commit is not visible; see SHOW CLUSTER STATUS");
-    else if (text.len + strlen("3 ") > QUERY_RECORD_MAX)
-        json_member_str(out, "problem", "its definition exceeds 6 MiB; shorten its comments");
+    else
+        check_record_size(text.len, out);
+    snprintf(more, sizeof more,
+             "table_id=%" PRIu64 "&version=%" PRIu64 "&below=%" PRIu64 "&used=%zu", table->id,
+             table->visible, op_state(call)->next_partition, text.len);
     print_text(out, "record", &text);
-    print_partitions(table, out);
+    if (is_brief)
+        json_member_str(out, "partitions_query", more);
+    else
+        print_partitions(table, table->visible, UINT64_MAX, NULL, out);
     json_writer_object_end(out);
 }
 
@@ -215,16 +295,13 @@ static void print_views(struct op_call *call, const struct database *db, struct 
         return;
     json_member_array(out, "views");
     for (uint32_t i = 0; i < db->view_count && has_room(call); i++) {
-        struct buf bytes = BUF_INIT, text = BUF_INIT;
+        struct buf text = BUF_INIT;
 
-        record_encode(view_def_record, &db->views[i], &bytes);
-        TG_CHECK_MEMORY(bytes.err == 0);
-        base64_encode(buf_slice(&bytes), &text);
+        encode_record(view_def_record, &db->views[i], &text);
         json_writer_object(out);
         json_member_str(out, "name", db->views[i].name);
         print_text(out, "record", &text);
         json_writer_object_end(out);
-        buf_close(&bytes);
     }
     json_writer_array_end(out);
 }
@@ -368,6 +445,34 @@ int op_backup(struct op_call *call, struct tg_errmsg *msg)
     return err != 0 ? err : hold_and_print(call, db->id, queue_snapshot, msg);
 }
 
+static int snapshot_partitions(struct op_call *call, struct tg_errmsg *msg)
+{
+    const version_t version = op_call_arg(call, "version")->number;
+    struct buf text = BUF_INIT;
+    struct json_writer out;
+    struct table *table;
+    int err = backup_find_table(op_state(call), op_call_arg(call, "table_id")->number, call->user,
+                                &table, msg);
+
+    if (err != 0 || (err = horizon_check(table, version, false, msg)) != 0)
+        return err;
+    struct partition_map map = partition_map_like(&table->partitions);
+    json_writer_init(&out, &call->draft.response, 0);
+    json_writer_object(&out);
+    print_partitions(table, version, op_call_arg(call, "below")->number, &map, &out);
+    encode_record(partition_map_record, &map, &text);
+    check_record_size(op_call_arg(call, "used")->number + text.len, &out);
+    print_text(&out, "partition_record", &text);
+    json_writer_object_end(&out);
+    record_close(partition_map_record, &map);
+    return respond_backup(call, msg);
+}
+
+int op_backup_partitions(struct op_call *call, struct tg_errmsg *msg)
+{
+    return op_in_own_turn(call, snapshot_partitions, msg);
+}
+
 int op_renew_backup(struct op_call *call, struct tg_errmsg *msg)
 {
     struct command command = {.type = COMMAND_BACKUP_RENEW,
@@ -379,6 +484,9 @@ int op_renew_backup(struct op_call *call, struct tg_errmsg *msg)
     memcpy(command.backup_hold.name, op_call_arg(call, "name")->text, NAME_BYTES);
     while (table != NULL && backup_hold_find(table, command.backup_hold.name, call->user) == NULL)
         table = table->hh.next;
+    if (table == NULL && op_call_arg(call, "required")->number != 0)
+        return tg_fail(msg, TG_EXPIRED,
+                       "the holds of the backup have expired; request a new snapshot");
     if (table != NULL)
         op_propose(call, &command, NULL);
     else
@@ -455,14 +563,12 @@ static void print_job(const struct state *state, const struct job *original,
     static const char *const kinds[] = {
         [ROUTINE_LOAD] = "Routine Load", [BROKER_LOAD] = "Broker Load", [EXPORT_JOB] = "Export"};
     const struct database *db = catalog_database_by_id(&state->catalog, original->db);
-    struct buf bytes = BUF_INIT, text = BUF_INIT;
+    struct buf text = BUF_INIT;
     struct job job;
 
     record_copy(job_record, original, &job);
     if (db != NULL && prepare_job(state, &job)) {
-        record_encode(job_record, &job, &bytes);
-        TG_CHECK_MEMORY(bytes.err == 0);
-        base64_encode(buf_slice(&bytes), &text);
+        encode_record(job_record, &job, &text);
         json_writer_object(out);
         json_member_str(out, "database", db->name);
         json_member_str(out, "name", job.name);
@@ -470,7 +576,6 @@ static void print_job(const struct state *state, const struct job *original,
         print_text(out, "record", &text);
         json_writer_object_end(out);
     }
-    buf_close(&bytes);
     record_close(job_record, &job);
 }
 

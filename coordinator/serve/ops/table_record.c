@@ -108,15 +108,36 @@ static bool is_well_formed(const struct command_create_table *create)
     return is_valid;
 }
 
+/* Takes only the list, because columns may have moved between the two requests of the backup. */
+static int parse_partitions(struct slice text, struct buf *bytes, struct partition_map *into)
+{
+    struct partition_map map = {0};
+
+    buf_clear(bytes);
+    int err = base64_decode(text, bytes);
+    if (err == 0)
+        err = record_decode(partition_map_record, buf_slice(bytes), &map);
+    for (uint32_t i = 0; err == 0 && i < map.count; i++)
+        if (into->count != i || partition_map_append(into, &map.list[i]) == NULL)
+            err = TG_INVALID;
+    record_close(partition_map_record, &map);
+    return err;
+}
+
 int table_record_parse(struct slice text, struct command *command, struct tg_errmsg *msg)
 {
     struct buf bytes = BUF_INIT;
     struct cursor cursor;
-    int err = base64_decode(text, &bytes);
+    const uint8_t *space = memchr(text.data, ' ', text.len);
+    const size_t len = space != NULL ? (size_t)(space - text.data) : text.len;
+    int err = base64_decode(slice_of(text.data, len), &bytes);
 
     cursor_init(&cursor, bytes.data, bytes.len);
     if (err == 0)
         err = command_decode(&cursor, command);
+    if (err == 0 && command->type == COMMAND_CREATE_TABLE && len + 1 < text.len)
+        err = parse_partitions(slice_of(space + 1, text.len - len - 1), &bytes,
+                               &command->create_table.partitions);
     buf_close(&bytes);
     if (err != 0 || command->type != COMMAND_CREATE_TABLE ||
         !is_well_formed(&command->create_table))

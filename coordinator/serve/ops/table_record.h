@@ -9,7 +9,8 @@
 /* Appends the record, which has no database, replication or dynamic partitioning. Returns the
  * feature level that the definition needs. */
 uint32_t table_record_print(const struct table *table, struct buf *out);
-/* Fills a zeroed command, which the caller always closes. Errors: TG_INVALID. */
+/* Fills a zeroed command, which the caller always closes. A space and a partition_map in Base64 may follow a
+ * record without partitions. Errors: TG_INVALID. */
 int table_record_parse(struct slice text, struct command *command, struct tg_errmsg *msg);
 
 #endif
