@@ -55,6 +55,7 @@ struct client {
     unsigned current; /* the address to try first */
     uint64_t timeout_ms;
     char *ca_file;
+    struct json_doc *doc; /* of the last client_call or client_sql */
     bool no_redirects;
     char curl_error[CURL_ERROR_SIZE];
     struct request request; /* the request in flight */
@@ -359,6 +360,7 @@ void client_close(struct client *client)
     if (client == NULL)
         return;
     curl_easy_cleanup(client->curl);
+    json_doc_close(client->doc);
     free(client->ca_file);
     free(client);
 }
@@ -675,47 +677,54 @@ int client_envelope(const struct http_reply *reply, struct json_doc **doc,
     return err;
 }
 
-int client_call(struct client *client, const char *method, const char *target,
-                struct json_doc **doc, const struct json_value **data, struct tg_errmsg *msg)
+static int call(struct client *client, const char *method, const char *target, struct slice json,
+                const struct json_value **data, struct tg_errmsg *msg)
 {
+    const char *headers = json.len > 0 ? "Content-Type: application/json\r\n" : NULL;
     struct http_reply reply = {0};
-    int err = target != NULL ? client_request(client, method, target, NULL, NULL, 0, &reply, msg)
+    int err = target != NULL ? client_request(client, method, target, headers, json.data, json.len,
+                                              &reply, msg)
                              : out_of_memory(msg);
 
-    *doc = NULL;
     *data = NULL;
-    if (err == 0)
-        err = client_envelope(&reply, doc, data, msg);
+    if (err == 0) {
+        json_doc_close(client->doc);
+        err = client_envelope(&reply, &client->doc, data, msg);
+    }
     http_reply_close(&reply);
     return err;
 }
 
-int client_sql(struct client *client, const char *db, const char *statement, struct json_doc **doc,
+int client_call(struct client *client, const char *method, const char *target,
+                const struct json_value **data, struct tg_errmsg *msg)
+{
+    return call(client, method, target, slice_of(NULL, 0), data, msg);
+}
+
+int client_sql(struct client *client, const char *db, const char *statement,
                const struct json_value **data, struct tg_errmsg *msg)
 {
-    struct buf target = BUF_INIT;
-    struct buf body = BUF_INIT;
-    struct http_reply reply = {0};
+    struct buf target = BUF_INIT, body = BUF_INIT;
 
-    *doc = NULL;
-    *data = NULL;
     buf_append_str(&target,
                    db[0] != '\0' ? "/api/query/default_cluster/" : "/api/query/default_cluster");
     client_url_encode(db, &target);
     buf_append_str(&body, "{\"stmt\":");
     json_append_cstr(&body, statement);
     buf_append_str(&body, "}");
-    const char *path = buf_cstr(&target);
-    int err = path == NULL || body.err != 0 ? out_of_memory(msg) : 0;
-    if (err == 0)
-        err = client_request(client, "POST", path, "Content-Type: application/json\r\n", body.data,
-                             body.len, &reply, msg);
-    if (err == 0)
-        err = client_envelope(&reply, doc, data, msg);
-    http_reply_close(&reply);
+    const char *path = body.err == 0 ? buf_cstr(&target) : NULL;
+    const int err = call(client, "POST", path, buf_slice(&body), data, msg);
     buf_close(&target);
     buf_close(&body);
     return err;
+}
+
+struct json_iter client_json_iter(const struct json_value *array)
+{
+    struct json_iter iter;
+
+    json_iter_init(&iter, array);
+    return iter;
 }
 
 uint64_t client_json_uint(const struct json_value *object, const char *key)

@@ -89,14 +89,22 @@ int client_envelope(const struct http_reply *reply, struct json_doc **doc,
 int client_response_error(const struct json_value *root, struct tg_errmsg *msg);
 /* Describes a response that should have been JSON. Returns TG_CORRUPT. */
 int client_unexpected_response(const struct http_reply *reply, struct tg_errmsg *msg);
-/* client_request without a body, then client_envelope. A NULL target (from buf_cstr) is TG_NOMEM. */
+/* client_request without a body, then client_envelope. A NULL target (from buf_cstr) is TG_NOMEM.
+ * *data is valid until the next client_call or client_sql. */
 int client_call(struct client *client, const char *method, const char *target,
-                struct json_doc **doc, const struct json_value **data, struct tg_errmsg *msg);
-/* Runs a statement in database db ("" for none). Results as for client_envelope. The idle
+                const struct json_value **data, struct tg_errmsg *msg);
+/* Runs a statement in database db ("" for none). Results as for client_call. The idle
  * timeout ends it only if the node does not respond to a probe either. */
-int client_sql(struct client *client, const char *db, const char *statement, struct json_doc **doc,
+int client_sql(struct client *client, const char *db, const char *statement,
                const struct json_value **data, struct tg_errmsg *msg);
 
+/* Loops over the elements of a JSON array, which may be NULL, and declares `element`. */
+#define JSON_FOR_EACH(element, array)                                                       \
+    for (const struct json_value *element, *element##_all = (array); element##_all != NULL; \
+         element##_all = NULL)                                                              \
+        for (struct json_iter element##_iter = client_json_iter(element##_all);             \
+             json_iter_element(&element##_iter, &(element));)
+struct json_iter client_json_iter(const struct json_value *array);
 /* Returns an unsigned integer member of a JSON object, or 0 if there is none. */
 uint64_t client_json_uint(const struct json_value *object, const char *key);
 /* Appends /api/DB/TABLE/route, or /api/DB/route if table is NULL. */

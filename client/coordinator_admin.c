@@ -54,20 +54,19 @@ static int bind_change(const char *verb, const char *id, struct op_args *args,
 }
 
 int coordinator_admin(struct client *client, const char *verb, const char *id,
-                      struct json_doc **doc, const struct json_value **data, struct tg_errmsg *msg)
+                      const struct json_value **data, struct tg_errmsg *msg)
 {
     const bool list = strcmp(verb, "list") == 0;
     struct buf target = BUF_INIT;
     struct op_args args;
 
-    *doc = NULL;
     op_args_init(&args, operation_of_kind(list ? QUERY_COORDINATOR_LIST : QUERY_COORDINATOR_CHANGE),
                  OP_FLAGS);
     int err = list ? 0 : bind_change(verb, id, &args, msg);
     if (err != 0)
         return err;
     op_args_url(&args, "", "", &target);
-    err = client_call(client, args.op->method, buf_cstr(&target), doc, data, msg);
+    err = client_call(client, args.op->method, buf_cstr(&target), data, msg);
     buf_close(&target);
     return err;
 }
@@ -76,13 +75,10 @@ static bool is_done(const struct json_value *data, const char *verb, uint64_t id
                     uint64_t first_leader)
 {
     uint64_t leader = client_json_uint(data, "leader");
-    struct json_iter iter;
-    const struct json_value *coordinator;
 
     if (strcmp(verb, "transfer") == 0)
         return id != 0 ? leader == id : leader != first_leader;
-    json_iter_init(&iter, json_value_get(data, "coordinators"));
-    while (json_iter_element(&iter, &coordinator)) {
+    JSON_FOR_EACH (coordinator, json_value_get(data, "coordinators")) {
         if (rpc == NULL && client_json_uint(coordinator, "id") == id)
             return false;
         if (rpc != NULL &&
@@ -107,15 +103,11 @@ int coordinator_admin_wait(struct client *client, const char *verb, const char *
     if (adds && bind_entry(id, &entry, msg) != 0)
         return TG_INVALID;
     do {
-        struct json_doc *doc = NULL;
         const struct json_value *data = NULL;
-        bool done = false;
 
-        if (coordinator_admin(client, "list", NULL, &doc, &data, msg) == 0)
-            done = is_done(data, verb, coordinator_admin_id(id),
-                           adds ? op_arg(&entry, "rpc")->text : NULL, leader);
-        json_doc_close(doc);
-        if (done)
+        if (coordinator_admin(client, "list", NULL, &data, msg) == 0 &&
+            is_done(data, verb, coordinator_admin_id(id), adds ? op_arg(&entry, "rpc")->text : NULL,
+                    leader))
             return 0;
         usleep(COORDINATOR_ADMIN_STEP_MS * 1000);
     } while (clock_monotonic_ms(clock_system()) < until);

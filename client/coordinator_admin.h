@@ -8,10 +8,10 @@
 enum { COORDINATOR_ADMIN_STEP_MS = 100 };
 
 /* Sends a command. verb and id are list, set-address ("4=host:raft:rpc:http"), drop ("4") or
- * transfer ("4" or NULL). *data is as for GET /api/coordinators; the caller closes *doc. Errors:
+ * transfer ("4" or NULL). *data is as for GET /api/coordinators; see client_call. Errors:
  * TG_INVALID (malformed id), and those of client_request and client_envelope. */
 int coordinator_admin(struct client *client, const char *verb, const char *id,
-                      struct json_doc **doc, const struct json_value **data, struct tg_errmsg *msg);
+                      const struct json_value **data, struct tg_errmsg *msg);
 /* Waits until there is a voter at the entry's address, whatever its id (add), the coordinator has
  * left (drop), or leadership has moved from `leader` (transfer). Errors: TG_INVALID, TG_TIMEOUT. */
 int coordinator_admin_wait(struct client *client, const char *verb, const char *id, uint64_t leader,

@@ -142,12 +142,10 @@ static void list_tables(struct creation *c)
     for (size_t i = 0; i < backup_database_count(c->snapshot); i++) {
         const struct json_value *database = backup_database(c->snapshot, i);
         const struct json_value *tables = json_value_get(database, "tables");
-        struct json_iter iter;
 
         c->tables = tg_must_reallocarray(c->tables, c->table_count + json_value_count(tables) + 1,
                                          sizeof *c->tables);
-        json_iter_init(&iter, tables);
-        for (const struct json_value *table; json_iter_element(&iter, &table);) {
+        JSON_FOR_EACH (table, tables) {
             c->tables[c->table_count++] = (struct source){.db = backup_text(database, "database"),
                                                           .json = table,
                                                           .id = client_json_uint(table, "id")};
@@ -310,10 +308,7 @@ static int put_file(struct backup_worker *w, struct part *p, const struct buf *c
 /* Whether the snapshot lacks one of these tables, and so the rows that a label stands for. */
 static bool lacks_table(const struct creation *c, const struct json_value *ids)
 {
-    struct json_iter iter;
-
-    json_iter_init(&iter, ids);
-    for (const struct json_value *id; json_iter_element(&iter, &id);) {
+    JSON_FOR_EACH (id, ids) {
         const struct slice digits = json_value_text(id);
         struct source key = {0};
 
@@ -329,14 +324,12 @@ static bool lacks_table(const struct creation *c, const struct json_value *ids)
 static void append_tables(const struct creation *c, const struct json_value *ids, struct buf *text)
 {
     size_t left = json_value_count(ids);
-    struct json_iter iter;
 
     if (lacks_table(c, ids)) {
         buf_append_u8(text, '!');
         return;
     }
-    json_iter_init(&iter, ids);
-    for (const struct json_value *id; json_iter_element(&iter, &id);) {
+    JSON_FOR_EACH (id, ids) {
         buf_append(text, json_value_text(id).data, json_value_text(id).len);
         buf_append_u8(text, --left > 0 ? ',' : '=');
     }
@@ -600,7 +593,6 @@ static int copy_parts(struct creation *c, struct buf *parts)
 {
     const struct backup_options *o = c->options;
     const size_t databases = backup_database_count(c->snapshot);
-    struct json_iter iter;
 
     c->labels = tg_must_calloc(databases + 1, sizeof *c->labels);
     for (size_t i = 0; i < databases; i++) {
@@ -609,8 +601,7 @@ static int copy_parts(struct creation *c, struct buf *parts)
         add_part(c, parts, &c->labels[i], NULL);
     }
     for (size_t i = 0; i < c->table_count; i++) {
-        json_iter_init(&iter, json_value_get(c->tables[i].json, "partitions"));
-        for (const struct json_value *partition; json_iter_element(&iter, &partition);)
+        JSON_FOR_EACH (partition, json_value_get(c->tables[i].json, "partitions"))
             if (client_json_uint(partition, "written_version") != 0)
                 add_part(c, parts, &c->tables[i], partition);
         add_part(c, parts, &c->tables[i], NULL);

@@ -187,14 +187,12 @@ static bool is_array(const struct json_value *value)
 static bool is_complete(const struct json_value *snapshot, uint64_t format)
 {
     const struct json_value *databases = json_value_get(snapshot, "databases");
-    struct json_iter iter;
 
     if (format == FORMAT_DATABASE || (format == FORMAT_INCOMPLETE && databases == NULL))
         return databases == NULL && is_array(json_value_get(snapshot, "tables"));
     if (!is_array(databases))
         return false;
-    json_iter_init(&iter, databases);
-    for (const struct json_value *database; json_iter_element(&iter, &database);)
+    JSON_FOR_EACH (database, databases)
         if (!is_array(json_value_get(database, "tables")))
             return false;
     return is_array(json_value_get(snapshot, "users")) &&
@@ -232,7 +230,6 @@ size_t backup_find_files(const struct backup_manifest *manifest, const char *tex
 static int parse_manifest(struct slice text, const char *sort_by, struct backup_manifest *m,
                           struct tg_errmsg *msg)
 {
-    struct json_iter files;
     size_t count = 0;
 
     if (!has_checksum(text) || json_doc_parse(text.data, text.len, NULL, &m->doc, NULL) != 0)
@@ -250,8 +247,7 @@ static int parse_manifest(struct slice text, const char *sort_by, struct backup_
     if (!is_complete(m->snapshot, format) || !is_array(m->files))
         return tg_fail(msg, TG_CORRUPT, BACKUP_MANIFEST " lacks the list of tables or files");
     m->sorted = tg_must_calloc(json_value_count(m->files) + 1, sizeof *m->sorted);
-    json_iter_init(&files, m->files);
-    for (const struct json_value *file; json_iter_element(&files, &file);) {
+    JSON_FOR_EACH (file, m->files) {
         const char *name = backup_text(file, "name");
 
         if (name[0] == '\0' || name[0] == '.' ||

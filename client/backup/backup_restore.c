@@ -106,14 +106,11 @@ static bool is_staging_of(const struct target *target, struct slice name)
 /* Appends the staging databases of earlier runs to `stale`, each with its NUL, and counts the rest. */
 static int check_databases(struct restore *r, struct buf *stale, size_t *others)
 {
-    struct json_iter rows;
-
     buf_append_str(&r->sql, "SHOW DATABASES");
     int err = backup_session_sql(&r->session, &r->sql);
     if (err != 0)
         return err;
-    json_iter_init(&rows, json_value_get(r->session.data, "data"));
-    for (const struct json_value *row; json_iter_element(&rows, &row);) {
+    JSON_FOR_EACH (row, json_value_get(r->session.data, "data")) {
         const struct slice name = json_value_text(json_value_at(row, 0));
         bool is_stale = false;
 
@@ -219,9 +216,7 @@ static int prepare_cluster(struct restore *r)
     backup_session_target(s, NULL, "nodes"); /* a participant that is down counts too */
     if ((err = backup_session_call(s, "GET", slice_of(NULL, 0))) != 0)
         return err;
-    const struct json_value *node;
-    struct json_iter iter;
-    for (json_iter_init(&iter, json_value_get(s->data, "nodes")); json_iter_element(&iter, &node);)
+    JSON_FOR_EACH (node, json_value_get(s->data, "nodes"))
         r->participants += strcmp(backup_text(node, "state"), "active") == 0;
     return 0;
 }
@@ -323,15 +318,13 @@ static int would_drop_rows(struct restore *r, const struct json_value *table,
                            const char *properties)
 {
     char start[64], unit[64], end[64], first[64] = "9999-12-31", zone[64] = TIME_ZONE_LEGACY;
-    struct json_iter iter;
 
     if (strcasestr(properties, ".enable\" = \"false") != NULL ||
         !find_value(properties, ".start\" = \"", start) ||
         !find_value(properties, ".time_unit\" = \"", unit))
         return 0;
     (void)find_value(properties, ".time_zone\" = \"", zone);
-    json_iter_init(&iter, json_value_get(table, "partitions"));
-    for (const struct json_value *p; json_iter_element(&iter, &p);)
+    JSON_FOR_EACH (p, json_value_get(table, "partitions"))
         if (client_json_uint(p, "written_version") > 0 &&
             find_value(backup_text(p, "definition"), "), (\"", end) && strcmp(end, first) < 0)
             strcpy(first, end);
@@ -491,10 +484,7 @@ static int load_table(struct restore *r, const struct json_value *table)
 
 static bool is_missing(const struct restore *r, const char *table)
 {
-    struct json_iter iter;
-
-    json_iter_init(&iter, r->manifest->missing);
-    for (const struct json_value *entry; json_iter_element(&iter, &entry);)
+    JSON_FOR_EACH (entry, r->manifest->missing)
         if (strcmp(backup_text(entry, "table"), table) == 0 &&
             backup_file_is_in(entry, r->target->snapshot))
             return true;
@@ -543,9 +533,8 @@ static int by_saved_id(const void *a, const void *b)
 /* Fills r->ids. A cluster that does not list the tables of labels does not accept them either. */
 static int find_table_ids(struct restore *r)
 {
-    const struct json_value *saved = json_value_get(r->target->snapshot, "tables"), *table;
+    const struct json_value *saved = json_value_get(r->target->snapshot, "tables");
     struct backup_session *s = &r->session;
-    struct json_iter iter;
 
     r->id_count = 0;
     backup_session_target(s, NULL, "_labels?first_txn=%" PRId64, INT64_MAX / 2);
@@ -556,12 +545,11 @@ static int find_table_ids(struct restore *r)
     if ((err = backup_session_snapshot(s, "GET")) != 0)
         return err;
     r->ids = tg_must_reallocarray(r->ids, json_value_count(saved) + 1, sizeof *r->ids);
-    for (json_iter_init(&iter, saved); json_iter_element(&iter, &table);)
+    JSON_FOR_EACH (table, saved)
         r->ids[r->id_count++] =
             (struct table_ids){backup_text(table, "name"), client_json_uint(table, "id"), 0};
     qsort(r->ids, r->id_count, sizeof *r->ids, by_name);
-    for (json_iter_init(&iter, json_value_get(s->data, "tables"));
-         json_iter_element(&iter, &table);) {
+    JSON_FOR_EACH (table, json_value_get(s->data, "tables")) {
         const struct table_ids key = {.name = backup_text(table, "name")};
         struct table_ids *found = bsearch(&key, r->ids, r->id_count, sizeof key, by_name);
 
@@ -655,10 +643,7 @@ static int import_job(struct restore *r, const struct json_value *job)
 static int for_each(struct restore *r, const struct json_value *array,
                     int (*step)(struct restore *r, const struct json_value *element))
 {
-    struct json_iter iter;
-
-    json_iter_init(&iter, array);
-    for (const struct json_value *element; json_iter_element(&iter, &element);) {
+    JSON_FOR_EACH (element, array) {
         const int err = step(r, element);
 
         if (r->is_broken || backup_is_disconnected(err))
@@ -779,7 +764,6 @@ static int publish(struct restore *r)
 static int list_targets(struct restore *r)
 {
     const struct json_value *snapshot = r->manifest->snapshot;
-    struct json_iter files;
 
     r->target_count = is_of_cluster(r) ? backup_database_count(snapshot) : 1;
     r->targets = tg_must_calloc(r->target_count + 1, sizeof *r->targets);
@@ -797,8 +781,7 @@ static int list_targets(struct restore *r)
         memcpy(t->prefix, prefix, sizeof prefix);
         snprintf(t->staging, sizeof t->staging, "%s%016" PRIx64, prefix, r->id);
     }
-    json_iter_init(&files, r->manifest->files);
-    for (const struct json_value *file; json_iter_element(&files, &file);)
+    JSON_FOR_EACH (file, r->manifest->files)
         if (backup_text(file, "table")[0] != '\0' &&
             (is_of_cluster(r) || backup_file_is_in(file, r->options->database)))
             r->total_bytes += client_json_uint(file, "bytes");

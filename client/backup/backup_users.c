@@ -17,10 +17,7 @@ static const struct json_value *find(const struct json_value *holder, const char
                                      const struct json_value *like, const char *key,
                                      const char *other_key)
 {
-    struct json_iter iter;
-
-    json_iter_init(&iter, json_value_get(holder, list));
-    for (const struct json_value *element; json_iter_element(&iter, &element);)
+    JSON_FOR_EACH (element, json_value_get(holder, list))
         if (agree(element, like, key) && agree(element, like, other_key))
             return element;
     return NULL;
@@ -48,10 +45,7 @@ static bool has_grant(const struct json_value *user, const struct json_value *gr
 
 static bool is_part_of(const struct json_value *existing, const struct json_value *user)
 {
-    struct json_iter grants;
-
-    json_iter_init(&grants, json_value_get(existing, "grants"));
-    for (const struct json_value *grant; json_iter_element(&grants, &grant);)
+    JSON_FOR_EACH (grant, json_value_get(existing, "grants"))
         if (!has_grant(user, grant))
             return false;
     return agree(existing, user, "password_hash");
@@ -64,14 +58,11 @@ static bool is_requester(const struct json_value *cluster, const struct json_val
 
 int backup_users_check(struct backup_session *s, const struct json_value *snapshot)
 {
-    struct json_iter users;
-
     backup_session_target(s, NULL, "_backup?users_only=true");
     int err = backup_session_snapshot(s, "POST");
     if (err != 0)
         return tg_wrap(s->msg, err, "could not restore a cluster");
-    json_iter_init(&users, json_value_get(snapshot, "users"));
-    for (const struct json_value *user; json_iter_element(&users, &user);) {
+    JSON_FOR_EACH (user, json_value_get(snapshot, "users")) {
         const struct json_value *existing = find_user(s->data, user);
 
         if (existing != NULL && !is_requester(s->data, user) && !is_part_of(existing, user))

@@ -43,10 +43,7 @@ static void print_failure(const char *text)
 /* Reports what the backup lacks of one database, or of all if it is NULL. */
 static void print_missing(const struct backup_manifest *m, const struct json_value *database)
 {
-    struct json_iter iter;
-
-    json_iter_init(&iter, m->missing);
-    for (const struct json_value *entry; json_iter_element(&iter, &entry);)
+    JSON_FOR_EACH (entry, m->missing)
         if (database == NULL || backup_file_is_in(entry, database))
             print_failure(backup_text(entry, "error"));
 }
@@ -62,10 +59,7 @@ static void print_table(const char *db, const char *table, uint64_t rows, uint64
 
 static void print_offsets(const struct json_value *routine_loads)
 {
-    struct json_iter jobs;
-
-    json_iter_init(&jobs, routine_loads);
-    for (const struct json_value *job; json_iter_element(&jobs, &job);)
+    JSON_FOR_EACH (job, routine_loads)
         printf("Routine Load %s continues from \"kafka_topic\" = \"%s\", \"kafka_partitions\" = "
                "\"%s\", \"kafka_offsets\" = \"%s\"\n",
                backup_text(job, "name"), backup_text(job, "kafka_topic"),
@@ -95,10 +89,8 @@ static void print_totals(const struct backup_manifest *m, const struct json_valu
                          size_t tables, bool without_labels)
 {
     uint64_t rows = 0, labels = 0, bytes = 0;
-    struct json_iter files;
 
-    json_iter_init(&files, m->files);
-    for (const struct json_value *file; json_iter_element(&files, &file);) {
+    JSON_FOR_EACH (file, m->files) {
         if (database != NULL && !backup_file_is_in(file, database))
             continue;
         *(backup_text(file, "table")[0] != '\0' ? &rows : &labels) +=

@@ -149,13 +149,12 @@ int cli_call(const struct cli_connect *connect, const char *method, struct buf *
              void (*print)(const struct json_value *data))
 {
     struct tg_errmsg msg = {0};
-    struct json_doc *doc = NULL;
     const struct json_value *data;
     struct client *client;
     int rc = cli_connect(connect, &client);
 
     if (rc == CLI_OK) {
-        int err = client_call(client, method, buf_cstr(target), &doc, &data, &msg);
+        int err = client_call(client, method, buf_cstr(target), &data, &msg);
 
         if (err == 0 && print != NULL)
             print(data);
@@ -163,7 +162,6 @@ int cli_call(const struct cli_connect *connect, const char *method, struct buf *
             rc = cli_failed(&msg);
         client_close(client);
     }
-    json_doc_close(doc);
     buf_close(target);
     return rc;
 }

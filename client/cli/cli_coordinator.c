@@ -28,14 +28,11 @@ static void print_ms(const struct json_value *member, const char *key)
 
 static void print_list(const struct json_value *data)
 {
-    struct json_iter iter;
-    const struct json_value *member;
     int width = table_column_width(json_value_get(data, "coordinators"), "http", 21);
 
     printf("%-4s %-*s %-9s %-8s %-6s %-8s %12s %-16s %8s %8s %s\n", "ID", width, "HTTP", "STATUS",
            "ROLE", "ALIVE", "LEADER", "LOG INDEX", "CLOCK AHEAD US", "SYNC MS", "RTT MS", "DISK");
-    json_iter_init(&iter, json_value_get(data, "coordinators"));
-    while (json_iter_element(&iter, &member)) {
+    JSON_FOR_EACH (member, json_value_get(data, "coordinators")) {
         const struct slice disk = member_text(member, "disk");
 
         printf("%-4" PRIu64, client_json_uint(member, "id"));
@@ -59,12 +56,10 @@ static void print_list(const struct json_value *data)
 static void print_local_list(const struct json_value *members)
 {
     const int width = table_column_width(members, "http", 21);
-    const struct json_value *member;
-    struct json_iter iter;
 
     printf("%-4s %-*s %-6s %-8s %-14s %s\n", "ID", width, "HTTP", "ALIVE", "TERM", "APPLIED INDEX",
            "DISK");
-    for (json_iter_init(&iter, members); json_iter_element(&iter, &member);) {
+    JSON_FOR_EACH (member, members) {
         printf("%-4" PRIu64, client_json_uint(member, "id"));
         print_text(member, "http", width);
         if (!json_value_bool(json_value_get(member, "alive")))
@@ -79,53 +74,43 @@ static void print_local_list(const struct json_value *members)
 /* Whether there is a leader, or an election that is worth waiting for. */
 static bool may_have_leader(const struct json_value *members)
 {
-    const struct json_value *member;
-    struct json_iter iter;
-    unsigned count = 0, alive = 0;
+    size_t alive = 0;
 
-    for (json_iter_init(&iter, members); json_iter_element(&iter, &member); count++) {
+    JSON_FOR_EACH (member, members) {
         if (json_value_bool(json_value_get(member, "leads")))
             return true;
         alive += json_value_bool(json_value_get(member, "alive"));
     }
-    return 2 * alive > count;
+    return 2 * alive > json_value_count(members);
 }
 
 static int list(struct client *client)
 {
     struct tg_errmsg msg = {0};
-    struct json_doc *local = NULL, *doc = NULL;
     const struct json_value *data = NULL;
 
-    if (client_call(client, "GET", "/api/cluster", &local, &data, &msg) != 0) {
-        json_doc_close(local);
+    if (client_call(client, "GET", "/api/cluster", &data, &msg) != 0)
         return cli_failed(&msg);
-    }
-    const struct json_value *members = json_value_get(data, "coordinators");
     const int err =
-        may_have_leader(members)
-            ? coordinator_admin(client, "list", NULL, &doc, &data, &msg)
+        may_have_leader(json_value_get(data, "coordinators"))
+            ? coordinator_admin(client, "list", NULL, &data, &msg)
             : tg_fail(&msg, TG_QUORUM, "there is no leader; start a majority of the coordinators");
     if (err == 0)
         print_list(data);
-    else if (err == TG_QUORUM || err == TG_REFUSED)
-        print_local_list(members);
-    json_doc_close(doc);
-    json_doc_close(local);
+    else if ((err == TG_QUORUM || err == TG_REFUSED) &&
+             client_call(client, "GET", "/api/cluster", &data, NULL) == 0)
+        print_local_list(json_value_get(data, "coordinators"));
     return err == 0 ? CLI_OK : cli_failed(&msg);
 }
 
 static int run(struct client *client, const char *verb, const char *id, uint64_t wait_s)
 {
     struct tg_errmsg msg = {0};
-    struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
-    int err =
-        coordinator_admin(client, strcmp(verb, "add") == 0 ? "list" : verb, id, &doc, &data, &msg);
+    int err = coordinator_admin(client, strcmp(verb, "add") == 0 ? "list" : verb, id, &data, &msg);
 
     uint64_t leader = err == 0 ? client_json_uint(data, "leader") : 0;
 
-    json_doc_close(doc);
     if (err == 0)
         err = coordinator_admin_wait(client, verb, id, leader, wait_s * 1000, &msg);
     if (err != 0)

@@ -83,7 +83,6 @@ static void print_jobs(const struct json_value *result)
 static int run(struct export_call *call, bool lists)
 {
     struct tg_errmsg msg = {0};
-    struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     const char *statement = buf_cstr(&call->statement);
     struct client *client;
@@ -92,7 +91,7 @@ static int run(struct export_call *call, bool lists)
     TG_CHECK_MEMORY(statement != NULL);
     if (rc != CLI_OK)
         return rc;
-    if (client_sql(client, call->connect.db, statement, &doc, &data, &msg) != 0) {
+    if (client_sql(client, call->connect.db, statement, &data, &msg) != 0) {
         rc = cli_failed(&msg);
     } else if (call->as_json) {
         rc = cli_print_json(data, &msg) == 0 ? CLI_OK : cli_failed(&msg);
@@ -101,7 +100,6 @@ static int run(struct export_call *call, bool lists)
     } else {
         puts("ok");
     }
-    json_doc_close(doc);
     client_close(client);
     return rc;
 }

@@ -45,15 +45,12 @@ static void print_node(const struct json_value *node, int address_width)
 
 static void print_list(const struct json_value *data)
 {
-    struct json_iter iter;
-    const struct json_value *node;
     int width = table_column_width(json_value_get(data, "nodes"), "http", 22);
 
     printf("%-4s %-*s %-6s %-15s %-8s %-8s %-6s %-12s %-12s %-8s %-7s %-12s %s\n", "ID", width,
            "ADDRESS", "ALIVE", "STATE", "TABLETS", "LAGGING", "LOADS", "DISK FREE", "DISK SIZE",
            "SYNC MS", "RTT MS", "VERDICT", "ZONE");
-    json_iter_init(&iter, json_value_get(data, "nodes"));
-    while (json_iter_element(&iter, &node))
+    JSON_FOR_EACH (node, json_value_get(data, "nodes"))
         print_node(node, width);
     if (client_json_uint(data, "tablets_moving") > 0)
         printf("%" PRIu64 " tablets are moving.\n", client_json_uint(data, "tablets_moving"));

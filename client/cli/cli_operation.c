@@ -27,8 +27,6 @@ static void print_action(const struct json_value *data)
 static void print_clean(const struct json_value *data)
 {
     const struct json_value *kept = json_value_get(data, "kept");
-    const struct json_value *row;
-    struct json_iter iter;
     int width = table_column_width(kept, "name", 16);
 
     if (json_value_get(data, "state") != NULL)
@@ -42,7 +40,7 @@ static void print_clean(const struct json_value *data)
     if (client_json_uint(data, "unreported_replicas") > 0)
         printf("the bytes of %.*s replicas are unknown\n", MEMBER(data, "unreported_replicas"));
     printf("%-10s %-*s %10s %10s %14s\n", "KEPT BY", width, "NAME", "FIRST", "LAST", "BYTES");
-    for (json_iter_init(&iter, kept); json_iter_element(&iter, &row);) {
+    JSON_FOR_EACH (row, kept) {
         printf("%-10.*s ", MEMBER(row, "reason"));
         if (json_value_get(row, "node") != NULL)
             printf("node %-*.*s", width - 5, MEMBER(row, "node"));
@@ -68,8 +66,6 @@ static void print_revert(const struct json_value *data)
 {
     const uint64_t version = client_json_uint(data, "version");
     const bool is_dry_run = slice_equal_str(member_text(data, "state"), "DRY_RUN");
-    const struct json_value *key;
-    struct json_iter iter;
 
     if (version == 0 && !is_dry_run) {
         printf("INFLIGHT: it continues in the background; repeat the command to see the outcome\n");
@@ -92,8 +88,7 @@ static void print_revert(const struct json_value *data)
             "of those, inexact: %.*s, because loads wrote them during the revert; list them with "
             "--list N --only-inexact, and load them again\n",
             MEMBER(data, "inexact_rows"));
-    for (json_iter_init(&iter, json_value_get(data, "skipped_keys"));
-         json_iter_element(&iter, &key);) {
+    JSON_FOR_EACH (key, json_value_get(data, "skipped_keys")) {
         struct buf text = BUF_INIT;
 
         json_value_print(key, &text);
@@ -140,11 +135,7 @@ static void print_loss(const struct json_value *tablet)
 
 static void print_lost(const struct json_value *data)
 {
-    struct json_iter iter;
-    const struct json_value *tablet;
-
-    json_iter_init(&iter, json_value_get(data, "tablets"));
-    while (json_iter_element(&iter, &tablet)) {
+    JSON_FOR_EACH (tablet, json_value_get(data, "tablets")) {
         if (json_value_bool(json_value_get(tablet, "lost")))
             print_loss(tablet);
         else
@@ -156,8 +147,6 @@ static void print_lost(const struct json_value *data)
 static void print_recycle_bin(const struct json_value *data)
 {
     const struct json_value *entries = json_value_get(data, "entries");
-    const struct json_value *row;
-    struct json_iter iter;
     const int name = table_column_width(entries, "name", 4),
               db = table_column_width(entries, "db", 8);
     const int table = table_column_width(entries, "table", 5),
@@ -165,7 +154,7 @@ static void print_recycle_bin(const struct json_value *data)
 
     printf("%-9s %-*s %6s %-*s %-*s %14s %-27s %-*s %10s\n", "TYPE", name, "NAME", "ID", db,
            "DATABASE", table, "TABLE", "BYTES", "DROPPED", user, "USER", "EXPIRES IN");
-    for (json_iter_init(&iter, entries); json_iter_element(&iter, &row);)
+    JSON_FOR_EACH (row, entries)
         printf("%-9.*s %-*.*s %6.*s %-*.*s %-*.*s %14.*s %-27.*s %-*.*s %8.*s s\n",
                MEMBER(row, "type"), name, MEMBER(row, "name"), MEMBER(row, "id"), db,
                MEMBER(row, "db"), table, MEMBER(row, "table"), MEMBER(row, "stored_bytes"),
@@ -188,12 +177,10 @@ static void print_events(const struct json_value *data)
     const int address = table_column_width(events, "address", 7);
     const int action = table_column_width(events, "action", 6);
     const int object = table_column_width(events, "object", 6);
-    const struct json_value *row;
-    struct json_iter iter;
 
     printf("%-27s  %-*s  %-*s  %-*s  %-*s  DETAIL\n", "TIME", user, "USER", address, "ADDRESS",
            action, "ACTION", object, "OBJECT");
-    for (json_iter_init(&iter, events); json_iter_element(&iter, &row);) {
+    JSON_FOR_EACH (row, events) {
         printf("%-27.*s  %-*.*s  %-*.*s  %-*.*s  %-*.*s  %.*s\n", MEMBER(row, "time"), user,
                MEMBER(row, "user"), address, MEMBER(row, "address"), action, MEMBER(row, "action"),
                object, MEMBER(row, "object"), MEMBER(row, "detail"));
@@ -225,14 +212,12 @@ static void append_line(const char *line, const struct json_value *row, struct b
 static int print_lines(const struct operation *op, const struct json_value *data,
                        struct tg_errmsg *msg)
 {
-    const struct json_value *row;
-    struct json_iter rows;
     struct buf text = BUF_INIT;
 
     if (op->list == NULL)
         append_line(op->line, data, &text);
     else
-        for (json_iter_init(&rows, json_value_get(data, op->list)); json_iter_element(&rows, &row);)
+        JSON_FOR_EACH (row, json_value_get(data, op->list))
             append_line(op->line, row, &text);
     const int err = buf_cstr(&text) != NULL ? 0 : tg_fail(msg, TG_NOMEM, "out of memory");
     if (err == 0)

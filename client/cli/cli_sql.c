@@ -66,7 +66,6 @@ static bool is_empty(const char *statement)
 static int run_statement(struct shell *shell)
 {
     struct tg_errmsg msg = {0};
-    struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     const char *statement = buf_cstr(&shell->script.statement);
     char db[NAME_BYTES];
@@ -78,7 +77,7 @@ static int run_statement(struct shell *shell)
     }
     bool is_use = parse_use(statement, db);
     int err = client_sql(shell->client, is_use ? db : shell->db, is_use ? "SHOW TABLES" : statement,
-                         &doc, &data, &msg);
+                         &data, &msg);
     buf_clear(&shell->script.statement);
     if (err != 0) {
         if (shell->source != NULL)
@@ -105,7 +104,6 @@ static int run_statement(struct shell *shell)
         puts("ok");
         print_no_effect(json_value_get(data, "no_effect"));
     }
-    json_doc_close(doc);
     return err == 0 ? CLI_OK : cli_failed(&msg);
 }
 

@@ -20,13 +20,11 @@ static void print_verdict(const char *title, const struct json_value *data, cons
 
 static void print_liveness(const char *title, const struct json_value *nodes)
 {
-    const struct json_value *node;
-    struct json_iter iter;
-    unsigned count = 0, alive = 0;
+    unsigned alive = 0;
 
-    for (json_iter_init(&iter, nodes); json_iter_element(&iter, &node); count++)
+    JSON_FOR_EACH (node, nodes)
         alive += json_value_bool(json_value_get(node, "alive"));
-    printf("%-14s%u of %u running", title, alive, count);
+    printf("%-14s%u of %zu running", title, alive, json_value_count(nodes));
 }
 
 static void print_finding(const struct json_value *problem, const char *indent)
@@ -54,20 +52,17 @@ static void print_finding(const struct json_value *problem, const char *indent)
 /* Prints a problem that has no cause, and what follows from it. */
 static void print_problem(const struct json_value *problem, const struct json_value *problems)
 {
-    const struct json_value *item;
-    struct json_iter iter;
     unsigned count = 0;
 
     putchar('\n');
     print_finding(problem, "");
-    for (json_iter_init(&iter, json_value_get(problem, "nodes")); json_iter_element(&iter, &item);
-         count++)
-        printf("  %-8s%.*s %.*s (%.*s, %.*s)\n", count == 0 ? "Nodes:" : "", MEMBER(item, "role"),
+    JSON_FOR_EACH (item, json_value_get(problem, "nodes"))
+        printf("  %-8s%.*s %.*s (%.*s, %.*s)\n", count++ == 0 ? "Nodes:" : "", MEMBER(item, "role"),
                MEMBER(item, "id"), MEMBER(item, "http"), MEMBER(item, "condition"));
     printf("  To do:  %.*s\n  See:    docs/operate/%.*s\n", MEMBER(problem, "action"),
            MEMBER(problem, "documentation"));
     count = 0;
-    for (json_iter_init(&iter, problems); json_iter_element(&iter, &item);) {
+    JSON_FOR_EACH (item, problems) {
         if (!slice_equal(member_text(item, "caused_by"), member_text(problem, "name")))
             continue;
         if (count++ == 0)
@@ -91,8 +86,6 @@ static void print_repair(const struct json_value *repair)
 static void print_status(const struct json_value *data)
 {
     const uint64_t leader = client_json_uint(data, "leader");
-    const struct json_value *problem;
-    struct json_iter iter;
 
     print_verdict("Loads:", data, "loads");
     print_verdict("Reads:", data, "reads");
@@ -110,8 +103,7 @@ static void print_status(const struct json_value *data)
     }
     if (json_value_get(data, "repair") != NULL)
         print_repair(json_value_get(data, "repair"));
-    for (json_iter_init(&iter, json_value_get(data, "problems"));
-         json_iter_element(&iter, &problem);)
+    JSON_FOR_EACH (problem, json_value_get(data, "problems"))
         if (json_value_get(problem, "caused_by") == NULL)
             print_problem(problem, json_value_get(data, "problems"));
     if (slice_equal_str(member_text(data, "status"), "ok"))
@@ -157,7 +149,6 @@ int cli_status(int argc, char **argv)
                                     "or no coordinator responds.",
                                     flags, sizeof flags / sizeof flags[0]};
     struct tg_errmsg msg = {0};
-    struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     struct client *client;
     struct cli_args args;
@@ -169,7 +160,7 @@ int cli_status(int argc, char **argv)
         return check_ready(&connect);
     if (rc != CLI_OK || (rc = cli_connect(&connect, &client)) != CLI_OK)
         return rc;
-    int err = client_call(client, "GET", "/api/status", &doc, &data, &msg);
+    int err = client_call(client, "GET", "/api/status", &data, &msg);
     if (err == 0 && json)
         err = cli_print_json(data, &msg);
     else if (err == 0)
@@ -178,7 +169,6 @@ int cli_status(int argc, char **argv)
         rc = cli_failed(&msg);
     else if (!slice_equal_str(member_text(data, "status"), "ok"))
         rc = slice_equal_str(member_text(data, "status"), "warning") ? STATUS_WARNINGS : CLI_FAILED;
-    json_doc_close(doc);
     client_close(client);
     return rc;
 }

@@ -49,7 +49,6 @@ static int fetch_page(struct client *client, struct listing *list)
 {
     struct buf target = BUF_INIT;
     struct tg_errmsg msg = {0};
-    struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     uint64_t wanted = MIN(list->limit - list->printed, INSTANTS_PER_REQUEST);
 
@@ -62,11 +61,10 @@ static int fetch_page(struct client *client, struct listing *list)
     cli_parameter(&target, "to", list->to);
     cli_parameter(&target, "version", list->version);
     cli_parameter(&target, "cursor", list->cursor);
-    int err = client_call(client, "GET", buf_cstr(&target), &doc, &data, &msg);
+    int err = client_call(client, "GET", buf_cstr(&target), &data, &msg);
     if (err == 0)
         err = print_page(list, data, &msg);
     buf_close(&target);
-    json_doc_close(doc);
     return err == 0 ? CLI_OK : cli_failed(&msg);
 }
 

@@ -99,11 +99,8 @@ static void print_written(const struct json_value *object)
 static void print_partitions(const struct json_value *partitions, uint64_t total)
 {
     int width = table_column_width(partitions, "name", 0);
-    const struct json_value *partition;
-    struct json_iter iter;
 
-    json_iter_init(&iter, partitions);
-    while (json_iter_element(&iter, &partition)) {
+    JSON_FOR_EACH (partition, partitions) {
         printf("    %-*.*s | %.*s", width, MEMBER(partition, "name"), MEMBER(partition, "change"));
         if (client_json_uint(partition, "rows") > 0) {
             fputs(": ", stdout);

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "client/client.h"
+
 /* Counts UTF-8 characters. */
 static size_t width_of(struct slice text)
 {
@@ -48,7 +50,6 @@ bool table_print(const struct json_value *value, FILE *out)
     const struct json_value *rows = json_value_get(value, "data");
     size_t widths[TABLE_COLUMNS_MAX] = {0};
     size_t columns = json_value_count(meta);
-    const struct json_value *row;
     const struct json_value *cell;
     struct json_iter iter;
     struct json_iter cells;
@@ -59,8 +60,7 @@ bool table_print(const struct json_value *value, FILE *out)
     json_iter_init(&iter, meta);
     for (size_t i = 0; json_iter_element(&iter, &cell); i++)
         widen(widths, i, json_value_text(json_value_get(cell, "name")));
-    json_iter_init(&iter, rows);
-    while (json_iter_element(&iter, &row)) {
+    JSON_FOR_EACH (row, rows) {
         json_iter_init(&cells, row);
         for (size_t i = 0; json_iter_element(&cells, &cell); i++)
             widen(widths, i, cell_text(cell));
@@ -69,8 +69,7 @@ bool table_print(const struct json_value *value, FILE *out)
     for (size_t i = 0; json_iter_element(&iter, &cell); i++)
         print_cell(json_value_text(json_value_get(cell, "name")), widths[i], i + 1 == columns, out);
     fputc('\n', out);
-    json_iter_init(&iter, rows);
-    while (json_iter_element(&iter, &row)) {
+    JSON_FOR_EACH (row, rows) {
         json_iter_init(&cells, row);
         for (size_t i = 0; i < columns && json_iter_element(&cells, &cell); i++)
             print_cell(cell_text(cell), widths[i], i + 1 == columns, out);
@@ -105,12 +104,9 @@ bool table_print_vertical(const struct json_value *value, FILE *out)
 
 int table_column_width(const struct json_value *rows, const char *key, int min)
 {
-    struct json_iter iter;
-    const struct json_value *row;
     int width = min;
 
-    json_iter_init(&iter, rows);
-    while (json_iter_element(&iter, &row)) {
+    JSON_FOR_EACH (row, rows) {
         int len = (int)json_value_text(json_value_get(row, key)).len;
         width = len > width ? len : width;
     }

@@ -16,12 +16,12 @@ enum { END_ATTEMPTS = 5, QUERY_BYTES = 1024 };
 
 /* Calls /api/DB[/TABLE]/route, which responds with an envelope. */
 static int call(struct destination *d, const char *method, const char *table, const char *route,
-                struct json_doc **doc, const struct json_value **data)
+                const struct json_value **data)
 {
     struct buf target = BUF_INIT;
 
     client_target(&target, d->db, table, route);
-    int err = client_call(d->client, method, buf_cstr(&target), doc, data, &d->msg);
+    int err = client_call(d->client, method, buf_cstr(&target), data, &d->msg);
     buf_close(&target);
     return err;
 }
@@ -29,9 +29,8 @@ static int call(struct destination *d, const char *method, const char *table, co
 int destination_columns(struct destination *d, struct column_list *columns)
 {
     const struct json_value *data, *column;
-    struct json_doc *doc;
     struct json_iter iter;
-    int err = call(d, "GET", d->table, "_schema", &doc, &data);
+    int err = call(d, "GET", d->table, "_schema", &data);
 
     d->lacks_database = err == TG_REFUSED && d->msg.cause == CAUSE_UNKNOWN_DATABASE;
     if (err != 0)
@@ -45,7 +44,6 @@ int destination_columns(struct destination *d, struct column_list *columns)
         columns->unique_keys +=
             is_unique && json_value_text(json_value_get(column, "aggregation_type")).len == 0;
     }
-    json_doc_close(doc);
     return err < 0 ? err : 0;
 }
 
@@ -78,12 +76,11 @@ static void find_time_zone(const char *definition, char zone[NAME_BYTES])
 static int query_table(struct destination *d, const char *statement, size_t column, struct buf *out)
 {
     const struct json_value *data;
-    struct json_doc *doc;
 
     buf_append_str(out, statement);
     ascii_backquote(d->table, out);
     TG_CHECK_MEMORY(buf_cstr(out) != NULL);
-    int err = client_sql(d->client, d->db, buf_cstr(out), &doc, &data, &d->msg);
+    int err = client_sql(d->client, d->db, buf_cstr(out), &data, &d->msg);
     buf_clear(out);
     if (err == 0) {
         const struct json_value *row = json_value_at(json_value_get(data, "data"), 0);
@@ -92,7 +89,6 @@ static int query_table(struct destination *d, const char *statement, size_t colu
         buf_append(out, cell.data, cell.len);
     }
     TG_CHECK_MEMORY(buf_cstr(out) != NULL);
-    json_doc_close(doc);
     return err;
 }
 
@@ -113,8 +109,7 @@ int destination_definition(struct destination *d, char zone[NAME_BYTES], bool *r
 int destination_cluster_zone(struct destination *d, char zone[NAME_BYTES])
 {
     const struct json_value *data;
-    struct json_doc *doc;
-    int err = client_sql(d->client, "", "SELECT @@time_zone", &doc, &data, &d->msg);
+    int err = client_sql(d->client, "", "SELECT @@time_zone", &data, &d->msg);
 
     if (err == 0) {
         const struct json_value *row = json_value_at(json_value_get(data, "data"), 0);
@@ -122,7 +117,6 @@ int destination_cluster_zone(struct destination *d, char zone[NAME_BYTES])
 
         snprintf(zone, NAME_BYTES, "%.*s", (int)name.len, (const char *)name.data);
     }
-    json_doc_close(doc);
     return err;
 }
 
@@ -140,12 +134,9 @@ int destination_count_rows(struct destination *d, uint64_t *rows)
 static int run(struct destination *d, const char *statement)
 {
     const struct json_value *data;
-    struct json_doc *doc;
 
     TG_CHECK_MEMORY(statement != NULL);
-    int err = client_sql(d->client, "", statement, &doc, &data, &d->msg);
-    json_doc_close(doc);
-    return err;
+    return client_sql(d->client, "", statement, &data, &d->msg);
 }
 
 int destination_create(struct destination *d, const char *statement)
@@ -164,13 +155,11 @@ int destination_create(struct destination *d, const char *statement)
 int destination_created_us(struct destination *d, uint64_t *created_us)
 {
     const struct json_value *data;
-    struct json_doc *doc;
-    int err = call(d, "GET", d->table, "_timeline?limit=1", &doc, &data);
+    int err = call(d, "GET", d->table, "_timeline?limit=1", &data);
 
     *created_us = client_json_uint(data, "created_us");
     d->is_from_backup = json_value_bool(json_value_get(data, "from_backup")) &&
                         client_json_uint(data, "expired_us") < *created_us;
-    json_doc_close(doc);
     return err;
 }
 
@@ -183,8 +172,7 @@ static int find_instant(struct destination *d, const char *filter, uint64_t *ver
 
     for (;;) {
         const struct json_value *data;
-        struct json_doc *doc;
-        int err = call(d, "GET", d->table, route, &doc, &data);
+        int err = call(d, "GET", d->table, route, &data);
 
         if (err != 0)
             return err;
@@ -196,7 +184,6 @@ static int find_instant(struct destination *d, const char *filter, uint64_t *ver
         if (cursor.len > 0)
             snprintf(route + len, sizeof route - (size_t)len, "&cursor=%.*s", (int)cursor.len,
                      (const char *)cursor.data);
-        json_doc_close(doc);
         if (found || cursor.len == 0)
             return found ? 0 : TG_NOT_FOUND;
     }
@@ -278,19 +265,16 @@ static int check_label(struct destination *d, bool cancels)
 {
     char text[QUERY_BYTES];
     const struct json_value *data;
-    struct json_doc *doc;
 
     snprintf(text, sizeof text, "get_load_state?label=%s", d->label);
-    int err = call(d, "GET", NULL, text, &doc, &data);
+    int err = call(d, "GET", NULL, text, &data);
     struct slice state = json_value_text(data);
     bool is_open = slice_equal_str(state, "PREPARE");
     if (slice_equal_str(state, "VISIBLE") || slice_equal_str(state, "COMMITTED"))
         err = TG_EXISTS;
-    json_doc_close(doc);
     if (is_open && cancels) {
         snprintf(text, sizeof text, "_cancel?label=%s", d->label);
-        err = call(d, "POST", NULL, text, &doc, &data);
-        json_doc_close(doc);
+        err = call(d, "POST", NULL, text, &data);
     }
     return err;
 }

@@ -391,7 +391,7 @@ void cluster_dir_print_ports(const struct cluster *cluster, const struct cluster
     buf_append_str(out, "\n");
 }
 
-static void print_extra(const struct string_list *options, struct buf *out)
+void cluster_dir_print_options(const struct string_list *options, struct buf *out)
 {
     for (size_t i = 0; options != NULL && i < options->count; i++) {
         const char *equals = strchr(options->items[i], '=');
@@ -415,7 +415,8 @@ static void print_conf(const struct cluster *cluster, const struct cluster_node 
     if (plan->tls)
         buf_append_str(out, "tls_ca_file = ../certs/ca.crt\ntls_cert_file = ../certs/node.crt\n"
                             "tls_key_file = ../certs/node.key\n");
-    print_extra(node->is_coordinator ? plan->coordinator_options : plan->participant_options, out);
+    cluster_dir_print_options(
+        node->is_coordinator ? plan->coordinator_options : plan->participant_options, out);
 }
 
 static int make_directory(const char *path, struct tg_errmsg *msg)
@@ -486,16 +487,34 @@ int cluster_dir_make(struct cluster *cluster, const struct cluster_plan *plan,
 
 /* ---- changing ports ---- */
 
-static bool is_port_line(const char *line)
+static bool sets_any(const char *line, const struct string_list *keys)
 {
-    static const char *const keys[] = {"http_port",  "rpc_port",    "raft_port",
-                                       "mysql_port", "thrift_port", "coordinators"};
-    const struct slice key = slice_of(line, strcspn(line, " \t=\n"));
+    const size_t len = strcspn(line, " \t=\n");
 
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
-        if (slice_equal_str(key, keys[i]))
+    for (size_t i = 0; keys != NULL && i < keys->count; i++)
+        if (strcspn(keys->items[i], "=") == len && strncmp(line, keys->items[i], len) == 0)
             return true;
     return false;
+}
+
+int cluster_dir_copy_conf(const struct cluster *cluster, const struct cluster_node *node,
+                          const struct string_list *without, const struct string_list *options,
+                          struct buf *out, struct tg_errmsg *msg)
+{
+    char path[CLUSTER_PATH_BYTES];
+    struct buf old = BUF_INIT;
+
+    cluster_dir_conf_path(cluster, node, path);
+    const char *line =
+        cluster_file_read(path, CLUSTER_CONF_BYTES_MAX, &old) == 0 ? buf_cstr(&old) : NULL;
+    const int err = line != NULL ? 0 : tg_fail(msg, TG_IO, "could not read %s", path);
+    for (size_t len; line != NULL && *line != '\0'; line += len + (line[len] == '\n')) {
+        len = strcspn(line, "\n");
+        if (!sets_any(line, without) && !sets_any(line, options))
+            buf_printf(out, "%.*s\n", (int)len, line);
+    }
+    buf_close(&old);
+    return err;
 }
 
 static int sync_path(const char *path, struct tg_errmsg *msg)
@@ -508,25 +527,15 @@ static int sync_path(const char *path, struct tg_errmsg *msg)
 static int save_node_ports(const struct cluster *cluster, const struct cluster_node *node,
                            struct tg_errmsg *msg)
 {
-    char path[CLUSTER_PATH_BYTES];
-    struct buf old = BUF_INIT, conf = BUF_INIT;
+    const struct string_list ports = {.items = {"http_port", "rpc_port", "raft_port", "mysql_port",
+                                                "thrift_port", "coordinators"},
+                                      .count = 6};
+    struct buf conf = BUF_INIT;
+    int err = cluster_dir_copy_conf(cluster, node, &ports, NULL, &conf, msg);
 
-    cluster_dir_conf_path(cluster, node, path);
-    int err = cluster_file_read(path, CLUSTER_CONF_BYTES_MAX, &old);
-    const char *line = err == 0 ? buf_cstr(&old) : NULL;
-    if (line == NULL)
-        err = tg_fail(msg, TG_IO, "could not read %s", path);
-    while (line != NULL && *line != '\0') {
-        const size_t len = strcspn(line, "\n");
-
-        if (!is_port_line(line))
-            buf_printf(&conf, "%.*s\n", (int)len, line);
-        line += len + (line[len] == '\n');
-    }
     cluster_dir_print_ports(cluster, node, &conf);
     if (err == 0)
         err = cluster_dir_write_node(cluster, node, &conf, msg);
-    buf_close(&old);
     buf_close(&conf);
     return err;
 }

@@ -135,5 +135,11 @@ void cluster_dir_password(const struct cluster *cluster, const struct cluster_no
 /* Returns the absolute path of the node's tls_ca_file in out, or NULL if it does not use TLS. */
 const char *cluster_dir_ca_file(const struct cluster *cluster, const struct cluster_node *node,
                                 char out[CLUSTER_CA_PATH_BYTES]);
+/* Appends the node's configuration, except for the keys in `without` and those of `options`, which are
+ * KEY=VALUE or NULL. Errors: TG_IO. */
+int cluster_dir_copy_conf(const struct cluster *cluster, const struct cluster_node *node,
+                          const struct string_list *without, const struct string_list *options,
+                          struct buf *out, struct tg_errmsg *msg);
+void cluster_dir_print_options(const struct string_list *options, struct buf *out);
 
 #endif

@@ -20,64 +20,23 @@ static const struct cluster_node *find_last(const struct cluster *cluster)
     return last;
 }
 
-/* Whether the line sets a per-node option or one that `options` overrides. */
-static bool is_replaced(struct slice line, const struct string_list *options)
-{
-    static const char *const per_node[] = {"participant_id", "data_dir", "http_port", "rpc_port",
-                                           "thrift_port"};
-    size_t name = 0;
-
-    while (name < line.len && line.data[name] != ' ' && line.data[name] != '=')
-        name++;
-    for (size_t i = 0; i < sizeof per_node / sizeof per_node[0]; i++)
-        if (slice_equal_str(slice_of(line.data, name), per_node[i]))
-            return true;
-    for (size_t i = 0; i < options->count; i++)
-        if (strcspn(options->items[i], "=") == name &&
-            memcmp(options->items[i], line.data, name) == 0)
-            return true;
-    return false;
-}
-
-static void print_conf(const struct cluster_node *node, struct slice base,
-                       const struct string_list *options, struct buf *out)
-{
-    while (base.len > 0) {
-        const uint8_t *end = memchr(base.data, '\n', base.len);
-        size_t len = end != NULL ? (size_t)(end - base.data) : base.len;
-        size_t step = len < base.len ? len + 1 : len;
-
-        if (len > 0 && !is_replaced(slice_of(base.data, len), options))
-            buf_printf(out, "%.*s\n", (int)len, (const char *)base.data);
-        base = slice_of(base.data + step, base.len - step);
-    }
-    buf_printf(out, "participant_id = %u\ndata_dir = data\nhttp_port = %u\nrpc_port = %u\n",
-               node->id, node->http_port, node->rpc_port);
-    if (node->thrift_port != 0)
-        buf_printf(out, "thrift_port = %u\n", node->thrift_port);
-    for (size_t i = 0; i < options->count; i++) {
-        int name = (int)strcspn(options->items[i], "=");
-
-        buf_printf(out, "%.*s = %s\n", name, options->items[i], options->items[i] + name + 1);
-    }
-}
-
 static int create_files(const struct cluster *cluster, const struct cluster_node *last,
                         const struct cluster_node *node, const struct string_list *options,
                         struct tg_errmsg *msg)
 {
-    char path[CLUSTER_PATH_BYTES];
-    struct buf base = BUF_INIT;
+    const struct string_list own = {
+        .items = {"participant_id", "data_dir", "http_port", "rpc_port", "thrift_port"},
+        .count = 5};
     struct buf conf = BUF_INIT;
+    int err = cluster_dir_copy_conf(cluster, last, &own, options, &conf, msg);
 
-    cluster_dir_conf_path(cluster, last, path);
-    int err = cluster_file_read(path, CLUSTER_CONF_BYTES_MAX, &base);
-    if (err != 0)
-        err = tg_fail(msg, err, "could not read %s", path);
-    print_conf(node, slice_of(base.data, base.len), options, &conf);
+    buf_printf(&conf, "participant_id = %u\ndata_dir = data\nhttp_port = %u\nrpc_port = %u\n",
+               node->id, node->http_port, node->rpc_port);
+    if (node->thrift_port != 0)
+        buf_printf(&conf, "thrift_port = %u\n", node->thrift_port);
+    cluster_dir_print_options(options, &conf);
     if (err == 0)
         err = cluster_dir_write_node(cluster, node, &conf, msg);
-    buf_close(&base);
     buf_close(&conf);
     return err;
 }

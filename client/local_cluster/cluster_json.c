@@ -130,11 +130,7 @@ uint16_t cluster_json_port(const struct json_value *object, const char *key)
 static int parse_nodes(const struct json_value *root, const char *key, bool coordinators,
                        struct cluster *cluster)
 {
-    const struct json_value *value;
-    struct json_iter iter;
-
-    json_iter_init(&iter, json_value_get(root, key));
-    while (json_iter_element(&iter, &value)) {
+    JSON_FOR_EACH (value, json_value_get(root, key)) {
         struct cluster_node *node = &cluster->nodes[cluster->count];
         long id = (long)client_json_uint(value, "id");
 

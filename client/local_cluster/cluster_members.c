@@ -6,7 +6,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "client/coordinator_admin.h"
@@ -70,58 +69,24 @@ static int choose_ports(const struct cluster *cluster, struct cluster_node *node
                    MEMBER_SLOTS);
 }
 
-static bool is_per_node_option(const char *line)
-{
-    static const char *const keys[] = {
-        "coordinator_id", "advertise_host", "data_dir", "http_port", "rpc_port",
-        "raft_port",      "mysql_port",     "join",     "bootstrap", "coordinators"};
-    size_t len = strcspn(line, " \t=\n");
-
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
-        if (strlen(keys[i]) == len && strncmp(line, keys[i], len) == 0)
-            return true;
-    return false;
-}
-
-static void print_conf(const struct cluster *cluster, const struct cluster_node *node,
-                       const char *base, struct buf *out)
-{
-    for (const char *line = base; *line != '\0';) {
-        size_t len = strcspn(line, "\n");
-
-        if (!is_per_node_option(line))
-            buf_printf(out, "%.*s\n", (int)len, line);
-        line += len + (line[len] == '\n');
-    }
-    buf_append_str(out, "data_dir = data\nadvertise_host = 127.0.0.1\n");
-    cluster_dir_print_ports(cluster, node, out);
-}
-
 static int create_files(const struct cluster *cluster, const struct cluster_node *node,
                         struct tg_errmsg *msg)
 {
-    static const char *const folders[] = {"", "data"};
+    const struct string_list own = {.items = {"coordinator_id", "advertise_host", "data_dir",
+                                              "http_port", "rpc_port", "raft_port", "mysql_port",
+                                              "join", "bootstrap", "coordinators"},
+                                    .count = 10};
     char path[CLUSTER_PATH_BYTES];
-    struct buf base = BUF_INIT;
     struct buf conf = BUF_INIT;
-    int err = 0;
 
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0] && err == 0; i++) {
-        cluster_dir_path(cluster, node, folders[i], path);
-        if (mkdir(path, 0700) != 0)
-            err = tg_fail(msg, errno == EEXIST ? TG_EXISTS : TG_IO, "could not create %s: %s", path,
-                          strerror(errno));
-    }
-    cluster_dir_conf_path(cluster, &cluster->nodes[0], path);
-    if (err == 0 && cluster_file_read(path, CLUSTER_CONF_BYTES_MAX, &base) != 0)
-        err = tg_fail(msg, TG_IO, "could not read %s", path);
-    if (err == 0) {
-        print_conf(cluster, node, buf_cstr(&base), &conf);
-        cluster_dir_conf_path(cluster, node, path);
-        err =
-            conf.err != 0 ? conf.err : cluster_file_write(path, slice_of(conf.data, conf.len), msg);
-    }
-    buf_close(&base);
+    cluster_dir_path(cluster, node, "", path);
+    if (access(path, F_OK) == 0)
+        return tg_fail(msg, TG_EXISTS, "could not create %s: %s", path, strerror(EEXIST));
+    int err = cluster_dir_copy_conf(cluster, &cluster->nodes[0], &own, NULL, &conf, msg);
+    buf_append_str(&conf, "data_dir = data\nadvertise_host = 127.0.0.1\n");
+    cluster_dir_print_ports(cluster, node, &conf);
+    if (err == 0)
+        err = cluster_dir_write_node(cluster, node, &conf, msg);
     buf_close(&conf);
     return err;
 }
@@ -140,18 +105,6 @@ static struct cluster_node *insert(struct cluster *cluster, const struct cluster
     return &cluster->nodes[at];
 }
 
-static int next_id(struct client *client, unsigned *id, struct tg_errmsg *msg)
-{
-    struct json_doc *doc = NULL;
-    const struct json_value *data = NULL;
-    int err = coordinator_admin(client, "list", NULL, &doc, &data, msg);
-
-    if (err == 0)
-        *id = (unsigned)client_json_uint(data, "next_id");
-    json_doc_close(doc);
-    return err;
-}
-
 static int wait_until_voter(struct client *client, const struct cluster_node *node,
                             struct tg_errmsg *msg)
 {
@@ -166,6 +119,7 @@ int cluster_members_add(struct cluster *cluster, struct cluster_node **node, str
 {
     struct cluster_node fresh = {.is_coordinator = true};
     struct client *client = NULL;
+    const struct json_value *data = NULL;
     unsigned coordinators = 0;
 
     for (unsigned i = 0; i < cluster->count; i++)
@@ -175,8 +129,9 @@ int cluster_members_add(struct cluster *cluster, struct cluster_node **node, str
                        CLUSTER_COORDINATORS_MAX);
     int err = open_client(cluster, NULL, &client, msg);
     if (err == 0)
-        err = next_id(client, &fresh.id, msg);
+        err = coordinator_admin(client, "list", NULL, &data, msg);
     if (err == 0) {
+        fresh.id = (unsigned)client_json_uint(data, "next_id");
         snprintf(fresh.name, sizeof fresh.name, "coordinator-%u", fresh.id);
         err = choose_ports(cluster, &fresh, msg);
     }
@@ -199,7 +154,6 @@ int cluster_members_add(struct cluster *cluster, struct cluster_node **node, str
 int cluster_members_drop(struct cluster *cluster, struct cluster_node *node, struct tg_errmsg *msg)
 {
     struct client *client = NULL;
-    struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     struct cluster_view view;
     char id[16];
@@ -210,8 +164,7 @@ int cluster_members_drop(struct cluster *cluster, struct cluster_node *node, str
     const unsigned member = cluster_view_id(&view, node);
     snprintf(id, sizeof id, "%u", member != 0 ? member : node->id);
     if (err == 0)
-        err = coordinator_admin(client, "drop", id, &doc, &data, msg);
-    json_doc_close(doc);
+        err = coordinator_admin(client, "drop", id, &data, msg);
     if (err == 0)
         err = coordinator_admin_wait(client, "drop", id, 0, CLUSTER_MEMBER_MS, msg);
     client_close(client);

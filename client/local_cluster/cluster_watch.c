@@ -73,11 +73,7 @@ static void parse_coordinators(const struct json_value *list, struct cluster_vie
 
 static void parse_participants(const struct json_value *list, struct cluster_view *view)
 {
-    const struct json_value *node;
-    struct json_iter iter;
-
-    json_iter_init(&iter, list);
-    while (json_iter_element(&iter, &node)) {
+    JSON_FOR_EACH (node, list) {
         uint64_t id = client_json_uint(node, "id");
 
         if (id > CLUSTER_NODES_MAX)
@@ -191,14 +187,12 @@ static unsigned count_members(const struct cluster *cluster)
 {
     struct http_reply reply;
     struct json_doc *doc = NULL;
-    const struct json_value *data, *member;
-    struct json_iter iter;
+    const struct json_value *data;
     unsigned count = 0;
 
     if (http_get(cluster, &cluster->nodes[0], "/api/coordinators", &reply) == 0 &&
         client_envelope(&reply, &doc, &data, NULL) == 0) {
-        json_iter_init(&iter, json_value_get(data, "coordinators"));
-        while (json_iter_element(&iter, &member))
+        JSON_FOR_EACH (member, json_value_get(data, "coordinators"))
             count += json_value_bool(json_value_get(member, "alive"));
     }
     json_doc_close(doc);
