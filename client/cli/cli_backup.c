@@ -105,7 +105,6 @@ static void print_cluster(enum verb verb, const struct backup_manifest *m, bool 
 {
     const struct json_value *jobs = json_value_get(m->snapshot, "jobs");
     const size_t count = backup_database_count(m->snapshot);
-    struct json_iter iter;
     size_t tables = 0;
 
     for (size_t i = 0; i < count; i++)
@@ -113,8 +112,7 @@ static void print_cluster(enum verb verb, const struct backup_manifest *m, bool 
     printf("databases %zu, users %zu, jobs %zu, ", count,
            json_value_count(json_value_get(m->snapshot, "users")), json_value_count(jobs));
     print_totals(m, NULL, tables, without_labels);
-    json_iter_init(&iter, jobs);
-    for (const struct json_value *job; verb == RESTORE && json_iter_element(&iter, &job);)
+    JSON_FOR_EACH (job, verb == RESTORE ? jobs : NULL)
         printf("%s %s.%s is paused until you resume it\n", backup_text(job, "kind"),
                backup_text(job, "database"), backup_text(job, "name"));
     for (size_t i = 0; i < count; i++)

@@ -30,18 +30,16 @@ static void print_liveness(const char *title, const struct json_value *nodes)
 static void print_finding(const struct json_value *problem, const char *indent)
 {
     const uint64_t left_off = client_json_uint(problem, "tables_left_off");
-    const struct json_value *item;
-    struct json_iter iter;
     unsigned count = 0;
 
     printf("%s%.*s: %.*s\n%s  %.*s\n", indent, MEMBER(problem, "severity"), MEMBER(problem, "name"),
            indent, MEMBER(problem, "reason"));
-    for (json_iter_init(&iter, json_value_get(problem, "tables")); json_iter_element(&iter, &item);
-         count++) {
+    JSON_FOR_EACH (item, json_value_get(problem, "tables")) {
         printf("%s%s%.*s.%.*s", count == 0 ? indent : "", count == 0 ? "  Tables: " : ", ",
                MEMBER(item, "db"), MEMBER(item, "table"));
         if (json_value_get(item, "name") != NULL)
             printf(" (%.*s)", MEMBER(item, "name"));
+        count++;
     }
     if (left_off > 0)
         printf(" and %" PRIu64 " more", left_off);

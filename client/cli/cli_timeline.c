@@ -25,15 +25,14 @@ struct listing {
 
 static int print_page(struct listing *list, const struct json_value *data, struct tg_errmsg *msg)
 {
-    const struct json_value *instant;
-    struct json_iter iter;
     int err = 0;
 
     list->latest = client_json_uint(data, "version");
     snprintf(list->next_cursor, sizeof list->next_cursor, "%.*s", MEMBER(data, "next_cursor"));
     list->cursor = list->next_cursor[0] != '\0' ? list->next_cursor : NULL;
-    json_iter_init(&iter, json_value_get(data, "instants"));
-    while (err == 0 && list->printed < list->limit && json_iter_element(&iter, &instant)) {
+    JSON_FOR_EACH (instant, json_value_get(data, "instants")) {
+        if (err != 0 || list->printed >= list->limit)
+            break;
         if (list->json)
             err = cli_print_json(instant, msg);
         else if (list->verbose)

@@ -1359,6 +1359,10 @@ paths:
           in: query
           description: Gives a table whose last commit is not visible a `problem`, instead of failing
           schema: {type: boolean}
+        - name: brief
+          in: query
+          description: Gives a partitioned table a `partitions_query` instead of its partitions
+          schema: {type: boolean}
       responses:
         '200':
           description: Success if `code` is 0
@@ -1394,6 +1398,10 @@ paths:
           in: query
           description: Gives a table whose last commit is not visible a `problem`, instead of failing
           schema: {type: boolean}
+        - name: brief
+          in: query
+          description: Gives a partitioned table a `partitions_query` instead of its partitions
+          schema: {type: boolean}
       responses:
         '200':
           description: Success if `code` is 0
@@ -1406,6 +1414,46 @@ paths:
                       data:
                         anyOf:
                           - $ref: '#/components/schemas/ClusterBackupPlan'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_backup_partitions:
+    get:
+      operationId: getBackupPartitions
+      tags: [Backup]
+      summary: Describe the partitions that a brief plan leaves out
+      description: Give the table's `partitions_query`. Needs SELECT_PRIV on its database.
+      x-requires: [LOGIN]
+      parameters:
+        - name: table_id
+          in: query
+          example: 1
+          description: From the plan
+          schema: {type: integer, format: int64}
+        - name: version
+          in: query
+          description: Of the table
+          schema: {type: integer, format: int64}
+        - name: below
+          in: query
+          description: Lists only partitions with lower ids
+          schema: {type: integer, format: int64}
+        - name: used
+          in: query
+          description: The length of the table's `record`
+          schema: {type: integer, format: int64}
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/BackupTable'
                           - $ref: '#/components/schemas/Message'
         default: {$ref: '#/components/responses/Error'}
 
@@ -1457,6 +1505,10 @@ paths:
           in: query
           description: Drops the holds of tables with lower ids
           schema: {type: integer, format: int64}
+        - name: required
+          in: query
+          description: Fails with status 410 if no table has the hold
+          schema: {type: boolean}
       responses:
         '200':
           description: Success if `code` is 0
@@ -3363,9 +3415,12 @@ components:
         record: {type: string, description: For `_table`}
         problem: {type: string, description: Present if the table cannot be backed up}
         partitions: {type: array, items: {$ref: '#/components/schemas/BackupPartition'}}
+        partitions_query: {type: string, description: For `_backup_partitions`}
+        partition_record: {type: string, description: Follows `record` and a space in `_table`}
     BackupPartition:
       type: object
       properties:
+        fingerprint: {type: string, description: Equal ones mean equal rows; absent if unknown}
         id: {type: integer, format: int64}
         name: {type: string}
         written_version: {type: integer, format: int64}

@@ -166,7 +166,8 @@ def test_tables_survive_a_move_to_a_smaller_cluster(cluster):
         each.sql('ALTER TABLE ids SET ("row_ttl.seconds" = "0")', db)
         assert each.scan("ids", "&columns=id", db) == [["1"], ["2"], ["4"]]
     assert contents(other, "e") == contents(c, "d")
-    first = pa.input_stream(str(min(folder.glob("*.arrows.zst"))))
+    files = json.loads((folder / "manifest.json").read_text())["files"]
+    first = pa.input_stream(str(folder / next(file["name"] for file in files if file["table"])))
     assert pa.ipc.open_stream(first).read_all().num_rows == 7
 
 
@@ -689,7 +690,7 @@ def test_an_object_that_fails_is_left_out(cluster):
         c.load_ok(table, "1\n2\n", {"label": table})
     purge = once("/_scan", lambda: run_script(c, "DROP TABLE purged; PURGE TABLE purged"))
     with proxy(c, purge) as url:
-        assert "table d.purged" in backup(url, "create", folder, "-D", "d", status=1)
+        assert "table d.purged" in backup(url, "create", folder, "-D", "d", "-j1", status=1)
     assert "table d.purged" in backup(c.address(), "verify", folder, status=1)
     assert call(c, "GET", "d/good/_hold").json()["data"]["holds"] == []
     files = json.loads((folder / "manifest.json").read_text())["files"]

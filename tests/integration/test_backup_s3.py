@@ -56,6 +56,9 @@ def test_multipart_upload_and_restore_survive_faults(c, s3):
 def test_a_prefix_takes_one_backup(c, s3):
     s3.objects["old/x/y"] = b""
     assert "not empty" in backup(c, s3.url, "create", "-D", "d", "s3://b/old", status=1)
-    s3.hook = lambda r: r.command == "PUT" and s3.objects.setdefault("new/writer", b"other")
+    other = {"new/manifest.json": b"other", "new/1.arrows.zst": b"rows"}
+    s3.hook = lambda r: r.command == "PUT" and r.key in other and s3.objects.update(other)
     assert "another backup" in backup(c, s3.url, "create", "-D", "d", "s3://b/new", status=1)
-    assert s3.objects == {"old/x/y": b"", "new/writer": b"other"}
+    assert "not empty" in backup(c, s3.url, "create", "-D", "d", "s3://b/new", status=1)
+    del s3.objects["new/progress.json"]
+    assert s3.objects == {"old/x/y": b"", **other}

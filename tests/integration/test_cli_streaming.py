@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The command-line tool streams in constant memory and reports incomplete transfers."""
 
+import contextlib
 import http.server
 import socket
 import subprocess
@@ -124,3 +125,32 @@ def test_stdin_load_through_redirect_ignores_proxy(cluster, monkeypatch):
     assert '"Fail"' in result.stdout, result
     assert "could not read the input" in shell('"$@"', "load", "--raw", *flags, "/").stderr
     assert "could not read the input" in shell('"$@" <&-', "load", "--raw", *flags, "-").stderr
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("freezes", [False, True])
+def test_statement_may_run_for_as_long_as_its_node_is_live(freezes):
+    probes, ended = [], threading.Event()
+
+    class Node(Handler):
+        def do_GET(self):
+            probes.append(self.path)
+            if len(probes) == 2:
+                ended.wait() if freezes else ended.set()
+            with contextlib.suppress(OSError):
+                self.respond(0)
+
+        def do_POST(self):
+            self.rfile.read(int(self.headers["Content-Length"]))
+            ended.wait()
+            with contextlib.suppress(OSError):
+                self.respond(20)
+                self.wfile.write(b'{"code":0,"data":{}}')
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Node) as server:
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        result = shell('"$@"', "sql", "--wait=3", f"--url=127.0.0.1:{server.server_port}", "DO 1")
+        ended.set()
+        server.shutdown()
+    assert probes == ["/api/live"] * 2
+    assert (result.returncode, "no response" in result.stderr) == (freezes, freezes)

@@ -46,7 +46,7 @@ class Request(http.server.BaseHTTPRequestHandler):
         if not self.responded:
             getattr(self, self.command.lower() if self.key else "list")(self.server.objects)
 
-    do_GET = do_PUT = do_POST = do_DELETE = dispatch
+    do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = dispatch
 
     def respond(self, status, body=b"", headers=None):
         self.responded = True
@@ -55,7 +55,7 @@ class Request(http.server.BaseHTTPRequestHandler):
         for name, value in headers.items():
             self.send_header(name, value)
         self.end_headers()
-        self.wfile.write(body[: self.cut])
+        self.wfile.write(b"" if self.command == "HEAD" else body[: self.cut])
         self.close_connection = self.cut is not None
 
     def fail(self, status, code):
@@ -94,7 +94,13 @@ class Request(http.server.BaseHTTPRequestHandler):
         else:
             self.respond(200, body, {"ETag": etag(body)})
 
+    head = get
+
     def put(self, objects):
+        if source := self.headers["x-amz-copy-source"]:
+            objects[self.key] = objects[unquote(source).removeprefix("/b/")]
+            self.result("CopyObject", f"<ETag>{etag(objects[self.key])}</ETag>")
+            return
         if self.headers["If-None-Match"] and self.key in objects:
             self.fail(412, "PreconditionFailed")
             return

@@ -3,13 +3,15 @@
 
 import base64
 import gzip
+import json
 import random
+import subprocess
 import threading
 
 import pytest
 
 import tide
-from minio_server import Minio
+from minio_server import CURL, Minio
 from object_server import ObjectServer, backup, show_load, wait_load, with_s3
 
 OBJECTS, ROWS = 1100, 1000
@@ -41,7 +43,12 @@ def test_backup_in_parts(cluster):
     c.load_ok("t", b"".join(b"%d\t%s\n" % row for row in enumerate(values)))
     backup(c, s3.url, "create", "-D", "d", "s3://data/day=1")
     assert "not empty" in backup(c, s3.url, "create", "-D", "d", "s3://data/day=1", status=1)
-    backup(c, s3.url, "restore", "-D", "e", "s3://data/day=1")
+    backup(c, s3.url, "create", "-D", "d", "s3://data/day=2", "--base", "s3://data/day=1")
+    for day in 1, 2:  # the ETag of an upload in parts has a dash, but not that of a copy
+        manifest = subprocess.check_output([*CURL, f"{s3.url}/data/day%3D{day}/manifest.json"])
+        etag = json.loads(manifest)["files"][-1]["etag"]
+        assert etag and ("-" in etag) == (day == 1)
+    backup(c, s3.url, "restore", "-D", "e", "s3://data/day=2")
     assert c.scan("t", db="e") == c.scan("t")
 
 
