@@ -14,7 +14,7 @@ import document
 import harness
 from document import number
 from harness import expect
-from tidegate import Tidegate
+from tidegate import Tidegate, request
 
 CLIENTS = 8
 SAMPLE_MEMORY_S = 0.05
@@ -215,6 +215,52 @@ def columns(run):
     return curve("columns", map(point, (10, 50, 150, 500)))
 
 
+def keys(run):
+    """gets from one tablet of up to 16 million rows, which were loaded in random order"""
+    generator = random.Random(1)
+    types = {"id": "VARCHAR(36)", "value": "VARCHAR(96)"}
+
+    def restart(cluster, options):
+        for path in cluster.directory.glob("participant-*/*.conf"):
+            path.write_text(f"{path.read_text()}{options}\n")
+        cluster.restart_cold()
+
+    def kilobytes_read(cluster, ids):
+        node = cluster.participants[0]
+        counters = Path(f"/proc/{node['pid']}/io")
+        before = counters.read_text()
+        for key in ids:
+            row = request(node, "GET", f"/api/bench/upserts/_get?format=csv&key={key}").read()
+            expect("key", int(row.split(b",")[0]), key)
+        old, new = (
+            int(t.split("read_bytes:")[1].split()[0]) for t in (before, counters.read_text())
+        )
+        return document.rounded((new - old) / len(ids) / 1000)
+
+    def point(rows):
+        table = datasets.Dataset("upserts", types, ("id",), "id", rows=rows)
+        ids = generator.sample(range(rows), rows)
+        with Tidegate(run, 1) as cluster:
+            restart(cluster, "scrub_interval_s = 0")
+            cluster.create(table, replicas=1, buckets=1, model="UNIQUE")
+            for at in range(0, rows, 50_000):
+                lines = (
+                    f"{key},{generator.randbytes(48).hex()}\n" for key in ids[at : at + 50_000]
+                )
+                cluster.load(table, "".join(lines).encode())
+            cluster.wait_for_compaction()
+            point = Point(cluster)
+            point.measure("warm get, µs", lambda: cluster.reads(table, 1, CLIENTS)[0])
+            restart(cluster, "cache_bytes = 1")
+            disk = {"first get, kB": kilobytes_read(cluster, ids[:1])}
+            disk["cold get, kB"] = kilobytes_read(cluster, generator.sample(ids, 20))
+            cluster.reads(table, rows, 1)  # fills the page cache
+            point.measure("uncached get, µs", lambda: cluster.reads(table, 1, CLIENTS)[0])
+            return point.result(rows) | {"other": disk}
+
+    return curve("rows", (point(run.scaled(n)) for n in (1_000_000, 4_000_000, 16_000_000)))
+
+
 def load_size(run):
     """one load of up to 20 GB, which needs about 15 GB of disk"""
     dataset = datasets.lineorder(run, run.scaled(1_770_000))  # 200 MB, sent repeatedly
@@ -394,6 +440,6 @@ def write(results):
 
 
 if __name__ == "__main__":
-    subjects = clients, tablets, partitions, participants, columns, load_size, freed_space
+    subjects = clients, tablets, partitions, participants, columns, keys, load_size, freed_space
     subjects += slow_tables, merges
     harness.main("growth", __doc__, {s.__name__: s for s in subjects}, show, write)

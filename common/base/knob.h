@@ -57,6 +57,7 @@
     X(WRITTEN_ROWSETS_MAX, 1, 4)        /* written keys come from runs */                   \
     /* Storage */                                                                           \
     X(BLOCK_ROWS, 2, 256)              /* rows take another block */                        \
+    X(SAMPLE_BLOCKS, 1, 4)             /* a get decodes only a piece of a block index */    \
     X(SHORT_SPAN_ROWS, 1, 4)           /* a merge copies rows together */                   \
     X(FLUSH_ROWSETS_MAX, 2, 8)         /* a flush leaves rowsets for the next */            \
     X(BATCH_ROWSET_ROWS, 1, 4)         /* a flush merges instead of sorting */              \

@@ -30,6 +30,7 @@ void memory_budget_init(struct memory_budget *budget, struct memory_budget *pare
 
 static uint64_t free_bytes(const struct memory_budget *budget, uint64_t used)
 {
+    used += atomic_load(&budget->cached);
     return used < budget->limit ? budget->limit - used : 0;
 }
 
@@ -40,8 +41,7 @@ bool memory_budget_charge_leaving(struct memory_budget *budget, uint64_t bytes, 
     /* Adding first and undoing it would let one huge request make small ones fail meanwhile. */
     uint_fast64_t used = atomic_load(&budget->used);
     do {
-        if (bytes >
-            free_bytes(budget, used + budget->limit - memory_budget_limit_leaving(budget, spare)))
+        if (bytes > free_bytes(budget, used + budget->limit / 16 * spare))
             return false;
     } while (!atomic_compare_exchange_weak(&budget->used, &used, used + bytes));
     if (used + bytes > atomic_load(&budget->peak))

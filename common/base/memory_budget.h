@@ -34,6 +34,7 @@ struct memory_budget {
     atomic_uint_fast64_t peak;         /* of `used`, roughly, since memory_trim.h last reset it */
     atomic_uint waiters;               /* threads that wait for memory; see memory_account.h */
     atomic_uint_fast64_t waiters_hold; /* the part of `used` that is theirs */
+    atomic_uint_fast64_t cached; /* held by caches, beside `used`; under a third of the limit */
     struct memory_user users[MEMORY_USERS_MAX]; /* only in the root */
 };
 
@@ -50,7 +51,7 @@ bool memory_budget_charge_leaving(struct memory_budget *budget, uint64_t bytes, 
 static inline uint64_t memory_budget_limit_leaving(const struct memory_budget *budget,
                                                    unsigned spare)
 {
-    return budget->limit - budget->limit / 16 * spare;
+    return budget->limit - budget->limit / 16 * spare - atomic_load(&budget->cached);
 }
 /* Charges even beyond the limits. For memory that is bounded otherwise and cannot be refused. */
 void memory_budget_force(struct memory_budget *budget, uint64_t bytes);

@@ -4,6 +4,7 @@
 #ifndef TG_COMMON_CATALOG_HIDDEN_LOADS_H
 #define TG_COMMON_CATALOG_HIDDEN_LOADS_H
 
+#include "common/base/search.h"
 #include "common/catalog/retention.h"
 
 enum { HIDDEN_LOADS_MAX = 2048 };
@@ -36,16 +37,9 @@ struct version_list {
 static inline bool version_list_overlaps(struct version_list versions, version_t first,
                                          version_t last)
 {
-    size_t low = 0, high = versions.count;
+    uint32_t low;
 
-    while (low < high) {
-        const size_t middle = low + (high - low) / 2;
-
-        if (versions.list[middle] < first)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    BINARY_SEARCH(low, (uint32_t)versions.count, versions.list[low] < first);
     return low < versions.count && versions.list[low] <= last;
 }
 

@@ -76,17 +76,37 @@ static struct slice truncate_key(struct slice key)
     return slice_of(key.data, key.len < ROWSET_REF_KEY_MAX ? key.len : ROWSET_REF_KEY_MAX);
 }
 
+/* A truncated last key is only a prefix. */
+bool block_is_below(const struct rowset_block_ref *ref, struct slice from)
+{
+    struct slice last = ref->last_key;
+
+    if (last.len < ROWSET_REF_KEY_MAX)
+        return slice_compare(last, from) < 0;
+    return memcmp(last.data, from.data, last.len < from.len ? last.len : from.len) < 0;
+}
+
+/* Truncation only lowers the first key. */
+bool block_is_above(const struct rowset_block_ref *ref, struct slice to)
+{
+    return to.len > 0 && slice_compare(ref->first_key, to) >= 0;
+}
+
+uint64_t rowset_meta_end(const struct rowset_meta *meta)
+{
+    const uint32_t count = meta->block_count;
+    return count == 0 ? 0 : meta->blocks[count - 1].offset + meta->blocks[count - 1].len;
+}
+
 int rowset_meta_add_block(struct rowset_meta *meta, uint64_t offset, uint32_t len, uint32_t rows,
                           uint32_t segment, struct slice first_key, struct slice last_key)
 {
     if (meta->block_count == ROWSET_BLOCKS_MAX || segment >= ROWSET_SEGMENTS_MAX)
         return TG_LIMIT;
-    const struct rowset_block_ref *last =
-        meta->block_count == 0 ? NULL : &meta->blocks[meta->block_count - 1];
-    if (offset != (last == NULL ? 0 : last->offset + last->len) || len == 0 ||
-        len > BLOCK_BYTES_MAX || rows == 0 || rows > BLOCK_ROWS_MAX)
+    if (offset != rowset_meta_end(meta) || len == 0 || len > BLOCK_BYTES_MAX || rows == 0 ||
+        rows > BLOCK_ROWS_MAX)
         return TG_INVALID;
-    if (last != NULL && segment < last->segment)
+    if (meta->block_count > 0 && segment < meta->blocks[meta->block_count - 1].segment)
         return TG_INVALID;
     first_key = truncate_key(first_key);
     last_key = truncate_key(last_key);
@@ -175,8 +195,9 @@ static void encode_blocks(const void *record, struct buf *out)
     }
 }
 
-static void decode_block(struct cursor *cursor, struct rowset_meta *meta, uint64_t offset)
+void rowset_meta_decode_block(struct cursor *cursor, struct rowset_meta *meta)
 {
+    const uint64_t at = cursor->at, offset = rowset_meta_end(meta);
     mp_expect_array(cursor, BLOCK_FIELDS);
     uint32_t len = (uint32_t)mp_read_uint_max(cursor, BLOCK_BYTES_MAX);
     uint32_t rows = (uint32_t)mp_read_uint_max(cursor, BLOCK_ROWS_MAX);
@@ -190,6 +211,8 @@ static void decode_block(struct cursor *cursor, struct rowset_meta *meta, uint64
     int err = rowset_meta_add_block(meta, offset, len, rows, segment, first_key, last_key);
     if (err != 0)
         cursor_fail(cursor, err == TG_NOMEM ? TG_NOMEM : TG_CORRUPT);
+    else
+        meta->blocks[meta->block_count - 1].encoded_at = (uint32_t)at;
 }
 
 static void decode_blocks(struct cursor *cursor, void *record)
@@ -197,8 +220,7 @@ static void decode_blocks(struct cursor *cursor, void *record)
     struct rowset_meta *meta = record;
     uint32_t count = mp_read_array(cursor, ROWSET_BLOCKS_MAX);
     for (uint32_t i = 0; i < count && cursor->err == 0; i++)
-        decode_block(cursor, meta,
-                     i == 0 ? 0 : meta->blocks[i - 1].offset + meta->blocks[i - 1].len);
+        rowset_meta_decode_block(cursor, meta);
 }
 
 static void close_blocks(void *record)
@@ -270,13 +292,4 @@ RECORD_DEFINE(rowset_meta, META_FIELDS, .version = 1, .validate = validate_meta)
 void rowset_meta_encode(const struct rowset_meta *meta, struct buf *out)
 {
     record_encode(rowset_meta_record, meta, out);
-}
-
-int rowset_meta_decode(struct cursor *cursor, struct rowset_meta *meta)
-{
-    rowset_meta_close(meta);
-    record_read(rowset_meta_record, cursor, meta);
-    if (cursor->err != 0)
-        rowset_meta_close(meta);
-    return cursor->err;
 }

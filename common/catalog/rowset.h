@@ -28,13 +28,18 @@ struct rowset_block_ref {
     uint64_t offset; /* in the rowset's content */
     uint32_t len;
     uint32_t rows;
-    uint32_t segment; /* segment number, from 0 */
+    uint32_t segment;    /* segment number, from 0 */
+    uint32_t encoded_at; /* once decoded: the offset of this entry in the input */
     /* Encoded keys of the first and last row, truncated to ROWSET_REF_KEY_MAX bytes. If the last
      * key is truncated, any key with that prefix may be in the block. */
     struct slice first_key;
     struct slice last_key;
 };
 enum { ROWSET_REF_KEY_MAX = 64 };
+
+/* Whether every key of the block is below `from`; or at or above `to`, unless that is empty. */
+bool block_is_below(const struct rowset_block_ref *ref, struct slice from);
+bool block_is_above(const struct rowset_block_ref *ref, struct slice to);
 
 struct rowset_meta {
     tablet_id tablet;
@@ -59,6 +64,7 @@ struct rowset_meta {
     uint32_t block_capacity;         /* allocated entries of `blocks` */
     struct rowset_block_ref *blocks; /* owned; keys point into key_bytes */
     struct buf key_bytes;
+    uint32_t blocks_before, blocks_after; /* left out of `blocks` by rowset_reader_open_range */
     /* Of a shared rowset; feature level 2. */
     struct buf ranges;    /* owned; see rowset_range_at */
     uint32_t first_row;   /* of the tablet, within the block */
@@ -123,11 +129,12 @@ void rowset_meta_close(struct rowset_meta *meta);
 int rowset_meta_add_block(struct rowset_meta *meta, uint64_t offset, uint32_t len, uint32_t rows,
                           uint32_t segment, struct slice first_key, struct slice last_key);
 void rowset_meta_encode(const struct rowset_meta *meta, struct buf *out); /* msgpack, versioned */
-/* Decodes into an initialized `meta`, checking that the blocks add up to `bytes` and `rows` and
- * that segments and keys are ordered. Trailing input is left in the cursor. On TG_CORRUPT, TG_NOMEM
- * or TG_UNSUPPORTED (unknown version) the cursor fails too and `meta` is empty. */
-int rowset_meta_decode(struct cursor *cursor, struct rowset_meta *meta);
+/* Appends one entry of an encoded block list. Errors are sticky in the cursor. */
+void rowset_meta_decode_block(struct cursor *cursor, struct rowset_meta *meta);
+/* The offset after the last listed block. */
+uint64_t rowset_meta_end(const struct rowset_meta *meta);
 
+/* Decoding checks that the blocks add up to `bytes` and `rows`, and that they are ordered. */
 const struct record_layout *rowset_meta_record(void); /* for RECORD(rowset_meta) in a field list */
 
 #endif

@@ -227,15 +227,16 @@ struct store_options participant_store_options(const struct participant_options 
     options.disk_reserve_bytes = from->disk_reserve_bytes;
     if (options.disk_reserve_bytes == 0)
         options.disk_reserve_bytes = disk_participant_reserve(disk_total_bytes(from->data_dir));
-    options.cache_bytes = from->cache_bytes;
     return options;
 }
 
 static int open_store(struct participant_core *core, struct tg_errmsg *msg)
 {
     struct store_options options = participant_store_options(core->env.options);
+    const uint64_t limit = core->env.memory->limit, cache = core->env.options->cache_bytes;
 
     options.memory = core->env.memory;
+    options.cache_bytes = cache != 0 ? MIN(cache, limit / 4) : limit / 16;
     core->heartbeat.disk_reserve_bytes = options.disk_reserve_bytes;
     int err = store_open(core->env.options->data_dir, &options, &core->store, msg);
     if (err == 0) {

@@ -124,7 +124,10 @@ const struct config_option participant_option_table[] = {
           "Free disk space below which new data is rejected; 0 means 1/8 of the disk, from 64m to "
           "1g. Keep it at four times that of a coordinator on the same disk.",
           NULL),
-    BYTES(cache_bytes, 0, 64 * GIB, "32m", "Size of the rowset metadata cache.", NULL),
+    BYTES(
+        cache_bytes, 0, 64 * GIB, "0",
+        "Size of the rowset metadata cache, up to a quarter of memory_bytes. 0 means a sixteenth.",
+        NULL),
     BYTES(clone_bytes_per_s, 0, 1024 * GIB, "0",
           "Fixed rate limit for replica repair, in bytes per second. With 0, repair takes 64 MiB/s "
           "beside loads, and has no limit while they leave the disk idle.",

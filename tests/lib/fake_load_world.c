@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "common/base/check.h"
+#include "common/codec/record.h"
 #include "common/proto/message.h"
 #include "participant/storage/block/rowset_block.h"
 
@@ -209,12 +210,11 @@ static int take_message(struct fake_load_world *w, node_id node,
             !digest_equal(&digest, &message->seals[i].digest))
             return TG_DIGEST;
         struct buf bytes = BUF_INIT;
-        struct cursor cursor;
         rowset_meta_encode(&message->seals[i], &bytes);
-        cursor_init(&cursor, bytes.data, bytes.len);
         rowset_meta_close(&replica->meta);
         rowset_meta_init(&replica->meta);
-        TG_CHECK(rowset_meta_decode(&cursor, &replica->meta) == 0);
+        TG_CHECK(record_decode(rowset_meta_record, slice_of(bytes.data, bytes.len),
+                               &replica->meta) == 0);
         buf_close(&bytes);
         replica->sealed = true;
     }

@@ -118,7 +118,7 @@ static void choose_options(struct sim_participant *participant)
     o->heartbeat_ms = 300;
     o->publish_timeout_ms = SIM_WAIT_VISIBLE_MS;
     /* A cache hides corruption and premature deletion of small rowsets. */
-    o->cache_bytes = sim_world_chance(world, 500) ? 1 << 20 : 0;
+    o->cache_bytes = sim_world_chance(world, 500) ? 1 << 20 : 1;
     o->clone_bytes_per_s = o->scrub_bytes_per_s = 0;
     o->scrub_interval_s = run->seed % 4 == 3 && run->mutant != MUTANT_NEVER_SCRUBS ? 2 : 0;
     o->compaction_flush_rowsets = sim_world_chance(world, 100) ? 0 : sim_world_between(world, 1, 5);

@@ -16,6 +16,7 @@
 #include "participant/storage/rowset/input_schema.h"
 #include "participant/storage/rowset/key_order.h"
 #include "participant/storage/rowset/rowset_writer.h"
+#include "participant/storage/store/key_filter.h"
 #include "participant/storage/store/rowset_reader.h"
 
 enum {
@@ -23,6 +24,7 @@ enum {
     BLOCK_DECODED_BYTES = 1024 * 1024, /* wide rows end a block early */
     DECODED_EXPANSION = 4,             /* estimated decoded bytes per stored byte */
     BATCH_ROWS = 1024,
+    FILTER_ROW_BYTES = 16, /* narrower rows would leave a key under four bits of its filter */
     MEMORY_GUARANTEED =
         128 * 1024 * 1024, /* loads depend on flushes, so requests cannot stop them */
     MEMORY_WAIT_MS = 10000,
@@ -42,7 +44,7 @@ struct part_writer {
     uint32_t column_count;
     struct rows block;
     struct rowset_writer writer;
-    struct buf pending; /* encoded but not yet stored */
+    struct buf pending, filters; /* encoded but not yet stored */
     uint32_t selected_count;
     uint32_t selected[BATCH_ROWS + 1]; /* rows of the current batch */
 };
@@ -178,6 +180,7 @@ static void builder_free(struct builder *b)
         rows_close(b, &b->parts[i].block);
         rowset_writer_close(&b->parts[i].writer);
         buf_close(&b->parts[i].pending);
+        buf_close(&b->parts[i].filters);
     }
     rows_close(b, &b->batch);
     rows_close(b, &b->carry);
@@ -193,16 +196,27 @@ static unsigned write_flags(const struct builder *b)
     return RUN_YIELDS | (b->build->reclaims ? RUN_RECLAIMS : 0);
 }
 
-/* Called after each block. */
-static int store_pending(struct builder *b, struct part_writer *w)
+static int write_pending(struct builder *b, struct part_writer *w, unsigned flags)
+{
+    int err = run_store_write(b->build->store, &w->writer.meta, &w->pending, flags);
+
+    if (err == 0 && w->writer.meta.bytes >= KEY_FILTER_PART_BYTES)
+        err = run_store_write_filters(b->build->store, &w->writer.meta, &w->filters, flags);
+    return err;
+}
+
+/* Called after each block, with its keys unless it was copied. */
+static int store_pending(struct builder *b, struct part_writer *w, const struct vector *keys)
 {
     if (w->part->pin == NULL) {
         w->part->pin = tablet_set_new_part(b->build->tablets, b->build->tablet);
         w->part->id = w->writer.meta.rowset = w->part->pin->key.part;
     }
-    return w->pending.len < RUN_WRITE_BYTES
-               ? 0
-               : run_store_write(b->build->store, &w->writer.meta, &w->pending, write_flags(b));
+    /* A get that reaches a base usually finds its key there. */
+    if (!b->run->base && b->schema.key_model != KEY_DUPLICATE &&
+        b->build->bytes >= MAX(KEY_FILTER_PART_BYTES, b->build->rows * FILTER_ROW_BYTES))
+        key_filter_append(&w->writer.meta, keys, &w->filters);
+    return w->pending.len < RUN_WRITE_BYTES ? 0 : write_pending(b, w, write_flags(b));
 }
 
 static int write_block(struct builder *b, struct part_writer *w)
@@ -211,9 +225,11 @@ static int write_block(struct builder *b, struct part_writer *w)
         return 0;
     int err = rowset_writer_block(&w->writer, b->encoder, w->block.columns, b->ids, w->column_count,
                                   0, w->block.vectors[0].rows, &w->pending);
+    if (err == 0)
+        err = store_pending(b, w, w->block.vectors);
     for (uint32_t i = 0; i < w->column_count; i++)
         vector_clear(&w->block.vectors[i]);
-    return err != 0 ? err : store_pending(b, w);
+    return err;
 }
 
 static size_t decoded_bytes(const struct rows *rows, uint32_t column_count)
@@ -272,7 +288,7 @@ static int finish_part(struct builder *b, struct part_writer *w, struct tg_errms
     /* check_output reads the parts from the store. */
     if (b->build->deferred != NULL && !b->cleans && !b->build->reclaims && run_store_is_small(meta))
         return run_store_defer(meta, &w->pending, b->build->deferred);
-    err = run_store_write(b->build->store, meta, &w->pending, write_flags(b) | RUN_FINISH);
+    err = write_pending(b, w, write_flags(b) | RUN_FINISH);
     if (err != 0)
         return err;
     err = rowset_reader_open_uncached(b->build->store, meta->tablet, meta->rowset, &reader);
@@ -355,7 +371,7 @@ static int copy_block(struct builder *b, struct block_copies *copies, uint32_t *
         return err;
     *rows = ref->rows;
     err = rowset_writer_copy(&w->writer, ref, bytes, &w->pending);
-    return err != 0 ? err : store_pending(b, w);
+    return err != 0 ? err : store_pending(b, w, NULL);
 }
 
 /* Where a scan gets its rows. */

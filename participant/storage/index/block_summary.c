@@ -40,11 +40,6 @@ static void add_hash(struct hash_set *set, uint64_t hash)
     set->slots[at] = hash;
 }
 
-static size_t word_offset(uint64_t hash, size_t bytes)
-{
-    return ((hash >> 32) * (bytes / sizeof hash) >> 32) * sizeof hash;
-}
-
 static void append_filter(const struct hash_set *set, struct buf *out)
 {
     size_t bytes = ((size_t)set->count * FILTER_BITS_PER_VALUE + 63) / 64 * sizeof(uint64_t);
@@ -53,12 +48,9 @@ static void append_filter(const struct hash_set *set, struct buf *out)
     if (filter == NULL)
         return;
     memset(filter, 0, bytes);
-    for (uint32_t i = 0; i < set->capacity; i++) {
-        uint8_t *word = filter + word_offset(set->slots[i], bytes);
-
+    for (uint32_t i = 0; i < set->capacity; i++)
         if (set->slots[i] != 0)
-            store_u64le(word, load_u64le(word) | key_filter_bits(set->slots[i]));
-    }
+            key_filter_add(filter, bytes, set->slots[i]);
 }
 
 static struct slice truncated(const struct buf *value)
@@ -122,8 +114,7 @@ static bool filter_excludes(struct slice filter, struct slice value)
 {
     uint64_t hash = hash_of(value);
 
-    return filter.len > 0 &&
-           (~load_u64le(filter.data + word_offset(hash, filter.len)) & key_filter_bits(hash)) != 0;
+    return filter.len > 0 && key_filter_excludes(filter, hash);
 }
 
 bool block_summary_excludes(const struct block_summary *summary, const struct value_ranges *ranges)

@@ -122,7 +122,7 @@ bool scan_plan_excludes(struct scan_plan *plan, const struct rowset_meta *meta, 
         const struct summary_group group = summary_group_of(probe->fingerprint, meta);
 
         if ((probe->on_key || by_values) &&
-            summary_store_get(plan->store, &group, block, &plan->summary) &&
+            summary_store_get(plan->store, &group, meta->blocks_before + block, &plan->summary) &&
             block_summary_decode(buf_slice(&plan->summary), &summary) &&
             block_summary_excludes(&summary, &probe->ranges))
             return true;

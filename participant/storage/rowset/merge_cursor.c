@@ -16,6 +16,7 @@
 #include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/base/knob.h"
+#include "common/base/search.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_widen.h"
 #include "participant/storage/rowset/merge_internal.h"
@@ -509,15 +510,9 @@ static uint32_t rows_ahead(const struct merge_cursor *c, uint32_t limit)
     }
     if (stop > limit)
         return ahead;
-    while (ahead + 1 < stop) {
-        uint32_t middle = ahead + (stop - ahead) / 2;
-
-        if (prefix_at(c, top, r->row + middle - 1) < others)
-            ahead = middle;
-        else
-            stop = middle;
-    }
-    return ahead;
+    uint32_t more;
+    BINARY_SEARCH(more, stop - ahead - 1, prefix_at(c, top, r->row + ahead + more) < others);
+    return ahead + more;
 }
 
 static int take_ahead(struct merge_cursor *c, uint32_t count, const struct batch *batch)

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/search.h"
 #include "common/catalog/row_key.h"
 #include "common/codec/msgpack.h"
 #include "common/types/type_widen.h"
@@ -146,12 +147,9 @@ static int plan_image(struct merge_cursor *c, bool has_row_rules)
 
 static uint32_t segment_end(const struct rowset_meta *meta, uint32_t begin)
 {
-    uint32_t end = begin + 1;
+    uint32_t end;
 
-    if (meta->blocks[meta->block_count - 1].segment == meta->blocks[begin].segment)
-        return meta->block_count;
-    while (end < meta->block_count && meta->blocks[end].segment == meta->blocks[begin].segment)
-        end++;
+    BINARY_SEARCH(end, meta->block_count, meta->blocks[end].segment <= meta->blocks[begin].segment);
     return end;
 }
 
@@ -169,8 +167,11 @@ static uint32_t load_of(const struct merge_cursor *c, uint32_t input)
 int merge_open_reader(struct merge_cursor *c, uint32_t input, struct rowset_reader *reader,
                       struct tg_errmsg *msg)
 {
-    int err = rowset_reader_open_version(c->store, c->tablet, c->inputs[input].version,
-                                         c->inputs[input].rowset, reader);
+    const struct merge_input in = c->inputs[input];
+    int err = is_run_part(in.rowset) && c->to.len > 0
+                  ? rowset_reader_open_range(c->store, c->tablet, in.rowset, c->plan.from,
+                                             c->plan.to, reader)
+                  : rowset_reader_open_version(c->store, c->tablet, in.version, in.rowset, reader);
 
     if (err != 0 && is_run_part(c->inputs[input].rowset) && c->plan.part_failed != NULL)
         *c->plan.part_failed = true;
@@ -365,7 +366,7 @@ static int seek_merged(struct merge_cursor *c, const struct position *at)
         struct run_cursor *run = &c->runs[i];
         int order = c->options.newest_wins ? -1 : run->is_part ? 1 : compare_segment(run, at);
 
-        run_cursor_from(run, order < 0 ? c->plan.resume_end : slice_of(c->after.data, at->key.len));
+        run->from = order < 0 ? c->plan.resume_end : slice_of(c->after.data, at->key.len);
         if (order == 0)
             err = run_cursor_seek(run, at->block, at->row);
     }

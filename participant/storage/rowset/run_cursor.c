@@ -11,9 +11,9 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/search.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_widen.h"
-#include "participant/storage/store/key_filter.h"
 
 void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
                      const struct run_plan *plan, version_t version, uint32_t load,
@@ -51,12 +51,6 @@ void run_cursor_close(struct run_cursor *run)
     buf_close(&run->scratch);
 }
 
-void run_cursor_from(struct run_cursor *run, struct slice from)
-{
-    TG_CHECK(!run->loaded);
-    run->from = from;
-}
-
 int run_cursor_seek(struct run_cursor *run, uint32_t block, uint32_t row)
 {
     if (block < run->block_begin || block > run->block_end ||
@@ -74,60 +68,27 @@ int run_cursor_seek(struct run_cursor *run, uint32_t block, uint32_t row)
 
 /* ---- the range ---- */
 
-/* Whether every key of the block is below `from`. A truncated last key is only a prefix. */
-static bool is_below(const struct rowset_block_ref *ref, struct slice from)
-{
-    struct slice last = ref->last_key;
-
-    if (last.len < ROWSET_REF_KEY_MAX)
-        return slice_compare(last, from) < 0;
-    return memcmp(last.data, from.data, last.len < from.len ? last.len : from.len) < 0;
-}
-
-/* Whether every key of the block is at or above `to`. Truncation only lowers the first key. */
-static bool is_above(const struct rowset_block_ref *ref, struct slice to)
-{
-    return to.len > 0 && slice_compare(ref->first_key, to) >= 0;
-}
-
 /* Returns the first remaining block that is not entirely below `from`. */
 static uint32_t skip_below(const struct run_cursor *run, struct slice from)
 {
     const struct rowset_block_ref *blocks = run->reader->meta->blocks;
-    uint32_t begin = run->block;
-    uint32_t end = run->block_end;
+    uint32_t n = 0;
 
-    if (begin < end && !is_below(&blocks[begin], from))
-        return begin;
-    while (begin < end) {
-        uint32_t middle = begin + (end - begin) / 2;
-
-        if (is_below(&blocks[middle], from))
-            begin = middle + 1;
-        else
-            end = middle;
-    }
-    return begin;
+    if (run->block < run->block_end && block_is_below(&blocks[run->block], from))
+        BINARY_SEARCH(n, run->block_end - run->block,
+                      block_is_below(&blocks[run->block + n], from));
+    return run->block + n;
 }
 
 /* The offset after the last block that may have keys in range. The current block must be one. */
 static uint64_t range_end(const struct run_cursor *run)
 {
-    const struct rowset_meta *meta = run->reader->meta;
-    uint32_t begin = run->block + 1;
-    uint32_t end = run->block_end;
+    const struct rowset_block_ref *blocks = run->reader->meta->blocks + run->block;
+    uint32_t n;
 
-    if (begin < end && is_above(&meta->blocks[begin], run->plan->to))
-        end = begin;
-    while (begin < end) {
-        uint32_t middle = begin + (end - begin) / 2;
-
-        if (is_above(&meta->blocks[middle], run->plan->to))
-            end = middle;
-        else
-            begin = middle + 1;
-    }
-    return meta->blocks[end - 1].offset + meta->blocks[end - 1].len;
+    BINARY_SEARCH(n, run->block_end - run->block - 1,
+                  !block_is_above(&blocks[n + 1], run->plan->to));
+    return blocks[n].offset + blocks[n].len;
 }
 
 /* Returns the first row in [begin, end) whose key is at or above `bound`. */
@@ -160,9 +121,9 @@ static int clip_to_range(struct run_cursor *run, uint32_t rows)
     uint32_t end = rows;
     const struct rowset_block_ref *ref = &run->reader->meta->blocks[run->block];
 
-    if (run->plan->to.len > 0 && !is_below(ref, run->plan->to))
+    if (run->plan->to.len > 0 && !block_is_below(ref, run->plan->to))
         end = lower_bound(run, begin, rows, run->plan->to, &key);
-    if (run->from.len > 0 && !is_above(ref, run->from))
+    if (run->from.len > 0 && !block_is_above(ref, run->from))
         begin = lower_bound(run, begin, end, run->from, &key);
     run->row = begin;
     run->rows = end;
@@ -178,7 +139,9 @@ static void skip_blocks(struct run_cursor *run, uint32_t until, bool counted)
     if (until == run->block)
         return;
     if (counted && run->plan->filter != NULL)
-        run->plan->filter->skipped += until - run->block;
+        run->plan->filter->skipped +=
+            until - run->block + (run->block == 0 ? run->reader->meta->blocks_before : 0) +
+            (until == run->block_end ? run->reader->meta->blocks_after : 0);
     run->block = until;
     run->row = 0;
 }
@@ -206,7 +169,7 @@ bool run_cursor_move(struct run_cursor *run)
         const struct block_filter *filter = run->plan->filter;
         const struct rowset_meta *meta = run->reader->meta;
 
-        if (is_above(&meta->blocks[run->block], run->plan->to))
+        if (block_is_above(&meta->blocks[run->block], run->plan->to))
             skip_blocks(run, run->block_end, true);
         else if (filter != NULL && filter->excludes != NULL &&
                  filter->excludes(filter->data, meta, run->block))
@@ -230,11 +193,9 @@ bool run_cursor_skip_below(struct run_cursor *run, struct slice key, struct buf 
         return run->row != row;
     }
     uint32_t block = skip_below(run, key);
-    if (block == run->block)
-        return false;
-    run->block = block;
-    run->row = 0;
-    return true;
+    const bool moves = block != run->block;
+    skip_blocks(run, block, false);
+    return moves;
 }
 
 uint64_t run_cursor_bound(const struct run_cursor *run)
@@ -328,9 +289,7 @@ static uint32_t windows_begin(const struct run_cursor *run)
 
 static uint32_t windows_end(const struct run_cursor *run)
 {
-    uint32_t end = (run->rows + BLOCK_WINDOW_ROWS - 1) / BLOCK_WINDOW_ROWS * BLOCK_WINDOW_ROWS;
-
-    return end < block_rows(run) ? end : block_rows(run);
+    return MIN(roundup(run->rows, (uint32_t)BLOCK_WINDOW_ROWS), block_rows(run));
 }
 
 /* `count` rows of a block: those listed, or else whole windows from `begin` on. */
@@ -662,30 +621,6 @@ int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struc
 
 /* ---- point lookups ---- */
 
-/* The key vectors must hold the whole rowset. Without memory, the rowset stays unfiltered. */
-static void build_filter(struct run_cursor *run, uint32_t words)
-{
-    const struct vector *columns[COLUMNS_MAX];
-    uint64_t *filter = calloc(words, sizeof *filter);
-    struct buf key = BUF_INIT;
-    bool complete = filter != NULL;
-
-    TG_CHECK(run->vectors[0].rows == run->reader->meta->rows);
-    for (uint32_t i = 0; i < run->plan->key_count; i++)
-        columns[i] = &run->vectors[i];
-    for (uint32_t row = 0; row < block_rows(run) && complete; row++) {
-        buf_clear(&key);
-        row_key_encode(columns, run->plan->key_count, row, &key);
-        key_filter_add(filter, words, checksum64(key.data, key.len));
-        complete = key.err == 0;
-    }
-    if (complete)
-        rowset_reader_set_filter(run->reader, filter);
-    else
-        free(filter);
-    buf_close(&key);
-}
-
 int run_cursor_skip_to(struct run_cursor *run, struct slice key, struct buf *scratch,
                        struct block_decoder *decoder, struct tg_errmsg *msg)
 {
@@ -701,18 +636,13 @@ int run_cursor_skip_to(struct run_cursor *run, struct slice key, struct buf *scr
 int run_cursor_find(struct run_cursor *run, uint64_t hash, struct block_decoder *decoder,
                     struct tg_errmsg *msg)
 {
-    uint32_t words = run->is_part ? 0 : key_filter_words(run->reader->meta);
-    const uint64_t *filter = rowset_reader_filter(run->reader);
+    int err = 0;
 
-    if (filter != NULL && key_filter_excludes(filter, words, hash))
-        return 0;
-    while (run_cursor_move(run) && !run->loaded) {
-        int err = run_cursor_load(run, decoder, msg);
-
-        if (err != 0)
-            return err;
-        if (filter == NULL && words > 0)
-            build_filter(run, words);
+    while (err == 0 && run_cursor_move(run) && !run->loaded) {
+        if (rowset_reader_excludes(run->reader, run->block, hash, &run->scratch))
+            skip_blocks(run, run->block + 1, true);
+        else if ((err = run_cursor_load(run, decoder, msg)) == 0)
+            rowset_reader_add_filter(run->reader, run->block, run->vectors, run->plan->key_count);
     }
-    return 0;
+    return err;
 }

@@ -118,8 +118,6 @@ void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
                      const struct run_plan *plan, version_t version, uint32_t load,
                      uint32_t block_begin, uint32_t block_end);
 void run_cursor_close(struct run_cursor *run);
-/* Overrides the plan's start key (inclusive). Call before the first move. */
-void run_cursor_from(struct run_cursor *run, struct slice from);
 /* Raises the start key at any time. `key` must stay valid. No I/O. Returns 0 or TG_NOMEM. */
 int run_cursor_raise_from(struct run_cursor *run, struct slice key, struct buf *scratch);
 /* Skips to a row of a block. Returns TG_CORRUPT if the position is outside the segment. */

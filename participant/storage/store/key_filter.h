@@ -1,42 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A Bloom filter over the key hashes of a small rowset, kept only in memory; indexes store the same
- * kind for each block. Each key sets four bits
- * of one word (Putze, Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom Filters"). At 16
- * bits a key, fewer than 1 % of absent keys pass. */
+/* A Bloom filter over the checksum64 of a block's encoded keys; indexes use the same kind. Each key sets
+ * four bits of one word (Putze, Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom Filters").
+ * Those of loads are only in memory. Those of parts are optional, and stored as extents beyond the content
+ * (docs/internals/formats.md). No I/O. */
 #ifndef TG_PARTICIPANT_STORAGE_STORE_KEY_FILTER_H
 #define TG_PARTICIPANT_STORAGE_STORE_KEY_FILTER_H
 
-#include <stdbool.h>
-
 #include "common/catalog/rowset.h"
+#include "common/types/vector.h"
 
-enum { KEY_FILTER_ROWS_MAX = 4096 /* bounds the work of the read that builds a filter */ };
+enum { KEY_FILTER_PART_BYTES = 1024 * 1024 /* a smaller part is not worth another commit */ };
 
-/* The size of a rowset's filter, or 0 if it gets none. */
-static inline uint32_t key_filter_words(const struct rowset_meta *meta)
+/* A filter starts zeroed, and its size is a positive multiple of 8 bytes. */
+void key_filter_add(uint8_t *filter, size_t bytes, uint64_t hash);
+/* Adds all rows. Returns false if out of memory. */
+bool key_filter_fill(uint8_t *filter, size_t bytes, const struct vector *keys, uint32_t key_count);
+bool key_filter_excludes(struct slice filter, uint64_t hash);
+
+/* In memory, a key has 16 bits, with which fewer than 1 % of absent keys pass. */
+static inline size_t key_filter_bytes(uint64_t rows)
 {
-    bool small = meta->block_count == 1 && meta->rows <= KEY_FILTER_ROWS_MAX;
-
-    return small ? (uint32_t)meta->rows / 4 + 1 : 0;
+    return (rows / 4 + 1) * 8;
 }
 
-static inline uint64_t key_filter_bits(uint64_t hash)
+/* Maps the bounds of a part's block to those of its stored filter. */
+static inline uint64_t key_filter_offset(uint64_t offset)
 {
-    uint64_t bits = 0;
-
-    for (int i = 0; i < 4; i++)
-        bits |= UINT64_C(1) << (hash >> 6 * i & 63);
-    return bits;
+    return (UINT64_C(1) << 62) + offset / 256 * 8;
 }
-
-static inline void key_filter_add(uint64_t *filter, uint32_t words, uint64_t hash)
-{
-    filter[(hash >> 32) * words >> 32] |= key_filter_bits(hash);
-}
-
-static inline bool key_filter_excludes(const uint64_t *filter, uint32_t words, uint64_t hash)
-{
-    return (~filter[(hash >> 32) * words >> 32] & key_filter_bits(hash)) != 0;
-}
+/* Appends the stored filter of the last block, or a blank if `keys` is NULL. Errors are in out->err. */
+void key_filter_append(const struct rowset_meta *meta, const struct vector *keys, struct buf *out);
+bool key_filter_stored_excludes(const struct rowset_meta *meta, const struct rowset_block_ref *ref,
+                                struct slice stored, uint64_t hash);
 
 #endif

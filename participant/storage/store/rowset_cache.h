@@ -7,20 +7,22 @@
 #include <stdbool.h>
 
 #include "common/base/buf.h"
+#include "common/base/memory_budget.h"
+#include "common/base/metrics.h"
 #include "common/catalog/rowset.h"
 
 struct rowset_cache;
 
 struct rowset_cached {
-    struct rowset_cached *next;  /* hash chain */
-    struct rowset_cached *newer; /* LRU list */
-    struct rowset_cached *older;
+    struct rowset_cached *chain;       /* of its hash bucket */
+    struct rowset_cached *prev, *next; /* LRU list */
     atomic_uint refs;
     size_t bytes;
     bool is_inline;
     struct rowset_meta meta;
-    struct buf content;             /* set if is_inline */
-    _Atomic(uint64_t *) key_filter; /* set at most once; see key_filter.h */
+    struct buf content;              /* set if is_inline */
+    _Atomic(uint8_t *) *key_filters; /* NULL, or one per block, each set at most once */
+    atomic_uint unfiltered_reads;
     /* A tablet's shared rowset borrows its metadata and content from the entry of the whole block, whose
      * tablet is 0. It is cached only while that is. */
     struct rowset_cached *whole;
@@ -30,7 +32,14 @@ struct rowset_cached {
     uint32_t views;     /* cached entries that borrow from it */
 };
 
-struct rowset_cache *rowset_cache_init(uint64_t bytes_max);
+struct cache_metrics {
+    struct metric *hits, *misses, *evictions, *bytes;
+};
+struct cache_metrics cache_metrics_register(const char *name);
+
+/* `name` labels the metrics. Entries count toward `memory`, a node's root, unless that is NULL. */
+struct rowset_cache *rowset_cache_init(const char *name, uint64_t bytes_max,
+                                       struct memory_budget *memory);
 /* All references must have been released. */
 void rowset_cache_free(struct rowset_cache *cache);
 
@@ -44,7 +53,7 @@ void rowset_cached_release(struct rowset_cached *cached);
 struct rowset_cached *rowset_cache_find(struct rowset_cache *cache, tablet_id tablet,
                                         rowset_id rowset);
 /* Inserts an entry, keyed by its metadata, unless it is already cached or too large. The caller
- * keeps its own reference. */
+ * keeps its own reference, which no other thread may be using. */
 void rowset_cache_put(struct rowset_cache *cache, struct rowset_cached *cached);
 void rowset_cache_remove(struct rowset_cache *cache, tablet_id tablet, rowset_id rowset);
 void rowset_cache_clear(struct rowset_cache *cache);

@@ -11,9 +11,13 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/codec/record.h"
 #include "participant/storage/block/rowset_block.h"
+#include "participant/storage/store/index_sample.h"
 #include "participant/storage/store/intent_log.h"
+#include "participant/storage/store/key_filter.h"
 #include "participant/storage/store/pack_store.h"
 #include "participant/storage/store/rowset_cache.h"
 #include "participant/storage/store/shared_store.h"
@@ -21,6 +25,7 @@
 #include "participant/storage/store/store_keys.h"
 
 enum {
+    FILTER_DELAY_ROWS = 4096, /* building filters costs about one get per so many rows */
     VERIFY_STEP_BYTES = 1024 * 1024,
     /* If so much of a window is in memory, the following bytes are assumed to be too. Asking the kernel
      * about every extent would slow a scan of cached data. */
@@ -31,11 +36,7 @@ enum {
 static int fill_cached(struct rowset_value value, tablet_id tablet, rowset_id rowset,
                        struct rowset_cached *cached)
 {
-    struct cursor cursor;
-    cursor_init(&cursor, value.meta.data, value.meta.len);
-    int err = rowset_meta_decode(&cursor, &cached->meta);
-    if (err == 0)
-        err = cursor_finish(&cursor);
+    int err = record_decode(rowset_meta_record, value.meta, &cached->meta);
     if (err != 0)
         return err;
     cached->is_inline = value.is_inline;
@@ -65,6 +66,8 @@ static int load(struct store *store, tablet_id tablet, rowset_id rowset,
         err = txn.err != 0 ? txn.err : TG_NOT_FOUND;
     if (err == 0)
         err = fill_cached(value, tablet, rowset, cached);
+    if (err == 0)
+        index_sample_put(store->samples, &cached->meta, value.meta);
     lmdb_txn_abort(&txn);
     if (err == TG_CORRUPT)
         log_error("store", "corrupt rowset metadata tablet=%lu rowset=%lu", tablet, rowset);
@@ -115,13 +118,42 @@ static int load_any(struct store *store, tablet_id tablet, rowset_id rowset, boo
                : err;
 }
 
+/* Returns NULL if the whole index must be loaded, which also reports any error. */
+static struct rowset_cached *load_range(struct store *store, tablet_id tablet, rowset_id part,
+                                        struct slice from, struct slice to)
+{
+    struct rowset_cached *sample = rowset_cache_find(store->samples, tablet, part), *range = NULL;
+    struct lmdb_txn txn;
+    struct store_key key;
+    struct slice bytes;
+    struct rowset_value value;
+
+    store_key_rowset(&key, tablet, part);
+    if (sample != NULL && lmdb_txn_read(&store->meta, &txn) == 0) {
+        if (lmdb_txn_get(&txn, store->db_run, store_key_slice(&key), &bytes) &&
+            rowset_value_peek(store_key_slice(&key), bytes, &value) == 0)
+            range = index_sample_read(sample, &value, from, to);
+        lmdb_txn_abort(&txn);
+    }
+    rowset_cached_release(sample);
+    return range;
+}
+
 int rowset_reader_open(struct store *store, tablet_id tablet, rowset_id rowset,
                        struct rowset_reader *reader)
+{
+    return rowset_reader_open_range(store, tablet, rowset, slice_str(""), slice_str(""), reader);
+}
+
+int rowset_reader_open_range(struct store *store, tablet_id tablet, rowset_id rowset,
+                             struct slice from, struct slice to, struct rowset_reader *reader)
 {
     memset(reader, 0, sizeof *reader);
     if (tablet == 0)
         return TG_NOT_FOUND;
     struct rowset_cached *cached = rowset_cache_find(store->cache, tablet, rowset);
+    if (cached == NULL && to.len > 0)
+        cached = load_range(store, tablet, rowset, from, to);
     if (cached == NULL) {
         struct rowset_cached *whole = rowset_cache_find(store->cache, 0, rowset);
         cached = whole != NULL ? rowset_cached_view(whole, tablet) : NULL;
@@ -145,9 +177,8 @@ static int unpack(struct store *store, const struct pack_entry *entry, rowset_id
         if (pack_rowset_is_shared(packed))
             continue;
         struct rowset_value value = {.is_inline = true,
-                                     .meta = slice_of(packed->meta.data, packed->meta.len),
-                                     .content =
-                                         slice_of(packed->content.data, packed->content.len)};
+                                     .meta = buf_slice(&packed->meta),
+                                     .content = buf_slice(&packed->content)};
         struct rowset_cached *cached = rowset_cached_new();
         err = fill_cached(value, entry->bind.tablet, entry->bind.rowsets[i].rowset, cached);
         if (err == 0)
@@ -259,9 +290,7 @@ static void evict_if_different(struct store *store, const struct rowset_cached *
     if (before->is_inline != now->is_inline || before->meta.bytes != now->meta.bytes ||
         before->meta.block_count != now->meta.block_count ||
         !digest_equal(&before->meta.digest, &now->meta.digest) ||
-        before->content.len != now->content.len ||
-        (now->content.len > 0 &&
-         memcmp(before->content.data, now->content.data, now->content.len) != 0))
+        !slice_equal(buf_slice(&before->content), buf_slice(&now->content)))
         rowset_cache_remove(store->cache, now->meta.tablet, now->meta.rowset);
     rowset_cached_release(before);
 }
@@ -290,15 +319,18 @@ void rowset_reader_evict(struct store *store, tablet_id tablet, rowset_id rowset
     rowset_cache_remove(store->cache, tablet, rowset);
 }
 
-const uint64_t *rowset_reader_filter(const struct rowset_reader *reader)
+void rowset_reader_add_filter(struct rowset_reader *reader, uint32_t index,
+                              const struct vector *keys, uint32_t key_count)
 {
-    return atomic_load(&reader->cached->key_filter);
-}
-
-void rowset_reader_set_filter(struct rowset_reader *reader, uint64_t *filter)
-{
-    uint64_t *none = NULL;
-    if (!atomic_compare_exchange_strong(&reader->cached->key_filter, &none, filter))
+    _Atomic(uint8_t *) *filters = reader->cached->key_filters;
+    if (filters == NULL || atomic_load(&filters[index]) != NULL ||
+        atomic_fetch_add(&reader->cached->unfiltered_reads, 1) <
+            reader->meta->rows / FILTER_DELAY_ROWS)
+        return;
+    TG_CHECK(keys->rows == reader->meta->blocks[index].rows);
+    uint8_t *filter = calloc(key_filter_bytes(keys->rows), 1), *none = NULL;
+    if (filter == NULL || !key_filter_fill(filter, key_filter_bytes(keys->rows), keys, key_count) ||
+        !atomic_compare_exchange_strong(&filters[index], &none, filter))
         free(filter);
 }
 
@@ -343,6 +375,7 @@ struct walk {
     struct buf *out;    /* receives the bytes; NULL to only request them */
     uint64_t requested; /* with `out`: the bytes below this offset need no request */
     bool is_cold;       /* without `out`: some bytes were not in memory */
+    bool was_cold; /* so were some of the previous window; a get may have read those that are */
 };
 
 static void visit(struct walk *walk, struct lmdb_txn *txn, struct slice bytes)
@@ -353,7 +386,7 @@ static void visit(struct walk *walk, struct lmdb_txn *txn, struct slice bytes)
             buf_append(walk->out, bytes.data, bytes.len);
     } else if (lmdb_txn_prefetch(txn, bytes)) {
         walk->is_cold = true;
-    } else if (!walk->is_cold && bytes.len >= SAMPLE_BYTES) {
+    } else if (!walk->is_cold && !walk->was_cold && bytes.len >= SAMPLE_BYTES) {
         walk->offset += ASSUMED_BYTES;
     }
 }
@@ -386,6 +419,25 @@ static int walk_extents(struct rowset_reader *reader, struct walk *walk)
     return err;
 }
 
+bool rowset_reader_excludes(struct rowset_reader *reader, uint32_t index, uint64_t hash,
+                            struct buf *scratch)
+{
+    const struct rowset_block_ref *ref = &reader->meta->blocks[index];
+    struct walk walk = {.offset = key_filter_offset(ref->offset),
+                        .end = key_filter_offset(ref->offset + ref->len),
+                        .out = scratch};
+
+    if (reader->cached->key_filters != NULL) {
+        const uint8_t *filter = atomic_load(&reader->cached->key_filters[index]);
+        return filter != NULL &&
+               key_filter_excludes(slice_of(filter, key_filter_bytes(ref->rows)), hash);
+    }
+    buf_clear(scratch);
+    return is_run_part(reader->meta->rowset) && reader->meta->bytes >= KEY_FILTER_PART_BYTES &&
+           walk_extents(reader, &walk) == 0 &&
+           key_filter_stored_excludes(reader->meta, ref, buf_slice(scratch), hash);
+}
+
 /* Records a read of [offset, end), and extends the window once half of it is used. Returns the offset
  * up to which the content has been requested. */
 static uint64_t read_ahead(struct rowset_reader *reader, struct read_ahead *ahead, uint64_t offset,
@@ -400,9 +452,10 @@ static uint64_t read_ahead(struct rowset_reader *reader, struct read_ahead *ahea
 
     if (ahead->requested < MIN(end + window / 2, limit) &&
         (until > end || end - offset > EXTENT_256K_BYTES) && !lmdb_txn_has_deadline()) {
-        /* The read itself reports errors. */
-        (void)walk_extents(reader,
-                           &(struct walk){.offset = MAX(ahead->requested, offset), .end = until});
+        struct walk walk = {
+            .offset = MAX(ahead->requested, offset), .end = until, .was_cold = ahead->is_cold};
+        (void)walk_extents(reader, &walk); /* the read itself reports errors */
+        ahead->is_cold = walk.is_cold;
         ahead->requested = until;
     }
     const uint64_t requested = ahead->requested;
@@ -473,16 +526,9 @@ int rowset_reader_check_block(struct rowset_reader *reader, uint32_t index, stru
     return err != 0 ? err : block_open(&block, bytes.data, bytes.len, NULL);
 }
 
-static bool always_continue(void *data, uint64_t bytes)
-{
-    (void)data;
-    (void)bytes;
-    return true;
-}
-
 int rowset_reader_verify(struct rowset_reader *reader)
 {
-    return rowset_reader_verify_progress(reader, always_continue, NULL);
+    return rowset_reader_verify_progress(reader, NULL, NULL);
 }
 
 int rowset_reader_verify_progress(struct rowset_reader *reader,
@@ -493,13 +539,12 @@ int rowset_reader_verify_progress(struct rowset_reader *reader,
     uint64_t at = 0;
     int err = 0;
     while (err == 0 && at < reader->meta->bytes) {
-        uint64_t left = reader->meta->bytes - at;
-        uint64_t len = left < VERIFY_STEP_BYTES ? left : VERIFY_STEP_BYTES;
+        uint64_t len = MIN(reader->meta->bytes - at, VERIFY_STEP_BYTES);
         buf_clear(&step);
         err = rowset_reader_bytes(reader, at, len, &step);
         if (err == 0)
             digest_stream_add(stream, step.data, step.len);
-        if (err == 0 && !progress(data, len))
+        if (err == 0 && progress != NULL && !progress(data, len))
             err = TG_CANCELED;
         at += len;
     }

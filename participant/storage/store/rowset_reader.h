@@ -9,6 +9,7 @@
 #include "participant/storage/store/store.h"
 
 struct rowset_cached;
+struct vector;
 
 enum { READ_AHEAD_BYTES = 4 * 1024 * 1024 };
 
@@ -22,6 +23,7 @@ struct read_ahead {
     uint64_t next;      /* the offset that continues the sequence */
     uint64_t streak;    /* bytes read in sequence */
     uint64_t requested; /* the end of the window */
+    bool is_cold;       /* some of the last window was not in memory */
 };
 
 /* Not thread-safe, but a rowset may have many readers. Pins no pages between calls. */
@@ -46,6 +48,9 @@ int rowset_reader_open(struct store *store, tablet_id tablet, rowset_id rowset,
  * intent log. */
 int rowset_reader_open_version(struct store *store, tablet_id tablet, version_t version,
                                rowset_id rowset, struct rowset_reader *reader);
+/* Opens a part to read the keys [from, to). Its metadata may lack other blocks and the column set. */
+int rowset_reader_open_range(struct store *store, tablet_id tablet, rowset_id rowset,
+                             struct slice from, struct slice to, struct rowset_reader *reader);
 /* Like rowset_reader_open, but bypasses the cache and evicts a cached copy that differs. */
 int rowset_reader_open_uncached(struct store *store, tablet_id tablet, rowset_id rowset,
                                 struct rowset_reader *reader);
@@ -53,10 +58,12 @@ void rowset_reader_close(struct rowset_reader *reader);
 /* Removes a rowset that is unlikely to be read again from the cache. Open readers are unaffected. */
 void rowset_reader_evict(struct store *store, tablet_id tablet, rowset_id rowset);
 
-/* The rowset's key filter (key_filter.h), or NULL if no reader has set one since it was cached. */
-const uint64_t *rowset_reader_filter(const struct rowset_reader *reader);
-/* Takes ownership of a complete filter, allocated with malloc. */
-void rowset_reader_set_filter(struct rowset_reader *reader, uint64_t *filter);
+/* Whether a block has an intact filter (key_filter.h) which shows that it lacks the key. */
+bool rowset_reader_excludes(struct rowset_reader *reader, uint32_t index, uint64_t hash,
+                            struct buf *scratch);
+/* Builds the filter of a load's block from all its keys, if the load is cached and often read. */
+void rowset_reader_add_filter(struct rowset_reader *reader, uint32_t index,
+                              const struct vector *keys, uint32_t key_count);
 
 /* Returns block `index`; that of a shared rowset also has other tablets' rows. *bytes is valid until
  * `scratch` is reused or the reader is closed. The bytes are unverified; block_open checks their checksum.

@@ -8,6 +8,7 @@
 #include "common/base/failpoint.h"
 #include "common/codec/record.h"
 #include "participant/storage/store/disk_reserve.h"
+#include "participant/storage/store/key_filter.h"
 #include "participant/storage/store/rowset_cache.h"
 #include "participant/storage/store/rowset_drop.h"
 #include "participant/storage/store/rowset_store.h"
@@ -166,6 +167,15 @@ static int write_extents(struct store *store, const struct rowset_meta *meta, st
     return err;
 }
 
+int run_store_write_filters(struct store *store, const struct rowset_meta *meta,
+                            struct buf *pending, unsigned flags)
+{
+    struct rowset_meta filters = *meta; /* borrowed */
+
+    filters.bytes = key_filter_offset(meta->bytes);
+    return pending->err != 0 ? pending->err : write_extents(store, &filters, pending, flags);
+}
+
 bool run_store_is_small(const struct rowset_meta *meta)
 {
     return meta->bytes <= EXTENT_64K_BYTES;
@@ -266,6 +276,7 @@ int run_store_drop(struct store *store, const struct run_key *parts, size_t coun
     int err = 0;
     for (size_t i = 0; i < count && err == 0; i++) {
         rowset_cache_remove(store->cache, parts[i].tablet, parts[i].part);
+        rowset_cache_remove(store->samples, parts[i].tablet, parts[i].part);
         if (may_have_extents(store, &parts[i]))
             err = rowset_drop_extents(store, parts[i].tablet, parts[i].part, 0);
     }

@@ -25,6 +25,9 @@ int run_store_check_space(struct store *store, uint64_t bytes, unsigned flags);
  * whole extents of it. With RUN_FINISH, writes everything and makes the part readable. */
 int run_store_write(struct store *store, const struct rowset_meta *meta, struct buf *pending,
                     unsigned flags);
+/* The same for the part's key filters (key_filter.h), once some of its content has been written. */
+int run_store_write_filters(struct store *store, const struct rowset_meta *meta,
+                            struct buf *pending, unsigned flags);
 
 /* Whether run_store_defer accepts a finished part. */
 bool run_store_is_small(const struct rowset_meta *meta);

@@ -417,7 +417,10 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
         err = store_load_log_points(store); /* the replay adds to them */
     if (err == 0) {
         store->open = open_table_init(store->options.memory);
-        store->cache = rowset_cache_init(store->options.cache_bytes);
+        struct memory_budget *memory = store->options.memory;
+        store->cache = rowset_cache_init("rowsets", store->options.cache_bytes, memory);
+        store->samples =
+            rowset_cache_init("samples", memory ? memory->limit / 32 : CACHE_BYTES, memory);
         start_writers(store);
         store->intents = intent_log_open(store);
         err = intent_log_replay(store->intents, rowset_store_replay, msg);
@@ -482,6 +485,7 @@ void store_close(struct store *store)
     pthread_mutex_destroy(&store->drop_queue_lock);
     pthread_mutex_destroy(&store->points.lock);
     rowset_cache_free(store->cache);
+    rowset_cache_free(store->samples);
     for (int i = 0; i < BLOCK_CLASSES; i++)
         lmdb_env_close(&store->blocks[i]);
     lmdb_env_close(&store->meta);

@@ -71,6 +71,7 @@ struct store {
     size_t seal_cursor_txn;
     struct space_return returns[BLOCK_CLASSES];
     struct open_table *open;         /* rowsets being written: rowset_open.h */
+    struct rowset_cache *samples;    /* index_sample.h */
     struct rowset_cache *cache;      /* rowset_cache.h */
     pthread_mutex_t drop_lock;       /* serializes drops, and holds against drops */
     pthread_mutex_t drop_queue_lock; /* held by the thread that takes drop_lock next */

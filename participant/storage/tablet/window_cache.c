@@ -8,6 +8,7 @@
 #include <utlist.h>
 
 #include "common/base/check.h"
+#include "participant/storage/store/rowset_cache.h"
 
 enum {
     BUDGET_SHARE = 16,
@@ -20,6 +21,7 @@ enum {
 struct window_cache {
     struct memory_account *account;
     size_t bytes_max;
+    struct cache_metrics metrics;
     pthread_mutex_t lock;   /* protects everything below, and the windows' ages and links */
     struct window *windows; /* the most recently used first */
     size_t bytes;
@@ -31,6 +33,7 @@ struct window_cache *window_cache_open(struct memory_budget *memory)
 
     cache->account = memory_account_open_unlimited(memory);
     cache->bytes_max = memory != NULL ? memory->limit / BUDGET_SHARE : DEFAULT_BYTES;
+    cache->metrics = cache_metrics_register("windows");
     pthread_mutex_init(&cache->lock, NULL);
     return cache;
 }
@@ -49,6 +52,7 @@ static void evict(struct window_cache *cache, struct window *window)
 {
     DL_DELETE(cache->windows, window);
     cache->bytes -= window->bytes;
+    metric_gauge_add(cache->metrics.bytes, -(int64_t)window->bytes);
     window_release(window);
 }
 
@@ -88,6 +92,7 @@ struct window *window_cache_find(struct window_cache *cache, const struct digest
         atomic_fetch_add(&window->refs, 1);
     }
     pthread_mutex_unlock(&cache->lock);
+    metric_add(window != NULL ? cache->metrics.hits : cache->metrics.misses, 1);
     return window;
 }
 
@@ -118,10 +123,13 @@ int window_cache_add(struct window_cache *cache, const struct window *draft, con
     w->bytes = MAX(w->bytes, cache->bytes_max / WINDOWS_MAX);
     atomic_fetch_add(&w->refs, 1);
     pthread_mutex_lock(&cache->lock);
-    while (cache->windows != NULL && cache->bytes + w->bytes > cache->bytes_max)
+    while (cache->windows != NULL && cache->bytes + w->bytes > cache->bytes_max) {
         evict(cache, cache->windows->prev);
+        metric_add(cache->metrics.evictions, 1);
+    }
     DL_PREPEND(cache->windows, w);
     cache->bytes += w->bytes;
+    metric_gauge_add(cache->metrics.bytes, (int64_t)w->bytes);
     pthread_mutex_unlock(&cache->lock);
     *window = w;
     return 0;

@@ -13,6 +13,7 @@
 
 #include "common/base/err.h"
 #include "common/codec/msgpack.h"
+#include "common/codec/record.h"
 #include "participant/storage/block/rowset_block.h"
 
 /* `blocks` blocks of 100 + i bytes and 10 + i rows, four to a segment. */
@@ -77,10 +78,8 @@ static void test_round_trip(void **state)
         fill(&meta, counts[i]);
         rowset_meta_encode(&meta, &out);
         assert_int_equal(out.err, 0);
-        struct cursor cursor;
-        cursor_init(&cursor, out.data, out.len);
-        assert_int_equal(rowset_meta_decode(&cursor, &back), 0);
-        assert_int_equal(cursor_finish(&cursor), 0);
+        rowset_meta_close(&back);
+        assert_int_equal(record_decode(rowset_meta_record, slice_of(out.data, out.len), &back), 0);
         assert_meta_equal(&meta, &back);
         /* Some 40 bytes a block: two keys of 12 and 18 bytes and three small numbers. */
         assert_true(out.len < 100 + (size_t)counts[i] * 48);
@@ -129,14 +128,11 @@ static int decode(const struct buf *bytes, size_t len)
 {
     uint8_t *exact = malloc(len > 0 ? len : 1);
     memcpy(exact, bytes->data, len);
-    struct cursor cursor;
-    cursor_init(&cursor, exact, len);
     struct rowset_meta meta;
     rowset_meta_init(&meta);
-    int err = rowset_meta_decode(&cursor, &meta);
+    int err = record_decode(rowset_meta_record, slice_of(exact, len), &meta);
     if (err != 0)
         assert_int_equal(meta.block_count, 0);
-    assert_int_equal(err, cursor.err);
     rowset_meta_close(&meta);
     free(exact);
     return err;

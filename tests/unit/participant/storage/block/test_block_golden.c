@@ -268,12 +268,9 @@ static void test_v1_rowset_metadata(void **state)
     static uint8_t bytes[GOLDEN_BYTES_MAX];
     size_t len = golden_read("rowset-meta-v1.bin", &fresh, bytes).len;
 
-    struct cursor cursor;
-    cursor_init(&cursor, bytes, len);
     struct rowset_meta back;
     rowset_meta_init(&back);
-    assert_int_equal(rowset_meta_decode(&cursor, &back), 0);
-    assert_int_equal(cursor_finish(&cursor), 0);
+    assert_int_equal(record_decode(rowset_meta_record, slice_of(bytes, len), &back), 0);
     /* The encoding is canonical. */
     assert_int_equal(len, fresh.len);
     assert_memory_equal(bytes, fresh.data, len);

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "common/catalog/row_key.h"
+#include "common/codec/record.h"
 
 struct fixture {
     struct schema schema;
@@ -115,7 +116,6 @@ static void test_segments_round_trip(void **state)
     struct fixture *f = *state;
     struct digest digest;
     struct buf encoded = BUF_INIT;
-    struct cursor cursor;
     struct rowset_meta copy;
 
     fill(f, 0, 20000, 5);
@@ -138,8 +138,8 @@ static void test_segments_round_trip(void **state)
 
     rowset_meta_encode(meta, &encoded);
     rowset_meta_init(&copy);
-    cursor_init(&cursor, encoded.data, encoded.len);
-    assert_int_equal(rowset_meta_decode(&cursor, &copy), 0);
+    assert_int_equal(record_decode(rowset_meta_record, slice_of(encoded.data, encoded.len), &copy),
+                     0);
     rowset_meta_close(&copy);
     buf_close(&encoded);
 }

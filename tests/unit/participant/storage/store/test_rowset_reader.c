@@ -75,6 +75,22 @@ static void test_window_grows_with_the_scan(void **state)
     rowset_reader_close(&reader);
 }
 
+/* As gets leave them beside a merge. A page that is not requested is read alone when it is touched. */
+static void test_cached_stretches_hide_no_missing_pages(void **state)
+{
+    struct rowset_reader reader;
+
+    (void)state;
+    open_cold(&reader);
+    for (uint32_t i = BLOCKS; i-- > BLOCKS / 4;)
+        if (i % 12 != 0)
+            assert_int_equal(read_block(&reader, i), 0);
+    for (uint32_t i = 0; i < BLOCKS; i++)
+        assert_int_equal(read_block(&reader, i), 0);
+    assert_true(fake_page_cache_counts().bytes >= BYTES);
+    rowset_reader_close(&reader);
+}
+
 static void test_jump_resets_the_window(void **state)
 {
     struct rowset_reader reader;
@@ -172,6 +188,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_scattered_reads_request_only_their_blocks),
         cmocka_unit_test(test_window_grows_with_the_scan),
+        cmocka_unit_test(test_cached_stretches_hide_no_missing_pages),
         cmocka_unit_test(test_jump_resets_the_window),
         cmocka_unit_test(test_verification_reads_ahead),
         cmocka_unit_test(test_scan_of_cached_data_rarely_probes),
