@@ -37,7 +37,10 @@ RECORD_DECLARE(revert_options, REVERT_OPTIONS_FIELDS);
     F(BOOL, full_plan) /* set by the leader: it has asked for all partitions */                    \
     F(TEXT(OVERWRITE_PARTITIONS_BYTES_MAX), partitions) /* names to overwrite; NULL for all */     \
     F(ADDED(UINT(partition_id)), staged) /* the partition that it fills for a rebucketing, or 0 */ \
-    F(SINCE(2, RECORD(revert_options)), revert)
+    F(SINCE(2, RECORD(revert_options)), revert)                                                    \
+    /* With `staged`: it brings the copy from version copy_after to version copy_end - 1. */       \
+    F(SINCE(3, UINT(version_t)), copy_after)                                                       \
+    F(SINCE(3, UINT(version_t)), copy_end) /* 0 if the copy cannot catch up */
 RECORD_DECLARE(commit_options, COMMIT_OPTIONS_FIELDS);
 
 static inline bool commit_condition_is_set(const struct commit_condition *condition)

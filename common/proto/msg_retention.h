@@ -88,11 +88,14 @@ enum { INDEX_PLAN_BYTES_MAX = 16 * 1024 * 1024 };
 RECORD_DECLARE(replica_order, REPLICA_ORDER_FIELDS);
 
 /* Offers the copy of a rebucketing. The first participant to begin its load gets it. */
-#define REBUCKET_ORDER_FIELDS(F)  \
-    F(CHARS(NAME_BYTES), db)      \
-    F(CHARS(NAME_BYTES), table)   \
-    F(UINT(partition_id), source) \
-    F(UINT(partition_id), staged) /* 0 for no order */
+#define REBUCKET_ORDER_FIELDS(F)                                                             \
+    F(CHARS(NAME_BYTES), db)                                                                 \
+    F(CHARS(NAME_BYTES), table)                                                              \
+    F(UINT(partition_id), source)                                                            \
+    F(UINT(partition_id), staged) /* 0 for no order */                                       \
+    F(ADDED(BOOL), catches_up)                                                               \
+    F(ADDED(UINT(txn_id)), txn) /* if not 0, join it with the changes that follow `after` */ \
+    F(ADDED(UINT(version_t)), after)
 RECORD_DECLARE(rebucket_order, REBUCKET_ORDER_FIELDS);
 
 #endif

@@ -48,7 +48,8 @@ enum backlog_action {
     F(ADDED(UINT(table_id)), planned_table)                                                  \
     F(ADDED(RECORD(partition_map)), create) /* AUTO partitions to add to that table first */ \
     F(ADDED(RECORD(commit_options)), commit_options)                                         \
-    F(ADDED(RANGE(enum backlog_action, 0, BACKLOG_IGNORE)), on_backlog)
+    F(ADDED(RANGE(enum backlog_action, 0, BACKLOG_IGNORE)), on_backlog)                      \
+    F(ADDED(UINT(uint32_t)), hold_ms_max) /* how much longer a rebucketing may defer it */
 MESSAGE_DECLARE(msg_txn_begin, MSG_TXN_BEGIN_FIELDS);
 
 #define LOAD_PLAN_TABLET_FIELDS(F)                                                             \

@@ -301,7 +301,7 @@ OPERATION(CLUSTERING, 21, step, op_cluster, .need = PRIV_ALTER,
     .help = {"DB.TABLE [--partition NAME] [--buckets N]",
         "sort a table fully, or change its number of buckets",
         "Rewrites the table into fully sorted runs, including its bulk loads. With --buckets it\n"
-        "creates a version with the same rows, and fails if a load writes the partition meanwhile."},
+        "creates a version with the same rows, and may hold back new loads for up to 20 seconds."},
     .parameters = {
         {"partition", "PARTITION", OP_TEXT, .min = 1, .max = NAME_BYTES - 1,
          .flag = {"NAME", "partition (default: all)"}},

@@ -2,6 +2,7 @@
 /* Updates the coordinator's metrics before each GET /metrics. */
 #include "common/base/metrics.h"
 #include "coordinator/leader/status/limit_usage.h"
+#include "coordinator/machine/state/rebucket.h"
 #include "coordinator/machine/state/replication.h"
 #include "coordinator/process/coordinator_parts.h"
 
@@ -128,7 +129,7 @@ static uint64_t oldest_open_age_us(const struct state *state, uint64_t wall_us)
     uint64_t oldest_us = wall_us;
 
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
-        if (txn->begin_us < oldest_us)
+        if (txn->begin_us < oldest_us && !rebucket_owns(txn))
             oldest_us = txn->begin_us;
     return wall_us - oldest_us;
 }

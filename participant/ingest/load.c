@@ -19,6 +19,7 @@
 #include "common/base/log.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_archive.h"
+#include "common/proto/msg_reserve.h"
 #include "participant/ingest/load_admission.h"
 #include "participant/ingest/load_history.h"
 #include "participant/ingest/small_load.h"
@@ -330,7 +331,7 @@ static void accept_plan(struct load *load)
                                               .rowset = pipeline->plan.rowset,
                                               .placement_epoch = pipeline->plan.placement_epoch,
                                               .finish = LOAD_FINISH_COMMIT};
-    if (pipeline->options->join != 0)
+    if (pipeline->options->join != 0 || pipeline->options->commit_options.copy_end != 0)
         pipeline->report.finish = LOAD_FINISH_NONE;
     else if (pipeline->options->two_phase_commit)
         pipeline->report.finish = LOAD_FINISH_PRECOMMIT;
@@ -386,13 +387,19 @@ static void begin(struct load *load)
     }
 }
 
+static bool retry_begin(struct load *load, const struct rpc_reply *reply)
+{
+    return retry(load, tg_cause(reply->err, RPC_ERRMSG(reply)) == CAUSE_LOAD_DEFERRED ? TG_BUSY
+                                                                                      : reply->err);
+}
+
 static void on_begin_reply(void *data, const struct rpc_reply *reply)
 {
     struct load *load = data;
     struct load_pipeline *pipeline = &load->pipeline;
     int err = reply->err;
 
-    if (retry(load, tg_cause(err, RPC_ERRMSG(reply)) == CAUSE_LOAD_DEFERRED ? TG_BUSY : err))
+    if (retry_begin(load, reply))
         return;
     load->result.begin_ms = now_ms(load) - load->started_ms;
     if (err == 0 || err == TG_LABEL_EXISTS) {
@@ -439,7 +446,7 @@ static void on_extend_reply(void *data, const struct rpc_reply *reply)
     struct load *load = data;
     struct plan_fetch *fetch = load->fetch;
 
-    if (retry(load, reply->err))
+    if (retry_begin(load, reply))
         return;
     int err = reply->err != 0 ? reply->err : msg_txn_begin_reply_decode(reply->header, fetch->plan);
     if (err == 0 &&
@@ -501,7 +508,13 @@ static void send_begin(struct load *load)
 {
     struct msg_txn_begin message = make_begin(load);
     struct buf header = BUF_INIT;
+    const struct load_context *context = load->pipeline.context;
+    const uint64_t now = now_ms(load);
+    const uint64_t held_until = load->started_ms + MIN(message.timeout_ms / 4, RESERVATION_MS_MAX);
 
+    /* A held load keeps its slot, and must leave some for others. */
+    if (message.all_partitions && now < held_until && context->begun <= context->loads_max / 2)
+        message.hold_ms_max = (uint32_t)(held_until - now);
     if (load->state == BEGINNING)
         message.on_backlog = load_admission_on_backlog(load);
     msg_txn_begin_encode(&message, &header);

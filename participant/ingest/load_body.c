@@ -526,9 +526,16 @@ static int add_copied(void *data, partition_id id, const struct vector *columns,
 
 static int copy_rows(struct load_pipeline *pipeline)
 {
-    schema_unshare(&pipeline->plan.schema);
-    for (uint32_t i = 0; i < pipeline->plan.schema.column_count; i++)
-        pipeline->plan.schema.columns[i].rule = RULE_REPLACE;
+    struct schema *schema = &pipeline->plan.schema;
+
+    /* A catch-up repeats loaded rows with their rules. Those of the rowset tell compaction the sums. */
+    schema_unshare(schema);
+    schema->has_row_rules = pipeline->options->commit_options.staged != 0 &&
+                            pipeline->options->join != 0 && schema->key_model != KEY_DUPLICATE;
+    for (struct schema_column *c = schema->columns; c < schema->columns + schema->column_count; c++)
+        c->rule = !schema->has_row_rules                                 ? RULE_REPLACE
+                  : c->rule == RULE_SUM && type_is_exact_number(c->type) ? RULE_EXACT_SUM
+                                                                         : RULE_BY_ROW;
     pipeline->msg.text[0] = 0;
     int err = open_output(pipeline);
 

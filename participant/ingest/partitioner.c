@@ -321,8 +321,10 @@ static void filter(struct partitioner *p, struct row_batch *batch, const struct 
 int partitioner_run(struct partitioner *p, struct row_batch *batch, const struct field_rows *source,
                     struct tg_errmsg *msg)
 {
-    if (p->plan->partitions.kind == PARTITION_NONE)
-        return 0;
+    if (p->plan->partitions.kind == PARTITION_NONE) /* a rebucketing may have hidden the only one */
+        return p->plan->has_more_partitions && batch->count > 0
+                   ? extend_plan(p, &(struct partition_map){0})
+                   : 0;
     if (batch->rows > p->capacity) {
         free(p->partitions);
         free(p->selected);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Resolves and pins the latest version, and then starts the load. Any version since the order will do,
- * because the commit fails if the source has changed. */
+ * because the load tells the leader which one it has read. */
 #include "participant/sql/rebucketer.h"
 
 #include <inttypes.h>
@@ -12,7 +12,7 @@
 #include "common/base/log.h"
 #include "common/proto/msg_archive.h"
 
-enum { RESOLVE_MS = 5000, COPY_MS = 24 * 3600 * 1000 };
+enum { RESOLVE_MS = 5000, COPY_S = 30 * 24 * 3600 };
 
 struct copy {
     struct rebucketer *owner;
@@ -49,6 +49,7 @@ static int read_source(void *data, const struct schema *schema, load_add_rows *a
 {
     struct copy *copy = data;
     const struct partition *source = partition_by_id(&copy->point.partitions, copy->order.source);
+    const bool is_first = copy->order.txn == 0;
     uint32_t columns[READ_TABLET_COLUMNS_MAX];
     uint32_t tablets[BUCKETS_MAX];
 
@@ -59,12 +60,13 @@ static int read_source(void *data, const struct schema *schema, load_add_rows *a
     for (uint32_t i = 0; i < source->bucket_count; i++)
         tablets[i] = source->first_tablet + i;
     /* With a sequence column, a tombstone of any age still hides rows that arrive late. */
-    copy->point.after = 0;
     const struct table_read read = {.point = &copy->point,
                                     .column_count = schema_stored_count(schema),
                                     .columns = columns,
-                                    .include_deleted = schema->has_sequence,
-                                    .in_key_order = true,
+                                    .mode = is_first ? READ_TABLET_ROWS : READ_TABLET_CHANGES,
+                                    .include_deleted = is_first && schema->has_sequence,
+                                    .all_tombstones = is_first,
+                                    .in_key_order = is_first,
                                     .tablet_count = source->bucket_count,
                                     .tablets = tablets,
                                     .stop = &copy->stop};
@@ -96,7 +98,8 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
     int err =
         reply->err != 0 ? reply->err : msg_read_point_reply_decode(reply->header, &copy->point);
 
-    if (err == 0 && !read_pins_acquire(copy->owner->pins, &copy->point, false, &copy->pin))
+    if (err == 0 &&
+        !read_pins_acquire(copy->owner->pins, &copy->point, copy->order.txn != 0, &copy->pin))
         err = TG_STALE;
     if (err != 0) {
         log_info("rebucket", "not_started table=%s.%s error=%s", copy->order.db, copy->order.table,
@@ -104,7 +107,10 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
         end_copy(copy);
         return;
     }
-    copy->options.timeout_ms = COPY_MS;
+    copy->options.timeout_ms = COPY_S * UINT64_C(1000);
+    copy->options.join = copy->order.txn;
+    copy->options.commit_options.copy_after = copy->order.after;
+    copy->options.commit_options.copy_end = copy->order.catches_up ? copy->point.version + 1 : 0;
     copy->options.commit_options.staged = copy->order.staged;
     /* The labels of clients cannot contain a dot. */
     snprintf(copy->options.label, sizeof copy->options.label, "rebucket.%" PRIu64,
@@ -125,7 +131,10 @@ void rebucketer_offer(struct rebucketer *rebucketer, const struct rebucket_order
     if (order->staged == 0 || rebucketer->busy)
         return;
     struct copy *copy = tg_must_calloc(1, sizeof *copy);
-    struct msg_read_point message = {.read_epoch = read_pins_epoch(rebucketer->pins)};
+    struct msg_read_point message = {.read_epoch = read_pins_epoch(rebucketer->pins),
+                                     .with_changes = order->txn != 0,
+                                     .after = {.at = READ_VERSION, .value = order->after},
+                                     .listing = READ_LIST_NONE};
     struct buf header = BUF_INIT;
 
     rebucketer->busy = true;

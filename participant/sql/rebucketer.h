@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Copies a partition into the staged partition of a rebucketing (docs/guide/clustering.md). The copy is a load
- * whose rows come from a read, so it is stopped, aborted and cleaned up like any other. */
+/* Copies a partition into the staged partition of a rebucketing (docs/guide/clustering.md). The copy and each
+ * catch-up are loads whose rows come from a read, so they are stopped, aborted and cleaned up like any other. */
 #ifndef TG_PARTICIPANT_SQL_REBUCKETER_H
 #define TG_PARTICIPANT_SQL_REBUCKETER_H
 
@@ -16,7 +16,7 @@ struct rebucketer {
     struct read_pins *pins;
     struct table_reader_context reader;
     bool busy;
-    uint64_t rows; /* copied and committed */
+    uint64_t rows; /* copied */
 };
 
 /* Starts the copy, unless there is no order or one is running. The leader repeats an order until some

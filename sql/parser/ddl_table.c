@@ -212,10 +212,7 @@ int ddl_table_parse_distribution(struct sql_lexer *lexer, struct statement *stmt
     if (!sql_lexer_take(lexer, "RANDOM") && sql_lexer_expect(lexer, "HASH") == 0)
         stmt->distribution_count =
             parse_column_list(lexer, &stmt->schema, stmt->distribution, DISTRIBUTION_COLUMNS_MAX);
-    bool has_buckets = sql_lexer_take(lexer, "BUCKETS");
-    if (has_buckets && sql_lexer_take(lexer, "AUTO")) {
-        ddl_no_effect(stmt, "BUCKETS AUTO");
-    } else if (has_buckets) {
+    if (sql_lexer_take(lexer, "BUCKETS") && !sql_lexer_take(lexer, "AUTO")) {
         sql_lexer_uint(lexer, "the number of buckets", BUCKETS_MAX, &buckets);
         if (lexer->err == 0 && buckets == 0)
             return sql_lexer_fail_at(lexer, TG_INVALID, "a table needs at least one bucket");
@@ -524,7 +521,8 @@ int ddl_table_parse(struct sql_lexer *lexer, struct statement *stmt)
         schema->columns[0].is_unique = false; /* the key enforces it */
     if (stmt->distribution_count == 0)
         default_distribution(stmt);
-    if (stmt->bucket_count == 0)
+    stmt->has_auto_buckets = stmt->bucket_count == 0;
+    if (stmt->has_auto_buckets)
         stmt->bucket_count = default_buckets(stmt);
     for (uint32_t i = 0; i < stmt->distribution_count; i++)
         if (schema->key_model != KEY_DUPLICATE && !schema->columns[stmt->distribution[i]].is_key)

@@ -105,6 +105,7 @@ struct statement {
     uint32_t distribution[DISTRIBUTION_COLUMNS_MAX];
     bool has_distribution; /* DISTRIBUTED BY was given */
     uint32_t bucket_count; /* in ADD PARTITION, 0 for the table's */
+    bool has_auto_buckets; /* then bucket_count is the lowest number */
     uint8_t replication;   /* 0 = not given */
     bool write_all;
     bool occ;

@@ -248,6 +248,25 @@ def test_overload_only_slows_the_job(flink):
     shop.assert_orders(f.c, range(f.orders))
 
 
+def test_rebucketing_beside_checkpoints(flink):
+    f = flink(nodes=3)
+    f.start_orders("sql")
+    f.upload()
+    path = "/api/shop/orders/_cluster?buckets=7&wait_ms=0"
+    assert tide.request(f.c.address(), "POST", path).status == 200
+
+    def is_rebucketed():
+        f.source.append("\n".join(map(shop.order, range(f.orders, f.orders + BATCH))))
+        f.orders += BATCH
+        assert f.job.checkpoint().get()
+        return "BUCKETS 7" in f.c.sql("SHOW CREATE TABLE shop.orders")["data"][0][1]
+
+    tide.wait_until("it has new buckets", is_rebucketed, seconds=180, every=5)
+    f.checkpoint()
+    assert f.job.restarts() == 0
+    shop.assert_orders(f.c, range(f.orders))
+
+
 def test_task_failure_duplicates_rows_without_two_phase_commit(flink):
     """The control for test_exactly_once."""
     f = flink()

@@ -107,7 +107,7 @@ def test_clauses_without_effect(c):
         INDEX i (v) USING INVERTED PROPERTIES ("parser" = "english") COMMENT 'words')
         UNIQUE KEY(k) CLUSTER BY (k) DISTRIBUTED BY HASH(k) BUCKETS AUTO ROLLUP (r (k, v))
         PROPERTIES ("replication_num" = "1", "colocate_with" = "g")"""
-    ignored = ["PROPERTIES of INDEX i", "CLUSTER BY", "BUCKETS AUTO", "ROLLUP r", "colocate_with"]
+    ignored = ["PROPERTIES of INDEX i", "CLUSTER BY", "ROLLUP r", "colocate_with"]
     assert c.sql(statement)["no_effect"] == ignored
     output = tide.run("tidegate", "sql", "--url", c.address(), statement)
     assert output.splitlines() == ["ok"] + [f"note: {name} has no effect" for name in ignored]

@@ -584,7 +584,9 @@ class History(Model):
         self.c.sql(f"CREATE INDEX {next(self.names)} ON d.t (n)")
 
     def rebucket(self):
-        """Takes a version for each partition, until it loses to a transaction or a crash."""
+        """Takes a version for each partition, until it loses to a crash."""
+        while self.pending:  # it would wait for them
+            self.commit()
         self.call("_cluster", "POST", [200, 409], buckets=self.random.choice([1, 3]), wait_ms=0)
         if self.random.random() < 0.3:
             with self.killed([self.random.choice(self.c.nodes())]):

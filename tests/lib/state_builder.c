@@ -284,9 +284,10 @@ int state_builder_done(struct state_builder *builder, txn_id id, rowset_id rowse
         message->epoch = load->key.epoch;
         message->request_id = load->key.request;
         message->placement_epoch = load->placement_epoch;
-        message->finish = txn->explicit_begin ? LOAD_FINISH_NONE
-                          : txn->two_phase    ? LOAD_FINISH_PRECOMMIT
-                                              : LOAD_FINISH_COMMIT;
+        message->finish = txn->explicit_begin || load->commit_options.copy_end != 0
+                              ? LOAD_FINISH_NONE
+                          : txn->two_phase ? LOAD_FINISH_PRECOMMIT
+                                           : LOAD_FINISH_COMMIT;
     }
     for (uint32_t i = 0; table != NULL && i < table->tablet_count && i < 64; i++) {
         if ((buckets >> i & 1) == 0)

@@ -118,7 +118,7 @@ struct cluster_sim_result {
     uint64_t overtaken_reverts; /* with rows, and after loads that they did not see */
     uint64_t inexact_keys;      /* that those reported */
     uint64_t recovered_tables, recovered_partitions, purged_tables; /* the last also by expiry */
-    uint64_t rebucketings, partial_updates;                         /* that became visible */
+    uint64_t rebucketings, catch_ups, partial_updates;              /* that became visible */
     uint64_t differences, ttl_reads;                                /* of a tablet */
     uint64_t expired_reads, stale_points; /* refused by a coordinator; by the read epoch */
     uint64_t leased_points, leased_reads; /* taken from a point cache; then used to read rows */

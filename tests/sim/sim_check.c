@@ -213,9 +213,9 @@ static void record_commit_options(struct sim_check *check, const struct check_lo
 
 static void note_copy(struct sim_check *check, const struct check_load *load, version_t number)
 {
-    struct check_version *versions = sim_check_table(check, load->table)->versions;
     sim_check_copy(check, load, number);
-    versions[number - 1].copy = true;
+    check->net->result->catch_ups +=
+        sim_check_table(check, load->table)->versions[number - 1].load_count - 1;
     check->net->result->rebucketings++;
     check->net->rebucket_at_us =
         MAX(check->net->rebucket_at_us, check->net->world.now_us + SIM_REBUCKET_PAUSE_US);
@@ -236,6 +236,12 @@ static void note_revert(struct sim_check *check, const struct check_load *load, 
         load->row_count > 0 && load->commit_options.revert.read + 1 < number;
 }
 
+/* It has failed, or found no changes. */
+static bool is_void_catch_up(const struct check_version *version, const struct txn_load *load)
+{
+    return version->copy && load->load_no > 1 && load->rows == 0;
+}
+
 static void record_loads(struct sim_check *check, const struct txn *txn, table_id table,
                          struct check_version *version)
 {
@@ -243,20 +249,23 @@ static void record_loads(struct sim_check *check, const struct txn *txn, table_i
     for (const struct check_load *load = check->loads; load != NULL; load = load->next) {
         if (load->txn != txn->id || load->table != table)
             continue;
-        TG_CHECK(version->load_count < SIM_VERSION_LOADS_MAX);
+        if (is_void_catch_up(version, txn_find_load(txn, load->rowset)))
+            continue;
+        TG_CHECK(version->load_count < CHECK_LOADS_MAX);
         version->loads[version->load_count++] = load;
         version->written |= load->tablets;
         for (uint32_t i = 0; i < load->row_count; i++)
             version->bulk |= sim_content_is_bulk(&load->rows[i]) ? load->rows[i].tablet : 0;
         record_commit_options(check, load, txn_table_version(txn, table));
-        if (load->commit_options.staged != 0)
-            note_copy(check, load, txn_table_version(txn, table));
+        version->copy = load->commit_options.staged != 0;
         if (load->commit_options.revert.version != 0)
             note_revert(check, load, txn_table_version(txn, table));
         check->net->result->partial_updates += load->row_count > 0 && load->rows[0].omitted != 0;
     }
+    if (version->copy)
+        note_copy(check, version->loads[0], txn_table_version(txn, table));
     for (uint32_t i = 0; i < txn->load_count; i++)
-        logged += txn->loads[i].table == table;
+        logged += txn->loads[i].table == table && !is_void_catch_up(version, &txn->loads[i]);
     if (logged != version->load_count)
         sim_net_fail(check->net, "transaction %lu has %u loads into table %lu, expected %u",
                      txn->id, logged, table, version->load_count);

@@ -8,6 +8,7 @@
 
 enum {
     CHECK_INDEXES_MAX = 1 << 16,
+    CHECK_LOADS_MAX = 32, /* of a version; a rebucketing has one for each catch-up with rows */
     CHECK_VERSIONS_MAX = 1 << 12,
     CHECK_SURVIVORS_MAX = SIM_TABLES * SIM_TABLETS_MAX * REPLICAS_MAX * 4
 };
@@ -17,9 +18,9 @@ struct check_version {
     txn_id txn;
     struct sim_extra extra;
     uint32_t load_count;
-    const struct check_load *loads[SIM_VERSION_LOADS_MAX]; /* in order */
-    uint64_t written, bulk, emptied, dropped;              /* tablet masks */
-    uint64_t listed_dropped;                               /* by a feed that ends here */
+    const struct check_load *loads[CHECK_LOADS_MAX]; /* in order */
+    uint64_t written, bulk, emptied, dropped;        /* tablet masks */
+    uint64_t listed_dropped;                         /* by a feed that ends here */
     uint32_t ttl_s;
     bool copy;     /* of a rebucketing */
     bool truncate; /* the whole table */

@@ -369,7 +369,17 @@ void sim_check_copy(struct sim_check *check, const struct check_load *copy, vers
         buf_append(&expected, rows.data, rows.len);
         buf_close(&rows);
     }
-    buf_append(&got, copy->rows, copy->row_count * sizeof *copy->rows);
+    for (uint32_t i = 0; i < model->tablet_count; i++) {
+        const struct sim_query query = {.tablet = model->tablets[i],
+                                        .version = version,
+                                        .include_deleted = model->has_sequence,
+                                        .to = SIM_KEYS};
+        struct buf log = BUF_INIT;
+
+        append_version(model, &query, version, &log);
+        append_by_key(model, &query, &log, &got);
+        buf_close(&log);
+    }
     if (before != NULL &&
         (before->extra.id != copy->extra.id || before->extra.width != copy->extra.width)) {
         clear_extras(&expected);

@@ -81,14 +81,24 @@ static int add_copied(void *data, partition_id partition, const struct vector *c
                       uint32_t count)
 {
     struct copy *copy = data;
+    const struct schema *schema = copy->schema;
+    const uint32_t stored = schema_stored_count(schema) - schema->has_row_rules;
     struct vector vectors[SIM_COLUMNS] = {0};
     struct memory_account *account = memory_account_enter(NULL);
 
-    for (uint32_t i = 0; i < schema_stored_count(copy->schema); i++)
+    for (uint32_t i = 0; i < stored; i++)
         vectors[sim_column_at(copy->schema, i)] = columns[i];
     for (uint32_t i = 0; i < count; i++) {
         struct sim_row row = sim_content_row(vectors, i);
         row.has_extra = true;
+        for (uint32_t c = 0; schema->has_row_rules && c < schema->column_count; c++) {
+            const enum column_rule rule =
+                rowset_rule(vector_bytes(&columns[stored], i), schema->columns[c].id);
+            const bool keeps = rule == RULE_KEEP || rule == RULE_KEEP_SEQUENCE;
+
+            row.omitted = keeps && (c == SIM_ID || c == SIM_FILLER) ? c : row.omitted;
+            row.has_extra &= !keeps || c != SIM_EXTRA;
+        }
         buf_append(&copy->rows, &row, sizeof row);
     }
     memory_account_enter(account);

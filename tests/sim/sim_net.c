@@ -145,6 +145,6 @@ struct sim_policy sim_net_policy(const struct sim_net *net, unsigned number)
 
 unsigned sim_net_pick_table(struct sim_net *net)
 {
-    bool spares_first = sim_net_rebuckets(net) && sim_world_chance(&net->world, 950);
+    bool spares_first = sim_net_rebuckets(net) && sim_world_chance(&net->world, 300);
     return (unsigned)sim_world_between(&net->world, spares_first, SIM_TABLES - 1);
 }

@@ -136,7 +136,7 @@ static inline bool sim_net_ever_rebuckets(const struct sim_net *net)
     return net->options->seed % 11 % 3 == 1;
 }
 
-/* Whether t0 is to be rebucketed now. Most writers then avoid it, or the copy would always lose. */
+/* Whether t0 is to be rebucketed now. Some writers then avoid it, so that the copy finishes sooner. */
 static inline bool sim_net_rebuckets(const struct sim_net *net)
 {
     return sim_net_ever_rebuckets(net) && net->world.now_us >= net->rebucket_at_us;

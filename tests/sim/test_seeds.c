@@ -158,11 +158,12 @@ static void print_sum(const struct sum *sum, double seconds)
            "checked, %lu requests read runs (%lu history), %lu resumed on another replica\n",
            all->flushes, all->merges, all->corrupt_runs, all->run_discards, all->rows,
            all->run_reads, all->history_reads, all->resumes);
-    printf("tables: %lu reverts (%lu overtaken, %lu inexact keys), %lu rebucketings, %lu partial "
+    printf("tables: %lu reverts (%lu overtaken, %lu inexact keys), %lu rebucketings (%lu "
+           "catch-ups), %lu partial "
            "updates, %lu "
            "differences, %lu reads under a TTL\n",
            all->reverts, all->overtaken_reverts, all->inexact_keys, all->rebucketings,
-           all->partial_updates, all->differences, all->ttl_reads);
+           all->catch_ups, all->partial_updates, all->differences, all->ttl_reads);
     printf("read leases: %lu cached points, %lu of them used to read rows; %lu shared points\n",
            all->leased_points, all->leased_reads, all->shared_points);
     printf("load leases: %lu loads used one, %lu started over, %lu were held back\n",

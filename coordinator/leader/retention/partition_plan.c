@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "coordinator/leader/health/bucket_plan.h"
 
 enum { COMMAND_PARTITIONS = 1000 /* fit in a log entry; the rest wait for the next round */ };
 
@@ -53,5 +54,8 @@ void partition_plan(const struct clean_view *view, const struct table *table,
     command.partitions.candidate_count =
         health_candidates(view->health, &view->state->participants, view->now_ms,
                           table->replication, command.partitions.candidates);
+    if (missing.count > 0)
+        command.partitions.auto_buckets =
+            bucket_plan_new(view->state, &view->health->reports, table, missing.count);
     emit_partitions(&command, &missing, emit, data);
 }

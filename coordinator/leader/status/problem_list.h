@@ -7,7 +7,8 @@
  * "critical". A node that raises the alarm has the problem. The alert is its counterpart in
  * monitoring/alerts.yml. {db}, {table} and {name} stand for the first affected table and its
  * transaction or job, {participant} for the participant ("ID" if there are several), and {replicas} for the
- * highest possible replication_num. Each user of this list defines PROBLEM and includes the file, which therefore
+ * highest possible replication_num. {buckets} gives the flags of a rebucketing.
+ * Each user of this list defines PROBLEM and includes the file, which therefore
  * has no guard.
  *
  * Commands are in backquotes. The text after {?down} appears only if one of the problem's nodes has that
@@ -182,6 +183,10 @@ PROBLEM(compaction_failing, WARNING, ALARM_COMPACTION_FAILING, "TidegateCompacti
     "Compaction failed on these participants in the last minutes, so reads get slower.",
     "Their logs have the cause, usually a lack of disk space. The warning ends within three minutes of the last failure.",
     "monitoring.md#tidegatecompactionfailing")
+PROBLEM(tablets_too_large, WARNING, 0, "",
+    "These tables have tablets above 8 GiB, which are slow to compact, repair and move.",
+    "Give the partition more buckets; loads can continue: `tidegate recluster {db}.{table} {buckets}`",
+    "monitoring.md#large-tablets")
 PROBLEM(overloaded, WARNING, ALARM_OVERLOADED, "TidegateOverloaded",
     "These participants receive loads faster than disks or CPUs can store them, so new loads are queued.",
     "Send less, or add participants. If the traffic is as usual, check what else uses the disks, CPUs and network.",

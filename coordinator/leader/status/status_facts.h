@@ -32,6 +32,9 @@ struct object_facts {
     bool has_one_replica, lacks_participants, in_recycle_bin;
     bool is_overloaded;   /* its compaction backlog is at the limit */
     bool is_at_txn_limit; /* its database admits no further transaction */
+    /* Oversized tablets only, which also have a name. */
+    uint32_t buckets; /* to recommend */
+    char partition[NAME_BYTES];
     /* Transactions and jobs only. */
     char *name; /* owned: an id or a name */
     uint64_t open_s, unpublished_s;

@@ -177,6 +177,7 @@ static void judge_object(struct report *report, const struct object_facts *objec
     add_object_if(report, object->lacks_participants, PROBLEM_too_few_participants, object, NULL);
     for (unsigned i = 0; i < LIMIT_KINDS; i++)
         add_object_if(report, object->near_limits >> i & 1, limit_problems[i], object, NULL);
+    add_object_if(report, object->buckets > 0, PROBLEM_tablets_too_large, object, NULL);
     /* With one participant, nothing can be done about it. */
     add_object_if(report, object->has_one_replica && report->facts->participant_count > 1,
                   PROBLEM_single_replica, object, NULL);
@@ -365,6 +366,8 @@ static void append_action(const struct report *report, enum problem_kind kind, s
             buf_printf(out, "%" PRIu64, nodes.last_id);
         else if (strcmp(name, "replicas") == 0)
             buf_printf(out, "%u", MIN(report->facts->participant_count, (unsigned)REPLICATION_MAX));
+        else if (strcmp(name, "buckets") == 0)
+            buf_printf(out, "--partition %s --buckets %u", object->partition, object->buckets);
         else if (strcmp(name, "table") == 0)
             buf_append_str(out, object->table);
         else

@@ -10,10 +10,12 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "coordinator/leader/health/bucket_plan.h"
 #include "coordinator/leader/health/peer_verdict.h"
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/leader/replica/repair_daemon.h"
 #include "coordinator/leader/txn/backpressure.h"
+#include "coordinator/machine/state/rebucket.h"
 
 enum {
     KEEP_MS_MIN = 200,
@@ -224,6 +226,21 @@ static bool has_defect(const struct table_health *health)
            health->disputed.tablets > 0;
 }
 
+static void collect_oversized(struct status_source *source, const struct catalog *catalog,
+                              const struct table *table)
+{
+    struct object_facts object = {0};
+    const struct tablet *tablet =
+        bucket_plan_oversized(&source->context->health->reports, table, &object.buckets);
+    char name[32];
+
+    if (tablet == NULL || rebucket_action(table) != NULL)
+        return;
+    (void)snprintf(name, sizeof name, "tablet %" PRIu64, tablet->id);
+    memcpy(object.partition, tablet_partition(tablet)->name, sizeof object.partition);
+    add_object(source, catalog, table->db, table, name, object);
+}
+
 static void collect_tables(struct status_source *source, const struct state *state,
                            const struct participant_sets *sets, uint64_t now_ms)
 {
@@ -238,6 +255,7 @@ static void collect_tables(struct status_source *source, const struct state *sta
             if (db->id != SYSTEM_DB_ID) {
                 source->facts.user_tables++;
                 object.near_limits = limit_usage_of_table(table, (uint64_t[LIMIT_KINDS]){0});
+                collect_oversized(source, catalog, table);
                 object.has_one_replica = table->replication == 1;
                 object.lacks_participants = table->replication > sets->participants->count;
                 object.is_overloaded =
@@ -313,7 +331,7 @@ static void collect_txns(struct status_source *source, const struct state *state
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next) {
         const uint64_t age_s = seconds_since(txn->begin_elapsed_ms, elapsed_ms);
 
-        if (age_s > STATUS_OPEN_S)
+        if (age_s > STATUS_OPEN_S && !rebucket_owns(txn))
             add_txn(source, &state->catalog, txn, (struct object_facts){.open_s = age_s});
     }
     for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {

@@ -12,6 +12,7 @@
 #include "common/base/fair_share.h"
 #include "common/base/log.h"
 #include "common/base/search.h"
+#include "coordinator/machine/state/rebucket.h"
 
 enum { PROMPT_RETRY_MS = 2000 };
 
@@ -270,9 +271,9 @@ void reservations_release(struct reservations *all, uint64_t id, uint64_t now_ms
     end_all(all, id, "released", now_ms);
 }
 
-static bool is_crowded(const struct state *state, const struct reservation *r, uint32_t held)
+static bool is_crowded(const struct state *state, table_id id, uint32_t held)
 {
-    const struct table *table = catalog_table_by_id(&state->catalog, r->request.table);
+    const struct table *table = catalog_table_by_id(&state->catalog, id);
     const struct database *db =
         table != NULL ? catalog_database_by_id(&state->catalog, table->db) : NULL;
     const uint32_t limit = state->limits.running_txns_per_db_max;
@@ -289,7 +290,7 @@ void reservations_expire(struct reservations *all, const struct state *state,
             end_phase(all, r, "expired", now_ms);
         else if (r->phase == ACTIVE && !health_is_online(health, r->request.node, now_ms))
             end_phase(all, r, "participant_lost", now_ms);
-        else if (r->phase == ACTIVE && r->has_held && is_crowded(state, r, held))
+        else if (r->phase == ACTIVE && r->has_held && is_crowded(state, r->request.table, held))
             end_phase(all, r, "too_many_loads", now_ms);
     }
 }
@@ -398,4 +399,30 @@ uint64_t reservations_admit(struct reservations *all, const struct state *state,
     /* Whatever is proposed from now on follows this commit in the log. */
     end_all(all, own, "committed", now_ms);
     return 0;
+}
+
+/* A load is held when it asks for the hidden partition, not when it begins: its client may commit an earlier
+ * transaction only after that. A revert or a load with if_version is not, since the swap would fail it. */
+bool reservations_hold_load(const struct reservations *all, const struct state *state,
+                            const struct command *command, uint64_t elapsed_ms)
+{
+    const bool joins = command->type == COMMAND_LOAD_START;
+    const struct command_load_start *join = &command->load_start;
+    const struct command_begin *begin = &command->begin;
+    const struct commit_options *options = joins ? &join->commit_options : &begin->commit_options;
+
+    if (!options->full_plan || options->condition.has_version || options->revert.version != 0)
+        return false;
+    const struct database *db = catalog_database(&state->catalog, joins ? join->db : begin->db);
+    const struct table *table =
+        db != NULL ? catalog_table(db, joins ? join->table : begin->table) : NULL;
+    const struct table_action *action = table != NULL ? rebucket_action(table) : NULL;
+    if (action == NULL || action->copy.phase != COPY_HOLDING ||
+        elapsed_ms >= action->copy.until_ms || active_of(all, table->id) != NULL ||
+        is_crowded(state, table->id, 0))
+        return false;
+    const struct txn *txn = joins ? txn_table_find(&state->txns, join->txn)
+                                  : txn_table_find_request(&state->txns, &begin->key);
+    return txn == NULL || (txn->id >= action->copy.held_from &&
+                           time_left(all, txn, elapsed_ms) > txn->timeout_ms / 2);
 }

@@ -71,5 +71,9 @@ void reservations_clear(struct reservations *all);
  * proposed now. The commit of a reservation's own statement ends it. `elapsed_ms` is the replicated time. */
 uint64_t reservations_admit(struct reservations *all, const struct state *state,
                             const struct command *command, uint64_t elapsed_ms, uint64_t now_ms);
+/* Whether a TXN_BEGIN or LOAD_START must wait for the last step of a rebucketing. That is in the
+ * replicated state, so that it outlasts a leader. It gives way to a reservation of the table. */
+bool reservations_hold_load(const struct reservations *all, const struct state *state,
+                            const struct command *command, uint64_t elapsed_ms);
 
 #endif

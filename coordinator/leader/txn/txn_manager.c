@@ -20,6 +20,7 @@
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "coordinator/leader/archive/txn_search.h"
+#include "coordinator/leader/health/bucket_plan.h"
 #include "coordinator/leader/txn/backpressure.h"
 #include "coordinator/leader/txn/publish_daemon.h"
 #include "coordinator/leader/txn/reservations.h"
@@ -45,13 +46,14 @@ struct txn_call {
                     const struct txn *txn);
     struct msg_txn_2pc message; /* of a two-phase call */
     struct txn_2pc_target target;
-    txn_id txn;          /* the transaction to report or wait for */
-    table_id table;      /* of a load */
-    uint64_t until_ms;   /* deadline of the wait */
-    bool waiting;        /* for VISIBLE or for admission; no proposal or search is in flight */
-    bool delayed;        /* a begin that back-pressure has held back */
-    uint64_t arrived_ms; /* of a begin */
-    bool all_partitions; /* likewise */
+    txn_id txn;           /* the transaction to report or wait for */
+    table_id table;       /* of a load */
+    uint64_t until_ms;    /* deadline of the wait */
+    bool waiting;         /* for VISIBLE or for admission; no proposal or search is in flight */
+    bool delayed;         /* a begin that back-pressure has held back */
+    uint64_t arrived_ms;  /* of a begin */
+    bool all_partitions;  /* likewise */
+    uint32_t hold_ms_max; /* likewise */
     enum backlog_action on_backlog;
     /* Of a commit that waits for a reservation. */
     struct {
@@ -402,12 +404,16 @@ static void admit(struct txn_call *call, uint64_t now_ms)
     struct backpressure plan = backpressure_plan(state_of(call), m->health, &call->command, now_ms);
     const bool awaits_repair =
         backpressure_awaits_repair(state_of(call), m->health, &call->command, now_ms);
+    const bool is_held = now_ms < call->arrived_ms + call->hold_ms_max &&
+                         reservations_hold_load(&m->reservations, state_of(call), &call->command,
+                                                m->consensus->ops->elapsed_ms(m->consensus));
 
     if (plan.backlog.tablet != 0 && call->on_backlog == BACKLOG_IGNORE)
         plan = (struct backpressure){0};
     else if (plan.backlog.tablet != 0 && call->on_backlog == BACKLOG_ADMIT)
         plan.refuse = backpressure_is_at_ceiling(&plan.backlog);
-    uint64_t due_ms = call->arrived_ms + (awaits_repair ? TXN_BEGIN_DELAY_MS_MAX : plan.delay_ms);
+    uint64_t due_ms =
+        call->arrived_ms + (awaits_repair || is_held ? TXN_BEGIN_DELAY_MS_MAX : plan.delay_ms);
 
     if (plan.refuse && call->command.type == COMMAND_LOAD) { /* its begin will wait instead */
         fail_call(call, TG_LIMIT, TG_ERRMSG(""));
@@ -415,13 +421,18 @@ static void admit(struct txn_call *call, uint64_t now_ms)
     }
     call->waiting = now_ms < due_ms;
     if (call->waiting) {
-        m->stats.delayed += !call->delayed && !awaits_repair;
+        m->stats.delayed += !call->delayed && !awaits_repair && !is_held;
         call->delayed = true;
         call->until_ms = due_ms < now_ms + REPLAN_MS ? due_ms : now_ms + REPLAN_MS;
     } else if (plan.refuse) {
         refuse(call, &plan.backlog);
     } else if (awaits_repair) { /* its participant repeats it */
         fail_call(call, TG_BUSY, TG_ERRMSG("the load waits for the repair of a replica"));
+    } else if (is_held) {
+        struct tg_errmsg msg;
+
+        fail_call(call, tg_fail(&msg, CAUSE_LOAD_DEFERRED, "the load waits for a rebucketing"),
+                  &msg);
     } else {
         propose(call);
     }
@@ -447,7 +458,7 @@ static void on_partitions_added(struct consensus_request *request, int err,
     else if (result->err != 0)
         fail_call(call, result->err, &result->msg);
     else
-        propose(call);
+        admit(call, clock_monotonic_ms(call->manager->clock));
 }
 
 static void add_partitions(struct txn_call *call, const struct msg_txn_begin *message)
@@ -462,6 +473,8 @@ static void add_partitions(struct txn_call *call, const struct msg_txn_begin *me
     command.partitions.candidate_count =
         health_candidates(call->manager->health, &state_of(call)->participants, call->arrived_ms,
                           table != NULL ? table->replication : 0, command.partitions.candidates);
+    command.partitions.auto_buckets = bucket_plan_new(
+        state_of(call), &call->manager->health->reports, table, message->create.count);
     call->request.done = on_partitions_added;
     consensus_propose(call->manager->consensus, &command, &call->request);
 }
@@ -505,7 +518,8 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
     call->respond = respond_to_begin;
     call->arrived_ms = clock_monotonic_ms(m->clock);
     call->all_partitions = message->all_partitions;
-    call->on_backlog = message->on_backlog;
+    call->on_backlog = message->commit_options.staged != 0 ? BACKLOG_IGNORE : message->on_backlog;
+    call->hold_ms_max = message->hold_ms_max;
     if (message->create.count > 0)
         add_partitions(call, message);
     else

@@ -57,7 +57,7 @@ static int fill_tablets(const struct state *state, const struct table *table, pa
         tg_must_calloc(table->distribution_count + 1, sizeof *reply->distribution);
     /* A load that does not ask for the source of a rebucketing cannot conflict with it. */
     bool unpartitioned = table->partitions.kind == PARTITION_NONE;
-    partition_id hidden = all || unpartitioned ? 0 : rebucket_source(table);
+    partition_id hidden = all ? 0 : rebucket_hidden(table);
     all |= staged != 0 || unpartitioned || table->partitions.count == 1 ||
            table->tablet_count <= KNOB(FULL_PLAN_TABLETS);
     reply->partitions = partition_map_like(&table->partitions);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "coordinator/machine/state/rebucket.h"
 
 #define REASON_TIMEOUT    "timeout by txn manager"
 #define REASON_DB_DROPPED "its database was dropped"
@@ -20,6 +21,13 @@ static const char *reason_to_abort(const struct state *state, const struct healt
     /* No client can address it any more, and it pins the data of its tables. */
     if (catalog_database_by_id(&state->catalog, txn->db) == NULL)
         return REASON_DB_DROPPED;
+    if (rebucket_owns(txn)) {
+        const struct table_action *action =
+            rebucket_action(catalog_table_by_id(&state->catalog, txn->loads[0].table));
+
+        if (action == NULL || action->copy.txn != txn->id)
+            return "its table was dropped";
+    }
     if (txn->state == TXN_PRECOMMITTED)
         return elapsed_ms - txn->precommit_elapsed_ms >= precommit_timeout_ms ? REASON_TIMEOUT
                                                                               : NULL;

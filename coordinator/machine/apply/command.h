@@ -185,20 +185,22 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(ADDED(RECORD(partition_map)), window) /* the dynamic partitions for the current date */ \
     F(ADDED(RECORD(index_list)), indexes)                                                     \
     F(SINCE(2, BOOL), replication_grows)                                                      \
-    F(SINCE(3, BOOL), is_import)
+    F(SINCE(3, BOOL), is_import)                                                              \
+    F(SINCE(3, RANGE(uint32_t, 0, BUCKETS_MAX)), auto_buckets) /* 0 unless BUCKETS AUTO */
 
 /* Adds, drops or truncates partitions, all or none. The last two use only their names and, if set,
  * their ids. */
-#define COMMAND_PARTITIONS_FIELDS(F)                                                            \
-    F(UINT(table_id), table)                                                                    \
-    F(INLINE(request_key), key)                                                                 \
-    F(RECORD(partition_map), partitions)                                                        \
-    F(BOOL, if_exists) /* for ADD: IF NOT EXISTS */                                             \
-    F(BOOL, force)     /* DROP: even under a precommitted transaction */                        \
-    F(BOOL, automatic) /* ADD: skip those that overlap, and rename those whose name is taken */ \
-    F(UINT(uint64_t), dynamic_seq) /* if nonzero, refused if the table's has changed */         \
-    F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)                             \
-    F(SINCE(2, UINT(uint32_t)), recycle_s) /* DROP: time in the recycle bin */
+#define COMMAND_PARTITIONS_FIELDS(F)                                                               \
+    F(UINT(table_id), table)                                                                       \
+    F(INLINE(request_key), key)                                                                    \
+    F(RECORD(partition_map), partitions)                                                           \
+    F(BOOL, if_exists) /* for ADD: IF NOT EXISTS */                                                \
+    F(BOOL, force)     /* DROP: even under a precommitted transaction */                           \
+    F(BOOL, automatic) /* ADD: skip those that overlap, and rename those whose name is taken */    \
+    F(UINT(uint64_t), dynamic_seq) /* if nonzero, refused if the table's has changed */            \
+    F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)                                \
+    F(SINCE(2, UINT(uint32_t)), recycle_s)                     /* DROP: time in the recycle bin */ \
+    F(SINCE(3, RANGE(uint32_t, 0, BUCKETS_MAX)), auto_buckets) /* ADD: replaces the default */
 
 #define COMMAND_USER_CHANGE_FIELDS(F) \
     F(INLINE(request_key), key)       \

@@ -195,6 +195,7 @@ static struct table *build_table(const struct database *database,
     memcpy(table->distribution, command->distribution,
            command->distribution_count * sizeof *table->distribution);
     table->default_buckets = command->bucket_count;
+    table->has_auto_buckets = command->auto_buckets != 0;
     table->replication = command->replication;
     table->replication_grows = command->replication_grows;
     table->write_all = command->write_all;
@@ -226,7 +227,8 @@ static int stage_partitions(const struct state *state, const struct table *table
                             const struct command_create_table *command,
                             struct partition_map *staged, struct tg_errmsg *msg)
 {
-    struct command_partitions add = {.partitions = command->partitions};
+    struct command_partitions add = {.partitions = command->partitions,
+                                     .auto_buckets = command->auto_buckets};
     struct partition only = {0};
 
     if (table->partitions.kind == PARTITION_NONE) { /* named after the table, as in Doris */
@@ -236,7 +238,8 @@ static int stage_partitions(const struct state *state, const struct table *table
     int err = partitions_stage(state, table, &add, staged, msg);
     if (err != 0 || table->partitions.kind != PARTITION_RANGE)
         return err;
-    add = (struct command_partitions){.partitions = command->window, .automatic = true};
+    add.partitions = command->window;
+    add.automatic = true;
     return partitions_stage(state, table, &add, staged, msg);
 }
 

@@ -237,7 +237,8 @@ static int stage(struct staging *s, const struct partition *given)
         snprintf(named.name, sizeof named.name, "%.43s_%" PRIu64, given->name, n);
     }
     if (named.bucket_count == 0)
-        named.bucket_count = s->table->default_buckets;
+        named.bucket_count =
+            s->command->auto_buckets != 0 ? s->command->auto_buckets : s->table->default_buckets;
     struct partition *added = partition_map_append(s->staged, &named);
     TG_CHECK_MEMORY(added != NULL);
     if (given->less_than)

@@ -2,34 +2,45 @@
 /* The steps of a rebucketing. All of its state is in the log, so any leader can continue it. */
 #include "coordinator/machine/apply/rebucket.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/partitions.h"
 #include "coordinator/machine/apply/txn_transition.h"
+#include "coordinator/machine/state/auto_increment.h"
 #include "coordinator/machine/state/rebucket.h"
 
-int rebucket_check_load(const struct state *state, const struct table *table, partition_id staged,
-                        txn_id txn, struct tg_errmsg *msg)
+/* With each load of a copy, a longer one counts as short, and a rest lasts longer. */
+enum { SHORT_LOAD_MS = 2000, REST_MS = 1000 };
+
+int rebucket_check_load(const struct state *state, const struct table *table,
+                        const struct commit_options *load, txn_id txn, struct tg_errmsg *msg)
 {
     const struct table_action *action = rebucket_action(table);
 
-    if (action == NULL || action->copy.staged != staged || action->copy.txn != txn ||
-        partition_by_id(&table->partitions, staged) == NULL)
+    if (action == NULL || action->copy.staged != load->staged || action->copy.txn != txn ||
+        partition_by_id(&table->partitions, load->staged) == NULL ||
+        (load->copy_end != 0 &&
+         (load->copy_after != action->version || load->copy_end <= action->version ||
+          load->copy_end > table->visible + 1)))
         return tg_fail(msg, TG_REFUSED,
                        "the rebucketing of table %s has ended or runs on another participant",
                        table->name);
-    return rebucket_check_swap(state, table, &action->copy, msg);
+    return load->copy_end != 0 ? rebucket_check_source(state, table, msg)
+                               : rebucket_check_swap(state, table, msg);
 }
 
-void rebucket_swap(struct state *state, struct table *table, struct txn *txn)
+static void swap(struct state *state, struct table *table, struct txn *txn)
 {
     struct table_action *action = rebucket_action(table);
     struct partition *source = partition_by_id(&table->partitions, action->copy.source);
     struct partition *staged = partition_by_id(&table->partitions, action->copy.staged);
     struct instant *instant = timeline_pending(&state->timeline, table->id, action->id);
 
+    txn_set_committed(state, txn, NULL);
     txn->tables[0].truncate = true;
     action->version = source->dropped = staged->created = table->committed;
     staged->dropped = 0;
@@ -42,11 +53,70 @@ void rebucket_swap(struct state *state, struct table *table, struct txn *txn)
         return;
     instant->tables[0].version = table->committed;
     instant->stats.jobs++;
-    for (uint32_t i = 0; i < txn->loads[0].tablet_count; i++) {
-        const struct txn_load_tablet *part = &txn->loads[0].tablets[i];
+    for (const struct txn_load *load = txn->loads; load < txn->loads + txn->load_count; load++)
+        for (uint32_t i = 0; i < load->tablet_count; i++)
+            instant->stats.bytes_written +=
+                load->tablets[i].bytes * (uint64_t)__builtin_popcount(load->tablets[i].sealed);
+}
 
-        instant->stats.bytes_written += part->bytes * (uint64_t)__builtin_popcount(part->sealed);
+/* Shows in the timeline why the copy is not complete: the failure, or else what it waits for. */
+static void set_reason(struct state *state, const struct table *table, const char *failure)
+{
+    struct instant *instant =
+        timeline_pending(&state->timeline, table->id, rebucket_action(table)->id);
+    const struct txn *awaited = failure == NULL ? rebucket_awaited(state, table) : NULL;
+
+    if (instant != NULL && awaited != NULL)
+        snprintf(instant->reason, sizeof instant->reason, "waits for transaction [%" PRIu64 "]",
+                 awaited->id);
+    else if (instant != NULL)
+        snprintf(instant->reason, sizeof instant->reason, "%s", failure != NULL ? failure : "");
+}
+
+/* Loads run freely for at least as long as they were held back. */
+static void rest(struct state *state, const struct table *table, const char *failure)
+{
+    struct rebucket *copy = &rebucket_action(table)->copy;
+    const uint64_t now_ms = state->elapsed_ms;
+    const uint64_t left_ms = MAX(copy->until_ms, now_ms) - now_ms;
+
+    copy->until_ms = now_ms + (copy->phase == COPY_HOLDING ? REBUCKET_HOLD_MS - left_ms : left_ms) +
+                     (uint64_t)REST_MS * txn_table_find(&state->txns, copy->txn)->load_count;
+    copy->phase = COPY_RESTING;
+    set_reason(state, table, failure);
+}
+
+void rebucket_load_done(struct state *state, struct table *table, struct txn *txn)
+{
+    struct table_action *action = rebucket_action(table);
+    struct rebucket *copy = &action->copy;
+    const version_t end = txn->loads[txn->load_count - 1].commit_options.copy_end;
+
+    if (end != 0)
+        action->version = end - 1;
+    set_reason(state, table, NULL);
+    if (rebucket_check_swap(state, table, NULL) == 0) {
+        swap(state, table, txn);
+    } else if (copy->phase == COPY_RUNNING &&
+               state->elapsed_ms - copy->load_ms < (uint64_t)SHORT_LOAD_MS * txn->load_count) {
+        if (rebucket_hidden(table) == 0)
+            copy->hidden_from = state->next_rowset;
+        copy->phase = COPY_HOLDING;
+        copy->held_from = state->next_txn;
+        copy->until_ms = state->elapsed_ms + REBUCKET_HOLD_MS;
     }
+}
+
+void rebucket_load_failed(struct state *state, struct txn_load *load, const char *reason)
+{
+    struct table *table = catalog_table_by_id(&state->catalog, load->table);
+    const struct table_action *action = rebucket_action(table);
+
+    if (load->state == LOAD_RUNNING && action != NULL &&
+        action->copy.staged == load->commit_options.staged)
+        rest(state, table, reason);
+    load->state = LOAD_DONE;
+    auto_increment_return(table, load->rowset, 0);
 }
 
 void rebucket_set_origins(struct state *state)
@@ -100,6 +170,8 @@ static int stage(struct state *state, struct table *table, struct table_action *
     staged->created = staged->dropped = PARTITION_STAGED;
     staged->rebucketed = true;
     copy.staged = staged->id;
+    copy.phase = state->feature_level >= 3 ? COPY_RUNNING : COPY_ONCE;
+    copy.restarts = action->copy.restarts;
     action->copy = copy;
     action->version = table->committed; /* the copy must read this one or a later one */
     return 0;
@@ -135,6 +207,22 @@ int apply_rebucket_step(struct state *state, const struct command_rebucket *comm
 
     if (err == TG_NOT_YET)
         return tg_fail(&result->msg, TG_STALE, "no step of a rebucketing is due");
+    struct rebucket *copy = &action->copy;
+    if (err == 0 && copy->staged != 0) {
+        if (copy->phase == COPY_HOLDING)
+            rest(state, table, NULL);
+        else
+            copy->phase = COPY_RUNNING;
+        return 0;
+    }
+    if (copy->phase != COPY_ONCE && copy->restarts < REBUCKET_RESTARTS_MAX &&
+        rebucket_check_source(state, table, NULL) != 0 &&
+        (action->partition == 0 || next_source(table, action) != NULL)) {
+        discard_copy(state, table, copy, &reason);
+        *copy = (struct rebucket){.restarts = copy->restarts + 1};
+        instant->reason[0] = '\0';
+        return 0;
+    }
     const struct command_action step = {
         .table = table->id, .id = action->id, .stats = instant->stats};
     const struct partition *source = next_source(table, action);
@@ -148,6 +236,7 @@ int apply_rebucket_step(struct state *state, const struct command_rebucket *comm
         instant->action = INSTANT_ROLLBACK;
     } else if (action->partition == 0 || table->partitions.kind == PARTITION_NONE) {
         table->default_buckets = action->buckets;
+        table->has_auto_buckets = false;
     }
     return apply_action_end(state, &step, result);
 }

@@ -106,6 +106,11 @@ static struct txn_load *add_load(struct state *state, struct txn *txn, struct ta
                               .seen_version = table->visible,
                               .placement_epoch = table->placement_epoch};
     auto_increment_lend(state, table, txn->id, load->rowset);
+    if (commit_options->staged != 0 && !txn->explicit_begin) {
+        rebucket_action(table)->copy.txn = txn->id;
+        rebucket_action(table)->copy.load_ms =
+            commit_options->copy_end != 0 ? state->elapsed_ms : 0;
+    }
     return load;
 }
 
@@ -136,7 +141,7 @@ int txn_check_begin(const struct state *state, const struct command_begin *comma
     if (err == 0 && table != NULL)
         err = txn_check_condition_early(state, table, &command->commit_options.condition, msg);
     if (err == 0 && table != NULL && command->commit_options.staged != 0)
-        err = rebucket_check_load(state, table, command->commit_options.staged, 0, msg);
+        err = rebucket_check_load(state, table, &command->commit_options, 0, msg);
     if (err == 0 && table != NULL && command->commit_options.revert.version != 0)
         err = revert_check_plan(table, &command->commit_options.revert, msg);
     *found_database = database;
@@ -153,11 +158,8 @@ struct txn *txn_begin(struct state *state, const struct command_begin *command,
     txn->begin_key = command->key;
     txn->timeout_ms =
         command->timeout_ms > 0 ? command->timeout_ms : state->limits.prepare_timeout_ms;
-    if (table != NULL) {
+    if (table != NULL)
         add_load(state, txn, table, rowset, &command->key, &command->commit_options);
-        if (command->commit_options.staged != 0)
-            rebucket_action(table)->copy.txn = txn->id;
-    }
     txn_table_add_request(&state->txns, &command->key, txn);
     return txn;
 }
@@ -252,10 +254,16 @@ int apply_labels_import(struct state *state, const struct command_labels *comman
 
 /* Checks that another load may start in this transaction. */
 static int check_join(const struct state *state, const struct txn *txn, const struct table *table,
-                      struct tg_errmsg *msg)
+                      const struct commit_options *commit_options, struct tg_errmsg *msg)
 {
     if (txn->state != TXN_PREPARE)
         return txn_fail_state(txn, msg);
+    if (commit_options->copy_end != 0 && rebucket_owns(txn) &&
+        txn->load_count < REBUCKET_LOADS_MAX &&
+        txn->loads[txn->load_count - 1].state == LOAD_DONE) {
+        const int err = rebucket_check_load(state, table, commit_options, txn->id, msg);
+        return err != 0 ? err : check_table(state, table, msg);
+    }
     if (!txn->explicit_begin)
         return tg_fail(msg, TG_TXN_STATE,
                        "transaction [%" PRIu64
@@ -322,7 +330,7 @@ int apply_load_start(struct state *state, const struct command_load_start *comma
     txn_report(txn, result);
     err = catalog_find_table(database, command->table, &table, msg);
     if (err == 0)
-        err = check_join(state, txn, table, msg);
+        err = check_join(state, txn, table, &command->commit_options, msg);
     if (err == 0)
         err = check_overwrites(state, txn, table->id, &command->commit_options, msg);
     if (err != 0)

@@ -41,9 +41,10 @@ static int check_request(const struct state *state, const struct txn_load *load,
 
 static int check_finish(const struct txn *txn, enum load_finish finish, struct tg_errmsg *msg)
 {
-    enum load_finish wanted = txn->explicit_begin ? LOAD_FINISH_NONE
-                              : txn->two_phase    ? LOAD_FINISH_PRECOMMIT
-                                                  : LOAD_FINISH_COMMIT;
+    enum load_finish wanted = txn->explicit_begin || txn->loads[0].commit_options.copy_end != 0
+                                  ? LOAD_FINISH_NONE
+                              : txn->two_phase ? LOAD_FINISH_PRECOMMIT
+                                               : LOAD_FINISH_COMMIT;
     if (finish != wanted)
         return tg_fail(msg, TG_INVALID,
                        "invalid finish mode for a load of transaction [%" PRIu64 "]: %d", txn->id,
@@ -213,8 +214,8 @@ static int check_done(const struct state *state, const struct txn *txn,
     if (err == 0 && message->finish != LOAD_FINISH_NONE)
         err = txn_check_names(state, txn, msg);
     if (err == 0 && load->commit_options.staged != 0)
-        err = message->finish == LOAD_FINISH_COMMIT
-                  ? rebucket_check_load(state, table, load->commit_options.staged, txn->id, msg)
+        err = message->finish == LOAD_FINISH_COMMIT || load->commit_options.copy_end != 0
+                  ? rebucket_check_load(state, table, &load->commit_options, txn->id, msg)
                   : tg_fail(msg, TG_INVALID, "a rebucketing must commit at once");
     if (err == 0 && load->commit_options.revert.version != 0)
         err = message->finish == LOAD_FINISH_COMMIT
@@ -234,7 +235,8 @@ static int check_done(const struct state *state, const struct txn *txn,
     return err;
 }
 
-/* Takes the tablets. Fails only if the commit conflicts, and then has no effect. */
+/* Takes the tablets. Fails, without effect, if the commit conflicts or the loads of a copy would have
+ * no quorum in common. */
 static int record_done(struct state *state, struct txn *txn,
                        const struct command_load_done *command, struct txn_load_tablet *tablets,
                        struct apply_result *result)
@@ -248,18 +250,21 @@ static int record_done(struct state *state, struct txn *txn,
     load->bytes = message->bytes;
     load->tablet_count = message->tablet_count;
     load->tablets = tablets;
-    if (message->finish == LOAD_FINISH_COMMIT) {
-        int err = txn_check_conflicts(state, txn, &result->msg);
-        if (err != 0) {
-            *load = before;
-            free(tablets);
-            return err;
-        }
+    const int err = load->commit_options.copy_end != 0 ? txn_check_quorum(state, txn, &result->msg)
+                    : message->finish == LOAD_FINISH_COMMIT
+                        ? txn_check_conflicts(state, txn, &result->msg)
+                        : 0;
+    if (err != 0) {
+        *load = before;
+        free(tablets);
+        return err;
+    }
+    if (load->commit_options.staged != 0) {
+        rebucket_load_done(state, table, txn);
+    } else if (message->finish == LOAD_FINISH_COMMIT) {
         txn_set_committed(state, txn, NULL);
         if (command->batch.job != 0)
             job_add_batch(state, &command->batch, table->committed);
-        if (load->commit_options.staged != 0)
-            rebucket_swap(state, table, txn);
         if (load->commit_options.revert.version != 0)
             revert_commit(state, table, &load->commit_options.revert);
     } else if (message->finish == LOAD_FINISH_PRECOMMIT) {
@@ -437,6 +442,12 @@ int apply_load_failed(struct state *state, const struct command_load_failed *com
         return err;
     struct txn_load *load = txn_find_load(txn, result->rowset);
     result->repeated = load->state == LOAD_FAILED;
+    if (load->commit_options.copy_end != 0 && txn->loads[0].state == LOAD_DONE) {
+        rebucket_load_failed(state, load, command->reason);
+        return load->tablet_count > 0
+                   ? 0
+                   : tg_fail(&result->msg, TG_TXN_ABORTED, "the load has failed");
+    }
     if (txn->explicit_begin) {
         fail_explicit(txn, load, command->reason);
         return tg_fail(&result->msg, TG_TXN_ABORTED,

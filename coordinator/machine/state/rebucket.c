@@ -4,7 +4,9 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/partitions.h"
 
 struct table_action *rebucket_action(const struct table *table)
@@ -15,11 +17,19 @@ struct table_action *rebucket_action(const struct table *table)
     return NULL;
 }
 
-partition_id rebucket_source(const struct table *table)
+/* Every load needs the only partition of a table, so hiding that serves only to hold loads back. */
+partition_id rebucket_hidden(const struct table *table)
 {
     const struct table_action *action = rebucket_action(table);
 
-    return action != NULL ? action->copy.source : 0;
+    if (action == NULL || (table->partitions.kind == PARTITION_NONE && action->copy.held_from == 0))
+        return 0;
+    return action->copy.source;
+}
+
+bool rebucket_owns(const struct txn *txn)
+{
+    return txn->load_count > 0 && txn->loads[0].commit_options.staged != 0;
 }
 
 struct rebucket rebucket_describe(const struct state *state, const struct table *table,
@@ -36,23 +46,53 @@ struct rebucket rebucket_describe(const struct state *state, const struct table 
     return copy;
 }
 
-static int check_source(const struct state *state, const struct table *table,
-                        const struct rebucket *copy, struct tg_errmsg *msg)
+static const struct partition *source_of(const struct table *table)
 {
-    const struct partition *source = partition_by_id(&table->partitions, copy->source);
+    return partition_by_id(&table->partitions, rebucket_action(table)->copy.source);
+}
+
+/* The last version that may have changed the partition other than by loading rows. */
+static version_t last_replacement(const struct table *table, const struct partition *partition)
+{
+    const struct table_retention *retention = &table->retention;
+    version_t last = table_last_truncation(table, table->committed);
+
+    if (partition->truncation_count > 0)
+        last = MAX(last, partition->truncations[partition->truncation_count - 1]);
+    if (retention->restore_count > 0)
+        last = MAX(last, retention->restores[retention->restore_count - 1].version);
+    if (retention->revert_count > 0)
+        last = MAX(last, retention->reverts[retention->revert_count - 1].version);
+    return last;
+}
+
+static int fail_changed(const struct partition *source, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_CONFLICT,
+                   "version %" PRIu64 " changed the partition; retry while nothing writes it",
+                   source->changed);
+}
+
+int rebucket_check_source(const struct state *state, const struct table *table,
+                          struct tg_errmsg *msg)
+{
+    const struct table_action *action = rebucket_action(table);
+    const struct rebucket *copy = &action->copy;
+    const struct partition *source = source_of(table);
 
     if (source == NULL || source->dropped != 0)
         return tg_fail(msg, TG_CONFLICT, "the partition was dropped");
     struct rebucket now = rebucket_describe(state, table, source);
-    if (now.changed != copy->changed)
-        return tg_fail(msg, TG_CONFLICT,
-                       "version %" PRIu64 " changed the partition; retry while nothing writes it",
-                       now.changed);
+    if (copy->phase == COPY_ONCE && now.changed != copy->changed)
+        return fail_changed(source, msg);
+    if (now.changed > action->version && last_replacement(table, source) > action->version)
+        return tg_fail(msg, TG_CONFLICT, "its rows were replaced, restored or reverted; retry");
     if (now.schema != copy->schema)
         return tg_fail(msg, TG_CONFLICT, "the table's columns have changed; retry");
     if (now.losses != copy->losses)
         return tg_fail(msg, TG_CONFLICT, "data of the partition was declared lost; retry");
-    const struct txn *txn = partition_open_txn(state, table, source);
+    const struct txn *txn =
+        copy->phase == COPY_ONCE ? partition_open_txn(state, table, source) : NULL;
     if (txn != NULL)
         return tg_fail(msg, TG_CONFLICT,
                        "transaction [%" PRIu64
@@ -62,28 +102,61 @@ static int check_source(const struct state *state, const struct table *table,
 }
 
 /* A load names its tablets only when it is done, so a running one counts if its plan may list them. */
-static bool swap_could_fail(const struct table *table, const struct rebucket *copy,
-                            const struct txn_load *load)
+static bool swap_could_fail(const struct table *table, const struct txn_load *load)
 {
-    if (load->table != table->id || load->commit_options.staged != 0)
+    if (load == NULL || load->commit_options.staged != 0)
         return false;
-    bool planned = table->partitions.kind == PARTITION_NONE || load->commit_options.full_plan ||
-                   load->rowset < copy->hidden_from;
+    bool planned = rebucket_hidden(table) == 0 || load->commit_options.full_plan ||
+                   load->rowset < rebucket_action(table)->copy.hidden_from;
 
     return (load->state == LOAD_RUNNING && planned) || load->commit_options.condition.has_version;
 }
 
-int rebucket_check_swap(const struct state *state, const struct table *table,
-                        const struct rebucket *copy, struct tg_errmsg *msg)
+const struct txn *rebucket_awaited(const struct state *state, const struct table *table)
 {
-    for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
-        for (uint32_t i = 0; i < txn->load_count; i++)
-            if (swap_could_fail(table, copy, &txn->loads[i]))
-                return tg_fail(msg, TG_CONFLICT,
-                               "a load of transaction [%" PRIu64
-                               "] may depend on the partition; retry when it has ended",
-                               txn->id);
-    return check_source(state, table, copy, msg);
+    const struct txn *writer = rebucket_action(table)->copy.phase != COPY_ONCE
+                                   ? partition_open_txn(state, table, source_of(table))
+                                   : NULL;
+
+    for (struct dependent d = {0}; dependents_next(state, table, &d) && d.txn != writer;)
+        if (swap_could_fail(table, d.load))
+            return d.txn;
+    return writer;
+}
+
+int rebucket_check_swap(const struct state *state, const struct table *table, struct tg_errmsg *msg)
+{
+    const int err = rebucket_check_source(state, table, msg);
+    const struct txn *txn = source_of(table) != NULL ? rebucket_awaited(state, table) : NULL;
+
+    if (txn != NULL)
+        return tg_fail(msg, TG_CONFLICT,
+                       "a load of transaction [%" PRIu64
+                       "] may depend on the partition; retry when it has ended",
+                       txn->id);
+    if (err == 0 && source_of(table)->changed > rebucket_action(table)->version)
+        return fail_changed(source_of(table), msg);
+    return err;
+}
+
+static int status_of_begun(const struct state *state, const struct table *table,
+                           const struct rebucket *copy, uint64_t elapsed_ms, struct tg_errmsg *msg)
+{
+    const struct txn *txn = txn_table_find(&state->txns, copy->txn);
+
+    if (txn == NULL || txn->state != TXN_PREPARE)
+        return tg_fail(msg, TG_CONFLICT, "the copy was aborted: %s",
+                       txn != NULL && txn->reason != NULL ? txn->reason : "see its rollback");
+    if (txn->load_count >= REBUCKET_LOADS_MAX && txn->loads[txn->load_count - 1].state == LOAD_DONE)
+        return tg_fail(
+            msg, TG_CONFLICT,
+            "the copy did not catch up in %d attempts; retry with fewer or shorter transactions",
+            REBUCKET_LOADS_MAX);
+    if (copy->phase < COPY_HOLDING || elapsed_ms < copy->until_ms)
+        return TG_NOT_YET;
+    /* Loads are not held back twice for the same transaction. */
+    const struct txn *awaited = copy->phase == COPY_RESTING ? rebucket_awaited(state, table) : NULL;
+    return awaited != NULL && awaited->id < copy->held_from ? TG_NOT_YET : 0;
 }
 
 int rebucket_status(const struct state *state, const struct table *table,
@@ -93,19 +166,13 @@ int rebucket_status(const struct state *state, const struct table *table,
 
     if (copy->staged == 0)
         return table->visible >= action->version ? 0 : TG_NOT_YET;
-    if (check_source(state, table, copy, msg) != 0)
+    if (rebucket_check_source(state, table, msg) != 0)
         return TG_CONFLICT;
-    if (copy->txn != 0) {
-        const struct txn *txn = txn_table_find(&state->txns, copy->txn);
-
-        if (txn != NULL && txn->state == TXN_PREPARE)
-            return TG_NOT_YET;
-        return tg_fail(msg, TG_CONFLICT, "the copy was aborted: %s",
-                       txn != NULL && txn->reason != NULL ? txn->reason : "see its rollback");
-    }
+    if (copy->txn != 0)
+        return status_of_begun(state, table, copy, elapsed_ms, msg);
     if (elapsed_ms < copy->staged_ms + REBUCKET_BEGIN_MS)
         return TG_NOT_YET;
-    if (rebucket_check_swap(state, table, copy, msg) != 0)
+    if (copy->phase == COPY_ONCE && rebucket_check_swap(state, table, msg) != 0)
         return TG_CONFLICT;
     return tg_fail(msg, TG_CONFLICT,
                    "no participant could begin the copy; check their logs and retry");
@@ -115,9 +182,15 @@ static bool is_ready(const struct state *state, const struct table *table)
 {
     const struct table_action *action = rebucket_action(table);
 
-    return action != NULL && action->copy.staged != 0 && action->copy.txn == 0 &&
-           table->visible >= action->version &&
-           rebucket_check_swap(state, table, &action->copy, NULL) == 0;
+    if (action == NULL || action->copy.staged == 0 || action->copy.phase == COPY_RESTING ||
+        table->visible < action->version || rebucket_check_source(state, table, NULL) != 0)
+        return false;
+    const struct txn *txn = txn_table_find(&state->txns, action->copy.txn);
+    if (action->copy.txn != 0 && (txn == NULL || txn->state != TXN_PREPARE ||
+                                  txn->loads[txn->load_count - 1].state != LOAD_DONE))
+        return false;
+    return action->copy.phase == COPY_RUNNING ||
+           (table->visible >= source_of(table)->changed && rebucket_awaited(state, table) == NULL);
 }
 
 void rebucket_offer(const struct state *state, table_id *previous, struct rebucket_order *order)
@@ -132,7 +205,12 @@ void rebucket_offer(const struct state *state, table_id *previous, struct rebuck
         return;
     const struct rebucket *copy = &rebucket_action(next)->copy;
     *previous = next->id;
-    *order = (struct rebucket_order){.source = copy->source, .staged = copy->staged};
+    *order = (struct rebucket_order){
+        .source = copy->source,
+        .staged = copy->staged,
+        .catches_up = copy->phase != COPY_ONCE,
+        .txn = copy->txn,
+        .after = copy->phase != COPY_ONCE ? rebucket_action(next)->version : 0};
     memcpy(order->db, catalog_database_by_id(&state->catalog, next->db)->name, NAME_BYTES);
     memcpy(order->table, next->name, NAME_BYTES);
 }

@@ -1,33 +1,51 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Rebucketing: clustering into another number of buckets (docs/internals/maintenance.md).
  *
- * An action takes one partition at a time. It stages an empty partition, a participant fills that with a
- * load, and the commit of the load swaps the two. All functions are pure. */
+ * An action takes one partition at a time. It stages an empty partition, which the loads of one transaction
+ * fill: the first with the rows of a version, the others with the changes since. Together they have the
+ * source as of action->version. The transaction commits, and swaps the two partitions, with the first load
+ * after which the source has no later change and no open writer.
+ *
+ *   RUNNING -> HOLDING, after a short load -> RESTING, if that was not enough -> RUNNING
+ *
+ * The phases only bring that moment about; the rows do not depend on them. All functions are pure. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_REBUCKET_H
 #define TG_COORDINATOR_MACHINE_STATE_REBUCKET_H
 
 #include "common/proto/msg_retention.h"
 #include "coordinator/machine/state/state.h"
 
-enum { REBUCKET_BEGIN_MS = 10 * 60 * 1000 /* for running loads to end and the copy to begin */ };
+enum {
+    REBUCKET_BEGIN_MS = 10 * 60 * 1000, /* for the copy to begin */
+    REBUCKET_HOLD_MS = 20000,
+    REBUCKET_LOADS_MAX = 100, /* of one copy */
+    REBUCKET_RESTARTS_MAX = 8 /* for one partition */
+};
+_Static_assert(REBUCKET_LOADS_MAX *BUCKETS_MAX <= TXN_ROWSETS_MAX, "a copy must fit");
 
 /* The table's only rebucketing, or NULL. */
 struct table_action *rebucket_action(const struct table *table);
-/* The partition that is being copied, or 0. */
-partition_id rebucket_source(const struct table *table);
+/* The partition that a load's plan omits until the load asks for it, or 0. */
+partition_id rebucket_hidden(const struct table *table);
+bool rebucket_owns(const struct txn *txn);
 /* Describes the source for a copy that starts now. */
 struct rebucket rebucket_describe(const struct state *state, const struct table *table,
                                   const struct partition *source);
 
+/* Returns TG_CONFLICT if the copy cannot catch up with its source. `msg` may be NULL, here and below. */
+int rebucket_check_source(const struct state *state, const struct table *table,
+                          struct tg_errmsg *msg);
+/* The oldest transaction that the swap could fail, or NULL. The source must exist. */
+const struct txn *rebucket_awaited(const struct state *state, const struct table *table);
 /* Returns TG_CONFLICT unless the staged partition can replace its source without losing rows or
- * failing a load. `msg` may be NULL, here and below. */
+ * failing a load. */
 int rebucket_check_swap(const struct state *state, const struct table *table,
-                        const struct rebucket *copy, struct tg_errmsg *msg);
-/* Returns 0 if the action can go on to its next partition, TG_NOT_YET if it must wait, or TG_CONFLICT if
- * it has failed. */
+                        struct tg_errmsg *msg);
+/* Returns 0 if the action can go on to its next phase or partition, TG_NOT_YET if it must wait, or
+ * TG_CONFLICT if the copy has failed. */
 int rebucket_status(const struct state *state, const struct table *table,
                     const struct table_action *action, uint64_t elapsed_ms, struct tg_errmsg *msg);
-/* Fills in the order if some copy is ready to begin. Tables take turns, so that one whose copy keeps
+/* Fills in the order if some copy is ready for a load. Tables take turns, so that one whose copy keeps
  * failing to begin delays no other: *previous is the last one offered to the participant, or 0. */
 void rebucket_offer(const struct state *state, table_id *previous, struct rebucket_order *order);
 

@@ -127,6 +127,10 @@ version_t holds_limit(const struct table_retention *retention, version_t horizon
     for (uint32_t i = 0; i < retention->hold_count; i++)
         if (retention->holds[i].version < horizon)
             horizon = retention->holds[i].version;
+    for (uint32_t i = 0; i < retention->action_count; i++)
+        if (retention->actions[i].copy.phase != COPY_ONCE &&
+            retention->actions[i].version < horizon)
+            horizon = retention->actions[i].version;
     return horizon;
 }
 

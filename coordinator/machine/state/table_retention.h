@@ -69,6 +69,9 @@ enum action_kind {
 #define CLUSTERING_AUTO 0
 #define CLUSTERING_OFF  UINT64_MAX
 
+/* A copy that was staged before feature level 3 stays in COPY_ONCE: any write fails it. */
+enum copy_phase { COPY_ONCE, COPY_RUNNING, COPY_HOLDING, COPY_RESTING };
+
 /* The partition that a rebucketing is copying (rebucket.h), and how it was at the start. */
 #define REBUCKET_FIELDS(F)                                                                  \
     F(UINT(partition_id), source)                                                           \
@@ -78,7 +81,12 @@ enum action_kind {
     F(UINT(uint32_t), schema)                                                               \
     F(UINT(rowset_id), hidden_from) /* the plans of this and later loads omit the source */ \
     F(UINT(uint64_t), staged_ms)    /* in elapsed time */                                   \
-    F(UINT(txn_id), txn)            /* 0 until a participant has begun */
+    F(UINT(txn_id), txn)            /* 0 until a participant has begun */                   \
+    F(ADDED(RANGE(enum copy_phase, 0, COPY_RESTING)), phase)                                \
+    F(ADDED(UINT(uint64_t)), until_ms) /* the end of holding or resting */                  \
+    F(ADDED(UINT(uint64_t)), load_ms)  /* when its last load began */                       \
+    F(ADDED(UINT(txn_id)), held_from)  /* the first that began since it last held, or 0 */  \
+    F(ADDED(UINT(uint32_t)), restarts)
 RECORD_DECLARE(rebucket, REBUCKET_FIELDS);
 
 /* A requested compaction, clean, index build or clustering that has not completed. */
@@ -136,7 +144,7 @@ static inline bool table_action_covers(const struct table_action *action, partit
     return action->partition == 0 || action->partition == partition;
 }
 
-/* The lowest of `horizon` and the versions of all holds. */
+/* The lowest of `horizon` and the versions of all holds, and of a copy that will catch up. */
 version_t holds_limit(const struct table_retention *retention, version_t horizon);
 /* Whether a retention record with this horizon would let replicas drop tombstones that the revert's rows
  * depend on, before they have applied those (rule 27). */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "coordinator/leader/health/bucket_plan.h"
 #include "coordinator/machine/state/replication.h"
 #include "coordinator/serve/ops/op_call.h"
 #include "coordinator/serve/ops/table_text.h"
@@ -71,6 +72,15 @@ static void build_create_table(const struct op_call *call, struct command *comma
     create->indexes = stmt->indexes;
     build_window(call, &create->window);
     create->candidate_count = find_candidates(call, create->replication, create->candidates);
+    if (!stmt->has_auto_buckets || op_state(call)->feature_level < 3)
+        return;
+    const struct table empty = {.has_auto_buckets = true,
+                                .default_buckets = stmt->bucket_count,
+                                .replication = create->replication};
+    create->auto_buckets = bucket_plan_new(op_state(call), NULL, &empty,
+                                           create->partitions.count + create->window.count);
+    if (create->partitions.kind == PARTITION_NONE)
+        create->bucket_count = create->auto_buckets;
 }
 
 static void build_alter_table(const struct op_call *call, struct command *command)
@@ -335,6 +345,8 @@ static int propose_partitions(struct op_call *call, struct tg_errmsg *msg)
     const struct table *table = catalog_table_by_id(&op_state(call)->catalog, call->draft.table);
     command.partitions.candidate_count = find_candidates(
         call, table != NULL ? table->replication : 0, command.partitions.candidates);
+    command.partitions.auto_buckets = bucket_plan_new(
+        op_state(call), &call->context.health->reports, table, stmt->partitions.count);
     return propose(call, &command, msg);
 }
 

@@ -38,6 +38,7 @@ uint32_t table_record_print(const struct table *table, struct buf *out)
         .type = COMMAND_CREATE_TABLE,
         .create_table = {.distribution_count = table->distribution_count,
                          .bucket_count = table->default_buckets,
+                         .auto_buckets = table->has_auto_buckets ? table->default_buckets : 0,
                          .write_all = table->write_all,
                          .occ = table->occ,
                          .comment = table->comment != NULL ? tg_must_strdup(table->comment) : NULL,

@@ -305,7 +305,10 @@ static void print_definition(const struct table *table, bool for_restore, bool m
     bool hashed = table->distribution_count > 0;
     buf_printf(out, "DISTRIBUTED BY %s", hashed ? "HASH(" : "RANDOM");
     print_columns(schema, table->distribution, table->distribution_count, out);
-    buf_printf(out, "%s BUCKETS %u%s", hashed ? ")" : "", table->default_buckets, gap);
+    if (table->has_auto_buckets)
+        buf_printf(out, "%s BUCKETS AUTO%s", hashed ? ")" : "", gap);
+    else
+        buf_printf(out, "%s BUCKETS %u%s", hashed ? ")" : "", table->default_buckets, gap);
 }
 
 void table_text_print_definition(const struct table *table, struct buf *out)

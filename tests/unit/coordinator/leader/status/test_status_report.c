@@ -115,6 +115,8 @@ static void test_every_problem_is_reported(void **state)
     CASE(f.near_limits = 1 << LIMIT_jobs, FINE " jobs_near_limit");
     CASE(f.near_limits = 1 << LIMIT_databases, FINE " databases_near_limit");
     CASE(f.near_limits = 1 << LIMIT_tablets, FINE " tablets_near_limit");
+    CASE((o->buckets = 45, o->partition[0] = 'p'), FINE " tablets_too_large");
+    assert_non_null(strstr(json, "`tidegate recluster d.t --partition p --buckets 45`"));
     CASE(o->health.unreadable = o->health.without_quorum = defect,
          "partial partial tables_unreadable");
     CASE((o->health.unreadable = o->health.without_quorum = defect,

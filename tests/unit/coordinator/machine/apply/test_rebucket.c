@@ -8,7 +8,9 @@
 
 #include <cmocka.h>
 
+#include "coordinator/leader/txn/reservations.h"
 #include "coordinator/leader/txn/txn_plan.h"
+#include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/rebucket.h"
 #include "tests/lib/state_builder.h"
 
@@ -231,6 +233,157 @@ static void test_tables_take_turns(void **state)
     }
 }
 
+/* ---- From feature level 3 ---- */
+
+static struct rebucket_order offer(void)
+{
+    struct rebucket_order order = {0};
+
+    rebucket_offer(&b.state, &(table_id){0}, &order);
+    return order;
+}
+
+static int follow(struct rebucket_order order)
+{
+    assert_true(order.catches_up);
+    b.commit_options = (struct commit_options){
+        .staged = order.staged, .copy_after = order.after, .copy_end = table()->visible + 1};
+    const int err = order.txn != 0 ? state_builder_load_start(&b, 1, order.txn, "d", "t")
+                                   : state_builder_begin(&b, 1, "d", "t", "copy", false);
+    b.commit_options = (struct commit_options){0};
+    if (err == 0)
+        copy = b.last;
+    return err;
+}
+
+static void run_offered_load(void)
+{
+    assert_int_equal(follow(offer()), 0);
+    assert_int_equal(finish(copy, STAGED), 0);
+    state_builder_verify(&b);
+}
+
+/* Returns the precommitted transaction for which the copy waits. */
+static txn_id copy_beside_a_load(void)
+{
+    const struct apply_result load = start_load(true, true);
+
+    assert_int_equal(finish(load, SOURCE), 0);
+    assert_int_equal(step(), 0);
+    run_offered_load();
+    assert_int_equal(offer().staged, 0);
+    return load.txn;
+}
+
+static void commit(txn_id txn)
+{
+    assert_int_equal(state_builder_finish(&b, COMMAND_TXN_COMMIT, txn), 0);
+    assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, txn, ALL_SLOTS), 0);
+}
+
+static bool is_swapped(void)
+{
+    return partition_by_name(&table()->partitions, "p")->bucket_count == 3;
+}
+
+static bool holds(txn_id txn)
+{
+    static const struct reservations none;
+    const struct command join = {
+        .type = COMMAND_LOAD_START,
+        .load_start = {.txn = txn, .db = "d", .table = "t", .commit_options.full_plan = true}};
+
+    return reservations_hold_load(&none, &b.state, &join, b.state.elapsed_ms);
+}
+
+static txn_id begin_explicit(const char *label)
+{
+    assert_int_equal(state_builder_begin(&b, 0, "d", "", label, true), 0);
+    return b.last.txn;
+}
+
+static void test_releases_loads_and_keeps_its_copy(void **state)
+{
+    const txn_id older = begin_explicit("older"), awaited = copy_beside_a_load();
+    const txn_id newer = begin_explicit("newer"), first = copy.txn;
+
+    (void)state;
+    state_builder_elapse(&b, REBUCKET_HOLD_MS - 100);
+    assert_true(holds(newer) && !holds(older));
+    state_builder_elapse(&b, 100);
+    assert_false(holds(newer));
+    assert_int_equal(step(), 0);
+    state_builder_elapse(&b, REBUCKET_BEGIN_MS);
+    assert_int_equal(step(), TG_STALE);
+    commit(awaited);
+    assert_int_equal(horizon_allowed(&b.state, table(), 2), 1);
+    assert_int_equal(step(), 0);
+    run_offered_load();
+    assert_true(is_swapped() && copy.txn == first);
+}
+
+static void test_each_change_is_copied_once(void **state)
+{
+    (void)state;
+    commit(copy_beside_a_load());
+    const struct rebucket_order order = offer();
+    assert_int_equal(follow(order), 0);
+    assert_int_not_equal(follow(order), 0);
+    assert_int_equal(begin('m', (struct commit_options){.full_plan = true}, true), 0);
+    assert_int_equal(finish(b.last, SOURCE), 0);
+    commit(b.last.txn);
+    assert_int_equal(finish(copy, STAGED), 0);
+    assert_false(is_swapped());
+    assert_int_equal(follow(order), TG_REFUSED);
+    assert_int_equal(offer().after, 2);
+    run_offered_load();
+    assert_true(is_swapped());
+}
+
+static void test_failed_catch_ups_are_repeated_but_not_forever(void **state)
+{
+    (void)state;
+    commit(copy_beside_a_load());
+    for (int i = 1; i < REBUCKET_LOADS_MAX; i++) {
+        assert_int_equal(offer().after, 1);
+        assert_int_equal(follow(offer()), 0);
+        assert_int_equal(state_builder_failed(&b, copy.txn, copy.rowset, "no"), TG_TXN_ABORTED);
+        assert_int_equal(finish(copy, STAGED), 0); /* too late to have an effect */
+        state_builder_elapse(&b, REBUCKET_BEGIN_MS);
+        assert_int_equal(step(), 0);
+    }
+    assert_null(rebucket_action(table()));
+    assert_int_equal(table()->tablet_count, 3);
+}
+
+static void test_loads_of_a_copy_need_a_common_quorum(void **state)
+{
+    const struct apply_result load = start_load(true, true);
+
+    (void)state;
+    assert_int_equal(step(), 0);
+    assert_int_equal(follow(offer()), 0);
+    assert_int_equal(state_builder_done(&b, copy.txn, copy.rowset, STAGED, 3), 0);
+    assert_int_equal(finish(load, SOURCE), 0);
+    commit(load.txn);
+    assert_int_equal(follow(offer()), 0);
+    assert_int_equal(state_builder_done(&b, copy.txn, copy.rowset, STAGED, 6), TG_QUORUM);
+}
+
+static void test_starts_over_but_not_forever(void **state)
+{
+    (void)state;
+    for (int i = 0; i <= REBUCKET_RESTARTS_MAX; i++) {
+        assert_int_equal(step(), 0);
+        assert_int_equal(follow(offer()), 0);
+        assert_int_equal(state_builder_name(&b, COMMAND_TRUNCATE_TABLE, "d", "t", false, false), 0);
+        assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, b.last.txn, ALL_SLOTS), 0);
+        assert_int_equal(finish(copy, STAGED), TG_CONFLICT);
+        assert_int_equal(step(), 0);
+    }
+    assert_null(rebucket_action(table()));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -238,12 +391,20 @@ int main(void)
                                         teardown),
         cmocka_unit_test_prestate_setup_teardown(test_origin_is_set_only_at_level_2, setup,
                                                  teardown, &(uint32_t){1}),
-        cmocka_unit_test_setup_teardown(test_loses_to_a_commit, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_loses_to_an_open_load, setup, teardown),
+        cmocka_unit_test_prestate_setup_teardown(test_loses_to_a_commit, setup, teardown,
+                                                 &(uint32_t){2}),
+        cmocka_unit_test_prestate_setup_teardown(test_loses_to_an_open_load, setup, teardown,
+                                                 &(uint32_t){2}),
         cmocka_unit_test_setup_teardown(test_loses_to_a_conditional_load, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_waits_for_earlier_loads_but_not_forever, setup,
-                                        teardown),
+        cmocka_unit_test_prestate_setup_teardown(test_waits_for_earlier_loads_but_not_forever,
+                                                 setup, teardown, &(uint32_t){2}),
         cmocka_unit_test_setup_teardown(test_tables_take_turns, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_releases_loads_and_keeps_its_copy, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_each_change_is_copied_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_failed_catch_ups_are_repeated_but_not_forever, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_loads_of_a_copy_need_a_common_quorum, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_starts_over_but_not_forever, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

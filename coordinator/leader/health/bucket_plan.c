@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The rules are in docs/guide/partitions.md. */
+#include "coordinator/leader/health/bucket_plan.h"
+
+#include <sys/param.h>
+
+enum {
+    TARGET_MIB = 2048,
+    OVERSIZED_MIB = 8192,
+    SPREAD_MIB = 16, /* enough to be worth a tablet on further participants */
+    /* So many may go to spreading partitions of any size, and one load can still write all. */
+    SPARE_TABLETS = LOAD_TABLETS_MAX - PARTITIONS_MAX,
+    ROOM_PARTITIONS = 32 /* of the same size, for which the table must still have room */
+};
+
+static uint64_t tablet_mib(const struct replica_reports *reports, const struct tablet *tablet)
+{
+    const int64_t bytes = replica_reports_peak(reports, tablet);
+
+    return bytes > 0 ? (uint64_t)bytes >> 20 : 0;
+}
+
+static uint64_t partition_mib(const struct replica_reports *reports, const struct table *table,
+                              const struct partition *partition)
+{
+    uint64_t mib = 0;
+
+    for (uint32_t i = 0; i < partition->bucket_count; i++)
+        mib += tablet_mib(reports, table->tablets[partition->first_tablet + i]);
+    return mib;
+}
+
+uint32_t bucket_plan_new(const struct state *state, const struct replica_reports *reports,
+                         const struct table *table, uint32_t count)
+{
+    uint64_t mib = 0;
+
+    if (table == NULL || !table->has_auto_buckets)
+        return 0;
+    /* The last may still be filling. One value of a LIST says nothing about another. */
+    const struct partition_map *map = &table->partitions;
+    for (uint32_t i = map->count, seen = 0; map->kind == PARTITION_RANGE && seen < 2 && i-- > 0;) {
+        if (map->list[i].dropped == 0 && map->list[i].written != 0) {
+            mib = MAX(mib, partition_mib(reports, table, &map->list[i]));
+            seen++;
+        }
+    }
+    count = MAX(count, 1);
+    const uint32_t spare = (SPARE_TABLETS - MIN(table->tablet_count, SPARE_TABLETS)) / count;
+    const uint64_t spread = MIN(howmany(state->participants.count, MAX(table->replication, 1u)),
+                                MAX(spare, mib / SPREAD_MIB));
+    const uint64_t wanted = MIN(MAX(spread, howmany(mib, TARGET_MIB)), BUCKETS_MAX);
+    const uint32_t room = MIN(LOAD_TABLETS_MAX / count, (TABLE_TABLETS_MAX - table->tablet_count) /
+                                                            MAX(count, ROOM_PARTITIONS));
+    return MAX(table->default_buckets, MIN((uint32_t)wanted, room));
+}
+
+const struct tablet *bucket_plan_oversized(const struct replica_reports *reports,
+                                           const struct table *table, uint32_t *buckets)
+{
+    const struct tablet *largest = NULL;
+    uint64_t most = OVERSIZED_MIB;
+
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
+        const uint64_t mib = tablet_mib(reports, table->tablets[i]);
+        const struct partition *partition = mib > most ? tablet_partition(table->tablets[i]) : NULL;
+
+        if (partition != NULL && partition->dropped == 0 && partition->bucket_count < BUCKETS_MAX) {
+            largest = table->tablets[i];
+            most = mib;
+            *buckets =
+                (uint32_t)MIN(howmany(mib * partition->bucket_count, TARGET_MIB), BUCKETS_MAX);
+        }
+    }
+    return largest;
+}
