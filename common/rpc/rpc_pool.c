@@ -23,16 +23,6 @@ void rpc_pool_close(struct rpc_pool *pool)
         rpc_client_close(pool->nodes[--pool->count].client);
 }
 
-static struct rpc_pool_node *least_recently_used(struct rpc_pool *pool)
-{
-    struct rpc_pool_node *found = &pool->nodes[0];
-
-    for (unsigned i = 1; i < pool->count; i++)
-        if (pool->nodes[i].last_use < found->last_use)
-            found = &pool->nodes[i];
-    return found;
-}
-
 struct rpc_client *rpc_pool_find(const struct rpc_pool *pool, uint64_t node)
 {
     for (unsigned i = 0; i < pool->count; i++)
@@ -44,13 +34,15 @@ struct rpc_client *rpc_pool_find(const struct rpc_pool *pool, uint64_t node)
 struct rpc_client *rpc_pool_client(struct rpc_pool *pool, uint64_t node, const char *address,
                                    struct tg_errmsg *msg)
 {
-    struct rpc_pool_node *found = NULL;
+    struct rpc_pool_node *found = NULL, *oldest = pool->nodes;
     struct rpc_client *client;
     struct rpc_client *replaced = NULL;
 
     for (unsigned i = 0; i < pool->count && found == NULL; i++)
         if (pool->nodes[i].node == node)
             found = &pool->nodes[i];
+        else if (pool->nodes[i].last_use < oldest->last_use)
+            oldest = &pool->nodes[i];
     if (found != NULL)
         found->last_use = ++pool->uses;
     if (found != NULL && strcmp(rpc_client_address(found->client), address) == 0)
@@ -59,7 +51,7 @@ struct rpc_client *rpc_pool_client(struct rpc_pool *pool, uint64_t node, const c
         return NULL;
     rpc_client_set_fail_fast(client, pool->fail_fast_ms);
     if (found == NULL && pool->count == RPC_POOL_NODES_MAX)
-        found = least_recently_used(pool);
+        found = oldest;
     if (found != NULL)
         replaced = found->client;
     else

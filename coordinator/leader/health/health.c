@@ -469,9 +469,7 @@ void health_exclude_target(struct health *health, node_id node, const char *reas
 
     if (n == NULL || now_ms < n->excluded_until_ms)
         return;
-    n->exclusion_ms = n->exclusion_ms == 0 ? HEALTH_EXCLUDE_MS_MIN : n->exclusion_ms * 2;
-    if (n->exclusion_ms > HEALTH_EXCLUDE_MS_MAX)
-        n->exclusion_ms = HEALTH_EXCLUDE_MS_MAX;
+    n->exclusion_ms = MIN(MAX(2 * n->exclusion_ms, HEALTH_EXCLUDE_MS_MIN), HEALTH_EXCLUDE_MS_MAX);
     n->excluded_until_ms = now_ms + n->exclusion_ms;
     snprintf(n->exclusion_reason, sizeof n->exclusion_reason, "cloning keeps failing: %.200s",
              reason);

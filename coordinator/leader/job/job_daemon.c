@@ -256,16 +256,12 @@ const struct daemon_type job_daemon = {
 
 /* ---- Metrics ---- */
 
-enum series { ROWS, ERROR_ROWS, FAILURES, LAG, RETRYING, PAUSED, SERIES_COUNT };
-
 uint64_t job_total_lag(const struct job *job, const struct job_planner *planner)
 {
     uint64_t total = 0;
 
-    for (uint32_t i = 0; i < job->cursor_count; i++) {
-        const int64_t lag = job_planner_lag(planner, &job->cursors[i]);
-        total += (uint64_t)MAX(lag, 0);
-    }
+    for (uint32_t i = 0; i < job->cursor_count; i++)
+        total += (uint64_t)MAX(job_planner_lag(planner, &job->cursors[i]), 0);
     return total;
 }
 
@@ -276,82 +272,38 @@ bool job_failed_recently(const struct job *ended, uint64_t elapsed_ms)
     return ended->failed && elapsed_ms < ended->changed_elapsed_ms + RECENT_MS;
 }
 
-static uint64_t measure(enum series series, const struct job *job,
-                        const struct job_planner *planner)
-{
-    uint64_t values[] = {[ROWS] = job->counts.loaded,
-                         [ERROR_ROWS] = job->counts.filtered,
-                         [FAILURES] = planner->failures,
-                         [RETRYING] = planner->error[0] != '\0',
-                         [PAUSED] = job->failed};
-
-    return series == LAG ? job_total_lag(job, planner) : values[series];
-}
-
 static void print_header(const char *name, const char *type, const char *help, struct buf *out)
 {
     buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
 
-static void print_exports(const struct daemon *daemon, struct buf *out)
-{
-    static const struct {
-        const char *name, *type, *help;
-    } table[] = {
-        {"tidegate_export_lag_seconds", "gauge", "age of the oldest version that is not exported"},
-        {"tidegate_export_interval_seconds", "gauge", "the job's interval"},
-        {"tidegate_export_written_bytes_total", "counter", "bytes of data files committed"},
-        {"tidegate_export_rewritten_bytes_total", "counter", "those that replaced other files"},
-        {"tidegate_export_task_failures_total", "counter", "failed rounds"},
-        {"tidegate_export_failing", "gauge",
-         "1 if an error paused the job, or rounds keep failing"}};
-    const struct state *state = daemon_state(daemon);
-    const uint64_t now_us = clock_wall_us(daemon->context->clock);
-
-    for (size_t series = 0; series < sizeof table / sizeof table[0]; series++) {
-        print_header(table[series].name, table[series].type, table[series].help, out);
-        for (uint32_t i = 0; i < state->jobs.count; i++) {
-            const struct job *job = &state->jobs.list[i];
-            if (job->kind != EXPORT_JOB)
-                continue;
-            const struct job_planner *planner = job_daemon_find(daemon, job);
-            const uint64_t values[] = {export_lag_seconds(state, job, now_us),
-                                       job->limits.batch_seconds,
-                                       job->lake.progress.bytes_written,
-                                       job->lake.progress.bytes_rewritten,
-                                       planner->failures,
-                                       job->failed || planner->error[0] != '\0'};
-            buf_printf(out, "%s{id=\"%" PRIu64 "\",name=\"%s\"} %" PRIu64 "\n", table[series].name,
-                       job->id, job->name, values[series]);
-        }
-    }
-}
+/* Prints `value`, an expression in `job`, for each job of the kind. Their names need no escaping. */
+#define SERIES(of, metric, type, help, value)                                                    \
+    print_header(metric, type, help, out);                                                       \
+    for (uint32_t i = 0; i < jobs->count; i++)                                                   \
+        if ((job = &jobs->list[i])->kind == (of))                                                \
+    buf_printf(out, metric "{id=\"%" PRIu64 "\",name=\"%s\"} %" PRIu64 "\n", job->id, job->name, \
+               (uint64_t)(value))
 
 void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
 {
-    static const struct {
-        const char *name, *type, *help;
-    } table[] = {
-        [ROWS] = {"tidegate_routine_load_rows_total", "counter", "rows committed"},
-        [ERROR_ROWS] = {"tidegate_routine_load_error_rows_total", "counter", "bad rows skipped"},
-        [FAILURES] = {"tidegate_routine_load_task_failures_total", "counter", "failed tasks"},
-        [LAG] = {"tidegate_routine_load_lag", "gauge", "offsets that remain to be loaded"},
-        [RETRYING] = {"tidegate_routine_load_retrying", "gauge", "1 while tasks keep failing"},
-        [PAUSED] = {"tidegate_routine_load_paused", "gauge", "1 if an error paused the job"}};
-
     if (daemon == NULL || !consensus_is_leader(daemon->context->consensus))
         return;
     const struct jobs *jobs = &daemon_state(daemon)->jobs;
-    for (enum series series = 0; series < SERIES_COUNT; series++) {
-        print_header(table[series].name, table[series].type, table[series].help, out);
-        for (uint32_t i = 0; i < jobs->count; i++) {
-            const struct job *job = &jobs->list[i];
-            if (job->kind == ROUTINE_LOAD) /* its name needs no escaping */
-                buf_printf(out, "%s{id=\"%" PRIu64 "\",name=\"%s\"} %" PRIu64 "\n",
-                           table[series].name, job->id, job->name,
-                           measure(series, job, job_daemon_find(daemon, job)));
-        }
-    }
+    const struct job *job;
+
+    SERIES(ROUTINE_LOAD, "tidegate_routine_load_rows_total", "counter", "rows committed",
+           job->counts.loaded);
+    SERIES(ROUTINE_LOAD, "tidegate_routine_load_error_rows_total", "counter", "bad rows skipped",
+           job->counts.filtered);
+    SERIES(ROUTINE_LOAD, "tidegate_routine_load_task_failures_total", "counter", "failed tasks",
+           job_daemon_find(daemon, job)->failures);
+    SERIES(ROUTINE_LOAD, "tidegate_routine_load_lag", "gauge", "offsets that remain to be loaded",
+           job_total_lag(job, job_daemon_find(daemon, job)));
+    SERIES(ROUTINE_LOAD, "tidegate_routine_load_retrying", "gauge", "1 while tasks keep failing",
+           job_daemon_find(daemon, job)->error[0] != '\0');
+    SERIES(ROUTINE_LOAD, "tidegate_routine_load_paused", "gauge", "1 if an error paused the job",
+           job->failed);
     const uint64_t elapsed_ms = daemon_elapsed_ms(daemon);
     unsigned running = 0, failed = 0;
     for (uint32_t i = 0; i < jobs->count; i++)
@@ -363,5 +315,18 @@ void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
     print_header("tidegate_load_jobs_failed", "gauge",
                  "jobs that an error cancelled in the last hour", out);
     buf_printf(out, "tidegate_load_jobs_failed %u\n", failed);
-    print_exports(daemon, out);
+    SERIES(EXPORT_JOB, "tidegate_export_lag_seconds", "gauge",
+           "age of the oldest version that is not exported",
+           export_lag_seconds(daemon_state(daemon), job, clock_wall_us(daemon->context->clock)));
+    SERIES(EXPORT_JOB, "tidegate_export_interval_seconds", "gauge", "the job's interval",
+           job->limits.batch_seconds);
+    SERIES(EXPORT_JOB, "tidegate_export_written_bytes_total", "counter",
+           "bytes of data files committed", job->lake.progress.bytes_written);
+    SERIES(EXPORT_JOB, "tidegate_export_rewritten_bytes_total", "counter",
+           "those that replaced other files", job->lake.progress.bytes_rewritten);
+    SERIES(EXPORT_JOB, "tidegate_export_task_failures_total", "counter", "failed rounds",
+           job_daemon_find(daemon, job)->failures);
+    SERIES(EXPORT_JOB, "tidegate_export_failing", "gauge",
+           "1 if an error paused the job, or rounds keep failing",
+           job->failed || job_daemon_find(daemon, job)->error[0] != '\0');
 }

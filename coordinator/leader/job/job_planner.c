@@ -71,11 +71,10 @@ uint32_t job_planner_task_count(const struct job_planner *planner)
 
 static const struct job_range *find_range(const struct job_batch *batch, int32_t partition)
 {
-    if ((uint32_t)partition < batch->range_count && batch->ranges[partition].partition == partition)
-        return &batch->ranges[partition];
-    for (uint32_t i = 0; i < batch->range_count; i++)
-        if (batch->ranges[i].partition == partition)
-            return &batch->ranges[i];
+    /* A probe lists all partitions in order, so the first try finds it. */
+    for (uint32_t i = 0, at = (uint32_t)partition; i < batch->range_count; i++, at++)
+        if (batch->ranges[at %= batch->range_count].partition == partition)
+            return &batch->ranges[at];
     return NULL;
 }
 

@@ -123,25 +123,21 @@ static struct progress *progress_of(struct publish_daemon *d, const struct txn *
     HASH_FIND(hh, d->progress, &txn->id, sizeof txn->id, p);
     if (p != NULL && p->moves == moves)
         return p;
-    if (p != NULL) {
-        /* Slots may have been reassigned. Fall back to the replicated state and publish again. */
-        p->moves = moves;
-        p->settled = p->settling = (struct node_set){0};
-        p->confirm_by_ms = p->published_ms = 0;
-        for (uint32_t i = 0; i < txn->publish_count; i++)
-            p->bound[i] = txn->publish[i].confirmed;
-        memset(p->missing, 0, txn->publish_count);
-        return p;
+    if (p == NULL) {
+        p = tg_must_calloc(1, sizeof *p);
+        p->txn = txn->id;
+        p->tablet_count = txn->publish_count;
+        p->bound = tg_must_calloc(txn->publish_count + 1, 1);
+        p->missing = tg_must_calloc(txn->publish_count + 1, 1);
+        HASH_ADD(hh, d->progress, txn, sizeof p->txn, p);
     }
-    p = tg_must_calloc(1, sizeof *p);
-    p->txn = txn->id;
+    /* A move may have reassigned slots, so publishing starts again from the replicated state. */
     p->moves = moves;
-    p->tablet_count = txn->publish_count;
-    p->bound = tg_must_calloc(txn->publish_count + 1, 1);
-    p->missing = tg_must_calloc(txn->publish_count + 1, 1);
+    p->settled = p->settling = (struct node_set){0};
+    p->confirm_by_ms = p->published_ms = 0;
     for (uint32_t i = 0; i < txn->publish_count; i++)
         p->bound[i] = txn->publish[i].confirmed;
-    HASH_ADD(hh, d->progress, txn, sizeof p->txn, p);
+    memset(p->missing, 0, txn->publish_count);
     return p;
 }
 

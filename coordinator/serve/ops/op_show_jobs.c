@@ -6,6 +6,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
+#include "common/base/search.h"
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/machine/state/txn_access.h"
 #include "coordinator/serve/ops/op_call.h"
@@ -437,9 +439,7 @@ static struct row row_of(const struct op_call *call, const struct job *job)
 
 static int compare_rows(const void *a, const void *b)
 {
-    const uint64_t left = ((const struct row *)a)->job->id,
-                   right = ((const struct row *)b)->job->id;
-    return (left > right) - (left < right);
+    return compare_u64(&((const struct row *)a)->job->id, &((const struct row *)b)->job->id);
 }
 
 int op_list_jobs(const struct op_call *call, struct result *out, struct tg_errmsg *msg)
