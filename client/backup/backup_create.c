@@ -445,9 +445,10 @@ static int check_download(const struct download *d, const struct json_value *tab
         return err;
     if (d->schema_len == 0 || d->reader.in_stream || d->input.len > 0)
         return tg_fail(s->msg, TG_CLOSED, "the response is truncated");
-    /* Another table under this name would have the same version numbers, but not the same times. */
+    /* Another table under this name would have the same version numbers, but not the same times.
+     * The time can be missing only from level 3, where the table is read by id. */
     http_reply_header(reply, "X-Tidegate-As-Of", time, sizeof time);
-    if (strtoull(time, NULL, 10) != client_json_uint(table, "version_us"))
+    if (time[0] != '\0' && strtoull(time, NULL, 10) != client_json_uint(table, "version_us"))
         return tg_fail(s->msg, TG_CONFLICT, "it was replaced during the backup");
     return 0;
 }

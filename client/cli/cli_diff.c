@@ -109,7 +109,8 @@ static int resolve(struct client *client, const struct diff *d, const char *text
     if (rc == CLI_OK &&
         (http_reply_header(&reply, "X-Tidegate-Version", out->version, sizeof out->version) != 0 ||
          http_reply_header(&reply, "X-Tidegate-As-Of", us, sizeof us) != 0))
-        rc = cli_failed(&(struct tg_errmsg){.text = "the response has no version; check --url"});
+        rc = cli_failed(&(struct tg_errmsg){
+            .text = "the response has no version or no time; check --url and the archive"});
     if (rc == CLI_OK)
         (void)http_reply_header(&reply, "X-Tidegate-Table-Id", out->table_id, sizeof out->table_id);
     time_text_print(strtoull(us, NULL, 10), out->time);

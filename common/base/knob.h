@@ -29,6 +29,7 @@
     X(PUBLISH_BATCH_TXNS, 1, 4)     /* binds are sent without delay */                      \
     X(PUBLISH_VISIBLE_MAX, 2, 8)    /* publishing takes another command */                  \
     X(GROUP_ROWS_PER_READ, 1, 4)    /* a search reads the archive again */                  \
+    X(TIMES_KEPT, 1, 4)             /* the times of versions come from the archive */       \
     X(ROUND_TABLETS, 4, 16)         /* clean continues in another round */                  \
     X(TURN_TABLES, 1, 4)            /* a listing continues in another turn */               \
     /* Loads and statements */                                                              \

@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
@@ -21,6 +22,7 @@ enum {
     SNAPSHOT_MAGIC = 0x4e534754,            /* "TGSN" */
     SNAPSHOT_SMALL_BYTES = 4 * 1024 * 1024, /* cheap enough to write at any interval */
     ENTRY_OVERHEAD_BYTES = 256, /* allowance for what libraft keeps in memory per entry */
+    HUGE_PAGE_BYTES = 2 * 1024 * 1024,
     SNAPSHOT_HEADER_BYTES = 24,
     SNAPSHOT_FOOTER_BYTES = 8,
     SNAPSHOT_NEVER = INT_MAX /* an entry threshold that is never reached */
@@ -31,6 +33,10 @@ enum {
 int raft_fsm_encode_snapshot(const struct state *state, uint64_t index, struct buf *out)
 {
     TG_CHECK(out->len == 0);
+    /* Faulting in small pages takes several times as long as filling them. */
+    if (buf_reserve(out, state_bytes(state)) == 0 && out->capacity > SNAPSHOT_SMALL_BYTES)
+        (void)madvise(out->data + -(uintptr_t)out->data % HUGE_PAGE_BYTES,
+                      out->capacity - HUGE_PAGE_BYTES, MADV_HUGEPAGE);
     buf_append_u32le(out, SNAPSHOT_MAGIC);
     buf_append_u32le(out, RAFT_FSM_SNAPSHOT_FORMAT);
     buf_append_u64le(out, index);

@@ -108,6 +108,7 @@ void coordinator_core_open(struct coordinator_core *core, const struct coordinat
     dispatch->consensus = env->consensus;
     dispatch->clock = env->clock;
     dispatch->archive = env->archive;
+    dispatch->times.context = &core->context;
     dispatch->network = env->network;
     dispatch->members = members_calls_open(
         env->consensus, env->network, env->clock, core->options.self,
@@ -125,6 +126,7 @@ void coordinator_core_stop(struct coordinator_core *core)
 {
     core->running = false;
     core->dispatch.status = NULL;
+    time_fetcher_tick(&core->dispatch.times, UINT64_MAX);
     op_waits_end(&core->waits);
     each_daemon(core, daemon_close);
     memset(core->daemons, 0, sizeof core->daemons);
@@ -235,6 +237,7 @@ void coordinator_core_tick(struct coordinator_core *core)
     follow_log_check(core);
     each_daemon(core, daemon_tick);
     run_waits(core);
+    time_fetcher_tick(&core->dispatch.times, clock_monotonic_ms(core->env.clock));
     log_leader(core);
     check_clock(core);
 }

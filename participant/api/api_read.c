@@ -77,12 +77,15 @@ static void set_headers(void *data, const struct msg_read_point_reply *point, co
 {
     struct http_read *read = data;
     char headers[384 + FEED_TOKEN_BYTES];
-    int len =
-        read->request.of_database
-            ? snprintf(headers, sizeof headers, "X-Tidegate-As-Of: %" PRIu64 "\r\n", point->time_us)
-            : snprintf(headers, sizeof headers,
-                       "X-Tidegate-Version: %" PRIu64 "\r\nX-Tidegate-As-Of: %" PRIu64 "\r\n",
-                       point->version, point->named_us != 0 ? point->named_us : point->time_us);
+    int len = 0;
+
+    if (!read->request.of_database)
+        len = snprintf(headers, sizeof headers, "X-Tidegate-Version: %" PRIu64 "\r\n",
+                       point->version);
+    if (read->request.of_database || point->time_us != 0)
+        len += snprintf(headers + len, sizeof headers - (size_t)len,
+                        "X-Tidegate-As-Of: %" PRIu64 "\r\n",
+                        point->named_us != 0 ? point->named_us : point->time_us);
 
     /* Below level 3, another participant might refuse table_id. */
     if (!read->request.of_database && point->feature_level >= 3)

@@ -93,7 +93,8 @@ bool planned_query_open(struct sql_work *work, uint64_t plan_ttl_s, const struct
     name->is_planned = true;
     if (!sql_table_open(work, name, &query->table, &query->description))
         return false;
-    if (point->table != plan->table || point->time_us != plan->version_us)
+    if (point->table != plan->table ||
+        (point->time_us != plan->version_us && point->time_us != 0 && plan->version_us != 0))
         return sql_fail(&work->ctx, TG_CONFLICT,
                         "table %s was replaced after the plan was made; start the read again",
                         name->table);

@@ -51,10 +51,20 @@ static int pin(const struct exporter *r, struct read_request request, struct pin
     *snapshot = (struct pinned_read){0};
     snprintf(request.db, sizeof request.db, "%s", round->db);
     snprintf(request.table, sizeof request.table, "%s", round->table);
-    const int err = read_pin_snapshot(round->reads, &request, &sink, snapshot, r->msg);
+    int err = read_pin_snapshot(round->reads, &request, &sink, snapshot, r->msg);
     if (err == TG_NOT_FOUND || (err == 0 && snapshot->point.table != round->id))
         return tg_fail(r->msg, TG_STALE, "table %s.%s was renamed, replaced or dropped", round->db,
                        round->table);
+    /* Unlike a scan, a read of changes waits for an archived time, or says why there is none. */
+    if (err == 0 && snapshot->point.time_us == 0 && request.kind != READ_CHANGES) {
+        struct pinned_read changes = {0};
+
+        request.kind = READ_CHANGES;
+        request.after = request.bound;
+        err = pin(r, request, &changes);
+        snapshot->point.time_us = changes.point.time_us;
+        pinned_read_close(&changes);
+    }
     return err;
 }
 

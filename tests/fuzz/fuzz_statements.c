@@ -254,7 +254,8 @@ static void check_read_points(const struct state *state, const char *table)
 
         snprintf(message.table, sizeof message.table, "%s", table);
         msg_read_point_reply_init(&reply);
-        if (catalog_read_point(state, &message, state->timestamp_us, &reply, NULL) == 0)
+        if (catalog_read_point(state, &(struct time_lookup){0}, &message, state->timestamp_us,
+                               &reply, NULL) == 0)
             check_decodes(msg_read_point_reply_record, &reply);
         msg_read_point_reply_close(&reply);
     }

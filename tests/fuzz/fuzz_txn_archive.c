@@ -48,7 +48,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     state.next_txn = 100;
     state.feature_level = FEATURE_LEVEL_MAX;
     label_filter_add(&state.txns.evicted_labels, &(struct txn){.id = 1, .db = 1, .label = label}, 1,
-                     1);
+                     1, false);
     for (enum txn_search_kind kind = TXN_SEARCH_ID; kind <= TXN_SEARCH_PREFIX; kind++) {
         struct txn_query query = {.kind = kind, .id = 1, .db = 1, .label = "a", .limit = 2};
 

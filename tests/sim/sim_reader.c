@@ -520,9 +520,13 @@ static void check_lease(const struct read *read, const struct msg_read_point_rep
         struct msg_read_point_reply now;
         struct tg_errmsg msg = {0};
         msg_read_point_reply_init(&now);
-        int err = catalog_read_point(state, &read->request, state->timestamp_us, &now, &msg);
-        if (err != 0 || now.table != cached->table || now.version != cached->version ||
-            now.ttl_us != cached->ttl_us || now.read_epoch != cached->read_epoch)
+        struct time_lookup times = {
+            .cache = sim_coordinator_dispatch(read->readers->coordinators[i])->times.cache};
+        int err =
+            catalog_read_point(state, &times, &read->request, state->timestamp_us, &now, &msg);
+        if (times.missed == NULL &&
+            (err != 0 || now.table != cached->table || now.version != cached->version ||
+             now.ttl_us != cached->ttl_us || now.read_epoch != cached->read_epoch))
             sim_net_fail(read->readers->net,
                          "version %lu of table %lu (read epoch %lu) is leased, but the leader now "
                          "resolves version %lu of table %lu (read epoch %lu): %s",

@@ -1,16 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One step is in flight at a time: a put followed by TIMELINE_EVICT, or a TIMELINE_SUMMARIZE. */
+/* One step is in flight at a time: a put followed by TIMELINE_EVICT, or a TIMELINE_SUMMARIZE. Evicting
+ * times waits for neither. */
 #include "coordinator/leader/archive/timeline_daemon.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "coordinator/leader/archive/archive_store.h"
 #include "coordinator/leader/archive/timeline_rows.h"
+#include "coordinator/machine/state/time_lookup.h"
 
 enum {
     COLLECT_MS = 1000,
+    TIMES_KEPT = TIME_SEGMENT_TIMES, /* by each table */
+    STATE_BYTES_PER_TIME = 128,      /* further ones take about 3 % of state_memory_max */
     /* While this much awaits the archive, summaries cover longer periods instead of adding to it. */
     SEALED_BYTES_MAX = 32 * 1024 * 1024
 };
@@ -147,6 +152,23 @@ static void put_pages(struct timeline_daemon *d, const struct timeline *timeline
     buf_close(&rows);
 }
 
+static void evict_times(struct daemon *daemon)
+{
+    const struct state *state = daemon_state(daemon);
+    const uint32_t kept = KNOB(TIMES_KEPT);
+    const struct command command = {.type = COMMAND_TIMELINE_EVICT,
+                                    .timeline_evict.times_kept = kept};
+    uint64_t count = 0;
+
+    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
+        count += table_evictable_times(table, kept);
+    if (state->feature_level >= 3 &&
+        count > (kept < TIMES_KEPT
+                     ? 0
+                     : daemon->context->options.state_memory_max / STATE_BYTES_PER_TIME))
+        daemon_propose(daemon, &command, on_applied, DAEMON_NO_ARG);
+}
+
 /* ---- The daemon ---- */
 
 static void run(struct daemon *daemon)
@@ -159,6 +181,7 @@ static void run(struct daemon *daemon)
     TG_CHECK(sealed_bytes > 0 && sealed_bytes <= SEALED_BYTES_MAX);
     if (now_ms >= d->collect_ms) {
         collect_work(d);
+        evict_times(daemon);
         d->collect_ms = now_ms + COLLECT_MS;
     }
     if (daemon->calls != NULL)

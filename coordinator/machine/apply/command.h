@@ -215,17 +215,21 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(BOOL, has_version) /* else the latest, or the one that the hold already has */           \
     F(UINT(version_t), version)                                                                \
     F(UINT(uint32_t), ttl_s) /* HOLD_SET; 0 for the default, or the one that it already has */ \
-    F(INLINE(request_key), key)
+    F(INLINE(request_key), key)                                                                \
+    F(SINCE(3, UINT(uint64_t)), from_us) /* of a savepoint, in case its times are archived */  \
+    F(SINCE(3, UINT(uint64_t)), until_us)
 
 /* Commits a version with the rows, partitions and schema of an earlier one. */
-#define COMMAND_RESTORE_FIELDS(F)                                                    \
-    F(CHARS(NAME_BYTES), db)                                                         \
-    F(CHARS(NAME_BYTES), table)                                                      \
-    F(RECORD(read_bound), to)                                                        \
-    F(BOOL, conditional)                                                             \
-    F(UINT(version_t), if_version) /* must then be the last committed version */     \
-    F(BOOL, force) /* despite precommitted transactions, jobs and kept partitions */ \
-    F(INLINE(request_key), key)
+#define COMMAND_RESTORE_FIELDS(F)                                                                  \
+    F(CHARS(NAME_BYTES), db)                                                                       \
+    F(CHARS(NAME_BYTES), table)                                                                    \
+    F(RECORD(read_bound), to)                                                                      \
+    F(BOOL, conditional)                                                                           \
+    F(UINT(version_t), if_version) /* must then be the last committed version */                   \
+    F(BOOL, force) /* despite precommitted transactions, jobs and kept partitions */               \
+    F(INLINE(request_key), key)                                                                    \
+    F(SINCE(3, UINT(table_id)), found_table) /* what `to` means, in case it is an archived time */ \
+    F(SINCE(3, UINT(version_t)), found_version)
 
 /* Raises the horizon as far as the properties or a requested clean ask, and holds and repair allow. */
 #define COMMAND_CLEAN_BEGIN_FIELDS(F) \
@@ -382,17 +386,22 @@ RECORD_DECLARE(new_db_name, NEW_DB_NAME_FIELDS);
     F(LIST(INLINE(new_db_name), count, DATABASES_MAX), list)
 
 /* Evicts the finished transactions up to this position. They must be in the archive (rule 21). */
-#define COMMAND_EVICT_FIELDS(F) \
-    F(UINT(uint64_t), until)    \
-    F(ADDED(UINT(uint64_t)), losses) /* of the archive before the put; refused after another */
+#define COMMAND_EVICT_FIELDS(F)                                                                 \
+    F(UINT(uint64_t), until)                                                                    \
+    F(ADDED(UINT(uint64_t)), losses) /* of the archive before the put; refused after another */ \
+    F(SINCE(3, UINT(uint64_t)), filter_bytes_max) /* 0 for label_memory_max */
 
 /* ---- Timelines and the archive ---- */
 
 /* Creates the archive table, with a replica on each of the nodes, unless it exists. */
 #define COMMAND_ARCHIVE_CREATE_FIELDS(F) F(ARRAY(UINT(node_id), count, REPLICATION_MAX), nodes)
 
-/* The first `pages` timeline pages ever sealed are visible in the archive, and leave memory. */
-#define COMMAND_TIMELINE_EVICT_FIELDS(F) F(UINT(uint64_t), pages)
+/* The first `pages` timeline pages ever sealed are visible in the archive, and leave memory.
+ * Unless times_kept is 0, each table also evicts the oldest eighth of its times, in units of that many,
+ * but not the newest unit. */
+#define COMMAND_TIMELINE_EVICT_FIELDS(F) \
+    F(UINT(uint64_t), pages)             \
+    F(SINCE(3, UINT(uint32_t)), times_kept)
 
 /* Lets the records expire that are keep_ms old, but none within the lifetime of a label (rule 29). */
 #define COMMAND_ARCHIVE_EXPIRE_FIELDS(F) F(UINT(uint64_t), keep_ms)

@@ -2,8 +2,9 @@
 /* Records instants in the timelines of their tables and database. */
 #include "coordinator/machine/apply/instants.h"
 
-#include "coordinator/machine/apply/handlers.h"
 #include <string.h>
+
+#include "coordinator/machine/apply/handlers.h"
 
 /* A table in the recycle bin keeps its timeline. The archive has none, or archiving would create more
  * to archive. */
@@ -97,13 +98,5 @@ int apply_timeline_summarize(struct state *state, const struct command_summarize
         instant->stats = summary->stats;
         instant_complete(state, instant);
     }
-    return 0;
-}
-
-int apply_timeline_evict(struct state *state, const struct command_timeline_evict *command,
-                         struct apply_result *result)
-{
-    result->repeated = command->pages <= state->timeline.archived_pages;
-    timeline_evict(&state->timeline, command->pages);
     return 0;
 }

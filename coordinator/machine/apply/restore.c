@@ -12,6 +12,7 @@
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/auto_increment.h"
 #include "coordinator/machine/state/dependents.h"
+#include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/partitions.h"
 #include "coordinator/machine/state/read_point.h"
 #include "coordinator/machine/state/recycle_bin.h"
@@ -395,12 +396,20 @@ int apply_restore(struct state *state, const struct command_restore *command,
     struct database *database;
     struct table *table;
     version_t parent = 0;
+    struct time_lookup times = {0};
     int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
 
     if (err == 0)
         err = catalog_find_table(database, command->table, &table, &result->msg);
     if (err == 0)
-        err = table_resolve_bound(state, table, command->to, &parent, &result->msg);
+        err = table_resolve_bound(state, &times, table, command->to, &parent, &result->msg);
+    if (times.missed != NULL) {
+        if (command->found_table != table->id)
+            return tg_fail(&result->msg, TG_BUSY, "table %s has changed; retry", table->name);
+        result->msg = (struct tg_errmsg){0};
+        parent = command->found_version;
+        err = horizon_check(table, parent, false, &result->msg);
+    }
     if (err == 0)
         err = check_restore(state, table, command, parent, &result->msg);
     if (err != 0)

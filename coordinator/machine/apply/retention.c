@@ -3,6 +3,7 @@
  * others here, so an expired version never becomes readable again. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/invariant.h"
@@ -14,6 +15,7 @@
 #include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/partitions.h"
 #include "coordinator/machine/state/table_schemas.h"
+#include "coordinator/machine/state/time_lookup.h"
 
 #define APPEND(list, count, item)                                         \
     do {                                                                  \
@@ -82,6 +84,12 @@ int apply_savepoint_create(struct state *state, const struct command_keep *comma
     struct savepoint savepoint = {.version = version,
                                   .from_us = table_version_time(table, version),
                                   .until_us = same != NULL ? same->until_us : 0};
+    if (same == NULL && version <= table->times_archived && table->times_archived > 0) {
+        if (command->until_us == 0)
+            return tg_fail(&result->msg, TG_BUSY, "table %s has changed; retry", table->name);
+        savepoint.from_us = command->from_us;
+        savepoint.until_us = command->until_us;
+    }
     memcpy(savepoint.name, command->name, sizeof savepoint.name);
     savepoint.created_us = result->time_us =
         record_instant(state, table, INSTANT_SAVEPOINT, version, command->name, "");
@@ -189,6 +197,37 @@ int apply_hold_expire(struct state *state, const struct command_keep *command,
 
 /* ---- Clean ---- */
 
+/* Savepoints before `end` copy the time of their successor while the state has it. */
+static void complete_savepoints(struct table *table, version_t end)
+{
+    for (uint32_t i = 0; i < table->retention.savepoint_count; i++) {
+        struct savepoint *savepoint = &table->retention.savepoints[i];
+        if (savepoint->until_us == 0 && savepoint->version >= table->retention.horizon &&
+            savepoint->version < end)
+            savepoint->until_us = table_version_time(table, savepoint->version + 1);
+    }
+}
+
+/* The times stay in the table's timeline, whose pages leave memory only once the archive has them. */
+int apply_timeline_evict(struct state *state, const struct command_timeline_evict *command,
+                         struct apply_result *result)
+{
+    const uint32_t kept = command->times_kept;
+
+    result->repeated = command->pages <= state->timeline.archived_pages && kept == 0;
+    timeline_evict(&state->timeline, command->pages);
+    for (struct table *table = state->catalog.tables; kept > 0 && table != NULL;
+         table = table->hh.next) {
+        const uint64_t count = (table_evictable_times(table, kept) / kept + 7) / 8 * kept;
+        if (count == 0)
+            continue;
+        table->times_archived = MAX(table->times_archived, table->times_dropped) + count;
+        complete_savepoints(table, table->times_archived);
+        time_index_evict(&table->times, table->times_archived - table->times_dropped);
+    }
+    return 0;
+}
+
 /* `instant` is that of the requested clean, or NULL. */
 static void raise_horizon(struct state *state, struct table *table, version_t wanted,
                           struct instant *instant)
@@ -202,11 +241,7 @@ static void raise_horizon(struct state *state, struct table *table, version_t wa
     }
     if (horizon == retention->horizon)
         return;
-    for (uint32_t i = 0; i < retention->savepoint_count; i++) {
-        struct savepoint *savepoint = &retention->savepoints[i];
-        if (savepoint->version >= retention->horizon && savepoint->version < horizon)
-            savepoint->until_us = table_version_time(table, savepoint->version + 1);
-    }
+    complete_savepoints(table, horizon);
     retention->horizon = horizon;
     TG_CHECK_INVARIANTS(table_retention_check(retention, table->visible));
     table->times_dropped += time_index_trim(&table->times, horizon - 1 - table->times_dropped);

@@ -28,7 +28,9 @@ int apply_txn_evict(struct state *state, const struct command_evict *command,
      * original transaction instead of acting on a new one. */
     while (txns->evicted < command->until) {
         label_filter_add(&txns->evicted_labels, txns->finished.first, limits->label_keep_ms,
-                         limits->label_memory_max);
+                         command->filter_bytes_max != 0 ? command->filter_bytes_max
+                                                        : limits->label_memory_max,
+                         command->filter_bytes_max != 0);
         txn_table_evict(txns);
     }
     return 0;

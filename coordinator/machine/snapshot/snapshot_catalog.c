@@ -250,7 +250,8 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(ADDED(UINT(version_t)), column_removed)                                                 \
     F(ADDED(UINT(version_t)), delayed)                                                        \
     F(ADDED(BOOL), is_from_backup)                                                            \
-    F(ADDED(BOOL), has_auto_buckets)
+    F(ADDED(BOOL), has_auto_buckets)                                                          \
+    F(ADDED(UINT(version_t)), times_archived)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)                                         \

@@ -51,6 +51,8 @@ static bool has_retained_version(const struct table *table, const struct timelin
         if (us > page->after_us && us <= page->last_us)
             return true;
     }
+    if (last > table->times_dropped && last <= table->times_archived) /* it may be too low */
+        return page->last_us >= table_version_time(table, retention->horizon);
     return last >= retention->horizon && last > table_version_at(table, page->after_us);
 }
 

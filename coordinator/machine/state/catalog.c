@@ -635,7 +635,7 @@ version_t table_version_at(const struct table *table, uint64_t us)
 
 uint64_t table_version_time(const struct table *table, version_t version)
 {
-    if (version < table->retention.horizon) {
+    if (version < table->retention.horizon || version <= table->times_archived) {
         const struct savepoint *savepoint = savepoint_of_version(&table->retention, version);
         if (savepoint != NULL)
             return savepoint->from_us;

@@ -200,8 +200,9 @@ struct table {
     /* The TRUNCATE versions above the horizon and the last one before; ascending; owned. */
     version_t *truncations;
     uint32_t truncation_count;
-    struct time_index times; /* completion times of the visible versions, in microseconds */
-    version_t times_dropped; /* the first so many have expired and left the index */
+    struct time_index times;  /* completion times of the visible versions, in microseconds */
+    version_t times_dropped;  /* the first so many have expired and left the index */
+    version_t times_archived; /* only the timeline has exact times up to this; see time_lookup.h */
     /* Unfinished transactions that reference it. A purged table is freed when this reaches 0. */
     uint32_t txn_refs;
     uint64_t row_estimate;          /* rows loaded and visible since the last TRUNCATE */
@@ -333,9 +334,10 @@ version_t tablet_last_truncation(const struct tablet *tablet);
 /* The latest TRUNCATE of the whole table at or before `at`, or 0. `at` must not be below the horizon. */
 version_t table_last_truncation(const struct table *table, version_t at);
 /* The latest visible version that completed at or before `us`, or 0. A result below the horizon
- * may be too high. */
+ * may be too high, and one up to times_archived too low. */
 version_t table_version_at(const struct table *table, uint64_t us);
-/* The completion time of a readable version; for version 0, the table's creation time. */
+/* The completion time of a readable version; for version 0, the table's creation time. Up to
+ * times_archived, it may be too early. */
 uint64_t table_version_time(const struct table *table, version_t version);
 
 /* The latest version that, like all earlier ones, a quorum of each tablet has bound (rule 23). Use it,

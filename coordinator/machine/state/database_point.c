@@ -39,14 +39,18 @@ static int by_id(const void *a, const void *b)
     return (x->table->id > y->table->id) - (x->table->id < y->table->id);
 }
 
-/* The time after which no table's changes have expired. */
-static uint64_t earliest_time(const struct database *database, const char **limited_by)
+/* The time after which no table's changes have expired. It may be too early if it is not
+ * after from_us, so that a recent feed needs no archived times. */
+static uint64_t earliest_time(struct time_lookup *times, const struct database *database,
+                              uint64_t from_us, const char **limited_by)
 {
     uint64_t earliest = database->names_forgotten_us;
 
     for (const struct table *table = database->tables; table != NULL; table = table->hh_name.next) {
         version_t after = table_changes_after(table);
-        uint64_t us = after > 0 ? table_version_time(table, MIN(after, table->visible)) : 0;
+        uint64_t us = table_version_at(table, from_us) < after
+                          ? lookup_time(times, table, MIN(after, table->visible))
+                          : 0;
 
         if (us > earliest) {
             earliest = us;
@@ -70,13 +74,17 @@ static int resolve(const struct state *state, const struct read_bound *bound, ui
     return 0;
 }
 
-static int resolve_range(const struct state *state, const struct database *database,
-                         const struct msg_read_point *message, uint64_t *after_us,
-                         uint64_t *until_us, struct tg_errmsg *msg)
+static int resolve_range(const struct state *state, struct time_lookup *times,
+                         const struct database *database, const struct msg_read_point *message,
+                         uint64_t *after_us, uint64_t *until_us, struct tg_errmsg *msg)
 {
     const char *limited_by = "";
     char text[TIME_TEXT_SIZE];
-    uint64_t earliest = earliest_time(database, &limited_by);
+    const uint64_t from_us =
+        message->after.at == READ_EARLIEST || message->bound.at == READ_EARLIEST ? 0
+        : message->after.at == READ_LATEST ? state->timestamp_us
+                                           : message->after.value;
+    uint64_t earliest = earliest_time(times, database, from_us, &limited_by);
     int err = resolve(state, &message->after, earliest, after_us, msg);
 
     if (err == 0)
@@ -172,20 +180,22 @@ static bool names_another(const struct state *state, const struct database *data
            name_history_check_db(&state->names, database, bound->value, NULL) != 0;
 }
 
-static size_t find_changed(const struct database *database, uint64_t after_us, struct changed *list,
+static size_t find_changed(struct time_lookup *times, const struct database *database,
+                           uint64_t after_us, struct changed *list,
                            struct msg_read_database_reply *reply)
 {
     size_t count = 0;
 
     for (const struct table *table = database->tables; table != NULL; table = table->hh_name.next) {
-        version_t after = table_version_at(table, after_us);
+        version_t after = lookup_version(times, table, after_us);
 
         if (after < table->visible)
-            list[count++] = (struct changed){table, after, table_version_time(table, after + 1)};
+            list[count++] = (struct changed){table, after, lookup_time(times, table, after + 1)};
         if (after + KNOB(VERSIONS_PER_TABLE_MAX) < table->visible)
-            lower_end(reply, table_version_time(table, after + KNOB(VERSIONS_PER_TABLE_MAX)));
+            lower_end(reply, MAX(list[count - 1].first_us,
+                                 table_version_time(table, after + KNOB(VERSIONS_PER_TABLE_MAX))));
     }
-    return count;
+    return times->missed == NULL ? count : 0;
 }
 
 /* Keeps the tables of the first transactions, and returns their number. */
@@ -209,9 +219,10 @@ static size_t limit_tables(struct changed *list, size_t count,
     return kept;
 }
 
-static int add_table(const struct state *state, const struct database *database,
-                     const struct changed *changed, uint64_t after_us,
-                     struct msg_read_database_reply *reply, struct tg_errmsg *msg)
+static int add_table(const struct state *state, struct time_lookup *times,
+                     const struct database *database, const struct changed *changed,
+                     uint64_t after_us, struct msg_read_database_reply *reply,
+                     struct tg_errmsg *msg)
 {
     const char *name = name_at(&state->names, changed->table, after_us);
 
@@ -219,7 +230,8 @@ static int add_table(const struct state *state, const struct database *database,
         return 0;
     struct read_point_table *entry = &reply->tables[reply->table_count++];
     struct msg_read_point message = {
-        .bound = {.at = READ_VERSION, .value = table_version_at(changed->table, reply->until_us)},
+        .bound = {.at = READ_VERSION,
+                  .value = lookup_version(times, changed->table, reply->until_us)},
         .with_changes = true,
         .after = {.at = READ_VERSION, .value = changed->after}};
 
@@ -227,13 +239,15 @@ static int add_table(const struct state *state, const struct database *database,
     memcpy(message.table, changed->table->name, NAME_BYTES);
     memcpy(entry->name, name, NAME_BYTES);
     msg_read_point_reply_init(&entry->point);
-    const int err = catalog_read_point(state, &message, state->timestamp_us, &entry->point, msg);
+    const int err =
+        catalog_read_point(state, times, &message, state->timestamp_us, &entry->point, msg);
     if (entry->point.ttl_us != 0)
         entry->point.ttl_us = reply->until_us;
     return err;
 }
 
-int catalog_database_point(const struct state *state, const struct msg_read_point *message,
+int catalog_database_point(const struct state *state, struct time_lookup *times,
+                           const struct msg_read_point *message,
                            struct msg_read_database_reply *reply, struct tg_errmsg *msg)
 {
     struct database *database;
@@ -241,20 +255,20 @@ int catalog_database_point(const struct state *state, const struct msg_read_poin
     int err = catalog_find_any_db(&state->catalog, message->db, &database, msg);
 
     if (err == 0)
-        err = resolve_range(state, database, message, &after_us, &reply->until_us, msg);
+        err = resolve_range(state, times, database, message, &after_us, &reply->until_us, msg);
     if (err == 0)
         err = check_later_drops(state, database->id, after_us, reply->until_us, msg);
     if (err != 0)
         return err;
     struct changed *list = tg_must_calloc(HASH_CNT(hh_name, database->tables) + 1, sizeof *list);
-    size_t count = limit_tables(list, find_changed(database, after_us, list, reply), reply);
+    size_t count = limit_tables(list, find_changed(times, database, after_us, list, reply), reply);
     reply->database = database->id;
     reply->name_reused = names_another(state, database, &message->after) ||
                          names_another(state, database, &message->bound);
     add_events(&state->names, after_us, reply);
     reply->tables = tg_must_calloc(count + 1, sizeof *reply->tables);
     for (size_t i = 0; i < count && err == 0; i++)
-        err = add_table(state, database, &list[i], after_us, reply, msg);
+        err = add_table(state, times, database, &list[i], after_us, reply, msg);
     free(list);
     return err;
 }

@@ -6,7 +6,8 @@
 #include "coordinator/machine/state/read_point.h"
 
 /* Like catalog_read_point, for MSG_READ_DATABASE. The reply starts zeroed. */
-int catalog_database_point(const struct state *state, const struct msg_read_point *message,
+int catalog_database_point(const struct state *state, struct time_lookup *times,
+                           const struct msg_read_point *message,
                            struct msg_read_database_reply *reply, struct tg_errmsg *msg);
 
 #endif

@@ -81,6 +81,11 @@ const char *table_check(const struct table *table)
     REQUIRE(table->times_dropped + table->times.count == table->visible &&
                 (table->times_dropped == 0 || table->times_dropped < table->retention.horizon),
             "a readable version has no time");
+    REQUIRE((table->times_archived == 0 || table->times_archived < table_published(table)) &&
+                (table->times.evicted == 0 ||
+                 table->times_dropped + table->times.evicted * TIME_SEGMENT_TIMES <=
+                     table->times_archived),
+            "the wrong times are evicted");
     REQUIRE(is_ascending(table->truncations, table->truncation_count) &&
                 table_last_truncation(table, UINT64_MAX) <= table->committed,
             "the truncations are out of order");
@@ -101,7 +106,7 @@ static const char *check_versions(const struct state *state, const struct table 
     uint64_t last_us = 0;
 
     for (version_t v = table->times_dropped + 1; v <= table->visible; v++) {
-        uint64_t time_us = table_version_time(table, v);
+        uint64_t time_us = time_index_get(&table->times, v - 1 - table->times_dropped);
 
         REQUIRE(time_us > last_us && time_us <= state->timestamp_us,
                 "the times of versions are out of order");

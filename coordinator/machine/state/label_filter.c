@@ -97,13 +97,15 @@ txn_id label_filter_lowest_id(const struct label_filter *filter)
 /* Returns the size of the generation to start for a label, or 0 to go on with the newest. A new one
  * has room for twice the labels of its predecessor, so sizes follow the transaction rate. */
 static uint32_t next_size(const struct label_filter *filter, uint64_t ended_ms, uint64_t keep_ms,
-                          uint64_t bytes_max)
+                          uint64_t bytes_max, bool is_dense)
 {
     uint32_t size = GENERATION_BYTES_MIN;
     if (filter->count == 0)
         return size;
     const struct label_generation *newest = &filter->generations[filter->count - 1];
-    if (!newest->lost && newest->labels < newest->size / BYTES_PER_LABEL &&
+    const uint32_t each =
+        is_dense && newest->size == LABEL_GENERATION_BYTES_MAX ? 2 : BYTES_PER_LABEL;
+    if (!newest->lost && newest->labels < newest->size / each &&
         ended_ms <= newest->first_ms + keep_ms / GENERATION_SHARE)
         return 0;
     while (size / BYTES_PER_LABEL / 2 < newest->labels && size < LABEL_GENERATION_BYTES_MAX &&
@@ -115,9 +117,9 @@ static uint32_t next_size(const struct label_filter *filter, uint64_t ended_ms, 
 }
 
 void label_filter_add(struct label_filter *filter, const struct txn *txn, uint64_t keep_ms,
-                      uint64_t bytes_max)
+                      uint64_t bytes_max, bool is_dense)
 {
-    uint32_t size = next_size(filter, txn->final_elapsed_ms, keep_ms, bytes_max);
+    uint32_t size = next_size(filter, txn->final_elapsed_ms, keep_ms, bytes_max, is_dense);
     if (size > 0)
         filter->generations[filter->count++] =
             (struct label_generation){.lowest_id = txn->id,

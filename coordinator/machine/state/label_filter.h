@@ -14,6 +14,8 @@
 
 enum { LABEL_GENERATIONS_MAX = 48, LABEL_GENERATION_BYTES_MAX = 8 * 1024 * 1024 };
 
+#define LABEL_FILTER_LIMIT(state_memory_max) ((state_memory_max) / 8 * 3)
+
 #define LABEL_GENERATION_FIELDS(F)                                                  \
     F(UINT(uint64_t), labels)                                                       \
     F(UINT(txn_id), lowest_id)                                                      \
@@ -39,9 +41,10 @@ uint64_t label_filter_bytes(const struct label_filter *filter);
 /* The lowest id of the transactions in the filter, or UINT64_MAX if it is empty. */
 txn_id label_filter_lowest_id(const struct label_filter *filter);
 
-/* Adds the label of a finished transaction. keep_ms is the lifetime of a label. */
+/* Adds the label of a finished transaction. keep_ms is the lifetime of a label. If is_dense, a
+ * generation of the largest size takes 2 bytes per label, for 0.13 % of false positives. */
 void label_filter_add(struct label_filter *filter, const struct txn *txn, uint64_t keep_ms,
-                      uint64_t bytes_max);
+                      uint64_t bytes_max, bool is_dense);
 void label_filter_expire(struct label_filter *filter, uint64_t elapsed_ms, uint64_t keep_ms);
 /* Records that the archive has lost rows. It is unknown which. */
 void label_filter_set_lost(struct label_filter *filter);

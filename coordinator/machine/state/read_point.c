@@ -35,26 +35,32 @@ static int fail_before_creation(const struct table *table, uint64_t us, struct t
                    table->name, requested, created);
 }
 
-static int resolve_time(const struct table *table, uint64_t us, bool is_lower_end,
-                        version_t *version, struct tg_errmsg *msg)
+static int resolve_time(struct time_lookup *times, const struct table *table, uint64_t us,
+                        bool is_lower_end, version_t *version, struct tg_errmsg *msg)
 {
     version_t horizon = table->retention.horizon;
     char requested[TIME_TEXT_SIZE];
     char earliest[TIME_TEXT_SIZE];
 
-    *version = table_version_at(table, us);
-    if (*version >= horizon)
-        return 0;
     const struct savepoint *savepoint = savepoint_at_time(&table->retention, us);
     if (savepoint != NULL && !is_lower_end) {
         *version = savepoint->version;
         return 0;
     }
+    *version = lookup_version(times, table, us);
+    if (*version >= horizon)
+        return 0;
     time_text_print(us, requested);
-    time_text_print(table_version_time(table, horizon), earliest);
+    time_text_print(lookup_time(times, table, horizon), earliest);
     return retention_fail_expired(
         msg, horizon, "the history of table %s at %s has expired; the earliest time is %s and",
         table->name, requested, earliest);
+}
+
+uint64_t table_name_reused_us(const struct state *state, const struct table *table)
+{
+    return MAX(table->name_reused_us,
+               catalog_stored_database(&state->catalog, table->db)->name_reused_us);
 }
 
 int table_check_name(const struct state *state, const struct table *table, uint64_t us,
@@ -66,8 +72,9 @@ int table_check_name(const struct state *state, const struct table *table, uint6
 
 /* Resolves one bound of a read to a version. A time before the table's creation is an error, except
  * as the lower bound of a change range, where it means "from the beginning". */
-static int resolve(const struct state *state, const struct table *table, struct read_bound bound,
-                   bool is_lower_end, uint64_t now_us, version_t *version, struct tg_errmsg *msg)
+static int resolve(const struct state *state, struct time_lookup *times, const struct table *table,
+                   struct read_bound bound, bool is_lower_end, uint64_t now_us, version_t *version,
+                   struct tg_errmsg *msg)
 {
     switch (bound.at) {
     case READ_LATEST:
@@ -101,15 +108,16 @@ static int resolve(const struct state *state, const struct table *table, struct 
             return fail_before_creation(table, bound.value, msg);
         if (table_check_name(state, table, bound.value, msg) != 0)
             return TG_EXPIRED;
-        return resolve_time(table, bound.value, is_lower_end, version, msg);
+        return resolve_time(times, table, bound.value, is_lower_end, version, msg);
     }
     return tg_fail(msg, TG_INVALID, "unknown kind of read bound %d", (int)bound.at);
 }
 
-int table_resolve_bound(const struct state *state, const struct table *table,
-                        struct read_bound bound, version_t *version, struct tg_errmsg *msg)
+int table_resolve_bound(const struct state *state, struct time_lookup *times,
+                        const struct table *table, struct read_bound bound, version_t *version,
+                        struct tg_errmsg *msg)
 {
-    return resolve(state, table, bound, false, state->timestamp_us, version, msg);
+    return resolve(state, times, table, bound, false, state->timestamp_us, version, msg);
 }
 
 /* Whether another table had this one's name in `db`, and reached the version under it. */
@@ -170,7 +178,7 @@ int table_resolve_condition(const struct state *state, const struct table *table
     const struct read_bound time = {.at = READ_TIME, .value = *number};
 
     if (state->feature_level < 3 || *number < TIME_TEXT_FIRST_US ||
-        table_resolve_bound(state, table, time, number, NULL) == 0)
+        table_resolve_bound(state, &(struct time_lookup){0}, table, time, number, NULL) == 0)
         return 0;
     return tg_fail(msg, TG_CONFLICT,
                    "condition failed: table %s was replaced since time %" PRIu64
@@ -216,9 +224,9 @@ version_t table_changes_after(const struct table *table)
     return after;
 }
 
-static int resolve_after(const struct state *state, const struct table *table,
-                         const struct msg_read_point *message, uint64_t now_us,
-                         struct msg_read_point_reply *reply, struct tg_errmsg *msg)
+static int resolve_after(const struct state *state, struct time_lookup *times,
+                         const struct table *table, const struct msg_read_point *message,
+                         uint64_t now_us, struct msg_read_point_reply *reply, struct tg_errmsg *msg)
 {
     struct read_bound after = message->after;
     bool onward = message->listing == READ_LIST_ALL;
@@ -230,7 +238,7 @@ static int resolve_after(const struct state *state, const struct table *table,
     if (after.at == READ_EARLIEST)
         reply->after = reply->changes_after;
     else if (onward || !is_empty)
-        err = resolve(state, table, after, onward, now_us, &reply->after, msg);
+        err = resolve(state, times, table, after, onward, now_us, &reply->after, msg);
     else if (after.at == READ_TIME)
         err = table_check_name(state, table, after.value, msg);
     if (err != 0 || !onward || reply->after >= reply->changes_after)
@@ -269,20 +277,21 @@ static bool revives_column(const struct table *table, version_t before, version_
     return false;
 }
 
-static void fill_versions(const struct table *table, struct msg_read_point_reply *reply)
+static void fill_versions(struct time_lookup *times, const struct table *table,
+                          struct msg_read_point_reply *reply)
 {
     uint64_t max = MIN(reply->version - reply->after, READ_VERSIONS_MAX);
     version_t version = reply->after;
 
     reply->versions = tg_must_calloc(max + 1, sizeof *reply->versions);
-    while (version < reply->version && reply->version_count < max) {
+    while (version < reply->version && reply->version_count < max && times->missed == NULL) {
         struct read_point_version *entry = &reply->versions[reply->version_count++];
 
         entry->version = next_readable(&table->retention, version);
         entry->revives_column = revives_column(table, version, entry->version);
         reply->revives_column |= entry->revives_column;
         version = entry->version;
-        entry->time_us = table_version_time(table, version);
+        entry->time_us = lookup_time(times, table, version);
         if (version <= reply->changes_after)
             entry->kind = VERSION_SNAPSHOT;
         else if (restore_find(&table->retention, version) != NULL)
@@ -450,7 +459,6 @@ static int fill_table(const struct table *table, const struct msg_read_point *me
                       struct msg_read_point_reply *reply)
 {
     reply->table = table->id;
-    reply->time_us = table_version_time(table, reply->version);
     reply->distribution = tg_must_calloc(table->distribution_count, sizeof(uint32_t));
     if (index_list_add_all(&reply->indexes, &table->indexes) != 0)
         return TG_NOMEM;
@@ -499,49 +507,52 @@ static int find_table(const struct state *state, const struct msg_read_point *me
 }
 
 /* Whether the name of the table meant another when the version completed. */
-static bool precedes_name(const struct state *state, const struct table *table, version_t version)
+static bool precedes_name(const struct state *state, struct time_lookup *times,
+                          const struct table *table, version_t version)
 {
     return version >= table->retention.horizon && version <= table->visible &&
-           table_check_name(state, table, table_version_time(table, version), NULL) != 0;
+           table_version_time(table, version) < table_name_reused_us(state, table) &&
+           table_check_name(state, table, lookup_time(times, table, version), NULL) != 0;
 }
 
-static void describe_name(const struct state *state, const struct table *table,
-                          const struct msg_read_point *message, struct msg_read_point_reply *reply)
+static void describe_name(const struct state *state, struct time_lookup *times,
+                          const struct table *table, const struct msg_read_point *message,
+                          struct msg_read_point_reply *reply)
 {
     if (message->by_id.table != 0)
         return;
-    if (message->bound.at == READ_TIME && precedes_name(state, table, reply->version))
+    if (message->bound.at == READ_TIME && precedes_name(state, times, table, reply->version))
         reply->named_us = message->bound.value;
     /* A version that was committed under this name stays readable by its number. */
     reply->is_ambiguous = message->bound.at == READ_VERSION &&
-                          precedes_name(state, table, reply->version) &&
-                          is_ambiguous(state, table, reply->version);
+                          is_ambiguous(state, table, reply->version) &&
+                          precedes_name(state, times, table, reply->version);
     if (message->with_changes && message->after.at == READ_VERSION && reply->after > 0)
         reply->after_precedes_name =
             message->bound.at == READ_LATEST || message->bound.at == READ_TIME
-                ? precedes_name(state, table, reply->after + 1) ||
+                ? precedes_name(state, times, table, reply->after + 1) ||
                       is_ambiguous(state, table, reply->after)
-                : precedes_name(state, table, reply->after) &&
+                : precedes_name(state, times, table, reply->after) &&
                       is_ambiguous(state, table, reply->after);
     if (message->bound.at != READ_LATEST)
         return;
-    if (reply->version == table->visible && precedes_name(state, table, reply->version))
-        reply->named_us = MAX(table->name_reused_us,
-                              catalog_stored_database(&state->catalog, table->db)->name_reused_us);
+    if (reply->version == table->visible && precedes_name(state, times, table, reply->version))
+        reply->named_us = table_name_reused_us(state, table);
 }
 
-int catalog_read_point(const struct state *state, const struct msg_read_point *message,
-                       uint64_t now_us, struct msg_read_point_reply *reply, struct tg_errmsg *msg)
+int catalog_read_point(const struct state *state, struct time_lookup *times,
+                       const struct msg_read_point *message, uint64_t now_us,
+                       struct msg_read_point_reply *reply, struct tg_errmsg *msg)
 {
     struct table *table = NULL;
     int err = find_table(state, message, &table, msg);
     if (err != 0 && msg != NULL && msg->cause == CAUSE_NOT_A_TABLE)
         msg->number = state->timestamp_us;
     if (err == 0)
-        err = resolve(state, table, message->bound, false, now_us, &reply->version, msg);
+        err = resolve(state, times, table, message->bound, false, now_us, &reply->version, msg);
     if (err == 0 && message->with_changes)
-        err = resolve_after(state, table, message, now_us, reply, msg);
-    if (err != 0)
+        err = resolve_after(state, times, table, message, now_us, reply, msg);
+    if (err != 0 || times->missed != NULL)
         return err;
     if (message->with_changes) {
         if (reply->after > reply->version)
@@ -550,7 +561,7 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
                            " and ends with version %" PRIu64,
                            reply->after, reply->version);
         if (message->listing != READ_LIST_NONE)
-            fill_versions(table, reply);
+            fill_versions(times, table, reply);
         else
             reply->revives_column = revives_column(table, reply->after, reply->version);
     } else {
@@ -558,7 +569,7 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
     }
     if (reply->version > table_published(table))
         reply->first_unpublished = table_published(table) + 1;
-    describe_name(state, table, message, reply);
+    describe_name(state, times, table, message, reply);
     reply->read_epoch = state->read_epoch;
     reply->precedes_delayed = reply->version < table->delayed;
     reply->feature_level = state->feature_level;
@@ -567,22 +578,28 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
                                reply->version, &reply->schema, msg);
     if (err == 0)
         err = fill_table(table, message, reply);
+    /* The rows of a version depend on its time only through a TTL. */
+    times->is_optional =
+        times->missed == NULL && !message->with_changes && reply->schema.ttl.seconds == 0;
+    reply->time_us = lookup_time(times, table, reply->version);
+    if (times->missed != NULL)
+        reply->time_us = 0;
     if (reply->schema.ttl.seconds > 0)
         reply->ttl_us = time_of_read(&message->bound, reply->time_us, now_us);
     return err != TG_NOMEM ? err : tg_fail(msg, err, "%s", tg_strerror(err));
 }
 
-int catalog_read_outline(const struct state *state, const struct table *table,
-                         const struct msg_read_point *message, struct msg_read_point_reply *reply,
-                         struct tg_errmsg *msg)
+int catalog_read_outline(const struct state *state, struct time_lookup *times,
+                         const struct table *table, const struct msg_read_point *message,
+                         struct msg_read_point_reply *reply, struct tg_errmsg *msg)
 {
     struct msg_read_point outline = *message;
     version_t version;
 
     TG_CHECK(read_point_is_pruned(table, message));
     /* This state may be too old to decide that. The next request will. */
-    if (table_resolve_bound(state, table, message->bound, &version, NULL) != 0)
+    if (table_resolve_bound(state, times, table, message->bound, &version, NULL) != 0)
         outline.bound = (struct read_bound){.at = READ_LATEST};
     outline.ranges = (struct read_ranges){.is_set = true};
-    return catalog_read_point(state, &outline, state->timestamp_us, reply, msg);
+    return catalog_read_point(state, times, &outline, state->timestamp_us, reply, msg);
 }

@@ -5,28 +5,34 @@
 
 #include "common/proto/msg_read.h"
 #include "coordinator/machine/state/state.h"
+#include "coordinator/machine/state/time_lookup.h"
 
 /* Fills an initialized reply, except for its node addresses. The caller closes the reply, also on
  * error; msg_read.h lists the errors. now_us is the later of the wall clock and the last timestamp.
- * A time above the closed timestamp gives TG_NOT_YET: close it through the log and retry. */
-int catalog_read_point(const struct state *state, const struct msg_read_point *message,
-                       uint64_t now_us, struct msg_read_point_reply *reply, struct tg_errmsg *msg);
+ * A time above the closed timestamp gives TG_NOT_YET: close it through the log and retry.
+ * After a miss of `times`, the result is meaningless unless the miss is optional. */
+int catalog_read_point(const struct state *state, struct time_lookup *times,
+                       const struct msg_read_point *message, uint64_t now_us,
+                       struct msg_read_point_reply *reply, struct tg_errmsg *msg);
 /* Whether the point lists only the partitions that may hold the message's keys or ranges. */
 bool read_point_is_pruned(const struct table *table, const struct msg_read_point *message);
 /* Like catalog_read_point for a pruned point of `table`, but lists no partition. If the bound does not
  * resolve, it describes the latest version. */
-int catalog_read_outline(const struct state *state, const struct table *table,
-                         const struct msg_read_point *message, struct msg_read_point_reply *reply,
-                         struct tg_errmsg *msg);
+int catalog_read_outline(const struct state *state, struct time_lookup *times,
+                         const struct table *table, const struct msg_read_point *message,
+                         struct msg_read_point_reply *reply, struct tg_errmsg *msg);
 /* The earliest version whose successors are all in the change feed. */
 version_t table_changes_after(const struct table *table);
 
+/* Since then, neither the name of the table nor that of its database has meant another. */
+uint64_t table_name_reused_us(const struct state *state, const struct table *table);
 /* CAUSE_NAME_REUSED if the name of the table or of its database meant another at the time. */
 int table_check_name(const struct state *state, const struct table *table, uint64_t us,
                      struct tg_errmsg *msg);
 
 /* For the number in a condition, which is a version or, from feature level 3, a time. Replaces a
- * time with its version. TG_CONFLICT if the time selects no version of this table. */
+ * time with its version or, if that is archived, possibly an earlier one, which is stricter.
+ * TG_CONFLICT if the time selects no version of this table. */
 int table_resolve_condition(const struct state *state, const struct table *table, uint64_t *number,
                             struct tg_errmsg *msg);
 /* TG_CONFLICT if that number is a version which an earlier table of the name had too. */
@@ -34,7 +40,8 @@ int table_check_unambiguous(const struct state *state, const struct table *table
                             struct tg_errmsg *msg);
 
 /* Only finds the version, taking the closed timestamp as the current time. Errors as above. */
-int table_resolve_bound(const struct state *state, const struct table *table,
-                        struct read_bound bound, version_t *version, struct tg_errmsg *msg);
+int table_resolve_bound(const struct state *state, struct time_lookup *times,
+                        const struct table *table, struct read_bound bound, version_t *version,
+                        struct tg_errmsg *msg);
 
 #endif

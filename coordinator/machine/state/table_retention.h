@@ -28,7 +28,7 @@ enum {
     F(UINT(version_t), version)   \
     F(UINT(uint64_t), created_us) \
     F(UINT(uint64_t), from_us)    \
-    F(UINT(uint64_t), until_us) /* 0 until the horizon passes it */
+    F(UINT(uint64_t), until_us) /* may be 0 until the horizon passes it */
 RECORD_DECLARE(savepoint, SAVEPOINT_FIELDS);
 
 /* Keeps a version, all later ones and their changes for a consumer of the change feed. */

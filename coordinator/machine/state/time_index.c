@@ -5,6 +5,7 @@
 #include "coordinator/machine/state/time_index.h"
 
 #include <stdbool.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
@@ -16,7 +17,9 @@ enum {
     BUCKETS = 1 << BUCKET_BITS,
     LOW_BITS_MAX = 64 - BUCKET_BITS,
     SAMPLE_BUCKETS = 64,
-    SAMPLES = BUCKETS / SAMPLE_BUCKETS
+    SAMPLES = BUCKETS / SAMPLE_BUCKETS,
+    RANKS = sizeof *(struct time_index){0}.ranks,
+    RANK_UNIT = TIMES / 256
 };
 _Static_assert(LOW_BITS_MAX + 7 <= 64, "one unaligned load covers a value's low bits");
 
@@ -161,27 +164,28 @@ static unsigned segment_rank(const struct time_segment *segment, uint64_t offset
 
 void time_index_close(struct time_index *index)
 {
-    for (size_t i = 0; i < index->count / TIMES; i++)
+    for (size_t i = 0; i < index->count / TIMES - index->evicted; i++)
         free(index->segments[i].packed);
+    free(index->ranks);
     free(index->segments);
     free(index->bases);
     free(index->tail);
     *index = (struct time_index){0};
 }
 
+#define RESIZE(list, count) ((list) = tg_must_reallocarray(list, MAX(count, 1), sizeof *(list)))
+
 static void seal_tail(struct time_index *index, size_t at)
 {
-    if (at == index->segment_capacity) {
-        index->segment_capacity = at + at / 2 + 1;
-        index->bases =
-            tg_must_reallocarray(index->bases, index->segment_capacity, sizeof *index->bases);
-        index->segments =
-            tg_must_reallocarray(index->segments, index->segment_capacity, sizeof *index->segments);
-    }
-    struct time_segment *segment = &index->segments[at];
+    RESIZE(index->bases, at + 1);
+    RESIZE(index->segments, at + 1 - index->evicted);
+    struct time_segment *segment = &index->segments[at - index->evicted];
     segment_build(index->tail, segment);
     index->bases[at] = index->tail[0];
     index->packed_bytes += packed_size(segment->low_bits, segment->last_bucket);
+    index->tail_capacity = 0;
+    free(index->tail);
+    index->tail = NULL;
 }
 
 void time_index_append(struct time_index *index, uint64_t time)
@@ -199,23 +203,50 @@ void time_index_append(struct time_index *index, uint64_t time)
     index->count++;
 }
 
+/* A rank in an evicted segment is out of date by at most this, which bounds how late versions expire. */
+static uint64_t rank_step(const struct time_index *index, size_t at)
+{
+    return (index->bases[at + 1] - index->bases[at]) / (RANKS + 1) + 1;
+}
+
+/* Raises index->evicted to `end`. */
+static void evict_segments(struct time_index *index, size_t end)
+{
+    const size_t sealed = index->count / TIMES;
+    const struct time_segment *segment = index->segments;
+
+    if (end <= index->evicted)
+        return;
+    RESIZE(index->ranks, end);
+    for (size_t at = index->evicted; at < end; at++, segment++) {
+        for (unsigned i = 0; i < RANKS && at + 1 < sealed; i++)
+            index->ranks[at][i] =
+                (uint8_t)((segment_rank(segment, (i + 1) * rank_step(index, at)) - 1) / RANK_UNIT);
+        index->packed_bytes -= packed_size(segment->low_bits, segment->last_bucket);
+        free(segment->packed);
+    }
+    memmove(index->segments, segment, (sealed - end) * sizeof *segment);
+    RESIZE(index->segments, sealed - end);
+    index->evicted = end;
+}
+
+void time_index_evict(struct time_index *index, uint64_t count)
+{
+    evict_segments(index, MIN(count, index->count - MIN(index->count, TIMES)) / TIMES);
+}
+
 uint64_t time_index_trim(struct time_index *index, uint64_t count)
 {
     TG_CHECK(count <= index->count);
     size_t dropped = count / TIMES;
-    size_t left = index->count / TIMES - dropped;
 
     if (dropped == 0)
         return 0;
-    for (size_t i = 0; i < dropped; i++) {
-        const struct time_segment *segment = &index->segments[i];
-
-        index->packed_bytes -= packed_size(segment->low_bits, segment->last_bucket);
-        free(segment->packed);
-    }
-    memmove(index->bases, index->bases + dropped, left * sizeof *index->bases);
-    memmove(index->segments, index->segments + dropped, left * sizeof *index->segments);
+    evict_segments(index, dropped);
+    index->evicted -= dropped;
     index->count -= dropped * TIMES;
+    memmove(index->bases, index->bases + dropped, index->count / TIMES * sizeof *index->bases);
+    memmove(index->ranks, index->ranks + dropped, index->evicted * sizeof *index->ranks);
     return dropped * TIMES;
 }
 
@@ -226,7 +257,9 @@ uint64_t time_index_get(const struct time_index *index, uint64_t position)
     TG_CHECK(position < index->count);
     if (at == index->count / TIMES)
         return index->tail[position % TIMES];
-    return index->bases[at] + segment_get(&index->segments[at], position % TIMES);
+    if (at < index->evicted)
+        return index->bases[at] + position % TIMES;
+    return index->bases[at] + segment_get(&index->segments[at - index->evicted], position % TIMES);
 }
 
 /* Index of the last value <= time; values[0] must be one. Compiles to conditional moves. */
@@ -249,23 +282,34 @@ uint64_t time_index_rank(const struct time_index *index, uint64_t time)
     if (sealed == 0 || time < index->bases[0])
         return 0;
     size_t at = find_floor(index->bases, sealed, time);
-    return at * TIMES + segment_rank(&index->segments[at], time - index->bases[at]);
+    uint64_t offset = time - index->bases[at];
+    if (at >= index->evicted)
+        return at * TIMES + segment_rank(&index->segments[at - index->evicted], offset);
+    uint64_t steps = offset / rank_step(index, at);
+    return at * TIMES + 1 + (steps > 0 ? (size_t)index->ranks[at][steps - 1] * RANK_UNIT : 0);
 }
 
 size_t time_index_bytes(const struct time_index *index)
 {
     return index->packed_bytes + index->tail_capacity * sizeof *index->tail +
-           index->segment_capacity * (sizeof *index->bases + sizeof *index->segments);
+           index->count / TIMES * sizeof *index->bases + index->evicted * sizeof *index->ranks +
+           (index->count / TIMES - index->evicted) * sizeof *index->segments;
 }
 
 /* ---- Encoding ---- */
 
 void time_index_encode(const struct time_index *index, struct buf *out)
 {
-    mp_array(out, 2);
-    mp_array(out, (uint32_t)(index->count / TIMES));
-    for (size_t i = 0; i < index->count / TIMES; i++) {
-        const struct time_segment *segment = &index->segments[i];
+    mp_array(out, index->evicted > 0 ? 4 : 2);
+    if (index->evicted > 0) {
+        mp_bin(out, index->ranks, index->evicted * RANKS);
+        mp_array(out, (uint32_t)index->evicted);
+        for (size_t i = 0; i < index->evicted; i++)
+            mp_uint(out, index->bases[i]);
+    }
+    mp_array(out, (uint32_t)(index->count / TIMES - index->evicted));
+    for (size_t i = index->evicted; i < index->count / TIMES; i++) {
+        const struct time_segment *segment = &index->segments[i - index->evicted];
 
         mp_array(out, 3);
         mp_uint(out, index->bases[i]);
@@ -310,12 +354,34 @@ static void decode_segment(struct cursor *cursor, struct time_index *index)
         cursor_fail(cursor, TG_CORRUPT);
 }
 
+static void decode_evicted(struct cursor *cursor, struct time_index *index)
+{
+    const struct slice ranks = mp_read_bin(cursor, UINT32_MAX);
+
+    index->evicted = ranks.len / RANKS;
+    index->count = index->evicted * TIMES;
+    RESIZE(index->bases, index->evicted);
+    RESIZE(index->ranks, index->evicted);
+    mp_expect_array(cursor, (uint32_t)index->evicted);
+    for (size_t i = 0; i < index->evicted; i++) {
+        memcpy(index->ranks[i], ranks.data + i * RANKS, RANKS);
+        index->bases[i] = mp_read_uint_max(cursor, UINT64_MAX - TIMES);
+        if (index->bases[i] <= index->last)
+            cursor_fail(cursor, TG_CORRUPT);
+        index->last = index->bases[i] + TIMES - 1;
+    }
+}
+
 void time_index_decode(struct cursor *cursor, struct time_index *index)
 {
     TG_CHECK(index->count == 0);
-    mp_expect_array(cursor, 2);
+    const uint32_t parts = mp_read_array(cursor, 4);
+    if (parts == 4)
+        decode_evicted(cursor, index);
     for (uint32_t left = mp_read_array(cursor, UINT32_MAX); cursor->err == 0 && left > 0; left--)
         decode_segment(cursor, index);
+    if (index->evicted == 0 ? parts != 2 : index->evicted == index->count / TIMES)
+        cursor_fail(cursor, TG_CORRUPT);
     for (uint32_t left = mp_read_array(cursor, TIMES - 1); cursor->err == 0 && left > 0; left--)
         append_decoded(cursor, index, mp_read_uint(cursor));
 }

@@ -3,7 +3,8 @@
  * time. It is lossless and takes about 3 + log2(mean gap) bits per time.
  *
  * The newest times are kept in a plain array. Every TIME_SEGMENT_TIMES of them are sealed into an
- * Elias-Fano segment (S. Vigna, "Quasi-succinct indices", WSDM 2013, section 4).
+ * Elias-Fano segment (S. Vigna, "Quasi-succinct indices", WSDM 2013, section 4). Of an
+ * evicted segment only 16 bytes remain, and lookups in it return lower bounds.
  *
  * No I/O and no locking. Allocation failure exits the process, as for all replicated state. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_TIME_INDEX_H
@@ -17,24 +18,28 @@
 
 enum { TIME_SEGMENT_TIMES = 1024 };
 
-/* A zeroed index is empty. Only count is public. */
+/* A zeroed index is empty. Only count and evicted are public. */
 struct time_index {
     uint64_t count;
     uint64_t last;
-    uint64_t *bases; /* first time of each segment; apart, so that a search stays in cache */
-    struct time_segment *segments;
-    uint64_t *tail; /* the count % TIME_SEGMENT_TIMES newest times */
-    size_t segment_capacity, tail_capacity;
+    uint64_t *bases;     /* first time of each segment; apart, so that a search stays in cache */
+    size_t evicted;      /* the oldest segments; never the newest */
+    uint8_t (*ranks)[8]; /* of each, at every ninth of its duration, in units of 4 */
+    struct time_segment *segments; /* the others */
+    uint64_t *tail;                /* the count % TIME_SEGMENT_TIMES newest times */
+    size_t tail_capacity;
     size_t packed_bytes; /* of all segments */
 };
 
 void time_index_close(struct time_index *index);
 
-/* `time` must be positive and later than all earlier ones. Amortized constant time. */
+/* `time` must be positive and later than all earlier ones.  */
 void time_index_append(struct time_index *index, uint64_t time);
 /* Drops at most `count` of the oldest times, in whole segments, and returns their number. Positions
  * and ranks decrease by it. Linear in the number of segments if it drops any. */
 uint64_t time_index_trim(struct time_index *index, uint64_t count);
+/* Evicts the whole segments among the first `count` times. The first time of each stays exact. */
+void time_index_evict(struct time_index *index, uint64_t count);
 /* The time at a zero-based position below count. Constant time. */
 uint64_t time_index_get(const struct time_index *index, uint64_t position);
 /* The number of times at or before `time`. Logarithmic in the worst case. */

@@ -73,7 +73,6 @@ static const struct {
     op_lister *lister;
     op_printer *printer;
 } handlers[QUERY_KIND_END] = {
-    [QUERY_SCHEMA] = {.printer = op_print_schema},
     [QUERY_COUNT] = {.printer = op_print_count},
     [QUERY_CLUSTER] = {.printer = op_print_cluster},
 #define OPERATION(name, number, type, handler, ...) [number] = {.type = handler},
@@ -166,6 +165,8 @@ static int start(struct op_call *call, const struct msg_query *message, struct t
         start_handler(call, kind);
     } else if (kind == QUERY_INFORMATION_SCHEMA) {
         op_list(call, op_list_information);
+    } else if (kind == QUERY_SCHEMA) {
+        op_after_barrier(call, op_schema);
     } else if (kind == QUERY_VIEW) {
         op_after_barrier(call, op_send_view);
     } else if (kind == QUERY_ICEBERG) {

@@ -13,6 +13,7 @@
 #include "common/proto/msg_query.h"
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/leader/archive/archive_store.h"
+#include "coordinator/leader/archive/time_fetcher.h"
 #include "coordinator/leader/health/health.h"
 #include "coordinator/leader/health/peer_status.h"
 #include "coordinator/leader/link/network.h"
@@ -36,6 +37,7 @@ struct op_context {
     const struct health *health;
     struct clock *clock;
     struct archive_store *archive;
+    struct time_fetcher *times;   /* may be NULL while no times are archived */
     struct network *network;      /* if NULL, reverts fail */
     struct op_waits *waits;       /* if NULL, a change responds once it is in the log */
     struct op_workers *workers;   /* if NULL, their work is done on the calling thread */

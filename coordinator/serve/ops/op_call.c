@@ -417,15 +417,34 @@ void op_finish(struct op_call *call)
     }
 }
 
+static void resume(void *data, int err, const struct tg_errmsg *error)
+{
+    struct op_call *call = data;
+    struct tg_errmsg msg = *error;
+
+    if (err != 0 || (err = call->after_barrier(call, &msg)) != 0)
+        op_fail(call, err, &msg);
+}
+
 static void on_barrier(struct consensus_request *request, int err,
                        const struct apply_result *result)
 {
-    struct op_call *call = request->data;
-    struct tg_errmsg msg = {0};
-
     (void)result;
-    if (err != 0 || (err = call->after_barrier(call, &msg)) != 0)
-        op_fail(call, err, &msg);
+    resume(request->data, err, TG_ERRMSG(""));
+}
+
+struct time_lookup op_times(const struct op_call *call)
+{
+    return (struct time_lookup){.cache = call->context.times != NULL ? call->context.times->cache
+                                                                     : NULL};
+}
+
+int op_await_times(struct op_call *call, const struct time_lookup *times)
+{
+    call->wait.done = resume;
+    call->wait.data = call;
+    time_fetcher_await(call->context.times, times, &call->wait);
+    return 0;
 }
 
 void op_after_barrier(struct op_call *call, op_step *step)

@@ -56,6 +56,7 @@ struct op_call {
     struct statement stmt;
     bool has_ddl;
     op_step *after_barrier, *after_apply;
+    struct time_wait wait;
     const struct apply_result *applied; /* during after_apply */
     op_work *work;                      /* this and the next two: see op_offload */
     op_step *after_work;
@@ -133,6 +134,9 @@ void op_finish(struct op_call *call);
 void op_begin_result(const struct op_call *call, struct result *out);
 /* Runs the step once the state is current, or fails the call. */
 void op_after_barrier(struct op_call *call, op_step *step);
+struct time_lookup op_times(const struct op_call *call);
+/* Repeats the step that followed the barrier, once the missed times are fetched. Returns 0. */
+int op_await_times(struct op_call *call, const struct time_lookup *times);
 /* Runs `work` on a worker and then `step` on the loop, or fails the call. */
 void op_offload(struct op_call *call, op_work *work, op_step *step);
 /* For a step that may hold the loop for long: one of those runs per turn. Returns as a step does. */
@@ -221,7 +225,7 @@ int op_list_form(const struct op_call *call, const struct show_form *form, struc
 /* Returns TG_NOT_FOUND for a table of information_schema. */
 int op_fail_unknown_information(const char *name, struct tg_errmsg *msg);
 
-op_printer op_print_schema;
+op_step op_schema;
 op_printer op_print_count;
 op_printer op_print_health;
 op_printer op_print_cluster;

@@ -52,8 +52,8 @@ static void print_column(const struct schema *schema, const struct schema_column
 }
 
 /* The table's name may select a version. */
-static int find_schema(const struct op_call *call, const struct schema **schema,
-                       struct tg_errmsg *msg)
+static int find_schema(const struct op_call *call, struct time_lookup *times,
+                       const struct schema **schema, struct tg_errmsg *msg)
 {
     const struct state *state = op_state(call);
     struct read_bound bound = {.at = READ_LATEST};
@@ -71,19 +71,25 @@ static int find_schema(const struct op_call *call, const struct schema **schema,
     const struct table *table = catalog_table(database, name);
     if (table == NULL)
         return op_fail_unknown_table(call, name, msg);
-    err = table_resolve_bound(state, table, bound, &version, msg);
+    err = table_resolve_bound(state, times, table, bound, &version, msg);
     if (err == 0)
         *schema = bound.at == READ_LATEST ? &table->schema : table_schema_at(table, version);
     return err;
 }
 
-int op_print_schema(const struct op_call *call, struct json_writer *out, struct tg_errmsg *msg)
+int op_schema(struct op_call *call, struct tg_errmsg *msg)
 {
+    struct time_lookup times = op_times(call);
+    struct buf json = BUF_INIT;
+    struct json_writer writer, *out = &writer;
     const struct schema *schema = NULL;
-    int err = find_schema(call, &schema, msg);
+    int err = find_schema(call, &times, &schema, msg);
 
+    if (times.missed != NULL)
+        return op_await_times(call, &times);
     if (err != 0)
         return err;
+    json_writer_init(out, &json, 0);
     json_writer_object(out);
     json_member_uint(out, "status", 200);
     json_member_str(out, "keysType",
@@ -95,6 +101,7 @@ int op_print_schema(const struct op_call *call, struct json_writer *out, struct 
         print_column(schema, &schema->columns[schema_declared(schema, i)], out);
     json_writer_array_end(out);
     json_writer_object_end(out);
+    op_respond(call, &json);
     return 0;
 }
 

@@ -2,6 +2,7 @@
 /* _restore (docs/guide/restore.md). */
 #include <string.h>
 
+#include "coordinator/machine/state/read_point.h"
 #include "coordinator/serve/ops/op_call.h"
 
 /* A late retry may find the transaction already archived; it then gets no versions. */
@@ -34,8 +35,20 @@ int op_restore(struct op_call *call, struct tg_errmsg *msg)
                     .conditional = if_version->given,
                     .if_version = if_version->number,
                     .force = op_call_arg(call, "force")->number != 0}};
+    struct time_lookup times = op_times(call);
+    const struct table *table;
 
-    (void)msg;
+    /* A retry must get the result of the restore that was applied. */
+    if (op_find_table(call, &table, NULL) == 0 && time->given && table->times_archived > 0 &&
+        statements_find(&op_state(call)->statements, &call->key) == NULL) {
+        const int err = table_resolve_bound(op_state(call), &times, table, command.restore.to,
+                                            &command.restore.found_version, msg);
+        if (times.missed != NULL)
+            return op_await_times(call, &times);
+        if (err == TG_EXPIRED)
+            return err;
+        command.restore.found_table = err == 0 ? table->id : 0;
+    }
     memcpy(command.restore.to.savepoint, op_call_arg(call, "savepoint")->text, NAME_BYTES);
     memcpy(command.restore.db, call->db, sizeof call->db);
     memcpy(command.restore.table, call->table, sizeof call->table);

@@ -135,8 +135,19 @@ int op_list_savepoints(struct op_call *call, struct tg_errmsg *msg)
 
 int op_create_savepoint(struct op_call *call, struct tg_errmsg *msg)
 {
-    return keep(call, &(struct command){.type = COMMAND_SAVEPOINT_CREATE},
-                op_call_arg(call, "version"), list_savepoints, msg);
+    const struct op_value *version = op_call_arg(call, "version");
+    const struct table *table = find_table(call, msg) == 0 ? table_of(call) : NULL;
+    struct command command = {.type = COMMAND_SAVEPOINT_CREATE};
+    struct time_lookup times = op_times(call);
+
+    if (table != NULL && version->given && table->times_archived > 0 &&
+        version->number <= table->times_archived && version->number >= table->retention.horizon &&
+        savepoint_of_version(&table->retention, version->number) == NULL) {
+        command.keep.from_us = lookup_time(&times, table, version->number);
+        command.keep.until_us = lookup_time(&times, table, version->number + 1);
+    }
+    return times.missed != NULL ? op_await_times(call, &times)
+                                : keep(call, &command, version, list_savepoints, msg);
 }
 
 int op_drop_savepoint(struct op_call *call, struct tg_errmsg *msg)

@@ -510,8 +510,12 @@ int op_timeline(struct op_call *call, struct tg_errmsg *msg)
     if (err != 0)
         return err;
     if (table != NULL && filter.version > table->retention.horizon &&
-        filter.version <= table->visible)
-        filter.to_us = MIN(filter.to_us, table_version_time(table, filter.version));
+        filter.version <= table->visible) {
+        /* Of archived times, the first of each segment is exact. */
+        const version_t next =
+            MIN(roundup(filter.version, (version_t)TIME_SEGMENT_TIMES), table->times_archived) + 1;
+        filter.to_us = MIN(filter.to_us, table_version_time(table, MAX(filter.version, next)));
+    }
     struct listing *listing = tg_must_calloc(1, sizeof *listing);
     listing->call = call;
     listing->filter = filter;

@@ -148,12 +148,13 @@ static void handle_reserve(struct dispatch_request *request)
     dispatch_release(request);
 }
 
-static struct op_context context_of(const struct dispatch *dispatch)
+static struct op_context context_of(struct dispatch *dispatch)
 {
     return (struct op_context){.consensus = dispatch->consensus,
                                .health = dispatch->health,
                                .clock = dispatch->clock,
                                .archive = dispatch->archive,
+                               .times = &dispatch->times,
                                .network = dispatch->network,
                                .waits = dispatch->waits,
                                .workers = dispatch->workers,

@@ -45,6 +45,7 @@ struct dispatch {
     struct health *health;
     struct clock *clock;
     struct archive_store *archive;
+    struct time_fetcher times;
     struct network *network;
     struct op_waits *waits;
     bool has_tls;

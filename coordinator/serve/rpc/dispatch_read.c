@@ -49,7 +49,8 @@ static const struct table *find_table(const struct state *state,
     return db != NULL && message->by_id.table == 0 ? catalog_table(db, message->table) : NULL;
 }
 
-static void grant_lease(struct dispatch_request *request, struct msg_read_point_reply *reply)
+static void grant_lease(struct dispatch_request *request, struct time_lookup *times,
+                        struct msg_read_point_reply *reply)
 {
     struct consensus *consensus = request->dispatch->consensus;
     const struct table *table = find_table(request->state, request->message);
@@ -60,14 +61,13 @@ static void grant_lease(struct dispatch_request *request, struct msg_read_point_
         return;
     /* A point of a time is reused for all times of its version. */
     if (((const struct msg_read_point *)request->message)->bound.at == READ_TIME &&
-        reply->time_us <
-            MAX(table->name_reused_us,
-                catalog_stored_database(&request->state->catalog, table->db)->name_reused_us))
+        reply->time_us < table_name_reused_us(request->state, table))
         return;
-    reply->lease = consensus->ops->grant_read_lease(consensus);
     reply->last_us = reply->version < table->visible
-                         ? table_version_time(table, reply->version + 1) - 1
+                         ? lookup_time(times, table, reply->version + 1) - 1
                          : request->state->timestamp_us;
+    if (times->missed == NULL)
+        reply->lease = consensus->ops->grant_read_lease(consensus);
 }
 
 /* The points of a response that are not published. */
@@ -136,7 +136,8 @@ static bool may_be_stale(const struct dispatch_request *request)
 }
 
 /* Replaces the point of the latest version. Fails if the read's changes start after the published one. */
-static int resolve_published(const struct dispatch_request *request, uint64_t now_us)
+static int resolve_published(const struct dispatch_request *request, struct time_lookup *times,
+                             uint64_t now_us)
 {
     struct msg_read_point message = *(const struct msg_read_point *)request->message;
     struct msg_read_point_reply *reply = request->reply;
@@ -146,7 +147,7 @@ static int resolve_published(const struct dispatch_request *request, uint64_t no
         .at = READ_VERSION, .value = table_published(find_table(request->state, &message))};
     msg_read_point_reply_close(reply);
     msg_read_point_reply_init(reply);
-    int err = catalog_read_point(request->state, &message, now_us, reply, NULL);
+    int err = catalog_read_point(request->state, times, &message, now_us, reply, NULL);
     reply->ttl_us = ttl_us;
     return err;
 }
@@ -190,6 +191,39 @@ static uint64_t current_time(const struct dispatch_request *request)
                : consensus->ops->now_us(consensus);
 }
 
+static void on_times(void *data, int err, const struct tg_errmsg *msg)
+{
+    struct dispatch_request *request = data;
+    const struct consensus *consensus = request->dispatch->consensus;
+    const bool redirects = err == TG_NOT_LEADER && consensus->ops->leader(consensus) != 0 &&
+                           !((const struct msg_read_point *)request->message)->local;
+
+    request->lacks_time = err != 0;
+    if (err == 0 || (request->may_lack_time && !redirects))
+        request->next(request);
+    else
+        dispatch_fail(request, err, msg);
+}
+
+/* Returns true if the reply is complete. Otherwise the request fails, or runs `again` once the times
+ * that it has missed are fetched. */
+static bool is_resolved(struct dispatch_request *request, const struct time_lookup *times, int err,
+                        const struct tg_errmsg *msg, dispatch_step *again)
+{
+    if (times->missed == NULL || (times->is_optional && request->lacks_time)) {
+        if (err != 0)
+            dispatch_fail(request, err, msg);
+        return err == 0;
+    }
+    record_close(request->info->reply, request->reply);
+    request->may_lack_time = times->is_optional;
+    request->next = again;
+    request->wait.done = on_times;
+    request->wait.data = request;
+    time_fetcher_await(&request->dispatch->times, times, &request->wait);
+    return false;
+}
+
 static void resolve(struct dispatch_request *request)
 {
     const struct msg_read_point *message = request->message;
@@ -203,21 +237,20 @@ static void resolve(struct dispatch_request *request)
         return;
     }
     const uint64_t now_us = current_time(request);
+    struct time_lookup times = {.cache = request->dispatch->times.cache};
     struct unpublished found = {0};
     struct tg_errmsg msg = {0};
 
     msg_read_point_reply_init(request->reply);
-    int err = catalog_read_point(request->state, message, now_us, request->reply, &msg);
-    if (err != 0) {
-        dispatch_fail(request, err, &msg);
+    int err = catalog_read_point(request->state, &times, message, now_us, request->reply, &msg);
+    if (!is_resolved(request, &times, err, &msg, resolve))
         return;
-    }
     add_point(request->state, request->reply, &found);
-    if (found.count > 0 && may_be_stale(request) && resolve_published(request, now_us) == 0)
+    if (found.count > 0 && may_be_stale(request) && resolve_published(request, &times, now_us) == 0)
         found.count = 0;
     fill_nodes(request->state, request->reply);
     if (message->wants_lease)
-        grant_lease(request, request->reply);
+        grant_lease(request, &times, request->reply);
     if (kept != NULL)
         reply_and_keep(request, kept);
     else
@@ -228,20 +261,20 @@ static void resolve_database(struct dispatch_request *request)
 {
     struct msg_read_database_reply *reply = request->reply;
     struct msg_read_point message = *(const struct msg_read_point *)request->message;
+    struct time_lookup times = {.cache = request->dispatch->times.cache};
     struct unpublished found = {0};
     struct tg_errmsg msg = {0};
-    int err = catalog_database_point(request->state, &message, reply, &msg);
+    int err = catalog_database_point(request->state, &times, &message, reply, &msg);
 
-    if (err != 0) {
-        dispatch_fail(request, err, &msg);
+    if (!is_resolved(request, &times, err, &msg, resolve_database))
         return;
-    }
     for (uint32_t i = 0; i < reply->table_count; i++)
         add_point(request->state, &reply->tables[i].point, &found);
     if (found.count > 0 && may_be_stale(request)) {
         message.bound = (struct read_bound){.at = READ_TIME, .value = found.first_us - 1};
         msg_read_database_reply_close(reply);
-        if (catalog_database_point(request->state, &message, reply, NULL) == 0)
+        if (catalog_database_point(request->state, &times, &message, reply, NULL) == 0 &&
+            times.missed == NULL)
             found.count = 0;
     }
     for (uint32_t i = 0; i < reply->table_count; i++)
@@ -330,13 +363,13 @@ static void handle(struct dispatch_request *request, void (*then)(struct dispatc
 /* An outline needs no barrier, because no rows are read with it. */
 static void send_outline(struct dispatch_request *request, const struct table *table)
 {
+    struct time_lookup times = {.cache = request->dispatch->times.cache};
     struct tg_errmsg msg = {0};
 
     msg_read_point_reply_init(request->reply);
-    int err = catalog_read_outline(request->state, table, request->message, request->reply, &msg);
-    if (err != 0)
-        dispatch_fail(request, err, &msg);
-    else
+    int err =
+        catalog_read_outline(request->state, &times, table, request->message, request->reply, &msg);
+    if (is_resolved(request, &times, err, &msg, handle_read_point))
         dispatch_reply(request);
 }
 

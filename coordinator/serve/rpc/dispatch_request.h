@@ -25,6 +25,8 @@ struct dispatch_request {
     const struct message_info *info;
     struct consensus_request pending;
     dispatch_step *next;
+    struct time_wait wait;
+    bool may_lack_time, lacks_time; /* of the version that it reads */
 };
 
 /* Allocates a request and decodes its header. Returns 0 or an error of record_decode(). */

@@ -209,7 +209,8 @@ static int resolve(struct fixture *f, struct msg_read_point message)
     strcpy(message.db, "d");
     strcpy(message.table, "t");
     msg_read_point_reply_init(&reply);
-    int err = catalog_read_point(f->state, &message, f->state->timestamp_us, &reply, &msg);
+    int err = catalog_read_point(f->state, &(struct time_lookup){0}, &message,
+                                 f->state->timestamp_us, &reply, &msg);
     int version = (int)reply.version;
     assert_true(err != 0 || reply.read_epoch == f->state->read_epoch);
     strcpy(f->response, msg.text);

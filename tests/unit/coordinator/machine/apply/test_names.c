@@ -86,9 +86,12 @@ static void test_forgotten_changes_are_not_passed_over(void **state)
     struct msg_read_point message = {
         .db = "d", .with_changes = true, .after = {.at = READ_TIME, .value = before}};
     struct msg_read_database_reply reply = {0};
-    assert_int_equal(catalog_database_point(&b.state, &message, &reply, NULL), TG_EXPIRED);
+    assert_int_equal(
+        catalog_database_point(&b.state, &(struct time_lookup){0}, &message, &reply, NULL),
+        TG_EXPIRED);
     message.after.at = READ_EARLIEST;
-    assert_int_equal(catalog_database_point(&b.state, &message, &reply, NULL), 0);
+    assert_int_equal(
+        catalog_database_point(&b.state, &(struct time_lookup){0}, &message, &reply, NULL), 0);
     assert_int_equal(reply.event_count, 1);
     msg_read_database_reply_close(&reply);
     state_builder_close(&b);

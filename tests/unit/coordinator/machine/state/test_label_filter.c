@@ -19,7 +19,7 @@ static void add(struct label_filter *filter, unsigned i, uint64_t keep_ms, uint6
     snprintf(label, sizeof label, "%u", i);
     struct txn txn = {.id = i, .db = 1, .label = label, .final_elapsed_ms = i};
     label_filter_expire(filter, i, keep_ms);
-    label_filter_add(filter, &txn, keep_ms, bytes_max);
+    label_filter_add(filter, &txn, keep_ms, bytes_max, true);
 }
 
 static unsigned hits(const struct label_filter *filter, db_id db, unsigned first, unsigned last)

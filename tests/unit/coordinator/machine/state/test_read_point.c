@@ -56,7 +56,8 @@ static struct answer resolve(struct state_builder *b, struct read_bound bound,
     struct tg_errmsg msg = {0};
     msg_read_point_reply_init(&reply);
     struct answer answer = {0};
-    answer.err = catalog_read_point(&b->state, &message, b->state.timestamp_us, &reply, &msg);
+    answer.err = catalog_read_point(&b->state, &(struct time_lookup){0}, &message,
+                                    b->state.timestamp_us, &reply, &msg);
     answer.version = reply.version;
     answer.after = reply.after;
     answer.time_us = reply.time_us;
@@ -180,11 +181,15 @@ static void test_unknown_names_fail(void **state)
     struct msg_read_point_reply reply;
     struct tg_errmsg msg;
     msg_read_point_reply_init(&reply);
-    assert_int_equal(catalog_read_point(&b->state, &message, 0, &reply, &msg), TG_NOT_FOUND);
+    assert_int_equal(
+        catalog_read_point(&b->state, &(struct time_lookup){0}, &message, 0, &reply, &msg),
+        TG_NOT_FOUND);
     assert_string_equal(msg.text, "unknown database, database=x");
     strcpy(message.db, "d");
     strcpy(message.table, "x");
-    assert_int_equal(catalog_read_point(&b->state, &message, 0, &reply, &msg), TG_NOT_FOUND);
+    assert_int_equal(
+        catalog_read_point(&b->state, &(struct time_lookup){0}, &message, 0, &reply, &msg),
+        TG_NOT_FOUND);
     assert_string_equal(msg.text, "table not found, tableName=x");
     msg_read_point_reply_close(&reply);
 }
@@ -214,7 +219,9 @@ static void test_required_versions_and_replica_order(void **state)
     struct msg_read_point_reply reply;
     msg_read_point_reply_init(&reply);
     const struct tablet *tablet = state_builder_find(b, "d", "t")->tablets[3];
-    assert_int_equal(catalog_read_point(&b->state, &message, b->now_us, &reply, NULL), 0);
+    assert_int_equal(
+        catalog_read_point(&b->state, &(struct time_lookup){0}, &message, b->now_us, &reply, NULL),
+        0);
     assert_int_equal(reply.tablets[3].ready, 2);
     assert_int_equal(reply.tablets[3].replica_count, 3);
     assert_int_equal(reply.tablets[3].replicas[0], tablet->replicas[1].node);
@@ -225,7 +232,9 @@ static void test_required_versions_and_replica_order(void **state)
     /* The replica lags from version 3, so it can still serve earlier versions. */
     msg_read_point_reply_init(&reply);
     message.bound = (struct read_bound){.at = READ_VERSION, .value = 2};
-    assert_int_equal(catalog_read_point(&b->state, &message, b->now_us, &reply, NULL), 0);
+    assert_int_equal(
+        catalog_read_point(&b->state, &(struct time_lookup){0}, &message, b->now_us, &reply, NULL),
+        0);
     assert_int_equal(reply.tablets[3].ready, 3);
     msg_read_point_reply_close(&reply);
 }
@@ -240,7 +249,9 @@ static void test_truncate_keeps_history(void **state)
         .db = "d", .table = "t", .with_changes = true, .after = {.at = READ_VERSION, .value = 0}};
     struct msg_read_point_reply reply;
     msg_read_point_reply_init(&reply);
-    assert_int_equal(catalog_read_point(&b->state, &message, b->now_us, &reply, NULL), 0);
+    assert_int_equal(
+        catalog_read_point(&b->state, &(struct time_lookup){0}, &message, b->now_us, &reply, NULL),
+        0);
     assert_int_equal(reply.version_count, 2);
     assert_false(reply.versions[0].replace);
     assert_true(reply.versions[1].replace);
@@ -270,7 +281,8 @@ static void test_long_change_range_is_truncated(void **state)
 
     struct msg_read_point message = {.db = "d", .with_changes = true, .after.at = READ_EARLIEST};
     struct msg_read_database_reply reply = {0};
-    assert_int_equal(catalog_database_point(&b->state, &message, &reply, NULL), 0);
+    assert_int_equal(
+        catalog_database_point(&b->state, &(struct time_lookup){0}, &message, &reply, NULL), 0);
     assert_true(reply.more && !reply.tables[0].point.more);
     assert_int_equal(reply.until_us, reply.tables[0].point.time_us);
     msg_read_database_reply_close(&reply);
@@ -292,7 +304,9 @@ static void test_ttl_is_evaluated_at_the_time_of_the_read(void **state)
             .bound = {.at = (enum read_at)at, .value = at == READ_TIME ? times[at] : 1}};
         struct msg_read_point_reply reply;
         msg_read_point_reply_init(&reply);
-        assert_int_equal(catalog_read_point(&b->state, &message, loaded + 9, &reply, NULL), 0);
+        assert_int_equal(catalog_read_point(&b->state, &(struct time_lookup){0}, &message,
+                                            loaded + 9, &reply, NULL),
+                         0);
         assert_int_equal(reply.ttl_us, times[at]);
         msg_read_point_reply_close(&reply);
     }
@@ -334,8 +348,9 @@ static void test_keys_select_partitions_of_a_large_table(void **state)
         buf_append_str(&from, cases[i].from != NULL ? cases[i].from : "");
         buf_append_str(&to, cases[i].to != NULL ? cases[i].to : "");
         msg_read_point_reply_init(&reply);
-        assert_int_equal(
-            catalog_read_point(&b->state, &message, b->state.timestamp_us, &reply, NULL), 0);
+        assert_int_equal(catalog_read_point(&b->state, &(struct time_lookup){0}, &message,
+                                            b->state.timestamp_us, &reply, NULL),
+                         0);
         for (uint32_t j = 0; j < reply.partitions.count; j++)
             names[j] = reply.partitions.list[j].name[0];
         assert_string_equal(names, cases[i].names);

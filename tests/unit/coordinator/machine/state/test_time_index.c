@@ -141,12 +141,39 @@ static void test_corrupt_input(void **state)
     buf_close(&bytes);
 }
 
+static void test_evicted_times(void **state)
+{
+    enum { GAP = 1000003 };
+
+    (void)state;
+    for (uint64_t count = 1 << 16; count <= 1 << 20; count *= 4) {
+        struct time_index index = {0};
+        struct buf bytes = BUF_INIT;
+
+        for (uint64_t i = 1; i <= count; i++)
+            time_index_append(&index, i * GAP);
+        time_index_evict(&index, count);
+        time_index_encode(&index, &bytes);
+        assert_true(time_index_bytes(&index) < count / 10 && bytes.len < count / 10);
+        time_index_close(&index);
+        assert_int_equal(decode(bytes.data, bytes.len, &index), 0);
+        const uint64_t dropped = time_index_trim(&index, 3000);
+        for (uint64_t i = dropped + 1; i <= count; i += 37) {
+            assert_in_range(dropped + time_index_rank(&index, i * GAP), i - TIME_SEGMENT_TIMES / 8,
+                            i);
+            assert_in_range(time_index_get(&index, i - 1 - dropped),
+                            (i - (i - 1) % TIME_SEGMENT_TIMES) * GAP, i * GAP);
+        }
+        time_index_close(&index);
+        buf_close(&bytes);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_sequences),
-        cmocka_unit_test(test_widest_segment),
-        cmocka_unit_test(test_size),
+        cmocka_unit_test(test_evicted_times),  cmocka_unit_test(test_random_sequences),
+        cmocka_unit_test(test_widest_segment), cmocka_unit_test(test_size),
         cmocka_unit_test(test_corrupt_input),
     };
 
