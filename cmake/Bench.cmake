@@ -23,7 +23,7 @@ foreach(source IN LISTS bench_programs)
   bench_program("${source}")
 endforeach()
 target_sources(bench_history PRIVATE tests/lib/coordinator_scene.c tests/lib/fake_clock.c
-               tests/lib/fake_consensus.c tests/lib/state_builder.c)
+               tests/lib/fake_consensus.c tests/lib/state_builder.c tests/lib/state_check.c)
 
 # The load generators of bench/report. Those for peers need `scripts/setup peers`.
 function(bench_driver system library)

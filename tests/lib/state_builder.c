@@ -9,7 +9,7 @@
 #include "common/base/invariant.h"
 #include "common/catalog/partition_key.h"
 #include "coordinator/machine/apply/batch.h"
-#include "coordinator/machine/state/invariants.h"
+#include "tests/lib/state_check.h"
 
 #define BUILDER_START_US UINT64_C(1700000000000000)
 

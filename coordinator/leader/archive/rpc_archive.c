@@ -50,12 +50,6 @@ static void on_later(struct loop_call *later)
     finish(op, op->err, slice_of(NULL, 0));
 }
 
-static void finish_later(struct operation *op)
-{
-    op->later = (struct loop_call){.run = on_later, .data = op};
-    op->archive->link->post(op->archive->link, &op->later);
-}
-
 /* Any participant can serve an operation; one with a healthy replica saves a hop. 0: unusable. */
 static int preference(const struct operation *op, const struct tablet *tablet, node_id node)
 {
@@ -209,14 +203,16 @@ static void start(struct archive_store *store, struct operation *op, archive_don
     op->data = data;
     op->err = tg_fail(&op->msg, TG_UNREACHABLE, "no participant is available");
     if (archive->shut_down || archive_table(consensus_state(archive->consensus)) != NULL) {
-        if (!attempt(op))
-            finish_later(op);
+        if (attempt(op))
+            return;
     } else if (op->type == MSG_ARCHIVE_PUT && !op->deletes) {
         create_table(op);
+        return;
     } else {
         op->err = 0; /* nothing is archived */
-        finish_later(op);
     }
+    op->later = (struct loop_call){.run = on_later, .data = op};
+    archive->link->post(archive->link, &op->later);
 }
 
 static void write_rows(struct archive_store *store, struct slice rows, bool deletes,

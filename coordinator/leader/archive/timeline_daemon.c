@@ -45,14 +45,17 @@ static void on_applied(struct daemon *daemon, const void *arg, int err,
 
 /* ---- Summaries ---- */
 
-static void add_work(struct timeline_daemon *d, table_id table, enum instant_action action,
-                     const struct instant_stats *stats)
+/* Zeroes `stats`. */
+static void take_work(struct timeline_daemon *d, table_id table, enum instant_action action,
+                      struct instant_stats *stats)
 {
+    const struct instant_stats taken = *stats;
     const struct table *found = catalog_table_by_id(&daemon_state(&d->base)->catalog, table);
     uint64_t key = table * INSTANT_ACTION_END + action;
     struct work *work;
 
-    if (found == NULL || found->db == SYSTEM_DB_ID)
+    *stats = (struct instant_stats){0};
+    if (found == NULL || found->db == SYSTEM_DB_ID || memcmp(&taken, stats, sizeof taken) == 0)
         return;
     HASH_FIND(hh, d->work, &key, sizeof key, work);
     if (work == NULL) {
@@ -65,18 +68,8 @@ static void add_work(struct timeline_daemon *d, table_id table, enum instant_act
             .since_us = d->base.context->consensus->ops->now_us(d->base.context->consensus)};
         HASH_ADD(hh, d->work, key, sizeof key, work);
     }
-#define ADD_STAT(type, name) work->summary.stats.name += stats->name;
+#define ADD_STAT(type, name) work->summary.stats.name += taken.name;
     INSTANT_STATS_FIELDS(ADD_STAT)
-}
-
-static void take_work(struct timeline_daemon *d, table_id table, enum instant_action action,
-                      struct instant_stats *stats)
-{
-    static const struct instant_stats none;
-
-    if (memcmp(stats, &none, sizeof none) != 0)
-        add_work(d, table, action, stats);
-    *stats = none;
 }
 
 static void collect_work(struct timeline_daemon *d)
@@ -118,7 +111,7 @@ static void add_archive_work(struct timeline_daemon *d)
     const struct timeline_page *page = timeline->sealed;
 
     for (uint64_t n = timeline->archived_pages; n < d->put_pages; n++, page = page->next)
-        add_work(
+        take_work(
             d, timeline_table(page->timeline), INSTANT_ARCHIVE,
             &(struct instant_stats){.instants = page->count, .bytes_written = page->instants.len});
 }

@@ -7,8 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/codec/msgpack.h"
-#include "coordinator/machine/snapshot/snapshot_catalog.h"
-#include "coordinator/machine/snapshot/snapshot_txn.h"
+#include "coordinator/machine/snapshot/snapshot_sections.h"
 
 enum { SNAPSHOT_PARTS = 8 };
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Databases, tables, tablets and versions in a snapshot. */
-#include "coordinator/machine/snapshot/snapshot_catalog.h"
+#include "coordinator/machine/snapshot/snapshot_sections.h"
 
 #include <stdlib.h>
 #include <string.h>

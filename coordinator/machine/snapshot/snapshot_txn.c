@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Transactions in a snapshot. The lists keep their order; indexes and reference counts are
  * rebuilt. */
-#include "coordinator/machine/snapshot/snapshot_txn.h"
+#include "coordinator/machine/snapshot/snapshot_sections.h"
 
 #include <stdlib.h>
 

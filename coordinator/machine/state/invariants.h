@@ -9,8 +9,4 @@
  * violates these is refused, so a new rule must hold for all that earlier releases have written. */
 const char *table_check(const struct table *table);
 
-/* All tables and transactions, and the indexes and counts that connect them. Takes time proportional to
- * tables times transactions, so it is for tests and the simulator. */
-const char *state_check(const struct state *state);
-
 #endif

@@ -3,6 +3,8 @@
  * layout are part of the snapshot format. */
 #include "coordinator/machine/state/label_filter.h"
 
+#include <sys/param.h>
+
 #include "common/base/check.h"
 #include "common/base/endian.h"
 
@@ -87,10 +89,8 @@ uint64_t label_filter_bytes(const struct label_filter *filter)
 txn_id label_filter_lowest_id(const struct label_filter *filter)
 {
     txn_id lowest = UINT64_MAX;
-    for (uint32_t i = 0; i < filter->count; i++) {
-        if (filter->generations[i].lowest_id < lowest)
-            lowest = filter->generations[i].lowest_id;
-    }
+    for (uint32_t i = 0; i < filter->count; i++)
+        lowest = MIN(lowest, filter->generations[i].lowest_id);
     return lowest;
 }
 
@@ -132,10 +132,8 @@ void label_filter_add(struct label_filter *filter, const struct txn *txn, uint64
     for (size_t word = 0; word < BLOCK_WORDS; word++)
         store_u32le(block + 4 * word, load_u32le(block + 4 * word) | bit_of(&hash, word));
     newest->labels++;
-    if (txn->id < newest->lowest_id)
-        newest->lowest_id = txn->id;
-    if (txn->final_elapsed_ms > newest->last_ms)
-        newest->last_ms = txn->final_elapsed_ms;
+    newest->lowest_id = MIN(newest->lowest_id, txn->id);
+    newest->last_ms = MAX(newest->last_ms, txn->final_elapsed_ms);
 }
 
 void label_filter_expire(struct label_filter *filter, uint64_t elapsed_ms, uint64_t keep_ms)

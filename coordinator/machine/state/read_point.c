@@ -476,13 +476,6 @@ static int fill_table(const struct table *table, const struct msg_read_point *me
     return fill_partitions(table, message, reply);
 }
 
-static uint64_t time_of_read(const struct read_bound *bound, uint64_t version_us, uint64_t now_us)
-{
-    if (bound->at == READ_TIME)
-        return bound->value;
-    return bound->at == READ_LATEST ? now_us : version_us;
-}
-
 static int find_table(const struct state *state, const struct msg_read_point *message,
                       struct table **table, struct tg_errmsg *msg)
 {
@@ -585,7 +578,9 @@ int catalog_read_point(const struct state *state, struct time_lookup *times,
     if (times->missed != NULL)
         reply->time_us = 0;
     if (reply->schema.ttl.seconds > 0)
-        reply->ttl_us = time_of_read(&message->bound, reply->time_us, now_us);
+        reply->ttl_us = message->bound.at == READ_TIME     ? message->bound.value
+                        : message->bound.at == READ_LATEST ? now_us
+                                                           : reply->time_us;
     return err != TG_NOMEM ? err : tg_fail(msg, err, "%s", tg_strerror(err));
 }
 

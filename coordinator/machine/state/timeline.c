@@ -177,15 +177,6 @@ void timeline_evict(struct timeline *timeline, uint64_t pages)
     }
 }
 
-static void free_log(struct timeline_log *log)
-{
-    for (uint32_t i = 0; i < log->pending_count; i++)
-        free(log->pending[i]);
-    free(log->pending);
-    buf_close(&log->open.instants);
-    free(log);
-}
-
 /* Its sealed pages stay queued, because the leader identifies pages by their position. */
 void timeline_drop(struct timeline *timeline, timeline_id id)
 {
@@ -195,7 +186,11 @@ void timeline_drop(struct timeline *timeline, timeline_id id)
         return;
     HASH_DELETE(hh, timeline->logs, log);
     timeline->bytes -= log->open.instants.len;
-    free_log(log);
+    for (uint32_t i = 0; i < log->pending_count; i++)
+        free(log->pending[i]);
+    free(log->pending);
+    buf_close(&log->open.instants);
+    free(log);
 }
 
 void timeline_close(struct timeline *timeline)

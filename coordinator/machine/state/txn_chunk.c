@@ -62,10 +62,6 @@ void txn_chunks_remove(struct txn_chunks *chunks, struct txn *txn)
 
 void txn_chunks_encode(const struct txn_chunks *chunks, struct buf *out)
 {
-    size_t bytes = 0;
-    for (const struct txn_chunk *chunk = chunks->first; chunk != NULL; chunk = chunk->next)
-        bytes += chunk->bytes.len;
-    buf_reserve(out, bytes);
     for (const struct txn_chunk *chunk = chunks->first; chunk != NULL; chunk = chunk->next) {
         if (chunk->bytes.len > 0)
             buf_append(out, chunk->bytes.data, chunk->bytes.len);

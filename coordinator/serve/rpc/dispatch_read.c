@@ -296,17 +296,8 @@ static uint64_t latest_time(const struct msg_read_point *message)
 static bool is_immutable(const struct state *state, const struct table *table,
                          const struct read_bound *bound)
 {
-    switch (bound->at) {
-    case READ_TIME:
-        return bound->value <= state->timestamp_us;
-    case READ_VERSION:
-        return bound->value <= table->visible;
-    case READ_LATEST:
-    case READ_SAVEPOINT:
-    case READ_EARLIEST:
-        break;
-    }
-    return false;
+    return (bound->at == READ_TIME && bound->value <= state->timestamp_us) ||
+           (bound->at == READ_VERSION && bound->value <= table->visible);
 }
 
 static bool reads_history(const struct state *state, const struct msg_read_point *message)

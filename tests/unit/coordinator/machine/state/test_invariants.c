@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "coordinator/machine/state/invariants.h"
 #include "tests/lib/state_builder.h"
+#include "tests/lib/state_check.h"
 #include "tests/lib/test_violation.h"
 
 /* Versions 1 and 2 of the table are visible, and 3 is committed. The third replica of each tablet lags. */
