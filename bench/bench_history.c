@@ -42,17 +42,17 @@ static void open_scene(struct coordinator_scene *scene, unsigned tables)
 }
 
 /* The rates of the tables range from 0.1 to 1.9 times the mean. */
-static void add_times(struct state *state, unsigned tables)
+static void add_times(struct state *state, uint64_t now_us, unsigned tables)
 {
     for (struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
         const uint64_t count = RATE * STEP_S / tables * (table->id % 10 * 2 + 1) / 10;
         const uint64_t gap_us = STEP_S * UINT64_C(1000000) / count;
 
         for (uint64_t i = 1; i <= count; i++)
-            time_index_append(&table->times, state->timestamp_us + i * gap_us);
+            time_index_append(&table->times, now_us + i * gap_us);
         table->visible = table->committed += count;
     }
-    state->timestamp_us += STEP_S * UINT64_C(1000000);
+    
 }
 
 static char *label_of(uint64_t number)
@@ -122,7 +122,7 @@ int main(int argc, char **argv)
     for (uint64_t second = STEP_S, next = 0; second <= WEEK_S; second += STEP_S) {
         uint64_t times = 0;
 
-        add_times(state, tables);
+        add_times(state, clock_wall_us(&scene.clock.clock), tables);
         if (second + state->limits.label_keep_ms / 1000 * 9 / 8 >= reports_s[next])
             add_labels(state, second); /* earlier ones expire before the report */
         for (const struct table *t = state->catalog.tables; t != NULL; t = t->hh.next)

@@ -2,7 +2,9 @@
 """Measures CPU time and memory as one quantity grows, and updates docs/operate/performance.md."""
 
 import contextlib
+import json
 import random
+import subprocess
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -374,7 +376,37 @@ def merges(run):
     return curve("rows", (point(run.scaled(n)) for n in (1_000_000, 4_000_000, 16_000_000)))
 
 
+def history(run):
+    """a simulated week at 2,000 commits a second, on the replicated state alone"""
+    rows = []
+    for tables in 2000, 5000:
+        lines = subprocess.check_output([harness.GENERATORS / "bench_history", str(tables)])
+        rows += [{"tables": tables} | json.loads(line) for line in lines.splitlines()]
+        before, week = rows[-2:]
+        added = (week["times, MB"] - before["times, MB"]) * 1e6
+        expect("0.1 byte per version", added <= 0.1 * (week["commits"] - before["commits"]), True)
+        expect("within state_memory_max", week["state, MB"] * 1e6 < 512 << 20, True)
+    return {"history": rows}
+
+
+def plot_history(rows):
+    rows = [row for row in rows if row["tables"] == 2000]
+    parts = "state", "labels", "times"
+    script = [
+        'set logscale x; set xlabel "million commits"; set ylabel "MB"; set key outside right',
+        "set grid ytics; set xrange [10:1400]; set yrange [0:600]; set xtics (12.5, 25, 50, 1210)",
+        'plot 536.9 title "state_memory_max" dashtype 2, '
+        + ", ".join(f'"-" with linespoints linewidth 2 pointtype 7 title "{p}"' for p in parts),
+    ]
+    for part in parts:
+        script += [*(f"{row['commits'] / 1e6} {row[f'{part}, MB']}" for row in rows), "e"]
+    document.plot("performance-history.svg", 900, 280, "\n".join(script))
+
+
 def show(data):
+    if rows := data.get("history"):
+        return document.table(rows[0], [map(number, row.values()) for row in rows], text_columns=0)
+
     def figures(point):
         memory = {f"{kind}, MB": size for kind, size in point["memory"].items()}
         return point["cpu"] | point.get("other", {}) | memory
@@ -436,10 +468,11 @@ def write(results):
     for name, data in curves.items():
         document.replace(name, show(data))
     document.replace("sizing", document.table(["Resource", "Figure"], sizing(curves)))
+    plot_history(curves.pop("history")["history"])
     plot(list(curves.values()))
 
 
 if __name__ == "__main__":
     subjects = clients, tablets, partitions, participants, columns, keys, load_size, freed_space
-    subjects += slow_tables, merges
+    subjects += slow_tables, merges, history
     harness.main("growth", __doc__, {s.__name__: s for s in subjects}, show, write)

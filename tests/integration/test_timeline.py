@@ -9,6 +9,7 @@ import tide
 
 ARCHIVE_EVERY_PAGE = ["timeline_memory=1"]
 LOADS = 60  # with long labels, more than two pages
+TIMES_KEPT_SEED = "1"  # makes that knob small
 
 
 def load_and_archive(c, labels):
@@ -127,3 +128,29 @@ def test_background_work_is_summarized(cluster):
     c.sql('ALTER TABLE t SET ("retention_seconds" = "0")', "d")
     wait_summary("clean", "versions")
     wait_summary("clean", "jobs")
+
+
+@pytest.mark.slow
+def test_old_times_come_from_the_archive(cluster):
+    c = cluster(3, 1, coordinator=ARCHIVE_EVERY_PAGE, env={"TIDEGATE_TEST_KNOBS": TIMES_KEPT_SEED})
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    load_and_archive(c, [])
+    instants = c.status("/api/d/t/_timeline?action=deltacommit")["instants"]
+    times = sorted(instant["completed_us"] for instant in instants)
+
+    def scan(bound):
+        return tide.request(c.address(), "GET", f"/api/d/t/_scan?{bound}")
+
+    def forget_fetched_times():
+        c.leader().kill()
+        c.start_stopped()
+        c.wait_healthy()
+
+    forget_fetched_times()
+    assert [len(scan(f"as_of={us - 1}").text().splitlines()) for us in times] == [*range(LOADS)]
+    c.sql("DROP TABLE __tidegate.archive FORCE")
+    forget_fetched_times()
+    tide.wait_until("the time is lost", lambda: "has lost it" in scan(f"as_of={times[1]}").text())
+    by_number = scan("version=2")
+    assert len(by_number.text().splitlines()) == 2 and "x-tidegate-as-of" not in by_number.headers

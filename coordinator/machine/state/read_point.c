@@ -574,9 +574,8 @@ int catalog_read_point(const struct state *state, struct time_lookup *times,
     /* The rows of a version depend on its time only through a TTL. */
     times->is_optional =
         times->missed == NULL && !message->with_changes && reply->schema.ttl.seconds == 0;
-    reply->time_us = lookup_time(times, table, reply->version);
-    if (times->missed != NULL)
-        reply->time_us = 0;
+    const uint64_t time_us = lookup_time(times, table, reply->version);
+    reply->time_us = times->missed == NULL ? time_us : 0;
     if (reply->schema.ttl.seconds > 0)
         reply->ttl_us = message->bound.at == READ_TIME     ? message->bound.value
                         : message->bound.at == READ_LATEST ? now_us

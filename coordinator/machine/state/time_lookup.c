@@ -21,7 +21,7 @@ static const struct cached_times *find(struct time_lookup *lookup, const struct 
         return found;
     }
     if (lookup->missed == NULL)
-        *lookup = (struct time_lookup){lookup->cache, table, first, last, false};
+        *lookup = (struct time_lookup){lookup->cache, table, first, last, lookup->is_optional};
     return NULL;
 }
 
