@@ -52,7 +52,6 @@ static void add_times(struct state *state, uint64_t now_us, unsigned tables)
             time_index_append(&table->times, now_us + i * gap_us);
         table->visible = table->committed += count;
     }
-    
 }
 
 static char *label_of(uint64_t number)
@@ -77,20 +76,23 @@ static void add_labels(struct state *state, uint64_t second)
     }
 }
 
-/* Prints a row; the time of a snapshot is the CPU time of the slowest of three. */
+/* Prints a row; the time of a snapshot is its CPU time on the loop, for the slower of two. */
 static void report(const struct state *state, uint64_t commits, uint64_t peak, uint64_t times_peak)
 {
     clock_t slowest = 0;
     unsigned hits = 0;
 
-    for (int i = 0; i < 3; i++) {
-        struct buf bytes = BUF_INIT;
+    for (int i = 0; i < 2; i++) {
+        struct snapshot_child child;
+        struct raft_buffer bytes = {0};
         const clock_t began = clock();
 
-        TG_CHECK(raft_fsm_encode_snapshot(state, 1, &bytes) == 0);
+        TG_CHECK(raft_fsm_fork_snapshot(state, 1, &child));
         const clock_t took = clock() - began;
         slowest = MAX(slowest, took);
-        buf_close(&bytes);
+        raft_fsm_join_snapshot(&child, &bytes);
+        TG_CHECK(bytes.len > label_filter_bytes(&state->txns.evicted_labels));
+        free(bytes.base);
     }
     for (unsigned i = 0; i < PROBES; i++)
         hits += label_filter_may_contain(&state->txns.evicted_labels, 2, label_of(i));

@@ -25,6 +25,7 @@
     X(FULL_PLAN_TABLETS, 1, 4)      /* a load asks for partitions as it meets them */       \
     X(RECENT_VERSIONS, 1, 4)        /* such a plan leaves out an idle partition */          \
     X(VERSIONS_PER_TABLE_MAX, 1, 4) /* the feed of a database takes another page */         \
+    X(SNAPSHOT_LOOP_BYTES, 1, 4)    /* a child process encodes the snapshot */              \
     X(BATCH_WORK_MAX, 1, 64)        /* commands take another log entry */                   \
     X(PUBLISH_BATCH_TXNS, 1, 4)     /* binds are sent without delay */                      \
     X(PUBLISH_VISIBLE_MAX, 2, 8)    /* publishing takes another command */                  \

@@ -2,18 +2,21 @@
 /* Applies log entries to the state; takes and restores snapshots. */
 #include "coordinator/consensus/raft_fsm.h"
 
+#include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
 #include <string.h>
-#include <sys/mman.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/endian.h"
 #include "common/base/failpoint.h"
+#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/log_line.h"
+#include "common/base/whole_file.h"
 #include "coordinator/consensus/libraft_compat/raft_guard.h"
 #include "coordinator/machine/apply/batch.h"
 #include "coordinator/machine/snapshot/snapshot.h"
@@ -22,7 +25,8 @@ enum {
     SNAPSHOT_MAGIC = 0x4e534754,            /* "TGSN" */
     SNAPSHOT_SMALL_BYTES = 4 * 1024 * 1024, /* cheap enough to write at any interval */
     ENTRY_OVERHEAD_BYTES = 256, /* allowance for what libraft keeps in memory per entry */
-    HUGE_PAGE_BYTES = 2 * 1024 * 1024,
+    SNAPSHOT_LOOP_BYTES = 32 * 1024 * 1024, /* of a state that is encoded without a child */
+    CHILD_TIMEOUT_S = 120,
     SNAPSHOT_HEADER_BYTES = 24,
     SNAPSHOT_FOOTER_BYTES = 8,
     SNAPSHOT_NEVER = INT_MAX /* an entry threshold that is never reached */
@@ -33,10 +37,6 @@ enum {
 int raft_fsm_encode_snapshot(const struct state *state, uint64_t index, struct buf *out)
 {
     TG_CHECK(out->len == 0);
-    /* Faulting in small pages takes several times as long as filling them. */
-    if (buf_reserve(out, state_bytes(state)) == 0 && out->capacity > SNAPSHOT_SMALL_BYTES)
-        (void)madvise(out->data + -(uintptr_t)out->data % HUGE_PAGE_BYTES,
-                      out->capacity - HUGE_PAGE_BYTES, MADV_HUGEPAGE);
     buf_append_u32le(out, SNAPSHOT_MAGIC);
     buf_append_u32le(out, RAFT_FSM_SNAPSHOT_FORMAT);
     buf_append_u64le(out, index);
@@ -49,6 +49,58 @@ int raft_fsm_encode_snapshot(const struct state *state, uint64_t index, struct b
     store_u64le(out->data + 16, out->len - SNAPSHOT_HEADER_BYTES);
     buf_append_u64le(out, checksum64(out->data, out->len));
     return out->err;
+}
+
+/* Even copying a large state takes longer than an election timeout. Forking copies only page tables. */
+bool raft_fsm_fork_snapshot(const struct state *state, uint64_t index, struct snapshot_child *child)
+{
+    sigset_t blocked, before;
+    int ends[2];
+
+    if (state_bytes(state) <= KNOB(SNAPSHOT_LOOP_BYTES) || pipe2(ends, O_CLOEXEC) != 0)
+        return false;
+    /* The handlers of signals would act on the parent's loop. */
+    sigfillset(&blocked);
+    sigdelset(&blocked, SIGALRM);
+    pthread_sigmask(SIG_SETMASK, &blocked, &before);
+    const pid_t pid = fork();
+    if (pid == 0) {
+        struct buf bytes = BUF_INIT;
+
+        alarm(CHILD_TIMEOUT_S);
+        dup2(ends[1], STDOUT_FILENO);
+        closefrom(STDERR_FILENO + 1); /* the ports and the directory's lock end with the parent */
+        int err = raft_fsm_encode_snapshot(state, index, &bytes);
+        for (ssize_t at = 0, n; err == 0 && (size_t)at < bytes.len; at += n)
+            err = (n = write(STDOUT_FILENO, bytes.data + at, bytes.len - (size_t)at)) < 0;
+        _exit(err != 0);
+    }
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    close(ends[1]);
+    if (pid > 0)
+        *child = (struct snapshot_child){pid, ends[0]};
+    else
+        close(ends[0]);
+    return pid > 0;
+}
+
+void raft_fsm_join_snapshot(struct snapshot_child *child, struct raft_buffer *out)
+{
+    struct buf bytes = BUF_INIT;
+
+    if (child->pid == 0)
+        return;
+    if (out == NULL)
+        close(child->fd);
+    else if (whole_file_read(child->fd, 2u * RAFT_FSM_SNAPSHOT_BYTES_MAX, &bytes) == 0)
+        out->base = buf_take(&bytes, &out->len);
+    buf_close(&bytes);
+    int status = 0;
+    if (TEMP_FAILURE_RETRY(waitpid(child->pid, &status, 0)) > 0 && status != 0)
+        log_error("raft",
+                  "the process that encodes the snapshot failed; check free memory status=%d",
+                  status);
+    child->pid = 0;
 }
 
 static int raft_fsm_check_snapshot(struct slice bytes, struct slice *body, uint64_t *index,
@@ -253,7 +305,10 @@ static int raft_fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], u
     raft_fsm_begin_interval(shell, index);
 
     struct buf bytes = BUF_INIT;
-    int err = raft_fsm_encode_snapshot(shell->state, index, &bytes);
+    raft_fsm_join_snapshot(&shell->child, NULL); /* of one that libraft has abandoned */
+    const bool is_forked =
+        shell->may_fork && raft_fsm_fork_snapshot(shell->state, index, &shell->child);
+    int err = is_forked ? 0 : raft_fsm_encode_snapshot(shell->state, index, &bytes);
     struct raft_buffer *list = err == 0 ? raft_malloc(sizeof *list) : NULL;
     if (list == NULL) {
         log_error("raft", "could not take snapshot index=%lu bytes=%zu error=%s",
@@ -264,12 +319,13 @@ static int raft_fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], u
     /* libraft frees this; its allocator is compatible with malloc. */
     list->base = buf_take(&bytes, &list->len);
     *bufs = list;
-    shell->snapshot_size = list->len;
+    shell->snapshot_size = is_forked ? state_bytes(shell->state) : list->len;
     *n_bufs = 1;
     raft_set_snapshot_trailing(shell->raft, (unsigned)trailing);
     shell->snapshots_taken++;
-    log_info("raft", "snapshot index=%lu bytes=%zu entries=%lu trailing=%lu", (unsigned long)index,
-             list->len, (unsigned long)entries, (unsigned long)trailing);
+    log_info("raft", "snapshot index=%lu bytes=%zu entries=%lu trailing=%lu forked=%d",
+             (unsigned long)index, (size_t)shell->snapshot_size, (unsigned long)entries,
+             (unsigned long)trailing, is_forked);
     FAILPOINT("snapshot.mid_write");
     return 0;
 }

@@ -30,6 +30,10 @@ enum {
     RAFT_FSM_TRAILING_MAX = 2 * RAFT_FSM_SNAPSHOT_ENTRIES_MAX
 };
 
+struct snapshot_child {
+    int pid, fd; /* pid is 0 if there is none */
+};
+
 struct raft_fsm_shell {
     struct raft_fsm fsm; /* for raft_init */
     struct state *state;
@@ -43,6 +47,8 @@ struct raft_fsm_shell {
     bool started;            /* raft_start has returned; libraft now ignores restore errors */
     bool applied;            /* set when the state changes; cleared by the owner */
     uint64_t snapshots_taken, snapshots_restored;
+    bool may_fork; /* the owner joins `child` and checks the snapshot before writing it */
+    struct snapshot_child child;
     /* Returns where to store the results of the entry at index, or NULL if no request waits for
      * it. */
     struct apply_result *(*results)(void *data, uint64_t index, uint32_t *results_max);
@@ -65,6 +71,12 @@ void raft_fsm_report_crashes(void);
 
 /* Encodes a snapshot into out, which must be empty. Errors: TG_NOMEM, TG_TOO_LARGE. */
 int raft_fsm_encode_snapshot(const struct state *state, uint64_t index, struct buf *out);
+/* Starts a process that does the same. Returns false if the state is small, or that fails. */
+bool raft_fsm_fork_snapshot(const struct state *state, uint64_t index,
+                            struct snapshot_child *child);
+/* Waits for the process, if there is one, on any thread. Unless `out` is NULL, it gets the bytes, which
+ * after a failure do not decode. */
+void raft_fsm_join_snapshot(struct snapshot_child *child, struct raft_buffer *out);
 /* Replaces the state, or leaves it unchanged on error: TG_CORRUPT, TG_UNSUPPORTED, TG_NOMEM. */
 int raft_fsm_decode_snapshot(struct slice bytes, struct state *state, uint64_t *index,
                              struct tg_errmsg *msg);

@@ -121,6 +121,8 @@ static void node_on_snapshot_checked(struct loop_call *call)
     struct raft_io_snapshot_put *request = check->request;
     int rc = RAFT_CORRUPT;
     check->request = NULL;
+    if (check->err == 0)
+        node->core.shell.snapshot_size = check->snapshot->bufs[0].len;
     if (check->err == 0 || check->err == TG_NOMEM) {
         rc = node->write_snapshot(&node->io, check->trailing, request, check->snapshot, check->cb);
     } else {
@@ -138,7 +140,8 @@ static void node_check_snapshot(void *data)
 {
     struct raft_node *node = data;
     struct snapshot_check *check = &node->check;
-    const struct raft_buffer *bytes = &check->snapshot->bufs[0];
+    struct raft_buffer *bytes = &check->snapshot->bufs[0];
+    raft_fsm_join_snapshot(&node->core.shell.child, bytes);
     check->err = raft_fsm_try_snapshot(slice_of(bytes->base, bytes->len), &check->msg);
     loop_post(node->loop, &check->checked);
 }
@@ -160,10 +163,9 @@ static int node_put_snapshot(struct raft_io *io, unsigned trailing,
                                 .snapshot = snapshot,
                                 .trailing = trailing,
                                 .cb = cb};
-    if (thread_pool_submit(node->checker, &node->check.item) == 0)
-        return 0;
-    node->check.request = NULL;
-    return node->write_snapshot(io, trailing, request, snapshot, cb);
+    if (thread_pool_submit(node->checker, &node->check.item) != 0)
+        node_check_snapshot(node);
+    return 0;
 }
 
 /* ---- turns ---- */
@@ -434,6 +436,7 @@ static int node_attach(struct raft_node *node, struct tg_errmsg *msg)
                            node->dir, node->io.errmsg, raft_err_name(rc));
         node->write_snapshot = node->io.snapshot_put;
         node->io.snapshot_put = node_put_snapshot;
+        node->core.shell.may_fork = true;
         raft_trace_init(&node->trace, node_fatal, node);
         raft_uv_set_tracer(&node->io, &node->trace.tracer);
         raft_uv_set_auto_recovery(&node->io, false);

@@ -39,6 +39,19 @@ def test_older_format_leaves_directory_untouched(cluster):
     assert contents() == before
 
 
+def test_restart_from_the_snapshot_of_a_child(cluster):
+    c = cluster(1, 1, ["snapshot_bytes=64k"], env={"TIDEGATE_TEST_KNOBS": "1"})
+    node = c.coordinators[0]
+    c.sql("CREATE DATABASE d")
+    grow_state(c, "t")
+    wait_until("it is written", lambda: list(Path(node.data).glob("raft/snapshot-*[0-9]")))
+    assert "forked=1" in node.log() and "ERROR" not in node.log()
+    node.kill()
+    node.start()
+    c.load_eventually("t", b"1\n")
+    assert "restored index=" in node.log()
+
+
 def test_interval_grows_with_the_state(cluster):
     c = cluster(1, 1, coordinator=["snapshot_bytes=64k"])
     node = c.coordinators[0]

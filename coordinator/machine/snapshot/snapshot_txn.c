@@ -23,8 +23,7 @@ void txn_table_encode(const struct txn_table *txns, struct buf *out)
     mp_array(out, TABLE_PARTS);
     encode_list(&txns->open, out);
     encode_list(&txns->publishing, out);
-    mp_array(out, txns->finished.count);
-    txn_chunks_encode(&txns->chunks, out);
+    encode_list(&txns->finished, out);
     encode_list(&txns->system, out);
     mp_uint(out, txns->evicted);
     record_encode(label_filter_record, &txns->evicted_labels, out);

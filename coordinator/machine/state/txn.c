@@ -216,7 +216,7 @@ const char *txn_check(const struct txn *txn, const struct catalog *catalog)
     return catalog != NULL ? check_references(txn, catalog) : NULL;
 }
 
-/* ---- Encoding: here rather than in coordinator/machine/snapshot, because txn_chunk.c caches it ---- */
+/* ---- Encoding ---- */
 
 enum { REASON_MAX = 512 };
 

@@ -86,7 +86,6 @@ struct txn {
     struct txn *older_label;            /* older transaction with the same (database, label) */
     struct txn *newer_label;            /* the next newer one, NULL for the newest */
     struct txn *prev, *next;            /* the open, publishing or finished list */
-    struct txn_chunk *chunk;            /* set once finished */
     struct index_link label_link;       /* used only by the newest transaction of a label */
 };
 

@@ -278,7 +278,6 @@ void txn_table_add_finished(struct txn_table *txns, struct txn *txn)
         return;
     }
     txn_list_append(&txns->finished, txn);
-    txn_chunks_add(&txns->chunks, txn);
     txns->finished_bytes += txn_charged_bytes(txn);
 }
 
@@ -286,7 +285,6 @@ void txn_table_evict(struct txn_table *txns)
 {
     struct txn *txn = txns->finished.first;
     TG_CHECK(txn != NULL && txns->finished_bytes >= txn_charged_bytes(txn));
-    txn_chunks_remove(&txns->chunks, txn);
     txns->finished_bytes -= txn_charged_bytes(txn);
     txns->evicted++;
     remove_first(txns, &txns->finished);
@@ -317,7 +315,6 @@ void txn_table_close(struct txn_table *txns)
         next = user->next;
         free(user);
     }
-    txn_chunks_close(&txns->chunks);
     free_list(&txns->open);
     free_list(&txns->publishing);
     free_list(&txns->finished);

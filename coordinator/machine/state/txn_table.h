@@ -8,7 +8,6 @@
 
 #include "coordinator/machine/state/label_filter.h"
 #include "coordinator/machine/state/txn.h"
-#include "coordinator/machine/state/txn_chunk.h"
 #include "coordinator/machine/state/txn_index.h"
 
 /* A cancelled request key: a begin that arrives with it later is refused. Kept until the
@@ -45,7 +44,6 @@ struct txn_table {
     struct txn_list publishing;
     /* ABORTED, or VISIBLE and confirmed; in the order in which they finished. */
     struct txn_list finished;
-    struct txn_chunks chunks; /* cached encoding of the finished list */
     /* Estimated memory of the finished transactions; the same on every coordinator. */
     uint64_t finished_bytes;
     /* Transactions evicted from the front of the finished list so far; all are in the archive. The
