@@ -2,6 +2,7 @@
 /* Applies log entries to the state; takes and restores snapshots. */
 #include "coordinator/consensus/raft_fsm.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
