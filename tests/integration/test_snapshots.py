@@ -48,7 +48,7 @@ def test_restart_from_the_snapshot_of_a_child(cluster):
     assert "forked=1" in node.log() and "ERROR" not in node.log()
     node.kill()
     node.start()
-    c.load_eventually("t", b"1\n")
+    c.load_eventually("t", b"1\n", {"label": "a"})
     assert "restored index=" in node.log()
 
 
