@@ -474,5 +474,5 @@ def write(results):
 
 if __name__ == "__main__":
     subjects = clients, tablets, partitions, participants, columns, keys, load_size, freed_space
-    subjects += slow_tables, merges, history, history
+    subjects += slow_tables, merges, history
     harness.main("growth", __doc__, {s.__name__: s for s in subjects}, show, write)
