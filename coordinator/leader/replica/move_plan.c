@@ -40,7 +40,7 @@ struct plan {
     bool target[NODES_MAX];         /* may receive replicas */
     uint64_t backoff_ms[NODES_MAX]; /* grows while clones to the node keep failing */
     uint64_t free_bytes[NODES_MAX];
-    double mean_fill;                        /* of the sources, in PASS_BYTES */
+    double mean_fill;                        /* of the sources */
     bool gives[NODES_MAX], takes[NODES_MAX]; /* see find_extremes */
     const struct table *waiting_table;       /* and its moves that cannot end; see is_paused */
     uint32_t waiting;
@@ -656,6 +656,10 @@ static bool is_worth_moving(const struct plan *p, int from, int to, int64_t weig
     if (weight > 0 && (source - target < MAX(fill(p, to, weight / 2), margin(target) / 2) ||
                        100 * target > MOVE_FILL_PERCENT))
         return false;
+    /* A source that gives too much would have to take in turn, so that is the last resort. */
+    if (weight > 0 && !(s->pass == PASS_BYTES && s->any_pair) &&
+        p->mean_fill - fill(p, from, s->bytes[from] - weight) > margin(p->mean_fill))
+        return false;
     if (s->pass == PASS_TABLES)
         return s->of_table[from] > s->of_table[to] + 1;
     if (s->pass == PASS_TOTALS) /* equal bytes take unequal numbers */
@@ -679,7 +683,7 @@ static bool find_extremes(struct plan *p)
         least[i] = DBL_MAX;
         if (p->source[i]) {
             most[p->zone[i]] = MAX(most[p->zone[i]], load[i]);
-            p->mean_fill += (load[i] - p->mean_fill) / ++sources;
+            p->mean_fill += (fill(p, i, p->search->bytes[i]) - p->mean_fill) / ++sources;
         }
         if (p->target[i])
             least[p->zone[i]] = MIN(least[p->zone[i]], load[i]);
