@@ -272,7 +272,7 @@ struct bulk_fetch {
     struct clone_tablet *clone;
     struct tg_errmsg *msg;
     struct clone_batch batch;
-    struct missing *list; /* by rowset and tablet */
+    struct missing *list; /* by table, rowset and tablet */
     size_t count;
 };
 
@@ -290,6 +290,9 @@ static int compare_missing(const void *left, const void *right)
 {
     const struct missing *a = left, *b = right;
 
+    /* Sealing a block that is here already reads its table's pack, and only the last pack is kept. */
+    if (a->entry->table != b->entry->table)
+        return a->entry->table < b->entry->table ? -1 : 1;
     if (a->rowset->rowset != b->rowset->rowset)
         return a->rowset->rowset < b->rowset->rowset ? -1 : 1;
     return (a->entry->tablet > b->entry->tablet) - (a->entry->tablet < b->entry->tablet);

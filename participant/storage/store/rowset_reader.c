@@ -74,8 +74,18 @@ static int load(struct store *store, tablet_id tablet, rowset_id rowset,
     return err;
 }
 
-/* Reads a tablet's part of a shared block from disk. With `caches`, replaces the cached block, which may
- * lack newer holders, and also caches the rest of its pack. */
+/* A clone adds a holder to all blocks of a pack. Each outdated block that stayed in the cache would have
+ * the whole pack read again. */
+static void cache_shared(struct store *store, struct rowset_cached *whole)
+{
+    struct rowset_cached *before = rowset_cache_find(store->cache, 0, whole->meta.rowset);
+    if (before != NULL && !slice_equal(buf_slice(&before->holders), buf_slice(&whole->holders)))
+        rowset_cache_remove(store->cache, 0, whole->meta.rowset);
+    rowset_cached_release(before);
+    rowset_cache_put(store->cache, whole);
+}
+
+/* Reads a tablet's part of a shared block from disk. With `caches`, also caches the rest of its pack. */
 static int load_shared(struct store *store, tablet_id tablet, rowset_id rowset, bool caches,
                        struct rowset_cached **view)
 {
@@ -89,7 +99,7 @@ static int load_shared(struct store *store, tablet_id tablet, rowset_id rowset, 
     for (uint32_t i = 0; caches && err == 0 && i < cursor.pack.count; i++) {
         struct rowset_cached *other = rowset_cached_new();
         if (shared_get(store, &txn, &cursor, cursor.pack.blocks[i].rowset, other) == 0)
-            rowset_cache_put(store->cache, other);
+            cache_shared(store, other);
         rowset_cached_release(other);
     }
     lmdb_txn_abort(&txn);

@@ -378,6 +378,26 @@ static void test_blocks_are_packed_once(void **state)
     expect_blocks(&a, 0, 0);
 }
 
+static void test_new_holder_reads_a_cached_pack_once(void **state)
+{
+    (void)state;
+    load(&a, LOADS);
+    pack(&a, FIRST);
+    assert_int_equal(count_corrupt(&a, FIRST), 0); /* fills the cache */
+    for (rowset_id id = 1; id <= LOADS; id++)
+        assert_int_equal(seal_for(&a, id, id, (tablet_id[]){FOREIGN}, 1), 0);
+    assert_int_equal(fixture_check(a.fixture, FOREIGN, 1, BYTES), 0);
+    for (rowset_id id = 2; id <= LOADS; id++) {
+        struct rowset_reader reader;
+
+        store_set_read_deadline(1); /* has passed, so only the cache can be read */
+        const int err = rowset_reader_open(a.fixture->store, FOREIGN, id, &reader);
+        store_set_read_deadline(0);
+        assert_int_equal(err, 0);
+        rowset_reader_close(&reader);
+    }
+}
+
 static bool add_bytes(void *data, uint64_t bytes)
 {
     *(uint64_t *)data += bytes;
@@ -581,6 +601,7 @@ int main(void)
         TEST(test_dead_transaction_keeps_what_is_bound_or_held),
         TEST(test_block_goes_with_its_last_tablet),
         TEST(test_blocks_are_packed_once),
+        TEST(test_new_holder_reads_a_cached_pack_once),
         TEST(test_verification_reports_whole_blocks),
         TEST(test_seals_of_one_commit_read_a_pack_once),
         TEST(test_snapshot_clones_share_blocks),
