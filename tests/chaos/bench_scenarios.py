@@ -4,12 +4,14 @@
 import contextlib
 import datetime
 import math
+import random
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import sickness
+import tide
 from bench_clients import Clients, rows_of
 from checks import percentile
 
@@ -237,6 +239,29 @@ def many_lagging(run):
     run.report("repaired per second", repaired / (time.monotonic() - back), at_least=600)
 
 
+def new_replicas(run):
+    """Every tablet that is being loaded gets a third replica, as in a move."""
+    clients, cluster, tables = run.clients, run.cluster, [f"t{n}" for n in range(20)]
+    clients.nodes = cluster.participants
+    for table in tables:
+        cluster.create_table(table, "k BIGINT NOT NULL, v STRING", buckets=10, replicas=2)
+    with clients.closed_loop("write", 8, lambda: clients.load(random.choice(tables))):
+        _, begin = sleep(2 * HEALTHY_S)
+        for table in tables:
+            cluster.sql(f'ALTER TABLE d.{table} SET ("replication_num" = "3")')
+        tide.wait_until(
+            "all replicas exist",
+            lambda: sum(len(node.tablets()) for node in clients.nodes) >= 30 * len(tables),
+            300,
+            1,
+        )
+        cluster.wait_repaired(300)
+        after = sleep(HEALTHY_S)
+    normal, rate = clients.rate(*after, "write"), clients.rate(begin, after[0], "write")
+    run.report("finished after, s", after[0] - begin)
+    run.report("loads/s during the copies", rate, at_least=normal / 2, healthy=normal)
+
+
 def latest_gets(run):
     clients = run.clients
     run.create_table("t")
@@ -319,6 +344,7 @@ HEAVY = {
     ),
     "repair-under-loads": participant_away,
     "repair-many-replicas": many_lagging,
+    "repair-new-replicas": new_replicas,
 }
 SCENARIOS = {
     **dict(sick_node_scenarios()),
