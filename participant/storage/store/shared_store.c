@@ -702,6 +702,8 @@ int shared_store_pack(struct store *store, table_id table, version_t until, uint
     bool more = true;
     int err = 0;
 
+    /* Otherwise the workers of a table's tablets would all compress the same blocks. */
+    pthread_mutex_lock(&store->pack_locks[table % PACK_LOCKS]);
     for (int i = 0; i < PACKS_PER_CALL && more && err == 0; i++) {
         *p = (struct packing){.store = store, .place.table = table};
         p->pack.blocks = tg_must_malloc(SHARED_PACK_BLOCKS_MAX * sizeof *p->pack.blocks);
@@ -718,6 +720,7 @@ int shared_store_pack(struct store *store, table_id table, version_t until, uint
         record_close(shared_pack_record, &p->pack);
         buf_close(&p->frame);
     }
+    pthread_mutex_unlock(&store->pack_locks[table % PACK_LOCKS]);
     free(p);
     return err;
 }

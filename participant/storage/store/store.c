@@ -449,6 +449,8 @@ int store_open(const char *dir, const struct store_options *options, struct stor
     self->lock_fd = -1;
     pthread_mutex_init(&self->drop_lock, NULL);
     pthread_mutex_init(&self->drop_queue_lock, NULL);
+    for (int i = 0; i < PACK_LOCKS; i++)
+        pthread_mutex_init(&self->pack_locks[i], NULL);
     pthread_mutex_init(&self->points.lock, NULL);
     self->dir = tg_must_strdup(dir);
     int err = open_parts(self, msg);
@@ -483,6 +485,8 @@ void store_close(struct store *store)
     open_table_free(store->open);
     pthread_mutex_destroy(&store->drop_lock);
     pthread_mutex_destroy(&store->drop_queue_lock);
+    for (int i = 0; i < PACK_LOCKS; i++)
+        pthread_mutex_destroy(&store->pack_locks[i]);
     pthread_mutex_destroy(&store->points.lock);
     rowset_cache_free(store->cache);
     rowset_cache_free(store->samples);

@@ -19,6 +19,7 @@ struct disk_reserve;
 enum block_class { BLOCKS_64K = 0, BLOCKS_256K = 1, BLOCK_CLASSES = 2 };
 /* Slots of store.syncs, after those of the block classes. */
 enum { SYNC_SLOT_META = BLOCK_CLASSES, SYNC_SLOT_INTENTS };
+enum { PACK_LOCKS = 61 };
 
 /* Returns a block environment's free pages to the file system; see store_space.c. */
 struct space_return {
@@ -70,11 +71,12 @@ struct store {
     struct shared_cursor seal_cursor;
     size_t seal_cursor_txn;
     struct space_return returns[BLOCK_CLASSES];
-    struct open_table *open;         /* rowsets being written: rowset_open.h */
-    struct rowset_cache *samples;    /* index_sample.h */
-    struct rowset_cache *cache;      /* rowset_cache.h */
-    pthread_mutex_t drop_lock;       /* serializes drops, and holds against drops */
-    pthread_mutex_t drop_queue_lock; /* held by the thread that takes drop_lock next */
+    struct open_table *open;                /* rowsets being written: rowset_open.h */
+    struct rowset_cache *samples;           /* index_sample.h */
+    struct rowset_cache *cache;             /* rowset_cache.h */
+    pthread_mutex_t drop_lock;              /* serializes drops, and holds against drops */
+    pthread_mutex_t drop_queue_lock;        /* held by the thread that takes drop_lock next */
+    pthread_mutex_t pack_locks[PACK_LOCKS]; /* by table; see shared_store_pack */
     struct stored_points points;
     atomic_ullong load_bytes;            /* see rowset_store_load_bytes */
     atomic_ullong disk_checked_until_ms; /* the free-space check is cached until then */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The life of blocks that several tablets share. Rowset and transaction ids equal the version. */
+#include "common/base/check.h"
 #include "common/base/completion.h"
 #include "common/base/memory_budget.h"
 #include "participant/storage/store/rowset_cache.h"
@@ -398,6 +399,30 @@ static void test_new_holder_reads_a_cached_pack_once(void **state)
     }
 }
 
+static void *pack_table(void *written)
+{
+    uint64_t read = 0;
+
+    TG_CHECK(shared_store_pack(a.fixture->store, FIXTURE_TABLE, LOADS, &read, written) == 0);
+    return NULL;
+}
+
+/* The tablets of a table are flushed together, so several workers ask for the same pack at once. */
+static void test_concurrent_workers_pack_once(void **state)
+{
+    pthread_t workers[2];
+    uint64_t written[2] = {0};
+
+    (void)state;
+    load(&a, LOADS);
+    store_writer_gather(a.fixture->store->meta_writer, 200); /* delays the first commit */
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(pthread_create(&workers[i], NULL, pack_table, &written[i]), 0);
+    for (int i = 0; i < 2; i++)
+        pthread_join(workers[i], NULL);
+    assert_in_range(written[0] + written[1], LOADS * BYTES, LOADS * (BYTES + 100));
+}
+
 static bool add_bytes(void *data, uint64_t bytes)
 {
     *(uint64_t *)data += bytes;
@@ -602,6 +627,7 @@ int main(void)
         TEST(test_block_goes_with_its_last_tablet),
         TEST(test_blocks_are_packed_once),
         TEST(test_new_holder_reads_a_cached_pack_once),
+        TEST(test_concurrent_workers_pack_once),
         TEST(test_verification_reports_whole_blocks),
         TEST(test_seals_of_one_commit_read_a_pack_once),
         TEST(test_snapshot_clones_share_blocks),
