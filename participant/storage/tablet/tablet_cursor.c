@@ -609,7 +609,7 @@ int tablet_cursor_open_filtered(struct store *store, struct tablet_set *tablets,
         hidden_loads_at(&request->hidden, request->version, &c->hidden);
     int err = take_state(c);
     if (request->mode == READ_TABLET_ROWS && request->version > c->state.manifest->flushed &&
-        !c->state.tail_read)
+        !c->state.tail_read && c->state.readers != NULL) /* an unknown tablet cannot note it */
         tablet_set_note_tail_read(tablets, request->tablet, true);
     if (err == 0)
         err = check_retained(c, msg);
