@@ -387,6 +387,11 @@ int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
     edit_inherited(m, old, &edit->run);
     drop_unread_spans(m);
     drop_unread_runs(m);
+    /* Pruning kept the images of a savepoint that is now gone. Stepping back lets a requested clean
+     * repeat it. Zero would rewrite the tablet whenever a savepoint is dropped. */
+    for (struct run *run = m->runs; adopt && run < m->runs + m->run_count; run++)
+        run->pruned -= retention_rank(&m->retention, run->pruned) <
+                       retention_rank(&old->retention, run->pruned);
     TG_CHECK_INVARIANTS(manifest_check(m));
     *result = m;
     return 0;

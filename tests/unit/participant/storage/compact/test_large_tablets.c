@@ -54,6 +54,39 @@ static void test_replaced_rows_are_freed_at_any_size(void **state)
     }
 }
 
+/* No two of the runs fit one merge, and no load follows the savepoint's removal. */
+static void test_clean_frees_the_rows_of_a_dropped_savepoint(void **state)
+{
+    enum {
+        RUN_KEYS = 30,
+        REPLACED = 10,
+        LOADS = 3,
+        LIVE = LOADS * (RUN_KEYS - REPLACED) + REPLACED
+    };
+    version_t savepoint = 0;
+
+    knobs_drawn[KNOB_WORK_ROWS_MAX] = 1;
+    open_world(true, false, 1);
+    world.replicas[1].down = true;
+    for (int32_t load = 0; load < LOADS; load++) {
+        savepoint = world.version;
+        for (int32_t k = 0; k < RUN_KEYS; k++)
+            add_row(load * (RUN_KEYS - REPLACED) + k, false);
+        stage(RUN_KEYS, RUN_KEYS);
+        publish(false, true);
+        assert_int_equal(flush(first), 0);
+    }
+    expire(world.version, savepoint);
+    assert_int_equal(clean(), LIVE + REPLACED);
+    check_local_scans();
+    release_savepoint(0);
+    assert_int_equal(adopt(first, &world.retention), 0);
+    assert_int_equal(merge(first, false, false).count, 0);
+    assert_int_equal(clean(), LIVE);
+    check_local_scans();
+    close_world(state);
+}
+
 static void test_pruning_keeps_retained_versions(void **state)
 {
     knobs_drawn[KNOB_WORK_ROWS_MAX] = 1;
@@ -85,6 +118,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_replaced_rows_are_freed_at_any_size),
+        cmocka_unit_test(test_clean_frees_the_rows_of_a_dropped_savepoint),
         cmocka_unit_test(test_pruning_keeps_retained_versions),
     };
 
