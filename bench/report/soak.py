@@ -127,8 +127,9 @@ class Clients:
         while self.rows < self.keys / 4 and not self.stop.wait(1):
             pass
         began = time.monotonic()
+        self.cluster.api("POST", "bench/soak/_cluster?buckets=16&wait_ms=0")
         while not self.stop.wait(1):
-            if self.cluster.api("POST", "bench/soak/_cluster?buckets=16")["state"] == "COMPLETED":
+            if "BUCKETS 16" in self.cluster.sql("SHOW CREATE TABLE soak")[0][1]:
                 self.rebucketed_s = round(time.monotonic() - began)
                 break
         self.stop.wait()

@@ -153,7 +153,15 @@ class Features:
         return tide.wait_until(what, lambda: self.instant(table, version))["label"]
 
     def idle(self, table):
-        for instant in self.route("GET", table, "_timeline")["instants"]:
+        """Aborts a rebucketing that waits: abandoned transactions are settled only later."""
+        copies = self.route("GET", table, "_timeline?action=clustering")["instants"]
+        copies = [instant for instant in copies if instant["state"] != "COMPLETED"]
+        if any(instant.get("reason") for instant in copies):
+            node = self.random.choice(self.cluster.coordinators)
+            for txn in filter(None, (instant["txn"] for instant in copies)):
+                headers = {"txn_id": str(txn), "txn_operation": "abort"}
+                wire.request(node.http, "PUT", f"/api/{self.db}/_stream_load_2pc", headers=headers)
+        for instant in copies + self.route("GET", table, "_timeline")["instants"]:
             if instant["state"] != "COMPLETED" and not instant["txn"]:
                 raise Failed(f"unfinished: {instant}")
         return True
