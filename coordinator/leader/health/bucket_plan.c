@@ -10,7 +10,7 @@ enum {
     SPREAD_MIB = 16, /* enough to be worth a tablet on further participants */
     /* So many may go to spreading partitions of any size, and one load can still write all. */
     SPARE_TABLETS = LOAD_TABLETS_MAX - PARTITIONS_MAX,
-    ROOM_PARTITIONS = 32 /* of the same size, for which the table must still have room */
+    ROOM_PARTITIONS = 32 /* of the same size, for which there must still be room */
 };
 
 static uint64_t tablet_mib(const struct replica_reports *reports, const struct tablet *tablet)
@@ -50,8 +50,12 @@ uint32_t bucket_plan_new(const struct state *state, const struct replica_reports
     const uint64_t spread = MIN(howmany(state->participants.count, MAX(table->replication, 1u)),
                                 MAX(spare, mib / SPREAD_MIB));
     const uint64_t wanted = MIN(MAX(spread, howmany(mib, TARGET_MIB)), BUCKETS_MAX);
-    const uint32_t room = MIN(LOAD_TABLETS_MAX / count, (TABLE_TABLETS_MAX - table->tablet_count) /
-                                                            MAX(count, ROOM_PARTITIONS));
+    /* A load fails if it cannot add a partition, so one tablet is kept for each that may follow. */
+    const int64_t left =
+        MIN((int64_t)TABLE_TABLETS_MAX - PARTITIONS_MAX + map->count - table->tablet_count,
+            (int64_t)state_tablets_max(state) - HASH_CNT(hh, state->catalog.tablets));
+    const uint32_t room =
+        MIN(LOAD_TABLETS_MAX / count, (uint32_t)MAX(left, 0) / MAX(count, ROOM_PARTITIONS));
     return MAX(table->default_buckets, MIN((uint32_t)wanted, room));
 }
 

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -43,10 +44,15 @@ static void test_follows_participants_and_bytes(void **state)
 {
     static const struct {
         uint32_t participants, mib, tablets, count, buckets;
-    } cases[] = {
-        {3, 0, 2, 1, 1},       {6, 0, 2, 1, 2},         {50, 0, 2, 1, 17},
-        {50, 0, 2, 730, 2},    {50, 0, 5000, 1, 1},     {50, 500, 5000, 1, 17},
-        {3, 102400, 2, 1, 50}, {3, 102400, 2, 600, 10}, {3, 102400, TABLE_TABLETS_MAX - 64, 1, 2}};
+    } cases[] = {{3, 0, 2, 1, 1},
+                 {6, 0, 2, 1, 2},
+                 {50, 0, 2, 1, 17},
+                 {50, 0, 2, 730, 2},
+                 {50, 0, 5000, 1, 1},
+                 {50, 500, 5000, 1, 17},
+                 {3, 102400, 2, 1, 50},
+                 {3, 102400, 2, 600, 10},
+                 {3, 102400, TABLE_TABLETS_MAX - PARTITIONS_MAX - 64, 1, 2}};
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
@@ -56,6 +62,31 @@ static void test_follows_participants_and_bytes(void **state)
                          cases[i].buckets);
         close_cluster();
     }
+}
+
+static void test_leaves_a_tablet_for_every_partition(void **state)
+{
+    (void)state;
+    open_cluster(3, 102400);
+    struct partition *list = calloc(PARTITIONS_MAX, sizeof *list);
+    assert_non_null(list);
+    list[0] = table.partitions.list[0];
+    for (table.partitions.list = list; table.partitions.count < PARTITIONS_MAX;
+         table.partitions.count++) {
+        table.tablet_count += bucket_plan_new(&b.state, &reports, &table, 1);
+        assert_true(table.tablet_count <= TABLE_TABLETS_MAX);
+    }
+    free(list);
+    close_cluster();
+}
+
+static void test_stays_within_max_tablets(void **state)
+{
+    (void)state;
+    open_cluster(3, 102400);
+    b.state.limits.tablets_max = 20;
+    assert_int_equal(bucket_plan_new(&b.state, &reports, &table, 1), 1);
+    close_cluster();
 }
 
 static void test_finds_tablets_above_8_gib(void **state)
@@ -76,6 +107,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_follows_participants_and_bytes),
+        cmocka_unit_test(test_leaves_a_tablet_for_every_partition),
+        cmocka_unit_test(test_stays_within_max_tablets),
         cmocka_unit_test(test_finds_tablets_above_8_gib),
     };
 
