@@ -495,7 +495,9 @@ static struct msg_txn_begin make_begin(const struct load *load)
     copy_text(message.table, sizeof message.table, load->request.table);
     copy_text(message.label, sizeof message.label, options->label);
     copy_text(message.user, sizeof message.user, load->request.user);
+    /* Copied rows name their partition by id, and cannot ask for it later. */
     message.all_partitions = load->state == EXTENDING || options->partitions != NULL ||
+                             (load->request.copy != NULL && options->commit_options.overwrite) ||
                              options->commit_options.revert.version != 0;
     if (load->state == EXTENDING) {
         message.planned_table = load->pipeline.plan.table;
@@ -512,8 +514,9 @@ static void send_begin(struct load *load)
     const uint64_t now = now_ms(load);
     const uint64_t held_until = load->started_ms + MIN(message.timeout_ms / 4, RESERVATION_MS_MAX);
 
-    /* A held load keeps its slot, and must leave some for others. */
-    if (message.all_partitions && now < held_until && context->begun <= context->loads_max / 2)
+    /* A held load keeps its slot, and must leave some for others. The swap would fail copied rows. */
+    if (message.all_partitions && load->request.copy == NULL && now < held_until &&
+        context->begun <= context->loads_max / 2)
         message.hold_ms_max = (uint32_t)(held_until - now);
     if (load->state == BEGINNING)
         message.on_backlog = load_admission_on_backlog(load);

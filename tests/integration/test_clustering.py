@@ -11,6 +11,7 @@ import threading
 import pytest
 
 import tide
+from mysql_client import connect, query
 from tide import wait_until
 
 BULK = "".join(f"{k}\n" for k in range(4096)).encode()
@@ -243,8 +244,8 @@ def test_catch_up_equals_a_table_that_is_left_alone(cluster, model):
     assert buckets(c) == [3] and not instants(c, "rollback")
     for step in lambda: None, lambda: post(c, "_compact"), lambda: load({}):
         step()
-        for query in "", "&where=a>50":
-            assert c.scan("t", query) == c.scan("twin", query)
+        for where in "", "&where=a>50":
+            assert c.scan("t", where) == c.scan("twin", where)
 
 
 @pytest.mark.long
@@ -281,6 +282,44 @@ def test_statements_during_a_copy(cluster, key):
         t = "other" if "REPLACE" in what else t
         wait_idle(c, t)
         assert (c.read(t), buckets(c, t)) == (rows.split(), [3]), what
+
+
+def test_delete_rewrites_the_source_of_a_waiting_copy(cluster):
+    c = start(cluster)
+    c.create_table("t", "k INT")
+    c.load_ok("t", b"1\n2\n")
+    rebucket_until(c, txn := c.precommit("t", b"3\n"))
+    c.sql("DELETE FROM d.t WHERE k = 1")
+    c.commit(txn)
+    wait_idle(c)
+    assert (c.read("t"), buckets(c)) == (["2", "3"], [3])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("partitions", ["", TENS], ids=["whole", "range"])
+def test_sql_transaction_spans_the_swap(cluster, partitions):
+    c = start(cluster)
+    c.sql(f"CREATE TABLE d.t (k INT, n INT) UNIQUE KEY(k) {partitions}")
+    c.load_ok("t", b"1\t0\n")
+    rebucket_until(c, txn := c.precommit("t", b"3\t0\n"))
+    with connect(c.leader(), database="d") as db:
+        query(db, "INSERT INTO t VALUES (2, 0)")
+        query(db, "UPDATE t SET n = n + 1 WHERE k = 1")
+        c.end_txn(txn, "abort")
+        db.commit()
+    wait_idle(c)
+    assert (c.read("t"), set(buckets(c))) == (["1,1", "2,0"], {3})
+
+
+def test_aborting_its_transaction_ends_a_waiting_copy(cluster):
+    c = start(cluster)
+    c.create_table("t", "k INT", buckets=1)
+    rebucket_until(c, txn := c.precommit("t", b"1\n"))
+    (copy,) = (i["txn"] for i in instants(c, "clustering") if i["txn"])
+    c.end_txn(copy, "abort")
+    wait_idle(c)
+    c.commit(txn)
+    assert (c.read("t"), buckets(c)) == (["1"], [1])
 
 
 def test_dropping_the_table_ends_a_waiting_copy(cluster):
