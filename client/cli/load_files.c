@@ -285,8 +285,9 @@ static int for_file_labels(struct file_load *job, int (*step)(struct destination
             same++;
         if (same == i && job->uploads[i].file.size > 0 && (err = step(&d)) == TG_EXISTS)
             err = tg_fail(&d.msg, TG_REFUSED,
-                          "\"%s\" was part of an earlier load into this table; name only the new "
-                          "files, or give a --label to load all of them",
+                          "\"%s\" was part of an earlier load into this table, which may have "
+                          "failed at its commit; leave out the files whose rows the table has, and "
+                          "give a --label to load any others of that load",
                           job->uploads[i].file.path);
     }
     d.label = all;

@@ -270,7 +270,8 @@ static int check_label(struct destination *d, bool cancels)
     int err = call(d, "GET", NULL, text, &data);
     struct slice state = json_value_text(data);
     bool is_open = slice_equal_str(state, "PREPARE");
-    if (slice_equal_str(state, "VISIBLE") || slice_equal_str(state, "COMMITTED"))
+    if (slice_equal_str(state, "VISIBLE") || slice_equal_str(state, "COMMITTED") ||
+        (!cancels && slice_equal_str(state, "PRECOMMITTED")))
         err = TG_EXISTS;
     if (is_open && cancels) {
         snprintf(text, sizeof text, "_cancel?label=%s", d->label);

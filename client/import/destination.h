@@ -33,7 +33,8 @@ int destination_created_us(struct destination *destination, uint64_t *created_us
 /* Begins a transaction, first aborting one that an interrupted run left open under the label.
  * TG_EXISTS if the label has committed, however long ago. */
 int destination_begin(struct destination *destination);
-/* The same result without a transaction, and with an empty one that is committed. */
+/* The same result without a transaction, where a precommitted label also counts as used, and with an
+ * empty one that is committed. */
 int destination_check_unused(struct destination *destination);
 int destination_take_label(struct destination *destination);
 /* TG_REFUSED if is_from_backup, because labels that are derived from the creation time then differ. */

@@ -558,7 +558,7 @@ def test_sets_that_share_a_file(tool):
         return tide.run("tidegate", "load", "d.t", *paths, *flags, status=status)
 
     (tool.directory / "copy").mkdir()
-    for name in [*"abcdefg", "copy/g"]:
+    for name in [*"abcdefghi", "copy/g"]:
         (tool.directory / name).write_text(f"k,v\n1,{name[-1]}\n")
     load("a", "--create")
     load("bc")
@@ -569,10 +569,15 @@ def test_sets_that_share_a_file(tool):
     txn = re.search(r"transaction (\d+)", load("de", "--two-phase"))[1]
     abort = {"txn_operation": "abort", "txn_id": txn}
     tide.request(tool.c.address(), "PUT", "/api/d/_stream_load_2pc", b"", abort)
+    assert "may have failed" in load("def", status=1)
     load("de")
+    load("i", "--two-phase")
+    refusal = load("hi", status=1)
+    load("h")  # the refused set has not taken its label
+    assert '/i" was part of an earlier load' in refusal
     load("af", "--label", "again")
     load(["g", "copy/g"])
-    assert sorted(v for _, v in tool.rows("t")) == list("aabcdefgg")
+    assert sorted(v for _, v in tool.rows("t")) == list("aabcdefggh")
 
 
 def test_label_names_the_first_file(tool):
