@@ -11,7 +11,8 @@
 #include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 
-enum { WAITING_MAX = 4096, THREAD_IDLE_MS = 200 };
+/* Each task holds a poll, and the connection must keep room for the tasks of other users. */
+enum { WAITING_MAX = RPC_CALLS_MAX / 2, THREAD_IDLE_MS = 200 };
 
 struct entry {
     struct task task;

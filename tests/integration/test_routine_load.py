@@ -242,3 +242,22 @@ def test_idle_jobs_hold_no_threads(cluster, broker):
         broker.produce(f"t{n}", messages([n]))
     for n in range(0, 300, 50):
         jobs[n].wait_keys([n])
+
+
+@pytest.mark.slow
+def test_waiting_tasks_do_not_stop_other_requests(cluster, runs_kafka_client):
+    """While Kafka is down, the jobs have more tasks than a connection has requests in flight."""
+    c = cluster(1, 1, participant=["job_tasks_max=1"])
+    source = {"kafka_partitions": ",".join(map(str, range(64))), "kafka_offsets": "0" + ",0" * 63}
+    for n in range(80):
+        last = start(c, "127.0.0.1:1", f"t{n}", source=source, desired_concurrent_number=64)
+    rows = []
+
+    def has_retried(row):
+        c.load_ok("t0", b"1\ta\n")
+        rows.append(["1", "a"])
+        assert c.scan("t0") == rows
+        return row["Statistic"]["abortedTaskNum"] >= 7 * 64
+
+    last.wait("its tasks were refused several times", has_retried)
+    assert "too many requests" not in c.leader().log()

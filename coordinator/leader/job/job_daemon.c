@@ -31,6 +31,7 @@ struct job_daemon {
 struct call {
     uint64_t job, generation, task;
     node_id node;
+    bool is_poll;
 };
 
 static struct job_planner *find_planner(const struct daemon *daemon, uint64_t job,
@@ -81,6 +82,8 @@ static void on_replied(struct daemon *daemon, const void *arg, int err, const ch
     health_record_error(daemon->context->health, call->node, err);
     if (planner == NULL)
         return;
+    if (err == TG_BUSY && call->is_poll) /* the connection was full, and the task still runs */
+        err = TG_TIMEOUT;
     planner->is_due |= err == 0 && ((const struct msg_task_reply *)reply)->outcome != TASK_RUNNING;
     job_planner_replied(&view, planner, call->task, err, reply);
 }
@@ -90,7 +93,8 @@ static void send_task(void *daemon, const struct job_planner *planner, node_id n
 {
     const struct participant_info *participant =
         participants_find(&daemon_state(daemon)->participants, node);
-    const struct call call = {planner->job, planner->generation, task->id, node};
+    const struct call call = {planner->job, planner->generation, task->id, node,
+                              task->action == TASK_POLL};
 
     if (participant != NULL)
         daemon_send(daemon, participant, MSG_TASK, task, CALL_MS, on_replied, DAEMON_ARG(call));

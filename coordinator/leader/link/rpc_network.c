@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements struct network with one RPC connection per node. */
+/* Implements struct network with pools of RPC connections. */
 #include "coordinator/leader/link/rpc_network.h"
 
 #include <inttypes.h>
@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/proto/message.h"
 
 /* A call that could not be sent. It fails in a later turn. */
 struct unsent {
@@ -35,7 +36,8 @@ static void call(struct network *network, struct network_node to, uint16_t type,
 {
     struct tg_errmsg msg = {0};
     struct buf payload = BUF_INIT;
-    struct rpc_pool *pool = pool_of(network, to.kind);
+    struct rpc_pool *pool =
+        type == MSG_TASK ? &((struct rpc_network *)network)->tasks : pool_of(network, to.kind);
     struct rpc_client *client = rpc_pool_client(pool, to.id, to.address, &msg);
 
     if (client != NULL && header->err == 0) {
@@ -63,7 +65,7 @@ static void reresolve(struct network *network, enum network_kind kind, uint64_t 
 int rpc_network_init(struct rpc_network *network, struct loop *loop, const char *secret,
                      struct tg_errmsg *msg)
 {
-    int err = 0;
+    int err = rpc_pool_init(&network->tasks, loop, secret, msg);
 
     network->network = (struct network){call, reresolve};
     for (unsigned kind = 0; kind < NETWORK_KINDS && err == 0; kind++)
@@ -75,4 +77,5 @@ void rpc_network_close(struct rpc_network *network)
 {
     for (unsigned kind = 0; kind < NETWORK_KINDS; kind++)
         rpc_pool_close(&network->pools[kind]);
+    rpc_pool_close(&network->tasks);
 }

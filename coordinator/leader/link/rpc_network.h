@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements struct network with one RPC connection per node. */
+/* Implements struct network with one RPC connection per node, and another for the tasks of jobs. */
 #ifndef TG_COORDINATOR_LEADER_LINK_RPC_NETWORK_H
 #define TG_COORDINATOR_LEADER_LINK_RPC_NETWORK_H
 
@@ -9,6 +9,7 @@
 struct rpc_network {
     struct network network; /* must be first */
     struct rpc_pool pools[NETWORK_KINDS];
+    struct rpc_pool tasks; /* their polls can take all RPC_CALLS_MAX of a connection */
 };
 
 /* The loop must outlive the network. Returns TG_TOO_LARGE if the secret is too long. */

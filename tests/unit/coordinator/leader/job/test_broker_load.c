@@ -27,6 +27,18 @@ static void test_broker_load_commits_once_all_tasks_are_done(void **state)
     expect(LOAD, "has already been used");
 }
 
+static void test_a_poll_that_was_not_sent_is_repeated(void **state)
+{
+    (void)state;
+    sql(LOAD);
+    list(1);
+    answer(take(TASK_LOAD), (struct msg_task_reply){.outcome = TASK_RUNNING});
+    struct call *poll = take(TASK_POLL);
+    poll->done(poll->data, &(struct rpc_reply){.err = TG_BUSY, .message = ""});
+    poll->done = NULL;
+    assert_int_equal(take(TASK_POLL)->order.id, poll->order.id);
+}
+
 static void test_late_task_spoils_the_attempt(void **state)
 {
     (void)state;
@@ -191,6 +203,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_broker_load_commits_once_all_tasks_are_done, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_a_poll_that_was_not_sent_is_repeated, setup, teardown),
         cmocka_unit_test_setup_teardown(test_late_task_spoils_the_attempt, setup, teardown),
         cmocka_unit_test_setup_teardown(test_permanent_failure_reported_after_another_task, setup,
                                         teardown),
