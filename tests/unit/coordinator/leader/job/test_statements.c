@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Statements on jobs, and those that affect them. */
+#include "coordinator/leader/status/limit_usage.h"
 #include "tests/unit/coordinator/leader/job/job_fixture.h"
 
 static void test_clauses_become_headers(void **state)
@@ -87,7 +88,20 @@ static void test_lists_are_bounded(void **state)
     }
     f.user = "root";
     expect(LOAD, "already has 272 load jobs");
+    uint64_t percent[LIMIT_KINDS] = {0};
+    assert_int_equal(limit_usage_of_cluster(coordinator_scene_state(&f.scene), 0, 0, percent),
+                     1 << LIMIT_jobs);
     sql("CANCEL LOAD WHERE STATE = 'PENDING'");
+}
+
+static void test_memory_includes_the_planner(void **state)
+{
+    (void)state;
+    const size_t bytes =
+        sizeof(struct job) + sizeof(struct job_planner) + sizeof(struct msg_task_reply);
+
+    sql(CREATE KAFKA(""));
+    assert_in_range(jobs_bytes(&coordinator_scene_state(&f.scene)->jobs), bytes, bytes + 2048);
 }
 
 static void test_a_name_cannot_add_an_assignment(void **state)
@@ -169,6 +183,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_clauses_become_headers, setup, teardown),
         cmocka_unit_test_setup_teardown(test_invalid_statements, setup, teardown),
         cmocka_unit_test_setup_teardown(test_lists_are_bounded, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_memory_includes_the_planner, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_name_cannot_add_an_assignment, setup, teardown),
         cmocka_unit_test_setup_teardown(test_schema_change_stops_jobs_that_would_lose_values, setup,
                                         teardown),
