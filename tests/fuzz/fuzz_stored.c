@@ -9,6 +9,7 @@
 #include "common/catalog/column_set.h"
 #include "common/catalog/rowset.h"
 #include "common/catalog/schema.h"
+#include "common/codec/record.h"
 #include "participant/storage/index/block_summary.h"
 #include "participant/storage/store/intent_record.h"
 #include "participant/storage/store/store_keys.h"
@@ -129,6 +130,12 @@ static void try_version_value(struct slice bytes)
         name##_close(&first);                              \
         name##_close(&again);                              \
     }
+
+static int rowset_meta_decode(struct cursor *cursor, struct rowset_meta *meta)
+{
+    record_read(rowset_meta_record, cursor, meta);
+    return cursor->err;
+}
 
 LISTED(rowset_meta, rowset_meta)
 LISTED(schema, schema)
