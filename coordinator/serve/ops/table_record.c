@@ -59,6 +59,7 @@ uint32_t table_record_print(const struct table *table, struct buf *out)
     TG_CHECK_MEMORY(bytes.err == 0);
     base64_encode(buf_slice(&bytes), out);
     buf_close(&bytes);
+    create->auto_buckets = 0; /* every level accepts BUCKETS AUTO, and the rows are the same */
     const uint32_t level = command_level(&command);
     command_close(&command);
     return level;
