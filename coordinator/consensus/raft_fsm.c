@@ -52,13 +52,17 @@ int raft_fsm_encode_snapshot(const struct state *state, uint64_t index, struct b
     return out->err;
 }
 
+/* Defined by ASan and TSan. A child could inherit their allocator's lock from another thread. */
+extern size_t sanitizer_heap_size(void) __asm__("__sanitizer_get_heap_size") __attribute__((weak));
+
 /* Even copying a large state takes longer than an election timeout. Forking copies only page tables. */
 bool raft_fsm_fork_snapshot(const struct state *state, uint64_t index, struct snapshot_child *child)
 {
     sigset_t blocked, before;
     int ends[2];
 
-    if (state_bytes(state) <= KNOB(SNAPSHOT_LOOP_BYTES) || pipe2(ends, O_CLOEXEC) != 0)
+    if (sanitizer_heap_size != NULL || state_bytes(state) <= KNOB(SNAPSHOT_LOOP_BYTES) ||
+        pipe2(ends, O_CLOEXEC) != 0)
         return false;
     /* The handlers of signals would act on the parent's loop. */
     sigfillset(&blocked);

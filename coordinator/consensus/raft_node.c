@@ -121,6 +121,8 @@ static void node_on_snapshot_checked(struct loop_call *call)
     struct raft_io_snapshot_put *request = check->request;
     int rc = RAFT_CORRUPT;
     check->request = NULL;
+    /* Another child might fail too, so the loop encodes the next snapshot. */
+    node->core.shell.may_fork = check->err == 0 || !node->core.shell.may_fork;
     if (check->err == 0)
         node->core.shell.snapshot_size = check->snapshot->bufs[0].len;
     if (check->err == 0 || check->err == TG_NOMEM) {
@@ -485,6 +487,7 @@ static int node_bootstrap(struct raft_node *node, struct tg_errmsg *msg)
 static void node_free(struct raft_node *node)
 {
     thread_pool_close(node->checker);
+    raft_fsm_join_snapshot(&node->core.shell.child, NULL);
     raft_core_close(&node->core);
     raft_transport_close(node->transport);
     loop_timer_close(node->watch);

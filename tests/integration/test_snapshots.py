@@ -3,6 +3,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from tide import wait_until
 
 FORMAT_OFFSET = 25  # after the file header and the state's array header
@@ -39,6 +41,7 @@ def test_older_format_leaves_directory_untouched(cluster):
     assert contents() == before
 
 
+@pytest.mark.unsanitized  # such a build does not fork
 def test_restart_from_the_snapshot_of_a_child(cluster):
     c = cluster(1, 1, ["snapshot_bytes=64k"], env={"TIDEGATE_TEST_KNOBS": "1"})
     node = c.coordinators[0]

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Replication, failover, startup checks and disk failures on three real Raft nodes. */
 #include <dirent.h>
+#include <pthread.h>
 #include <semaphore.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,6 +17,7 @@
 #include <cmocka.h>
 #include <uv.h>
 
+#include "common/base/knob.h"
 #include "coordinator/consensus/raft_core.h"
 #include "coordinator/machine/snapshot/snapshot.h"
 #include "tests/lib/raft_cluster.h"
@@ -114,6 +116,39 @@ static void test_snapshot_that_does_not_decode_keeps_the_log(void **state)
     raft_cluster_elect(&cluster);
     assert_equal_states(&cluster, committed);
     raft_cluster_close(&cluster);
+}
+
+static bool children_fail;
+
+static void in_child(void)
+{
+    if (children_fail)
+        _exit(1);
+}
+
+static void test_snapshot_after_a_failed_child(void **state)
+{
+    (void)state;
+    struct raft_cluster cluster;
+    struct tg_errmsg msg = {0};
+    struct snapshot_child child = {0};
+    knobs_drawn[KNOB_SNAPSHOT_LOOP_BYTES] = children_fail = true;
+    pthread_atfork(NULL, NULL, in_child);
+    raft_cluster_open(&cluster, 1024);
+    unsigned leader = raft_cluster_elect(&cluster);
+    while (raft_cluster_stats(&cluster, leader).snapshots_taken < 4)
+        raft_cluster_commit(&cluster, 1);
+
+    /* Every other one is forked, except under a sanitizer. */
+    const bool forks = raft_fsm_fork_snapshot(
+        consensus_state(raft_node_consensus(cluster.nodes[leader].raft)), 1, &child);
+    raft_fsm_join_snapshot(&child, NULL);
+    assert_int_equal(raft_cluster_stats(&cluster, leader).snapshots_refused, forks ? 2 : 0);
+    raft_cluster_node_close(&cluster, leader);
+    assert_int_equal(raft_cluster_node_open(&cluster, leader, &msg), 0);
+    assert_int_equal(raft_cluster_stats(&cluster, leader).snapshots_restored, 1);
+    raft_cluster_close(&cluster);
+    knobs_drawn[KNOB_SNAPSHOT_LOOP_BYTES] = children_fail = false;
 }
 
 static void on_barrier(struct consensus_request *request, int err,
@@ -418,6 +453,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_failover_catch_up_and_restart),
         cmocka_unit_test(test_snapshot_that_does_not_decode_keeps_the_log),
+        cmocka_unit_test(test_snapshot_after_a_failed_child),
         cmocka_unit_test(test_barrier_and_follower_rejection),
         cmocka_unit_test(test_reads_wait_for_the_first_entry_and_add_none),
         cmocka_unit_test(test_leadership_transfer),
