@@ -94,13 +94,10 @@ static void on_scanned(void *data, int err, const char *error)
             err = 0;
         } else {
             const bool is_lost = err == 0 || err == TG_CORRUPT;
-            err = tg_fail(
-                &msg, is_lost ? TG_EXPIRED : err,
-                "could not find the time of version %" PRIu64 " of table %s: %s", missing,
-                table->name,
-                is_lost
-                    ? "the archive has lost it; read a version by its number, or use a later time"
-                    : error);
+            err = tg_fail(&msg, is_lost ? TG_EXPIRED : err,
+                          "could not find the time of version %" PRIu64 " of table %s: %s", missing,
+                          table->name,
+                          is_lost ? "the archive has lost it; use a later version or time" : error);
         }
         end_waits(fetch, UINT64_MAX, err, &msg);
     }

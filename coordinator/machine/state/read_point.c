@@ -280,7 +280,10 @@ static bool revives_column(const struct table *table, version_t before, version_
 static void fill_versions(struct time_lookup *times, const struct table *table,
                           struct msg_read_point_reply *reply)
 {
-    uint64_t max = MIN(reply->version - reply->after, READ_VERSIONS_MAX);
+    /* The request starts again for each segment that it fetches from the archive. */
+    const bool is_old = MAX(reply->after + 1, table->retention.horizon) <= table->times_archived;
+    const uint64_t limit = is_old ? 2 * TIME_SEGMENT_TIMES : READ_VERSIONS_MAX;
+    uint64_t max = MIN(reply->version - reply->after, limit);
     version_t version = reply->after;
 
     reply->versions = tg_must_calloc(max + 1, sizeof *reply->versions);

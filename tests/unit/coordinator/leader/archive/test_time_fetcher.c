@@ -10,6 +10,7 @@
 
 #include "coordinator/leader/archive/expiry_daemon.h"
 #include "coordinator/leader/archive/timeline_daemon.h"
+#include "coordinator/machine/state/archive_table.h"
 #include "coordinator/serve/rpc/dispatch.h"
 #include "tests/lib/coordinator_scene.h"
 #include "tests/lib/memory_archive.h"
@@ -245,10 +246,13 @@ static void test_feeds(void **unused)
     }
     advance(60000);
     advance(60000);
-    assert_int_equal(read_after(MSG_READ_POINT, times[5]), 0);
-    assert_int_equal(f.point.version_count, VERSIONS - 5);
-    for (uint32_t i = 0; i < f.point.version_count; i++)
-        assert_int_equal(f.point.versions[i].time_us, times[6 + i]);
+    for (version_t v = 5; v < VERSIONS;) {
+        assert_int_equal(read_after(MSG_READ_POINT, times[v]), 0);
+        assert_in_range(f.point.version_count, 1, 2 * TIME_SEGMENT_TIMES);
+        for (uint32_t i = 0; i < f.point.version_count; i++)
+            assert_int_equal(f.point.versions[i].time_us, times[++v]);
+        assert_int_equal(f.point.more, v < VERSIONS);
+    }
 }
 
 static void test_without_the_archive(void **unused)
@@ -311,6 +315,41 @@ static void test_expiry_keeps_retained_times(void **unused)
     check_times_from(1500);
 }
 
+static bool evicts_times(void)
+{
+    run_daemon(&timeline_daemon);
+    return f.table->times_archived > 0;
+}
+
+static void test_times_that_the_archive_may_lack_stay(void **unused)
+{
+    const struct command create = {.type = COMMAND_ARCHIVE_CREATE,
+                                   .archive_create = {.count = 1, .nodes = {1}}};
+
+    (void)unused;
+    restore(&snapshot);
+    memory_archive_close(&f.archive);
+    memory_archive_init(&f.archive);
+    timeline_evict(&f.state->timeline, 10);
+    label_filter_set_lost(&f.state->txns.evicted_labels);
+    assert_false(evicts_times());
+
+    assert_int_equal(fake_consensus_do(f.scene.fake, &create).err, 0);
+    struct tablet *tablet = archive_table(f.state)->tablets[0];
+    tablet->table->created_us = times[1500]; /* it replaced a dropped one */
+    expire_before(1500);
+    assert_false(evicts_times());
+    expire_before(1501);
+    tablet->loss_generation = 1; /* declared at an unknown time */
+    assert_false(evicts_times());
+    tablet->loss_generation = 0;
+    tablet->replicas[0].lagging = true;
+    assert_false(evicts_times());
+    tablet->replicas[0].lagging = false;
+    assert_true(evicts_times());
+    check_times_from(1501);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -318,7 +357,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_every_time_is_exact),         TEST(test_feeds),
         TEST(test_without_the_archive),         TEST(test_operations),
-        TEST(test_expiry_keeps_retained_times),
+        TEST(test_expiry_keeps_retained_times), TEST(test_times_that_the_archive_may_lack_stay),
     };
 
     return cmocka_run_group_tests(tests, build_history, NULL);
