@@ -132,7 +132,7 @@ static void node_on_snapshot_checked(struct loop_call *call)
         log_error("raft",
                   "refused a snapshot that could not be restored index=%lu reason=%s hint=%s",
                   (unsigned long)check->snapshot->index, log_quote(check->msg.text),
-                  "\"the log is kept and grows; report this as a bug\"");
+                  "\"the log is kept and grows; unless memory ran out, report this as a bug\"");
     }
     if (rc != 0)
         check->cb(request, rc);

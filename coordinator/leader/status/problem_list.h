@@ -41,7 +41,7 @@ PROBLEM(no_participants, OUTAGE, 0, "TidegateNodeDown",
     "runbook.md#participant-down")
 PROBLEM(state_full, OUTAGE, 0, "TidegateStateNearLimit",
     "The metadata has reached state_memory_max, so new loads are refused.",
-    "Raise state_memory_max on every coordinator. The metadata grows with tablets and retained versions, including those in `tidegate recycle-bin`.",
+    "Raise state_memory_max on every coordinator. The metadata grows with labels, jobs and tablets, including those in `tidegate recycle-bin`.",
     "monitoring.md#tidegatestatenearlimit")
 PROBLEM(label_memory_full, OUTAGE, 0, "TidegateArchiveFailing",
     "Finished transactions that wait to be archived have reached label_memory_max, so new loads are refused.",
@@ -57,7 +57,7 @@ PROBLEM(tables_without_quorum, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "runbook.md#participant-down")
 PROBLEM(tables_overloaded, CRITICAL, 0, "TidegateLoadsDelayed",
     "Compaction of these tables is too far behind, so their loads wait and may be refused.",
-    "Compaction needs twice disk_reserve_bytes free. If it has that, send fewer and larger loads, or add participants.",
+    "Compaction needs twice disk_reserve_bytes free. If it has that, send fewer loads or less data, or add participants.",
     "tuning.md#back-pressure")
 PROBLEM(too_many_transactions, CRITICAL, 0, "TidegateTooManyTransactions",
     "The databases of these tables have max_running_txn_num_per_db unfinished transactions, so new loads are refused.",
@@ -149,7 +149,7 @@ PROBLEM(snapshots_refused, WARNING, ALARM_SNAPSHOTS_REFUSED, "TidegateSnapshotsR
     "monitoring.md#tidegatesnapshotsrefused")
 PROBLEM(state_near_limit, WARNING, 0, "TidegateStateNearLimit",
     "The metadata uses over 80% of state_memory_max. At the limit, new loads are refused.",
-    "Raise state_memory_max on every coordinator. The metadata grows with tablets and retained versions, including those in `tidegate recycle-bin`.",
+    "Raise state_memory_max on every coordinator. The metadata grows with labels, jobs and tablets, including those in `tidegate recycle-bin`.",
     "monitoring.md#tidegatestatenearlimit")
 PROBLEM(partitions_near_limit, WARNING, 0, "TidegateNearLimit",
     "A table has 80% of the partitions, tablets or partition values that one table can have. At the limit, loads that need a new partition fail.",
@@ -201,7 +201,7 @@ PROBLEM(reads_failing, WARNING, ALARM_READS_FAILING, "",
     "monitoring.md#status")
 PROBLEM(loads_delayed, WARNING, ALARM_LOADS_DELAYED, "TidegateLoadsDelayed",
     "Loads were delayed or refused in the last two minutes, because compaction or archiving cannot keep up.",
-    "Send fewer and larger loads, or add participants.",
+    "Send fewer loads or less data, or add participants.",
     "tuning.md#back-pressure")
 PROBLEM(transaction_stuck, WARNING, 0, "TidegateTransactionStuck",
     "These transactions have been open for over 30 minutes.",
