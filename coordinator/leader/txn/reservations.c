@@ -331,7 +331,7 @@ static bool conflicts_with(const struct reservation *r, const struct state *stat
 {
     if (r->request.reads.count > 0 && !read_set_needs_check(&r->request.reads))
         return false;
-    bool conflicts = load->commit_options.overwrite;
+    bool conflicts = load->commit_options.overwrite || load->commit_options.staged != 0;
 
     for (uint32_t i = 0; !conflicts && i < load->tablet_count; i++)
         conflicts = covers(r, state, load->tablets[i].tablet);
@@ -383,6 +383,9 @@ uint64_t reservations_admit(struct reservations *all, const struct state *state,
     const struct txn *txn =
         txn_table_find(&state->txns, report != NULL ? report->txn : command->finish.txn);
     if (txn == NULL || (txn->state != TXN_PREPARE && txn->state != TXN_PRECOMMITTED))
+        return 0;
+    /* Any load of a rebucketing may turn out to be its last, which commits. */
+    if (report != NULL && report->finish != LOAD_FINISH_COMMIT && !rebucket_owns(txn))
         return 0;
     const struct read_set *reads = reads_of(command);
     uint64_t own = reads->is_locked ? 0 : reads->reservation;

@@ -11,7 +11,7 @@ static void on_aborted(struct daemon *daemon, const void *arg, int err,
                        const struct apply_result *result)
 {
     (void)daemon, (void)arg;
-    if (err == 0 && result->err == 0 && result->txn != 0)
+    if (err == 0 && result->err == 0 && result->txn_state == TXN_ABORTED)
         log_info("sweeper", "aborted txn=%" PRIu64, result->txn);
 }
 
@@ -27,10 +27,10 @@ static void run(struct daemon *daemon)
     txn_sweeper_plan(daemon_state(daemon), daemon->context->health, &options,
                      daemon_elapsed_ms(daemon), daemon_now_ms(daemon), &sweep);
     for (uint32_t i = 0; i < sweep.abort_count; i++) {
-        const struct command command = {.type = COMMAND_TXN_ABORT, .finish = sweep.aborts[i]};
+        const struct command command = txn_sweeper_command(daemon_state(daemon), &sweep.aborts[i]);
 
-        log_info("sweeper", "abort txn=%" PRIu64 " reason=%s", command.finish.txn,
-                 log_quote(command.finish.reason));
+        log_info("sweeper", "abort txn=%" PRIu64 " reason=%s", sweep.aborts[i].txn,
+                 log_quote(sweep.aborts[i].reason));
         daemon_propose(daemon, &command, on_aborted, DAEMON_NO_ARG);
     }
     txn_sweep_close(&sweep);

@@ -322,7 +322,9 @@ static void propose(struct txn_call *call)
     struct command *command = &call->command;
     struct command_load_done *report = committing_report(command);
 
-    if ((report != NULL || command->type == COMMAND_TXN_COMMIT) && hold_back(call))
+    if ((report != NULL || command->type == COMMAND_LOAD_DONE ||
+         command->type == COMMAND_TXN_COMMIT) &&
+        hold_back(call))
         return;
     if (command->type == COMMAND_TXN_COMMIT)
         command->finish.reachability =
@@ -390,7 +392,7 @@ static void refuse(struct txn_call *call, const struct tablet_backlog *backlog)
         tg_fail(&msg, defers ? (int)CAUSE_LOAD_DEFERRED : TG_LIMIT,
                 "compaction of tablet %" PRIu64
                 " of table %s is lagging: %u rowsets to flush (limit %d) with %u MiB (limit %d), "
-                "%u runs to merge (limit %d); retry later, or send fewer and larger loads",
+                "%u runs to merge (limit %d); retry later, or send fewer loads or less data",
                 tablet->id, tablet->table->name, backlog->tail, BACKPRESSURE_TAIL_MAX, backlog->mib,
                 BACKPRESSURE_MIB_MAX, backlog->runs, BACKPRESSURE_RUNS_MAX);
     call->manager->stats.refused += !defers;

@@ -67,6 +67,21 @@ void txn_sweeper_plan(const struct state *state, const struct health *health,
     }
 }
 
+struct command txn_sweeper_command(const struct state *state, const struct command_finish *abort)
+{
+    const struct txn *txn = txn_table_find(&state->txns, abort->txn);
+
+    if (!rebucket_owns(txn) || txn->load_count == 1 ||
+        txn->loads[txn->load_count - 1].state != LOAD_RUNNING)
+        return (struct command){.type = COMMAND_TXN_ABORT, .finish = *abort};
+    const struct txn_load *load = &txn->loads[txn->load_count - 1];
+    return (struct command){.type = COMMAND_LOAD_FAILED,
+                            .load_failed = {.key = load->key,
+                                            .txn = txn->id,
+                                            .rowset = load->rowset,
+                                            .reason = "a catch-up was lost or timed out"}};
+}
+
 void txn_sweep_close(struct txn_sweep *sweep)
 {
     free(sweep->aborts);

@@ -26,6 +26,9 @@ struct txn_sweeper_options {
 void txn_sweeper_plan(const struct state *state, const struct health *health,
                       const struct txn_sweeper_options *options, uint64_t elapsed_ms,
                       uint64_t now_ms, struct txn_sweep *sweep);
+/* The command for one of the aborts, given the same state. While a rebucketing catches up, it fails
+ * only that load, because the copy may have taken days. If the reason remains, the next sweep aborts. */
+struct command txn_sweeper_command(const struct state *state, const struct command_finish *abort);
 void txn_sweep_close(struct txn_sweep *sweep);
 
 #endif

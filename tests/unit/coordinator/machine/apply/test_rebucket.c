@@ -10,6 +10,7 @@
 
 #include "coordinator/leader/txn/reservations.h"
 #include "coordinator/leader/txn/txn_plan.h"
+#include "coordinator/leader/txn/txn_sweeper.h"
 #include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/rebucket.h"
 #include "tests/lib/state_builder.h"
@@ -356,6 +357,28 @@ static void test_failed_catch_ups_are_repeated_but_not_forever(void **state)
     assert_int_equal(table()->tablet_count, 3);
 }
 
+static void test_copy_outlasts_the_participant_of_a_catch_up(void **state)
+{
+    static struct health silent;
+    struct txn_sweep sweep;
+
+    (void)state;
+    commit(copy_beside_a_load());
+    assert_int_equal(follow(offer()), 0);
+    health_init(&silent, 1, 0);
+    txn_sweeper_plan(&b.state, &silent, &(struct txn_sweeper_options){0}, b.state.elapsed_ms, 1000,
+                     &sweep);
+    assert_int_equal(sweep.abort_count, 1);
+    struct command command = txn_sweeper_command(&b.state, sweep.aborts);
+    assert_int_equal(state_builder_apply(&b, &command), TG_TXN_ABORTED);
+    state_builder_elapse(&b, REBUCKET_BEGIN_MS);
+    assert_int_equal(step(), 0);
+    run_offered_load();
+    assert_true(is_swapped() && copy.txn == sweep.aborts->txn);
+    txn_sweep_close(&sweep);
+    health_close(&silent);
+}
+
 static void test_loads_of_a_copy_need_a_common_quorum(void **state)
 {
     const struct apply_result load = start_load(true, true);
@@ -400,6 +423,8 @@ int main(void)
                                                  setup, teardown, &(uint32_t){2}),
         cmocka_unit_test_setup_teardown(test_tables_take_turns, setup, teardown),
         cmocka_unit_test_setup_teardown(test_releases_loads_and_keeps_its_copy, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_copy_outlasts_the_participant_of_a_catch_up, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_each_change_is_copied_once, setup, teardown),
         cmocka_unit_test_setup_teardown(test_failed_catch_ups_are_repeated_but_not_forever, setup,
                                         teardown),
