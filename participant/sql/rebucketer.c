@@ -7,12 +7,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/proto/msg_archive.h"
 
-enum { RESOLVE_MS = 5000, COPY_S = 30 * 24 * 3600 };
+enum { RESOLVE_MS = 5000, COPY_S = 30 * 24 * 3600, GROUPS_MAX = 16 };
 
 struct copy {
     struct rebucketer *owner;
@@ -43,7 +44,8 @@ static int on_rows(void *data, const struct vector *columns, const struct vector
     return copy->add(copy->load, copy->order.staged, columns, rows);
 }
 
-/* Key order gives the new tablets segments that do not overlap, and keeps the order of equal keys. */
+/* Key order gives the new tablets few segments, and keeps the order of equal keys. A merge needs memory for
+ * every run of its tablets, so the first load reads a few tablets at a time. Each group adds a segment. */
 static int read_source(void *data, const struct schema *schema, load_add_rows *add, void *load,
                        struct tg_errmsg *msg)
 {
@@ -60,20 +62,26 @@ static int read_source(void *data, const struct schema *schema, load_add_rows *a
     for (uint32_t i = 0; i < source->bucket_count; i++)
         tablets[i] = source->first_tablet + i;
     /* With a sequence column, a tombstone of any age still hides rows that arrive late. */
-    const struct table_read read = {.point = &copy->point,
-                                    .column_count = schema_stored_count(schema),
-                                    .columns = columns,
-                                    .mode = is_first ? READ_TABLET_ROWS : READ_TABLET_CHANGES,
-                                    .include_deleted = is_first && schema->has_sequence,
-                                    .all_tombstones = is_first,
-                                    .in_key_order = is_first,
-                                    .tablet_count = source->bucket_count,
-                                    .tablets = tablets,
-                                    .stop = &copy->stop};
+    struct table_read read = {.point = &copy->point,
+                              .column_count = schema_stored_count(schema),
+                              .columns = columns,
+                              .mode = is_first ? READ_TABLET_ROWS : READ_TABLET_CHANGES,
+                              .include_deleted = is_first && schema->has_sequence,
+                              .all_tombstones = is_first,
+                              .in_key_order = is_first,
+                              .stop = &copy->stop};
 
     copy->add = add;
     copy->load = load;
-    return table_reader_run(&copy->owner->reader, &read, on_rows, copy, msg);
+    const uint32_t count = source->bucket_count,
+                   group = is_first ? howmany(count, GROUPS_MAX) : count;
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < count; i += group) {
+        read.tablets = tablets + i;
+        read.tablet_count = MIN(group, count - i);
+        err = table_reader_run(&copy->owner->reader, &read, on_rows, copy, msg);
+    }
+    return err;
 }
 
 static void interrupt(void *data)
