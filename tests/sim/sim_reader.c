@@ -192,7 +192,8 @@ static void apply_row_mutants(struct sim_net *net, struct buf *rows)
         rows->len -= sizeof(struct sim_row);
 }
 
-/* The replicas of a dropped table are deleted, even under a running read. */
+/* The replicas of a dropped table are deleted, even under a running read. So are those of a partition
+ * that only released versions have; check_retained verifies that the read had no pin. */
 static bool was_dropped(const struct tablet_read *part)
 {
     for (unsigned i = 0; i < SIM_COORDINATORS; i++) {
@@ -200,7 +201,9 @@ static bool was_dropped(const struct tablet_read *part)
         const struct table *table =
             state != NULL ? catalog_table_by_id(&state->catalog, part->query.table) : NULL;
         if (state != NULL && part->query.table < state->next_table &&
-            (table == NULL || table->purged))
+            (table == NULL || table->purged ||
+             (fate_of(part) == SIM_RELEASED &&
+              catalog_tablet(&state->catalog, part->query.tablet) == NULL)))
             return true;
     }
     return false;
