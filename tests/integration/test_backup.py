@@ -463,7 +463,9 @@ def test_level_2_refuses_definitions_that_it_would_change(cluster):
     held = cluster(coordinator=["hold_feature_level=true"])
     output = backup(held.address(), "restore", folder, status=1)
     assert re.findall(r"table d\.(\w+): .* feature level 3", output) == ["spelled", "marked"]
-    assert contents(held, "d") == {"plain": contents(c, "d")["plain"]}
+    definition, rows = contents(c, "d")["plain"]
+    fixed = definition.replace("BUCKETS AUTO", "BUCKETS 10")  # as for any new table at that level
+    assert contents(held, "d") == {"plain": (fixed, rows)}
 
 
 @pytest.mark.long
