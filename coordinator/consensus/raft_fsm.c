@@ -78,7 +78,7 @@ bool raft_fsm_fork_snapshot(const struct state *state, uint64_t index, struct sn
         int err = raft_fsm_encode_snapshot(state, index, &bytes);
         for (ssize_t at = 0, n; err == 0 && (size_t)at < bytes.len; at += n)
             err = (n = write(STDOUT_FILENO, bytes.data + at, bytes.len - (size_t)at)) < 0;
-        _exit(err != 0);
+        _exit(err != 0 ? 1 : 0);
     }
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     close(ends[1]);

@@ -21,8 +21,9 @@ static void follow_participants(struct health *health, const struct participants
                         ? *old
                         : (struct health_speed){.node = info->node, .epoch = info->epoch};
     }
-    for (health->speed_count = 0; health->speed_count < participants->count; health->speed_count++)
-        health->speeds[health->speed_count] = speeds[health->speed_count];
+    for (uint32_t i = 0; i < participants->count; i++)
+        health->speeds[i] = speeds[i];
+    health->speed_count = participants->count;
 }
 
 static bool is_silent(const struct health *health, node_id node, uint64_t now_ms)
