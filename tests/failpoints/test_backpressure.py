@@ -60,7 +60,6 @@ def test_stalled_flush_refuses_only_new_loads(cluster, tmp_path):
     assert len(c.scan("t")) == TAIL_MAX + 3
 
 
-@pytest.mark.slow
 @pytest.mark.failpoints
 def test_unflushed_bytes_delay_only_keyed_loads(cluster, tmp_path):
     failpoints = tmp_path / "failpoints"
