@@ -183,7 +183,7 @@ endforeach()
 # so that none is left running alone at the end.
 foreach(name sim_cluster sim_scenarios memory_participant common_proto_message
              participant_storage_compact_compaction participant_storage_repair_repair
-             participant_storage_repair_corrupt_records)
+             participant_storage_repair_corrupt_records coordinator_leader_job_many_jobs)
   if(TEST test_${name})
     set_tests_properties(test_${name} PROPERTIES COST 30)
     set_property(TEST test_${name} APPEND PROPERTY LABELS long)
