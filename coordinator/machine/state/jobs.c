@@ -2,6 +2,7 @@
 /* The lists of load jobs. */
 #include "coordinator/machine/state/jobs.h"
 
+#include <malloc.h>
 #include <string.h>
 
 #include "common/base/check.h"
@@ -95,7 +96,9 @@ uint64_t jobs_bytes(const struct jobs *jobs)
 struct job *jobs_add(struct jobs *jobs, const struct job *job)
 {
     TG_CHECK(jobs->count < JOBS_MAX);
-    jobs->list = tg_must_reallocarray(jobs->list, jobs->count + 1u, sizeof *job);
+    if (malloc_usable_size(jobs->list) < (jobs->count + 1u) * sizeof *job)
+        jobs->list =
+            tg_must_reallocarray(jobs->list, jobs->count + jobs->count / 16 + 1u, sizeof *job);
     record_copy(job_record, job, &jobs->list[jobs->count]);
     index_job(jobs, jobs->count);
     return &jobs->list[jobs->count++];
