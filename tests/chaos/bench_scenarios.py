@@ -251,7 +251,9 @@ def new_replicas(run):
             cluster.sql(f'ALTER TABLE d.{table} SET ("replication_num" = "3")')
         tide.wait_until(
             "all replicas exist",
-            lambda: sum(len(node.tablets()) for node in clients.nodes) >= 30 * len(tables),
+            lambda: (
+                sum(n["tablets"] for n in cluster.status("/api/nodes")["nodes"]) >= 30 * len(tables)
+            ),
             300,
             1,
         )
