@@ -21,8 +21,6 @@ int clone_call(struct clone_tablet *clone, uint32_t peer, enum message_type type
     struct buf header = BUF_INIT;
     struct buf response = BUF_INIT;
 
-    if (clone->yields)
-        throttle_sleep(throttle_until_turn_us(clone->throttle), clone->stop);
     if (atomic_load(clone->stop))
         return tg_fail(msg, TG_CANCELED, "the node is shutting down");
     *request = (struct clone_ref){.source = peer < sources ? round->source

@@ -24,7 +24,6 @@ struct clone_tablet {
     struct tablet_set *tablets;
     struct clock *clock;
     struct throttle *throttle;
-    bool yields; /* each request waits for its turn beside loads */
     const struct clone_calls *calls;
     const atomic_bool *stop;
     struct msg_clone request;

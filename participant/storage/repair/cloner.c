@@ -367,7 +367,6 @@ static void run_worker(void *data)
         throttle_sleep(throttle_until_turn_us(&cloner->throttle), &cloner->stop);
     if (atomic_load(&cloner->stop))
         return;
-    first->yields = worker->yields && first->request.small; /* bytes limit the large ones */
     if (worker->source != 0)
         run_shared_page(worker);
     else
