@@ -5,7 +5,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "common/base/knob.h"
 #include "common/base/log.h"
@@ -34,7 +33,6 @@ struct timeline_daemon {
     struct work *work;  /* iterates in the order of due_ms */
     uint64_t put_pages; /* what archived_pages becomes once the put in flight has succeeded */
     uint64_t retry_ms, collect_ms; /* when they are next due */
-    uint64_t losses, lost_us;      /* of the archive, and when this leader first saw that many */
     bool failing;                  /* the last put failed */
 };
 
@@ -148,39 +146,20 @@ static void put_pages(struct timeline_daemon *d, const struct timeline *timeline
     buf_close(&rows);
 }
 
-/* The archive may lack the times up to the result. The state counts losses but does not date them. */
-static uint64_t lost_until_us(struct timeline_daemon *d, const struct state *state)
-{
-    const struct table *archive = archive_table(state);
-
-    if (d->losses != state->txns.evicted_labels.losses)
-        d->lost_us = state->timestamp_us;
-    d->losses = state->txns.evicted_labels.losses;
-    if (d->failing || (archive != NULL && tablet_healthy(archive->tablets[0]) == 0))
-        return UINT64_MAX; /* a loss may not have been declared yet */
-    return archive != NULL && archive->tablets[0]->loss_generation == 0
-               ? MIN(d->lost_us, archive->created_us)
-               : d->lost_us;
-}
-
-/* The command applies to all tables, so it waits while any would lose the only copy of a time. */
 static void evict_times(struct daemon *daemon)
 {
     const struct state *state = daemon_state(daemon);
     const uint32_t kept = KNOB(TIMES_KEPT);
     const struct command command = {.type = COMMAND_TIMELINE_EVICT,
                                     .timeline_evict.times_kept = kept};
-    const uint64_t lost_us = lost_until_us((struct timeline_daemon *)daemon, state);
+    const struct table *archive = archive_table(state);
     uint64_t count = 0;
 
-    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
-        const uint64_t evictable = table_evictable_times(table, kept);
-        const version_t oldest = MAX(table->retention.horizon, table->times_archived + 1);
-
-        if (evictable > 0 && table_version_time(table, oldest) <= lost_us)
-            return;
-        count += evictable;
-    }
+    if (((struct timeline_daemon *)daemon)->failing ||
+        (archive != NULL && tablet_healthy(archive->tablets[0]) == 0))
+        return; /* a loss may not have been declared yet */
+    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
+        count += table_evictable_times(state, table, kept);
     if (state->feature_level >= 3 &&
         count > (kept < TIMES_KEPT
                      ? 0

@@ -8,6 +8,7 @@
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/archive_expiry.h"
+#include "coordinator/machine/state/archive_table.h"
 #include "coordinator/machine/state/replica.h"
 #include "coordinator/machine/state/replication.h"
 #include "coordinator/machine/state/table_schemas.h"
@@ -75,7 +76,10 @@ int apply_raise_feature_level(struct state *state, const struct command_feature_
         log_gaps_add(&state->gaps, (struct log_gap){state->timestamp_us - 1, state->timestamp_us});
         rebucket_set_origins(state);
     }
+    const bool dates_losses = state->feature_level >= 3;
     state->feature_level = command->level;
+    if (!dates_losses)
+        archive_table_date_loss(state);
     replication_follow_cluster_all(state);
     return 0;
 }

@@ -407,8 +407,10 @@ int apply_drop_table(struct state *state, const struct command_name *command,
         return err;
     result->table = table->id;
     result->time_us = state_take_time(state);
-    if (database->id == SYSTEM_DB_ID)
+    if (database->id == SYSTEM_DB_ID) {
         label_filter_set_lost(&state->txns.evicted_labels);
+        archive_table_date_loss(state);
+    }
     recycle_table(state, table, result->time_us,
                   database->id != SYSTEM_DB_ID ? command->recycle_s : 0);
     names_record(state, &change, 1, result->time_us);

@@ -8,6 +8,7 @@
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
+#include "coordinator/machine/state/archive_table.h"
 #include "coordinator/machine/state/replica.h"
 
 static int find_replica(const struct state *state, tablet_id id, node_id node,
@@ -277,8 +278,10 @@ int apply_declare_lost(struct state *state, const struct command_lost *command,
         return 0;
     if (salvages)
         start_salvage(tablet, &command->salvage);
-    if (tablet->table->db == SYSTEM_DB_ID)
+    if (tablet->table->db == SYSTEM_DB_ID) {
         label_filter_set_lost(&state->txns.evicted_labels);
+        archive_table_date_loss(state);
+    }
     tablet->generation++;
     tablet->loss_generation++;
     state->read_epoch++;

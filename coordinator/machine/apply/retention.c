@@ -218,7 +218,7 @@ int apply_timeline_evict(struct state *state, const struct command_timeline_evic
     timeline_evict(&state->timeline, command->pages);
     for (struct table *table = state->catalog.tables; kept > 0 && table != NULL;
          table = table->hh.next) {
-        const uint64_t count = (table_evictable_times(table, kept) / kept + 7) / 8 * kept;
+        const uint64_t count = (table_evictable_times(state, table, kept) / kept + 7) / 8 * kept;
         if (count == 0)
             continue;
         table->times_archived = MAX(table->times_archived, table->times_dropped) + count;

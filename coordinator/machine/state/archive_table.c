@@ -37,3 +37,9 @@ void archive_table_adjust_replication(struct state *state)
            __builtin_popcount(tablet_all(tablet)) <= table->replication)
         table->replication--;
 }
+
+void archive_table_date_loss(struct state *state)
+{
+    if (state->feature_level >= 3 && state->txns.evicted_labels.losses > 0)
+        state->txns.evicted_labels.lost_us = state->timestamp_us;
+}

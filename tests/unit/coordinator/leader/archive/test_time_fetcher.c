@@ -321,28 +321,32 @@ static bool evicts_times(void)
     return f.table->times_archived > 0;
 }
 
+static void do_ok(struct command command)
+{
+    assert_int_equal(fake_consensus_do(f.scene.fake, &command).err, 0);
+}
+
+/* Each call of evicts_times() is that of a new leader. */
 static void test_times_that_the_archive_may_lack_stay(void **unused)
 {
-    const struct command create = {.type = COMMAND_ARCHIVE_CREATE,
-                                   .archive_create = {.count = 1, .nodes = {1}}};
-
     (void)unused;
     restore(&snapshot);
     memory_archive_close(&f.archive);
     memory_archive_init(&f.archive);
     timeline_evict(&f.state->timeline, 10);
     label_filter_set_lost(&f.state->txns.evicted_labels);
-    assert_false(evicts_times());
-
-    assert_int_equal(fake_consensus_do(f.scene.fake, &create).err, 0);
+    f.state->txns.evicted_labels.lost_us = times[1500];
+    do_ok((struct command){.type = COMMAND_ARCHIVE_CREATE,
+                           .archive_create = {.count = 1, .nodes = {1}}});
     struct tablet *tablet = archive_table(f.state)->tablets[0];
-    tablet->table->created_us = times[1500]; /* it replaced a dropped one */
+    tablet->loss_generation = 1;
     expire_before(1500);
     assert_false(evicts_times());
+    do_ok((struct command){.type = COMMAND_TIMELINE_EVICT,
+                           .timeline_evict.times_kept = TIME_SEGMENT_TIMES});
+    assert_int_equal(f.table->times_archived, 0); /* it was proposed before the loss */
+
     expire_before(1501);
-    tablet->loss_generation = 1; /* declared at an unknown time */
-    assert_false(evicts_times());
-    tablet->loss_generation = 0;
     tablet->replicas[0].lagging = true;
     assert_false(evicts_times());
     tablet->replicas[0].lagging = false;

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "coordinator/machine/state/replica.h"
 #include "tests/lib/state_builder.h"
 
 /* Three participants, of which the first `replicas` hold the archive. */
@@ -92,12 +93,57 @@ static void test_only_system_loads_are_admitted(void **unused)
     state_builder_close(&b);
 }
 
+static void lose(struct state_builder *b, bool by_drop)
+{
+    struct tablet *tablet = archive_table(&b->state)->tablets[0];
+    const struct command declare = {.type = COMMAND_DECLARE_LOST,
+                                    .lost = {.tablet = tablet->id, .salvage.survivor = 1}};
+
+    if (by_drop) {
+        assert_int_equal(
+            state_builder_name(b, COMMAND_DROP_TABLE, SYSTEM_DB, ARCHIVE_TABLE, false, true), 0);
+    } else {
+        replica_mark_lagging(&b->state.catalog, tablet, &tablet->replicas[0], 1);
+        assert_int_equal(state_builder_apply(b, &declare), 0);
+    }
+    assert_int_equal(b->state.txns.evicted_labels.losses, 1);
+}
+
+static void test_losses_are_dated_from_level_3(void **unused)
+{
+    const struct command raise = {.type = COMMAND_RAISE_FEATURE_LEVEL, .feature_level.level = 3};
+
+    (void)unused;
+    for (unsigned i = 0; i < 4; i++) {
+        const bool by_drop = i % 2, before_level_3 = i / 2;
+        struct state_builder b;
+
+        build(&b, 1);
+        if (before_level_3)
+            lose(&b, by_drop);
+        assert_int_equal(b.state.txns.evicted_labels.lost_us, 0);
+        for (uint32_t node = 0; node < 3; node++)
+            b.state.participants.list[node].feature_level = 3;
+        assert_int_equal(state_builder_apply(&b, &raise), 0);
+        if (!before_level_3) {
+            assert_int_equal(b.state.txns.evicted_labels.lost_us, 0);
+            lose(&b, by_drop);
+        }
+        const uint64_t lost_us = b.state.timestamp_us;
+        state_builder_elapse(&b, 1000);
+        state_builder_restore(&b);
+        assert_int_equal(b.state.txns.evicted_labels.lost_us, lost_us);
+        state_builder_close(&b);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_replication_rises_after_the_clone),
         cmocka_unit_test(test_replication_falls_one_replica_at_a_time),
         cmocka_unit_test(test_only_system_loads_are_admitted),
+        cmocka_unit_test(test_losses_are_dated_from_level_3),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
