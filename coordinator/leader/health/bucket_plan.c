@@ -10,7 +10,10 @@ enum {
     SPREAD_MIB = 16, /* enough to be worth a tablet on further participants */
     /* So many may go to spreading partitions of any size, and one load can still write all. */
     SPARE_TABLETS = LOAD_TABLETS_MAX - PARTITIONS_MAX,
-    ROOM_PARTITIONS = 32 /* of the same size, for which there must still be room */
+    /* With this fraction of max_tablets, every participant has plenty of replicas without spreading. */
+    CROWDED_FRACTION = 16,
+    REPORTS_WAIT_US = 60000000, /* until a new leader has the sizes of all tablets */
+    ROOM_PARTITIONS = 32        /* of the same size, for which there must still be room */
 };
 
 static uint64_t tablet_mib(const struct replica_reports *reports, const struct tablet *tablet)
@@ -20,43 +23,60 @@ static uint64_t tablet_mib(const struct replica_reports *reports, const struct t
     return bytes > 0 ? (uint64_t)bytes >> 20 : 0;
 }
 
-static uint64_t partition_mib(const struct replica_reports *reports, const struct table *table,
-                              const struct partition *partition)
+/* A leader that has just started may lack the size. It then assumes that the buckets were needed. */
+static uint64_t partition_mib(const struct state *state, const struct replica_reports *reports,
+                              const struct table *table, const struct partition *partition)
 {
+    const uint64_t since_us = reports->since_us != 0 ? reports->since_us : state->timestamp_us;
+    bool is_known =
+        table->created_us > since_us || state->timestamp_us >= since_us + REPORTS_WAIT_US;
     uint64_t mib = 0;
 
-    for (uint32_t i = 0; i < partition->bucket_count; i++)
-        mib += tablet_mib(reports, table->tablets[partition->first_tablet + i]);
-    return mib;
+    for (uint32_t i = 0; i < partition->bucket_count; i++) {
+        const struct tablet *tablet = table->tablets[partition->first_tablet + i];
+
+        is_known = is_known || replica_reports_peak(reports, tablet) >= 0;
+        mib += tablet_mib(reports, tablet);
+    }
+    return is_known ? mib : (uint64_t)partition->bucket_count * TARGET_MIB;
 }
 
 uint32_t bucket_plan_new(const struct state *state, const struct replica_reports *reports,
                          const struct table *table, uint32_t count)
 {
+    const uint32_t tablets = HASH_CNT(hh, state->catalog.tablets);
+    const bool is_crowded = tablets >= state_tablets_max(state) / CROWDED_FRACTION;
+    uint32_t seen = 0;
     uint64_t mib = 0;
 
     if (table == NULL || !table->has_auto_buckets)
         return 0;
     /* The last may still be filling. One value of a LIST says nothing about another. */
     const struct partition_map *map = &table->partitions;
-    for (uint32_t i = map->count, seen = 0; map->kind == PARTITION_RANGE && seen < 2 && i-- > 0;) {
+    for (uint32_t i = map->count; map->kind == PARTITION_RANGE && seen < 2 && i-- > 0;) {
         if (map->list[i].dropped == 0 && map->list[i].written != 0) {
-            mib = MAX(mib, partition_mib(reports, table, &map->list[i]));
+            const uint64_t size = partition_mib(state, reports, table, &map->list[i]);
+
+            mib = MAX(mib, size);
             seen++;
         }
     }
+    const bool has_size = seen == 2;
     count = MAX(count, 1);
-    const uint32_t spare = (SPARE_TABLETS - MIN(table->tablet_count, SPARE_TABLETS)) / count;
-    const uint64_t spread = MIN(howmany(state->participants.count, MAX(table->replication, 1u)),
-                                MAX(spare, mib / SPREAD_MIB));
+    const uint32_t spare =
+        has_size ? 0 : (SPARE_TABLETS - MIN(table->tablet_count, SPARE_TABLETS)) / count;
+    const uint64_t spread =
+        is_crowded ? 0
+                   : MIN(howmany(state->participants.count, MAX(table->replication, 1u)),
+                         MAX(spare, mib / SPREAD_MIB));
     const uint64_t wanted = MIN(MAX(spread, howmany(mib, TARGET_MIB)), BUCKETS_MAX);
     /* A load fails if it cannot add a partition, so one tablet is kept for each that may follow. */
     const int64_t left =
         MIN((int64_t)TABLE_TABLETS_MAX - PARTITIONS_MAX + map->count - table->tablet_count,
-            (int64_t)state_tablets_max(state) - HASH_CNT(hh, state->catalog.tablets));
+            (int64_t)state_tablets_max(state) - tablets);
     const uint32_t room =
         MIN(LOAD_TABLETS_MAX / count, (uint32_t)MAX(left, 0) / MAX(count, ROOM_PARTITIONS));
-    return MAX(table->default_buckets, MIN((uint32_t)wanted, room));
+    return MAX(is_crowded && has_size ? 1 : table->default_buckets, MIN((uint32_t)wanted, room));
 }
 
 const struct tablet *bucket_plan_oversized(const struct replica_reports *reports,

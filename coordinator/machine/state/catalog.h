@@ -169,7 +169,7 @@ struct table {
     uint32_t distribution_count;
     uint32_t *distribution;   /* none for RANDOM */
     uint32_t default_buckets; /* of a new partition */
-    bool has_auto_buckets;    /* the leader may give it more; see bucket_plan.h */
+    bool has_auto_buckets;    /* the leader may choose another number; see bucket_plan.h */
     uint8_t replication;      /* replication_num, which each tablet approaches in its own time */
     bool replication_grows;   /* it was not given, and rises with the number of participants */
     bool write_all;

@@ -25,6 +25,7 @@ static void open_cluster(node_id participants, uint64_t mib_of_p)
     table = *state_builder_find(&b, "d", "t");
     table.has_auto_buckets = true;
     table.partitions.kind = PARTITION_RANGE;
+    table.partitions.list[1].written = 0;
     struct replica_report report = {.tablet = table.tablets[0]->id, .live_bytes = mib_of_p << 20};
     reports = (struct replica_reports){0};
     replica_reports_record(&reports, &b.state,
@@ -103,6 +104,46 @@ static void test_finds_tablets_above_8_gib(void **state)
     close_cluster();
 }
 
+static void test_small_partitions_get_few_buckets(void **state)
+{
+    static const struct {
+        bool is_crowded, has_size;
+        uint32_t mib, buckets;
+    } cases[] = {{false, false, 0, 67}, {false, true, 0, 10}, {false, true, 320, 20},
+                 {true, false, 0, 10},  {true, true, 320, 1}, {true, true, 102400, 50}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        open_cluster(200, cases[i].mib);
+        for (char name[] = "a"; cases[i].is_crowded && name[0] < 'a' + 8; name[0]++)
+            state_builder_table(&b,
+                                &(struct state_builder_table){"d", name, 1024, .replication = 1});
+        state_builder_elapse(&b, 60000);
+        table.default_buckets = 10;
+        table.partitions.list[1].written = cases[i].has_size;
+        assert_int_equal(bucket_plan_new(&b.state, &reports, &table, 1), cases[i].buckets);
+        close_cluster();
+    }
+}
+
+static void test_a_new_leader_keeps_the_number(void **state)
+{
+    struct replica_reports none = {0};
+    struct tablet *tablets[5];
+
+    (void)state;
+    open_cluster(3, 0);
+    struct partition written = {.bucket_count = 5, .written = 1};
+    for (int i = 0; i < 5; i++)
+        tablets[i] = table.tablets[0];
+    table.tablets = tablets;
+    table.partitions =
+        (struct partition_map){.kind = PARTITION_RANGE, .count = 1, .list = &written};
+    assert_int_equal(bucket_plan_new(&b.state, &none, &table, 1), 5);
+    assert_int_equal(bucket_plan_new(&b.state, &reports, &table, 1), 1);
+    close_cluster();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -110,6 +151,8 @@ int main(void)
         cmocka_unit_test(test_leaves_a_tablet_for_every_partition),
         cmocka_unit_test(test_stays_within_max_tablets),
         cmocka_unit_test(test_finds_tablets_above_8_gib),
+        cmocka_unit_test(test_small_partitions_get_few_buckets),
+        cmocka_unit_test(test_a_new_leader_keeps_the_number),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
