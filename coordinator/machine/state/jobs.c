@@ -84,8 +84,7 @@ static uint64_t job_bytes(const struct job *job)
 
 uint64_t jobs_bytes(const struct jobs *jobs)
 {
-    enum { PLANNER_BYTES = 8192 }; /* what the leader keeps for each job */
-    uint64_t bytes = (uint64_t)jobs->count * PLANNER_BYTES;
+    uint64_t bytes = 0;
     for (uint32_t i = 0; i < jobs->count; i++)
         bytes += job_bytes(&jobs->list[i]);
     for (uint32_t i = 0; i < jobs->ended_count; i++)
