@@ -26,7 +26,7 @@ enum query_kind {
 #define OPERATION(name, number, ...) QUERY_##name = number,
 #define RPC_OPERATION                OPERATION
 #include "common/proto/operation_list.h"
-    QUERY_KIND_END = 128
+    QUERY_KIND_END = 512 /* see operation_list.h */
 };
 enum {
     QUERY_TEXT_MAX = 1024 * 1024,

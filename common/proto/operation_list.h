@@ -5,11 +5,13 @@
  *     OPERATION(NAME, number, type, handler, members of struct operation...)
  *
  * QUERY_<NAME> = number identifies the operation in a MSG_QUERY, so a released number never changes.
- * A new one is higher than all here and in msg_query.h. The handler is a op_<type> in
- * coordinator/serve/ops, which runs on the leader once its state is current. The other members are
- * described in common/operation/operation.h. Each user of this list defines OPERATION and includes
- * the file, which therefore has no guard. Unless its method is GET, an operation is recorded in the
- * audit trail with its name and parameters, so a secret must go in the body.
+ * A new one is higher than all here and in msg_query.h, and below QUERY_KIND_END. A leader that lacks the
+ * operation tells the user to finish the upgrade; one of 0.2.0 refuses numbers from 128 as corrupt instead.
+ *
+ * The handler is a op_<type> in coordinator/serve/ops, which runs on the leader once its state is
+ * current. The other members are described in common/operation/operation.h. Each user of this list
+ * defines OPERATION and includes the file, which therefore has no guard. Unless its method is GET, an
+ * operation is recorded in the audit trail with its name and parameters, so a secret must go in the body.
  *
  *     RPC_OPERATION(NAME, number, sender, members of struct operation...)
  *

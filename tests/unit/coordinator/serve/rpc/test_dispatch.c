@@ -113,6 +113,16 @@ static void test_follower_serves_status(void **state)
     assert_string_equal(reply.cluster_uuid, coordinator_scene_state(&f->scene)->cluster_uuid);
 }
 
+static void test_operation_of_a_later_release(void **state)
+{
+    struct fixture *f = *state;
+    struct buf header = BUF_INIT;
+
+    msg_query_encode(&(struct msg_query){.kind = 300, .user = "root"}, &header);
+    call(f, MSG_QUERY, &header);
+    assert_int_equal(f->err, TG_UNSUPPORTED);
+}
+
 static void test_follower_rejects_requests(void **state)
 {
     static const uint16_t types[] = {MSG_REGISTER,    MSG_HEARTBEAT, MSG_TXN_BEGIN,  MSG_LOAD_DONE,
@@ -607,6 +617,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_follower_serves_status),
         TEST(test_follower_rejects_requests),
+        TEST(test_operation_of_a_later_release),
         TEST(test_malformed_and_unknown_requests),
         TEST(test_register),
         TEST(test_heartbeat_epoch),
