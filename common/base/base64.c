@@ -10,17 +10,17 @@ static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvw
 
 void base64_encode(struct slice bytes, struct buf *out)
 {
-    for (size_t at = 0; at < bytes.len; at += 3) {
+    uint8_t *text = bytes.len > 0 ? buf_extend(out, (bytes.len + 2) / 3 * 4) : NULL;
+
+    for (size_t at = 0; text != NULL && at < bytes.len; at += 3, text += 4) {
         size_t n = bytes.len - at < 3 ? bytes.len - at : 3;
         uint32_t group = (uint32_t)bytes.data[at] << 16;
         if (n > 1)
             group |= (uint32_t)bytes.data[at + 1] << 8;
         if (n > 2)
             group |= bytes.data[at + 2];
-        char text[4] = {letters[group >> 18], letters[group >> 12 & 63], letters[group >> 6 & 63],
-                        letters[group & 63]};
-        memset(text + n + 1, '=', 3 - n);
-        buf_append(out, text, sizeof text);
+        for (size_t i = 0; i < 4; i++)
+            text[i] = i <= n ? (uint8_t)letters[group >> (18 - 6 * i) & 63] : '=';
     }
 }
 

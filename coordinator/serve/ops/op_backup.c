@@ -564,9 +564,16 @@ static void print_job(const struct state *state, const struct job *original,
         [ROUTINE_LOAD] = "Routine Load", [BROKER_LOAD] = "Broker Load", [EXPORT_JOB] = "Export"};
     const struct database *db = catalog_database_by_id(&state->catalog, original->db);
     struct buf text = BUF_INIT;
-    struct job job;
+    struct job_target targets[TABLES_PER_TXN_MAX];
+    struct job_cursor cursors[JOB_CURSORS_MAX];
+    struct job job = *original; /* it shares what prepare_job does not change */
 
-    record_copy(job_record, original, &job);
+    for (uint32_t i = 0; i < job.target_count; i++)
+        targets[i] = job.targets[i];
+    for (uint32_t i = 0; i < job.cursor_count; i++)
+        cursors[i] = job.cursors[i];
+    job.targets = targets;
+    job.cursors = cursors;
     if (db != NULL && prepare_job(state, &job)) {
         encode_record(job_record, &job, &text);
         json_writer_object(out);
@@ -576,7 +583,6 @@ static void print_job(const struct state *state, const struct job *original,
         print_text(out, "record", &text);
         json_writer_object_end(out);
     }
-    record_close(job_record, &job);
 }
 
 static int print_contents(struct op_call *call, struct json_writer *out, struct tg_errmsg *msg)
