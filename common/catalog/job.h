@@ -89,16 +89,17 @@ RECORD_DECLARE(job_target, JOB_TARGET_FIELDS);
     F(UINT(uint64_t), timeout_seconds) /* of a Broker Load */
 RECORD_DECLARE(job_limits, JOB_LIMITS_FIELDS);
 
-/* What a location holds. The last three count one round, or in a job all of them. */
-#define EXPORT_PROGRESS_FIELDS(F)                                              \
-    F(UINT(uint64_t), number)   /* of the metadata file; 0 if there is none */ \
-    F(UINT(version_t), version) /* of its current snapshot */                  \
-    F(UINT(uint64_t), rows)                                                    \
-    F(UINT(uint64_t), bytes)                                                   \
-    F(UINT(uint64_t), files)                                                   \
-    F(UINT(uint64_t), rows_written)                                            \
-    F(UINT(uint64_t), bytes_written)                                           \
-    F(UINT(uint64_t), bytes_rewritten) /* the part that replaced other files */
+/* What a location holds. What was written counts one round, or in a job all of them. */
+#define EXPORT_PROGRESS_FIELDS(F)                                                     \
+    F(UINT(uint64_t), number)   /* of the metadata file; 0 if there is none */        \
+    F(UINT(version_t), version) /* of its current snapshot */                         \
+    F(UINT(uint64_t), rows)                                                           \
+    F(UINT(uint64_t), bytes)                                                          \
+    F(UINT(uint64_t), files)                                                          \
+    F(UINT(uint64_t), rows_written)                                                   \
+    F(UINT(uint64_t), bytes_written)                                                  \
+    F(UINT(uint64_t), bytes_rewritten)       /* the part that replaced other files */ \
+    F(SINCE(3, UINT(uint8_t)), used_percent) /* of the nearest limit on its files */
 RECORD_DECLARE(export_progress, EXPORT_PROGRESS_FIELDS);
 
 #define JOB_EXPORT_FIELDS(F)                                                              \

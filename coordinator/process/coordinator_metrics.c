@@ -247,7 +247,7 @@ static void set_limit_metrics(const struct state *state, uint64_t bytes_max)
     limit_usage_of_cluster(state, bytes, bytes_max, percent);
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
         if (table_is_live(table))
-            limit_usage_of_table(table, percent);
+            limit_usage_of_table(state, table, percent);
     for (unsigned i = 0; i < LIMIT_KINDS; i++)
         metric_set(metric_gauge("tidegate_limit_used_percent",
                                 "how near the cluster or any table is to a limit", &labels[i], 1),

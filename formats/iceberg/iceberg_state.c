@@ -67,6 +67,17 @@ int iceberg_state_encode(const struct iceberg_state *state, struct buf *out)
     return out->err == TG_INVALID || out->len > ICEBERG_STATE_BYTES_MAX ? TG_TOO_LARGE : out->err;
 }
 
+uint8_t iceberg_used_percent(const struct iceberg_state *state, size_t bytes)
+{
+    const struct iceberg_contents *contents = &state->current;
+    uint64_t percent = MAX(100 * (uint64_t)bytes / ICEBERG_STATE_BYTES_MAX,
+                           100 * contents->partition_count / ICEBERG_PARTITIONS_MAX);
+
+    for (uint32_t i = 0; i < contents->partition_count; i++)
+        percent = MAX(percent, 100 * contents->partitions[i].file_count / ICEBERG_FILES_MAX);
+    return (uint8_t)MIN(percent, 100);
+}
+
 int iceberg_state_decode(struct slice bytes, struct iceberg_state *state)
 {
     *state = (struct iceberg_state){0};

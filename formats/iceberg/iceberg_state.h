@@ -163,6 +163,8 @@ RECORD_DECLARE(iceberg_state, ICEBERG_STATE_FIELDS);
 
 /* With a checksum. Returns 0, TG_TOO_LARGE or TG_NOMEM. */
 int iceberg_state_encode(const struct iceberg_state *state, struct buf *out);
+/* How near a state that is encoded in so many bytes is to the limits that its files count toward. */
+uint8_t iceberg_used_percent(const struct iceberg_state *state, size_t bytes);
 /* Fails as record_decode does. */
 int iceberg_state_decode(struct slice bytes, struct iceberg_state *state);
 

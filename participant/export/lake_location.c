@@ -162,6 +162,7 @@ int lake_location_load(struct lake_location *l, uint64_t known, struct tg_errmsg
     if (err != 0 || number == 0)
         return err;
     err = read_state(l, number, &bytes, msg);
+    l->used_percent = iceberg_used_percent(&l->state, bytes.len);
     buf_close(&bytes);
     const bool is_missing = err == TG_NOT_FOUND;
     /* The file may have been deleted and created again since the first listing. */
@@ -223,6 +224,7 @@ int lake_location_commit(struct lake_location *l, bool *won, struct tg_errmsg *m
 
     l->state.self = self;
     int err = iceberg_state_encode(&l->state, &bytes);
+    l->used_percent = iceberg_used_percent(&l->state, bytes.len);
     if (err != TG_TOO_LARGE)
         err = lake_location_add(l, self, ICEBERG_STATE, &bytes, msg);
     buf_clear(&bytes);

@@ -15,6 +15,7 @@ struct lake_location {
     struct iceberg_state state;
     struct memory_charge charge; /* for the state */
     struct buf uncommitted;      /* names of ICEBERG_NAME_BYTES */
+    uint8_t used_percent;        /* of the nearest limit on files, at the last load or commit */
 };
 
 /* Deletes what was written for a commit that was never attempted, as far as it can. */

@@ -454,6 +454,7 @@ static int report(const struct exporter *r)
         return err;
     result->number = state->self.number;
     result->version = state->current.version;
+    result->used_percent = r->location.used_percent;
     result->due_us = iceberg_next_expiry(state, keep_us(r));
     if (current != NULL) {
         result->table_rows = current->total.rows;

@@ -22,6 +22,7 @@ struct lake_result {
     uint64_t rows_written, bytes_written;
     uint64_t bytes_rewritten;                      /* the part that replaced other files */
     uint64_t table_rows, table_bytes, table_files; /* of the current snapshot */
+    uint8_t used_percent;                          /* see struct lake_location */
     /* Wall clock: when a round has work even if the table does not change; 0 for never. */
     uint64_t due_us;
 };

@@ -138,3 +138,14 @@ def test_metadata_is_read_within_the_memory_budget(cluster):
     metadata.write_text(metadata.read_text()[:-1] + ',"x":[' + "0," * 8_000_000 + "0]}")
     response = tide.request(c.address(), "GET", path)
     assert response.status == 503 and "memory" in response.json()["error"]["message"]
+
+
+@pytest.mark.long
+def test_gauge_of_files(cluster):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT" + "".join(f", c{i} VARCHAR(99)" for i in range(99)))
+    c.load_ok("t", "".join(str(k) + ("\t" + "x" * 99) * 99 + "\n" for k in range(200)))
+    c.sql(f"CREATE EXPORT d.e ON t TO '{c.folder}/exports/t' PROPERTIES ('file_rows' = '1')")
+    gauge = 'tidegate_limit_used_percent{limit="export_files"}'
+    tide.wait_until("the files count", lambda: 1 <= c.leader().metric(gauge) <= 5)

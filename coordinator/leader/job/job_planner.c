@@ -195,10 +195,12 @@ static void finish_round(const struct job_view *view, struct job_planner *planne
     const struct job *job = job_of(view, planner);
     struct job_slot *slot = &planner->slots[0];
     const uint64_t took_ms = view->now_ms - slot->started_ms;
+    struct command_job_step step = {.exported = reply->exported};
 
+    if (view->state->feature_level < 3)
+        step.exported.used_percent = 0;
     if (reply->exported.number > job->lake.progress.number)
-        propose(view, planner, COMMAND_EXPORT_ADVANCE,
-                (struct command_job_step){.exported = reply->exported});
+        propose(view, planner, COMMAND_EXPORT_ADVANCE, step);
     if (reply->outcome == TASK_FAILED)
         give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", reply->error);
     if (reply->outcome != TASK_DONE) {

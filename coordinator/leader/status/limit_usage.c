@@ -4,8 +4,10 @@
 
 #include <sys/param.h>
 
+#include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/state/auto_increment.h"
 #include "coordinator/machine/state/partitions.h"
+#include "coordinator/machine/state/revert.h"
 
 static uint32_t use(uint64_t *percent, unsigned kind, uint64_t used, uint64_t limit)
 {
@@ -13,6 +15,19 @@ static uint32_t use(uint64_t *percent, unsigned kind, uint64_t used, uint64_t li
 
     percent[kind] = MAX(percent[kind], share);
     return (uint32_t)(share >= 80) << kind;
+}
+
+/* The history of names is always full in the end. That matters only if it is shorter than a retention. */
+static uint32_t retained_name_changes(const struct state *state)
+{
+    uint64_t seconds = 0;
+
+    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
+        if (table_is_live(table) && table->db != SYSTEM_DB_ID)
+            seconds = MAX(seconds, table->retention.seconds);
+    seconds = MIN(seconds, state->timestamp_us / 1000000);
+    return state->names.count -
+           name_history_seek(&state->names, state->timestamp_us - seconds * 1000000);
 }
 
 uint32_t limit_usage_of_cluster(const struct state *state, uint64_t bytes, uint64_t bytes_max,
@@ -24,11 +39,13 @@ uint32_t limit_usage_of_cluster(const struct state *state, uint64_t bytes, uint6
            use(percent, LIMIT_tablets, HASH_COUNT(catalog->tablets), state_tablets_max(state)) |
            use(percent, LIMIT_tablets, HASH_COUNT(catalog->tables), state_tables_max(state)) |
            use(percent, LIMIT_databases, HASH_CNT(hh_id, catalog->databases_by_id), DATABASES_MAX) |
+           use(percent, LIMIT_renames, retained_name_changes(state), NAME_CHANGES_KEPT) |
            use(percent, LIMIT_jobs, state->jobs.count,
                state->feature_level >= 3 ? JOBS_LIMIT : BROKER_JOBS_LIMIT);
 }
 
-uint32_t limit_usage_of_table(const struct table *table, uint64_t percent[LIMIT_KINDS])
+uint32_t limit_usage_of_table(const struct state *state, const struct table *table,
+                              uint64_t percent[LIMIT_KINDS])
 {
     const struct partition_map *map = &table->partitions;
 
@@ -36,5 +53,8 @@ uint32_t limit_usage_of_table(const struct table *table, uint64_t percent[LIMIT_
            use(percent, LIMIT_partitions, table->tablet_count, TABLE_TABLETS_MAX) |
            use(percent, LIMIT_partitions, partitions_bytes(map), PARTITIONS_BYTES_MAX) |
            use(percent, LIMIT_savepoints, table->retention.savepoint_count, SAVEPOINTS_MAX) |
-           use(percent, LIMIT_auto_increment, auto_increment_used_percent(table), 100);
+           use(percent, LIMIT_auto_increment, auto_increment_used_percent(table), 100) |
+           use(percent, LIMIT_column_ids, table->schema.next_column_id, COLUMN_IDS_MAX) |
+           use(percent, LIMIT_reverts, table->retention.hidden.count, HIDDEN_BY_REVERTS_MAX) |
+           use(percent, LIMIT_export_files, export_used_percent(state, table), 100);
 }

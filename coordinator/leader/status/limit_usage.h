@@ -7,9 +7,9 @@
 #include "coordinator/machine/state/state.h"
 
 /* clang-format off */
-#define LIMIT_LIST(X)                                                  \
-    /* Of the cluster */ X(state) X(tablets) X(databases) X(jobs)      \
-    /* Of a table */     X(partitions) X(savepoints) X(auto_increment)
+#define LIMIT_LIST(X)                                                       \
+    /* Of the cluster */ X(state) X(tablets) X(databases) X(jobs) X(renames) \
+    /* Of a table */     X(partitions) X(savepoints) X(auto_increment) X(column_ids) X(reverts) X(export_files)
 #define LIMIT_ENUM(name) LIMIT_##name,
 enum { LIMIT_LIST(LIMIT_ENUM) LIMIT_KINDS };
 /* clang-format on */
@@ -18,6 +18,7 @@ enum { LIMIT_LIST(LIMIT_ENUM) LIMIT_KINDS };
  * that uses 80%. `bytes` is state_bytes(). */
 uint32_t limit_usage_of_cluster(const struct state *state, uint64_t bytes, uint64_t bytes_max,
                                 uint64_t percent[LIMIT_KINDS]);
-uint32_t limit_usage_of_table(const struct table *table, uint64_t percent[LIMIT_KINDS]);
+uint32_t limit_usage_of_table(const struct state *state, const struct table *table,
+                              uint64_t percent[LIMIT_KINDS]);
 
 #endif

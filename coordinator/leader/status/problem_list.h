@@ -175,6 +175,22 @@ PROBLEM(auto_increment_near_limit, WARNING, 0, "TidegateNearLimit",
     "These tables have used 80% of the values of their AUTO_INCREMENT column. At the limit, loads that need a value fail.",
     "Continue {db}.{table} in a table whose column is a BIGINT with a low start.",
     "monitoring.md#tidegatenearlimit")
+PROBLEM(export_files_near_limit, WARNING, 0, "TidegateNearLimit",
+    "An export of these tables has 80% of the files that it can have. At the limit, it pauses.",
+    "Find the export of {db}.{table} with `SHOW EXPORT`, and raise its file_rows. If it keeps growing, continue in a new location or table.",
+    "monitoring.md#tidegatenearlimit")
+PROBLEM(reverts_near_limit, WARNING, 0, "TidegateNearLimit",
+    "These tables store 80% of the reverted loads that a table can store. At the limit, no further load is reverted.",
+    "Rewrite {db}.{table} with `tidegate recluster --buckets`. The loads count until the versions before that have expired, including savepoints and what `tidegate recycle-bin` lists.",
+    "monitoring.md#tidegatenearlimit")
+PROBLEM(column_ids_near_limit, WARNING, 0, "TidegateNearLimit",
+    "These tables have had 80% of the columns that a table can get over its lifetime. At the limit, none is added.",
+    "Continue {db}.{table} in a new table.",
+    "monitoring.md#tidegatenearlimit")
+PROBLEM(renames_near_limit, WARNING, 0, "TidegateNearLimit",
+    "Within the longest retention of a table, the cluster has had 80% of the renames and drops that it remembers. Beyond the limit, older positions in the feeds of their databases expire, as do reads by time of reused names.",
+    "Replace rows with INSERT OVERWRITE instead of replacing tables, or shorten the longest retention.",
+    "monitoring.md#tidegatenearlimit")
 PROBLEM(archive_failing, WARNING, ALARM_ARCHIVE_FAILING, "TidegateArchiveFailing",
     "Finished transactions could not be archived in the last minutes. They accumulate until new loads are refused.",
     "Bring back the participants that hold the archive, or make room on them.",

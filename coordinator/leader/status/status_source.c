@@ -254,7 +254,7 @@ static void collect_tables(struct status_source *source, const struct state *sta
 
             if (db->id != SYSTEM_DB_ID) {
                 source->facts.user_tables++;
-                object.near_limits = limit_usage_of_table(table, (uint64_t[LIMIT_KINDS]){0});
+                object.near_limits = limit_usage_of_table(state, table, (uint64_t[LIMIT_KINDS]){0});
                 collect_oversized(source, catalog, table);
                 object.has_one_replica = table->replication == 1;
                 object.lacks_participants = table->replication > sets->participants->count;

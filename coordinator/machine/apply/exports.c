@@ -35,17 +35,35 @@ version_t export_held_version(const struct table *table, const struct job *job)
     return hold != NULL ? hold->version : table->visible;
 }
 
+static const struct job *export_with_hold(const struct state *state, const struct hold *hold)
+{
+    uint64_t id = 0;
+
+    return sscanf(hold->name, "export/%" SCNu64, &id) == 1 ? jobs_find(&state->jobs, id) : NULL;
+}
+
 const struct job *export_of(const struct state *state, const struct table *table)
 {
     for (uint32_t i = 0; i < table->retention.hold_count; i++) { /* oldest first */
-        uint64_t id = 0;
-        const bool is_export = sscanf(table->retention.holds[i].name, "export/%" SCNu64, &id) == 1;
-        const struct job *job = is_export ? jobs_find(&state->jobs, id) : NULL;
+        const struct job *job = export_with_hold(state, &table->retention.holds[i]);
 
         if (job != NULL && job->lake.progress.number > 0)
             return job;
     }
     return NULL;
+}
+
+uint32_t export_used_percent(const struct state *state, const struct table *table)
+{
+    uint32_t percent = 0;
+
+    for (uint32_t i = 0; i < table->retention.hold_count; i++) {
+        const struct job *job = export_with_hold(state, &table->retention.holds[i]);
+
+        if (job != NULL)
+            percent = MAX(percent, job->lake.progress.used_percent);
+    }
+    return percent;
 }
 
 void export_add_hold(struct state *state, const struct job *job)

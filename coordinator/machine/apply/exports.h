@@ -18,6 +18,8 @@ void export_drop_hold(struct state *state, const struct job *job);
 version_t export_held_version(const struct table *table, const struct job *job);
 /* The oldest export of a live table that has metadata, or NULL. */
 const struct job *export_of(const struct state *state, const struct table *table);
+/* How near any export of the table is to a limit on its files. */
+uint32_t export_used_percent(const struct state *state, const struct table *table);
 /* TG_REFUSED if the table is exported and `draft` has a row TTL. */
 int export_check_schema(const struct state *state, const struct table *table,
                         const struct schema *draft, struct tg_errmsg *msg);

@@ -84,7 +84,7 @@ void name_history_add(struct name_history *history, const struct catalog *catalo
                       const struct name_change *change)
 {
     if (history->count == NAME_CHANGES_MAX)
-        forget(history, catalog, NAME_CHANGES_MAX / 4);
+        forget(history, catalog, NAME_CHANGES_MAX - NAME_CHANGES_KEPT);
     history->list = tg_must_reallocarray(history->list, history->count + 1u, sizeof *change);
     history->list[history->count++] = *change;
 }

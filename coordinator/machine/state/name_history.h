@@ -6,7 +6,8 @@
 
 #include "coordinator/machine/state/catalog.h"
 
-enum { NAME_CHANGES_MAX = 8192 /* then the oldest quarter is forgotten */ };
+/* At the maximum, all but the newest NAME_CHANGES_KEPT are forgotten. */
+enum { NAME_CHANGES_MAX = 8192, NAME_CHANGES_KEPT = NAME_CHANGES_MAX / 4 * 3 };
 
 /* The net effect of one statement on one object. */
 #define NAME_CHANGE_FIELDS(F)                                                      \

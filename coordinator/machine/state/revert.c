@@ -13,9 +13,6 @@
 #include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/read_point.h"
 
-/* The other half is left to restores, which hide loads again. */
-enum { HIDDEN_BY_REVERTS_MAX = HIDDEN_LOADS_MAX / 2 };
-
 const struct revert *revert_of_target(const struct table *table, version_t target)
 {
     for (uint32_t i = 0; i < table->retention.revert_count; i++)

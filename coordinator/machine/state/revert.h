@@ -6,6 +6,9 @@
 #include "common/proto/msg_revert.h"
 #include "coordinator/machine/state/state.h"
 
+/* The other half is left to restores, which hide loads again. */
+enum { HIDDEN_BY_REVERTS_MAX = HIDDEN_LOADS_MAX / 2 };
+
 /* The revert that undid `target`, or NULL. */
 const struct revert *revert_of_target(const struct table *table, version_t target);
 /* The version whose rows a revert of `target` hides or shows again. */

@@ -554,6 +554,7 @@ static bool prepare_job(const struct state *state, struct job *job)
     if (job->state == JOB_RUNNING && !job->outdated)
         snprintf(job->reason, sizeof job->reason, "restored from a backup");
     job->error_url[0] = '\0';
+    job->lake.progress.used_percent = 0; /* a restored export never writes to that location */
     return true;
 }
 

@@ -85,7 +85,8 @@ static int run_round(void *data, struct task *task, struct tg_errmsg *msg)
                                                     .files = result.table_files,
                                                     .rows_written = result.rows_written,
                                                     .bytes_written = result.bytes_written,
-                                                    .bytes_rewritten = result.bytes_rewritten};
+                                                    .bytes_rewritten = result.bytes_rewritten,
+                                                    .used_percent = result.used_percent};
     const uint64_t now_us = clock_wall_us(task->loads->clock);
     if (result.due_us != 0)
         task->reply.due_in_ms = 1 + (result.due_us > now_us ? result.due_us - now_us : 0) / 1000;

@@ -99,9 +99,22 @@ static void test_v1(void **unused)
     buf_close(&fresh);
 }
 
+static void test_used_percent(void **unused)
+{
+    struct iceberg_partition partitions[2] = {[1].file_count = ICEBERG_FILES_MAX / 2};
+    const struct iceberg_state state = {
+        .current = {.partition_count = 2, .partitions = partitions}};
+
+    (void)unused;
+    assert_int_equal(iceberg_used_percent(&state, 0), 50);
+    assert_int_equal(iceberg_used_percent(&state, ICEBERG_STATE_BYTES_MAX / 4 * 3), 75);
+    assert_int_equal(iceberg_used_percent(&state, (size_t)ICEBERG_STATE_BYTES_MAX * 3), 100);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_v1)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_v1),
+                                       cmocka_unit_test(test_used_percent)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rounds of exports. */
+#include "coordinator/leader/status/limit_usage.h"
 #include "tests/unit/coordinator/leader/job/job_fixture.h"
 
 #define EXPORT(location) "CREATE EXPORT e ON t TO '" location "' "
@@ -268,6 +269,27 @@ static void test_export_grants(void **state)
     expect("RESUME EXPORT e", "ADMIN_PRIV");
 }
 
+static void test_export_reports_its_limit_on_files(void **state)
+{
+    struct state *replicated = fake_consensus_state(f.scene.fake);
+    const struct table *table = coordinator_scene_table(&f.scene, "t");
+    struct call *call = start_export();
+
+    (void)state;
+    for (uint32_t level = 2; level <= 3; level++) {
+        const struct export_progress progress = {.number = level, .used_percent = 80};
+        uint64_t percent[LIMIT_KINDS] = {0};
+
+        replicated->feature_level = level;
+        answer(call, (struct msg_task_reply){.outcome = TASK_DONE, .exported = progress});
+        assert_int_equal(replicated->jobs.list[0].lake.progress.number, level);
+        assert_int_equal(limit_usage_of_table(replicated, table, percent),
+                         level < 3 ? 0 : 1 << LIMIT_export_files);
+        commit_version();
+        call = take(TASK_LOAD);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -279,6 +301,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_export_and_its_table, setup, teardown),
         cmocka_unit_test_setup_teardown(test_jobs_stop_when_their_name_is_reused, setup, teardown),
         cmocka_unit_test_setup_teardown(test_export_grants, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_export_reports_its_limit_on_files, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -112,6 +112,10 @@ static void test_every_problem_is_reported(void **state)
     CASE(o->near_limits = 1 << LIMIT_partitions, FINE " partitions_near_limit");
     CASE(o->near_limits = 1 << LIMIT_savepoints, FINE " savepoints_near_limit");
     CASE(o->near_limits = 1 << LIMIT_auto_increment, FINE " auto_increment_near_limit");
+    CASE(o->near_limits = 1 << LIMIT_export_files, FINE " export_files_near_limit");
+    CASE(o->near_limits = 1 << LIMIT_reverts, FINE " reverts_near_limit");
+    CASE(o->near_limits = 1 << LIMIT_column_ids, FINE " column_ids_near_limit");
+    CASE(f.near_limits = 1 << LIMIT_renames, FINE " renames_near_limit");
     CASE(f.near_limits = 1 << LIMIT_jobs, FINE " jobs_near_limit");
     CASE(f.near_limits = 1 << LIMIT_databases, FINE " databases_near_limit");
     CASE(f.near_limits = 1 << LIMIT_tablets, FINE " tablets_near_limit");

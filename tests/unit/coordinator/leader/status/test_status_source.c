@@ -197,6 +197,31 @@ static void test_transaction_limit_fails_loads(void **state)
     assert_non_null(strstr(json, "SHOW TRANSACTION FROM d"));
 }
 
+static void test_limits_over_a_lifetime(void **state)
+{
+    struct table *table = create(3, NULL);
+    struct table worn = *table;
+    uint64_t percent[LIMIT_KINDS] = {0};
+
+    (void)state;
+    worn.schema.next_column_id = 13107;
+    worn.retention.hidden.count = 819;
+    assert_int_equal(limit_usage_of_table(&b.state, &worn, percent), 0);
+    worn.schema.next_column_id++;
+    worn.retention.hidden.count++;
+    assert_int_equal(limit_usage_of_table(&b.state, &worn, percent),
+                     1 << LIMIT_column_ids | 1 << LIMIT_reverts);
+
+    for (int i = 0; i < 4916; i++) {
+        assert_int_equal(limit_usage_of_cluster(&b.state, 0, 0, percent), 0);
+        assert_int_equal(state_builder_db(&b, "e"), 0);
+        assert_int_equal(state_builder_name(&b, COMMAND_DROP_DB, "e", NULL, false, true), 0);
+    }
+    assert_int_equal(limit_usage_of_cluster(&b.state, 0, 0, percent), 1 << LIMIT_renames);
+    state_builder_elapse(&b, table->retention.seconds * 1000);
+    assert_int_equal(limit_usage_of_cluster(&b.state, 0, 0, percent), 0);
+}
+
 int main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -204,6 +229,7 @@ int main(void)
         TEST(test_quorum_is_that_of_the_tablet),    TEST(test_too_few_participants),
         TEST(test_dropped_partition_fails_nothing), TEST(test_recycle_bin_fails_nothing),
         TEST(test_back_pressure_fails_loads),       TEST(test_transaction_limit_fails_loads),
+        TEST(test_limits_over_a_lifetime),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
