@@ -146,12 +146,18 @@ static void put_pages(struct timeline_daemon *d, const struct timeline *timeline
     buf_close(&rows);
 }
 
+/* After a loss of the archive, the state has the only copy of some times. It keeps them until it is nearly
+ * full, by when the status has warned: reads of old versions by time may fail, but loads must not. */
 static void evict_times(struct daemon *daemon)
 {
     const struct state *state = daemon_state(daemon);
     const uint32_t kept = KNOB(TIMES_KEPT);
-    const struct command command = {.type = COMMAND_TIMELINE_EVICT,
-                                    .timeline_evict.times_kept = kept};
+    const uint64_t bytes_max = daemon->context->options.state_memory_max;
+    const uint64_t lost_us = state->txns.evicted_labels.lost_us;
+    const bool discards = lost_us != 0 && state_bytes(state) >= bytes_max / 10 * 9;
+    const struct command command = {
+        .type = COMMAND_TIMELINE_EVICT,
+        .timeline_evict = {.times_kept = kept, .discards_lost = discards}};
     const struct table *archive = archive_table(state);
     uint64_t count = 0;
 
@@ -159,11 +165,9 @@ static void evict_times(struct daemon *daemon)
         (archive != NULL && tablet_healthy(archive->tablets[0]) == 0))
         return; /* a loss may not have been declared yet */
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
-        count += table_evictable_times(state, table, kept);
+        count += table_evictable_times(table, kept, discards ? 0 : lost_us);
     if (state->feature_level >= 3 &&
-        count > (kept < TIMES_KEPT
-                     ? 0
-                     : daemon->context->options.state_memory_max / STATE_BYTES_PER_TIME))
+        count > (kept < TIMES_KEPT ? 0 : bytes_max / STATE_BYTES_PER_TIME))
         daemon_propose(daemon, &command, on_applied, DAEMON_NO_ARG);
 }
 

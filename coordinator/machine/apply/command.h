@@ -398,10 +398,11 @@ RECORD_DECLARE(new_db_name, NEW_DB_NAME_FIELDS);
 
 /* The first `pages` timeline pages ever sealed are visible in the archive, and leave memory.
  * Unless times_kept is 0, each table also evicts the oldest eighth of its times, in units of that many,
- * but not the newest unit. */
-#define COMMAND_TIMELINE_EVICT_FIELDS(F) \
-    F(UINT(uint64_t), pages)             \
-    F(SINCE(3, UINT(uint32_t)), times_kept)
+ * but not the newest unit. Times that the archive may have lost stay, unless discards_lost is set. */
+#define COMMAND_TIMELINE_EVICT_FIELDS(F)    \
+    F(UINT(uint64_t), pages)                \
+    F(SINCE(3, UINT(uint32_t)), times_kept) \
+    F(SINCE(3, BOOL), discards_lost)
 
 /* Lets the records expire that are keep_ms old, but none within the lifetime of a label (rule 29). */
 #define COMMAND_ARCHIVE_EXPIRE_FIELDS(F) F(UINT(uint64_t), keep_ms)

@@ -213,12 +213,13 @@ int apply_timeline_evict(struct state *state, const struct command_timeline_evic
                          struct apply_result *result)
 {
     const uint32_t kept = command->times_kept;
+    const uint64_t lost_us = command->discards_lost ? 0 : state->txns.evicted_labels.lost_us;
 
     result->repeated = command->pages <= state->timeline.archived_pages && kept == 0;
     timeline_evict(&state->timeline, command->pages);
     for (struct table *table = state->catalog.tables; kept > 0 && table != NULL;
          table = table->hh.next) {
-        const uint64_t count = (table_evictable_times(state, table, kept) / kept + 7) / 8 * kept;
+        const uint64_t count = (table_evictable_times(table, kept, lost_us) / kept + 7) / 8 * kept;
         if (count == 0)
             continue;
         table->times_archived = MAX(table->times_archived, table->times_dropped) + count;

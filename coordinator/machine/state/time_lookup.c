@@ -44,14 +44,14 @@ uint64_t lookup_time(struct time_lookup *lookup, const struct table *table, vers
 }
 
 /* The archive and purged tables have no timeline. */
-uint64_t table_evictable_times(const struct state *state, const struct table *table, uint32_t kept)
+uint64_t table_evictable_times(const struct table *table, uint32_t kept, uint64_t lost_us)
 {
     const version_t units =
         (table_published(table) - MAX(table->times_archived, table->times_dropped)) / kept;
     const version_t oldest = MAX(table->retention.horizon, table->times_archived + 1);
 
     if (units <= 1 || table->purged || table->db == SYSTEM_DB_ID ||
-        table_version_time(table, oldest) <= state->txns.evicted_labels.lost_us)
+        table_version_time(table, oldest) <= lost_us)
         return 0;
     return (units - 1) * kept;
 }

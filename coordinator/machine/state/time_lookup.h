@@ -7,7 +7,7 @@
 #ifndef TG_COORDINATOR_MACHINE_STATE_TIME_LOOKUP_H
 #define TG_COORDINATOR_MACHINE_STATE_TIME_LOOKUP_H
 
-#include "coordinator/machine/state/state.h"
+#include "coordinator/machine/state/catalog.h"
 
 /* Consecutive times of one segment. Its versions before `first` have expired. */
 struct cached_times {
@@ -29,8 +29,8 @@ struct time_lookup {
 /* Like table_version_at and table_version_time. */
 version_t lookup_version(struct time_lookup *lookup, const struct table *table, uint64_t us);
 uint64_t lookup_time(struct time_lookup *lookup, const struct table *table, version_t version);
-/* How many times of the table TIMELINE_EVICT could evict, given its times_kept. None while the
- * state may have the only copy of the time of a retained version. */
-uint64_t table_evictable_times(const struct state *state, const struct table *table, uint32_t kept);
+/* How many times of the table TIMELINE_EVICT could evict, given its times_kept. None if a retained
+ * version from `lost_us` or before has its time in the state, which may be the only copy. */
+uint64_t table_evictable_times(const struct table *table, uint32_t kept, uint64_t lost_us);
 
 #endif

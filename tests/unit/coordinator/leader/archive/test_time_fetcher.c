@@ -315,8 +315,12 @@ static void test_expiry_keeps_retained_times(void **unused)
     check_times_from(1500);
 }
 
-static bool evicts_times(void)
+/* Whether a new leader evicts times from a state that is so many percent full. */
+static bool evicts_times(unsigned percent)
 {
+    f.scene.context.options.state_memory_max = 1 << 30;
+    run_daemon(&timeline_daemon); /* pages leave the state */
+    f.scene.context.options.state_memory_max = state_bytes(f.state) * 100 / percent;
     run_daemon(&timeline_daemon);
     return f.table->times_archived > 0;
 }
@@ -326,10 +330,9 @@ static void do_ok(struct command command)
     assert_int_equal(fake_consensus_do(f.scene.fake, &command).err, 0);
 }
 
-/* Each call of evicts_times() is that of a new leader. */
-static void test_times_that_the_archive_may_lack_stay(void **unused)
+/* Leaves the state with the only copy of the time of version 1500. */
+static struct tablet *lose_archive(void)
 {
-    (void)unused;
     restore(&snapshot);
     memory_archive_close(&f.archive);
     memory_archive_init(&f.archive);
@@ -341,17 +344,34 @@ static void test_times_that_the_archive_may_lack_stay(void **unused)
     struct tablet *tablet = archive_table(f.state)->tablets[0];
     tablet->loss_generation = 1;
     expire_before(1500);
-    assert_false(evicts_times());
+    return tablet;
+}
+
+static void test_times_that_the_archive_may_lack_stay(void **unused)
+{
+    struct tablet *tablet = lose_archive();
+
+    (void)unused;
+    assert_false(evicts_times(85));
     do_ok((struct command){.type = COMMAND_TIMELINE_EVICT,
                            .timeline_evict.times_kept = TIME_SEGMENT_TIMES});
     assert_int_equal(f.table->times_archived, 0); /* it was proposed before the loss */
 
     expire_before(1501);
     tablet->replicas[0].lagging = true;
-    assert_false(evicts_times());
+    assert_false(evicts_times(85));
     tablet->replicas[0].lagging = false;
-    assert_true(evicts_times());
+    assert_true(evicts_times(85));
     check_times_from(1501);
+}
+
+static void test_lost_times_do_not_fill_the_state(void **unused)
+{
+    (void)unused;
+    lose_archive();
+    assert_false(evicts_times(85));
+    assert_true(evicts_times(95));
+    assert_true(f.table->times_archived > 1500);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -359,9 +379,13 @@ static void test_times_that_the_archive_may_lack_stay(void **unused)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_every_time_is_exact),         TEST(test_feeds),
-        TEST(test_without_the_archive),         TEST(test_operations),
-        TEST(test_expiry_keeps_retained_times), TEST(test_times_that_the_archive_may_lack_stay),
+        TEST(test_every_time_is_exact),
+        TEST(test_feeds),
+        TEST(test_without_the_archive),
+        TEST(test_operations),
+        TEST(test_expiry_keeps_retained_times),
+        TEST(test_times_that_the_archive_may_lack_stay),
+        TEST(test_lost_times_do_not_fill_the_state),
     };
 
     return cmocka_run_group_tests(tests, build_history, NULL);
