@@ -28,19 +28,15 @@
  * repeats the visible versions, and repeats each order until the replica reports it as done. */
 #include "participant/storage/compact/compactor.h"
 
-#include <pthread.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <utlist.h>
 
 #include "common/base/check.h"
-#include "common/base/hash.h"
 #include "common/base/log.h"
-#include "common/base/thread_pool.h"
 #include "participant/storage/compact/compaction.h"
-#include "participant/storage/compact/garbage.h"
+#include "participant/storage/compact/compactor_internal.h"
 #include "participant/storage/compact/trim_mark.h"
-#include "participant/storage/store/rowset_reader.h"
 #include "participant/storage/store/rowset_store.h"
 #include "participant/storage/tablet/changelog_edit.h"
 
@@ -50,7 +46,6 @@ enum {
     FLUSH_MEMORY_BYTES = 64 * 1024 * 1024,
     FLUSH_ROWS = 64 * 1024,
     PENDING_MS = 200,     /* between visits while a step is held up */
-    WHEEL_SLOTS = 1024,   /* of POLL_MS each; a longer wait takes several turns */
     IDLE_GAPS = 10,       /* a tablet is idle after this many of its usual gaps between loads... */
     IDLE_SCALE_MAX = 120, /* ...or this many times idle_ms */
     RETRY_MIN_MS = 500,
@@ -60,47 +55,7 @@ enum {
     COLLECT_MS = 500       /* the inputs of small merges are deleted together, in one transaction */
 };
 
-enum pool { POOL_DISPATCH, POOL_COLLECT, POOL_FLUSH, POOL_MERGE, POOL_LARGE, POOLS };
-enum work_kind { WORK_FLUSH, WORK_MERGE, WORK_PACK, WORK_CLEAN, WORK_MARK, WORK_KINDS };
 static const char *const work_names[WORK_KINDS] = {"flush", "merge", "pack", "clean", "trim_mark"};
-
-struct tablet_work {
-    tablet_id id;
-    struct compactor *compactor;
-    version_t last;              /* as of changed_ms */
-    uint64_t changed_ms, gap_ms; /* the gap between changes is a moving average */
-    bool flushed; /* idle, with no flush due or running; only then may it become inactive */
-    uint64_t backoff_ms[WORK_KINDS]; /* 0 unless the last attempt failed */
-    uint64_t retry_at_ms[WORK_KINDS];
-    uint64_t reader_deadline_ms; /* 0 unless readers are delaying a trim */
-    version_t failed_merge;      /* its first version; later runs are merged during the backoff */
-    bool model_known, keyed;     /* see learn_key_model */
-
-    /* The newest orders. An action is finished once `report` has its id. */
-    struct retention offered; /* zero once it is adopted */
-    version_t offered_required;
-    version_t offered_mark; /* likewise, for clustering */
-    uint64_t compact_action, clean_action;
-    version_t compact_version;    /* 0 once the action is finished */
-    uint64_t clean_seq;           /* the record that came with clean_action */
-    struct replica_report report; /* without spans */
-
-    /* As of when it was last examined. */
-    table_id table;
-    bool flush_due;
-    uint64_t tail_bytes;
-    struct tablet_backlog backlog;
-
-    bool flushing, visiting; /* queued or running */
-    bool revisit;            /* it was examined after its visit began */
-    version_t large_last;    /* of the inputs of a running large merge, or 0 */
-    struct thread_pool_item flush, visit;
-    struct tablet_work *flush_next; /* flushed by the same work item */
-    uint64_t tick;                  /* when it is examined, if wheel_prev is set */
-    struct tablet_work *wheel_prev, *wheel_next;
-    struct tablet_work *prev, *next; /* in the active list; otherwise prev is NULL */
-    UT_hash_handle hh;
-};
 
 struct large_merge {
     struct tablet_work *tablet;
@@ -109,24 +64,9 @@ struct large_merge {
     struct thread_pool_item task;
 };
 
-struct compactor {
-    struct compactor_options options;
-    struct thread_pool *pools[POOLS];
-    atomic_bool stop;
-    pthread_mutex_t lock; /* protects everything below; released during I/O */
-    uint64_t collect_at_ms, forget_at_ms;
-    struct tablet_work *tablets; /* by id */
-    struct tablet_work *active;
-    struct tablet_work *wheel[WHEEL_SLOTS]; /* active tablets, by their tick */
-    uint64_t tick;         /* monotonic time in units of POLL_MS, as of the last dispatch */
-    uint32_t large_merges; /* running */
-    atomic_bool may_prune; /* the feature level allows it; needs no lock */
-    struct compactor_stats stats;
-};
-
 /* ---- bookkeeping; requires the lock ---- */
 
-static struct tablet_work *find_or_add(struct compactor *c, tablet_id id)
+struct tablet_work *compactor_tablet(struct compactor *c, tablet_id id)
 {
     struct tablet_work *tablet;
 
@@ -188,7 +128,7 @@ static void submit(struct compactor *c, enum pool pool, struct thread_pool_item 
     TG_CHECK(err == 0); /* the pool has a thread, and no limit on its queue */
 }
 
-static void activate(struct compactor *c, struct tablet_work *tablet)
+void compactor_activate(struct compactor *c, struct tablet_work *tablet)
 {
     if (tablet->prev == NULL)
         DL_APPEND(c->active, tablet);
@@ -196,7 +136,7 @@ static void activate(struct compactor *c, struct tablet_work *tablet)
     schedule(c, tablet, 0);
 }
 
-static void activate_changed(struct compactor *c)
+void compactor_activate_changed(struct compactor *c)
 {
     const uint64_t now_ms = clock_monotonic_ms(c->options.clock);
     struct buf changed;
@@ -204,11 +144,11 @@ static void activate_changed(struct compactor *c)
     tablet_set_take_changed(c->options.tablets, &changed);
     const tablet_id *ids = (const void *)changed.data;
     for (size_t i = 0; i < changed.len / sizeof *ids && c->options.flush_rowsets > 0; i++) {
-        struct tablet_work *tablet = find_or_add(c, ids[i]);
+        struct tablet_work *tablet = compactor_tablet(c, ids[i]);
         const version_t last = tablet_set_last(c->options.tablets, ids[i]);
         const uint64_t gap_ms = now_ms - tablet->changed_ms;
 
-        activate(c, tablet);
+        compactor_activate(c, tablet);
         if (last == tablet->last)
             continue;
         /* A tablet with longer gaps becomes idle after each load anyway, so it need not wait. */
@@ -292,7 +232,7 @@ static bool commit_flushes(struct compactor *c, struct compaction *works, uint32
     compaction_commit_flushes(works, count);
     pthread_mutex_lock(&c->lock);
     for (struct compaction *work = works; work < works + count; work++) {
-        struct tablet_work *tablet = find_or_add(c, work->state.tablet);
+        struct tablet_work *tablet = compactor_tablet(c, work->state.tablet);
         version_t visible = work->state.visible;
 
         record_result(c, tablet, WORK_FLUSH, work, work->err);
@@ -388,7 +328,7 @@ static void adopt_retention(struct compactor *c, struct tablet_work *tablet,
             memset(tablet->retry_at_ms, 0, sizeof tablet->retry_at_ms);
             memset(tablet->backoff_ms, 0, sizeof tablet->backoff_ms);
         }
-        activate(c, tablet);
+        compactor_activate(c, tablet);
     }
     retention_close(&offered);
 }
@@ -406,7 +346,7 @@ static void adopt_mark(struct compactor *c, struct tablet_work *tablet, struct c
     pthread_mutex_lock(&c->lock);
     refresh_state(c, work);
     record_result(c, tablet, WORK_CLEAN, work, err);
-    activate(c, tablet);
+    compactor_activate(c, tablet);
 }
 
 /* What a visit found. */
@@ -553,7 +493,7 @@ static void run_large_merge(void *data)
     run_merge(c, large->tablet, &large->work, large->plan);
     large->tablet->large_last = 0;
     c->large_merges--;
-    activate(c, large->tablet);
+    compactor_activate(c, large->tablet);
     pthread_mutex_unlock(&c->lock);
     free(large);
 }
@@ -788,7 +728,7 @@ static uint64_t dispatch_round(void *data)
     struct compactor *c = data;
 
     pthread_mutex_lock(&c->lock);
-    activate_changed(c);
+    compactor_activate_changed(c);
     dispatch(c);
     pthread_mutex_unlock(&c->lock);
     return POLL_MS;
@@ -838,162 +778,4 @@ void compactor_close(struct compactor *c)
         forget(c, c->tablets);
     pthread_mutex_destroy(&c->lock);
     free(c);
-}
-
-/* ---- heartbeats ---- */
-
-/* Until the first flush, only the rowsets have the key model. It matters once there are two. */
-static void learn_key_model(struct compactor *c, const struct tablet_state *state)
-{
-    const struct version_view tail = compaction_tail(state);
-    struct rowset_reader reader;
-
-    if (rowset_reader_open_version(state->store, state->tablet, tail.rowsets[0].version,
-                                   tail.rowsets[0].rowset, &reader) != 0)
-        return;
-    pthread_mutex_lock(&c->lock);
-    struct tablet_work *tablet = find_or_add(c, state->tablet);
-    tablet->model_known = true;
-    tablet->keyed = reader.meta->key_model != KEY_DUPLICATE;
-    if (tablet->prev != NULL)
-        activate(c, tablet);
-    pthread_mutex_unlock(&c->lock);
-    rowset_reader_close(&reader);
-}
-
-static void report_tablet(struct compactor *c, tablet_id id, struct replica_report *report)
-{
-    struct replica_report usage = {.spans = tg_must_calloc(REPORT_SPANS_MAX, sizeof *usage.spans)};
-    struct tablet_state state;
-
-    /* Under the lock, so that a finished action is never reported with the sizes before it. */
-    pthread_mutex_lock(&c->lock);
-    struct tablet_work *tablet = find_or_add(c, id);
-    tablet_set_state(c->options.tablets, id, &state);
-    tablet->keyed |= state.manifest->keyed;
-    if (!tablet->keyed && !tablet->model_known && compaction_tail(&state).count > 1) {
-        pthread_mutex_unlock(&c->lock);
-        learn_key_model(c, &state);
-        tablet_state_close(&state);
-        pthread_mutex_lock(&c->lock);
-        tablet = find_or_add(c, id);
-        tablet_set_state(c->options.tablets, id, &state);
-    }
-    garbage_report(&state, tablet->keyed, &usage);
-    c->stats.live_bytes += usage.live_bytes - tablet->report.live_bytes;
-    c->stats.reclaimable_bytes += usage.reclaimable_bytes - tablet->report.reclaimable_bytes;
-    tablet->report.live_bytes = usage.live_bytes;
-    tablet->report.reclaimable_bytes = usage.reclaimable_bytes;
-    tablet->report.retention_seq = state.manifest->retention.seq;
-    *report = tablet->report;
-    report->last = version_map_last(&state.map);
-    compaction_report_clustering(&state, report);
-    /* The leader does not repeat a mark that was adopted. Work for it can also fall due later: after a
-     * restart, or when versions below it arrive or become visible. */
-    if (report->clustering_limit == 0 && tablet->prev == NULL)
-        activate(c, tablet);
-    pthread_mutex_unlock(&c->lock);
-    tablet_state_close(&state);
-    report->spans = usage.spans;
-    report->span_count = usage.span_count;
-}
-
-void compactor_report(struct compactor *c, struct msg_heartbeat *heartbeat)
-{
-    heartbeat->reports = tg_must_calloc(heartbeat->tablet_count + 1, sizeof *heartbeat->reports);
-
-    for (uint32_t i = 0; i < heartbeat->tablet_count; i++)
-        report_tablet(c, heartbeat->tablets[i], &heartbeat->reports[heartbeat->report_count++]);
-}
-
-/* Requires the lock. An order that is lost for lack of memory is repeated. */
-static void accept_order(struct compactor *c, const struct replica_order *order)
-{
-    struct tablet_work *tablet = find_or_add(c, order->tablet);
-
-    if (order->retention.seq > tablet->offered.seq) {
-        retention_close(&tablet->offered);
-        (void)retention_copy(&tablet->offered, &order->retention);
-        tablet->offered_required = order->required_version;
-    }
-    tablet->offered_mark = MAX(tablet->offered_mark, order->clustered);
-    tablet->report.trim_mark = MAX(tablet->report.trim_mark, order->trim_mark);
-    if (order->compact_action > tablet->compact_action) {
-        tablet->compact_action = order->compact_action;
-        tablet->compact_version = tablet_set_visible(c->options.tablets, order->tablet);
-    }
-    if (order->clean_action > tablet->clean_action) {
-        tablet->clean_action = order->clean_action;
-        tablet->clean_seq = order->retention.seq;
-    }
-    activate(c, tablet);
-}
-
-void compactor_on_heartbeat_response(struct compactor *c,
-                                     const struct msg_heartbeat_reply *response)
-{
-    for (uint32_t i = 0; i < response->visible_count; i++)
-        tablet_set_note_visible(c->options.tablets, response->visible[i].tablet,
-                                response->visible[i].version);
-    c->may_prune = response->feature_level >= 3;
-    if (response->order_count == 0)
-        return;
-    pthread_mutex_lock(&c->lock);
-    for (uint32_t i = 0; i < response->order_count; i++)
-        accept_order(c, &response->orders[i]);
-    pthread_mutex_unlock(&c->lock);
-}
-
-/* ---- backlog ---- */
-
-/* The largest ratio of a backlog to its minimum. */
-static double severity(struct tablet_backlog backlog, double tail_min, double runs_min)
-{
-    return MAX(MAX(backlog.tail / tail_min, backlog.runs / runs_min),
-               (double)backlog.mib / BACKLOG_MIB_MIN);
-}
-
-uint32_t compactor_backlog(struct compactor *c, uint32_t tail_min, uint32_t runs_min,
-                           struct tablet_backlog *list, uint32_t max)
-{
-    uint32_t count = 0;
-
-    pthread_mutex_lock(&c->lock);
-    for (struct tablet_work *tablet = c->active; tablet != NULL; tablet = tablet->next) {
-        struct tablet_backlog backlog = tablet->backlog;
-
-        backlog.tail -= MIN(backlog.tail, c->options.flush_rowsets);
-        if (tablet->backoff_ms[WORK_FLUSH] != 0 || c->options.flush_rowsets == 0)
-            backlog.tail = backlog.mib = 0;
-        if (tablet->backoff_ms[WORK_MERGE] != 0)
-            backlog.runs = 0;
-        if (severity(backlog, tail_min, runs_min) < 1)
-            continue;
-        /* Insertion sort, worst first. */
-        for (uint32_t i = 0; i < count; i++) {
-            struct tablet_backlog other = list[i];
-            if (severity(backlog, tail_min, runs_min) > severity(other, tail_min, runs_min)) {
-                list[i] = backlog;
-                backlog = other;
-            }
-        }
-        if (count < max)
-            list[count++] = backlog;
-    }
-    pthread_mutex_unlock(&c->lock);
-    return count;
-}
-
-void compactor_stats(struct compactor *c, struct compactor_stats *stats)
-{
-    pthread_mutex_lock(&c->lock);
-    activate_changed(c);
-    *stats = c->stats;
-    for (struct tablet_work *tablet = c->active; tablet != NULL; tablet = tablet->next) {
-        stats->tablets++;
-        stats->tail_max = MAX(stats->tail_max, tablet->backlog.tail);
-        stats->runs_max = MAX(stats->runs_max, tablet->backlog.runs);
-        stats->unflushed_bytes += tablet->flush_due ? tablet->tail_bytes : 0;
-    }
-    pthread_mutex_unlock(&c->lock);
 }

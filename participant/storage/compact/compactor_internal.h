@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state that compactor.c and compactor_report.c share. */
+#ifndef TG_PARTICIPANT_STORAGE_COMPACT_COMPACTOR_INTERNAL_H
+#define TG_PARTICIPANT_STORAGE_COMPACT_COMPACTOR_INTERNAL_H
+
+#include <pthread.h>
+
+#include "common/base/hash.h"
+#include "common/base/thread_pool.h"
+#include "participant/storage/compact/compactor.h"
+
+enum { WHEEL_SLOTS = 1024 /* of POLL_MS each; a longer wait takes several turns */ };
+enum pool { POOL_DISPATCH, POOL_COLLECT, POOL_FLUSH, POOL_MERGE, POOL_LARGE, POOLS };
+enum work_kind { WORK_FLUSH, WORK_MERGE, WORK_PACK, WORK_CLEAN, WORK_MARK, WORK_KINDS };
+
+struct tablet_work {
+    tablet_id id;
+    struct compactor *compactor;
+    version_t last;              /* as of changed_ms */
+    uint64_t changed_ms, gap_ms; /* the gap between changes is a moving average */
+    bool flushed; /* idle, with no flush due or running; only then may it become inactive */
+    uint64_t backoff_ms[WORK_KINDS]; /* 0 unless the last attempt failed */
+    uint64_t retry_at_ms[WORK_KINDS];
+    uint64_t reader_deadline_ms; /* 0 unless readers are delaying a trim */
+    version_t failed_merge;      /* its first version; later runs are merged during the backoff */
+    bool model_known, keyed;     /* see learn_key_model */
+
+    /* The newest orders. An action is finished once `report` has its id. */
+    struct retention offered; /* zero once it is adopted */
+    version_t offered_required;
+    version_t offered_mark; /* likewise, for clustering */
+    uint64_t compact_action, clean_action;
+    version_t compact_version;    /* 0 once the action is finished */
+    uint64_t clean_seq;           /* the record that came with clean_action */
+    struct replica_report report; /* without spans */
+
+    /* As of when it was last examined. */
+    table_id table;
+    bool flush_due;
+    uint64_t tail_bytes;
+    struct tablet_backlog backlog;
+
+    bool flushing, visiting; /* queued or running */
+    bool revisit;            /* it was examined after its visit began */
+    version_t large_last;    /* of the inputs of a running large merge, or 0 */
+    struct thread_pool_item flush, visit;
+    struct tablet_work *flush_next; /* flushed by the same work item */
+    uint64_t tick;                  /* when it is examined, if wheel_prev is set */
+    struct tablet_work *wheel_prev, *wheel_next;
+    struct tablet_work *prev, *next; /* in the active list; otherwise prev is NULL */
+    UT_hash_handle hh;
+};
+
+struct compactor {
+    struct compactor_options options;
+    struct thread_pool *pools[POOLS];
+    atomic_bool stop;
+    pthread_mutex_t lock; /* protects everything below; released during I/O */
+    uint64_t collect_at_ms, forget_at_ms;
+    struct tablet_work *tablets; /* by id */
+    struct tablet_work *active;
+    struct tablet_work *wheel[WHEEL_SLOTS]; /* active tablets, by their tick */
+    uint64_t tick;         /* monotonic time in units of POLL_MS, as of the last dispatch */
+    uint32_t large_merges; /* running */
+    atomic_bool may_prune; /* the feature level allows it; needs no lock */
+    struct compactor_stats stats;
+};
+
+/* These require the lock. */
+
+/* Adds the tablet if it is unknown. */
+struct tablet_work *compactor_tablet(struct compactor *c, tablet_id id);
+/* Has the tablet examined in the next round. */
+void compactor_activate(struct compactor *c, struct tablet_work *tablet);
+void compactor_activate_changed(struct compactor *c);
+
+#endif
