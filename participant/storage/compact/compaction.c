@@ -541,6 +541,27 @@ static int add_restored(struct compaction *work, struct inputs *inputs, version_
     return err;
 }
 
+/* Adds the parts that pruning only reads, and advances run->pruned. Returns whether they have every key of the
+ * group's earlier runs, which a run needs to drop its tombstones. Those runs cannot gain keys meanwhile. */
+static bool add_compared(const struct manifest *manifest, struct merge_plan plan,
+                         struct inputs *inputs, struct run *run)
+{
+    const struct run *runs = manifest->runs;
+    const struct run_group group = manifest_group(manifest, plan.first);
+    bool with_earlier = runs[plan.first].tombstones > 0;
+
+    TG_CHECK(manifest->keyed && plan.count == 1 && !runs[plan.first].bulk);
+    TG_CHECK(plan.later > plan.first && plan.later + plan.later_count <= group.end);
+    for (uint32_t i = group.begin; i < plan.first; i++)
+        with_earlier = with_earlier && !runs[i].bulk;
+    for (uint32_t i = group.begin; i < plan.first && with_earlier; i++)
+        add_part(inputs, &runs[i].newest);
+    for (uint32_t i = plan.later; i < plan.later + plan.later_count; i++)
+        add_part(inputs, &runs[i].newest);
+    run->pruned = runs[plan.later_count > 0 ? plan.later + plan.later_count - 1 : plan.first].last;
+    return with_earlier && !run->base;
+}
+
 static int merge_runs(struct compaction *work, struct merge_plan plan)
 {
     const struct run *runs = work->state.manifest->runs + plan.first;
@@ -556,8 +577,6 @@ static int merge_runs(struct compaction *work, struct merge_plan plan)
                 .base = runs->base},
         .merged = runs[plan.count - 1].last};
     struct inputs inputs = {.list = BUF_INIT};
-    const bool keeps_tombstones = work->state.manifest->keyed && runs->base &&
-                                  awaits_revert(work, work->state.manifest->flushed);
     int err = 0;
 
     if (runs->bulk)
@@ -571,20 +590,17 @@ static int merge_runs(struct compaction *work, struct merge_plan plan)
     }
     const struct cost own = inputs.cost;
     const uint32_t own_count = (uint32_t)(inputs.list.len / sizeof(struct merge_input));
-    for (uint32_t i = plan.later; i < plan.later + plan.later_count; i++) {
-        const struct run *later = &work->state.manifest->runs[i];
-
-        TG_CHECK(work->state.manifest->keyed && later->first > edit.merged && i < group.end);
-        add_part(&inputs, &later->newest);
-        edit.run.pruned = later->last;
-    }
-    const uint64_t later_rows = inputs.cost.rows - own.rows;
+    const bool with_earlier =
+        plan.prunes && add_compared(work->state.manifest, plan, &inputs, &edit.run);
+    const uint64_t compared_rows = inputs.cost.rows - own.rows;
     inputs.cost = own;
     struct run_build build = describe_build(work, &inputs, group.top);
-    build.later_rows = later_rows;
-    build.later_count = build.input_count - own_count;
+    build.compared_rows = compared_rows;
+    build.compared_count = build.input_count - own_count;
+    build.with_earlier = with_earlier;
     build.reclaims = plan.cleans;
-    build.keeps_tombstones = keeps_tombstones;
+    build.keeps_tombstones = work->state.manifest->keyed && (runs->base || with_earlier) &&
+                             awaits_revert(work, work->state.manifest->flushed);
     build.filtered = runs->parent != 0;
     build.garbage_bytes = plan.garbage_bytes;
     build.copies_blocks = plan.tiered;

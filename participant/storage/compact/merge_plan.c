@@ -8,7 +8,7 @@
 #include "participant/storage/compact/garbage.h"
 
 enum {
-    LARGE_WORK_SCALE = 32, /* times the ordinary limits; a larger part's metadata might not fit */
+    LARGE_WORK_SCALE = 32,         /* times the ordinary limits; a larger part has larger blocks */
     HEAVY_RUN_BYTES = 1024 * 1024, /* see backlog_weight */
     HEAVY_RUN_WEIGHT = 4,
     PARENTS_MAX = 2,         /* that a read falls through before its restore is copied */
@@ -165,16 +165,8 @@ struct merge_plan merge_plan_tiered(const struct manifest *manifest,
 
 /* ---- requested merges and cleaning ---- */
 
-static struct size bulk_size(const struct manifest *manifest, const struct run *run)
-{
-    for (uint32_t i = 0; i < manifest->span_count; i++)
-        if (manifest->spans[i].last == run->last)
-            return (struct size){.bytes = manifest->spans[i].bytes};
-    return (struct size){0};
-}
-
 /* Takes as many of the runs [first, end) that start at or before `limit` as one merge can. A bulk
- * version is copied on its own. */
+ * version is copied on its own, whatever its size: nothing else can free its rows. */
 static struct merge_plan plan_all(const struct manifest *manifest,
                                   const struct merge_policy *policy, uint32_t first, uint32_t end,
                                   version_t limit)
@@ -184,7 +176,7 @@ static struct merge_plan plan_all(const struct manifest *manifest,
     struct size size = {0};
 
     if (runs->bulk)
-        plan.count = runs->last <= limit && fits(bulk_size(manifest, runs), LARGE_WORK_SCALE);
+        plan.count = runs->last <= limit;
     for (; !runs->bulk && plan.count < end - first && plan.count < MERGE_INPUT_RUNS_MAX;
          plan.count++) {
         const struct run *run = &runs[plan.count];
@@ -222,40 +214,58 @@ struct merge_plan merge_plan_requested(const struct manifest *manifest,
     return (struct merge_plan){0};
 }
 
+/* Whether a pass up to `target` has yet to rewrite a run. Its last run can lose only tombstones. */
+static bool awaits_pruning(const struct run *run, version_t target)
+{
+    return !run->bulk && run->pruned < target &&
+           (run->last < target || (run->last == target && run->tombstones > 0));
+}
+
 /* Expired runs that no merge can combine are pruned: each is rewritten without the images that later ones
- * replace. A pass starts with the base, and leaves one image per key up to the version that the base reached.
- * The next is due when as many rows again have expired, so at most half of all rows are replaced ones. */
+ * replace, and the tombstones whose keys the earlier ones have thereby lost. A pass starts with the oldest run, and
+ * leaves one image per key up to the version that this run reached. The next is due when half of all rows may be
+ * garbage. */
 static struct merge_plan plan_pruning(const struct manifest *manifest,
                                       const struct merge_policy *policy, struct run_group group,
                                       bool thorough)
 {
     const struct run *runs = manifest->runs;
-    const version_t reached = MAX(runs[group.begin].pruned, runs[group.begin].last);
-    uint32_t first = group.begin, end = group.begin;
-    struct size all = {0}, passed = {0};
+    uint32_t begin = group.begin;
+
+    /* A run that cannot be rewritten now, as for lack of space, does not hold up the later ones. */
+    while (begin + 1 < group.end && (runs[begin].bulk || runs[begin].first <= policy->after))
+        begin++;
+    const version_t reached = MAX(runs[begin].pruned, runs[begin].last);
+    uint32_t first = begin + 1, end = begin;
+    uint64_t all = 0, passed = 0, deleted = 0;
 
     for (; end < group.end && runs[end].last <= manifest->retention.horizon; end++) {
-        all = add_run(all, &runs[end], true);
+        all += runs[end].newest.rows;
         passed = runs[end].last <= reached ? all : passed;
+        deleted += runs[end].last <= reached ? 0 : runs[end].tombstones;
     }
-    while (first + 1 < end && (runs[first].bulk || MAX(runs[first].pruned, runs[first].last) >=
-                                                       MIN(reached, runs[end - 1].last)))
-        first++;
-    if (first + 1 >= end && (thorough || all.rows >= 2 * passed.rows))
-        first = group.begin;
-    uint32_t later = first + 1;
-    while (later < end && runs[later].last <= runs[first].pruned)
-        later++;
-    if (later >= end || policy->small_only || runs[first].bulk ||
+    if (end < begin + 2 || policy->small_only ||
         plan_all(manifest, &(struct merge_policy){0}, group.begin, end, UINT64_MAX).count >=
             MIN(end - group.begin, MERGE_INPUT_RUNS_MAX))
         return (struct merge_plan){0};
+    while (first < end && !awaits_pruning(&runs[first], MIN(reached, runs[end - 1].last)))
+        first++;
+    /* At least passed - deleted rows are live. */
+    if (first == end && reached < runs[end - 1].last &&
+        (thorough || all + 2 * deleted >= 2 * passed))
+        first = begin;
+    if (first == end)
+        return (struct merge_plan){0};
+    uint32_t later = first + 1;
+    while (later < end && runs[later].last <= runs[first].pruned)
+        later++;
     /* Earlier passes may have kept images for savepoints that are gone. */
     later = MIN(later, end - MIN(end - first - 1, MERGE_INPUT_RUNS_MAX));
     return (struct merge_plan){.first = first,
-                               .count = runs[first].first > policy->after,
+                               .count = 1,
                                .large = true,
                                .cleans = true,
+                               .prunes = true,
                                .later = later,
                                .later_count = MIN(end - later, MERGE_INPUT_RUNS_MAX)};
 }

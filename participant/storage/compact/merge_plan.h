@@ -34,7 +34,9 @@ struct merge_plan {
     bool cleans;     /* its purpose is to free space... */
     uint64_t garbage_bytes; /* ...about this much */
     uint32_t backlog;       /* weighted runs from the first onward, if current reads use them */
-    uint32_t later, later_count; /* pruning: runs that are only read, to find replaced images */
+    bool prunes;            /* rewrites one run, and reads others to find its garbage... */
+    uint32_t later,
+        later_count; /* ...these for replaced images, and the earlier ones for tombstones */
 };
 
 /* A rewrite that removes garbage. */

@@ -12,7 +12,6 @@
 #include "participant/storage/compact/block_copies.h"
 #include "participant/storage/compact/garbage.h"
 #include "participant/storage/compact/history_hash.h"
-#include "participant/storage/compact/merge_plan.h"
 #include "participant/storage/rowset/input_schema.h"
 #include "participant/storage/rowset/key_order.h"
 #include "participant/storage/rowset/rowset_writer.h"
@@ -60,6 +59,8 @@ struct builder {
     bool cleans;              /* retention may drop images, so the output's content is checked */
     struct history_hash hash; /* of the rows scanned so far, if it does */
     bool older_kept;          /* the output has an earlier image of the current key */
+    bool in_earlier;          /* an earlier run has the current key */
+    version_t purged;         /* tombstones up to it are dropped unless they hide an image */
     struct block_encoder *encoder;
     struct rows batch, carry;
     struct part_writer parts[TO_NOWHERE];
@@ -82,6 +83,11 @@ static struct image image_at(const struct builder *b, const uint8_t *ties, uint3
     return image;
 }
 
+static bool is_of_earlier_run(const struct builder *b, struct image image)
+{
+    return b->build->with_earlier && image.version < b->run->first;
+}
+
 static enum destination destination_of(const struct builder *b, struct image image)
 {
     bool newest = image.superseded == 0 || image.superseded > b->build->top;
@@ -92,15 +98,16 @@ static enum destination destination_of(const struct builder *b, struct image ima
         return (b->run->base || image.version >= b->run->first) && image.version <= b->run->last
                    ? TO_NEWEST
                    : TO_NOWHERE;
-    if (b->build->later_count > 0 && image.version > b->run->last)
+    if (b->build->compared_count > 0 &&
+        (image.version > b->run->last || is_of_earlier_run(b, image)))
         return TO_NOWHERE;
-    if (b->build->later_count > 0 && image.superseded > b->run->last) {
+    if (b->build->compared_count > 0 && image.superseded > b->run->last) {
         newest = true;
         to = b->older_kept ? b->build->top : to; /* a key with history needs a newest image */
     }
     if (from > to || (b->cleans && !retention_keeps_any(b->build->retention, from, to)))
         return TO_NOWHERE;
-    if (image.tombstone && image.version <= b->run->purged && !b->older_kept)
+    if (image.tombstone && image.version <= b->purged && !b->older_kept && !b->in_earlier)
         return TO_NOWHERE;
     return newest ? TO_NEWEST : TO_HISTORY;
 }
@@ -134,9 +141,11 @@ static void plan_cleaning(struct builder *b)
     run->expired_columns = garbage_count_columns(retention);
     /* Any other run's tombstones may hide images in the runs before it. With a sequence column,
      * they also hide rows that are yet to be loaded. */
-    bool purges = run->base && !b->schema.has_sequence && !b->build->keeps_tombstones;
-    run->purged = purges ? retention->horizon : 0;
-    b->cleans = !b->build->splits && (retention->horizon > run->first || run->purged > 0);
+    bool purges = (run->base || b->build->with_earlier) && !b->schema.has_sequence &&
+                  !b->build->keeps_tombstones;
+    b->purged = purges ? retention->horizon : 0;
+    run->purged = run->base ? b->purged : 0; /* the rest is garbage for a merge with the base */
+    b->cleans = !b->build->splits && (retention->horizon > run->first || b->purged > 0);
     b->hash = (struct history_hash){
         .retention = retention, .first = run->first, .top = b->build->top, .base = purges};
 }
@@ -310,6 +319,8 @@ static int distribute(struct builder *b, const struct image *images, uint32_t co
         enum destination to = destination_of(b, images[row]);
 
         b->older_kept = images[row].superseded != 0 && (b->older_kept || to != TO_NOWHERE);
+        b->in_earlier =
+            images[row].superseded != 0 && (b->in_earlier || is_of_earlier_run(b, images[row]));
         if (to == TO_NOWHERE)
             continue;
         b->parts[to].selected[b->parts[to].selected_count++] = row;
@@ -468,7 +479,7 @@ static int write_rows(struct builder *b, struct tg_errmsg *msg)
     int err = open_inputs(b, &source, msg);
 
     if (err == 0)
-        err = scan(b, &source, b->build->rows + b->build->later_rows, true, msg);
+        err = scan(b, &source, b->build->rows + b->build->compared_rows, true, msg);
     merge_cursor_close(source.cursor);
     block_copies_close(source.copies);
     return err;
@@ -477,7 +488,8 @@ static int write_rows(struct builder *b, struct tg_errmsg *msg)
 /* Dropping an image cannot be undone, so check that every retained version still reads the same. */
 static int check_output(struct builder *b, struct tg_errmsg *msg)
 {
-    struct merge_input parts[TO_NOWHERE + MERGE_INPUT_RUNS_MAX] = {{0}};
+    struct merge_input *parts =
+        tg_must_calloc(TO_NOWHERE + b->build->compared_count, sizeof *parts);
     struct source source = {0};
     uint64_t expected = b->hash.sum;
     uint32_t count = 0;
@@ -485,13 +497,14 @@ static int check_output(struct builder *b, struct tg_errmsg *msg)
     for (int i = 0; i < TO_NOWHERE; i++)
         if (b->parts[i].part->id != 0)
             parts[count++].rowset = b->parts[i].part->id;
-    for (uint32_t i = b->build->later_count; i > 0; i--)
+    for (uint32_t i = b->build->compared_count; i > 0; i--)
         parts[count++] = b->build->inputs[b->build->input_count - i];
     int err = open_cursor(b, parts, count, 0, &source, msg);
     if (err == 0)
-        err = scan(b, &source, b->run->newest.rows + b->run->history.rows + b->build->later_rows,
+        err = scan(b, &source, b->run->newest.rows + b->run->history.rows + b->build->compared_rows,
                    false, msg);
     merge_cursor_close(source.cursor);
+    free(parts);
     if (rowset_error_is_corruption(err))
         return tg_wrap(msg, TG_IO, "could not read back the new run");
     if (err == 0 && b->hash.sum != expected)
@@ -528,6 +541,8 @@ int run_build(const struct run_build *build, struct manifest_edit *edit, struct 
                                                              .stop = {build->stop}});
     struct memory_account *outer = memory_account_enter(account);
 
+    TG_CHECK(!build->with_earlier ||
+             !edit->run.base); /* a base may have older versions of its own */
     b->build = build;
     b->run = &edit->run;
     int err =

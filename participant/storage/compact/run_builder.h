@@ -18,11 +18,13 @@ struct run_build {
     uint32_t previous_count; /* further entries of `inputs`; see struct merge_options */
     bool *part_failed;       /* likewise */
     uint64_t rows, bytes;    /* of all inputs; rows > 0 */
-    /* The last inputs may be parts of later runs, which only show what they replace. They are not copied,
-     * and not counted in `rows` and `bytes`. */
-    uint32_t later_count;
-    uint64_t later_rows;
-    bool filtered;          /* parts are read at a version, so `rows` is an upper bound */
+    /* The last inputs may be newest parts of other runs, which only show what is garbage. They are not
+     * copied, and not counted in `rows` and `bytes`. */
+    uint32_t compared_count;
+    uint64_t compared_rows;
+    bool
+        with_earlier; /* they include all earlier runs of the group, so tombstones can be dropped */
+    bool filtered;    /* parts are read at a version, so `rows` is an upper bound */
     uint64_t garbage_bytes; /* an estimate of how much smaller the output is */
     bool reclaims;          /* frees space, so it may use the disk reserve */
     const struct retention *retention;

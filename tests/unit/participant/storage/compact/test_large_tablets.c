@@ -54,6 +54,83 @@ static void test_replaced_rows_are_freed_at_any_size(void **state)
     }
 }
 
+static void load_range(int32_t from, uint32_t count, bool deleted)
+{
+    for (uint32_t i = 0; i < count; i++)
+        add_row(from + (int32_t)i, deleted);
+    stage(count, count);
+    publish(false, true);
+    assert_int_equal(flush(first), 0);
+}
+
+static void expire_and_merge(struct merge_policy policy)
+{
+    expire(world.version, 0);
+    assert_int_equal(adopt(first, &world.retention), 0);
+    for (int merges = 0; merge_by(first, policy, false).count > 0; merges++)
+        assert_true(merges < 400);
+}
+
+/* The oldest rows stay, so the base never absorbs the tombstones. The last tablet has more earlier runs than
+ * one merge reads. */
+static void test_deleted_rows_are_freed_at_any_size(void **state)
+{
+    enum { STEP = 30 };
+
+    knobs_drawn[KNOB_WORK_ROWS_MAX] = 1;
+    for (int32_t kept = 2 * STEP; kept <= 32 * STEP; kept *= 4) {
+        const uint64_t live = (uint64_t)kept + STEP;
+        uint64_t peak = 0;
+        int32_t k = 0;
+
+        open_world(true, false, 1);
+        world.replicas[1].down = true;
+        local->block_rows = 1024;
+        for (; k < 2 * kept + 10 * STEP; k += STEP) {
+            load_range(k, STEP, false);
+            if (k > kept)
+                load_range(k - STEP, STEP, true);
+            expire_and_merge((struct merge_policy){0});
+            peak = MAX(peak, stored_rows());
+        }
+        print_message("%lu keys: at most %lu rows\n", live, peak);
+        assert_in_range(peak, live, live * 22 / 10);
+        assert_int_equal(clean(), live);
+        load_range(STEP, (uint32_t)kept / 2, true); /* fewer tombstones than rows */
+        expire_and_merge((struct merge_policy){0});
+        assert_in_range(stored_rows(), 0, 2 * (live - (uint64_t)kept / 2));
+        restart(first);
+        assert_int_equal(clean(), live - (uint64_t)kept / 2);
+        check_local_scans();
+        close_world(state);
+    }
+}
+
+/* The deleted rows are in a run that a savepoint reads, or in a bulk version whose copy fails. */
+static void test_tombstones_outlive_the_rows_of_earlier_runs(void **state)
+{
+    knobs_drawn[KNOB_WORK_ROWS_MAX] = 1;
+    for (int bulk = 0; bulk < 2; bulk++) {
+        open_world(true, false, 1);
+        world.replicas[1].down = true;
+        first->flush_memory = bulk ? 1 : UINT64_MAX;
+        load_range(0, 60, false);
+        first->flush_memory = UINT64_MAX;
+        load_range(60, 30, false);
+        load_range(40, 30, true);
+        if (!bulk)
+            expire(2, 1);
+        expire_and_merge((struct merge_policy){.thorough = true, .after = (version_t)bulk});
+        assert_int_equal(stored_rows(), bulk ? 20 + 30 : 60 + 20 + 20);
+        check_local_scans();
+        if (!bulk)
+            release_savepoint(0);
+        assert_int_equal(clean(), 60);
+        check_local_scans();
+        close_world(state);
+    }
+}
+
 /* No two of the runs fit one merge, and no load follows the savepoint's removal. */
 static void test_clean_frees_the_rows_of_a_dropped_savepoint(void **state)
 {
@@ -118,6 +195,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_replaced_rows_are_freed_at_any_size),
+        cmocka_unit_test(test_deleted_rows_are_freed_at_any_size),
+        cmocka_unit_test(test_tombstones_outlive_the_rows_of_earlier_runs),
         cmocka_unit_test(test_clean_frees_the_rows_of_a_dropped_savepoint),
         cmocka_unit_test(test_pruning_keeps_retained_versions),
     };

@@ -131,12 +131,35 @@ static void test_pruning_needs_its_feature_level(void **state)
     assert_int_equal(merge_plan_next(&manifest, &policy).later_count, 1);
 }
 
+static void test_bulk_version_of_any_size_is_freed(void **state)
+{
+    struct run runs[] = {{.first = 1, .last = 1, .base = true, .bulk = true},
+                         run_of(2, 2, false, 20 * WORK_ROWS_MAX, 0),
+                         run_of(3, 3, false, 20 * WORK_ROWS_MAX, 0)};
+    struct bulk_span span = {0, 1, UINT64_C(100) * WORK_BYTES_MAX};
+    const struct manifest manifest = {.keyed = true,
+                                      .retention.horizon = 3,
+                                      .runs = runs,
+                                      .run_count = 3,
+                                      .spans = &span,
+                                      .span_count = 1};
+    struct merge_policy policy = {.merge_runs = 4, .may_prune = true};
+    struct merge_plan plan = merge_plan_next(&manifest, &policy);
+
+    (void)state;
+    assert_true(plan.first == 0 && plan.count == 1 && plan.large && plan.later_count == 0);
+    policy.after = 1; /* its copy has failed */
+    plan = merge_plan_next(&manifest, &policy);
+    assert_true(plan.first == 1 && plan.count == 1 && plan.later_count == 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_runs_grow_logarithmically),
         cmocka_unit_test(test_backlog_is_what_merges_can_reduce),
         cmocka_unit_test(test_pruning_needs_its_feature_level),
+        cmocka_unit_test(test_bulk_version_of_any_size_is_freed),
         cmocka_unit_test(test_runs_at_the_work_limit_are_cleaned),
         cmocka_unit_test(test_little_garbage_waits_for_a_request),
         cmocka_unit_test(test_report_accounts_for_every_byte),

@@ -2,6 +2,7 @@
 /* Reverts on replicas that compact and clean independently. */
 #include <sys/param.h>
 
+#include "common/base/knob.h"
 #include "participant/storage/compact/compaction.h"
 #include "tests/lib/rowset_maker.h"
 #include "tests/lib/test_dir.h"
@@ -100,10 +101,32 @@ static void test_tombstone_outlasts_the_row_that_it_overrides(void **state)
     }
 }
 
+static void test_pruning_keeps_such_a_tombstone_too(void **state)
+{
+    knobs_drawn[KNOB_WORK_ROWS_MAX] = 1;
+    open_world(true, false, 1);
+    load_keys(40);
+    assert_int_equal(flush(first), 0);
+    load_one(1, true);
+    assert_int_equal(flush(first), 0);
+    make_conditional(1);
+    load_keys(2);
+    expire(3, 0);
+    assert_int_equal(adopt(first, &world.retention), 0);
+    for (int i = 0; i < 2; i++)
+        assert_true(merge_by(first, (struct merge_policy){.thorough = true}, false).prunes);
+    check_local_scans();
+    assert_int_equal(clean(), 39);
+    check_local_scans();
+    close_world(state);
+    knobs_drawn[KNOB_WORK_ROWS_MAX] = 0;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_tombstone_outlasts_the_row_that_it_overrides),
+        cmocka_unit_test(test_pruning_keeps_such_a_tombstone_too),
         cmocka_unit_test(test_random_histories),
     };
 
