@@ -23,7 +23,6 @@ enum {
     BLOCK_DECODED_BYTES = 1024 * 1024, /* wide rows end a block early */
     DECODED_EXPANSION = 4,             /* estimated decoded bytes per stored byte */
     BATCH_ROWS = 1024,
-    FILTER_ROW_BYTES = 16, /* narrower rows would leave a key under four bits of its filter */
     MEMORY_GUARANTEED =
         128 * 1024 * 1024, /* loads depend on flushes, so requests cannot stop them */
     MEMORY_WAIT_MS = 10000,
@@ -221,9 +220,7 @@ static int store_pending(struct builder *b, struct part_writer *w, const struct 
         w->part->pin = tablet_set_new_part(b->build->tablets, b->build->tablet);
         w->part->id = w->writer.meta.rowset = w->part->pin->key.part;
     }
-    /* A get that reaches a base usually finds its key there. */
-    if (!b->run->base && b->schema.key_model != KEY_DUPLICATE &&
-        b->build->bytes >= MAX(KEY_FILTER_PART_BYTES, b->build->rows * FILTER_ROW_BYTES))
+    if (key_filter_is_wanted(b->schema.key_model, b->run->base, b->build->rows, b->build->bytes))
         key_filter_append(&w->writer.meta, keys, &w->filters);
     return w->pending.len < RUN_WRITE_BYTES ? 0 : write_pending(b, w, write_flags(b));
 }

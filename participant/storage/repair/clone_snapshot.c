@@ -12,6 +12,8 @@
 #include "common/base/log.h"
 #include "participant/storage/repair/clone_rowset.h"
 #include "participant/storage/repair/tablet_verify.h"
+#include "participant/storage/rowset/input_schema.h"
+#include "participant/storage/store/key_filter.h"
 #include "participant/storage/store/rowset_reader.h"
 #include "participant/storage/tablet/changelog_edit.h"
 
@@ -129,7 +131,69 @@ static struct part_copy *find_or_add_part(struct transfer *t, const struct rowse
     return part;
 }
 
-static int fetch_content(struct transfer *t, const struct rowset_meta *source,
+/* `meta` describes a stored part, and `cursor` returns its keys. */
+static int write_filters(struct transfer *t, const struct rowset_meta *meta,
+                         struct merge_cursor *cursor, struct vector *keys)
+{
+    struct rowset_meta done = *meta; /* borrowed; the blocks so far */
+    struct buf filters = BUF_INIT;
+    int err = 0;
+
+    for (uint32_t i = 0; i < meta->block_count && err == 0; i++) {
+        const struct rowset_block_ref *ref = &meta->blocks[i];
+
+        for (uint32_t k = 0; k < meta->key_count; k++)
+            vector_clear(&keys[k]);
+        for (uint32_t rows = 1; err == 0 && rows > 0 && keys->rows < ref->rows;)
+            err = merge_cursor_next(cursor, ref->rows - keys->rows, keys, NULL, &rows, t->msg);
+        if (err != 0 || (err = keys->rows == ref->rows ? 0 : TG_CORRUPT) != 0)
+            break;
+        done.block_count = i + 1;
+        done.bytes = ref->offset + ref->len;
+        key_filter_append(&done, keys, &filters);
+        err = atomic_load(t->clone->stop)
+                  ? TG_CANCELED
+                  : run_store_write_filters(t->clone->store, &done, &filters,
+                                            i + 1 == meta->block_count ? RUN_FINISH : 0);
+    }
+    buf_close(&filters);
+    return err;
+}
+
+/* Key filters are not part of the content, and the source may have none, so they are built here. */
+static int add_filters(struct transfer *t, const struct rowset_meta *meta)
+{
+    const struct merge_input input = {0, meta->rowset};
+    struct schema schema = {0};
+    struct merge_cursor *cursor = NULL;
+    uint32_t *ids = tg_must_calloc(meta->key_count, sizeof *ids);
+    struct vector *keys = tg_must_calloc(meta->key_count, sizeof *keys);
+    const struct merge_options options = {
+        .schema = &schema, .column_count = meta->key_count, .columns = ids, .merge = true};
+    int err = input_schema(t->clone->store, meta->tablet, &input, 1, &t->manifest->retention,
+                           &schema, t->msg);
+
+    if (err == 0 && (meta->key_count == 0 || schema.key_count != meta->key_count))
+        err = TG_CORRUPT;
+    for (uint32_t i = 0; i < meta->key_count && err == 0; i++) {
+        ids[i] = schema_stored_id(&schema, i);
+        vector_init(&keys[i], schema_stored_type(&schema, i));
+    }
+    if (err == 0)
+        err = merge_cursor_open(t->clone->store, meta->tablet, &input, 1, &options,
+                                slice_of(NULL, 0), &cursor, t->msg);
+    if (err == 0)
+        err = write_filters(t, meta, cursor, keys);
+    merge_cursor_close(cursor);
+    for (uint32_t i = 0; i < meta->key_count; i++)
+        vector_close(&keys[i]);
+    free(keys);
+    free(ids);
+    schema_close(&schema);
+    return err;
+}
+
+static int fetch_content(struct transfer *t, const struct rowset_meta *source, bool of_base,
                          struct part_copy *part)
 {
     struct rowset_meta meta = *source; /* borrowed */
@@ -155,6 +219,8 @@ static int fetch_content(struct transfer *t, const struct rowset_meta *source,
     buf_close(&part->pending);
     if (err == 0)
         err = tablet_verify_part(&t->verifier, meta.tablet, meta.rowset);
+    if (err == 0 && key_filter_is_wanted(meta.key_model, of_base, meta.rows, meta.bytes))
+        err = add_filters(t, &meta);
     part->verified = err == 0;
     if (err == 0)
         return 0;
@@ -164,7 +230,7 @@ static int fetch_content(struct transfer *t, const struct rowset_meta *source,
 }
 
 /* Makes a part of the source's manifest refer to a local copy. */
-static int copy_part(struct transfer *t, struct run_part *part)
+static int copy_part(struct transfer *t, struct run_part *part, bool of_base)
 {
     struct msg_clone_read message = {.rowset = part->id};
     struct msg_clone_read_reply reply;
@@ -177,7 +243,7 @@ static int copy_part(struct transfer *t, struct run_part *part)
         reply.meta.rows != part->rows || reply.meta.bytes != part->bytes)
         err = tg_fail(t->msg, TG_DIGEST, "a part of the source differs from its manifest");
     else if ((copy = find_or_add_part(t, &reply.meta))->verified ||
-             (err = fetch_content(t, &reply.meta, copy)) == 0) {
+             (err = fetch_content(t, &reply.meta, of_base, copy)) == 0) {
         part->id = copy->pin->key.part;
         part->pin = copy->pin;
         atomic_fetch_add(&part->pin->refs, 1);
@@ -275,7 +341,7 @@ static int copy_all(struct transfer *t, bool complete)
     remove_obsolete_parts(t);
     for (uint32_t i = 0; i < 2 * t->manifest->run_count && err == 0; i++)
         if (part_at(t->manifest, i)->id != 0)
-            err = copy_part(t, part_at(t->manifest, i));
+            err = copy_part(t, part_at(t->manifest, i), t->manifest->runs[i / 2].base);
     /* A part without a pin would still have the id that it has on the source. */
     for (uint32_t i = 0; i < 2 * t->manifest->run_count && err == 0; i++)
         TG_CHECK(part_at(t->manifest, i)->id == 0 || part_at(t->manifest, i)->pin != NULL);

@@ -9,7 +9,18 @@
 #include "common/catalog/rowset.h"
 #include "common/types/vector.h"
 
-enum { KEY_FILTER_PART_BYTES = 1024 * 1024 /* a smaller part is not worth another commit */ };
+enum {
+    KEY_FILTER_PART_BYTES = 1024 * 1024, /* a smaller part is not worth another commit */
+    KEY_FILTER_ROW_BYTES = 16 /* narrower rows would leave a key under four bits of its filter */
+};
+
+/* Whether a run of this size stores filters. A get that reaches a base usually finds its key there. */
+static inline bool key_filter_is_wanted(enum key_model model, bool base, uint64_t rows,
+                                        uint64_t bytes)
+{
+    return model != KEY_DUPLICATE && !base && bytes >= KEY_FILTER_PART_BYTES &&
+           bytes >= rows * KEY_FILTER_ROW_BYTES;
+}
 
 /* A filter starts zeroed, and its size is a positive multiple of 8 bytes. */
 void key_filter_add(uint8_t *filter, size_t bytes, uint64_t hash);

@@ -2,6 +2,7 @@
 /* Repairs compacted and cleaned replicas, and compares every retained version with the loaded rows. */
 #include "participant/storage/compact/compaction.h"
 #include "participant/storage/repair/clone_tablet.h"
+#include "participant/storage/store/key_filter.h"
 #include "participant/storage/store/rowset_drop.h"
 #include "tests/lib/rowset_maker.h"
 #include "tests/lib/test_dir.h"
@@ -209,6 +210,65 @@ static void test_snapshot_frees_runs_of_delayed_trim(void **state)
     rot_run(first, 0, 2);
     assert_int_equal(repair(first, second, true), 0);
     assert_no_garbage();
+}
+
+/* The second replica alone gets the even keys, with incompressible values. */
+static void load_wide_rows(uint32_t count)
+{
+    enum { VALUE_BYTES = 256 };
+    struct made_row *rows = calloc(count, sizeof *rows);
+    char(*values)[VALUE_BYTES + 1] = calloc(count, sizeof *values);
+
+    world.schema.columns[1].type.length = VALUE_BYTES;
+    for (uint32_t i = 0; i < count; i++) {
+        for (int at = 0; at < VALUE_BYTES; at++)
+            values[i][at] = (char)(1 + below(255));
+        rows[i] = (struct made_row){2 * (int32_t)i, values[i], false};
+    }
+    world.loads[world.load_count++].rowset = ++world.rowset;
+    world.loads[0].digest = rowset_maker_write(second->options.store, &world.schema, TABLET,
+                                               world.rowset, rows, &count, 1, 500);
+    publish(false, true);
+    free(rows);
+    free(values);
+}
+
+static void test_cloned_runs_have_key_filters(void **state)
+{
+    enum { ROWS = 2 * KEY_FILTER_PART_BYTES / 400 };
+    struct buf key = BUF_INIT, scratch = BUF_INIT;
+
+    (void)state;
+    open_world(true, false, 1);
+    first->down = third->down = true;
+    for (int load = 0; load < 3; load++) {
+        load_wide_rows(load == 0 ? 1 : ROWS);
+        if (load != 1)
+            assert_int_equal(flush(second), 0);
+    }
+    expire_all(1, 0);
+    assert_int_equal(repair(first, second, false), 0);
+    assert_true(cloning.took_snapshot && manifest()->run_count == 2);
+    for (int history = 0; history < 2; history++) {
+        const struct run *run = &manifest()->runs[1];
+        struct rowset_reader reader;
+        uint32_t excluded[2] = {0}; /* present and absent keys */
+
+        assert_int_equal(rowset_reader_open(local->store, TABLET,
+                                            history ? run->history.id : run->newest.id, &reader),
+                         0);
+        for (uint32_t k = 0; k < 2 * ROWS; k++) {
+            buf_clear(&key);
+            encode_key((int32_t)k, &key);
+            excluded[k % 2] += rowset_reader_excludes(&reader, k / 2 / second->options.block_rows,
+                                                      checksum64(key.data, key.len), &scratch);
+        }
+        assert_int_equal(excluded[0], 0);
+        assert_in_range(excluded[1], ROWS * 99 / 100, ROWS);
+        rowset_reader_close(&reader);
+    }
+    buf_close(&key);
+    buf_close(&scratch);
 }
 
 static void test_replacement_covers_the_tail(void **state)
@@ -609,6 +669,7 @@ int main(void)
         TEST(test_interrupted_snapshot_changes_nothing_and_resumes),
         TEST(test_resumed_snapshot_has_all_bulk_versions),
         TEST(test_snapshot_frees_runs_of_delayed_trim),
+        TEST(test_cloned_runs_have_key_filters),
         TEST(test_replacement_covers_the_tail),
         TEST(test_snapshot_keeps_later_and_staged_rowsets),
         TEST(test_corrupt_snapshot_is_not_installed),
