@@ -130,17 +130,22 @@ static void submit(struct compactor *c, enum pool pool, struct thread_pool_item 
 
 void compactor_activate(struct compactor *c, struct tablet_work *tablet)
 {
-    if (tablet->prev == NULL)
+    if (tablet->prev == NULL) {
         DL_APPEND(c->active, tablet);
+        c->stats.tablets++;
+    }
     tablet->flushed = false;
     schedule(c, tablet, 0);
 }
 
-void compactor_activate_changed(struct compactor *c)
+static void activate_changed(struct compactor *c)
 {
     const uint64_t now_ms = clock_monotonic_ms(c->options.clock);
     struct buf changed;
 
+    if (tablet_set_run_stats(c->options.tablets).changed_tablets == 0)
+        return;
+    c->stats.tablets++; /* or compactor_stats could miss them between the two lists */
     tablet_set_take_changed(c->options.tablets, &changed);
     const tablet_id *ids = (const void *)changed.data;
     for (size_t i = 0; i < changed.len / sizeof *ids && c->options.flush_rowsets > 0; i++) {
@@ -157,6 +162,7 @@ void compactor_activate_changed(struct compactor *c)
         tablet->changed_ms = now_ms;
         tablet->last = last;
     }
+    c->stats.tablets--;
     buf_close(&changed);
 }
 
@@ -600,6 +606,7 @@ static void run_visit(void *data)
     } else if (!visit.pending && tablet->flushed) {
         unschedule(c, tablet);
         DL_DELETE(c->active, tablet);
+        c->stats.tablets--;
         tablet->prev = NULL;
         tablet->backlog = (struct tablet_backlog){0};
         memset(tablet->backoff_ms, 0, sizeof tablet->backoff_ms);
@@ -728,7 +735,8 @@ static uint64_t dispatch_round(void *data)
     struct compactor *c = data;
 
     pthread_mutex_lock(&c->lock);
-    compactor_activate_changed(c);
+    compactor_accept_orders(c);
+    activate_changed(c);
     dispatch(c);
     pthread_mutex_unlock(&c->lock);
     return POLL_MS;
@@ -774,8 +782,68 @@ void compactor_close(struct compactor *c)
     pthread_mutex_unlock(&c->lock);
     for (int pool = 0; pool < POOLS; pool++)
         thread_pool_close(c->pools[pool]);
+    compactor_accept_orders(c); /* to free them */
     while (c->tablets != NULL)
         forget(c, c->tablets);
     pthread_mutex_destroy(&c->lock);
     free(c);
+}
+
+/* ---- orders ---- */
+
+/* Requires the lock. An order that is lost for lack of memory is repeated. */
+static void accept_order(struct compactor *c, const struct replica_order *order)
+{
+    struct tablet_work *tablet = compactor_tablet(c, order->tablet);
+
+    if (order->retention.seq > tablet->offered.seq) {
+        retention_close(&tablet->offered);
+        (void)retention_copy(&tablet->offered, &order->retention);
+        tablet->offered_required = order->required_version;
+    }
+    tablet->offered_mark = MAX(tablet->offered_mark, order->clustered);
+    tablet->report.trim_mark = MAX(tablet->report.trim_mark, order->trim_mark);
+    if (order->compact_action > tablet->compact_action) {
+        tablet->compact_action = order->compact_action;
+        tablet->compact_version = tablet_set_visible(c->options.tablets, order->tablet);
+    }
+    if (order->clean_action > tablet->clean_action) {
+        tablet->clean_action = order->clean_action;
+        tablet->clean_seq = order->retention.seq;
+    }
+    compactor_activate(c, tablet);
+}
+
+static void free_orders(struct msg_heartbeat_reply *orders)
+{
+    if (orders != NULL)
+        msg_heartbeat_reply_close(orders);
+    free(orders);
+}
+
+void compactor_accept_orders(struct compactor *c)
+{
+    struct msg_heartbeat_reply *inbox = atomic_exchange(&c->inbox, NULL);
+
+    for (uint32_t i = 0; inbox != NULL && i < inbox->order_count; i++)
+        accept_order(c, &inbox->orders[i]);
+    free_orders(inbox);
+}
+
+void compactor_on_heartbeat_response(struct compactor *c,
+                                     const struct msg_heartbeat_reply *response)
+{
+    for (uint32_t i = 0; i < response->visible_count; i++)
+        tablet_set_note_visible(c->options.tablets, response->visible[i].tablet,
+                                response->visible[i].version);
+    c->may_prune = response->feature_level >= 3;
+    if (response->order_count == 0)
+        return;
+    const struct msg_heartbeat_reply orders = {.orders = response->orders,
+                                               .order_count = response->order_count};
+    struct msg_heartbeat_reply *copy = tg_must_malloc(sizeof *copy);
+
+    record_copy(msg_heartbeat_reply_record, &orders, copy);
+    /* Each report empties the inbox, and the leader repeats an order that is lost anyway. */
+    free_orders(atomic_exchange(&c->inbox, copy));
 }

@@ -38,23 +38,35 @@ uint32_t compactor_backlog(struct compactor *compactor, uint32_t tail_min, uint3
 
 /* Adds a report for each of the heartbeat's tablets. May block to read a rowset's metadata. */
 void compactor_report(struct compactor *compactor, struct msg_heartbeat *heartbeat);
-/* Notes the visible versions and starts on the orders. No I/O. */
+/* Notes the visible versions and queues the orders. Does not wait for the compactor. */
 void compactor_on_heartbeat_response(struct compactor *compactor,
                                      const struct msg_heartbeat_reply *response);
 
+#define COMPACTOR_STATS(X)                                     \
+    X(tablets) /* that are not yet idle and fully compacted */ \
+    X(examined)                                                \
+    X(flushes)                                                 \
+    X(merges)                                                  \
+    X(packs)                                                   \
+    X(failures)                                                \
+    X(packed_bytes)  /* read by packing */                     \
+    X(pack_bytes)    /* written by packing */                  \
+    X(flushed_bytes) /* of load rowsets copied into runs */    \
+    X(written_bytes) /* by flushes and merges */               \
+    X(freed_bytes)   /* by cleaning */                         \
+    /* The sums of each tablet's last report. */               \
+    X(live_bytes)                                              \
+    X(reclaimable_bytes)                                       \
+    /* As of the last compactor_backlog. */                    \
+    X(tail_max) /* the largest backlogs of any tablet */       \
+    X(runs_max)                                                \
+    X(unflushed_bytes) /* of the tails that are due */
 struct compactor_stats {
-    uint64_t examined, flushes, merges, packs, failures;
-    uint64_t packed_bytes, pack_bytes; /* read and written by packing */
-    uint64_t flushed_bytes;            /* of load rowsets copied into runs */
-    uint64_t written_bytes;            /* by flushes and merges */
-    uint64_t tablets;                  /* that are not yet idle and fully compacted */
-    uint64_t tail_max;                 /* the largest backlogs of any tablet */
-    uint64_t runs_max;
-    uint64_t unflushed_bytes;               /* of the tails that are due */
-    uint64_t freed_bytes;                   /* by cleaning */
-    uint64_t live_bytes, reclaimable_bytes; /* the sums of each tablet's last report */
+#define X(name) uint64_t name;
+    COMPACTOR_STATS(X)
+#undef X
 };
-/* No I/O. */
+/* Reads the fields one by one, in their order. Does not wait for the compactor. */
 void compactor_stats(struct compactor *compactor, struct compactor_stats *stats);
 
 #endif

@@ -55,6 +55,14 @@ struct compactor {
     struct compactor_options options;
     struct thread_pool *pools[POOLS];
     atomic_bool stop;
+    /* The event loop uses only these, because the lock may be held for thousands of tablets. */
+    atomic_bool may_prune;                       /* the feature level allows it */
+    _Atomic(struct msg_heartbeat_reply *) inbox; /* orders that are not yet accepted, or NULL */
+    struct {
+#define X(name) _Atomic uint64_t name;
+        COMPACTOR_STATS(X)
+#undef X
+    } stats;              /* changed only under the lock */
     pthread_mutex_t lock; /* protects everything below; released during I/O */
     uint64_t collect_at_ms, forget_at_ms;
     struct tablet_work *tablets; /* by id */
@@ -62,8 +70,6 @@ struct compactor {
     struct tablet_work *wheel[WHEEL_SLOTS]; /* active tablets, by their tick */
     uint64_t tick;         /* monotonic time in units of POLL_MS, as of the last dispatch */
     uint32_t large_merges; /* running */
-    atomic_bool may_prune; /* the feature level allows it; needs no lock */
-    struct compactor_stats stats;
 };
 
 /* These require the lock. */
@@ -72,6 +78,6 @@ struct compactor {
 struct tablet_work *compactor_tablet(struct compactor *c, tablet_id id);
 /* Has the tablet examined in the next round. */
 void compactor_activate(struct compactor *c, struct tablet_work *tablet);
-void compactor_activate_changed(struct compactor *c);
+void compactor_accept_orders(struct compactor *c);
 
 #endif

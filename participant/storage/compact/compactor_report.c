@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the compactor reports in heartbeats and metrics, and the orders that it receives in return. */
+/* What the compactor reports in heartbeats and metrics. */
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -37,6 +37,7 @@ static void report_tablet(struct compactor *c, tablet_id id, struct replica_repo
 
     /* Under the lock, so that a finished action is never reported with the sizes before it. */
     pthread_mutex_lock(&c->lock);
+    compactor_accept_orders(c);
     struct tablet_work *tablet = compactor_tablet(c, id);
     tablet_set_state(c->options.tablets, id, &state);
     tablet->keyed |= state.manifest->keyed;
@@ -75,44 +76,6 @@ void compactor_report(struct compactor *c, struct msg_heartbeat *heartbeat)
         report_tablet(c, heartbeat->tablets[i], &heartbeat->reports[heartbeat->report_count++]);
 }
 
-/* Requires the lock. An order that is lost for lack of memory is repeated. */
-static void accept_order(struct compactor *c, const struct replica_order *order)
-{
-    struct tablet_work *tablet = compactor_tablet(c, order->tablet);
-
-    if (order->retention.seq > tablet->offered.seq) {
-        retention_close(&tablet->offered);
-        (void)retention_copy(&tablet->offered, &order->retention);
-        tablet->offered_required = order->required_version;
-    }
-    tablet->offered_mark = MAX(tablet->offered_mark, order->clustered);
-    tablet->report.trim_mark = MAX(tablet->report.trim_mark, order->trim_mark);
-    if (order->compact_action > tablet->compact_action) {
-        tablet->compact_action = order->compact_action;
-        tablet->compact_version = tablet_set_visible(c->options.tablets, order->tablet);
-    }
-    if (order->clean_action > tablet->clean_action) {
-        tablet->clean_action = order->clean_action;
-        tablet->clean_seq = order->retention.seq;
-    }
-    compactor_activate(c, tablet);
-}
-
-void compactor_on_heartbeat_response(struct compactor *c,
-                                     const struct msg_heartbeat_reply *response)
-{
-    for (uint32_t i = 0; i < response->visible_count; i++)
-        tablet_set_note_visible(c->options.tablets, response->visible[i].tablet,
-                                response->visible[i].version);
-    c->may_prune = response->feature_level >= 3;
-    if (response->order_count == 0)
-        return;
-    pthread_mutex_lock(&c->lock);
-    for (uint32_t i = 0; i < response->order_count; i++)
-        accept_order(c, &response->orders[i]);
-    pthread_mutex_unlock(&c->lock);
-}
-
 /* ---- backlog ---- */
 
 /* The largest ratio of a backlog to its minimum. */
@@ -125,12 +88,16 @@ static double severity(struct tablet_backlog backlog, double tail_min, double ru
 uint32_t compactor_backlog(struct compactor *c, uint32_t tail_min, uint32_t runs_min,
                            struct tablet_backlog *list, uint32_t max)
 {
+    uint64_t tail_max = 0, runs_max = 0, unflushed_bytes = 0;
     uint32_t count = 0;
 
     pthread_mutex_lock(&c->lock);
     for (struct tablet_work *tablet = c->active; tablet != NULL; tablet = tablet->next) {
         struct tablet_backlog backlog = tablet->backlog;
 
+        tail_max = MAX(tail_max, backlog.tail);
+        runs_max = MAX(runs_max, backlog.runs);
+        unflushed_bytes += tablet->flush_due ? tablet->tail_bytes : 0;
         backlog.tail -= MIN(backlog.tail, c->options.flush_rowsets);
         if (tablet->backoff_ms[WORK_FLUSH] != 0 || c->options.flush_rowsets == 0)
             backlog.tail = backlog.mib = 0;
@@ -149,20 +116,19 @@ uint32_t compactor_backlog(struct compactor *c, uint32_t tail_min, uint32_t runs
         if (count < max)
             list[count++] = backlog;
     }
+    c->stats.tail_max = tail_max;
+    c->stats.runs_max = runs_max;
+    c->stats.unflushed_bytes = unflushed_bytes;
     pthread_mutex_unlock(&c->lock);
     return count;
 }
 
 void compactor_stats(struct compactor *c, struct compactor_stats *stats)
 {
-    pthread_mutex_lock(&c->lock);
-    compactor_activate_changed(c);
-    *stats = c->stats;
-    for (struct tablet_work *tablet = c->active; tablet != NULL; tablet = tablet->next) {
-        stats->tablets++;
-        stats->tail_max = MAX(stats->tail_max, tablet->backlog.tail);
-        stats->runs_max = MAX(stats->runs_max, tablet->backlog.runs);
-        stats->unflushed_bytes += tablet->flush_due ? tablet->tail_bytes : 0;
-    }
-    pthread_mutex_unlock(&c->lock);
+    const uint64_t changed = tablet_set_run_stats(c->options.tablets).changed_tablets;
+
+#define X(name) stats->name = c->stats.name;
+    COMPACTOR_STATS(X)
+#undef X
+    stats->tablets = MAX(stats->tablets, changed);
 }

@@ -795,6 +795,7 @@ struct run_stats tablet_set_run_stats(struct tablet_set *set)
 {
     pthread_rwlock_rdlock(&set->lock);
     struct run_stats stats = set->stats;
+    stats.changed_tablets = set->changed.len / sizeof(tablet_id);
     pthread_rwlock_unlock(&set->lock);
     stats.garbage_parts = atomic_load(&set->parts.garbage_count);
     return stats;

@@ -110,9 +110,10 @@ int tablet_set_collect_garbage(struct tablet_set *set);
 struct window_cache *tablet_set_windows(struct tablet_set *set);
 
 struct run_stats {
-    uint64_t bytes;         /* of the parts in current manifests */
-    uint64_t garbage_parts; /* awaiting deletion */
-    uint64_t discards;      /* caused by corruption */
+    uint64_t bytes;           /* of the parts in current manifests */
+    uint64_t garbage_parts;   /* awaiting deletion */
+    uint64_t discards;        /* caused by corruption */
+    uint64_t changed_tablets; /* that tablet_set_take_changed would list */
 };
 struct run_stats tablet_set_run_stats(struct tablet_set *set);
 

@@ -493,9 +493,10 @@ static void test_background_compaction_settles(void **state)
     while (stats.merges < 3) {
         load_random(false);
         check_all_modes(world.version);
-        do
+        do {
+            (void)compactor_backlog(compactor, 1, 1, NULL, 0);
             compactor_stats(compactor, &stats);
-        while (stats.tail_max > 8 && usleep(1000) == 0);
+        } while (stats.tail_max > 8 && usleep(1000) == 0);
     }
     for (; stats.tablets > 0; usleep(1000))
         compactor_stats(compactor, &stats);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* When tails are flushed, and what flushes of small loads cost. */
 #include "participant/storage/compact/compaction.h"
+#include "participant/storage/compact/compactor_internal.h"
 #include "participant/storage/rowset/rowset_writer.h"
 #include "tests/lib/rowset_maker.h"
 #include "tests/lib/test_dir.h"
@@ -114,6 +115,29 @@ static void test_keyed_tablet_flushes_one_large_load(void **state)
     }
 }
 
+/* Otherwise a busy compactor would delay the renewal of the lease. A call that waits deadlocks here. */
+static void test_event_loop_needs_no_lock(void **state)
+{
+    struct replica_order order = {.tablet = TABLET, .compact_action = 1};
+    struct compactor_stats stats;
+
+    (void)state;
+    open_world(true, false, 1);
+    struct compactor *compactor = compactor_open(local);
+    pthread_mutex_lock(&compactor->lock);
+    load_keys(3); /* too few for a flush without the order */
+    for (int i = 0; i < 2; i++)
+        compactor_on_heartbeat_response(
+            compactor, &(struct msg_heartbeat_reply){.orders = &order, .order_count = 1});
+    compactor_stats(compactor, &stats);
+    pthread_mutex_unlock(&compactor->lock);
+    assert_int_equal(stats.tablets, 1);
+    for (; stats.tablets > 0; usleep(1000))
+        compactor_stats(compactor, &stats);
+    compactor_close(compactor);
+    assert_int_equal(stats.flushes, 1);
+}
+
 static void test_failing_flush_is_not_backlog(void **state)
 {
     struct compactor *compactor;
@@ -128,8 +152,9 @@ static void test_failing_flush_is_not_backlog(void **state)
     compactor = compactor_open(local);
     for (; stats.failures == 0; usleep(1000))
         compactor_stats(compactor, &stats);
-    assert_int_equal(stats.tail_max, 3);
     assert_int_equal(compactor_backlog(compactor, 1, 1, &backlog, 1), 0);
+    compactor_stats(compactor, &stats);
+    assert_int_equal(stats.tail_max, 3);
     assert_int_equal(tablet_set_take_suspect(local->tablets), TABLET);
     compactor_close(compactor);
 }
@@ -450,6 +475,7 @@ int main(void)
         cmocka_unit_test_teardown(test_small_run_and_manifest_take_one_commit, close_world),
         cmocka_unit_test(test_keyed_tablet_flushes_one_large_load),
         cmocka_unit_test_teardown(test_failing_flush_is_not_backlog, close_world),
+        cmocka_unit_test_teardown(test_event_loop_needs_no_lock, close_world),
         cmocka_unit_test_teardown(test_batch_orders_by_key_and_version, close_world),
         cmocka_unit_test_teardown(test_tablets_with_long_tails_join_a_flush, close_world),
         cmocka_unit_test_teardown(test_failed_flushes_leave_the_others_of_their_commit,
