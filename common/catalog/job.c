@@ -59,6 +59,15 @@ bool job_lacks_offset(const struct job *job, int32_t partition)
     return cursor != NULL ? cursor->offset < 0 : !job->fixed_partitions;
 }
 
+bool job_gains_fingerprint(const struct job *job, const struct job_range *range)
+{
+    const struct job_cursor *cursor = job_find_cursor(job, range->partition);
+
+    return cursor != NULL && cursor->offset == range->from &&
+           job_cursor_lacks_fingerprint(cursor) &&
+           (range->last.hash != 0 || range->spare.hash != 0);
+}
+
 bool job_is_positioned(const struct job *job)
 {
     for (uint32_t i = 0; i < job->cursor_count; i++)

@@ -29,23 +29,29 @@ enum { JOB_OFFSET_END = -1, JOB_OFFSET_BEGINNING = -2, JOB_OFFSET_TIME = -3 };
 /* Identifies a Kafka message, in order to notice that its topic was recreated. */
 #define JOB_FINGERPRINT_FIELDS(F) \
     F(INT(int64_t), offset)       \
-    F(UINT(uint64_t), hash) /* of its value and timestamp; 0 if there is no message */
+    F(UINT(uint64_t), hash) /* of its value and timestamp, and odd; 0 if unknown */
 RECORD_DECLARE(job_fingerprint, JOB_FINGERPRINT_FIELDS);
 
+/* A `hash` which says that the partition had no message up to that offset. */
+enum { JOB_NO_MESSAGE = 2 };
+
 /* A position in a Kafka partition. */
-#define JOB_CURSOR_FIELDS(F)                                                                   \
-    F(INT(int32_t), partition)                                                                 \
-    F(INT(int64_t), offset)                 /* of the next message to load, or JOB_OFFSET_* */ \
-    F(INT(int64_t), time_ms)                /* Unix: to seek, or when `offset` was set */      \
-    F(ADDED(RECORD(job_fingerprint)), last) /* the last message that the job read */
+#define JOB_CURSOR_FIELDS(F)                                                                       \
+    F(INT(int32_t), partition)                                                                     \
+    F(INT(int64_t), offset)                     /* of the next message to load, or JOB_OFFSET_* */ \
+    F(INT(int64_t), time_ms)                    /* Unix, for JOB_OFFSET_TIME */                    \
+    F(ADDED(RECORD(job_fingerprint)), last)     /* the last message before `offset` */             \
+    F(SINCE(3, RECORD(job_fingerprint)), spare) /* any other, in case compaction removes `last` */
 RECORD_DECLARE(job_cursor, JOB_CURSOR_FIELDS);
 
-/* The offsets [from, to) of a Kafka partition. */
-#define JOB_RANGE_FIELDS(F)    \
-    F(INT(int32_t), partition) \
-    F(INT(int64_t), from)      \
-    F(INT(int64_t), to)        \
-    F(ADDED(RECORD(job_fingerprint)), last) /* for the cursor at `to` */
+/* The offsets [from, to) of a Kafka partition. The fingerprints are for the cursor at `to`, or
+ * after a probe for the cursor at `from`. */
+#define JOB_RANGE_FIELDS(F)                 \
+    F(INT(int32_t), partition)              \
+    F(INT(int64_t), from)                   \
+    F(INT(int64_t), to)                     \
+    F(ADDED(RECORD(job_fingerprint)), last) \
+    F(SINCE(3, RECORD(job_fingerprint)), spare)
 RECORD_DECLARE(job_range, JOB_RANGE_FIELDS);
 
 #define JOB_COUNTS_FIELDS(F)      \
@@ -156,12 +162,20 @@ static inline bool export_is_to_folder(const struct job *job)
     return job->lake.location[0] == 'f';
 }
 
+/* Whether nothing would show that the messages before the cursor were replaced. */
+static inline bool job_cursor_lacks_fingerprint(const struct job_cursor *cursor)
+{
+    return cursor->offset != 0 && cursor->last.hash == 0 && cursor->spare.hash == 0;
+}
+
 /* NULL if the job does not read the partition. */
 struct job_cursor *job_find_cursor(const struct job *job, int32_t partition);
 /* Adds or replaces a cursor. Returns false if there are too many. */
 bool job_set_cursor(struct job *job, struct job_cursor cursor);
 /* True if the job should read the partition, but does not know from where. */
 bool job_lacks_offset(const struct job *job, int32_t partition);
+/* True if a probe's range has the first fingerprints for the job's current offset. */
+bool job_gains_fingerprint(const struct job *job, const struct job_range *range);
 /* True once a Routine Load knows its partitions and their offsets. */
 bool job_is_positioned(const struct job *job);
 void job_counts_add(struct job_counts *sum, const struct job_counts *counts);

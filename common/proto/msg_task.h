@@ -30,33 +30,35 @@ RECORD_DECLARE(job_object, JOB_OBJECT_FIELDS);
     F(UINT(version_t), version)
 RECORD_DECLARE(export_tag, EXPORT_TAG_FIELDS);
 
-#define MSG_TASK_FIELDS(F)                                                             \
-    F(RANGE(enum task_action, 0, TASK_STOP), action)                                   \
-    F(UINT(uint64_t), id) /* random */                                                 \
-    /* The rest is only for TASK_PROBE and TASK_LOAD. */                               \
-    F(UINT(uint64_t), job)                                                             \
-    F(UINT(uint64_t), generation) /* `source` is constant within one */                \
-    F(RANGE(enum job_kind, 0, EXPORT_JOB), kind)                                       \
-    F(CHARS(LABEL_BYTES), name)                                                        \
-    F(CHARS(NAME_BYTES), owner)                                                        \
-    F(CHARS(NAME_BYTES), db)                                                           \
-    F(RECORD(properties), source)                                                      \
-    F(RECORD(job_target), target)                                                      \
-    F(UINT(uint32_t), schema)                                                          \
-    F(RECORD(job_limits), limits)                                                      \
-    /* Routine Load. */                                                                \
-    F(UINT(uint32_t),                                                                  \
-      slot) /* successive tasks of a slot tend to have the same node and partitions */ \
-    F(LIST(RECORD(job_cursor), cursor_count, JOB_CURSORS_MAX), cursors)                \
-    F(RECORD(job_cursor), start)                                                       \
-    /* Broker Load. */                                                                 \
-    F(UINT(txn_id), txn)                                                               \
-    F(LIST(RECORD(job_object), object_count, TASK_OBJECTS_MAX), objects)               \
-    F(ADDED(BOOL), fixed_partitions) /* a probe needs offsets only for `cursors` */    \
-    /* Export. */                                                                      \
-    F(ADDED(RECORD(job_export)), lake)                                                 \
-    F(ADDED(CHARS(NAME_BYTES)), cluster)                                               \
-    F(ADDED(LIST(RECORD(export_tag), tag_count, TASK_TAGS_MAX)), tags)
+#define MSG_TASK_FIELDS(F)                                                                        \
+    F(RANGE(enum task_action, 0, TASK_STOP), action)                                              \
+    F(UINT(uint64_t), id) /* random */                                                            \
+    /* The rest is only for TASK_PROBE and TASK_LOAD. */                                          \
+    F(UINT(uint64_t), job)                                                                        \
+    F(UINT(uint64_t), generation) /* `source` is constant within one */                           \
+    F(RANGE(enum job_kind, 0, EXPORT_JOB), kind)                                                  \
+    F(CHARS(LABEL_BYTES), name)                                                                   \
+    F(CHARS(NAME_BYTES), owner)                                                                   \
+    F(CHARS(NAME_BYTES), db)                                                                      \
+    F(RECORD(properties), source)                                                                 \
+    F(RECORD(job_target), target)                                                                 \
+    F(UINT(uint32_t), schema)                                                                     \
+    F(RECORD(job_limits), limits)                                                                 \
+    /* Routine Load. */                                                                           \
+    F(UINT(uint32_t),                                                                             \
+      slot) /* successive tasks of a slot tend to have the same node and partitions */            \
+    F(LIST(RECORD(job_cursor), cursor_count, JOB_CURSORS_MAX), cursors)                           \
+    F(RECORD(job_cursor), start)                                                                  \
+    /* Broker Load. */                                                                            \
+    F(UINT(txn_id), txn)                                                                          \
+    F(LIST(RECORD(job_object), object_count, TASK_OBJECTS_MAX), objects)                          \
+    F(ADDED(BOOL), fixed_partitions) /* a probe needs offsets only for `cursors` */               \
+    /* Export. */                                                                                 \
+    F(ADDED(RECORD(job_export)), lake)                                                            \
+    F(ADDED(CHARS(NAME_BYTES)), cluster)                                                          \
+    F(ADDED(LIST(RECORD(export_tag), tag_count, TASK_TAGS_MAX)), tags)                            \
+    /* Routine Load, from feature level 3: the job can store those of a probe, and spare ones. */ \
+    F(ADDED(BOOL), takes_fingerprints)
 MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
 
 enum task_outcome {

@@ -151,8 +151,8 @@ static int prepare(struct task *task, struct tg_errmsg *msg)
         batch->ranges = tg_must_calloc(order->cursor_count, sizeof *batch->ranges);
         for (uint32_t i = 0; i < order->cursor_count; i++) {
             const struct job_cursor *cursor = &order->cursors[i];
-            batch->ranges[i] =
-                (struct job_range){cursor->partition, cursor->offset, cursor->offset, cursor->last};
+            batch->ranges[i] = (struct job_range){cursor->partition, cursor->offset, cursor->offset,
+                                                  cursor->last, cursor->spare};
         }
     }
     return err == TG_LIMIT ? TG_INVALID : err;

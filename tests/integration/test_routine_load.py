@@ -213,6 +213,22 @@ def test_another_log_under_the_same_name_pauses_the_job(cluster, broker):
         job.wait_keys([1, 2, 3, 4, 5])
 
 
+def test_an_idle_job_with_a_numeric_offset_notices_an_older_log(cluster, broker):
+    with contextlib.closing(kafka_mock.Broker()) as older:
+        older.create_topic("t", 2)
+        older.produce("t", messages([3, 4, 5]))
+        broker.produce("t", messages([1, 2]))
+        position = {"kafka_partitions": 0, "kafka_offsets": 2}
+        job = start(cluster(), broker.address, "t", source=position)
+        job.wait("a probe has ended", lambda r: r["Lag"] == {"0": 0})
+        job.control("PAUSE")
+        job.resume_with({"kafka_broker_list": older.address})
+        job.wait("the batch ends", lambda r: r["State"] == "PAUSED" or r["Progress"]["0"] != "1")
+        assert "offset 1 of partition 0 has changed" in job.show()["ReasonOfStateChanged"]
+        job.resume_with(position)
+        job.wait_keys([5])
+
+
 def test_hosts_are_restricted_also_when_advertised(cluster, broker):
     c = cluster(participant=["job_allowed_hosts=localhost"])
     broker.produce("t", messages([1]))

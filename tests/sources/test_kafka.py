@@ -9,7 +9,7 @@ import threading
 import time
 
 import pytest
-from confluent_kafka import Producer, TopicPartition, admin
+from confluent_kafka import Consumer, Producer, TopicPartition, admin
 
 import kafka_broker
 import tide
@@ -149,27 +149,123 @@ def test_only_committed_transactions_are_loaded(cluster, kafka):
     job.wait_keys([3, 5])
 
 
+class Compacted:
+    """A topic in which each message has a segment of its own, and an old timestamp."""
+
+    def __init__(self, kafka, topic):
+        self.kafka, self.topic = kafka, topic
+        config = {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
+        results(kafka.admin.create_topics([admin.NewTopic(topic, 1, config=config)]))
+        self.producer = Producer({**kafka.client_config, "enable.idempotence": True})
+
+    def put(self, keys, first):
+        """Adds a message for each letter. Their rows are numbered from `first`."""
+        for number, key in enumerate(keys, first):
+            self.producer.produce(self.topic, f"{number}\tv", key, timestamp=(number + 1) * 1000)
+            assert self.producer.flush(tide.DEADLINE_S) == 0
+
+    def wait_removed(self, *offsets):
+        config = {**self.kafka.client_config, "group.id": self.topic, "fetch.wait.max.ms": 10}
+        with contextlib.closing(Consumer(config)) as consumer:
+
+            def is_removed(offset):
+                consumer.assign([TopicPartition(self.topic, 0, offset)])
+                return consumer.poll(tide.DEADLINE_S).offset() > offset
+
+            tide.wait_until("Kafka compacts", lambda: all(map(is_removed, offsets)))
+
+
 def test_compaction_leaves_gaps_and_removes_the_last_loaded_message(cluster, kafka):
-    config = {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
-    results(kafka.admin.create_topics([admin.NewTopic("compacted", 1, config=config)]))
-    producer = Producer({**kafka.client_config, "enable.idempotence": True})
-
-    def put(key, number):
-        producer.produce("compacted", f"{number}\tvalue-{number}", key, timestamp=number * 1000)
-        assert producer.flush(tide.DEADLINE_S) == 0
-
-    put("a", 1)
+    topic = Compacted(kafka, "compacted")
+    topic.put("a", 1)
     job = start(cluster(), kafka.address, "compacted")
     job.wait_keys([1])
     job.control("PAUSE")
-    for number, key in enumerate("aab", 2):
-        put(key, number)
-    first = {TopicPartition("compacted", 0): admin.OffsetSpec.for_timestamp(1)}
-    tide.wait_until(
-        "Kafka compacts", lambda: results(kafka.admin.list_offsets(first))[0].offset == 2
-    )
+    topic.put("aab", 2)
+    topic.wait_removed(0, 1)
     job.control("RESUME")
     job.wait_keys([1, 3, 4])
+
+
+def test_compaction_pauses_a_job_only_if_it_removes_both_known_messages(cluster, kafka):
+    topic = Compacted(kafka, "spare")
+    topic.put("abc", 0)
+    job = start(cluster(), kafka.address, "spare")
+    job.wait_keys([0, 1, 2])
+    job.control("PAUSE")
+    topic.put("cd", 3)
+    topic.wait_removed(2)
+    job.control("RESUME")
+    job.wait_keys(range(5))
+    job.control("PAUSE")
+    topic.put("ade", 5)
+    topic.wait_removed(0, 4)
+    job.control("RESUME")
+    row = job.wait("the batch ends", lambda r: r["State"] == "PAUSED" or r["Progress"]["0"] != "4")
+    assert "before offset 5 of partition 0: either compaction" in row["ReasonOfStateChanged"]
+    job.resume_with({"kafka_partitions": 0, "kafka_offsets": 5})
+    job.wait_keys(range(8))
+
+
+def test_compaction_does_not_pause_a_job_with_a_backlog(cluster, kafka):
+    topic = Compacted(kafka, "backlog")
+    topic.put("abc", 0)
+    topic.producer.produce("backlog", "bad\trow\t!", "x", timestamp=4000)  # stops the job here
+    topic.put("defgh", 4)
+    job = start(cluster(), kafka.address, "backlog", max_batch_rows=3)
+    job.wait_paused("too many filtered rows")
+    topic.put("aci", 9)
+    topic.wait_removed(0, 2)
+    job.resume_with(max_error_number=1)
+    job.wait_keys([0, 1, 2, *range(4, 12)])
+
+
+def test_recreated_topic_with_a_compacted_gap_at_the_last_message(cluster, kafka):
+    Compacted(kafka, "regrown").put("ab", 100)
+    job = start(cluster(), kafka.address, "regrown")
+    job.wait_keys([100, 101])
+    job.control("PAUSE")
+    results(kafka.admin.delete_topics(["regrown"]))
+    topic = Compacted(kafka, "regrown")
+    topic.put("abbc", 0)
+    topic.wait_removed(1)
+    job.control("RESUME")
+    job.wait("the batch ends", lambda r: r["State"] == "PAUSED" or r["Progress"]["0"] != "1")
+    assert "offset 0 of partition 0 has changed" in job.show()["ReasonOfStateChanged"]
+
+
+@pytest.mark.parametrize("expired", [0, 4, 104])
+def test_numeric_offset_after_a_long_gap(cluster, kafka, expired):
+    """Three messages and an aborted transaction precede the offset, unless they have expired."""
+    topic = filled(kafka, f"gap_{expired}", [0, 1, 2])
+    producer = Producer({**kafka.client_config, "transactional.id": topic})
+    producer.init_transactions(tide.DEADLINE_S)
+    producer.begin_transaction()
+    for value in messages(range(100)):
+        producer.produce(topic, value)
+    assert producer.flush(tide.DEADLINE_S) == 0
+    producer.abort_transaction()
+    end = {TopicPartition(topic, 0): admin.OffsetSpec.latest()}
+    tide.wait_until("it ends", lambda: results(kafka.admin.list_offsets(end))[0].offset == 104)
+    results(kafka.admin.delete_records([TopicPartition(topic, 0, expired)]))
+    c, source = cluster(), {"kafka_topic": topic, "kafka_partitions": 0, "kafka_offsets": 104}
+    same, other = jobs = [start(c, kafka.address, name, source=source) for name in ("t", "u")]
+    for job in jobs:
+        job.wait("a probe has ended", lambda r: r["Lag"] == {"0": 0})
+    other.control("PAUSE")
+    results(kafka.admin.delete_records([TopicPartition(topic, 0, max(expired, 2))]))
+    kafka.produce(topic, messages([3]))
+    same.wait_keys([3])
+    results(kafka.admin.delete_topics([topic]))
+    kafka.create_topic(topic)
+    producer = Producer({**kafka.client_config, "enable.idempotence": True})
+    for value in messages(range(105)):
+        producer.produce(topic, value, timestamp=1000)
+    assert producer.flush(tide.DEADLINE_S) == 0
+    other.control("RESUME")
+    other.wait("the batch ends", lambda r: r["State"] == "PAUSED" or r["Progress"]["0"] != "103")
+    reason = other.show()["ReasonOfStateChanged"]
+    assert f"offset {103 if expired else 2} of partition 0 has changed" in reason
 
 
 def test_compressed_and_large_messages(cluster, kafka):
@@ -222,7 +318,7 @@ def test_recreated_topic_without_a_message_to_compare(cluster, kafka, offset):
     topic = filled(kafka, f"replaced_{offset.lower()}", [0, 1])
     source = {"kafka_partitions": 0, "kafka_offsets": offset}
     job = start(cluster(), kafka.address, topic, source=source)
-    job.wait("it is at the end", lambda r: r["Progress"] == {"0": "1"})
+    job.wait("it is at the end", lambda r: (r["Progress"], r["Lag"]) == ({"0": "1"}, {"0": 0}))
     job.control("PAUSE")
     results(kafka.admin.delete_topics([topic]))
     kafka.create_topic(topic)
@@ -230,11 +326,11 @@ def test_recreated_topic_without_a_message_to_compare(cluster, kafka, offset):
     producer.init_transactions(tide.DEADLINE_S)
     for value in messages([2, 3]):
         producer.begin_transaction()
-        producer.produce(topic, value, timestamp=0 if offset == "2" else 1000)  # now, or old
+        producer.produce(topic, value, timestamp=1000)
         producer.commit_transaction()
     for _ in range(2):
         job.control("RESUME")
-        job.wait_paused("is newer than the job's offset 2" if offset == "2" else "has changed")
+        job.wait_paused("recognizes no message before offset 2 of partition 0")
     job.resume_with({"kafka_partitions": 0, "kafka_offsets": 0})
     job.wait_keys([0, 1, 2, 3] if offset == "OFFSET_BEGINNING" else [2, 3])
 

@@ -144,7 +144,8 @@ static void take_partitions(const struct job_view *view, struct job_planner *pla
             return;
         }
     for (uint32_t i = 0; i < reply->batch.range_count; i++)
-        is_new = is_new || job_lacks_offset(job, reply->batch.ranges[i].partition);
+        is_new = is_new || job_lacks_offset(job, reply->batch.ranges[i].partition) ||
+                 job_gains_fingerprint(job, &reply->batch.ranges[i]);
     if (is_new)
         propose(view, planner, COMMAND_LOAD_JOB_POSITION,
                 (struct command_job_step){.batch = reply->batch});
@@ -326,6 +327,7 @@ static void start_task(const struct job_view *view, struct job_planner *planner,
     if (slot->is_caught_up) /* its first message may have waited this long */
         order.limits.batch_seconds -= idle_probe_ms(view, job) / 1000;
     order.txn = job->txn;
+    order.takes_fingerprints = job->kind == ROUTINE_LOAD && view->state->feature_level >= 3;
     memcpy(order.name, job->name, sizeof order.name);
     memcpy(order.owner, job->owner, sizeof order.owner);
     memcpy(order.db, catalog_database_by_id(catalog, job->db)->name, sizeof order.db);
@@ -364,6 +366,17 @@ static bool is_at_end(const struct job_planner *planner, const struct job_cursor
            planner->slots[JOB_PROBE_SLOT].failures == 0;
 }
 
+/* A task without a fingerprint would not notice a new topic while it waits for its first message. */
+static bool awaits_fingerprints(const struct job *job, const struct job_planner *planner)
+{
+    if (planner->probe_count > 0 || planner->slots[JOB_PROBE_SLOT].failures > 0)
+        return false;
+    for (uint32_t i = 0; i < job->cursor_count; i++)
+        if (job_cursor_lacks_fingerprint(&job->cursors[i]))
+            return true;
+    return false;
+}
+
 /* Jobs have different phases, because probes that run at once need a thread and a client each. */
 static void hasten_probe(struct job_slot *probe, uint64_t period_ms, uint64_t phase)
 {
@@ -390,7 +403,9 @@ static void plan_routine(const struct job_view *view, struct job_planner *planne
     /* Under OCC, a task that keeps committing would make every batch of the others conflict. */
     if (catalog_table_by_id(&view->state->catalog, job->targets[0].table)->occ)
         tasks = 1;
-    tasks = job_is_positioned(job) ? MIN(tasks, job->cursor_count) : 0;
+    tasks = job_is_positioned(job) && !awaits_fingerprints(job, planner)
+                ? MIN(tasks, job->cursor_count)
+                : 0;
     for (uint32_t slot = 0; slot < tasks; slot++) {
         struct job_cursor cursors[JOB_CURSORS_MAX];
         bool is_caught_up = planner->slots[slot].failures == 0;

@@ -40,15 +40,6 @@ static void abort_attempt(struct state *state, const struct job *job, const char
         txn_set_aborted(state, txn, NULL, text);
 }
 
-/* Records that the messages before each new offset exist by now. A task that finds a later one there
- * knows that the topic was recreated. */
-static void date_new_offsets(const struct state *state, struct job *job)
-{
-    for (uint32_t i = 0; state->feature_level >= 3 && i < job->cursor_count; i++)
-        if (job->cursors[i].offset >= 0 && job->cursors[i].time_ms == 0)
-            job->cursors[i].time_ms = (int64_t)(state->timestamp_us / 1000);
-}
-
 /* A final state invalidates the pointer. */
 static void set_state(struct state *state, struct job *job, enum job_state to, const char *reason)
 {
@@ -58,7 +49,6 @@ static void set_state(struct state *state, struct job *job, enum job_state to, c
     job->changed_us = state->timestamp_us;
     job->changed_elapsed_ms = state->elapsed_ms;
     job->window_rows = job->window_errors = 0;
-    date_new_offsets(state, job);
     snprintf(job->reason, sizeof job->reason, "%s", reason);
     if (job_has_ended(job) && job->kind == EXPORT_JOB)
         export_drop_hold(state, job);
@@ -180,8 +170,6 @@ static void add_job(struct state *state, const struct job *given, enum job_state
     job->changed_elapsed_ms = state->elapsed_ms;
     job->txn = txn;
     job->last_version = job->failed_at = 0; /* a backup has those of another cluster */
-    if (initial == JOB_RUNNING)
-        date_new_offsets(state, job);
     if (job->kind == EXPORT_JOB)
         export_add_hold(state, job);
 }
@@ -497,13 +485,16 @@ int apply_load_job_position(struct state *state, const struct command_job_step *
     for (uint32_t i = 0; i < command->batch.range_count; i++) {
         const struct job_range *range = &command->batch.ranges[i];
         struct job_cursor cursor = {.partition = range->partition, .offset = range->from};
+        bool is_new = job_lacks_offset(job, range->partition);
 
-        if (state->feature_level >= 3)
+        if (state->feature_level >= 3) {
             cursor.last = range->last;
-        if (range->from >= 0 && job_lacks_offset(job, range->partition))
+            cursor.spare = range->spare;
+            is_new = is_new || job_gains_fingerprint(job, range);
+        }
+        if (range->from >= 0 && is_new)
             job_set_cursor(job, cursor);
     }
-    date_new_offsets(state, job);
     return 0;
 }
 
@@ -534,12 +525,13 @@ void job_add_batch(struct state *state, const struct job_batch *batch, version_t
 
     for (uint32_t i = 0; i < batch->range_count; i++) {
         struct job_cursor *cursor = job_find_cursor(job, batch->ranges[i].partition);
-        if (cursor->offset != batch->ranges[i].to)
-            cursor->time_ms = 0;
+        /* A probe may have found its fingerprints since the task began. */
+        if (state->feature_level >= 3 && cursor->offset == batch->ranges[i].to)
+            continue;
         cursor->offset = batch->ranges[i].to;
         cursor->last = batch->ranges[i].last;
+        cursor->spare = batch->ranges[i].spare;
     }
-    date_new_offsets(state, job);
     if (version != 0 && state->feature_level >= 3)
         job->last_version = version;
     job->batches++;

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "common/base/checksum.h"
@@ -24,11 +25,13 @@ enum {
 };
 
 struct partition_state {
-    struct job_range *range; /* in the task's reply */
-    struct job_fingerprint
-        known;          /* the last message of an earlier batch, or the first of this one */
-    int64_t reached_ms; /* Unix time at which the job reached range->from; 0 if unknown */
-    bool is_same_log;   /* a message of an earlier batch was found again */
+    struct job_range *range;      /* in the task's reply */
+    struct job_fingerprint known; /* the cursor's `last`; without any, the first of this batch */
+    struct job_fingerprint spare; /* the cursor's */
+    int64_t low, high; /* the offsets [low, high) that a probe has yet to search for `known` */
+    int64_t fetched;   /* where fetch_each() last began to read */
+    bool is_same_log;  /* `known` or `spare` was found again */
+    bool has_keys;     /* as every compacted topic does */
     bool responded;
     bool reached_end;
 };
@@ -46,6 +49,7 @@ struct batch {
     size_t charged;      /* KAFKA_PREFETCH_BYTES or 0 */
     uint64_t backlog_ms; /* when it last had a backlog */
     uint64_t messages;
+    int64_t step; /* of a probe's search, in offsets */
     bool is_full;
     bool has_ended;
     uint8_t length[FRAME_HEADER_BYTES];
@@ -83,6 +87,19 @@ static int fail_unreachable(const struct batch *b, struct tg_errmsg *msg)
                    outage[0] != '\0' ? outage : "the brokers do not respond");
 }
 
+static bool charge(struct batch *b, size_t bytes)
+{
+    return memory_budget_resize(b->memory, fair_share_user(b->task->order.owner), &b->charged,
+                                bytes);
+}
+
+/* Returns early if the task is stopped. */
+static void wait_for_memory(struct batch *b)
+{
+    while (!charge(b, KAFKA_PREFETCH_BYTES) && !atomic_load(&b->task->stop))
+        nanosleep(&(struct timespec){.tv_nsec = MEMORY_POLL_MS * 1000000L}, NULL);
+}
+
 /* ---- detecting a replaced log ---- */
 
 static struct job_fingerprint fingerprint(const rd_kafka_message_t *message)
@@ -94,72 +111,33 @@ static struct job_fingerprint fingerprint(const rd_kafka_message_t *message)
         .hash = (checksum64(message->payload, message->len) ^ time << 1) | 1};
 }
 
+/* Returns where to fetch from a partition, or SKIP. */
+typedef int64_t offset_choice(const struct batch *b, const struct partition_state *p);
+/* Gets what kafka_fetch_next() does, so `message` may be the end or an offset out of range. */
 typedef int message_check(struct partition_state *p, const rd_kafka_message_t *message,
                           struct tg_errmsg *msg);
 
-static int fail_changed(const struct partition_state *p, struct tg_errmsg *msg)
+enum { SKIP = RD_KAFKA_OFFSET_INVALID };
+
+/* Ends the current fetch, and checks one message of each chosen partition. */
+static int fetch_each(struct batch *b, offset_choice *choose, message_check *check,
+                      struct tg_errmsg *msg)
 {
-    return tg_fail(msg, TG_CONFLICT,
-                   "the message at offset %" PRId64 " of partition %d has changed, so the topic "
-                   "was recreated or lost data; " REPOSITION,
-                   p->known.offset, p->range->partition);
-}
-
-/* A message that retention or compaction has removed proves nothing. But the job saw no other between
- * that one and the start of this batch. */
-static int compare_known(struct partition_state *p, const rd_kafka_message_t *message,
-                         struct tg_errmsg *msg)
-{
-    const struct job_fingerprint *known = &p->known;
-
-    if (message->offset > known->offset && message->offset >= p->range->from)
-        return 0;
-    if (message->offset == known->offset && fingerprint(message).hash == known->hash) {
-        p->is_same_log = known->offset < p->range->from;
-        return 0;
-    }
-    return fail_changed(p, msg);
-}
-
-/* Only compaction removes a known message and leaves older ones, and a compacted topic has keys.
- * The first message of the partition is the one least affected by a difference between clocks. A time
- * in the future does not say when a message was written. */
-static int compare_first(struct partition_state *p, const rd_kafka_message_t *message,
-                         struct tg_errmsg *msg)
-{
-    enum { SKEW_S_MAX = 60 };
-    const int64_t written_ms = rd_kafka_message_timestamp(message, NULL);
-
-    if (message->offset >= p->range->from)
-        return 0;
-    if (p->known.hash != 0 && p->known.offset < p->range->from && message->key == NULL)
-        return fail_changed(p, msg);
-    if (written_ms <= p->reached_ms || written_ms / 1000 > time(NULL) + SKEW_S_MAX)
-        return 0;
-    return tg_fail(msg, TG_CONFLICT,
-                   "the message at offset %" PRId64 " of partition %d is newer than the job's "
-                   "offset %" PRId64
-                   ", so the topic was recreated or a clock is wrong; " REPOSITION,
-                   message->offset, message->partition, p->range->from);
-}
-
-static void restart_fetch(struct batch *b)
-{
-    kafka_fetch_close(&b->fetch);
-    kafka_fetch_open(&b->fetch, b->fetch.client);
-}
-
-/* Checks the next message, if there is one, of each partition that is being fetched. */
-static int check_each(struct batch *b, message_check *check, struct tg_errmsg *msg)
-{
-    uint64_t deadline = now_ms() + RESPONSE_MS;
     const rd_kafka_message_t *message;
     int err = 0;
 
+    kafka_fetch_close(&b->fetch);
+    kafka_fetch_open(&b->fetch, b->fetch.client);
+    for (int32_t id = 0; err == 0 && id < JOB_CURSORS_MAX; id++) {
+        struct partition_state *p = &b->partitions[id];
+
+        if (p->range != NULL && (p->fetched = choose(b, p)) != SKIP)
+            err = kafka_fetch_add(&b->fetch, id, p->fetched, msg);
+    }
+    uint64_t deadline = now_ms() + RESPONSE_MS;
     while (err == 0 && b->fetch.active_count > 0 && (err = next_message(b, &message, msg)) == 0) {
         if (message != NULL) {
-            if (message->err == 0)
-                err = check(&b->partitions[message->partition], message, msg);
+            err = check(&b->partitions[message->partition], message, msg);
             kafka_fetch_remove(&b->fetch, message->partition);
             deadline = now_ms() + RESPONSE_MS;
         } else if (now_ms() >= deadline) {
@@ -169,63 +147,190 @@ static int check_each(struct batch *b, message_check *check, struct tg_errmsg *m
     return err;
 }
 
-/* Offsets do not identify a log, and librdkafka 2.0 exposes no topic id. So this reads a known message
- * again, after the batch: if it is unchanged, the batch continues what was loaded before. If there is
- * none, the log must at least be older than the job's offset. */
-static int verify_logs(struct batch *b, struct tg_errmsg *msg)
+static bool needs_proof(const struct partition_state *p)
 {
-    int err = 0;
-
-    restart_fetch(b);
-    for (int32_t id = 0; err == 0 && id < JOB_CURSORS_MAX; id++) {
-        const struct partition_state *p = &b->partitions[id];
-
-        if (p->known.hash != 0 && p->range->to > p->range->from)
-            err = kafka_fetch_add(&b->fetch, id, p->known.offset, msg);
-    }
-    if (err != 0 || (err = check_each(b, compare_known, msg)) != 0)
-        return err;
-    restart_fetch(b);
-    for (int32_t id = 0; err == 0 && id < JOB_CURSORS_MAX; id++) {
-        const struct partition_state *p = &b->partitions[id];
-
-        if (p->reached_ms > 0 && !p->is_same_log && p->range->from > 0 &&
-            p->range->to > p->range->from)
-            err = kafka_fetch_add(&b->fetch, id, RD_KAFKA_OFFSET_BEGINNING, msg);
-    }
-    return err != 0 ? err : check_each(b, compare_first, msg);
+    return p->range->to > p->range->from && !p->is_same_log;
 }
 
-static int keep_previous(struct partition_state *p, const rd_kafka_message_t *message,
+static int fail_changed(const rd_kafka_message_t *message, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_CONFLICT,
+                   "the message at offset %" PRId64 " of partition %d has changed, so the topic "
+                   "was recreated or lost data; " REPOSITION,
+                   message->offset, message->partition);
+}
+
+/* A message that retention or compaction has removed proves nothing. */
+static int compare(struct partition_state *p, struct job_fingerprint expected,
+                   const rd_kafka_message_t *message, struct tg_errmsg *msg)
+{
+    if (message->err != 0 || message->offset > expected.offset)
+        return 0;
+    p->is_same_log = fingerprint(message).hash == expected.hash;
+    return p->is_same_log ? 0 : fail_changed(message, msg);
+}
+
+static int64_t at_known(const struct batch *b, const struct partition_state *p)
+{
+    (void)b;
+    return needs_proof(p) && p->known.hash != 0 ? p->known.offset : SKIP;
+}
+
+/* The job saw no other message between the known one and the start of this batch. */
+static int compare_known(struct partition_state *p, const rd_kafka_message_t *message,
                          struct tg_errmsg *msg)
 {
+    if (message->err == 0 && message->offset > p->known.offset && message->offset < p->range->from)
+        return fail_changed(message, msg);
+    return compare(p, p->known, message, msg);
+}
+
+static int64_t at_spare(const struct batch *b, const struct partition_state *p)
+{
+    (void)b;
+    return needs_proof(p) && p->spare.hash != 0 ? p->spare.offset : SKIP;
+}
+
+static int compare_spare(struct partition_state *p, const rd_kafka_message_t *message,
+                         struct tg_errmsg *msg)
+{
+    return compare(p, p->spare, message, msg);
+}
+
+static int64_t at_beginning(const struct batch *b, const struct partition_state *p)
+{
+    (void)b;
+    return needs_proof(p) && p->range->from > 0 && (p->known.hash != 0 || p->spare.hash != 0)
+               ? RD_KAFKA_OFFSET_BEGINNING
+               : SKIP;
+}
+
+/* If no message precedes the batch, the job has skipped none, whichever log this is. */
+static int refuse_older(struct partition_state *p, const rd_kafka_message_t *message,
+                        struct tg_errmsg *msg)
+{
+    if (message->err == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET)
+        return tg_fail(msg, TG_UNREACHABLE, "the beginning of partition %d has just moved",
+                       message->partition);
+    if (message->err != 0 || message->offset >= p->range->from)
+        return 0;
+    return tg_fail(
+        msg, TG_CONFLICT,
+        "the job recognizes no message before offset %" PRId64 " of partition %d: "
+        "either compaction removed the ones it knew, or the topic was recreated; " REPOSITION
+        ". If the topic is the same, give offset %" PRId64 " again",
+        p->range->from, message->partition, p->range->from);
+}
+
+/* Compaction leaves a partition's newest segment alone, so a job with a backlog takes its spare from
+ * there. At the end, `last` is such a message, and the spare is the one that has survived longest.
+ * That one seldom changes and may be slow to fetch, so only some batches renew it. */
+static int64_t at_new_spare(const struct batch *b, const struct partition_state *p)
+{
+    enum { RENEWAL_BATCHES = 16 }; /* on average, since the id of a task is random */
+
+    if (!p->has_keys)
+        return SKIP;
+    if (!p->reached_end)
+        return KAFKA_NEAR_END;
+    return p->spare.hash == 0 || p->spare.offset >= p->range->from ||
+                   b->task->order.id % RENEWAL_BATCHES == 0
+               ? RD_KAFKA_OFFSET_BEGINNING
+               : SKIP;
+}
+
+static int keep_spare(struct partition_state *p, const rd_kafka_message_t *message,
+                      struct tg_errmsg *msg)
+{
     (void)msg;
-    if (message->offset < p->range->from)
-        p->range->last = fingerprint(message);
+    if (message->err == 0)
+        p->range->spare = fingerprint(message);
     return 0;
 }
 
-void kafka_batch_find_previous(struct kafka_client *client, struct task *task)
+/* Offsets do not identify a log, and librdkafka 2.0 exposes no topic id. So this reads a known message
+ * again, after the batch: if it is unchanged, the batch continues what was loaded before. New spares
+ * are read first, so that the same proof covers them. The batch can do without them. */
+static int verify_logs(struct batch *b, struct tg_errmsg *msg)
 {
-    enum { DISTANCE_MAX = 4 }; /* transaction markers have offsets too */
+    if (b->task->order.takes_fingerprints && b->messages > 0 && charge(b, KAFKA_PREFETCH_BYTES))
+        (void)fetch_each(b, at_new_spare, keep_spare, &(struct tg_errmsg){0});
+    int err = fetch_each(b, at_known, compare_known, msg);
+    if (err == 0)
+        err = fetch_each(b, at_spare, compare_spare, msg);
+    return err != 0 ? err : fetch_each(b, at_beginning, refuse_older, msg);
+}
+
+/* Transactions and compaction leave gaps of any size, and Kafka reads only forward. So the search for
+ * the message before an offset steps back ever further, and then bisects. */
+static int64_t at_next_guess(const struct batch *b, const struct partition_state *p)
+{
+    return p->low < p->high ? MAX(p->high - b->step, p->low + (p->high - p->low) / 2) : SKIP;
+}
+
+static int narrow_search(struct partition_state *p, const rd_kafka_message_t *message,
+                         struct tg_errmsg *msg)
+{
+    (void)msg;
+    if (message->err == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET) {
+        p->low = p->fetched + 1;
+    } else if (message->err != 0 || message->offset >= p->high) {
+        p->high = p->fetched;
+    } else {
+        p->known = fingerprint(message);
+        p->has_keys = message->key != NULL;
+        p->low = MAX(message->offset, p->fetched) + 1;
+    }
+    if (p->low >= p->high)
+        p->range->last = p->known;
+    return 0;
+}
+
+/* If the search has met a message that cannot be read, the spare is the only fingerprint. */
+static int64_t at_first_spare(const struct batch *b, const struct partition_state *p)
+{
+    return p->low < p->high ? RD_KAFKA_OFFSET_BEGINNING : at_new_spare(b, p);
+}
+
+static bool is_searching(const struct batch *b)
+{
+    for (size_t id = 0; id < JOB_CURSORS_MAX; id++)
+        if (b->partitions[id].low < b->partitions[id].high)
+            return true;
+    return false;
+}
+
+void kafka_batch_find_fingerprints(struct kafka_client *client, struct memory_budget *prefetch,
+                                   struct task *task)
+{
     struct batch *b = tg_must_calloc(1, sizeof *b);
-    struct tg_errmsg msg;
+    struct tg_errmsg msg = {0};
     int err = 0;
 
     b->task = task;
-    for (int64_t distance = 1; err == 0 && distance <= DISTANCE_MAX; distance++) {
-        kafka_fetch_open(&b->fetch, client);
-        for (int32_t id = 0; err == 0 && id < (int32_t)task->reply.batch.range_count; id++) {
-            struct job_range *range = b->partitions[id].range = &task->reply.batch.ranges[id];
-            const int64_t start = kafka_cursor_of(&task->order, id)->offset;
+    b->memory = prefetch;
+    for (int32_t id = 0; id < (int32_t)task->reply.batch.range_count; id++) {
+        struct job_range *range = &task->reply.batch.ranges[id];
 
-            if ((start == JOB_OFFSET_END || start == JOB_OFFSET_TIME) && range->last.hash == 0 &&
-                range->from >= distance)
-                err = kafka_fetch_add(&b->fetch, id, range->from - distance, &msg);
+        /* Before an offset that is past the end, more messages are yet to appear. */
+        if (range->from > 0 && range->from <= range->to &&
+            job_cursor_lacks_fingerprint(kafka_cursor_of(&task->order, id)))
+            b->partitions[id] = (struct partition_state){.range = range,
+                                                         .known = {range->from - 1, JOB_NO_MESSAGE},
+                                                         .high = range->from,
+                                                         .reached_end = range->from == range->to};
+    }
+    if (is_searching(b)) {
+        wait_for_memory(b);
+        kafka_fetch_open(&b->fetch, client);
+        for (unsigned round = 0; err == 0 && is_searching(b); round++) {
+            b->step = INT64_C(1) << MIN(round / 2, 62);
+            err = fetch_each(b, at_next_guess, narrow_search, &msg);
         }
-        if (err == 0)
-            err = check_each(b, keep_previous, &msg);
+        if (err != TG_UNREACHABLE)
+            (void)fetch_each(b, at_first_spare, keep_spare, &msg);
         kafka_fetch_close(&b->fetch);
+        (void)charge(b, 0);
     }
     free(b);
 }
@@ -239,8 +344,9 @@ static void take_message(struct batch *b, struct partition_state *p,
 
     p->range->to = message->offset + 1;
     p->range->last = fingerprint(message);
-    if (p->known.hash == 0)
+    if (p->known.hash == 0 && p->spare.hash == 0)
         p->known = p->range->last;
+    p->has_keys = message->key != NULL;
     b->messages++;
     b->source.received += message->len;
     b->is_full = b->messages >= limits->batch_rows || b->source.received >= limits->batch_bytes;
@@ -300,12 +406,6 @@ static bool time_is_up(const struct batch *b)
 
     return is_due && (b->responded == b->fetch.active_count || elapsed >= RESPONSE_MS ||
                       (b->responded > 0 && b->fetch.outage.text[0] != '\0'));
-}
-
-static bool charge(struct batch *b, size_t bytes)
-{
-    return memory_budget_resize(b->memory, fair_share_user(b->task->order.owner), &b->charged,
-                                bytes);
 }
 
 /* librdkafka's queue fills only while there is a backlog, so idle jobs are not charged for it. Returns
@@ -386,8 +486,8 @@ static int add_partitions(struct batch *b, struct tg_errmsg *msg)
 
         if (err != 0)
             return kafka_task_error(b->task, err, msg);
-        b->partitions[cursor->partition] = (struct partition_state){
-            .range = range, .known = cursor->last, .reached_ms = cursor->time_ms};
+        b->partitions[cursor->partition] =
+            (struct partition_state){.range = range, .known = cursor->last, .spare = cursor->spare};
     }
     return 0;
 }
@@ -401,8 +501,7 @@ int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch
     b->task = task;
     b->source = (struct load_source){.read = read_frames, .accept = extend_interval, .ctx = b};
     b->memory = prefetch;
-    while (!charge(b, KAFKA_PREFETCH_BYTES) && !atomic_load(&task->stop))
-        nanosleep(&(struct timespec){.tv_nsec = MEMORY_POLL_MS * 1000000L}, NULL);
+    wait_for_memory(b);
     b->began_ms = b->backlog_ms = now_ms();
     kafka_fetch_open(&b->fetch, client);
     int err = add_partitions(b, msg);

@@ -12,10 +12,11 @@ enum { KAFKA_PREFETCH_BYTES = 16 * 1024 * 1024 };
 /* Implements task_source.load. Waits until its memory fits `prefetch`. */
 int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch, struct task *task,
                      struct tg_errmsg *msg);
-/* After a probe, sets `last` of each range that starts at the end or at a time to the message before
- * it, by which the first batch recognizes the topic. Ignores errors, because starting at the end is
- * how a user skips messages that cannot be read. */
-void kafka_batch_find_previous(struct kafka_client *client, struct task *task);
+/* After a probe, sets the fingerprints of each range whose cursor lacks them. If there is such a range,
+ * waits until its memory fits `prefetch`. Ignores errors, because a new offset is how a user skips
+ * messages that cannot be read; the next probe tries again. */
+void kafka_batch_find_fingerprints(struct kafka_client *client, struct memory_budget *prefetch,
+                                   struct task *task);
 /* Prefixes `msg` with the task's topic and returns err. */
 int kafka_task_error(const struct task *task, int err, struct tg_errmsg *msg);
 

@@ -51,7 +51,7 @@ int kafka_fetch_add(struct kafka_fetch *fetch, int32_t partition, int64_t offset
                     struct tg_errmsg *msg)
 {
     if (partition < 0 || partition >= JOB_CURSORS_MAX || fetch->active[partition] ||
-        (offset < 0 && offset != RD_KAFKA_OFFSET_BEGINNING))
+        (offset < 0 && offset != RD_KAFKA_OFFSET_BEGINNING && offset != KAFKA_NEAR_END))
         return tg_fail(msg, TG_INVALID, "invalid partition %d or offset %" PRId64, partition,
                        offset);
     forward(fetch, partition_queue(fetch, partition));

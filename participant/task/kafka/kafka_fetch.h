@@ -6,7 +6,10 @@
 #include "common/catalog/job.h"
 #include "participant/task/kafka/kafka_client.h"
 
-enum { KAFKA_FETCH_MESSAGES = 256 };
+enum {
+    KAFKA_FETCH_MESSAGES = 256,
+    KAFKA_NEAR_END = RD_KAFKA_OFFSET_TAIL(4) /* the very last offsets may be transaction markers */
+};
 
 struct kafka_fetch {
     struct kafka_client *client;
@@ -25,6 +28,7 @@ void kafka_fetch_open(struct kafka_fetch *fetch, struct kafka_client *client);
 /* Drops the messages that were fetched ahead. */
 void kafka_fetch_close(struct kafka_fetch *fetch);
 
+/* `offset` may also be RD_KAFKA_OFFSET_BEGINNING or KAFKA_NEAR_END. */
 int kafka_fetch_add(struct kafka_fetch *fetch, int32_t partition, int64_t offset,
                     struct tg_errmsg *msg);
 void kafka_fetch_remove(struct kafka_fetch *fetch, int32_t partition);

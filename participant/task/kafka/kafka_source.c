@@ -119,8 +119,9 @@ static int probe(void *source, struct task *task, struct tg_errmsg *msg)
 
     if (err == 0)
         err = kafka_probe(&cached->client, task, msg);
-    if (err == 0)
-        kafka_batch_find_previous(&cached->client, task);
+    if (err == 0 && task->order.takes_fingerprints)
+        kafka_batch_find_fingerprints(&cached->client, &((struct kafka_source *)source)->prefetch,
+                                      task);
     return release(source, cached, kafka_task_error(task, err, msg));
 }
 

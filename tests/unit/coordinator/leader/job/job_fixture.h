@@ -216,7 +216,8 @@ static inline int load(const struct call *call, int64_t to, uint64_t filtered, u
     if (result.err != 0)
         return result.err;
     struct job_range range = {.from = order->cursor_count > 0 ? order->cursors[0].offset : 0,
-                              .to = to};
+                              .to = to,
+                              .last = {to - 1, 1}};
     command = (struct command){.type = COMMAND_LOAD_DONE, .load_done.auto_used = 0};
     coordinator_scene_done(&f.scene, 1, key.request, result.txn, result.rowset,
                            order->kind == BROKER_LOAD ? LOAD_FINISH_NONE : LOAD_FINISH_COMMIT,

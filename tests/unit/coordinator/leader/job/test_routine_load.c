@@ -76,7 +76,7 @@ static void test_error_limits_span_tasks(void **state)
     complete(start_routine(CREATE "PROPERTIES ('max_error_number' = '3')" KAFKA("")), 10, 2);
     struct call *task = take(TASK_LOAD);
     assert_int_equal(load(task, 20, 2, 7), TG_DATA_QUALITY);
-    struct job_range range = {.from = 10, .to = 12};
+    struct job_range range = {.from = 10, .to = 12, .last = {11, 1}};
     const struct msg_task_reply only_bad_rows = {
         .outcome = TASK_NO_ROWS,
         .batch = {.range_count = 1, .ranges = &range, .counts.filtered = 2, .error_url = url}};
@@ -205,6 +205,44 @@ static void test_job_has_no_task_while_it_is_known_to_be_caught_up(void **state)
     take(TASK_LOAD); /* only another partition may be offline */
 }
 
+static void test_numeric_offset_gets_a_fingerprint_before_a_task_starts(void **state)
+{
+    (void)state;
+    struct job_range range = {.from = 5, .to = 9, .last = {4, 41}, .spare = {8, 81}};
+    const struct msg_task_reply found = {.outcome = TASK_DONE,
+                                         .batch = {.range_count = 1, .ranges = &range}};
+
+    sql(CREATE KAFKA(", 'kafka_partitions' = '0', 'kafka_offsets' = '5'"));
+    answer(take(TASK_PROBE), found);
+    const struct job_cursor *cursor = take(TASK_LOAD)->order.cursors;
+    assert_int_equal(cursor->last.hash, 41);
+    assert_int_equal(cursor->spare.hash, 81);
+
+    const uint64_t seq = coordinator_scene_state(&f.scene)->seq;
+    range.last.hash = 43; /* of another topic */
+    answer(take(TASK_PROBE), found);
+    assert_int_equal(coordinator_scene_state(&f.scene)->seq, seq);
+}
+
+static void test_task_keeps_the_fingerprint_of_a_later_probe(void **state)
+{
+    (void)state;
+    struct job_range found[] = {{.to = 9}, {.partition = 1, .from = 5, .to = 5, .last = {4, 41}}};
+    struct job_range read[] = {{.to = 9, .last = {8, 81}}, {.partition = 1, .from = 5, .to = 5}};
+
+    sql(CREATE "PROPERTIES ('desired_concurrent_number' = '1')" KAFKA(
+        ", 'kafka_partitions' = '0,1', 'kafka_offsets' = '0,5'"));
+    answer(take(TASK_PROBE), (struct msg_task_reply){.outcome = TASK_RETRY});
+    struct call *task = take(TASK_LOAD);
+    answer(take(TASK_PROBE), (struct msg_task_reply){.outcome = TASK_DONE,
+                                                     .batch = {.range_count = 2, .ranges = found}});
+    answer(task, (struct msg_task_reply){.outcome = TASK_NO_ROWS,
+                                         .batch = {.range_count = 2, .ranges = read}});
+    const struct job_cursor *cursors = coordinator_scene_state(&f.scene)->jobs.list[0].cursors;
+    assert_int_equal(cursors[0].offset, 9);
+    assert_int_equal(cursors[1].last.hash, 41);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -214,6 +252,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_statements_fence_tasks, setup, teardown),
         cmocka_unit_test_setup_teardown(test_error_limits_span_tasks, setup, teardown),
         cmocka_unit_test_setup_teardown(test_partitions_and_offsets, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_numeric_offset_gets_a_fingerprint_before_a_task_starts,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_task_keeps_the_fingerprint_of_a_later_probe, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_occ_table_has_one_task, setup, teardown),
         cmocka_unit_test_setup_teardown(test_jobs_follow_their_table, setup, teardown),
         cmocka_unit_test_setup_teardown(test_grants_and_secrets, setup, teardown),

@@ -23,14 +23,16 @@ static struct host_policy hosts;
 static struct task_source source;
 static struct task task;
 static struct memory_budget memory;
+static char key[2]; /* of new messages; empty for none */
 
 static void produce(const char *topic, int64_t time_ms)
 {
     for (int i = 0; i < MESSAGES; i++) {
         const rd_kafka_vu_t fields[] = {{.vtype = RD_KAFKA_VTYPE_TOPIC, .u.cstr = topic},
-                                        {.vtype = RD_KAFKA_VTYPE_TIMESTAMP, .u.i64 = time_ms}};
+                                        {.vtype = RD_KAFKA_VTYPE_TIMESTAMP, .u.i64 = time_ms},
+                                        {.vtype = RD_KAFKA_VTYPE_KEY, .u.mem = {key, strlen(key)}}};
 
-        assert_null(rd_kafka_produceva(producer, fields, 2));
+        assert_null(rd_kafka_produceva(producer, fields, key[0] != '\0' ? 3 : 2));
         assert_int_equal(rd_kafka_flush(producer, -1), 0);
     }
 }
@@ -53,9 +55,10 @@ static int setup(void **state)
     assert_int_equal(rd_kafka_conf_set(conf, "test.mock.num.brokers", "1", error, sizeof error), 0);
     producer = rd_kafka_new(RD_KAFKA_PRODUCER, conf, error, sizeof error);
     mock = rd_kafka_handle_mock_cluster(producer);
-    hosts.allowed[0] = '\0';
+    hosts.allowed[0] = key[0] = '\0';
     memset(&task, 0, sizeof task);
     task.loads = &loads;
+    task.order.takes_fingerprints = true;
     task.order.limits = (struct job_limits){.batch_seconds = 1, .batch_rows = 1, .batch_bytes = 1};
     properties_set(&task.order.source, "kafka_broker_list", rd_kafka_mock_cluster_bootstraps(mock));
     create_topic("t", 1000);
@@ -91,6 +94,7 @@ static struct job_cursor run(enum task_action action, struct job_cursor cursor, 
         assert_string_equal(task.reply.error, "");
         cursor.offset = task.reply.batch.ranges[0].to;
         cursor.last = task.reply.batch.ranges[0].last;
+        cursor.spare = task.reply.batch.ranges[0].spare;
     }
     msg_task_reply_close(&task.reply);
     return cursor;
@@ -130,26 +134,65 @@ static void test_another_log_is_detected(void **state)
 static void test_another_log_is_detected_before_the_first_message(void **state)
 {
     (void)state;
-    const struct job_cursor cursor = run(TASK_PROBE, at(JOB_OFFSET_END), NULL);
+    const struct job_cursor end = run(TASK_PROBE, at(JOB_OFFSET_END), NULL);
+    const struct job_cursor number = run(TASK_PROBE, at(MESSAGES), NULL);
 
     produce("t", 1000);
-    run(TASK_LOAD, cursor, NULL);
+    run(TASK_LOAD, end, NULL);
+    run(TASK_LOAD, number, NULL);
     create_topic("older", 500);
     produce("older", 500);
-    run(TASK_LOAD, cursor, "has changed");
+    run(TASK_LOAD, end, "has changed");
+    run(TASK_LOAD, number, "has changed");
 }
 
-static void test_a_log_that_is_newer_than_the_offset_is_detected(void **state)
+/* The mock does not compact, so this points the cursor at a message that does not exist. */
+static struct job_cursor without_last(struct job_cursor cursor)
+{
+    cursor.last.offset = 99;
+    return cursor;
+}
+
+static void test_a_spare_replaces_a_message_that_is_gone(void **state)
 {
     (void)state;
-    run(TASK_LOAD, (struct job_cursor){.offset = 1, .time_ms = 999}, "is newer than the job's");
-    struct job_cursor cursor =
-        run(TASK_LOAD, (struct job_cursor){.offset = 1, .time_ms = 1000}, NULL);
+    key[0] = 'k';
+    create_topic("keyed", 1000);
+    produce("keyed", 1000);
+    struct job_cursor cursor = without_last(run(TASK_LOAD, at(0), NULL));
 
-    cursor.time_ms = 999; /* a known message counts for more than the clocks */
+    assert_true(cursor.spare.offset > cursor.offset); /* because of the backlog */
     run(TASK_LOAD, cursor, NULL);
-    create_topic("future", INT64_MAX / 2);
-    run(TASK_LOAD, (struct job_cursor){.offset = 1, .time_ms = 999}, NULL);
+    create_topic("older", 500);
+    run(TASK_LOAD, cursor, "has changed");
+    cursor.spare.offset = 99;
+    run(TASK_LOAD, cursor, "no message before offset 1 of partition 0: either compaction");
+
+    cursor = run(TASK_PROBE, at(JOB_OFFSET_END), NULL);
+    assert_true(cursor.spare.hash != 0 && cursor.spare.offset == 0);
+}
+
+static void test_an_unreadable_message_does_not_prevent_a_fingerprint(void **state)
+{
+    (void)state;
+    rd_kafka_mock_push_request_errors(mock, FETCH_REQUEST, 1, RD_KAFKA_RESP_ERR_INVALID_MSG);
+    const struct job_cursor cursor = run(TASK_PROBE, at(MESSAGES), NULL);
+
+    create_topic("older", 500);
+    produce("older", 500);
+    run(TASK_LOAD, cursor, "offset 0 of partition 0 has changed");
+}
+
+static void test_only_a_probe_that_fetches_is_charged(void **state)
+{
+    (void)state;
+    const struct job_cursor cursor = run(TASK_LOAD, at(0), NULL);
+
+    atomic_store(&memory.peak, 0);
+    run(TASK_PROBE, cursor, NULL);
+    assert_int_equal(atomic_load(&memory.peak), 0);
+    run(TASK_PROBE, at(JOB_OFFSET_END), NULL);
+    assert_int_equal(atomic_load(&memory.peak), KAFKA_PREFETCH_BYTES);
 }
 
 static void test_advertised_brokers_are_restricted(void **state)
@@ -213,8 +256,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_another_log_is_detected, setup, teardown),
         cmocka_unit_test_setup_teardown(test_another_log_is_detected_before_the_first_message,
                                         setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_log_that_is_newer_than_the_offset_is_detected, setup,
+        cmocka_unit_test_setup_teardown(test_a_spare_replaces_a_message_that_is_gone, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_an_unreadable_message_does_not_prevent_a_fingerprint,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_only_a_probe_that_fetches_is_charged, setup, teardown),
         cmocka_unit_test_setup_teardown(test_advertised_brokers_are_restricted, setup, teardown),
         cmocka_unit_test_setup_teardown(test_client_of_a_deleted_topic_closes, setup, teardown)};
     return cmocka_run_group_tests(tests, NULL, NULL);
