@@ -290,6 +290,19 @@ static void test_export_reports_its_limit_on_files(void **state)
     }
 }
 
+static void test_imported_export_holds_its_table(void **state)
+{
+    struct command import = {.type = COMMAND_LOAD_JOB_IMPORT};
+
+    (void)state;
+    start_export();
+    import.job.job = fake_consensus_state(f.scene.fake)->jobs.list[0];
+    strcpy(import.job.job.name, "restored");
+    strcpy(import.job.job.lake.location, "s3://b/other");
+    assert_int_equal(fake_consensus_do(f.scene.fake, &import).err, 0);
+    assert_int_equal(retention()->hold_count, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -302,6 +315,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_jobs_stop_when_their_name_is_reused, setup, teardown),
         cmocka_unit_test_setup_teardown(test_export_grants, setup, teardown),
         cmocka_unit_test_setup_teardown(test_export_reports_its_limit_on_files, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_imported_export_holds_its_table, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
