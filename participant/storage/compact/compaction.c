@@ -541,8 +541,9 @@ static int add_restored(struct compaction *work, struct inputs *inputs, version_
     return err;
 }
 
-/* Adds the parts that pruning only reads, and advances run->pruned. Returns whether they have every key of the
- * group's earlier runs, which a run needs to drop its tombstones. Those runs cannot gain keys meanwhile. */
+/* Adds the parts that pruning only reads, and advances run->pruned. Returns true if those include all
+ * earlier runs of the group, so that a tombstone can be dropped if none of them has its key. That stays
+ * correct until the commit, because earlier runs never gain keys. */
 static bool add_compared(const struct manifest *manifest, struct merge_plan plan,
                          struct inputs *inputs, struct run *run)
 {

@@ -145,7 +145,9 @@ static void activate_changed(struct compactor *c)
 
     if (tablet_set_run_stats(c->options.tablets).changed_tablets == 0)
         return;
-    c->stats.tablets++; /* or compactor_stats could miss them between the two lists */
+    /* For a moment, the changed tablets are neither in the set's list nor active. This extra count keeps
+     * compactor_stats from reporting that no work is left. */
+    c->stats.tablets++;
     tablet_set_take_changed(c->options.tablets, &changed);
     const tablet_id *ids = (const void *)changed.data;
     for (size_t i = 0; i < changed.len / sizeof *ids && c->options.flush_rowsets > 0; i++) {
@@ -844,6 +846,7 @@ void compactor_on_heartbeat_response(struct compactor *c,
     struct msg_heartbeat_reply *copy = tg_must_malloc(sizeof *copy);
 
     record_copy(msg_heartbeat_reply_record, &orders, copy);
-    /* Each report empties the inbox, and the leader repeats an order that is lost anyway. */
+    /* This rarely replaces earlier orders, because compactor_report accepts those before the next
+     * heartbeat. If it does, the leader repeats them. */
     free_orders(atomic_exchange(&c->inbox, copy));
 }

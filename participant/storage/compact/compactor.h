@@ -32,7 +32,8 @@ void compactor_close(struct compactor *compactor);
 
 /* Lists the `max` worst tablets with tail >= tail_min, runs >= runs_min (both positive) or BACKLOG_MIB_MIN,
  * and returns their count. A tail counts only beyond flush_rowsets. Omits work that is failing, which
- * slowing loads would not help. No I/O. */
+ * slowing loads would not help. Also updates the last three of COMPACTOR_STATS. No I/O, but waits for the
+ * compactor's lock. */
 uint32_t compactor_backlog(struct compactor *compactor, uint32_t tail_min, uint32_t runs_min,
                            struct tablet_backlog *list, uint32_t max);
 
@@ -66,7 +67,8 @@ struct compactor_stats {
     COMPACTOR_STATS(X)
 #undef X
 };
-/* Reads the fields one by one, in their order. Does not wait for the compactor. */
+/* Does not wait for the compactor, so the fields are not of one instant. `tablets` is read first: if it
+ * is 0, the counters include all work until then. Queued orders do not count toward it. */
 void compactor_stats(struct compactor *compactor, struct compactor_stats *stats);
 
 #endif

@@ -9,7 +9,8 @@
 #include "common/base/thread_pool.h"
 #include "participant/storage/compact/compactor.h"
 
-enum { WHEEL_SLOTS = 1024 /* of POLL_MS each; a longer wait takes several turns */ };
+/* Each slot covers POLL_MS of compactor.c. A longer wait goes around the wheel several times. */
+enum { WHEEL_SLOTS = 1024 };
 enum pool { POOL_DISPATCH, POOL_COLLECT, POOL_FLUSH, POOL_MERGE, POOL_LARGE, POOLS };
 enum work_kind { WORK_FLUSH, WORK_MERGE, WORK_PACK, WORK_CLEAN, WORK_MARK, WORK_KINDS };
 
@@ -55,14 +56,17 @@ struct compactor {
     struct compactor_options options;
     struct thread_pool *pools[POOLS];
     atomic_bool stop;
-    /* The event loop uses only these, because the lock may be held for thousands of tablets. */
+
+    /* The event loop uses these without the lock, which may be held while thousands of tablets are
+     * examined. */
     atomic_bool may_prune;                       /* the feature level allows it */
     _Atomic(struct msg_heartbeat_reply *) inbox; /* orders that are not yet accepted, or NULL */
     struct {
 #define X(name) _Atomic uint64_t name;
         COMPACTOR_STATS(X)
 #undef X
-    } stats;              /* changed only under the lock */
+    } stats; /* changed only under the lock */
+
     pthread_mutex_t lock; /* protects everything below; released during I/O */
     uint64_t collect_at_ms, forget_at_ms;
     struct tablet_work *tablets; /* by id */
@@ -76,8 +80,9 @@ struct compactor {
 
 /* Adds the tablet if it is unknown. */
 struct tablet_work *compactor_tablet(struct compactor *c, tablet_id id);
-/* Has the tablet examined in the next round. */
+/* Makes the tablet active, so that the next dispatch examines it. */
 void compactor_activate(struct compactor *c, struct tablet_work *tablet);
+/* Empties the inbox, and activates the tablets that its orders name. */
 void compactor_accept_orders(struct compactor *c);
 
 #endif

@@ -8,7 +8,9 @@
 #include "participant/storage/compact/garbage.h"
 
 enum {
-    LARGE_WORK_SCALE = 32,         /* times the ordinary limits; a larger part has larger blocks */
+    /* The limits of a large merge, as a multiple of the ordinary ones. Larger runs would have larger
+     * blocks, which make gets slower. */
+    LARGE_WORK_SCALE = 32,
     HEAVY_RUN_BYTES = 1024 * 1024, /* see backlog_weight */
     HEAVY_RUN_WEIGHT = 4,
     PARENTS_MAX = 2,         /* that a read falls through before its restore is copied */
@@ -214,17 +216,18 @@ struct merge_plan merge_plan_requested(const struct manifest *manifest,
     return (struct merge_plan){0};
 }
 
-/* Whether a pass up to `target` has yet to rewrite a run. Its last run can lose only tombstones. */
+/* Whether a pass up to version `target` has yet to rewrite the run. The run that ends at `target` has no
+ * later one in the pass, so it is rewritten only for its tombstones. */
 static bool awaits_pruning(const struct run *run, version_t target)
 {
     return !run->bulk && run->pruned < target &&
            (run->last < target || (run->last == target && run->tombstones > 0));
 }
 
-/* Expired runs that no merge can combine are pruned: each is rewritten without the images that later ones
- * replace, and the tombstones whose keys the earlier ones have thereby lost. A pass starts with the oldest run, and
- * leaves one image per key up to the version that this run reached. The next is due when half of all rows may be
- * garbage. */
+/* Expired runs that no merge can combine are pruned: each is rewritten without the images that later runs
+ * replace, and without the tombstones whose keys no earlier run has any more. A pass starts with the oldest
+ * run. It leaves one image per key up to `reached`, the last version with which that run was compared. The
+ * next pass is due when half of all rows may be garbage. */
 static struct merge_plan plan_pruning(const struct manifest *manifest,
                                       const struct merge_policy *policy, struct run_group group,
                                       bool thorough)
@@ -237,6 +240,7 @@ static struct merge_plan plan_pruning(const struct manifest *manifest,
         begin++;
     const version_t reached = MAX(runs[begin].pruned, runs[begin].last);
     uint32_t first = begin + 1, end = begin;
+    /* The rows of all expired runs, those up to `reached`, and the tombstones after it. */
     uint64_t all = 0, passed = 0, deleted = 0;
 
     for (; end < group.end && runs[end].last <= manifest->retention.horizon; end++) {
@@ -250,7 +254,7 @@ static struct merge_plan plan_pruning(const struct manifest *manifest,
         return (struct merge_plan){0};
     while (first < end && !awaits_pruning(&runs[first], MIN(reached, runs[end - 1].last)))
         first++;
-    /* At least passed - deleted rows are live. */
+    /* The last pass left at least passed - deleted live rows. All others may be garbage. */
     if (first == end && reached < runs[end - 1].last &&
         (thorough || all + 2 * deleted >= 2 * passed))
         first = begin;

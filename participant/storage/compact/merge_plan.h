@@ -34,9 +34,10 @@ struct merge_plan {
     bool cleans;     /* its purpose is to free space... */
     uint64_t garbage_bytes; /* ...about this much */
     uint32_t backlog;       /* weighted runs from the first onward, if current reads use them */
-    bool prunes;            /* rewrites one run, and reads others to find its garbage... */
-    uint32_t later,
-        later_count; /* ...these for replaced images, and the earlier ones for tombstones */
+    /* Pruning rewrites one run. It reads `later_count` runs from `later` on to find the images that
+     * they replace, and the earlier runs to find the tombstones that hide nothing. */
+    bool prunes;
+    uint32_t later, later_count;
 };
 
 /* A rewrite that removes garbage. */

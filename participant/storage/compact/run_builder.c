@@ -138,12 +138,13 @@ static void plan_cleaning(struct builder *b)
     run->expired = run->last - run->first -
                    (retention_rank(retention, run->last) - retention_rank(retention, run->first));
     run->expired_columns = garbage_count_columns(retention);
-    /* Any other run's tombstones may hide images in the runs before it. With a sequence column,
-     * they also hide rows that are yet to be loaded. */
+    /* Tombstones may hide images in earlier runs, so only a base or a build that reads those runs can
+     * drop them. With a sequence column, they also hide rows that are yet to be loaded. */
     bool purges = (run->base || b->build->with_earlier) && !b->schema.has_sequence &&
                   !b->build->keeps_tombstones;
     b->purged = purges ? retention->horizon : 0;
-    run->purged = run->base ? b->purged : 0; /* the rest is garbage for a merge with the base */
+    /* The tombstones that a pruned run keeps stay counted, so that a later pass or merge drops them. */
+    run->purged = run->base ? b->purged : 0;
     b->cleans = !b->build->splits && (retention->horizon > run->first || b->purged > 0);
     b->hash = (struct history_hash){
         .retention = retention, .first = run->first, .top = b->build->top, .base = purges};
@@ -538,8 +539,8 @@ int run_build(const struct run_build *build, struct manifest_edit *edit, struct 
                                                              .stop = {build->stop}});
     struct memory_account *outer = memory_account_enter(account);
 
-    TG_CHECK(!build->with_earlier ||
-             !edit->run.base); /* a base may have older versions of its own */
+    /* A base may have images from before its first version, which is_of_earlier_run would misjudge. */
+    TG_CHECK(!build->with_earlier || !edit->run.base);
     b->build = build;
     b->run = &edit->run;
     int err =

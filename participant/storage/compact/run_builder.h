@@ -22,9 +22,9 @@ struct run_build {
      * copied, and not counted in `rows` and `bytes`. */
     uint32_t compared_count;
     uint64_t compared_rows;
-    bool
-        with_earlier; /* they include all earlier runs of the group, so tombstones can be dropped */
-    bool filtered;    /* parts are read at a version, so `rows` is an upper bound */
+    /* The compared inputs include all earlier runs of the group, so tombstones can be dropped. */
+    bool with_earlier;
+    bool filtered;          /* parts are read at a version, so `rows` is an upper bound */
     uint64_t garbage_bytes; /* an estimate of how much smaller the output is */
     bool reclaims;          /* frees space, so it may use the disk reserve */
     const struct retention *retention;

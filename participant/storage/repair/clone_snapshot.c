@@ -146,7 +146,9 @@ static int write_filters(struct transfer *t, const struct rowset_meta *meta,
             vector_clear(&keys[k]);
         for (uint32_t rows = 1; err == 0 && rows > 0 && keys->rows < ref->rows;)
             err = merge_cursor_next(cursor, ref->rows - keys->rows, keys, NULL, &rows, t->msg);
-        if (err != 0 || (err = keys->rows == ref->rows ? 0 : TG_CORRUPT) != 0)
+        if (err == 0 && keys->rows != ref->rows)
+            err = TG_CORRUPT;
+        if (err != 0)
             break;
         done.block_count = i + 1;
         done.bytes = ref->offset + ref->len;

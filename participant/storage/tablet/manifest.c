@@ -392,7 +392,8 @@ int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
     for (struct run *run = m->runs; adopt && run < m->runs + m->run_count; run++)
         run->pruned -= retention_rank(&m->retention, run->pruned) <
                        retention_rank(&old->retention, run->pruned);
-    /* Likewise if it has passed a bulk version, whose rows it could not compare until now. */
+    /* Pruning cannot read a bulk version. Once that is copied into a run, the runs that were pruned
+     * past it step back too. */
     if (edit->merged != 0 && old->runs[manifest_count_runs(old, edit->merged) - 1].bulk)
         for (struct run *run = m->runs; run < m->runs + m->run_count; run++)
             run->pruned -= run->pruned >= edit->merged;

@@ -101,7 +101,7 @@ static void test_tombstone_outlasts_the_row_that_it_overrides(void **state)
     }
 }
 
-static void test_pruning_keeps_such_a_tombstone_too(void **state)
+static void test_pruning_keeps_a_tombstone_that_a_revert_needs(void **state)
 {
     knobs_drawn[KNOB_WORK_ROWS_MAX] = 1;
     open_world(true, false, 1);
@@ -126,7 +126,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_tombstone_outlasts_the_row_that_it_overrides),
-        cmocka_unit_test(test_pruning_keeps_such_a_tombstone_too),
+        cmocka_unit_test(test_pruning_keeps_a_tombstone_that_a_revert_needs),
         cmocka_unit_test(test_random_histories),
     };
 
