@@ -366,7 +366,8 @@ static bool is_at_end(const struct job_planner *planner, const struct job_cursor
            planner->slots[JOB_PROBE_SLOT].failures == 0;
 }
 
-/* A task without a fingerprint would not notice a new topic while it waits for its first message. */
+/* Whether tasks must wait for the first probe to find fingerprints. A task that starts without one would
+ * not notice if the topic were recreated before its first message. If the probe fails, tasks run anyway. */
 static bool awaits_fingerprints(const struct job *job, const struct job_planner *planner)
 {
     if (planner->probe_count > 0 || planner->slots[JOB_PROBE_SLOT].failures > 0)

@@ -525,7 +525,8 @@ void job_add_batch(struct state *state, const struct job_batch *batch, version_t
 
     for (uint32_t i = 0; i < batch->range_count; i++) {
         struct job_cursor *cursor = job_find_cursor(job, batch->ranges[i].partition);
-        /* A probe may have found its fingerprints since the task began. */
+        /* A cursor that does not move keeps its fingerprints, which a probe may have found since the
+         * task began. */
         if (state->feature_level >= 3 && cursor->offset == batch->ranges[i].to)
             continue;
         cursor->offset = batch->ranges[i].to;

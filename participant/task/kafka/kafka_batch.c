@@ -25,13 +25,14 @@ enum {
 };
 
 struct partition_state {
-    struct job_range *range;      /* in the task's reply */
-    struct job_fingerprint known; /* the cursor's `last`; without any, the first of this batch */
-    struct job_fingerprint spare; /* the cursor's */
+    struct job_range *range; /* in the task's reply */
+    /* The cursor's `last` and `spare`. If the cursor has neither, `known` is the first message of this
+     * batch. In a probe, `known` is the latest message found so far before range->from. */
+    struct job_fingerprint known, spare;
     int64_t low, high; /* the offsets [low, high) that a probe has yet to search for `known` */
     int64_t fetched;   /* where fetch_each() last began to read */
     bool is_same_log;  /* `known` or `spare` was found again */
-    bool has_keys;     /* as every compacted topic does */
+    bool has_keys;     /* otherwise the topic cannot be compacted */
     bool responded;
     bool reached_end;
 };
@@ -49,7 +50,7 @@ struct batch {
     size_t charged;      /* KAFKA_PREFETCH_BYTES or 0 */
     uint64_t backlog_ms; /* when it last had a backlog */
     uint64_t messages;
-    int64_t step; /* of a probe's search, in offsets */
+    int64_t step; /* how many offsets a probe's search steps back at most */
     bool is_full;
     bool has_ended;
     uint8_t length[FRAME_HEADER_BYTES];
@@ -113,7 +114,8 @@ static struct job_fingerprint fingerprint(const rd_kafka_message_t *message)
 
 /* Returns where to fetch from a partition, or SKIP. */
 typedef int64_t offset_choice(const struct batch *b, const struct partition_state *p);
-/* Gets what kafka_fetch_next() does, so `message` may be the end or an offset out of range. */
+/* `message` comes from kafka_fetch_next(), so it may instead report the end of the partition or an
+ * offset out of range. */
 typedef int message_check(struct partition_state *p, const rd_kafka_message_t *message,
                           struct tg_errmsg *msg);
 
@@ -147,6 +149,7 @@ static int fetch_each(struct batch *b, offset_choice *choose, message_check *che
     return err;
 }
 
+/* Whether the batch has read from the partition, and no check has recognized its log yet. */
 static bool needs_proof(const struct partition_state *p)
 {
     return p->range->to > p->range->from && !p->is_same_log;
@@ -205,7 +208,8 @@ static int64_t at_beginning(const struct batch *b, const struct partition_state 
                : SKIP;
 }
 
-/* If no message precedes the batch, the job has skipped none, whichever log this is. */
+/* The last check, if no fingerprint was found again. If no message precedes the batch, the job has
+ * skipped none, even if the topic was recreated. */
 static int refuse_older(struct partition_state *p, const rd_kafka_message_t *message,
                         struct tg_errmsg *msg)
 {
@@ -222,9 +226,10 @@ static int refuse_older(struct partition_state *p, const rd_kafka_message_t *mes
         p->range->from, message->partition, p->range->from);
 }
 
-/* Compaction leaves a partition's newest segment alone, so a job with a backlog takes its spare from
- * there. At the end, `last` is such a message, and the spare is the one that has survived longest.
- * That one seldom changes and may be slow to fetch, so only some batches renew it. */
+/* Kafka does not compact a partition's newest segment, so a job with a backlog takes its spare from
+ * there. Without a backlog, `last` is already in that segment, and the spare is the partition's first
+ * message, which has survived compaction longest. The first message seldom changes and may be slow to
+ * fetch, so only some batches read it again. */
 static int64_t at_new_spare(const struct batch *b, const struct partition_state *p)
 {
     enum { RENEWAL_BATCHES = 16 }; /* on average, since the id of a task is random */
@@ -250,7 +255,8 @@ static int keep_spare(struct partition_state *p, const rd_kafka_message_t *messa
 
 /* Offsets do not identify a log, and librdkafka 2.0 exposes no topic id. So this reads a known message
  * again, after the batch: if it is unchanged, the batch continues what was loaded before. New spares
- * are read first, so that the same proof covers them. The batch can do without them. */
+ * are read before that check, which thus shows that they are from the same log too. Failing to read
+ * them does not fail the batch. */
 static int verify_logs(struct batch *b, struct tg_errmsg *msg)
 {
     if (b->task->order.takes_fingerprints && b->messages > 0 && charge(b, KAFKA_PREFETCH_BYTES))
@@ -286,7 +292,8 @@ static int narrow_search(struct partition_state *p, const rd_kafka_message_t *me
     return 0;
 }
 
-/* If the search has met a message that cannot be read, the spare is the only fingerprint. */
+/* A search is unfinished if it has met a message that cannot be read. The partition's first message
+ * then becomes the only fingerprint. */
 static int64_t at_first_spare(const struct batch *b, const struct partition_state *p)
 {
     return p->low < p->high ? RD_KAFKA_OFFSET_BEGINNING : at_new_spare(b, p);
@@ -312,7 +319,7 @@ void kafka_batch_find_fingerprints(struct kafka_client *client, struct memory_bu
     for (int32_t id = 0; id < (int32_t)task->reply.batch.range_count; id++) {
         struct job_range *range = &task->reply.batch.ranges[id];
 
-        /* Before an offset that is past the end, more messages are yet to appear. */
+        /* If the offset is past the end, the message before it may not have been written yet. */
         if (range->from > 0 && range->from <= range->to &&
             job_cursor_lacks_fingerprint(kafka_cursor_of(&task->order, id)))
             b->partitions[id] = (struct partition_state){.range = range,

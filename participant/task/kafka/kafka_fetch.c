@@ -108,7 +108,7 @@ int kafka_fetch_next(struct kafka_fetch *fetch, const rd_kafka_message_t **messa
         return refill(fetch, msg);
     const rd_kafka_message_t *next = fetch->messages[fetch->next++];
     if (next->partition >= 0 && !is_active(fetch, next->partition))
-        return 0; /* it was fetched ahead, so even an error does not matter */
+        return 0; /* fetched before its partition was removed, so even an error is ignored */
     /* librdkafka continues after a corrupt batch, so ignoring an error would skip messages. */
     if (next->err != 0 && next->err != RD_KAFKA_RESP_ERR__PARTITION_EOF &&
         next->err != RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET)
