@@ -142,6 +142,7 @@ def test_metadata_is_read_within_the_memory_budget(cluster):
 
 @pytest.mark.long
 def test_gauge_of_files(cluster):
+    """The bounds of 200 files with 100 wide columns take over 1% of an export's list of files."""
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT" + "".join(f", c{i} VARCHAR(99)" for i in range(99)))

@@ -146,8 +146,9 @@ static void put_pages(struct timeline_daemon *d, const struct timeline *timeline
     buf_close(&rows);
 }
 
-/* After a loss of the archive, the state has the only copy of some times. It keeps them until it is nearly
- * full, by when the status has warned: reads of old versions by time may fail, but loads must not. */
+/* After a loss of the archive, the state has the only copy of some times. It keeps them until it is 90%
+ * full; the status warns from 80%. Then they are evicted too, because a full state refuses loads, which
+ * is worse than failing reads of old versions by time. */
 static void evict_times(struct daemon *daemon)
 {
     const struct state *state = daemon_state(daemon);

@@ -10,8 +10,8 @@ enum {
     SPREAD_MIB = 16, /* enough to be worth a tablet on further participants */
     /* So many may go to spreading partitions of any size, and one load can still write all. */
     SPARE_TABLETS = LOAD_TABLETS_MAX - PARTITIONS_MAX,
-    /* With this fraction of max_tablets, every participant has plenty of replicas without spreading. */
-    CROWDED_FRACTION = 16,
+    /* From max_tablets divided by this, every participant has enough replicas without spreading. */
+    MANY_TABLETS_DIVISOR = 16,
     REPORTS_WAIT_US = 60000000, /* until a new leader has the sizes of all tablets */
     ROOM_PARTITIONS = 32        /* of the same size, for which there must still be room */
 };
@@ -45,7 +45,7 @@ uint32_t bucket_plan_new(const struct state *state, const struct replica_reports
                          const struct table *table, uint32_t count)
 {
     const uint32_t tablets = HASH_CNT(hh, state->catalog.tablets);
-    const bool is_crowded = tablets >= state_tablets_max(state) / CROWDED_FRACTION;
+    const bool has_many_tablets = tablets >= state_tablets_max(state) / MANY_TABLETS_DIVISOR;
     uint32_t seen = 0;
     uint64_t mib = 0;
 
@@ -61,14 +61,12 @@ uint32_t bucket_plan_new(const struct state *state, const struct replica_reports
             seen++;
         }
     }
-    const bool has_size = seen == 2;
+    const bool has_size = seen == 2; /* so at least one of them is complete */
     count = MAX(count, 1);
     const uint32_t spare =
         has_size ? 0 : (SPARE_TABLETS - MIN(table->tablet_count, SPARE_TABLETS)) / count;
-    const uint64_t spread =
-        is_crowded ? 0
-                   : MIN(howmany(state->participants.count, MAX(table->replication, 1u)),
-                         MAX(spare, mib / SPREAD_MIB));
+    const uint32_t on_all = howmany(state->participants.count, MAX(table->replication, 1u));
+    const uint64_t spread = has_many_tablets ? 0 : MIN(on_all, MAX(spare, mib / SPREAD_MIB));
     const uint64_t wanted = MIN(MAX(spread, howmany(mib, TARGET_MIB)), BUCKETS_MAX);
     /* A load fails if it cannot add a partition, so one tablet is kept for each that may follow. */
     const int64_t left =
@@ -76,7 +74,8 @@ uint32_t bucket_plan_new(const struct state *state, const struct replica_reports
             (int64_t)state_tablets_max(state) - tablets);
     const uint32_t room =
         MIN(LOAD_TABLETS_MAX / count, (uint32_t)MAX(left, 0) / MAX(count, ROOM_PARTITIONS));
-    return MAX(is_crowded && has_size ? 1 : table->default_buckets, MIN((uint32_t)wanted, room));
+    const uint32_t least = has_many_tablets && has_size ? 1 : table->default_buckets;
+    return MAX(least, MIN((uint32_t)wanted, room));
 }
 
 const struct tablet *bucket_plan_oversized(const struct replica_reports *reports,

@@ -17,7 +17,8 @@ static uint32_t use(uint64_t *percent, unsigned kind, uint64_t used, uint64_t li
     return (uint32_t)(share >= 80) << kind;
 }
 
-/* The history of names is always full in the end. That matters only if it is shorter than a retention. */
+/* Counts the name changes within the longest retention of any table. The history of names fills up in
+ * every old cluster, but forgetting a change does harm only while versions from before it are retained. */
 static uint32_t retained_name_changes(const struct state *state)
 {
     uint64_t seconds = 0;

@@ -7,9 +7,10 @@
 #include "coordinator/machine/state/state.h"
 
 /* clang-format off */
-#define LIMIT_LIST(X)                                                       \
+#define LIMIT_LIST(X)                                                        \
     /* Of the cluster */ X(state) X(tablets) X(databases) X(jobs) X(renames) \
-    /* Of a table */     X(partitions) X(savepoints) X(auto_increment) X(column_ids) X(reverts) X(export_files)
+    /* Of a table */     X(partitions) X(savepoints) X(auto_increment)       \
+                         X(column_ids) X(reverts) X(export_files)
 #define LIMIT_ENUM(name) LIMIT_##name,
 enum { LIMIT_LIST(LIMIT_ENUM) LIMIT_KINDS };
 /* clang-format on */

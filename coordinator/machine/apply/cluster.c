@@ -76,9 +76,9 @@ int apply_raise_feature_level(struct state *state, const struct command_feature_
         log_gaps_add(&state->gaps, (struct log_gap){state->timestamp_us - 1, state->timestamp_us});
         rebucket_set_origins(state);
     }
-    const bool dates_losses = state->feature_level >= 3;
+    const uint32_t old_level = state->feature_level;
     state->feature_level = command->level;
-    if (!dates_losses)
+    if (old_level < 3) /* earlier losses have no time yet */
         archive_table_date_loss(state);
     replication_follow_cluster_all(state);
     return 0;

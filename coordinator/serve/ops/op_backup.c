@@ -567,7 +567,8 @@ static void print_job(const struct state *state, const struct job *original,
     struct buf text = BUF_INIT;
     struct job_target targets[TABLES_PER_TXN_MAX];
     struct job_cursor cursors[JOB_CURSORS_MAX];
-    struct job job = *original; /* it shares what prepare_job does not change */
+    /* A deep copy would be slow. Only the lists that prepare_job changes are copied. */
+    struct job job = *original;
 
     for (uint32_t i = 0; i < job.target_count; i++)
         targets[i] = job.targets[i];

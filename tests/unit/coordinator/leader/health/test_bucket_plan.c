@@ -107,7 +107,7 @@ static void test_finds_tablets_above_8_gib(void **state)
 static void test_small_partitions_get_few_buckets(void **state)
 {
     static const struct {
-        bool is_crowded, has_size;
+        bool has_many_tablets, has_size;
         uint32_t mib, buckets;
     } cases[] = {{false, false, 0, 67}, {false, true, 0, 10}, {false, true, 320, 20},
                  {true, false, 0, 10},  {true, true, 320, 1}, {true, true, 102400, 50}};
@@ -115,7 +115,7 @@ static void test_small_partitions_get_few_buckets(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         open_cluster(200, cases[i].mib);
-        for (char name[] = "a"; cases[i].is_crowded && name[0] < 'a' + 8; name[0]++)
+        for (char name[] = "a"; cases[i].has_many_tablets && name[0] < 'a' + 8; name[0]++)
             state_builder_table(&b,
                                 &(struct state_builder_table){"d", name, 1024, .replication = 1});
         state_builder_elapse(&b, 60000);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cluster of "Sizing" in docs/operate/performance.md fits the default limits. */
+/* The clusters of "Thousands of tables" in docs/operate/performance.md fit the default limits. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
