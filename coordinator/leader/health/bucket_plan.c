@@ -23,9 +23,9 @@ static uint64_t tablet_mib(const struct replica_reports *reports, const struct t
     return bytes > 0 ? (uint64_t)bytes >> 20 : 0;
 }
 
-/* A leader that has just started may lack the size. It then assumes that the buckets were needed. */
-static uint64_t partition_mib(const struct state *state, const struct replica_reports *reports,
-                              const struct table *table, const struct partition *partition)
+/* Returns -1 if a leader that has just started lacks the size. */
+static int64_t partition_mib(const struct state *state, const struct replica_reports *reports,
+                             const struct table *table, const struct partition *partition)
 {
     const uint64_t since_us = reports->since_us != 0 ? reports->since_us : state->timestamp_us;
     bool is_known =
@@ -38,7 +38,7 @@ static uint64_t partition_mib(const struct state *state, const struct replica_re
         is_known = is_known || replica_reports_peak(reports, tablet) >= 0;
         mib += tablet_mib(reports, tablet);
     }
-    return is_known ? mib : (uint64_t)partition->bucket_count * TARGET_MIB;
+    return is_known ? (int64_t)mib : -1;
 }
 
 uint32_t bucket_plan_new(const struct state *state, const struct replica_reports *reports,
@@ -46,7 +46,7 @@ uint32_t bucket_plan_new(const struct state *state, const struct replica_reports
 {
     const uint32_t tablets = HASH_CNT(hh, state->catalog.tablets);
     const bool has_many_tablets = tablets >= state_tablets_max(state) / MANY_TABLETS_DIVISOR;
-    uint32_t seen = 0;
+    uint32_t seen = 0, kept = 0; /* the buckets of a partition without a size are kept */
     uint64_t mib = 0;
 
     if (table == NULL || !table->has_auto_buckets)
@@ -55,9 +55,12 @@ uint32_t bucket_plan_new(const struct state *state, const struct replica_reports
     const struct partition_map *map = &table->partitions;
     for (uint32_t i = map->count; map->kind == PARTITION_RANGE && seen < 2 && i-- > 0;) {
         if (map->list[i].dropped == 0 && map->list[i].written != 0) {
-            const uint64_t size = partition_mib(state, reports, table, &map->list[i]);
+            const int64_t size = partition_mib(state, reports, table, &map->list[i]);
 
-            mib = MAX(mib, size);
+            if (size < 0)
+                kept = MAX(kept, map->list[i].bucket_count);
+            else
+                mib = MAX(mib, (uint64_t)size);
             seen++;
         }
     }
@@ -67,7 +70,7 @@ uint32_t bucket_plan_new(const struct state *state, const struct replica_reports
         has_size ? 0 : (SPARE_TABLETS - MIN(table->tablet_count, SPARE_TABLETS)) / count;
     const uint32_t on_all = howmany(state->participants.count, MAX(table->replication, 1u));
     const uint64_t spread = has_many_tablets ? 0 : MIN(on_all, MAX(spare, mib / SPREAD_MIB));
-    const uint64_t wanted = MIN(MAX(spread, howmany(mib, TARGET_MIB)), BUCKETS_MAX);
+    const uint64_t wanted = MIN(MAX(MAX(spread, kept), howmany(mib, TARGET_MIB)), BUCKETS_MAX);
     /* A load fails if it cannot add a partition, so one tablet is kept for each that may follow. */
     const int64_t left =
         MIN((int64_t)TABLE_TABLETS_MAX - PARTITIONS_MAX + map->count - table->tablet_count,

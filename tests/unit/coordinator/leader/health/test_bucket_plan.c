@@ -132,13 +132,13 @@ static void test_a_new_leader_keeps_the_number(void **state)
     struct tablet *tablets[5];
 
     (void)state;
-    open_cluster(3, 0);
-    struct partition written = {.bucket_count = 5, .written = 1};
+    open_cluster(200, 0);
+    struct partition written[] = {{.bucket_count = 5, .written = 1},
+                                  {.bucket_count = 5, .written = 1}};
     for (int i = 0; i < 5; i++)
         tablets[i] = table.tablets[0];
     table.tablets = tablets;
-    table.partitions =
-        (struct partition_map){.kind = PARTITION_RANGE, .count = 1, .list = &written};
+    table.partitions = (struct partition_map){.kind = PARTITION_RANGE, .count = 2, .list = written};
     assert_int_equal(bucket_plan_new(&b.state, &none, &table, 1), 5);
     assert_int_equal(bucket_plan_new(&b.state, &reports, &table, 1), 1);
     close_cluster();
