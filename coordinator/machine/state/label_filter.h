@@ -29,9 +29,9 @@ RECORD_DECLARE(label_generation, LABEL_GENERATION_FIELDS);
 #define LABEL_FILTER_FIELDS(F)                                                         \
     F(BOOL, has_expired) /* the archive has labels that are no longer in the filter */ \
     F(ARRAY(RECORD(label_generation), count, LABEL_GENERATIONS_MAX),                   \
-      generations)                    /* oldest first */                               \
-    F(ADDED(UINT(uint64_t)), losses)  /* how often the archive has lost rows */        \
-    F(ADDED(UINT(uint64_t)), lost_us) /* see archive_table_date_loss */
+      generations)                       /* oldest first */                            \
+    F(ADDED(UINT(uint64_t)), losses)     /* how often the archive has lost rows */     \
+    F(SINCE(3, UINT(uint64_t)), lost_us) /* see archive_table_date_loss */
 RECORD_DECLARE(label_filter, LABEL_FILTER_FIELDS);
 
 bool label_filter_may_contain(const struct label_filter *filter, db_id db, const char *label);
