@@ -221,8 +221,8 @@ static int refuse_older(struct partition_state *p, const rd_kafka_message_t *mes
     return tg_fail(
         msg, TG_CONFLICT,
         "the job recognizes no message before offset %" PRId64 " of partition %d: "
-        "either compaction removed the ones it knew, or the topic was recreated; " REPOSITION
-        ". If the topic is the same, give offset %" PRId64 " again",
+        "either compaction removed the ones it knew, or the topic was recreated; after compaction, "
+        "give offset %" PRId64 " again; " REPOSITION,
         p->range->from, message->partition, p->range->from);
 }
 
