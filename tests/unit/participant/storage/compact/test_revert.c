@@ -18,9 +18,9 @@ static void make_conditional(version_t version)
 static void revert_keys_at_random(void)
 {
     const uint8_t rule = world.rule;
+    const version_t read = world.version - below(MIN(world.version, 6));
 
-    make_conditional(MAX(MAX(world.retention.horizon, world.truncated[world.version]),
-                         world.version - below(MIN(world.version, 6))));
+    make_conditional(MAX(MAX(world.retention.horizon, world.truncated[world.version]), read));
     const uint32_t count = add_random_segment();
     stage(count, count);
     publish(false, true);
