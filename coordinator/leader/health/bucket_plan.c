@@ -23,22 +23,23 @@ static uint64_t tablet_mib(const struct replica_reports *reports, const struct t
     return bytes > 0 ? (uint64_t)bytes >> 20 : 0;
 }
 
-/* Returns -1 if a leader that has just started lacks the size. */
+/* Returns -1 if a leader that has just started lacks the size of any tablet. */
 static int64_t partition_mib(const struct state *state, const struct replica_reports *reports,
                              const struct table *table, const struct partition *partition)
 {
     const uint64_t since_us = reports->since_us != 0 ? reports->since_us : state->timestamp_us;
-    bool is_known =
-        table->created_us > since_us || state->timestamp_us >= since_us + REPORTS_WAIT_US;
+    const bool awaits_reports =
+        table->created_us <= since_us && state->timestamp_us < since_us + REPORTS_WAIT_US;
     uint64_t mib = 0;
 
     for (uint32_t i = 0; i < partition->bucket_count; i++) {
         const struct tablet *tablet = table->tablets[partition->first_tablet + i];
 
-        is_known = is_known || replica_reports_peak(reports, tablet) >= 0;
+        if (awaits_reports && replica_reports_peak(reports, tablet) < 0)
+            return -1;
         mib += tablet_mib(reports, tablet);
     }
-    return is_known ? (int64_t)mib : -1;
+    return (int64_t)mib;
 }
 
 uint32_t bucket_plan_new(const struct state *state, const struct replica_reports *reports,

@@ -133,6 +133,8 @@ static void test_a_new_leader_keeps_the_number(void **state)
 
     (void)state;
     open_cluster(200, 0);
+    struct tablet unreported = *table.tablets[0];
+    unreported.id = table.tablets[1]->id;
     struct partition written[] = {{.bucket_count = 5, .written = 1},
                                   {.bucket_count = 5, .written = 1}};
     for (int i = 0; i < 5; i++)
@@ -141,6 +143,8 @@ static void test_a_new_leader_keeps_the_number(void **state)
     table.partitions = (struct partition_map){.kind = PARTITION_RANGE, .count = 2, .list = written};
     assert_int_equal(bucket_plan_new(&b.state, &none, &table, 1), 5);
     assert_int_equal(bucket_plan_new(&b.state, &reports, &table, 1), 1);
+    tablets[4] = &unreported;
+    assert_int_equal(bucket_plan_new(&b.state, &reports, &table, 1), 5);
     close_cluster();
 }
 
