@@ -200,6 +200,52 @@ def test_a_move_of_rows_conflicts_with_a_change_of_its_source(d, change):
     assert s.keys("u") == []
 
 
+@pytest.mark.parametrize(
+    "start",
+    [
+        ["INSERT INTO u SELECT * FROM p"],
+        ["SET autocommit = 1", "BEGIN", "INSERT INTO u SELECT * FROM w"],
+        ["SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", "INSERT INTO u SELECT * FROM p"],
+        [SERIALIZABLE, "BEGIN", "SELECT * FROM p"],
+        ["LOCK TABLES p WRITE", "SELECT * FROM p", "BEGIN"],
+    ],
+    ids=["default", "view", "repeatable", "serializable", "locked"],
+)
+def test_ddl_does_not_remove_rows_that_the_transaction_has_not_read(d, start):
+    d.other(PARTITIONED.format("DUPLICATE"), "INSERT INTO p VALUES (1, 1)")
+    d.other("CREATE VIEW w AS SELECT * FROM p")
+    s = d.session()
+    s(*start)
+    d.other("INSERT INTO p VALUES (2, 2)")
+    for statement in (
+        "TRUNCATE TABLE p",
+        f"/*!40000 truncate `{d.name}`.`p` */",
+        "TRUNCATE TABLE p PARTITION (p2)",
+        "ALTER TABLE p TRUNCATE PARTITION p2",
+        "ALTER TABLE p DROP PARTITION p2",
+        "DROP TABLE IF EXISTS missing, p",
+        "DROP TABLE " + " " * 20000 + "p",
+        f"DROP DATABASE {d.name}",
+        "RESTORE TABLE p TO VERSION 0",
+        "REVERT TABLE p VERSION 2",
+        "ALTER TABLE p REPLACE WITH TABLE t",
+        "RENAME TABLE p TO old, t TO p",
+    ):
+        with pytest.raises(pymysql.Error, match=f"{REFUSED}.*table 'p'.*DELETE, or COMMIT first"):
+            s(statement)
+    assert d.other.keys("p") == [1, 2] and d.other.keys("u") == []
+    s("COMMIT", "TRUNCATE TABLE p")
+    assert s.keys("p") == []
+
+
+def test_other_ddl_commits_a_transaction_that_has_read(d):
+    s, copy = d.session(), "INSERT INTO u SELECT k, '' FROM t"
+    s("INSERT INTO t VALUES (1, 1)", "TRUNCATE TABLE t", "SELECT * FROM t", "TRUNCATE TABLE t")
+    s(copy, "TRUNCATE TABLE u", copy, f"DROP TABLE {Database(d.c).name}.t")
+    s(copy, "ALTER TABLE t ADD COLUMN w INT", "UPDATE t SET w = v", "ALTER TABLE t DROP COLUMN v")
+    s(copy, "RENAME TABLE t TO renamed", "SELECT * FROM renamed", "DROP TABLE renamed")
+
+
 @pytest.mark.parametrize("table", ["u", "p"])
 def test_a_delete_that_matches_nothing_is_checked(d, table):
     d.other(PARTITIONED.format("DUPLICATE"))

@@ -253,7 +253,7 @@ static void execute(struct mysql_session *s, struct slice text)
     struct mysql_verdict verdict = mysql_transaction_check_dbt(&s->transaction, statement, text);
 
     if (verdict.error == 0)
-        verdict = mysql_transaction_check_lock(&s->transaction, statement, text);
+        verdict = mysql_transaction_check_ddl(&s->transaction, statement, text);
     if (!obey(s, &verdict) || !admit(s, text))
         return;
     switch (statement->kind) {

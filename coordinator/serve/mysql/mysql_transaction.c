@@ -226,37 +226,95 @@ struct mysql_verdict mysql_transaction_check_dbt(struct mysql_transaction *t,
                "+pre-hook: \"SET autocommit = 1\"; elsewhere, run that statement or BEGIN first");
 }
 
-/* Only the leader parses DDL. A statement that is too long to scan on the loop may do anything. */
-static bool may_remove_rows(struct slice text)
+/* A view has no rows to lose. NULL matches any name. */
+static const char *find_read(const struct read_set *reads, const char *db, const char *table)
 {
-    struct sql_lexer lexer;
+    for (uint32_t i = 0; i < reads->count; i++) {
+        const struct read_set_entry *read = &reads->tables[i];
 
-    sql_lexer_open(&lexer, (const char *)text.data, text.len, NULL);
-    const bool creates = sql_lexer_is(&lexer, "CREATE");
-    bool found = !creates && text.len > SESSION_SET_BYTES_MAX;
-
-    while (!creates && !found && lexer.err == 0 && lexer.token.kind != SQL_END) {
-        found = statement_word_matches(&lexer, "TRUNCATE|REPLACE|RENAME|RESTORE|REVERT");
-        if (sql_lexer_take(&lexer, "DROP"))
-            found = !statement_word_matches(&lexer, "INDEX|KEY|DEFAULT");
-        else
-            sql_lexer_step(&lexer);
+        if (read->table != 0 && read->version != VERSION_NOT_READ &&
+            (db == NULL || strcmp(read->db, db) == 0) &&
+            (table == NULL || strcmp(read->name, table) == 0))
+            return read->name;
     }
-    sql_lexer_close(&lexer);
-    return found;
+    return NULL;
 }
 
-struct mysql_verdict mysql_transaction_check_lock(const struct mysql_transaction *t,
-                                                  const struct session_statement *statement,
-                                                  struct slice text)
+struct ddl_scan {
+    bool removes_rows;
+    bool removes_anything;  /* also a name, a column or a view */
+    const char *read_table; /* one in the session's reads that the statement may name, or NULL */
+};
+
+/* Only the leader parses DDL, so any word may be a name. A statement that is too long to scan on the
+ * loop may do anything. */
+static struct ddl_scan scan_ddl(const struct sql_session *sql, struct slice text)
 {
-    if (t->lock != MYSQL_LOCKED_WRITE || !statement->commits_first ||
-        !read_set_needs_check(&t->sql->reads) || !may_remove_rows(text))
+    struct sql_lexer lexer;
+    struct ddl_scan scan = {0};
+    char word[NAME_BYTES] = "", db[NAME_BYTES] = ""; /* the previous token; the last qualifier */
+
+    sql_lexer_open(&lexer, (const char *)text.data, text.len, NULL);
+    const bool creates = sql_lexer_is(&lexer, "CREATE"), renames = sql_lexer_is(&lexer, "RENAME");
+    const bool is_long = !creates && text.len > SESSION_SET_BYTES_MAX;
+    bool drops_db = false;
+
+    if (is_long)
+        scan = (struct ddl_scan){true, true, find_read(&sql->reads, NULL, NULL)};
+    for (; !creates && !is_long && lexer.err == 0 && lexer.token.kind != SQL_END;
+         sql_lexer_step(&lexer)) {
+        const char *token = lexer.token.text;
+        const bool drops = strcasecmp(word, "DROP") == 0;
+
+        drops_db |= drops && statement_word_matches(&lexer, "DATABASE|SCHEMA");
+        scan.removes_rows |= drops_db || (renames && sql_lexer_is(&lexer, ",")) ||
+                             statement_word_matches(&lexer, "TRUNCATE|RESTORE|REVERT") ||
+                             (drops && statement_word_matches(&lexer, "TABLE|TABLES|PARTITION")) ||
+                             (strcasecmp(word, "REPLACE") == 0 && sql_lexer_is(&lexer, "WITH"));
+        scan.removes_anything |= scan.removes_rows || sql_lexer_is(&lexer, "RENAME") ||
+                                 (drops && !statement_word_matches(&lexer, "INDEX|KEY|DEFAULT"));
+        if (sql_lexer_is(&lexer, "."))
+            memcpy(db, word, sizeof db);
+        if (scan.read_table == NULL)
+            scan.read_table =
+                drops_db ? find_read(&sql->reads, token, NULL) : find_read(&sql->reads, db, token);
+        if (scan.read_table == NULL && strcmp(word, ".") != 0)
+            scan.read_table = find_read(&sql->reads, sql->db, token);
+        snprintf(word, sizeof word, "%s", token);
+    }
+    sql_lexer_close(&lexer);
+    return scan;
+}
+
+/* DDL is a log entry of its own, without a read set. If the implicit commit checked the reads instead,
+ * a load could still commit between the two. */
+struct mysql_verdict mysql_transaction_check_ddl(const struct mysql_transaction *t,
+                                                 const struct session_statement *statement,
+                                                 struct slice text)
+{
+    const struct read_set *reads = &t->sql->reads;
+
+    if (!statement->commits_first || reads->count == 0 || is_lost(t))
         return proceed(SQL_TXN_NONE);
-    return say(ER_NOT_SUPPORTED_YET,
-               "could not run the statement after reads under LOCK TABLES: the lock does not block "
-               "other writers, and only INSERT, UPDATE and DELETE detect their changes; use one of "
-               "those, or UNLOCK TABLES first");
+    const struct ddl_scan scan = scan_ddl(t->sql, text);
+
+    if (t->lock == MYSQL_LOCKED_WRITE && scan.removes_anything && read_set_needs_check(reads))
+        return say(ER_NOT_SUPPORTED_YET,
+                   "could not run the statement after reads under LOCK TABLES: the lock does not "
+                   "block other writers, and only INSERT, UPDATE and DELETE detect their changes; "
+                   "use one of those, or UNLOCK TABLES first");
+    if (scan.removes_rows && scan.read_table != NULL)
+        return say(ER_NOT_SUPPORTED_YET,
+                   "could not remove the rows of table '%s': the transaction has read the table, "
+                   "and this statement cannot detect rows that others have written since; use "
+                   "DELETE, or COMMIT first",
+                   scan.read_table);
+    if (scan.removes_rows && reads->is_incomplete)
+        return say(ER_NOT_SUPPORTED_YET,
+                   "could not remove rows: the transaction has read more than %d tables, which is "
+                   "too many to check; end it first",
+                   READ_SET_TABLES_MAX);
+    return proceed(SQL_TXN_NONE);
 }
 
 uint16_t mysql_transaction_flags(const struct mysql_transaction *t)

@@ -57,10 +57,10 @@ uint16_t mysql_transaction_flags(const struct mysql_transaction *t);
 struct mysql_verdict mysql_transaction_check_dbt(struct mysql_transaction *t,
                                                  const struct session_statement *statement,
                                                  struct slice text);
-/* Likewise. Refuses DDL that could remove rows which a WRITE lock should have kept out. */
-struct mysql_verdict mysql_transaction_check_lock(const struct mysql_transaction *t,
-                                                  const struct session_statement *statement,
-                                                  struct slice text);
+/* Likewise. Refuses DDL that could remove rows which were written after the session's reads. */
+struct mysql_verdict mysql_transaction_check_ddl(const struct mysql_transaction *t,
+                                                 const struct session_statement *statement,
+                                                 struct slice text);
 /* Also carries out a STATEMENT_TRANSACTION. */
 struct mysql_verdict mysql_transaction_admit(struct mysql_transaction *t,
                                              const struct session_statement *statement);
