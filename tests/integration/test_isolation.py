@@ -313,6 +313,26 @@ def test_reads_under_a_lock_are_checked_until_it_ends(d, autocommit, write):
     assert s("SELECT v FROM t") == [(4,)]
 
 
+@pytest.mark.parametrize("autocommit", [True, False])
+@pytest.mark.parametrize("begin", ["BEGIN", "COMMIT AND CHAIN"])
+def test_the_checks_of_a_lock_last_through_the_transaction_that_releases_it(d, autocommit, begin):
+    d.other("INSERT INTO t VALUES (1, 0)")
+    s, read = d.session(autocommit=autocommit), "SELECT v FROM t"
+    change, write = "UPDATE t SET v = v + 1", "UPDATE t SET v = 11"
+    for steps in (begin, read), (read, begin):
+        s("LOCK TABLES t WRITE", *steps)
+        d.other(change)
+        assert not succeeds(s, write, "COMMIT")
+    s("LOCK TABLES t WRITE", read, change, begin, read, change, "COMMIT")
+    assert s(read) == [(4,)]
+    # Without UNLOCK TABLES, the session goes on like any other.
+    for end in "COMMIT", "ROLLBACK", "TRUNCATE TABLE u":
+        s("LOCK TABLES t WRITE", read, begin, read, end, read)
+        d.other(change)
+        s(write, "COMMIT")
+    s(read, "DROP TABLE t")
+
+
 @pytest.mark.parametrize("first", ["DELETE FROM u", "DELETE FROM t", "SELECT * FROM t"])
 def test_a_transaction_that_changes_nothing_takes_its_label(d, first):
     s = d.session()

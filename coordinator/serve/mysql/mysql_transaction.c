@@ -391,9 +391,14 @@ static struct mysql_verdict return_to_savepoint(struct mysql_transaction *t,
 
 /* ---- Statements that control the transaction ---- */
 
+/* As in MySQL, this releases the locks, so UNLOCK TABLES may never come. The read set of a WRITE lock
+ * therefore passes to the new transaction, and ends with it. */
 static void begin(struct mysql_transaction *t, struct transaction_mode mode)
 {
-    unlock_and_end(t);
+    if (t->lock == MYSQL_LOCKED_READ)
+        t->lock = MYSQL_UNLOCKED;
+    end(t);
+    t->lock = MYSQL_UNLOCKED;
     t->mode = mode;
     t->is_explicit = true;
     mark_started(t);
