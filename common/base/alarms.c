@@ -86,6 +86,8 @@ uint32_t alarms_update(struct alarm_history *history, const struct alarm_inputs 
     alarms |= when(loop_is_slow(history, now), ALARM_SLOW_LOOP);
     alarms |= when(HAPPENED(snapshots_refused, snapshots_until_ms), ALARM_SNAPSHOTS_REFUSED);
     alarms |= when(many_fail(INCREASE(failed_loads, 1), INCREASE(loads, 1)), ALARM_LOADS_FAILING);
+    alarms |=
+        when(many_fail(INCREASE(rejected_loads, 1), INCREASE(loads, 1)), ALARM_LOADS_REJECTED);
     alarms |= when(many_fail(INCREASE(failed_reads, 1), INCREASE(reads, 1)), ALARM_READS_FAILING);
     alarms |= when(INCREASE(delayed_loads, 1) > 0, ALARM_LOADS_DELAYED);
     alarms |= when(now->is_overloaded, ALARM_OVERLOADED);
@@ -121,8 +123,10 @@ void alarm_inputs_read_metrics(struct alarm_inputs *inputs, uint64_t wall_us)
     inputs->commits = (uint64_t)commits.sum;
     inputs->slow_commits = commits.above;
     inputs->loads = sum_of("tidegate_loads_total", NULL);
+    inputs->rejected_loads = sum_of("tidegate_loads_rejected_total", NULL);
     inputs->failed_loads = sum_of("tidegate_loads_total", "status=\"fail\"") +
-                           sum_of("tidegate_loads_total", "status=\"publish_timeout\"");
+                           sum_of("tidegate_loads_total", "status=\"publish_timeout\"") -
+                           inputs->rejected_loads;
     inputs->login_failures = sum_of("tidegate_login_failures_total", NULL);
     inputs->certificate_expires_soon =
         expiry_s < (int64_t)(wall_us / 1000000) + CERTIFICATE_WARNING_S;

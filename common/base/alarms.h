@@ -27,7 +27,8 @@ enum alarm {
     ALARM_LOGINS_FAILING = 1 << 15,
     ALARM_OTHER_CLUSTER = 1 << 16,
     ALARM_OVERLOADED = 1 << 17,
-    ALARM_READS_FAILING = 1 << 18
+    ALARM_READS_FAILING = 1 << 18,
+    ALARM_LOADS_REJECTED = 1 << 19
 };
 
 /* What does not apply to a node stays 0. */
@@ -35,6 +36,7 @@ struct alarm_inputs {
     /* Totals since the process started. */
     uint64_t commits, slow_commits, snapshots_refused;
     uint64_t loads, failed_loads, delayed_loads, reads, failed_reads;
+    uint64_t rejected_loads; /* the request was at fault; not in failed_loads */
     uint64_t compaction_failures, archive_failures, corruptions, mismatches, login_failures;
     uint64_t other_cluster_requests;
     /* Current values. */

@@ -30,8 +30,22 @@ static void count_small(bool on_loop, bool leased)
                leased);
 }
 
+static void count_rejected(bool is_rejected)
+{
+    metric_add(metric_counter("tidegate_loads_rejected_total",
+                              "failed loads whose request or rows were at fault", NULL, 0),
+               is_rejected);
+}
+
+/* A load that was denied access has no error code. */
+static bool is_request_at_fault(int err)
+{
+    return err == 0 || err == TG_DATA_QUALITY || tg_err_http_status(err) / 100 == 4;
+}
+
 void load_metrics_init(void)
 {
+    count_rejected(false);
     count_small(false, false);
     for (enum load_status status = LOAD_SUCCESS; status <= LOAD_UNKNOWN; status++)
         count_loads(status, 0, 0, 0);
@@ -40,6 +54,7 @@ void load_metrics_init(void)
 void load_metrics_add(const struct load_result *result)
 {
     count_loads(result->status, 1, result->loaded_rows, result->bytes);
+    count_rejected(result->status == LOAD_FAIL && is_request_at_fault(result->err));
     count_small(result->on_loop, result->leased);
 }
 

@@ -222,3 +222,23 @@ def test_dashboard_and_alerts_have_data(cluster, runs_kafka_client):
         subprocess.run(
             ["promtool", "check", "metrics"], input=node.get("/metrics").body, check=True
         )
+
+
+def test_status_blames_no_node_for_bad_input(cluster):
+    c = cluster(1, 1, participant=["heartbeat_ms=100"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", replicas=1)
+    c.load_ok("t", "1\n")
+
+    def problems_after_bad_input():
+        c.sql("INSERT INTO d.t VALUES ('x')", fails=True)
+        c.sql("INSERT INTO d.t SELECT k + 9223372036854775807 * 1e300 FROM d.t", fails=True)
+        assert c.load("t", "1\t2\n")["Status"] == "Fail"
+        assert c.load("t", "1\n", {"format": "none"})["Status"] == "Fail"
+        return c.status("/api/status")["problems"]
+
+    (problem,) = tide.wait_until("it warns", problems_after_bad_input)
+    assert (problem["name"], problem["nodes"]) == ("loads_rejected", [])
+    assert c.status("/api/status")["loads"] == "working"
+    metric = c.participants[0].metric
+    assert metric("tidegate_loads_rejected_total") == metric('tidegate_loads_total{status="fail"}')

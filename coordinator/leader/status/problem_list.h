@@ -208,12 +208,16 @@ PROBLEM(overloaded, WARNING, ALARM_OVERLOADED, "TidegateOverloaded",
     "Send less, or add participants. If the traffic is as usual, check what else uses the disks, CPUs and network.",
     "tuning.md#overload")
 PROBLEM(loads_failing, WARNING, ALARM_LOADS_FAILING, "TidegateLoadsFailing",
-    "Over 5% of the loads that these participants received in the last two minutes failed.",
+    "Over 5% of the loads that a participant received in the last two minutes failed, not counting invalid requests and bad rows.",
     "Look up their reasons under Failed loads in the console, or with `GET /api/_load_errors`. The warning ends within two minutes of the last failure.",
+    "monitoring.md#tidegateloadsfailing")
+PROBLEM(loads_rejected, WARNING, ALARM_LOADS_REJECTED, "TidegateLoadsFailing",
+    "Clients keep sending loads or statements that are rejected for bad rows, an invalid request or a conflict. No node is at fault.",
+    "Correct the clients. Failed loads in the console, or `GET /api/_load_errors`, has the tables, users and reasons. The warning ends within two minutes of the last rejection.",
     "monitoring.md#tidegateloadsfailing")
 PROBLEM(reads_failing, WARNING, ALARM_READS_FAILING, "",
     "Over 5% of the reads and queries that these participants received in the last two minutes failed, not counting invalid requests.",
-    "The clients' errors have the cause, usually a lack of memory or of a reachable replica. The warning ends within two minutes of the last failure.",
+    "The clients' errors have the cause, usually a lack of memory there, or an unreachable replica on another participant. The warning ends within two minutes of the last failure.",
     "monitoring.md#status")
 PROBLEM(loads_delayed, WARNING, ALARM_LOADS_DELAYED, "TidegateLoadsDelayed",
     "Loads were delayed or refused in the last two minutes, because compaction or archiving cannot keep up.",

@@ -90,8 +90,11 @@ static void judge_node(struct report *report, const struct node_facts *node, uin
            coordinator, participant);
     add_if(report, node->is_lagging, PROBLEM_coordinator_lagging, coordinator, NULL);
     add_if(report, node->has_wrong_clock, PROBLEM_clock_skew, coordinator, NULL);
+    /* The participant that received a load is seldom why the load failed, so it is not named. */
     for (enum problem_kind kind = 0; kind < PROBLEM_KINDS; kind++)
-        add_if(report, (alarms & types[kind].alarm) != 0, kind, coordinator, participant);
+        add_if(report, (alarms & types[kind].alarm) != 0, kind, coordinator,
+               kind == PROBLEM_loads_failing || kind == PROBLEM_loads_rejected ? NULL
+                                                                               : participant);
 }
 
 static void judge_coordinators(struct report *report)
@@ -402,6 +405,17 @@ static enum problem_kind covering(const struct report *report, enum problem_kind
     return left == 0 ? first : kind;
 }
 
+/* The first of `causes` that any participant has, or else `kind`. The list ends with PROBLEM_KINDS. */
+static enum problem_kind on_any_participant(const struct report *report, enum problem_kind kind,
+                                            const enum problem_kind *causes)
+{
+    for (; *causes != PROBLEM_KINDS; causes++)
+        for (unsigned i = 0; i < NODES_MAX / 64; i++)
+            if (report->problems[*causes].participants.words[i] != 0)
+                return *causes;
+    return kind;
+}
+
 /* The problem under which this one is shown, or else itself. */
 static enum problem_kind cause_of(const struct report *report, enum problem_kind kind)
 {
@@ -434,6 +448,8 @@ static enum problem_kind cause_of(const struct report *report, enum problem_kind
         cause = report->problems[PROBLEM_tables_unreadable].is_present ? PROBLEM_tables_unreadable
                 : report->problems[PROBLEM_tables_without_quorum].is_present
                     ? PROBLEM_tables_without_quorum
+                : kind == PROBLEM_loads_failing || kind == PROBLEM_reads_failing
+                    ? on_any_participant(report, kind, faults) /* a request uses several */
                     : covering(report, kind, faults);
         break;
     default:

@@ -17,7 +17,7 @@ const joined = (items) => items.flatMap((item, i) => (i > 0 ? [", ", item] : [it
 
 /** The page with the details of a problem, by its name. */
 const DETAILS = [
-  [/^loads_failing/, "failed-loads", "Show the failed loads"],
+  [/^loads_(failing|rejected)/, "failed-loads", "Show the failed loads"],
   [/transaction|^publish/, "transactions", "Show the transactions"],
   [/^(routine_load|export|load_job)/, "jobs", "Show the jobs"],
   [/^recycle_bin/, "recycle-bin", "Show the recycle bin"],

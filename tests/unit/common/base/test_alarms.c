@@ -27,6 +27,7 @@ static void test_alarms_begin_and_end(void **state)
         {{.loads = 99, .failed_loads = 5}, ALARM_LOADS_FAILING, 1},
         {{.loads = 100, .failed_loads = 5}, 0, 0},
         {{.loads = 1, .failed_loads = 1}, 0, 0},
+        {{.loads = 99, .rejected_loads = 5}, ALARM_LOADS_REJECTED, 1},
         {{.reads = 99, .failed_reads = 5}, ALARM_READS_FAILING, 1},
         {{.reads = 100, .failed_reads = 5}, 0, 0},
         {{.delayed_loads = 1}, ALARM_LOADS_DELAYED, 1},

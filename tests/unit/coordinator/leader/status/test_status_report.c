@@ -231,6 +231,13 @@ static void test_consequences_name_their_cause(void **state)
     CASE(lose(2, 15, false), "partial partial tables_unreadable participant_down "
                              "tables_under_replicated loads_failing");
     assert_int_equal(occurrences("\"caused_by\":\"participant_down\""), 2);
+    reset();
+    f.participants[0].alarms = ALARM_LOADS_FAILING | ALARM_READS_FAILING;
+    CASE(f.participants[1].slow = SLOW_DISK_STALLED,
+         "partial partial disk_stalled loads_failing reads_failing");
+    assert_int_equal(occurrences("\"caused_by\":\"disk_stalled\""), 2);
+    CASE(f.participants[0].alarms = ALARM_LOADS_FAILING, "partial working loads_failing");
+    assert_int_equal(occurrences("\"nodes\":[]"), 1); /* the fault may have been another's */
 }
 
 static void test_any_participant_can_be_named(void **state)
