@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The commands of the operations in common/proto/operation_list.h. */
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -51,14 +52,43 @@ static void print_clean(const struct json_value *data)
     }
 }
 
-static void print_restore(const struct json_value *data)
+static void print_shell_word(const char *word)
+{
+    putchar('\'');
+    for (; *word != '\0'; word++)
+        if (*word == '\'')
+            fputs("'\\''", stdout);
+        else
+            putchar(*word);
+    putchar('\'');
+}
+
+static bool is_plain_name(const char *name)
+{
+    while (isalnum((unsigned char)*name) || *name == '_')
+        name++;
+    return *name == '\0';
+}
+
+/* Without its condition, the undo would also discard the loads that have committed since. */
+static void print_restore(const struct json_value *data, const char *db, const char *table)
 {
     uint64_t version = client_json_uint(data, "version");
 
     printf("%.*s", MEMBER(data, "state"));
-    if (version > 0)
-        printf(": version %" PRIu64 " restores version %.*s; to undo, restore version %" PRIu64,
-               version, MEMBER(data, "restored_version"), version - 1);
+    if (version > 0) {
+        printf(": version %" PRIu64 " restores version %.*s; to undo: tidegate restore ", version,
+               MEMBER(data, "restored_version"));
+        if (is_plain_name(db) && is_plain_name(table)) {
+            printf("%s.%s", db, table);
+        } else {
+            printf("-D ");
+            print_shell_word(db);
+            printf(" -t ");
+            print_shell_word(table);
+        }
+        printf(" --version %" PRIu64 " --if-version %" PRIu64, version - 1, version);
+    }
     printf("\n");
 }
 
@@ -196,7 +226,6 @@ static void (*const printers[QUERY_KIND_END])(const struct json_value *data) = {
     [QUERY_COMPACT] = print_action,
     [QUERY_CLUSTERING] = print_action,
     [QUERY_CLEAN] = print_clean,
-    [QUERY_RESTORE] = print_restore,
     [QUERY_RECYCLE_BIN] = print_recycle_bin,
     [QUERY_REPLICATION_SET] = print_replication,
     [QUERY_REPLICATION_SHOW] = print_replication,
@@ -262,7 +291,9 @@ static int send_once(struct client *client, const struct request *request, bool 
     *is_counting = err == 0 && op->kind == QUERY_REVERT &&
                    slice_equal_str(member_text(data, "state"), "COUNTING");
     if (err == 0 && !*is_counting) {
-        if (request->json || (printers[op->kind] == NULL && op->line == NULL))
+        if (op->kind == QUERY_RESTORE && !request->json)
+            print_restore(data, request->connect.db, request->table);
+        else if (request->json || (printers[op->kind] == NULL && op->line == NULL))
             cli_print_body(&reply);
         else if (printers[op->kind] != NULL)
             printers[op->kind](data);

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Mistakes that new users make, and the errors that point to the fix."""
 
+import shlex
+
 import pytest
 
 import tide
@@ -193,6 +195,21 @@ def test_commands_name_a_table_as_load_does(c):
     for name in "", "named", "d.", ".named", "d" * 256 + ".t", "d.named -D e", "d.named -t t":
         assert "expected either DB.TABLE" in tool(c, f"restore {name} --version 0", status=2)
     assert "version 2 restores version 0" in tool(c, "restore d.named --version 0")
+
+
+@pytest.mark.parametrize("table", ["undone", "un-done"])
+def test_the_undo_of_a_restore_keeps_later_loads(c, table):
+    def run(command, status=0):
+        return tide.run(*shlex.split(command), "--url", c.address(), status=status)
+
+    c.sql(f"CREATE TABLE d.`{table}` (k INT)")
+    c.load_ok(table, b"1\n")
+    undo = run(f"tidegate restore d.{table} --version 0").partition("to undo: ")[2]
+    assert undo.endswith(" --version 1 --if-version 2\n")
+    redo = run(undo).partition("to undo: ")[2]
+    c.load_ok(table, b"2\n")
+    assert "its current version is 4, not 3" in run(redo, status=1)
+    assert sorted(c.scan(table)) == [["1"], ["2"]]
 
 
 def test_diff_shows_a_dropped_column(c):

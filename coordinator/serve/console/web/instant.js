@@ -47,7 +47,8 @@ function confirmRestore(view, { db, table }, version) {
       h(
         "p",
         `${fullName({ db, table })} gets a new version with the rows and columns of version `,
-        `${target}. Nothing is deleted: restoring version ${committed} reverses this.`,
+        `${target}. Nothing is deleted: restoring version ${committed} reverses this, `,
+        "and any load that has followed.",
       ),
       later > 0 && notice("warn", `This also undoes ${plural(later, "later version")}.`),
       h("p.muted", "This fails if the table changes meanwhile. To restore it regardless:"),
