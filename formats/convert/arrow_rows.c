@@ -357,7 +357,8 @@ static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
     else if ((result = print_value(a, source)) > 0)
         buf_append_str(&a->text, "\\N");
     else if (result == 0 && source->digits_column != NULL)
-        buf_append(&a->changes, &(struct field_change){row, true, source->digits_column},
+        buf_append(&a->changes,
+                   &(struct field_change){row, FIELD_BOOLEAN, source->digits_column, field},
                    sizeof(struct field_change));
     else if (result == 0 && source->is_instant_for_date)
         localize_instant(a, begin, a->mapping->fields[field].input != NULL);

@@ -29,8 +29,10 @@ void conversion_report_add(struct conversion_report *report, const char *column,
 void conversion_report_print(const struct conversion_report *report, bool details,
                              struct json_writer *json)
 {
-    static const char *const changes[] = {"became NULL", "truncated", "rounded",
-                                          "ignored for a repeated key", "stored as 1 or 0"};
+    static const char *const changes[] = {
+        "became NULL",      "truncated",
+        "rounded",          "ignored for a repeated key",
+        "stored as 1 or 0", "parsed as JSON instead of kept as a string"};
 
     json_member_uint(json, "NumberChangedValues", report->total);
     if (report->expired_rows > 0)

@@ -346,25 +346,29 @@ static void note_fault(const struct json_rows *r, struct row_state *row_state, e
 }
 
 /* Connectors send documents serialized into strings. Any other string is itself the document. */
-static void append_document_string(struct json_rows *r, struct slice text)
+static void append_document_string(struct json_rows *r, uint32_t field, struct slice text)
 {
+    const struct field_change change = {r->rows, FIELD_PARSED, r->mapping->fields[field].name,
+                                        field};
     struct json_doc *doc;
     int err = json_doc_parse(text.data, text.len, r->pool, &doc, NULL);
 
     json_doc_close(doc);
-    if (err == 0)
+    if (err == 0) {
         buf_append(&r->text, text.data, text.len);
-    else if (err == TG_NOMEM)
+        buf_append(&r->changes, &change, sizeof change);
+    } else if (err == TG_NOMEM) {
         r->text.err = err;
-    else
+    } else {
         json_append_string(&r->text, text);
+    }
 }
 
 /* null, true or false. */
 static void put_keyword(struct json_rows *r, uint32_t field, enum json_kind kind, bool truth)
 {
     const struct field_rule *rule = &r->rules[field];
-    const struct field_change change = {r->rows, true, rule->digits_column};
+    const struct field_change change = {r->rows, FIELD_BOOLEAN, rule->digits_column, field};
 
     put_shared(r, field, kind == JSON_NULL ? rule->null : rule->bools[truth]);
     if (kind == JSON_BOOL && change.column != NULL)
@@ -391,7 +395,7 @@ static void put_value(struct json_rows *r, struct row_state *row_state, uint32_t
     if (kind == JSON_ARRAY || kind == JSON_OBJECT) {
         json_value_print(value, &r->text);
     } else if (kind == JSON_STRING && rule->is_document) {
-        append_document_string(r, text);
+        append_document_string(r, field, text);
     } else {
         buf_append(&r->text, text.data, text.len);
         if (text.len == 2 && text.data[0] == '\\' && text.data[1] == 'N' &&
@@ -458,7 +462,8 @@ bool json_rows_marks_delete(const struct json_rows *rows, const struct json_valu
 /* The first of repeated keys wins, but most other readers of JSON take the last. */
 static void note_repeat(struct json_rows *r, struct row_state *row_state, uint32_t field)
 {
-    const struct field_change repeat = {r->rows, false, r->mapping->fields[field].name};
+    const struct field_change repeat = {r->rows, FIELD_REPEATED, r->mapping->fields[field].name,
+                                        (uint32_t)field};
 
     if (r->mapping->fields[field].target < 0 && r->mapping->fields[field].input == NULL)
         return;
@@ -673,11 +678,11 @@ static bool put_flat(struct json_rows *r, uint32_t key, const struct flat_value 
     size_t at = (size_t)r->rows * r->columns + (uint32_t)field;
     r->begins[at] = (uint32_t)r->text.len;
     if (value->kind == JSON_STRING)
-        append_document_string(r, slice_of(value->text, value->len));
+        append_document_string(r, (uint32_t)field, slice_of(value->text, value->len));
     else
         buf_append(&r->text, value->text, value->len);
     r->ends[at] = (uint32_t)r->text.len;
-    return r->text.err == 0;
+    return r->text.err == 0 && r->changes.err == 0;
 }
 
 /* Whether the entire line is an object with the recorded keys. */

@@ -298,10 +298,17 @@ static int report_changes(struct row_converter *c, const struct field_rows *rows
     for (uint32_t i = 0; c->tally->report != NULL && i < rows->change_count; i++) {
         const struct field_change *read = &rows->changes[i];
 
-        if (c->dropped[read->row] == DROP_NONE)
-            conversion_report_add(c->tally->report, read->column,
-                                  read->is_boolean ? CONVERSION_BOOLEAN : CONVERSION_REPEATED,
-                                  slice_str(read->is_boolean ? "a boolean" : read->column));
+        if (c->dropped[read->row] != DROP_NONE)
+            continue;
+        if (read->kind == FIELD_PARSED)
+            conversion_report_add(c->tally->report, read->column, CONVERSION_PARSED,
+                                  field_text(c, rows, read->row, (int)read->field));
+        else if (read->kind == FIELD_BOOLEAN)
+            conversion_report_add(c->tally->report, read->column, CONVERSION_BOOLEAN,
+                                  slice_str("a boolean"));
+        else
+            conversion_report_add(c->tally->report, read->column, CONVERSION_REPEATED,
+                                  slice_str(read->column));
     }
     return err;
 }

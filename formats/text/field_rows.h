@@ -34,9 +34,13 @@ struct field_literal {
 /* A value that the reader could not pass on as it was written. */
 struct field_change {
     uint32_t row;
-    bool
-        is_boolean; /* a text column gets it as 1 or 0; otherwise its JSON row had the key before */
+    enum field_change_kind {
+        FIELD_REPEATED, /* its JSON row had the key before */
+        FIELD_BOOLEAN,  /* a text column gets it as 1 or 0 */
+        FIELD_PARSED    /* a JSON column gets the JSON text that the string holds */
+    } kind;
     const char *column; /* borrowed from the mapping */
+    uint32_t field;
 };
 
 struct vector;

@@ -222,6 +222,22 @@ def test_keys_stay_different(tool):
     assert "keeps apart" in tool.load("u", '{"k":1}{"k":"1"}', "--create", "--key=k", status=1)
 
 
+@pytest.mark.parametrize("kind", ["JSON", "VARIANT"])
+def test_strict_refuses_a_string_that_would_be_parsed(tool, kind):
+    def lines(values):
+        return "".join(json.dumps({"k": k, "v": v}) + "\n" for k, v in enumerate(values))
+
+    tool.c.sql("CREATE DATABASE d")
+    tool.c.sql(f"CREATE TABLE d.t (k INT, v {kind}) UNIQUE KEY(k)")
+    strings, kept = ["12", "null", "true", "[1]"], [12, True, [1], "abc", "", {"a": "1"}]
+    assert "column v: 4 values parsed" in tool.load("t", lines(strings), "--strict", status=1)
+    assert tool.rows("t") == []
+    tool.load("t", lines(kept), "--strict")
+    assert [v for _, v in tool.rows("t")] == kept
+    assert "column v: 4 values parsed" in tool.load("t", lines(strings))
+    assert [v for _, v in tool.rows("t")][:4] == [12, None, True, [1]]
+
+
 def test_inferred_types_hold_their_values(tool):
     columns = [
         ["123456789012.123456", "NaN"],
