@@ -523,6 +523,31 @@ static void convert_boolean_words(struct row_converter *c, const struct field_ro
     }
 }
 
+/* The local time of an instant is inexact in an hour that the load's zone repeats. A TIMESTAMP loses
+ * nothing by that, because shift_times takes the instant from the text. */
+static void accept_instants(struct row_converter *c, const struct field_rows *rows, uint32_t index)
+{
+    const struct type_rules in_utc = {.strict = c->options->strict_mode, .exact = true};
+    const struct type_rules local = {.zone = &c->options->zone};
+    struct vector *column = &c->columns[index];
+
+    for (uint32_t r = 0; r < rows->rows; r++) {
+        if (c->bad[r] != CONVERT_BAD_ROUNDED && c->bad[r] != CONVERT_BAD_INEXACT)
+            continue;
+        const struct slice text = field_text(c, rows, r, c->mapping->targets[index].field);
+        const char *bytes = (const char *)text.data;
+        union type_value value;
+
+        if (type_parse(column->type, bytes, text.len, &in_utc, &value) != TYPE_PARSED ||
+            type_parse(column->type, bytes, text.len, &local, &value) != TYPE_PARSED)
+            continue;
+        ((int64_t *)column->fixed)[r] = value.i64;
+        if (column->has_nulls)
+            column->nulls[r] = 0;
+        c->bad[r] = 0;
+    }
+}
+
 /* Drops the rows whose value the declared type lacks, in any mode. Returns whether there were any. */
 static bool check_declared(struct row_converter *c, uint32_t rows, uint32_t index)
 {
@@ -633,6 +658,8 @@ static int convert_values(struct row_converter *c, const struct field_rows *rows
         round_integers(c, rows, index);
     if ((flags & CONVERT_BAD) && declared_type_is_boolean(target->declared.column))
         convert_boolean_words(c, rows, index);
+    if ((flags & CONVERT_BAD) && declared_type_is_timestamp(target->declared.column))
+        accept_instants(c, rows, index);
     if ((flags & CONVERT_BAD) && allows_empty(c->options, target))
         allow_empty(c, rows, target->field);
     return flags != 0 && filter_column(c, rows->rows, index);

@@ -523,6 +523,25 @@ def test_a_computed_second_pass_is_refused(c, db, tmp_path, zone, value):
     assert stored(c, "unix_timestamp(at)") == [FIRST_PASS] * 5
 
 
+@pytest.mark.parametrize("column", ["k", "at"])
+def test_a_second_pass_with_an_offset_is_exact(c, db, column):
+    def insert(time):
+        values = {"k": "2026-01-01 00:00:00Z", "at": "2026-01-01 00:00:00Z", column: time}
+        headers = {"timezone": "Europe/Berlin", "strict_mode": "true"}
+        run(db, "TRUNCATE TABLE t")
+        changed = c.load_ok("t", "{k}\t{at}".format(**values), headers)["NumberChangedValues"]
+        assert stored(c, f"unix_timestamp({column})") == [SECOND_PASS]
+        run(db, "TRUNCATE TABLE t; INSERT INTO t VALUES ('{k}', '{at}')".format(**values))
+        assert len(query(db, "SHOW WARNINGS")) == changed
+        assert stored(c, f"unix_timestamp({column})") == [SECOND_PASS]
+        return changed
+
+    run(db, "CREATE TABLE t (k TIMESTAMP KEY, at TIMESTAMP NULL); SET time_zone = 'Europe/Berlin'")
+    assert insert("2026-10-25T01:30:00Z") == 0
+    if column == "at":
+        assert insert("2026-10-25T01:30:00.2Z") == 1
+
+
 @pytest.mark.slow
 def test_the_current_time_in_a_second_pass(cluster):
     c = cluster(1, 1)
