@@ -11,6 +11,7 @@
 #include "common/base/knob.h"
 #include "common/base/log.h"
 #include "participant/storage/repair/clone_rowset.h"
+#include "participant/storage/repair/clone_source.h"
 #include "participant/storage/repair/tablet_verify.h"
 #include "participant/storage/rowset/input_schema.h"
 #include "participant/storage/store/key_filter.h"
@@ -38,7 +39,9 @@ struct transfer {
     struct verifier verifier;
     struct manifest *manifest; /* the source's */
     struct buf payload;
-    bool all_new; /* no rowset of the current pack was here before */
+    rowset_id part;    /* the source's id of the part that is being copied */
+    uint64_t renew_ms; /* when report_progress renews the lease; monotonic */
+    bool all_new;      /* no rowset of the current pack was here before */
     struct tg_errmsg *msg;
 };
 
@@ -63,6 +66,27 @@ void snapshot_copy_free(struct snapshot_copy *copy)
 }
 
 /* ---- parts ---- */
+
+static uint64_t next_renewal_ms(const struct transfer *t)
+{
+    return clock_monotonic_ms(t->clone->clock) + CLONE_LEASE_MS / 3;
+}
+
+/* Throttles local reads of a part. Those can outlast the source's lease, which only requests renew, so
+ * this sends empty ones. A failure is left for the next real request to report. */
+static bool report_progress(void *data, uint64_t bytes)
+{
+    struct transfer *t = data;
+
+    if (clock_monotonic_ms(t->clone->clock) >= t->renew_ms) {
+        struct msg_clone_read message = {.rowset = t->part, .offset = 1};
+        const int err = clone_call(t->clone, 0, MSG_CLONE_READ, &message.ref, NULL, &t->payload,
+                                   &(struct tg_errmsg){0});
+
+        t->renew_ms = err == 0 ? next_renewal_ms(t) : UINT64_MAX;
+    }
+    return clone_progress(t->clone, bytes);
+}
 
 static struct run_part *part_at(const struct manifest *manifest, uint32_t index)
 {
@@ -101,7 +125,7 @@ static struct part_pin *pin_local_part(struct transfer *t, const struct rowset_m
             rowset_reader_open_uncached(state.store, state.tablet, part->id, &reader) != 0)
             continue;
         if (digest_equal(&reader.meta->digest, &meta->digest) &&
-            rowset_reader_verify_progress(&reader, clone_progress, t->clone) == 0) {
+            rowset_reader_verify_progress(&reader, report_progress, t) == 0) {
             pin = part->pin;
             atomic_fetch_add(&pin->refs, 1);
         }
@@ -153,7 +177,7 @@ static int write_filters(struct transfer *t, const struct rowset_meta *meta,
         done.block_count = i + 1;
         done.bytes = ref->offset + ref->len;
         key_filter_append(&done, keys, &filters);
-        err = atomic_load(t->clone->stop)
+        err = !report_progress(t, ref->len)
                   ? TG_CANCELED
                   : run_store_write_filters(t->clone->store, &done, &filters,
                                             i + 1 == meta->block_count ? RUN_FINISH : 0);
@@ -241,6 +265,8 @@ static int copy_part(struct transfer *t, struct run_part *part, bool of_base)
 
     if (err != 0)
         return err;
+    t->part = part->id;
+    t->renew_ms = next_renewal_ms(t);
     if (reply.meta.tablet != t->clone->request.tablet || reply.meta.rowset != part->id ||
         reply.meta.rows != part->rows || reply.meta.bytes != part->bytes)
         err = tg_fail(t->msg, TG_DIGEST, "a part of the source differs from its manifest");
@@ -355,7 +381,7 @@ int clone_snapshot(struct clone_tablet *clone, bool complete, struct tg_errmsg *
     struct transfer t = {.clone = clone,
                          .copy = clone->unfinished != NULL ? clone->unfinished
                                                            : tg_must_calloc(1, sizeof *t.copy),
-                         .verifier = {clone->store, clone->tablets, clone_progress, clone, 0},
+                         .verifier = {clone->store, clone->tablets, report_progress, &t, 0},
                          .msg = msg};
 
     int err = copy_all(&t, complete);

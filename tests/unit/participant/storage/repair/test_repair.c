@@ -233,20 +233,81 @@ static void load_wide_rows(uint32_t count)
     free(values);
 }
 
-static void test_cloned_runs_have_key_filters(void **state)
-{
-    enum { ROWS = 2 * KEY_FILTER_PART_BYTES / 400 };
-    struct buf key = BUF_INIT, scratch = BUF_INIT;
+enum { FILTERED_ROWS = 2 * KEY_FILTER_PART_BYTES / 400 };
 
-    (void)state;
+/* Only a snapshot can repair the first replica. Both parts of its second run need key filters. */
+static void open_world_with_filters(void)
+{
     open_world(true, false, 1);
     first->down = third->down = true;
     for (int load = 0; load < 3; load++) {
-        load_wide_rows(load == 0 ? 1 : ROWS);
+        load_wide_rows(load == 0 ? 1 : FILTERED_ROWS);
         if (load != 1)
             assert_int_equal(flush(second), 0);
     }
     expire_all(1, 0);
+}
+
+/* At one byte per microsecond, free_us counts the bytes. */
+static struct throttle counting;
+static uint64_t read_before_call, longest_silence_us;
+
+static uint64_t never_waits(struct clock *clock)
+{
+    (void)clock;
+    return counting.free_us;
+}
+
+static uint64_t reading_time_us(uint64_t bytes)
+{
+    return bytes * CLONE_LEASE_MS * 1000 / (2 * KEY_FILTER_PART_BYTES); /* a lease per part */
+}
+
+static uint64_t advances_with_reads(struct clock *clock)
+{
+    (void)clock;
+    return reading_time_us(counting.free_us - cloning.bytes);
+}
+
+static int note_silence(uint16_t type)
+{
+    const uint64_t bytes = counting.free_us - cloning.bytes;
+
+    (void)type;
+    if (cloning.took_snapshot)
+        return 0;
+    if (longest_silence_us < reading_time_us(bytes - read_before_call))
+        longest_silence_us = reading_time_us(bytes - read_before_call);
+    read_before_call = bytes;
+    return 0;
+}
+
+static void test_local_reads_are_throttled_and_keep_the_lease(void **state)
+{
+    (void)state;
+    open_world_with_filters();
+    prepare(first, second, false);
+    throttle_init(&counting, &(struct clock){.monotonic_us = never_waits}, 1000000);
+    cloning.throttle = &counting;
+    cloning.clock = &(struct clock){advances_with_reads, advances_with_reads};
+    before_call = note_silence;
+    assert_int_equal(run_round(), 0);
+    throttle_close(&counting);
+    const struct run *run = &manifest()->runs[1];
+    const uint64_t bytes = run->newest.bytes + run->history.bytes;
+
+    /* Each part is read twice: to verify it, and to build its filters. */
+    assert_in_range(read_before_call, bytes * 19 / 10, bytes * 21 / 10);
+    assert_in_range(longest_silence_us, 1, CLONE_LEASE_MS * 1000 - 1);
+}
+
+static void test_cloned_runs_have_key_filters(void **state)
+{
+    enum { ROWS = FILTERED_ROWS };
+    struct buf key = BUF_INIT, scratch = BUF_INIT;
+
+    (void)state;
+    open_world_with_filters();
     assert_int_equal(repair(first, second, false), 0);
     assert_true(cloning.took_snapshot && manifest()->run_count == 2);
     for (int history = 0; history < 2; history++) {
@@ -670,6 +731,7 @@ int main(void)
         TEST(test_resumed_snapshot_has_all_bulk_versions),
         TEST(test_snapshot_frees_runs_of_delayed_trim),
         TEST(test_cloned_runs_have_key_filters),
+        TEST(test_local_reads_are_throttled_and_keep_the_lease),
         TEST(test_replacement_covers_the_tail),
         TEST(test_snapshot_keeps_later_and_staged_rowsets),
         TEST(test_corrupt_snapshot_is_not_installed),
