@@ -119,6 +119,23 @@ void read_set_advance(struct read_set *set, table_id table, version_t version)
             set->tables[i].version = MAX(set->tables[i].version, version);
 }
 
+void read_set_carry(struct read_set *set)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < set->count; i++) {
+        struct read_set_entry *read = &set->tables[i];
+
+        read->is_checked = false;
+        if (read->table != 0 && read->version != VERSION_NOT_READ)
+            set->tables[count++] = *read;
+        else
+            record_close(read_set_entry_record, read);
+    }
+    set->count = count;
+    set->fingerprint = set->reservation = 0;
+}
+
 void read_set_assign(struct read_set *to, const struct read_set *from)
 {
     read_set_close(to);

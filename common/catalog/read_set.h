@@ -26,12 +26,13 @@ enum {
 RECORD_DECLARE(read_set_entry, READ_SET_ENTRY_FIELDS);
 
 /* All zero is empty. */
-#define READ_SET_FIELDS(F)                                                                   \
-    F(LIST(RECORD(read_set_entry), count, READ_SET_TABLES_MAX), tables)                      \
-    F(BOOL, is_incomplete) /* a table did not fit, so nothing may commit */                  \
-    /* The rest does not affect the result of a commit. */                                   \
-    F(BOOL, is_locked) /* under a WRITE lock, the set and its reservation outlast commits */ \
-    F(UINT(uint64_t), fingerprint) /* equal in all attempts of a transaction, or 0 */        \
+#define READ_SET_FIELDS(F)                                                                    \
+    F(LIST(RECORD(read_set_entry), count, READ_SET_TABLES_MAX), tables)                       \
+    F(BOOL, is_incomplete) /* a table did not fit, so nothing may commit */                   \
+    /* The rest does not affect the result of a commit. */                                    \
+    F(BOOL, is_locked)  /* under a WRITE lock, the set and its reservation outlast commits */ \
+    F(BOOL, is_carried) /* DDL has ended the transaction early; see read_set_carry */         \
+    F(UINT(uint64_t), fingerprint) /* equal in all attempts of a transaction, or 0 */         \
     F(UINT(uint64_t), reservation) /* the id of this attempt's, or 0 */
 RECORD_DECLARE(read_set, READ_SET_FIELDS);
 
@@ -49,6 +50,9 @@ void read_set_add(struct read_set *set, const struct read_set_entry *read);
 bool read_set_needs_check(const struct read_set *set);
 /* Call after a commit that checked the set has made `version`, which is then not a conflict. */
 void read_set_advance(struct read_set *set, table_id table, version_t version);
+/* Keeps what was read of tables for the statements after a commit. Each table becomes a source, which is
+ * checked again only if such a statement writes it. The caller has released the reservation. */
+void read_set_carry(struct read_set *set);
 /* Replaces the contents of `to`, which must be valid, with a deep copy. */
 void read_set_assign(struct read_set *to, const struct read_set *from);
 /* Leaves the set empty. */

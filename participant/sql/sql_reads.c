@@ -27,6 +27,12 @@ static bool is_kept(const struct sql_work *work)
             (session->is_serializable && session->transaction.wants_snapshot));
 }
 
+/* Whether the reads of a writing statement matter after it, although it commits by itself. */
+static bool is_carried(const struct sql_work *work)
+{
+    return work->reads.is_carried && !work->ctx.session->describes;
+}
+
 /* ---- Reservations ---- */
 
 static int ask(const struct sql_work *work, const struct msg_reserve *message, bool *granted)
@@ -186,7 +192,8 @@ void sql_reads_add_statement(struct sql_work *work, const struct sql_statement *
 {
     const bool changes = statement->kind == SQL_UPDATE || statement->kind == SQL_DELETE;
 
-    if ((statement->kind == SQL_SELECT || statement->insert.creates) && !is_kept(work))
+    if (!is_kept(work) &&
+        (statement->kind == SQL_SELECT || (statement->insert.creates && !is_carried(work))))
         return;
     for (uint32_t i = 0; i < statement->table_count && work->ctx.err == 0; i++) {
         if (statement->tables[i].view != NULL && checks_all(work))
@@ -236,7 +243,13 @@ struct commit_condition sql_reads_condition(const struct sql_table *table)
 
 bool sql_reads_has_earlier(const struct sql_work *work)
 {
-    return work->txn == NULL && read_set_needs_check(&work->ctx.session->reads);
+    const struct read_set *earlier = &work->ctx.session->reads;
+    bool found = read_set_needs_check(earlier);
+
+    /* The statement may write a source of earlier ones. Its set begins with their entries. */
+    for (uint32_t i = 0; i < MIN(earlier->count, work->reads.count); i++)
+        found |= read_set_entry_needs_check(&work->reads.tables[i]);
+    return work->txn == NULL && found;
 }
 
 const struct read_set *sql_reads_for_load(const struct sql_work *work)
@@ -254,7 +267,7 @@ void sql_reads_loaded(struct sql_work *work, const struct load_result *result)
 
 void sql_reads_report(struct sql_work *work, struct msg_sql_reply *reply)
 {
-    if (!is_kept(work))
+    if (!is_kept(work) && !is_carried(work))
         return;
     if (!work->can_check_reads || (work->ctx.err != 0 && !checks_all(work)))
         sql_reads_reset(work);

@@ -238,6 +238,54 @@ def test_ddl_does_not_remove_rows_that_the_transaction_has_not_read(d, start):
     assert s.keys("p") == []
 
 
+COPY, CREATE_AS = "INSERT INTO u SELECT * FROM p", "CREATE TABLE x AS SELECT * FROM w"
+DDL = "CREATE TABLE x (k INT)"
+
+
+@pytest.mark.parametrize("begin", [[], ["SET autocommit = 1", "BEGIN"], [SERIALIZABLE]], ids=len)
+@pytest.mark.parametrize(
+    "copy",
+    [
+        [CREATE_AS],
+        [COPY, DDL],
+        [DDL, COPY],
+        [CREATE_AS, "DELETE FROM p WHERE v = 0", "DROP VIEW w"],
+    ],
+)
+def test_reads_stay_checked_after_ddl(d, begin, copy):
+    d.other(PARTITIONED.format("DUPLICATE"), "INSERT INTO p VALUES (1, 0), (1, 1)")
+    d.other("CREATE VIEW w AS SELECT * FROM p")
+    s = d.session()
+    s(*begin, *copy)
+    d.other("INSERT INTO p VALUES (2, 2)")
+    with pytest.raises(pymysql.Error, match=f"{REFUSED}.*table 'p'"):
+        s("TRUNCATE TABLE p")
+    assert not succeeds(s, "DELETE FROM p", "COMMIT")
+    assert 2 in d.other.keys("p")
+    s("DELETE FROM p", "COMMIT")
+    assert d.other.keys("p") == []
+
+
+@pytest.mark.parametrize("begin", [[], ["SET autocommit = 1", "BEGIN"], [SERIALIZABLE]], ids=len)
+def test_a_migration_does_not_conflict_with_itself(d, begin):
+    d.other("INSERT INTO t VALUES (1, 1), (2, 2)")
+    s = d.session()
+    s(*begin, "UPDATE t SET v = 3", "ALTER TABLE t ADD COLUMN w INT", "UPDATE t SET w = v")
+    s("CREATE TABLE x AS SELECT * FROM t", "DELETE FROM t WHERE k = 1", "CREATE INDEX i ON t (v)")
+    s("DELETE FROM t WHERE k = 2", "RENAME TABLE t TO old", "RENAME TABLE x TO t")
+    s("DELETE FROM t WHERE k = 1", "COMMIT")
+    assert s("SELECT k, w FROM t ORDER BY k") == [(2, 3)]
+
+
+@pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK", "BEGIN", "SET autocommit = 1"])
+def test_reads_before_ddl_are_checked_only_for_writes_until_the_end(d, end):
+    s = d.session()
+    s("CREATE TABLE x AS SELECT * FROM t")
+    d.other("INSERT INTO t VALUES (1, 1)")
+    s("INSERT INTO x VALUES (2, 2)", DDL.replace("x", "y"), end, "DELETE FROM t", "COMMIT")
+    assert s.keys("x") == [2] and s.keys("t") == []
+
+
 def test_other_ddl_commits_a_transaction_that_has_read(d):
     s, copy = d.session(), "INSERT INTO u SELECT k, '' FROM t"
     s("INSERT INTO t VALUES (1, 1)", "TRUNCATE TABLE t", "SELECT * FROM t", "TRUNCATE TABLE t")

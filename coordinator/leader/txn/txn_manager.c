@@ -544,7 +544,8 @@ static void respond_with_state(struct txn_call *call, const struct txn *txn, int
         reply.applied = applied;
         reply.cause = tg_cause(err, msg);
         const struct read_set *reads = &call->message.reads;
-        reply.version_count = reads->is_locked && txn != NULL ? reads->count : 0;
+        reply.version_count =
+            (reads->is_locked || reads->is_carried) && txn != NULL ? reads->count : 0;
         for (uint32_t i = 0; i < reply.version_count; i++)
             reply.versions[i] = txn_table_version(txn, reads->tables[i].table);
         msg_txn_2pc_reply_encode(&reply, &header);

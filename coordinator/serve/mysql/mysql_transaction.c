@@ -124,9 +124,11 @@ static void discard_writes(struct mysql_transaction *t)
 
 static void forget_reads(struct mysql_transaction *t)
 {
-    if (t->sql->reads.reservation != 0)
-        t->host.release(t->host.data, t->sql->reads.reservation);
-    read_set_close(&t->sql->reads);
+    struct read_set *reads = &t->sql->reads;
+
+    if (reads->reservation != 0)
+        t->host.release(t->host.data, reads->reservation);
+    (reads->is_carried ? read_set_carry : read_set_close)(reads);
 }
 
 /* As in MySQL, locks outlast a transaction. */
@@ -146,6 +148,7 @@ static void end(struct mysql_transaction *t)
 static void unlock_and_end(struct mysql_transaction *t)
 {
     t->lock = MYSQL_UNLOCKED;
+    t->sql->reads.is_carried = false;
     end(t);
 }
 
@@ -288,12 +291,13 @@ static struct ddl_scan scan_ddl(const struct sql_session *sql, struct slice text
 
 /* DDL is a log entry of its own, without a read set. If the implicit commit checked the reads instead,
  * a load could still commit between the two. */
-struct mysql_verdict mysql_transaction_check_ddl(const struct mysql_transaction *t,
+struct mysql_verdict mysql_transaction_check_ddl(struct mysql_transaction *t,
                                                  const struct session_statement *statement,
                                                  struct slice text)
 {
     const struct read_set *reads = &t->sql->reads;
 
+    t->changes_read_table = false;
     if (!statement->commits_first || reads->count == 0 || is_lost(t))
         return proceed(SQL_TXN_NONE);
     const struct ddl_scan scan = scan_ddl(t->sql, text);
@@ -314,6 +318,7 @@ struct mysql_verdict mysql_transaction_check_ddl(const struct mysql_transaction 
                    "could not remove rows: the transaction has read more than %d tables, which is "
                    "too many to check; end it first",
                    READ_SET_TABLES_MAX);
+    t->changes_read_table = scan.removes_anything && scan.read_table != NULL;
     return proceed(SQL_TXN_NONE);
 }
 
@@ -397,6 +402,7 @@ static void begin(struct mysql_transaction *t, struct transaction_mode mode)
 {
     if (t->lock == MYSQL_LOCKED_READ)
         t->lock = MYSQL_UNLOCKED;
+    t->sql->reads.is_carried = false;
     end(t);
     t->lock = MYSQL_UNLOCKED;
     t->mode = mode;
@@ -435,6 +441,7 @@ static struct mysql_verdict admit_end(struct mysql_transaction *t,
     const struct transaction_mode mode = t->mode;
     struct mysql_verdict verdict = {0};
 
+    t->sql->reads.is_carried = false;
     if (commits && t->must_take_label)
         verdict = admit_write(t);
     if (has_writes(t))
@@ -548,8 +555,13 @@ struct mysql_verdict mysql_transaction_admit(struct mysql_transaction *t,
     if (t->lock == MYSQL_LOCKED_READ)
         return say(ER_TABLE_NOT_LOCKED_FOR_WRITE,
                    "the tables are locked for reading and cannot be changed; use UNLOCK TABLES");
-    if (statement->commits_first)
+    if (statement->commits_first) {
+        /* The client may take what follows for the same transaction, as in CREATE TABLE … SELECT and
+         * then DELETE. So the reads stay in the set until the client ends the transaction. */
+        t->sql->reads.is_carried = (t->sql->reads.is_carried || spans_statements(t)) &&
+                                   t->lock == MYSQL_UNLOCKED && !t->changes_read_table;
         return commit_implicitly(t);
+    }
     return statement->effect == STATEMENT_WRITES_ROWS ? admit_write(t) : proceed(SQL_TXN_NONE);
 }
 
@@ -621,6 +633,10 @@ static struct mysql_verdict finish_other(struct mysql_transaction *t,
         t->sql->transaction.snapshot_us = outcome->transaction->snapshot_us;
     if (outcome->err == TG_CONFLICT && t->sql->checks_snapshot && spans_statements(t))
         tg_fail(&t->loss, outcome->err, "%s", outcome->message);
+    if (outcome->err == TG_CONFLICT && t->sql->reads.is_carried && !spans_statements(t))
+        unlock_and_end(t); /* a conflict ends a transaction, even if no ROLLBACK follows */
+    if (t->sql->reads.is_carried && statement->commits_first)
+        forget_reads(t); /* CREATE TABLE … SELECT has committed */
     if (!wrote && !outcome->reads_tables)
         return proceed(SQL_TXN_NONE);
     if (!spans_statements(t)) {

@@ -29,7 +29,10 @@ struct mysql_transaction {
     bool is_explicit; /* after BEGIN */
     bool is_dbt;      /* the session has sent dbt's query comment */
     bool follows_ddl; /* DDL or an operation ended the previous transaction */
-    bool is_started;  /* after BEGIN, or after using a table with autocommit off */
+    /* The current statement renames a table that was read, or drops a part of it. Later checks of
+     * that read would fail without any other writer. */
+    bool changes_read_table;
+    bool is_started; /* after BEGIN, or after using a table with autocommit off */
     /* Of the started transaction. Before that, what SET TRANSACTION has chosen for it. */
     struct transaction_mode mode;
     enum { MYSQL_UNLOCKED, MYSQL_LOCKED_READ, MYSQL_LOCKED_WRITE } lock;
@@ -58,7 +61,7 @@ struct mysql_verdict mysql_transaction_check_dbt(struct mysql_transaction *t,
                                                  const struct session_statement *statement,
                                                  struct slice text);
 /* Likewise. Refuses DDL that could remove rows which were written after the session's reads. */
-struct mysql_verdict mysql_transaction_check_ddl(const struct mysql_transaction *t,
+struct mysql_verdict mysql_transaction_check_ddl(struct mysql_transaction *t,
                                                  const struct session_statement *statement,
                                                  struct slice text);
 /* Also carries out a STATEMENT_TRANSACTION. */
