@@ -219,10 +219,11 @@ static int call(struct fixture *fixture, uint16_t type, const char *head_text, s
     return err;
 }
 
+enum { HANG_MS = 120000 }; /* the largest messages take seconds under TSan */
+
 static void test_round_trip_sizes(void **state)
 {
     struct fixture *fixture = *state;
-    enum { HANG_MS = 120000 }; /* the largest takes seconds under TSan */
     static const size_t sizes[] = {0, 1, 16384, 16385, 65536, 3000000, RPC_PAYLOAD_BYTES_MAX};
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++)
         assert_int_equal(call(fixture, ECHO, "head", sizes[i], HANG_MS, NULL), 0);
@@ -239,9 +240,9 @@ static void test_error_message(void **state)
 static void test_oversized_messages(void **state)
 {
     struct tg_errmsg msg = {0};
-    assert_int_equal(call(*state, ECHO, "", (size_t)RPC_PAYLOAD_BYTES_MAX + 1, CALL_MS, &msg),
+    assert_int_equal(call(*state, ECHO, "", (size_t)RPC_PAYLOAD_BYTES_MAX + 1, HANG_MS, &msg),
                      TG_TOO_LARGE);
-    assert_int_equal(call(*state, BIG_RESPONSE, "", 0, CALL_MS, &msg), TG_TOO_LARGE);
+    assert_int_equal(call(*state, BIG_RESPONSE, "", 0, HANG_MS, &msg), TG_TOO_LARGE);
     assert_int_equal(call(*state, ECHO, "still fine", 10, CALL_MS, &msg), 0);
 }
 
