@@ -41,7 +41,7 @@ def post(c, table, route, **kwargs):
     return tide.request(c.address(), "POST", f"/api/d/{table}/{route}", **kwargs)
 
 
-def revert(c, table, parameters):
+def revert(c, table, parameters, seconds=tide.DEADLINE_S):
     """Repeats the request until it has completed, with its counts."""
 
     def completed():
@@ -53,7 +53,7 @@ def revert(c, table, parameters):
             and data
         )
 
-    return wait_until("the revert completes", completed)
+    return wait_until("the revert completes", completed, seconds)
 
 
 def refusal(c, table, parameters, status):
@@ -352,7 +352,8 @@ def test_large_update_does_not_keep_a_reverted_value(c):
         c.load_ok("bulk_update", "".join(f"{k}\t{a}\t0\n" for k in range(300000)))
     c.sql("UPDATE d.bulk_update SET b = 1")
     maintain(c, "bulk_update", "_compact")
-    assert revert(c, "bulk_update", "version=2")["reverted_rows"] == 300000
+    done = revert(c, "bulk_update", "version=2", seconds=480)  # over a minute under TSan
+    assert done["reverted_rows"] == 300000
     (row,) = c.sql("SELECT sum(a), sum(b) FROM d.bulk_update")["data"]
     assert [*map(int, row)] == [900000, 300000]
 
