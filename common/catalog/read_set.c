@@ -133,6 +133,7 @@ void read_set_carry(struct read_set *set)
             record_close(read_set_entry_record, read);
     }
     set->count = count;
+    set->is_locked = false;
     set->fingerprint = set->reservation = 0;
 }
 

@@ -24,7 +24,8 @@ static bool is_kept(const struct sql_work *work)
 
     return !session->describes &&
            (work->txn != NULL || work->reads.is_locked ||
-            (session->is_serializable && session->transaction.wants_snapshot));
+            (session->is_serializable &&
+             (session->transaction.wants_snapshot || work->reads.is_carried)));
 }
 
 /* Whether the reads of a writing statement matter after it, although it commits by itself. */

@@ -291,7 +291,54 @@ def test_other_ddl_commits_a_transaction_that_has_read(d):
     s("INSERT INTO t VALUES (1, 1)", "TRUNCATE TABLE t", "SELECT * FROM t", "TRUNCATE TABLE t")
     s(copy, "TRUNCATE TABLE u", copy, f"DROP TABLE {Database(d.c).name}.t")
     s(copy, "ALTER TABLE t ADD COLUMN w INT", "UPDATE t SET w = v", "ALTER TABLE t DROP COLUMN v")
-    s(copy, "RENAME TABLE t TO renamed", "SELECT * FROM renamed", "DROP TABLE renamed")
+    s(copy, "RENAME TABLE t TO renamed", "SELECT * FROM renamed", "COMMIT", "DROP TABLE renamed")
+
+
+@pytest.mark.parametrize(
+    "between, table",
+    [
+        (["ALTER TABLE x RENAME COLUMN v TO p"], "p"),
+        (["DELETE FROM x WHERE v = 0", "RENAME TABLE x TO archive"], "p"),
+        (["RENAME TABLE p TO old", "RENAME TABLE x TO p"], "old"),
+        (["ALTER TABLE p RENAME old"], "old"),
+        (["LOCK TABLES p WRITE"], "p"),
+    ],
+)
+def test_later_statements_do_not_end_the_checks_after_ddl(d, between, table):
+    d.other(PARTITIONED.format("DUPLICATE"), "INSERT INTO p VALUES (1, 1)")
+    s = d.session()
+    s("CREATE TABLE x AS SELECT * FROM p")
+    d.other("INSERT INTO p VALUES (2, 2)")
+    with pytest.raises(pymysql.Error, match="nope"):
+        s("ALTER TABLE p DROP COLUMN nope")
+    with pytest.raises(pymysql.Error, match=str(REFUSED)):
+        s(f"ALTER DATABASE {d.name} RENAME other")
+    s(*between)
+    with pytest.raises(pymysql.Error, match=str(REFUSED)):
+        s(f"DROP TABLE {table}")
+    assert not succeeds(s, f"DELETE FROM {table}", "COMMIT")
+    assert d.other.keys(table) == [1, 2]
+
+
+def test_a_serializable_select_after_ddl_is_checked(d):
+    s = d.session()
+    s("SET autocommit = 1", "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "BEGIN", DDL)
+    s("SELECT * FROM t")
+    d.other("INSERT INTO t VALUES (1, 1)")
+    assert not succeeds(s, "DELETE FROM t", "COMMIT")
+
+
+def test_ddl_leaves_no_needless_checks(d):
+    s = d.session()
+    s("INSERT INTO t VALUES (1, 1)", "COMMIT", "UPDATE t SET v = 2")
+    s("ALTER TABLE t ADD COLUMN restore INT", "ALTER TABLE t CHANGE COLUMN v w INT")
+    s("UPDATE t SET w = 3", "ALTER TABLE t RENAME COLUMN w TO v", "UPDATE t SET v = 4")
+    s("ALTER TABLE t DROP COLUMN restore", "UPDATE t SET v = 5", "RENAME TABLE t TO r")
+    s("UPDATE r SET v = 6", "SET autocommit = 1", "LOCK TABLES r WRITE", "BEGIN", DDL)
+    s("UNLOCK TABLES", "SELECT * FROM u")
+    d.other("INSERT INTO u VALUES (1, '')")
+    s("INSERT INTO u VALUES (2, '')")
+    assert s.keys("u") == [1, 2] and s("SELECT v FROM r") == [(6,)]
 
 
 @pytest.mark.parametrize("table", ["u", "p"])
@@ -374,7 +421,7 @@ def test_the_checks_of_a_lock_last_through_the_transaction_that_releases_it(d, a
     s("LOCK TABLES t WRITE", read, change, begin, read, change, "COMMIT")
     assert s(read) == [(4,)]
     # Without UNLOCK TABLES, the session goes on like any other.
-    for end in "COMMIT", "ROLLBACK", "TRUNCATE TABLE u":
+    for end in "COMMIT", "ROLLBACK":
         s("LOCK TABLES t WRITE", read, begin, read, end, read)
         d.other(change)
         s(write, "COMMIT")

@@ -142,7 +142,7 @@ static void end(struct mysql_transaction *t)
     free(t->savepoints);
     t->sql->transaction = (struct sql_transaction){.snapshot_us = snapshot_us};
     *t = (struct mysql_transaction){
-        .sql = t->sql, .host = t->host, .is_dbt = t->is_dbt, .lock = t->lock};
+        .sql = t->sql, .host = t->host, .is_dbt = t->is_dbt, .lock = t->lock, .change = t->change};
 }
 
 static void unlock_and_end(struct mysql_transaction *t)
@@ -259,8 +259,9 @@ static struct ddl_scan scan_ddl(const struct sql_session *sql, struct slice text
 
     sql_lexer_open(&lexer, (const char *)text.data, text.len, NULL);
     const bool creates = sql_lexer_is(&lexer, "CREATE"), renames = sql_lexer_is(&lexer, "RENAME");
+    const bool replaces_all = statement_word_matches(&lexer, "TRUNCATE|RESTORE|REVERT");
     const bool is_long = !creates && text.len > SESSION_SET_BYTES_MAX;
-    bool drops_db = false;
+    bool is_about_db = false;
 
     if (is_long)
         scan = (struct ddl_scan){true, true, find_read(&sql->reads, NULL, NULL)};
@@ -269,24 +270,90 @@ static struct ddl_scan scan_ddl(const struct sql_session *sql, struct slice text
         const char *token = lexer.token.text;
         const bool drops = strcasecmp(word, "DROP") == 0;
 
-        drops_db |= drops && statement_word_matches(&lexer, "DATABASE|SCHEMA");
-        scan.removes_rows |= drops_db || (renames && sql_lexer_is(&lexer, ",")) ||
-                             statement_word_matches(&lexer, "TRUNCATE|RESTORE|REVERT") ||
-                             (drops && statement_word_matches(&lexer, "TABLE|TABLES|PARTITION")) ||
-                             (strcasecmp(word, "REPLACE") == 0 && sql_lexer_is(&lexer, "WITH"));
+        is_about_db |= (drops || strcasecmp(word, "ALTER") == 0) &&
+                       statement_word_matches(&lexer, "DATABASE|SCHEMA");
+        scan.removes_rows |=
+            replaces_all || (renames && sql_lexer_is(&lexer, ",")) ||
+            (is_about_db && (drops || sql_lexer_is(&lexer, "RENAME"))) ||
+            (strcasecmp(word, "TRUNCATE") == 0 && sql_lexer_is(&lexer, "PARTITION")) ||
+            (drops && statement_word_matches(&lexer, "TABLE|TABLES|PARTITION")) ||
+            (strcasecmp(word, "REPLACE") == 0 && sql_lexer_is(&lexer, "WITH"));
         scan.removes_anything |= scan.removes_rows || sql_lexer_is(&lexer, "RENAME") ||
                                  (drops && !statement_word_matches(&lexer, "INDEX|KEY|DEFAULT"));
         if (sql_lexer_is(&lexer, "."))
             memcpy(db, word, sizeof db);
         if (scan.read_table == NULL)
-            scan.read_table =
-                drops_db ? find_read(&sql->reads, token, NULL) : find_read(&sql->reads, db, token);
+            scan.read_table = is_about_db ? find_read(&sql->reads, token, NULL)
+                                          : find_read(&sql->reads, db, token);
         if (scan.read_table == NULL && strcmp(word, ".") != 0)
             scan.read_table = find_read(&sql->reads, sql->db, token);
         snprintf(word, sizeof word, "%s", token);
     }
     sql_lexer_close(&lexer);
     return scan;
+}
+
+static void take_name(struct sql_lexer *lexer, const char *db, struct mysql_table_name *table)
+{
+    snprintf(table->db, sizeof table->db, "%s", db);
+    for (;;) {
+        snprintf(table->name, sizeof table->name, "%s", lexer->token.text);
+        sql_lexer_step(lexer);
+        if (!sql_lexer_take(lexer, "."))
+            return;
+        memcpy(table->db, table->name, sizeof table->db);
+    }
+}
+
+static struct mysql_table_change scan_change(const struct sql_session *sql, struct slice text)
+{
+    struct mysql_table_change change = {0};
+    struct sql_lexer lexer;
+
+    sql_lexer_open(&lexer, (const char *)text.data, MIN(text.len, (size_t)SESSION_SET_BYTES_MAX),
+                   NULL);
+    bool renames = sql_lexer_take(&lexer, "RENAME");
+    if ((renames || sql_lexer_take(&lexer, "ALTER")) && sql_lexer_take(&lexer, "TABLE")) {
+        take_name(&lexer, sql->db, &change.table);
+        if (sql_lexer_take(&lexer, "RENAME")) {
+            renames = !statement_word_matches(&lexer, "COLUMN|INDEX|KEY|PARTITION");
+            change.kind = sql_lexer_is(&lexer, "COLUMN") ? MYSQL_REMOVES_COLUMN : MYSQL_KEEPS_TABLE;
+        }
+        if (renames) {
+            (void)(sql_lexer_take(&lexer, "TO") || sql_lexer_take(&lexer, "AS"));
+            take_name(&lexer, change.table.db, &change.renamed);
+            change.kind = MYSQL_RENAMES_TABLE;
+        }
+        /* Each clause begins after the name or a comma. */
+        for (bool begins = true; !renames && lexer.err == 0 && lexer.token.kind != SQL_END;
+             sql_lexer_step(&lexer)) {
+            if (begins && (sql_lexer_is(&lexer, "CHANGE") ||
+                           (sql_lexer_take(&lexer, "DROP") &&
+                            !statement_word_matches(&lexer, "INDEX|KEY|FOREIGN|CONSTRAINT|CHECK"))))
+                change.kind = MYSQL_REMOVES_COLUMN;
+            begins = sql_lexer_is(&lexer, ",");
+        }
+    }
+    sql_lexer_close(&lexer);
+    return change;
+}
+
+/* A read follows its table to a new name. The removal of a column conflicts with every earlier read of
+ * its table, so those would fail later commits even without another writer. */
+static void follow_change(struct read_set *reads, const struct mysql_table_change *change)
+{
+    for (uint32_t i = 0; i < reads->count; i++) {
+        struct read_set_entry *read = &reads->tables[i];
+
+        if (strcmp(read->db, change->table.db) != 0 || strcmp(read->name, change->table.name) != 0)
+            continue;
+        if (change->kind == MYSQL_RENAMES_TABLE) {
+            memcpy(read->db, change->renamed.db, sizeof read->db);
+            memcpy(read->name, change->renamed.name, sizeof read->name);
+        } else if (change->kind == MYSQL_REMOVES_COLUMN) {
+            read->version = VERSION_NOT_READ;
+        }
+    }
 }
 
 /* DDL is a log entry of its own, without a read set. If the implicit commit checked the reads instead,
@@ -297,7 +364,7 @@ struct mysql_verdict mysql_transaction_check_ddl(struct mysql_transaction *t,
 {
     const struct read_set *reads = &t->sql->reads;
 
-    t->changes_read_table = false;
+    t->change.kind = MYSQL_KEEPS_TABLE;
     if (!statement->commits_first || reads->count == 0 || is_lost(t))
         return proceed(SQL_TXN_NONE);
     const struct ddl_scan scan = scan_ddl(t->sql, text);
@@ -318,7 +385,7 @@ struct mysql_verdict mysql_transaction_check_ddl(struct mysql_transaction *t,
                    "could not remove rows: the transaction has read more than %d tables, which is "
                    "too many to check; end it first",
                    READ_SET_TABLES_MAX);
-    t->changes_read_table = scan.removes_anything && scan.read_table != NULL;
+    t->change = scan_change(t->sql, text);
     return proceed(SQL_TXN_NONE);
 }
 
@@ -328,7 +395,8 @@ uint16_t mysql_transaction_flags(const struct mysql_transaction *t)
 
     if (has_autocommit(t))
         flags |= MYSQL_STATUS_AUTOCOMMIT;
-    if (t->is_started)
+    /* A pool must end what BEGIN has started, or the next user's writes would be checked for it. */
+    if (t->is_started || (has_autocommit(t) && t->sql->reads.is_carried && t->sql->reads.count > 0))
         flags |= MYSQL_STATUS_IN_TRANSACTION;
     if (t->is_started && is_read_only(t))
         flags |= MYSQL_STATUS_READ_ONLY;
@@ -472,10 +540,16 @@ static struct mysql_verdict change_lock(struct mysql_transaction *t, enum transa
 {
     if (verb == TRANSACTION_UNLOCK && t->lock == MYSQL_UNLOCKED)
         return proceed(SQL_TXN_NONE);
+    /* As after DDL, the client may take the writes under the lock for the same transaction. */
+    const bool carries = verb == TRANSACTION_LOCK_WRITE && t->lock == MYSQL_UNLOCKED;
+
+    t->sql->reads.is_carried |= carries && spans_statements(t);
     const struct mysql_verdict verdict = commit_implicitly(t);
     if (verdict.error != 0 || verdict.step != SQL_TXN_NONE)
         return verdict;
-    unlock_and_end(t);
+    t->sql->reads.is_carried = false;
+    if (!carries)
+        unlock_and_end(t);
     if (verb == TRANSACTION_UNLOCK)
         return verdict;
     if (spans_statements(t))
@@ -558,8 +632,8 @@ struct mysql_verdict mysql_transaction_admit(struct mysql_transaction *t,
     if (statement->commits_first) {
         /* The client may take what follows for the same transaction, as in CREATE TABLE … SELECT and
          * then DELETE. So the reads stay in the set until the client ends the transaction. */
-        t->sql->reads.is_carried = (t->sql->reads.is_carried || spans_statements(t)) &&
-                                   t->lock == MYSQL_UNLOCKED && !t->changes_read_table;
+        t->sql->reads.is_carried =
+            t->sql->reads.is_carried || (spans_statements(t) && t->lock == MYSQL_UNLOCKED);
         return commit_implicitly(t);
     }
     return statement->effect == STATEMENT_WRITES_ROWS ? admit_write(t) : proceed(SQL_TXN_NONE);
@@ -635,8 +709,11 @@ static struct mysql_verdict finish_other(struct mysql_transaction *t,
         tg_fail(&t->loss, outcome->err, "%s", outcome->message);
     if (outcome->err == TG_CONFLICT && t->sql->reads.is_carried && !spans_statements(t))
         unlock_and_end(t); /* a conflict ends a transaction, even if no ROLLBACK follows */
-    if (t->sql->reads.is_carried && statement->commits_first)
+    if (t->sql->reads.is_carried && statement->commits_first) {
+        if (outcome->err == 0)
+            follow_change(&t->sql->reads, &t->change);
         forget_reads(t); /* CREATE TABLE … SELECT has committed */
+    }
     if (!wrote && !outcome->reads_tables)
         return proceed(SQL_TXN_NONE);
     if (!spans_statements(t)) {

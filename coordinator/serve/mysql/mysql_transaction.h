@@ -22,6 +22,14 @@ struct mysql_transaction_host {
     void *data;
 };
 
+/* DDL after which the session's own reads of a table would no longer match it. */
+struct mysql_table_change {
+    enum { MYSQL_KEEPS_TABLE, MYSQL_RENAMES_TABLE, MYSQL_REMOVES_COLUMN } kind;
+    struct mysql_table_name {
+        char db[NAME_BYTES], name[NAME_BYTES];
+    } table, renamed;
+};
+
 /* The owner sets the first two members and zeroes the rest. */
 struct mysql_transaction {
     struct sql_session *sql;
@@ -29,16 +37,14 @@ struct mysql_transaction {
     bool is_explicit; /* after BEGIN */
     bool is_dbt;      /* the session has sent dbt's query comment */
     bool follows_ddl; /* DDL or an operation ended the previous transaction */
-    /* The current statement renames a table that was read, or drops a part of it. Later checks of
-     * that read would fail without any other writer. */
-    bool changes_read_table;
-    bool is_started; /* after BEGIN, or after using a table with autocommit off */
+    bool is_started;  /* after BEGIN, or after using a table with autocommit off */
     /* Of the started transaction. Before that, what SET TRANSACTION has chosen for it. */
     struct transaction_mode mode;
     enum { MYSQL_UNLOCKED, MYSQL_LOCKED_READ, MYSQL_LOCKED_WRITE } lock;
     char label[LABEL_BYTES]; /* from BEGIN WITH LABEL, or "" */
     bool must_take_label;    /* no write has tried to take `label` yet */
     struct tg_errmsg loss;   /* why it was rolled back without the client asking; else "" */
+    struct mysql_table_change change; /* by the current statement */
     uint32_t savepoint_count;
     struct mysql_savepoint *savepoints; /* oldest first */
 };
