@@ -402,12 +402,12 @@ class History(Model):
 
     # ---- statements ----
 
-    def change(self, statement, matched, changes):
+    def change(self, statement, matched, changes, has_unchanged=False):
         if self.kind == "aggregate":
             self.c.sql(statement, fails=True)
             return
         assert self.c.sql(statement)["affected_rows"] == len(matched)
-        if matched:
+        if matched or has_unchanged:  # an UPDATE also writes the rows that it leaves as they are
             self.publish(changes, logged=self.kind != "duplicate")
 
     def delete(self):
@@ -427,8 +427,9 @@ class History(Model):
         k = self.random.randrange(4)
         rows = live(self.versions[-1].images)
         matched = [row for row in rows if row["k"] <= k and row["n"] is not None]
+        has_null = any(row["k"] <= k and row["n"] is None for row in rows)
         changes = [row | {"n": row["n"] + 1, "_omitted": []} for row in matched]
-        self.change(f"UPDATE d.t SET n = n + 1 WHERE k <= {k}", matched, changes)
+        self.change(f"UPDATE d.t SET n = n + 1 WHERE k <= {k}", matched, changes, has_null)
 
     # ---- names ----
 
