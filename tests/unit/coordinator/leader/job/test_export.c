@@ -293,12 +293,13 @@ static void test_export_reports_its_limit_on_files(void **state)
 static void test_imported_export_holds_its_table(void **state)
 {
     struct command import = {.type = COMMAND_LOAD_JOB_IMPORT};
+    char location[] = "s3://b/other";
 
     (void)state;
     start_export();
     import.job.job = fake_consensus_state(f.scene.fake)->jobs.list[0];
     strcpy(import.job.job.name, "restored");
-    strcpy(import.job.job.lake.location, "s3://b/other");
+    import.job.job.lake.location = location;
     assert_int_equal(fake_consensus_do(f.scene.fake, &import).err, 0);
     assert_int_equal(retention()->hold_count, 2);
 }
