@@ -24,6 +24,7 @@ from harness import GENERATORS, expect
 from tidegate import Tidegate, request
 
 SECONDS, SAMPLES = 45 * 60, 45
+ROCKSDB_SECONDS = 20 * 60
 MEMORY_BYTES = 2**30
 KEYS, BATCH_ROWS = 50_000_000, 50_000
 KEY_BYTES, ROW_BYTES = 36, 211  # as in bench_soak.c
@@ -73,10 +74,10 @@ def usage(pid, directory):
     return {"written": int(written), "stored": stored, "memory": Tidegate.memory([{"pid": pid}])}
 
 
-def sample(run, measure, stop):
+def sample(run, measure, stop, seconds=SECONDS):
     began, samples = time.monotonic(), []
     for i in range(1, SAMPLES + 1):
-        if stop.wait(began + run.scaled(SECONDS) * i / SAMPLES - time.monotonic()):
+        if stop.wait(began + run.scaled(seconds) * i / SAMPLES - time.monotonic()):
             break
         samples.append(measure() | {"seconds": round(time.monotonic() - began, 1)})
         print(samples[-1], flush=True)
@@ -204,7 +205,7 @@ def rocksdb(run):
         rows = sum(map(int, re.findall(r",(\d+)\n", report.read_text())))
         return usage(process.pid, directory) | {"rows": rows}
 
-    samples = sample(run, measure, threading.Event())
+    samples = sample(run, measure, threading.Event(), ROCKSDB_SECONDS)
     distinct = keys * (1 - (1 - 1 / keys) ** samples[-1]["rows"])  # the expected number
     return dict(name="RocksDB", keys=round(distinct), samples=samples)
 
