@@ -95,6 +95,9 @@ void read_set_add(struct read_set *set, const struct read_set_entry *read)
         entry->bounds = NULL;
     }
     entry->is_checked = is_checked;
+    if (entry->columns_version != 0)
+        entry->columns_version =
+            MIN(read_set_entry_columns_version(entry), read_set_entry_columns_version(read));
     entry->version = MIN(entry->version, read->version);
     for (uint32_t i = 0; i + 1 < read->bound_count; i += 2)
         read_set_entry_add_range(entry, buf_slice(&read->bounds[i]),
@@ -127,6 +130,7 @@ void read_set_carry(struct read_set *set)
         struct read_set_entry *read = &set->tables[i];
 
         read->is_checked = false;
+        read->columns_version = VERSION_NOT_READ;
         if (read->table != 0 && read->version != VERSION_NOT_READ)
             set->tables[count++] = *read;
         else

@@ -301,7 +301,13 @@ def test_other_ddl_commits_a_transaction_that_has_read(d):
         (["DELETE FROM x WHERE v = 0", "RENAME TABLE x TO archive"], "p"),
         (["RENAME TABLE p TO old", "RENAME TABLE x TO p"], "old"),
         (["ALTER TABLE p RENAME old"], "old"),
+        (["RENAME TABLES p TO old"], "old"),
         (["LOCK TABLES p WRITE"], "p"),
+        (["LOCK TABLES p WRITE", "RENAME TABLE p TO old"], "old"),
+        (["LOCK TABLES x WRITE", "LOCK TABLES p WRITE"], "p"),
+        (["ALTER TABLE p CHANGE v v BIGINT"], "p"),
+        (["ALTER TABLE p DROP COLUMN IF EXISTS nope"], "p"),
+        (["ALTER TABLE p RENAME COLUMN v TO w"], "p"),
     ],
 )
 def test_later_statements_do_not_end_the_checks_after_ddl(d, between, table):
@@ -320,11 +326,33 @@ def test_later_statements_do_not_end_the_checks_after_ddl(d, between, table):
     assert d.other.keys(table) == [1, 2]
 
 
-def test_a_serializable_select_after_ddl_is_checked(d):
+@pytest.mark.parametrize("scope", ["SESSION", ""])
+def test_a_serializable_select_after_ddl_is_checked(d, scope):
     s = d.session()
-    s("SET autocommit = 1", "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "BEGIN", DDL)
+    s("SET autocommit = 1", f"SET {scope} TRANSACTION ISOLATION LEVEL SERIALIZABLE", "BEGIN", DDL)
     s("SELECT * FROM t")
     d.other("INSERT INTO t VALUES (1, 1)")
+    assert not succeeds(s, "DELETE FROM t", "COMMIT")
+
+
+@pytest.mark.parametrize("begin", [[CREATE_AS], ["SET autocommit = 1", "BEGIN", DDL]], ids=len)
+def test_the_status_shows_a_transaction_while_ddl_has_left_checks(d, begin):
+    d.other("CREATE VIEW w AS SELECT * FROM t")
+    s = d.session()
+    s(*begin)
+    assert s.db.server_status & 1
+    s("COMMIT")
+    assert not s.db.server_status & 1
+
+
+def test_a_column_that_is_removed_after_ddl_conflicts_with_later_reads(d):
+    d.other("INSERT INTO t VALUES (1, 1)", "ALTER TABLE t ADD COLUMN a INT")
+    s = d.session()
+    s("UPDATE t SET v = 2", "ALTER TABLE t ADD COLUMN b INT, RENAME COLUMN v TO w")
+    s("UPDATE t SET b = w", "LOCK TABLES t WRITE", "ALTER TABLE t DROP COLUMN b")
+    s("INSERT INTO t (k) VALUES (2)", "UNLOCK TABLES", "UPDATE t SET w = 3", DDL)
+    s("INSERT INTO u SELECT k, a FROM t")
+    d.other("ALTER TABLE t DROP COLUMN a")
     assert not succeeds(s, "DELETE FROM t", "COMMIT")
 
 

@@ -221,7 +221,7 @@ static int check_read(const struct catalog *catalog, const struct read_set_entry
         return tg_fail(msg, TG_CONFLICT, "it was dropped or replaced");
     if (read->version == table->committed)
         return 0;
-    if (table->column_removed > read->version)
+    if (table->column_removed > read_set_entry_columns_version(read))
         return tg_fail(msg, TG_CONFLICT, "version %" PRIu64 " dropped or renamed a column",
                        table->column_removed);
     /* A dropped partition is listed only while a stored version has it. */

@@ -135,14 +135,23 @@ static void forget_reads(struct mysql_transaction *t)
 static void end(struct mysql_transaction *t)
 {
     const uint64_t snapshot_us = t->lock == MYSQL_LOCKED_READ ? t->sql->transaction.snapshot_us : 0;
+    /* After DDL, SELECTs stay checked even if SERIALIZABLE was chosen only for this transaction. */
+    const bool stays_serializable =
+        t->sql->reads.is_carried && is_serializable(mode_of(t).isolation) &&
+        !is_serializable(variables_text(t->sql, "transaction_isolation"));
 
     TG_CHECK(!has_writes(t));
     if (t->lock != MYSQL_LOCKED_WRITE)
         forget_reads(t);
     free(t->savepoints);
     t->sql->transaction = (struct sql_transaction){.snapshot_us = snapshot_us};
-    *t = (struct mysql_transaction){
-        .sql = t->sql, .host = t->host, .is_dbt = t->is_dbt, .lock = t->lock, .change = t->change};
+    *t = (struct mysql_transaction){.sql = t->sql,
+                                    .host = t->host,
+                                    .is_dbt = t->is_dbt,
+                                    .mode.isolation = stays_serializable ? "SERIALIZABLE" : NULL,
+                                    .lock = t->lock,
+                                    .has_lock_failed = t->has_lock_failed,
+                                    .rename = t->rename};
 }
 
 static void unlock_and_end(struct mysql_transaction *t)
@@ -244,6 +253,7 @@ static const char *find_read(const struct read_set *reads, const char *db, const
 }
 
 struct ddl_scan {
+    bool is_too_long;
     bool removes_rows;
     bool removes_anything;  /* also a name, a column or a view */
     const char *read_table; /* one in the session's reads that the statement may name, or NULL */
@@ -264,7 +274,7 @@ static struct ddl_scan scan_ddl(const struct sql_session *sql, struct slice text
     bool is_about_db = false;
 
     if (is_long)
-        scan = (struct ddl_scan){true, true, find_read(&sql->reads, NULL, NULL)};
+        scan = (struct ddl_scan){true, true, true, find_read(&sql->reads, NULL, NULL)};
     for (; !creates && !is_long && lexer.err == 0 && lexer.token.kind != SQL_END;
          sql_lexer_step(&lexer)) {
         const char *token = lexer.token.text;
@@ -305,53 +315,36 @@ static void take_name(struct sql_lexer *lexer, const char *db, struct mysql_tabl
     }
 }
 
-static struct mysql_table_change scan_change(const struct sql_session *sql, struct slice text)
+/* The grammar has two forms: RENAME TABLE a TO b, and ALTER TABLE a RENAME TO b. */
+static struct mysql_rename scan_rename(const struct sql_session *sql, struct slice text)
 {
-    struct mysql_table_change change = {0};
+    struct mysql_rename rename = {0};
     struct sql_lexer lexer;
 
     sql_lexer_open(&lexer, (const char *)text.data, MIN(text.len, (size_t)SESSION_SET_BYTES_MAX),
                    NULL);
-    bool renames = sql_lexer_take(&lexer, "RENAME");
-    if ((renames || sql_lexer_take(&lexer, "ALTER")) && sql_lexer_take(&lexer, "TABLE")) {
-        take_name(&lexer, sql->db, &change.table);
-        if (sql_lexer_take(&lexer, "RENAME")) {
-            renames = !statement_word_matches(&lexer, "COLUMN|INDEX|KEY|PARTITION");
-            change.kind = sql_lexer_is(&lexer, "COLUMN") ? MYSQL_REMOVES_COLUMN : MYSQL_KEEPS_TABLE;
-        }
-        if (renames) {
+    const bool renames = sql_lexer_take(&lexer, "RENAME");
+    if ((renames || sql_lexer_take(&lexer, "ALTER")) &&
+        (sql_lexer_take(&lexer, "TABLE") || sql_lexer_take(&lexer, "TABLES"))) {
+        take_name(&lexer, sql->db, &rename.from);
+        if (renames || (sql_lexer_take(&lexer, "RENAME") &&
+                        !statement_word_matches(&lexer, "COLUMN|INDEX|KEY|PARTITION"))) {
             (void)(sql_lexer_take(&lexer, "TO") || sql_lexer_take(&lexer, "AS"));
-            take_name(&lexer, change.table.db, &change.renamed);
-            change.kind = MYSQL_RENAMES_TABLE;
-        }
-        /* Each clause begins after the name or a comma. */
-        for (bool begins = true; !renames && lexer.err == 0 && lexer.token.kind != SQL_END;
-             sql_lexer_step(&lexer)) {
-            if (begins && (sql_lexer_is(&lexer, "CHANGE") ||
-                           (sql_lexer_take(&lexer, "DROP") &&
-                            !statement_word_matches(&lexer, "INDEX|KEY|FOREIGN|CONSTRAINT|CHECK"))))
-                change.kind = MYSQL_REMOVES_COLUMN;
-            begins = sql_lexer_is(&lexer, ",");
+            take_name(&lexer, rename.from.db, &rename.to);
         }
     }
     sql_lexer_close(&lexer);
-    return change;
+    return rename;
 }
 
-/* A read follows its table to a new name. The removal of a column conflicts with every earlier read of
- * its table, so those would fail later commits even without another writer. */
-static void follow_change(struct read_set *reads, const struct mysql_table_change *change)
+static void follow_rename(struct read_set *reads, const struct mysql_rename *rename)
 {
-    for (uint32_t i = 0; i < reads->count; i++) {
+    for (uint32_t i = 0; rename->to.name[0] != '\0' && i < reads->count; i++) {
         struct read_set_entry *read = &reads->tables[i];
 
-        if (strcmp(read->db, change->table.db) != 0 || strcmp(read->name, change->table.name) != 0)
-            continue;
-        if (change->kind == MYSQL_RENAMES_TABLE) {
-            memcpy(read->db, change->renamed.db, sizeof read->db);
-            memcpy(read->name, change->renamed.name, sizeof read->name);
-        } else if (change->kind == MYSQL_REMOVES_COLUMN) {
-            read->version = VERSION_NOT_READ;
+        if (strcmp(read->db, rename->from.db) == 0 && strcmp(read->name, rename->from.name) == 0) {
+            memcpy(read->db, rename->to.db, sizeof read->db);
+            memcpy(read->name, rename->to.name, sizeof read->name);
         }
     }
 }
@@ -364,7 +357,7 @@ struct mysql_verdict mysql_transaction_check_ddl(struct mysql_transaction *t,
 {
     const struct read_set *reads = &t->sql->reads;
 
-    t->change.kind = MYSQL_KEEPS_TABLE;
+    t->rename.to.name[0] = '\0';
     if (!statement->commits_first || reads->count == 0 || is_lost(t))
         return proceed(SQL_TXN_NONE);
     const struct ddl_scan scan = scan_ddl(t->sql, text);
@@ -374,6 +367,12 @@ struct mysql_verdict mysql_transaction_check_ddl(struct mysql_transaction *t,
                    "could not run the statement after reads under LOCK TABLES: the lock does not "
                    "block other writers, and only INSERT, UPDATE and DELETE detect their changes; "
                    "use one of those, or UNLOCK TABLES first");
+    if (scan.is_too_long && scan.read_table != NULL)
+        return say(ER_NOT_SUPPORTED_YET,
+                   "could not run DDL of over %d bytes after the transaction has read table '%s', "
+                   "because it might remove rows that others have written since; use DELETE, or "
+                   "COMMIT first",
+                   SESSION_SET_BYTES_MAX, scan.read_table);
     if (scan.removes_rows && scan.read_table != NULL)
         return say(ER_NOT_SUPPORTED_YET,
                    "could not remove the rows of table '%s': the transaction has read the table, "
@@ -385,7 +384,7 @@ struct mysql_verdict mysql_transaction_check_ddl(struct mysql_transaction *t,
                    "could not remove rows: the transaction has read more than %d tables, which is "
                    "too many to check; end it first",
                    READ_SET_TABLES_MAX);
-    t->change = scan_change(t->sql, text);
+    t->rename = scan_rename(t->sql, text);
     return proceed(SQL_TXN_NONE);
 }
 
@@ -395,8 +394,9 @@ uint16_t mysql_transaction_flags(const struct mysql_transaction *t)
 
     if (has_autocommit(t))
         flags |= MYSQL_STATUS_AUTOCOMMIT;
-    /* A pool must end what BEGIN has started, or the next user's writes would be checked for it. */
-    if (t->is_started || (has_autocommit(t) && t->sql->reads.is_carried && t->sql->reads.count > 0))
+    /* Some drivers send COMMIT only with this flag, and the next user's writes would be checked otherwise. */
+    if (t->is_started ||
+        (t->sql->reads.is_carried && (has_autocommit(t) || t->sql->reads.count > 0)))
         flags |= MYSQL_STATUS_IN_TRANSACTION;
     if (t->is_started && is_read_only(t))
         flags |= MYSQL_STATUS_READ_ONLY;
@@ -541,13 +541,18 @@ static struct mysql_verdict change_lock(struct mysql_transaction *t, enum transa
     if (verb == TRANSACTION_UNLOCK && t->lock == MYSQL_UNLOCKED)
         return proceed(SQL_TXN_NONE);
     /* As after DDL, the client may take the writes under the lock for the same transaction. */
-    const bool carries = verb == TRANSACTION_LOCK_WRITE && t->lock == MYSQL_UNLOCKED;
+    const bool relocks = t->lock == MYSQL_LOCKED_WRITE && !t->has_lock_failed;
+    const bool carries = verb == TRANSACTION_LOCK_WRITE && (t->lock == MYSQL_UNLOCKED || relocks);
 
-    t->sql->reads.is_carried |= carries && spans_statements(t);
+    t->sql->reads.is_carried |= carries && !relocks && spans_statements(t);
     const struct mysql_verdict verdict = commit_implicitly(t);
     if (verdict.error != 0 || verdict.step != SQL_TXN_NONE)
         return verdict;
-    t->sql->reads.is_carried = false;
+    if (carries && relocks) {
+        t->sql->reads.is_carried = true;
+        forget_reads(t);
+    }
+    t->sql->reads.is_carried = t->has_lock_failed = false;
     if (!carries)
         unlock_and_end(t);
     if (verb == TRANSACTION_UNLOCK)
@@ -709,11 +714,10 @@ static struct mysql_verdict finish_other(struct mysql_transaction *t,
         tg_fail(&t->loss, outcome->err, "%s", outcome->message);
     if (outcome->err == TG_CONFLICT && t->sql->reads.is_carried && !spans_statements(t))
         unlock_and_end(t); /* a conflict ends a transaction, even if no ROLLBACK follows */
-    if (t->sql->reads.is_carried && statement->commits_first) {
-        if (outcome->err == 0)
-            follow_change(&t->sql->reads, &t->change);
+    if (statement->commits_first && outcome->err == 0)
+        follow_rename(&t->sql->reads, &t->rename);
+    if (statement->commits_first && t->sql->reads.is_carried)
         forget_reads(t); /* CREATE TABLE … SELECT has committed */
-    }
     if (!wrote && !outcome->reads_tables)
         return proceed(SQL_TXN_NONE);
     if (!spans_statements(t)) {
@@ -729,6 +733,7 @@ struct mysql_verdict mysql_transaction_finish(struct mysql_transaction *t,
                                               enum sql_txn_step step,
                                               const struct sql_outcome *outcome)
 {
+    t->has_lock_failed |= outcome->err == TG_CONFLICT || outcome->err == TG_LIMIT;
     switch (step) {
     case SQL_TXN_NONE:
         return finish_other(t, statement, outcome);

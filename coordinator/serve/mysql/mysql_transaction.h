@@ -22,12 +22,11 @@ struct mysql_transaction_host {
     void *data;
 };
 
-/* DDL after which the session's own reads of a table would no longer match it. */
-struct mysql_table_change {
-    enum { MYSQL_KEEPS_TABLE, MYSQL_RENAMES_TABLE, MYSQL_REMOVES_COLUMN } kind;
+/* Of a table. `to` is empty if there is none. */
+struct mysql_rename {
     struct mysql_table_name {
         char db[NAME_BYTES], name[NAME_BYTES];
-    } table, renamed;
+    } from, to;
 };
 
 /* The owner sets the first two members and zeroes the rest. */
@@ -41,10 +40,11 @@ struct mysql_transaction {
     /* Of the started transaction. Before that, what SET TRANSACTION has chosen for it. */
     struct transaction_mode mode;
     enum { MYSQL_UNLOCKED, MYSQL_LOCKED_READ, MYSQL_LOCKED_WRITE } lock;
-    char label[LABEL_BYTES]; /* from BEGIN WITH LABEL, or "" */
-    bool must_take_label;    /* no write has tried to take `label` yet */
-    struct tg_errmsg loss;   /* why it was rolled back without the client asking; else "" */
-    struct mysql_table_change change; /* by the current statement */
+    bool has_lock_failed; /* a check has failed since LOCK TABLES, so the next one starts afresh */
+    char label[LABEL_BYTES];    /* from BEGIN WITH LABEL, or "" */
+    bool must_take_label;       /* no write has tried to take `label` yet */
+    struct tg_errmsg loss;      /* why it was rolled back without the client asking; else "" */
+    struct mysql_rename rename; /* by the current statement */
     uint32_t savepoint_count;
     struct mysql_savepoint *savepoints; /* oldest first */
 };
