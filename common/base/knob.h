@@ -74,7 +74,10 @@
     X(SPACE_SLACK_BYTES, 1, 65536)     /* free pages return to the file system */           \
     X(SCRUB_SAVE_MS, 1, 100)           /* the scrubber stores its position */               \
     /* Exports */                                                                           \
-    X(MERGE_FILES, 2, 4) /* small files are merged */
+    X(MERGE_FILES, 2, 4)         /* small files are merged */                               \
+    X(REMOVED_KEYS_MAX, 1, 16)   /* a step reads the key files again */                     \
+    X(CHECKPOINT_FILES, 1, 3)    /* a step records its files */                             \
+    X(METADATA_FILES_KEPT, 2, 4) /* the oldest metadata file is deleted */
 
 enum knob {
 #define X(name, lowest, highest) KNOB_##name,

@@ -113,7 +113,8 @@ RECORD_DECLARE(export_progress, EXPORT_PROGRESS_FIELDS);
     F(UINT(uint64_t), keep_seconds)                                                       \
     F(UINT(uint64_t), file_rows)                                                          \
     F(BOOL, keep_dropped_partitions)                                                      \
-    F(RECORD(export_progress), progress)
+    F(RECORD(export_progress), progress)                                                  \
+    F(SINCE(3, BOOL), merge_on_read)
 RECORD_DECLARE(job_export, JOB_EXPORT_FIELDS);
 
 #define JOB_FIELDS(F)                                                                            \

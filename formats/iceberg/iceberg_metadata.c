@@ -189,38 +189,63 @@ static void put_stats(const struct iceberg_contents *contents, const struct iceb
         put_number(out, 0);
 }
 
-static enum status status_of(const struct iceberg_partition *partition,
-                             const struct iceberg_file *file, bool is_removed)
+/* Equal bounds on its paths tell readers that a delete file applies to only one data file. */
+static void put_delete_stats(const struct iceberg_state *state, const struct iceberg_file *file,
+                             struct buf *out)
 {
-    if (is_removed)
-        return STATUS_DELETED;
-    return file->object.number == partition->manifest.number ? STATUS_ADDED : STATUS_EXISTING;
-}
-
-void iceberg_write_manifest(const struct iceberg_state *state,
-                            const struct iceberg_contents *contents,
-                            const struct iceberg_partition *partition, bool is_removed,
-                            struct buf *out)
-{
-    struct buf schema = BUF_INIT, records = BUF_INIT;
-
-    for (uint32_t i = 0; i < partition->file_count; i++) {
-        const struct iceberg_file *file = &partition->files[i];
+    put_number(out, ABSENT); /* value_counts */
+    put_number(out, ABSENT); /* null_value_counts */
+    for (enum stats_map map = MAP_LOWER; map <= MAP_UPPER; map++) {
         struct buf url = url_of(state, file->object, ICEBERG_DATA);
 
-        put_number(&records, status_of(partition, file, is_removed));
-        put_optional(&records, is_removed ? partition->manifest_snapshot : file->snapshot);
-        put_optional(&records, file->object.number);
-        put_optional(&records, file->object.number);
-        put_number(&records, 0); /* data */
+        put_optional(out, 1);
+        put_number(out, ICEBERG_DELETE_PATH_FIELD);
+        move_bytes(out, &url);
+        put_number(out, 0);
+    }
+}
+
+static enum status status_of(const struct iceberg_manifest *m, struct iceberg_listed file)
+{
+    if (m->is_removed)
+        return STATUS_DELETED;
+    return file.object.number == m->partition->manifest.number ? STATUS_ADDED : STATUS_EXISTING;
+}
+
+uint32_t iceberg_write_manifest(const struct iceberg_state *state,
+                                const struct iceberg_contents *contents,
+                                const struct iceberg_manifest *m, struct buf *out)
+{
+    const struct iceberg_partition *partition = m->partition;
+    const bool has_rows = m->content == ICEBERG_ROWS;
+    struct buf schema = BUF_INIT, records = BUF_INIT;
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < partition->file_count; i++) {
+        const struct iceberg_listed file = iceberg_listed(&partition->files[i], m->content);
+
+        if (file.object.number == 0)
+            continue;
+        struct buf url = url_of(state, file.object, has_rows ? ICEBERG_DATA : ICEBERG_DELETES);
+
+        count++;
+        put_number(&records, status_of(m, file));
+        put_optional(&records, m->is_removed ? partition->manifest_snapshot : file.snapshot);
+        put_optional(&records, file.object.number);
+        put_optional(&records, file.object.number);
+        put_number(&records, m->content);
         move_bytes(&records, &url);
         put_text(&records, "PARQUET");
-        put_number(&records, file->rows);
-        put_number(&records, file->bytes);
-        for (enum stats_map map = MAP_VALUES; map <= MAP_UPPER; map++)
-            put_stats(contents, file, map, &records);
+        put_number(&records, file.rows);
+        put_number(&records, file.bytes);
+        for (enum stats_map map = MAP_VALUES; has_rows && map <= MAP_UPPER; map++)
+            put_stats(contents, &partition->files[i], map, &records);
+        if (!has_rows)
+            put_delete_stats(state, &partition->files[i], &records);
         put_number(&records, ABSENT); /* equality_ids */
     }
+    if (count == 0)
+        return 0;
     for (uint32_t i = 0; i < state->schema_count && schema.len == 0; i++)
         if (state->schemas[i].id == contents->schema)
             iceberg_schema_print(&state->schemas[i], &schema);
@@ -231,46 +256,64 @@ void iceberg_write_manifest(const struct iceberg_state *state,
     put_number_pair(out, "schema-id", contents->schema);
     put_pair(out, "partition-spec", "[]");
     put_pair(out, "partition-spec-id", "0");
-    put_pair(out, "content", "data");
-    end_file(out, partition->manifest, partition->file_count, &records);
+    put_pair(out, "content", has_rows ? "data" : "deletes");
+    end_file(out, partition->manifest, count, &records);
+    return count;
+}
+
+/* Returns whether there is such a manifest. */
+static bool list_manifest(const struct iceberg_state *state, const struct iceberg_manifest *m,
+                          struct buf *out)
+{
+    const struct iceberg_partition *p = m->partition;
+    const bool has_rows = m->content == ICEBERG_ROWS;
+    const uint64_t bytes = has_rows ? p->manifest_bytes : p->delete_manifest_bytes;
+    struct iceberg_totals totals[STATUS_DELETED + 1] = {0};
+    uint64_t oldest = p->manifest.number; /* of the live files */
+
+    if (bytes == 0)
+        return false;
+    for (uint32_t i = 0; i < p->file_count; i++) {
+        const struct iceberg_listed file = iceberg_listed(&p->files[i], m->content);
+
+        iceberg_totals_add(&totals[status_of(m, file)], file);
+        if (!m->is_removed && file.object.number != 0)
+            oldest = MIN(oldest, file.object.number);
+    }
+    struct buf url =
+        url_of(state, p->manifest, has_rows ? ICEBERG_MANIFEST : ICEBERG_DELETE_MANIFEST);
+    const uint64_t numbers[] = {bytes,
+                                0, /* partition_spec_id */
+                                m->content,
+                                p->manifest.number,
+                                oldest,
+                                p->manifest_snapshot,
+                                totals[STATUS_ADDED].files,
+                                totals[STATUS_EXISTING].files,
+                                totals[STATUS_DELETED].files,
+                                totals[STATUS_ADDED].rows,
+                                totals[STATUS_EXISTING].rows,
+                                totals[STATUS_DELETED].rows};
+    move_bytes(out, &url);
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+        put_number(out, numbers[i]);
+    put_optional(out, 0); /* no partition fields */
+    return true;
 }
 
 void iceberg_write_manifest_list(const struct iceberg_state *state,
                                  const struct iceberg_contents *contents,
-                                 const struct iceberg_partition *removed,
+                                 const struct iceberg_partition removed[ICEBERG_CONTENT_COUNT],
                                  const struct iceberg_snapshot *snapshot, struct buf *out)
 {
-    const uint32_t count = contents->partition_count + (removed->file_count > 0);
     struct buf records = BUF_INIT;
+    uint32_t count = 0;
 
-    for (uint32_t i = 0; i < count; i++) {
-        const bool is_removed = i == contents->partition_count;
-        const struct iceberg_partition *p = is_removed ? removed : &contents->partitions[i];
-        struct buf url = url_of(state, p->manifest, ICEBERG_MANIFEST);
-        struct iceberg_totals totals[STATUS_DELETED + 1] = {0};
-        uint64_t oldest = p->manifest.number; /* of the live files */
-
-        for (uint32_t j = 0; j < p->file_count; j++) {
-            iceberg_totals_add(&totals[status_of(p, &p->files[j], is_removed)], &p->files[j]);
-            if (!is_removed)
-                oldest = MIN(oldest, p->files[j].object.number);
-        }
-        const uint64_t numbers[] = {p->manifest_bytes,
-                                    0, /* partition_spec_id */
-                                    0, /* content: data */
-                                    p->manifest.number,
-                                    oldest,
-                                    p->manifest_snapshot,
-                                    totals[STATUS_ADDED].files,
-                                    totals[STATUS_EXISTING].files,
-                                    totals[STATUS_DELETED].files,
-                                    totals[STATUS_ADDED].rows,
-                                    totals[STATUS_EXISTING].rows,
-                                    totals[STATUS_DELETED].rows};
-        move_bytes(&records, &url);
-        for (size_t j = 0; j < sizeof numbers / sizeof numbers[0]; j++)
-            put_number(&records, numbers[j]);
-        put_optional(&records, 0); /* no partition fields */
+    for (enum iceberg_content c = 0; c < ICEBERG_CONTENT_COUNT; c++) {
+        for (uint32_t i = 0; i < contents->partition_count; i++)
+            count += list_manifest(
+                state, &(struct iceberg_manifest){&contents->partitions[i], c, false}, &records);
+        count += list_manifest(state, &(struct iceberg_manifest){&removed[c], c, true}, &records);
     }
     begin_file(out, LIST_SCHEMA);
     put_number_pair(out, "snapshot-id", snapshot->id);
@@ -280,13 +323,19 @@ void iceberg_write_manifest_list(const struct iceberg_state *state,
 
 /* ---- Table metadata ---- */
 
-static void print_totals(const char *word, const struct iceberg_totals *t, struct buf *out)
+static void print_totals(const char *word, const struct iceberg_totals *data,
+                         const struct iceberg_totals *deletes, struct buf *out)
 {
+    const char *data_word = strcmp(word, "removed") == 0 ? "deleted" : word;
+
     buf_printf(out,
                ",\"%s-data-files\":\"%" PRIu64 "\",\"%s-records\":\"%" PRIu64
                "\",\"%s-files-size\":\"%" PRIu64 "\"",
-               word, t->files, word, t->rows, strcmp(word, "deleted") == 0 ? "removed" : word,
-               t->bytes);
+               data_word, data->files, data_word, data->rows, word, data->bytes + deletes->bytes);
+    if (deletes->files > 0 || strcmp(word, "total") == 0)
+        buf_printf(out,
+                   ",\"%s-delete-files\":\"%" PRIu64 "\",\"%s-position-deletes\":\"%" PRIu64 "\"",
+                   word, deletes->files, word, deletes->rows);
 }
 
 static void print_snapshot(const struct iceberg_state *state, const struct iceberg_snapshot *s,
@@ -305,15 +354,14 @@ static void print_snapshot(const struct iceberg_state *state, const struct icebe
     if (url.err != 0)
         out->err = url.err;
     buf_printf(out, ",\"summary\":{\"operation\":\"%s\"",
-               s->id > ICEBERG_MERGE_BASE ? "replace"
-               : s->removed.files == 0    ? "append"
-               : s->added.files == 0      ? "delete"
-                                          : "overwrite");
-    print_totals("added", &s->added, out);
-    print_totals("deleted", &s->removed, out);
-    print_totals("total", &s->total, out);
-    buf_append_str(out, ",\"total-delete-files\":\"0\",\"total-position-deletes\":\"0\","
-                        "\"total-equality-deletes\":\"0\"}}");
+               s->id > ICEBERG_MERGE_BASE                       ? "replace"
+               : s->removed.files + s->added_deletes.files == 0 ? "append"
+               : s->added.files == 0                            ? "delete"
+                                                                : "overwrite");
+    print_totals("added", &s->added, &s->added_deletes, out);
+    print_totals("removed", &s->removed, &s->removed_deletes, out);
+    print_totals("total", &s->total, &s->total_deletes, out);
+    buf_append_str(out, ",\"total-equality-deletes\":\"0\"}}");
     buf_close(&url);
 }
 
@@ -329,7 +377,7 @@ static void print_log(const struct iceberg_state *state, struct buf *out)
             first = i;
         }
     for (uint32_t i = first; i < state->snapshot_count; i++)
-        if (!state->snapshots[i].detached && state->snapshots[i].id < ICEBERG_MERGE_BASE)
+        if (iceberg_snapshot_is_on_main(&state->snapshots[i]))
             buf_printf(out, "%s{\"snapshot-id\":%" PRIu64 ",\"timestamp-ms\":%" PRIu64 "}",
                        i > first ? "," : "", state->snapshots[i].id,
                        state->snapshots[i].time_us / 1000);
@@ -337,10 +385,12 @@ static void print_log(const struct iceberg_state *state, struct buf *out)
 
 static void print_refs(const struct iceberg_state *state, struct buf *out)
 {
+    const uint64_t current = iceberg_current_snapshot(state)->id;
+
     buf_printf(out,
                "\"current-snapshot-id\":%" PRIu64 ",\"refs\":{\"main\":{\"snapshot-id\":%" PRIu64
                ",\"type\":\"branch\"}",
-               state->current.version, state->current.version);
+               current, current);
     for (uint32_t i = 0; i < state->tag_count; i++) {
         buf_append_u8(out, ',');
         json_append_cstr(out, state->tags[i].name);

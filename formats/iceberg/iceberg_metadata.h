@@ -6,16 +6,25 @@
 
 #include "formats/iceberg/iceberg_state.h"
 
-/* The partition's `manifest` must be set. With `is_removed`, it lists the files that a snapshot removed from
- * all partitions, which readers of changes need. */
-void iceberg_write_manifest(const struct iceberg_state *state,
-                            const struct iceberg_contents *contents,
-                            const struct iceberg_partition *partition, bool is_removed,
-                            struct buf *out);
-/* `removed` is such a list, and needs no manifest if it has no files. */
+/* The field ids in a position delete file. */
+enum { ICEBERG_DELETE_POSITION_FIELD = 2147483545, ICEBERG_DELETE_PATH_FIELD = 2147483546 };
+
+/* The data files or the delete files of a partition, whose `manifest` must be set. With `is_removed`, it has
+ * those that a snapshot removed from all partitions, which readers of changes need. */
+struct iceberg_manifest {
+    const struct iceberg_partition *partition;
+    enum iceberg_content content;
+    bool is_removed;
+};
+
+/* Returns the number of files, and writes nothing if that is 0. */
+uint32_t iceberg_write_manifest(const struct iceberg_state *state,
+                                const struct iceberg_contents *contents,
+                                const struct iceberg_manifest *manifest, struct buf *out);
+/* Lists the manifests whose size is not 0. `removed` has the removed files of each content. */
 void iceberg_write_manifest_list(const struct iceberg_state *state,
                                  const struct iceberg_contents *contents,
-                                 const struct iceberg_partition *removed,
+                                 const struct iceberg_partition removed[ICEBERG_CONTENT_COUNT],
                                  const struct iceberg_snapshot *snapshot, struct buf *out);
 void iceberg_write_metadata(const struct iceberg_state *state, struct buf *out);
 

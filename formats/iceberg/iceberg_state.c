@@ -12,11 +12,19 @@
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/endian.h"
+#include "common/base/knob.h"
 
 enum {
     METADATA_FILES_KEPT = 32, /* for readers that have just read the hint */
     RECENT_SCHEMAS_KEPT = 32
 };
+
+static bool is_valid_file(void *record)
+{
+    const struct iceberg_file *file = record;
+
+    return file->rows <= UINT32_MAX && (file->deletes.rows == 0 || file->deletes.rows < file->rows);
+}
 
 static bool is_valid_contents(void *record)
 {
@@ -39,7 +47,8 @@ static bool is_valid_state(void *record)
             (i > 0 && s->snapshots[i - 1].list.number >= s->snapshots[i].list.number))
             return false;
     return s->location != NULL &&
-           (s->current.version == 0 || iceberg_find_snapshot(s, s->current.version) != NULL);
+           (s->current.version == 0 || (iceberg_find_snapshot(s, s->current.version) != NULL &&
+                                        iceberg_current_snapshot(s) != NULL));
 }
 
 #define TYPE_FIELDS(F)                                     \
@@ -50,7 +59,9 @@ static bool is_valid_state(void *record)
 RECORD_DEFINE_AS(iceberg_type_record, struct column_type, TYPE_FIELDS);
 RECORD_DEFINE(iceberg_field, ICEBERG_FIELD_FIELDS);
 RECORD_DEFINE(iceberg_schema, ICEBERG_SCHEMA_FIELDS);
-RECORD_DEFINE(iceberg_file, ICEBERG_FILE_FIELDS);
+RECORD_DEFINE(iceberg_keys, ICEBERG_KEYS_FIELDS);
+RECORD_DEFINE(iceberg_deletes, ICEBERG_DELETES_FIELDS);
+RECORD_DEFINE(iceberg_file, ICEBERG_FILE_FIELDS, .validate = is_valid_file);
 RECORD_DEFINE(iceberg_partition, ICEBERG_PARTITION_FIELDS);
 RECORD_DEFINE(iceberg_contents, ICEBERG_CONTENTS_FIELDS, .validate = is_valid_contents);
 RECORD_DEFINE(iceberg_totals, ICEBERG_TOTALS_FIELDS);
@@ -58,6 +69,7 @@ RECORD_DEFINE(iceberg_snapshot, ICEBERG_SNAPSHOT_FIELDS);
 RECORD_DEFINE(iceberg_tag, ICEBERG_TAG_FIELDS);
 RECORD_DEFINE(iceberg_retired, ICEBERG_RETIRED_FIELDS);
 RECORD_DEFINE(iceberg_state, ICEBERG_STATE_FIELDS, .version = 1, .validate = is_valid_state);
+RECORD_DEFINE(iceberg_checkpoint, ICEBERG_CHECKPOINT_FIELDS, .version = 1);
 
 int iceberg_state_encode(const struct iceberg_state *state, struct buf *out)
 {
@@ -94,14 +106,23 @@ int iceberg_state_decode(struct slice bytes, struct iceberg_state *state)
 void iceberg_object_name(struct iceberg_object object, enum iceberg_kind kind,
                          char name[ICEBERG_NAME_BYTES])
 {
-    static const char *const endings[] = {".parquet", "-manifest.avro", "-snapshot.avro", ".state",
-                                          ".tmp"};
+    static const char *const endings[] = {[ICEBERG_DATA] = ".parquet",
+                                          [ICEBERG_MANIFEST] = "-manifest.avro",
+                                          [ICEBERG_MANIFEST_LIST] = "-snapshot.avro",
+                                          [ICEBERG_STATE] = ".state",
+                                          [ICEBERG_DELETES] = "-deletes.parquet",
+                                          [ICEBERG_DELETE_MANIFEST] = "-deletes.avro",
+                                          [ICEBERG_KEYS] = ".keys",
+                                          [ICEBERG_POSITIONS] = ".positions",
+                                          [ICEBERG_CHECKPOINT] = ".checkpoint",
+                                          [ICEBERG_SCRATCH] = ".tmp"};
 
     snprintf(name, ICEBERG_NAME_BYTES, "%s/%" PRIu64 "-%016" PRIx64 "%s",
-             kind == ICEBERG_DATA ? "data" : "metadata", object.number, object.id, endings[kind]);
+             kind == ICEBERG_DATA || kind == ICEBERG_DELETES ? "data" : "metadata", object.number,
+             object.id, endings[kind]);
 }
 
-bool iceberg_object_parse(const char *name, struct iceberg_object *object)
+bool iceberg_object_parse(const char *name, struct iceberg_object *object, enum iceberg_kind *kind)
 {
     const char *slash = strchr(name, '/');
     char printed[ICEBERG_NAME_BYTES], *end;
@@ -110,8 +131,8 @@ bool iceberg_object_parse(const char *name, struct iceberg_object *object)
         return false;
     object->number = strtoull(slash + 1, &end, 10);
     object->id = *end == '-' ? strtoull(end + 1, NULL, 16) : 0;
-    for (enum iceberg_kind kind = ICEBERG_DATA; kind <= ICEBERG_SCRATCH; kind++) {
-        iceberg_object_name(*object, kind, printed);
+    for (*kind = ICEBERG_DATA; *kind <= ICEBERG_SCRATCH; (*kind)++) {
+        iceberg_object_name(*object, *kind, printed);
         if (strcmp(name, printed) == 0)
             return true;
     }
@@ -142,6 +163,14 @@ const struct iceberg_snapshot *iceberg_find_snapshot(const struct iceberg_state 
     return NULL;
 }
 
+const struct iceberg_snapshot *iceberg_current_snapshot(const struct iceberg_state *state)
+{
+    for (uint32_t i = state->snapshot_count; i-- > 0;)
+        if (iceberg_snapshot_is_on_main(&state->snapshots[i]))
+            return &state->snapshots[i];
+    return NULL;
+}
+
 static int compare_partitions(const void *key, const void *element)
 {
     const partition_id a = *(const partition_id *)key;
@@ -159,11 +188,22 @@ struct iceberg_partition *iceberg_find_partition(const struct iceberg_contents *
                    sizeof *contents->partitions, compare_partitions);
 }
 
-void iceberg_totals_add(struct iceberg_totals *totals, const struct iceberg_file *file)
+struct iceberg_listed iceberg_listed(const struct iceberg_file *file, enum iceberg_content content)
 {
+    const struct iceberg_deletes *d = &file->deletes;
+
+    return content == ICEBERG_ROWS
+               ? (struct iceberg_listed){file->object, file->rows, file->bytes, file->snapshot}
+               : (struct iceberg_listed){d->object, d->rows, d->bytes, d->snapshot};
+}
+
+void iceberg_totals_add(struct iceberg_totals *totals, struct iceberg_listed file)
+{
+    if (file.object.number == 0)
+        return;
     totals->files++;
-    totals->rows += file->rows;
-    totals->bytes += file->bytes;
+    totals->rows += file.rows;
+    totals->bytes += file.bytes;
 }
 
 /* ---- Expiry ---- */
@@ -226,9 +266,28 @@ static void forget_schemas(struct iceberg_state *state)
     state->schema_count = kept;
 }
 
+/* How many of the oldest snapshots keep too many bytes. One keeps at most what the later ones removed. */
+static uint32_t count_costly(const struct iceberg_state *state)
+{
+    const struct iceberg_snapshot *current = iceberg_current_snapshot(state);
+    const uint64_t max = MAX(ICEBERG_KEEP_BYTES, current != NULL ? 2 * current->total.bytes : 0);
+    uint32_t count = state->snapshot_count;
+
+    for (uint64_t bytes = 0; count > 0 && bytes <= max; count--)
+        bytes += state->snapshots[count - 1].removed.bytes +
+                 state->snapshots[count - 1].removed_deletes.bytes;
+    return count;
+}
+
+static uint64_t expiry_of(const struct iceberg_snapshot *snapshot, bool is_costly, uint64_t keep_us)
+{
+    return snapshot->superseded_us +
+           (is_costly ? MIN(keep_us, ICEBERG_KEEP_SECONDS_MIN * UINT64_C(1000000)) : keep_us);
+}
+
 bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_us)
 {
-    const uint32_t before = state->snapshot_count;
+    const uint32_t before = state->snapshot_count, costly = count_costly(state);
     uint32_t candidates = 0, kept = 0;
 
     for (uint32_t i = 0; i < before; i++)
@@ -241,7 +300,7 @@ bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_
         const struct iceberg_snapshot snapshot = state->snapshots[i];
 
         if (may_expire(state, &snapshot) &&
-            (candidates > room || snapshot.superseded_us + keep_us <= now_us))
+            (candidates > room || expiry_of(&snapshot, i < costly, keep_us) <= now_us))
             candidates--;
         else
             state->snapshots[kept++] = snapshot;
@@ -260,11 +319,12 @@ void iceberg_remove_saved(struct iceberg_state *state, uint32_t index)
 
 uint64_t iceberg_next_expiry(const struct iceberg_state *state, uint64_t keep_us)
 {
+    const uint32_t costly = count_costly(state);
     uint64_t next = UINT64_MAX;
 
     for (uint32_t i = 0; i < state->snapshot_count; i++)
         if (may_expire(state, &state->snapshots[i]))
-            next = MIN(next, state->snapshots[i].superseded_us + keep_us);
+            next = MIN(next, expiry_of(&state->snapshots[i], i < costly, keep_us));
     return next == UINT64_MAX ? 0 : next;
 }
 
@@ -273,6 +333,19 @@ uint64_t iceberg_next_expiry(const struct iceberg_state *state, uint64_t keep_us
 static int compare_objects(const void *a, const void *b)
 {
     return memcmp(a, b, sizeof(struct iceberg_object));
+}
+
+static void index_files(const struct iceberg_partition *partition, struct buf *live)
+{
+    for (uint32_t i = 0; i < partition->file_count; i++) {
+        const struct iceberg_file *file = &partition->files[i];
+        const struct iceberg_object objects[] = {file->object, file->keys.object,
+                                                 file->deletes.object};
+
+        for (size_t j = 0; j < sizeof objects / sizeof objects[0]; j++)
+            if (objects[j].number != 0)
+                buf_append(live, &objects[j], sizeof objects[j]);
+    }
 }
 
 int iceberg_index_objects(const struct iceberg_state *state, struct buf *live)
@@ -289,12 +362,10 @@ int iceberg_index_objects(const struct iceberg_state *state, struct buf *live)
         const struct iceberg_partition *partition = &state->current.partitions[i];
 
         buf_append(live, &partition->manifest, size);
-        for (uint32_t j = 0; j < partition->file_count; j++)
-            buf_append(live, &partition->files[j].object, size);
+        index_files(partition, live);
     }
     for (uint32_t i = 0; i < state->saved_count; i++)
-        for (uint32_t j = 0; j < state->saved[i].file_count; j++)
-            buf_append(live, &state->saved[i].files[j].object, size);
+        index_files(&state->saved[i], live);
     if (live->err == 0)
         qsort(live->data, live->len / size, size, compare_objects);
     return live->err;
@@ -310,10 +381,11 @@ bool iceberg_is_garbage(const struct iceberg_state *state, struct slice live, co
 {
     const uint64_t number = iceberg_metadata_number(name);
     struct iceberg_object object;
+    enum iceberg_kind kind;
 
     TG_CHECK(live.len > 0);
     if (number != 0)
-        return number + METADATA_FILES_KEPT <= state->self.number;
-    return iceberg_object_parse(name, &object) && object.number <= state->self.number &&
+        return number + KNOB(METADATA_FILES_KEPT) <= state->self.number;
+    return iceberg_object_parse(name, &object, &kind) && object.number <= state->self.number &&
            !iceberg_index_has(live, object);
 }

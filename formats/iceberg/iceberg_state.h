@@ -20,6 +20,8 @@ enum {
     /* Beyond either, snapshots without a tag expire early. */
     ICEBERG_SNAPSHOTS_KEPT = 300,
     ICEBERG_RETIRED_KEPT = 100000,
+    ICEBERG_KEEP_BYTES = 1024 * 1024 * 1024, /* see iceberg_expire */
+    ICEBERG_KEEP_SECONDS_MIN = 600,
     ICEBERG_SNAPSHOTS_MAX = ICEBERG_SNAPSHOTS_KEPT + 3 * ICEBERG_TAGS_MAX,
     ICEBERG_NAME_BYTES = 80
 };
@@ -35,6 +37,12 @@ enum iceberg_kind {
     ICEBERG_MANIFEST,
     ICEBERG_MANIFEST_LIST,
     ICEBERG_STATE,
+    ICEBERG_DELETES,         /* a position delete file */
+    ICEBERG_DELETE_MANIFEST, /* has the identity of the partition's other manifest */
+    /* Only Tidegate reads these; see lake_keys.h. Positions have the identity of their delete file. */
+    ICEBERG_KEYS,
+    ICEBERG_POSITIONS,
+    ICEBERG_CHECKPOINT, /* its id is 0 */
     ICEBERG_SCRATCH
 };
 
@@ -54,34 +62,70 @@ RECORD_DECLARE(iceberg_field, ICEBERG_FIELD_FIELDS);
     F(BUF(ICEBERG_METADATA_BYTES_MAX), fields) /* a JSON array */
 RECORD_DECLARE(iceberg_schema, ICEBERG_SCHEMA_FIELDS);
 
-#define ICEBERG_FILE_FIELDS(F)                                                                   \
-    F(RAW(struct iceberg_object), object)                                                        \
-    /* Keyed tables: it has the keys from this one up to the next file's. Empty in the first. */ \
-    F(BUF(ROW_KEY_BYTES_MAX), from)                                                              \
-    F(UINT(uint64_t), rows)                                                                      \
-    F(UINT(uint64_t), bytes)                                                                     \
-    F(UINT(uint64_t), arrow_bytes)                                                               \
-    F(UINT(version_t), snapshot) /* that added it */                                             \
-    F(UINT(uint32_t), schema)                                                                    \
-    F(BUF(ICEBERG_STATS_BYTES_MAX), stats) /* iceberg_stats.h */
+/* The start of an encoded key, padded with zeros. */
+struct iceberg_prefix {
+    uint8_t bytes[16];
+};
+
+/* The key file of a data file, and bounds on its keys. */
+#define ICEBERG_KEYS_FIELDS(F)            \
+    F(RAW(struct iceberg_object), object) \
+    F(RAW(struct iceberg_prefix), lower)  \
+    F(RAW(struct iceberg_prefix), upper)
+RECORD_DECLARE(iceberg_keys, ICEBERG_KEYS_FIELDS);
+
+/* The one delete file of a data file. */
+#define ICEBERG_DELETES_FIELDS(F)         \
+    F(RAW(struct iceberg_object), object) \
+    F(UINT(uint64_t), rows)               \
+    F(UINT(uint64_t), bytes)              \
+    F(UINT(version_t), snapshot) /* that added it */
+RECORD_DECLARE(iceberg_deletes, ICEBERG_DELETES_FIELDS);
+
+/* In a keyed partition, either every file has a key file or none has. In the second case the files are in key
+ * order, and each has the keys from its `from` up to that of the next. */
+#define ICEBERG_FILE_FIELDS(F)                                   \
+    F(RAW(struct iceberg_object), object)                        \
+    F(BUF(ROW_KEY_BYTES_MAX), from) /* empty in the first */     \
+    F(UINT(uint64_t), rows)                                      \
+    F(UINT(uint64_t), bytes)                                     \
+    F(UINT(uint64_t), arrow_bytes)                               \
+    F(UINT(version_t), snapshot) /* that added it */             \
+    F(UINT(uint32_t), schema)                                    \
+    F(BUF(ICEBERG_STATS_BYTES_MAX), stats) /* iceberg_stats.h */ \
+    /* Since feature level 3. */                                 \
+    F(ADDED(RECORD(iceberg_keys)), keys)                         \
+    F(ADDED(RECORD(iceberg_deletes)), deletes)
 RECORD_DECLARE(iceberg_file, ICEBERG_FILE_FIELDS);
 
-#define ICEBERG_PARTITION_FIELDS(F)                                                        \
-    F(UINT(partition_id), id)                                                              \
-    F(UINT(uint64_t), losses) /* the sum of its tablets' loss generations */               \
-    F(LIST(RECORD(iceberg_file), file_count, ICEBERG_FILES_MAX), files)                    \
-    F(RAW(struct iceberg_object), manifest) /* none while it must be written */            \
-    F(UINT(uint64_t), manifest_bytes)                                                      \
-    F(UINT(version_t), manifest_snapshot)                                                  \
-    F(BOOL, kept) /* it was dropped; the name and ranges are set then, and stay */         \
-    F(CHARS(NAME_BYTES), name)                                                             \
-    /* Pairs of msgpack bins. As a list, they could take 30 times their size. */           \
-    F(BUF(ICEBERG_STATE_BYTES_MAX), ranges)                                                \
-    F(UINT(partition_id), origin) /* see partition_origin() */                             \
-    /* Since feature level 3. If kept, these two are those of the contents at its drop. */ \
-    F(ADDED(LIST(RECORD(iceberg_field), field_count, COLUMNS_MAX)), fields)                \
-    F(ADDED(LIST(RECORD(iceberg_field), former_count, ICEBERG_FORMER_NAMES_MAX)), former)  \
-    F(ADDED(UINT(version_t)), saved_at) /* in state.saved: the first snapshot without it */
+/* The values are those of `content` in a manifest. */
+enum iceberg_content { ICEBERG_ROWS, ICEBERG_POSITION_DELETES, ICEBERG_CONTENT_COUNT };
+
+/* The data file or its delete file, as a manifest lists it. Its object is none if it has no such file. */
+struct iceberg_listed {
+    struct iceberg_object object;
+    uint64_t rows, bytes;
+    version_t snapshot;
+};
+struct iceberg_listed iceberg_listed(const struct iceberg_file *file, enum iceberg_content content);
+
+#define ICEBERG_PARTITION_FIELDS(F)                                                         \
+    F(UINT(partition_id), id)                                                               \
+    F(UINT(uint64_t), losses) /* the sum of its tablets' loss generations */                \
+    F(LIST(RECORD(iceberg_file), file_count, ICEBERG_FILES_MAX), files)                     \
+    F(RAW(struct iceberg_object), manifest) /* none while it must be written */             \
+    F(UINT(uint64_t), manifest_bytes)                                                       \
+    F(UINT(version_t), manifest_snapshot)                                                   \
+    F(BOOL, kept) /* it was dropped; the name and ranges are set then, and stay */          \
+    F(CHARS(NAME_BYTES), name)                                                              \
+    /* Pairs of msgpack bins. As a list, they could take 30 times their size. */            \
+    F(BUF(ICEBERG_STATE_BYTES_MAX), ranges)                                                 \
+    F(UINT(partition_id), origin) /* see partition_origin() */                              \
+    /* Since feature level 3. If kept, these two are those of the contents at its drop. */  \
+    F(ADDED(LIST(RECORD(iceberg_field), field_count, COLUMNS_MAX)), fields)                 \
+    F(ADDED(LIST(RECORD(iceberg_field), former_count, ICEBERG_FORMER_NAMES_MAX)), former)   \
+    F(ADDED(UINT(version_t)), saved_at) /* in state.saved: the first snapshot without it */ \
+    F(ADDED(UINT(uint64_t)), delete_manifest_bytes) /* 0 if it has no delete file */
 RECORD_DECLARE(iceberg_partition, ICEBERG_PARTITION_FIELDS);
 
 /* The files of one snapshot, and what they were written from. */
@@ -104,26 +148,39 @@ RECORD_DECLARE(iceberg_contents, ICEBERG_CONTENTS_FIELDS);
 RECORD_DECLARE(iceberg_totals, ICEBERG_TOTALS_FIELDS);
 
 /* A snapshot's id is its version. A merge snapshot has the rows of its parent in fewer files, and its id is the
- * parent's plus this. It is never the current snapshot, but becomes the parent of the next one. */
+ * parent's plus this. It becomes the parent of the next one. It is current meanwhile only if it has removed the
+ * last delete file, because some readers cannot read its parent then. */
 #define ICEBERG_MERGE_BASE UINT64_C(1000000000000000000)
 
-#define ICEBERG_SNAPSHOT_FIELDS(F)                                                         \
-    F(RANGE(version_t, 1, INT64_MAX), id)                                                  \
-    F(UINT(version_t), parent)                                                             \
-    F(UINT(uint64_t), time_us)                                                             \
-    F(RAW(struct iceberg_object), list) /* also names the manifest of its removed files */ \
-    F(UINT(uint32_t), schema)                                                              \
-    F(RECORD(iceberg_totals), total)                                                       \
-    F(RECORD(iceberg_totals), added)                                                       \
-    F(RECORD(iceberg_totals), removed)                                                     \
-    F(UINT(uint64_t), superseded_us) /* wall clock; 0 for the current one */               \
-    F(BOOL, detached)                /* an older version that a tag needed; it shares no file */
+#define ICEBERG_SNAPSHOT_FIELDS(F)                                                                  \
+    F(RANGE(version_t, 1, INT64_MAX), id)                                                           \
+    F(UINT(version_t), parent)                                                                      \
+    F(UINT(uint64_t), time_us)                                                                      \
+    F(RAW(struct iceberg_object), list) /* also names the manifest of its removed files */          \
+    F(UINT(uint32_t), schema)                                                                       \
+    F(RECORD(iceberg_totals), total)                                                                \
+    F(RECORD(iceberg_totals), added)                                                                \
+    F(RECORD(iceberg_totals), removed)                                                              \
+    F(UINT(uint64_t), superseded_us) /* wall clock; 0 for the current one */                        \
+    F(BOOL, detached)                /* an older version that a tag needed; it shares no file */    \
+    /* Since feature level 3. The totals above are those of data files, with their deleted rows. */ \
+    F(ADDED(RECORD(iceberg_totals)), total_deletes)                                                 \
+    F(ADDED(RECORD(iceberg_totals)), added_deletes)                                                 \
+    F(ADDED(RECORD(iceberg_totals)), removed_deletes)
 RECORD_DECLARE(iceberg_snapshot, ICEBERG_SNAPSHOT_FIELDS);
 
 /* The version whose rows it has. */
 static inline version_t iceberg_snapshot_version(const struct iceberg_snapshot *snapshot)
 {
     return snapshot->id % ICEBERG_MERGE_BASE;
+}
+
+/* Whether readers get it, or once got it, as the current snapshot. */
+static inline bool iceberg_snapshot_is_on_main(const struct iceberg_snapshot *snapshot)
+{
+    return snapshot->id < ICEBERG_MERGE_BASE
+               ? !snapshot->detached
+               : snapshot->removed_deletes.files > 0 && snapshot->total_deletes.files == 0;
 }
 
 #define ICEBERG_TAG_FIELDS(F)  \
@@ -156,6 +213,15 @@ RECORD_DECLARE(iceberg_retired, ICEBERG_RETIRED_FIELDS);
     F(ADDED(LIST(RECORD(iceberg_partition), saved_count, ICEBERG_PARTITIONS_MAX)), saved)
 RECORD_DECLARE(iceberg_state, ICEBERG_STATE_FIELDS);
 
+/* The files that a long step has written so far. See lake_checkpoint.h. */
+#define ICEBERG_CHECKPOINT_FIELDS(F)                                                              \
+    F(UINT(version_t), version)                                                                   \
+    F(UINT(uint64_t), source) /* a hash of all else that the files depend on */                   \
+    F(LIST(RECORD(iceberg_partition), partition_count, ICEBERG_PARTITIONS_MAX), partitions)       \
+    /* The last partition is incomplete. If it is DUPLICATE, its files have this many tablets. */ \
+    F(UINT(uint32_t), tablets)
+RECORD_DECLARE(iceberg_checkpoint, ICEBERG_CHECKPOINT_FIELDS);
+
 /* Appends a zeroed element to a list of these records, and returns it. */
 #define ICEBERG_APPEND(list, count)                                       \
     ((list) = tg_must_reallocarray((list), (count) + 1u, sizeof *(list)), \
@@ -171,7 +237,7 @@ int iceberg_state_decode(struct slice bytes, struct iceberg_state *state);
 /* Names relative to the location. Parsing accepts exactly what is printed. */
 void iceberg_object_name(struct iceberg_object object, enum iceberg_kind kind,
                          char name[ICEBERG_NAME_BYTES]);
-bool iceberg_object_parse(const char *name, struct iceberg_object *object);
+bool iceberg_object_parse(const char *name, struct iceberg_object *object, enum iceberg_kind *kind);
 void iceberg_metadata_name(uint64_t number, char name[ICEBERG_NAME_BYTES]);
 /* 0 for any other name. */
 uint64_t iceberg_metadata_number(const char *name);
@@ -179,13 +245,18 @@ uint64_t iceberg_metadata_number(const char *name);
 /* NULL if there is none. */
 const struct iceberg_snapshot *iceberg_find_snapshot(const struct iceberg_state *state,
                                                      uint64_t id);
+/* What the branch `main` names; NULL before the first snapshot. */
+const struct iceberg_snapshot *iceberg_current_snapshot(const struct iceberg_state *state);
 struct iceberg_partition *iceberg_find_partition(const struct iceberg_contents *contents,
                                                  partition_id id);
-void iceberg_totals_add(struct iceberg_totals *totals, const struct iceberg_file *file);
+/* Ignores none. */
+void iceberg_totals_add(struct iceberg_totals *totals, struct iceberg_listed file);
 
 /* Notes that the snapshots from number `until` on lack the object. Ignores none. */
 void iceberg_retire(struct iceberg_state *state, struct iceberg_object object, uint64_t until);
-/* Removes the snapshots that have expired, and what only they needed. Returns whether there were any. */
+/* Removes the snapshots that have expired, and what only they needed. Returns whether there were any.
+ * Those without a tag expire `keep_us` after they were superseded. That shrinks to ICEBERG_KEEP_SECONDS_MIN if
+ * their files that the current snapshot lacks exceed both ICEBERG_KEEP_BYTES and twice its own. */
 bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_us);
 /* Removes state->saved[index], and moves the last one there. */
 void iceberg_remove_saved(struct iceberg_state *state, uint32_t index);

@@ -305,3 +305,48 @@ void iceberg_stats_merge(const struct iceberg_contents *contents, const struct i
             append_entry(&all, out);
     }
 }
+
+/* Returns false if the field was not measured. A group without bounds has only NULLs. */
+static bool sum_groups(struct column_type type, struct slice measured, struct iceberg_entry *all)
+{
+    struct iceberg_entry group;
+    struct cursor cursor;
+    bool found = false;
+
+    cursor_init(&cursor, measured.data, measured.len);
+    while (iceberg_stats_next(&cursor, &group)) {
+        if (group.field != all->field)
+            continue;
+        found = true;
+        all->nulls += group.nulls;
+        if (group.lower.len == 0)
+            continue;
+        all->lower =
+            all->lower.len > 0 ? extreme(type, all->lower, group.lower, false) : group.lower;
+        all->upper =
+            all->upper.len > 0 ? extreme(type, all->upper, group.upper, true) : group.upper;
+    }
+    return found;
+}
+
+void iceberg_stats_narrow(const struct iceberg_contents *contents, struct slice measured,
+                          struct buf *stats)
+{
+    struct iceberg_file before = {.stats = *stats};
+
+    *stats = (struct buf){.err = before.stats.err};
+    for (uint32_t f = 0; f < contents->field_count; f++) {
+        const struct column_type type = contents->fields[f].type;
+        struct iceberg_entry old, now = {.field = contents->fields[f].id};
+
+        if (!find_entry(&before, now.field, &old) || !sum_groups(type, measured, &now))
+            continue;
+        /* Parquet has bounds even where we leave them out, as for a file with NaN. */
+        if (order_of(type) == ORDER_BYTES || old.lower.len == 0) {
+            now.lower = old.lower;
+            now.upper = old.upper;
+        }
+        append_entry(&now, stats);
+    }
+    buf_close(&before.stats);
+}

@@ -44,5 +44,9 @@ bool iceberg_stats_promote(const struct iceberg_field *field, struct slice bound
 /* Appends the statistics of the union of files that were all written with `contents`' schema. */
 void iceberg_stats_merge(const struct iceberg_contents *contents, const struct iceberg_file *files,
                          uint32_t count, struct buf *out);
+/* After rows were removed from a file, replaces its `stats` with those that `measured` gives for its row groups.
+ * Spark answers MIN and MAX from bounds, so these must be exact, except those of strings. */
+void iceberg_stats_narrow(const struct iceberg_contents *contents, struct slice measured,
+                          struct buf *stats);
 
 #endif

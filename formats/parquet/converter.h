@@ -32,7 +32,10 @@ enum converter_mode {
     CONVERTER_READ,  /* a Parquet file to an Arrow stream */
     CONVERTER_WRITE, /* an Arrow stream to a Parquet file; PARQUET:field_id gives the field ids */
     /* Parquet files with identical schemas to one, with their rows in order. Each is preceded by its
-     * size as a u64le, and held in memory while it is read. */
+     * size as a u64le, and held in memory while it is read.
+     *
+     * Before a file may come a bitmap of the rows to leave out, preceded by its negated size. The output
+     * is then followed by statistics for iceberg_stats_narrow(), and by their size as a u32le. */
     CONVERTER_MERGE
 };
 

@@ -4,6 +4,7 @@
  * Its input may be hostile, so the process is assumed to be taken over. Before it reads a byte, it gives up
  * everything but reading its standard input, writing its outputs and allocating limited memory. Its output is
  * checked like a client's, and counts only if it exits with status 0. */
+#include <arrow/array/concatenate.h>
 #include <arrow/buffer.h>
 #include <arrow/extension_type.h>
 #include <arrow/io/file.h>
@@ -12,6 +13,7 @@
 #include <arrow/ipc/reader.h>
 #include <arrow/ipc/writer.h>
 #include <arrow/record_batch.h>
+#include <arrow/util/bit_util.h>
 #include <arrow/util/byte_size.h>
 #include <arrow/util/key_value_metadata.h>
 #include <arrow/util/ubsan.h>
@@ -21,6 +23,7 @@
 #include <parquet/column_page.h>
 #include <parquet/column_reader.h>
 #include <parquet/size_statistics.h>
+#include <parquet/statistics.h>
 
 #include <algorithm>
 #include <csignal>
@@ -434,6 +437,77 @@ struct parquet_sink {
     }
 };
 
+/* Passes on the rows of one file whose bit is not set. */
+struct filter_sink {
+    parquet_sink &out;
+    const arrow::Buffer *omitted; /* may be null */
+    int64_t first = 0;            /* of the next batch */
+
+    Status open(std::shared_ptr<arrow::Schema> schema)
+    {
+        return out.open(schema);
+    }
+
+    Status add(const arrow::RecordBatch &batch)
+    {
+        const int64_t rows = batch.num_rows();
+        std::vector<arrow::ArrayVector> pieces(batch.num_columns());
+        arrow::ArrayVector columns;
+
+        if (omitted == nullptr)
+            return out.add(batch);
+        if (first + rows > 8 * omitted->size())
+            return Status::Invalid("a file has more rows than expected");
+        for (int64_t begin = 0, end = 0; begin < rows; begin = ++end) {
+            while (end < rows && !arrow::bit_util::GetBit(omitted->data(), first + end))
+                end++;
+            for (int i = 0; end > begin && i < batch.num_columns(); i++)
+                pieces[i].push_back(batch.column(i)->Slice(begin, end - begin));
+        }
+        first += rows;
+        if (pieces.empty() || pieces[0].empty())
+            return Status::OK();
+        for (const auto &column : pieces) {
+            ARROW_ASSIGN_OR_RAISE(columns.emplace_back(), arrow::Concatenate(column));
+        }
+        return out.add(*arrow::RecordBatch::Make(batch.schema(), columns[0]->length(), columns));
+    }
+};
+
+/* For each row group and column that is not nested: its field id, its NULLs, and its bounds as Iceberg
+ * encodes them. Strings get no bounds. */
+static void print_statistics(const parquet::FileMetaData &footer)
+{
+    std::string out;
+    const auto append = [&](auto number) {
+        out.append(reinterpret_cast<const char *>(&number), sizeof number);
+    };
+
+    for (int group = 0; group < footer.num_row_groups(); group++)
+        for (int i = 0; i < footer.num_columns(); i++) {
+            const auto *column = footer.schema()->Column(i);
+            const auto stats = footer.RowGroup(group)->ColumnChunk(i)->statistics();
+            const auto type = column->physical_type();
+
+            if (column->schema_node()->parent()->parent() != nullptr || !stats ||
+                !stats->HasNullCount())
+                continue;
+            append(int32_t{column->schema_node()->field_id()});
+            append(int64_t{stats->null_count()});
+            for (std::string bound : {stats->EncodeMin(), stats->EncodeMax()}) {
+                if (!stats->HasMinMax() || type == parquet::Type::BYTE_ARRAY)
+                    bound.clear();
+                if (column->logical_type()->is_decimal() &&
+                    type != parquet::Type::FIXED_LEN_BYTE_ARRAY)
+                    std::ranges::reverse(bound);
+                append(static_cast<uint8_t>(bound.size()));
+                out += bound;
+            }
+        }
+    append(static_cast<uint32_t>(out.size()));
+    fwrite(out.data(), 1, out.size(), stdout); /* main() checks the stream */
+}
+
 static Status run_read(arrow::Result<std::shared_ptr<arrow::io::ReadableFile>> file)
 {
     arrow_sink sink;
@@ -465,15 +539,28 @@ static Status run_merge()
 {
     arrow::io::StdinStream input;
     parquet_sink sink;
+    std::shared_ptr<arrow::Buffer> omitted;
+    bool has_omitted = false;
     int64_t size; /* both architectures are little-endian */
 
     for (size_t n; (n = fread(&size, 1, sizeof size, stdin)) > 0;) {
-        ARROW_ASSIGN_OR_RAISE(auto file, input.Read(n == sizeof size ? size : 0));
-        if (n != sizeof size || file->size() != size)
+        ARROW_ASSIGN_OR_RAISE(auto bytes, input.Read(n == sizeof size ? std::abs(size) : 0));
+        if (n != sizeof size || bytes->size() != std::abs(size))
             return Status::Invalid("a file is truncated");
-        ARROW_RETURN_NOT_OK(read_file(std::make_shared<arrow::io::BufferReader>(file), sink));
+        filter_sink filter = {sink, omitted.get()};
+
+        if (size >= 0)
+            ARROW_RETURN_NOT_OK(
+                read_file(std::make_shared<arrow::io::BufferReader>(bytes), filter));
+        omitted = size < 0 ? bytes : nullptr;
+        has_omitted |= size < 0;
     }
-    return sink.writer != nullptr ? sink.writer->Close() : Status::Invalid("there are no files");
+    if (sink.writer == nullptr)
+        return Status::Invalid("there are no files");
+    ARROW_RETURN_NOT_OK(sink.writer->Close());
+    if (has_omitted)
+        print_statistics(*sink.writer->metadata());
+    return Status::OK();
 }
 
 int main(int argc, char **argv)

@@ -7,13 +7,15 @@
 #include "common/base/check.h"
 #include "common/base/endian.h"
 #include "formats/arrow/arrow_writer.h"
+#include "formats/iceberg/iceberg_metadata.h"
 #include "formats/iceberg/iceberg_stats.h"
 #include "formats/parquet/converter.h"
 
 enum {
     FILE_ROWS = 1000000,
     FILE_ARROW_BYTES = 128 * 1024 * 1024,
-    SMALL_FRACTION = 4 /* of either limit */
+    SMALL_FRACTION = 4, /* of either limit */
+    DELETE_BATCH_ROWS = 1024
 };
 
 int lake_files_open(struct lake_files *f)
@@ -49,6 +51,8 @@ void lake_files_close(struct lake_files *f)
     converter_close(f->converter);
     arrow_writer_close(f->arrow);
     free(f->stats);
+    buf_close(&f->keys.hashes);
+    buf_close(&f->key);
     buf_close(&f->input);
     buf_close(&f->output);
 }
@@ -77,14 +81,37 @@ static int send_input(struct lake_files *f)
     return err;
 }
 
-static int end_file(struct lake_files *f)
+static int end_output(struct lake_files *f)
 {
-    int err = f->file.stats.err != 0 || f->file.from.err != 0
-                  ? TG_NOMEM
-                  : converter_finish(f->converter, f->msg);
+    const int err = converter_finish(f->converter, f->msg);
 
     converter_close(f->converter);
     f->converter = NULL;
+    return err;
+}
+
+/* Removes the statistics that follow a file from which the converter has left rows out, and uses them. */
+static int take_statistics(struct lake_files *f)
+{
+    struct buf *out = &f->output;
+    const size_t end = out->len - sizeof(uint32_t);
+
+    if (out->len < sizeof(uint32_t) || load_u32le(out->data + end) > end)
+        return tg_fail(f->msg, TG_IO, "the Parquet converter returned no statistics");
+    out->len = end - load_u32le(out->data + end);
+    iceberg_stats_narrow(f->contents, slice_of(out->data + out->len, end - out->len),
+                         &f->file.stats);
+    return 0;
+}
+
+static int end_file(struct lake_files *f, bool has_omitted)
+{
+    int err = end_output(f);
+
+    if (err == 0 && has_omitted)
+        err = take_statistics(f);
+    if (err == 0 && (f->file.stats.err != 0 || f->file.from.err != 0 || f->keys.hashes.err != 0))
+        err = TG_NOMEM;
     f->file.bytes = f->output.len;
     if (err == 0 && f->count == ICEBERG_FILES_MAX)
         err = tg_fail(f->msg, TG_TOO_LARGE, "a partition would have over %d files; raise file_rows",
@@ -92,6 +119,10 @@ static int end_file(struct lake_files *f)
     if (err == 0)
         err = lake_location_add(f->location, f->file.object, ICEBERG_DATA, &f->output, f->msg);
     buf_close(&f->output);
+    if (err == 0 && f->keys.hashes.len > 0) {
+        TG_CHECK(f->keys.hashes.len == f->file.rows * sizeof(uint64_t));
+        err = lake_key_file_finish(&f->keys, f->location, &f->file.keys, f->msg);
+    }
     if (err == 0) {
         *ICEBERG_APPEND(f->list, f->count) = f->file;
         f->file = (struct iceberg_file){0};
@@ -107,34 +138,45 @@ int lake_files_finish(struct lake_files *f)
         iceberg_stats_encode(&f->stats[i], &f->contents->fields[i], &f->file.stats);
     arrow_writer_end(&f->input);
     const int err = send_input(f);
-    return err != 0 ? err : end_file(f);
+    return err != 0 ? err : end_file(f, false);
 }
 
-static int begin_rows(struct lake_files *f, const struct vector *columns, uint32_t row)
+static int begin_rows(struct lake_files *f)
 {
-    const struct schema *schema = &f->point->schema;
-    const int err = begin_file(f, CONVERTER_WRITE);
-
     memset(f->stats, 0, f->contents->field_count * sizeof *f->stats);
     arrow_writer_schema(f->arrow, &f->input);
-    if (schema->key_model != KEY_DUPLICATE) {
-        const struct vector *keys[COLUMNS_MAX];
-
-        for (uint32_t i = 0; i < schema->key_count; i++)
-            keys[i] = &columns[schema_position(schema, i)];
-        row_key_encode(keys, schema->key_count, row, &f->file.from);
-    }
-    return err;
+    return begin_file(f, CONVERTER_WRITE);
 }
 
-int lake_files_add(struct lake_files *f, const struct vector *columns, uint32_t rows)
+static int add_keys(struct lake_files *f, const struct vector *columns, uint32_t begin,
+                    uint32_t end)
+{
+    const struct schema *schema = &f->point->schema;
+    const struct vector *keys[COLUMNS_MAX];
+
+    for (uint32_t i = 0; i < schema->key_count; i++)
+        keys[i] = &columns[schema_position(schema, i)];
+    if (f->file.rows == 0)
+        row_key_encode(keys, schema->key_count, begin, &f->file.from);
+    for (uint32_t row = begin; f->has_keys && row < end && f->key.err == 0; row++) {
+        buf_clear(&f->key);
+        row_key_encode(keys, schema->key_count, row, &f->key);
+        lake_key_file_add(&f->keys, buf_slice(&f->key));
+    }
+    return f->key.err;
+}
+
+int lake_files_add(struct lake_files *f, const struct vector *columns, uint32_t begin, uint32_t end)
 {
     int err = 0;
 
-    for (uint32_t at = 0, count; at < rows && err == 0; at += count) {
-        if (f->converter == NULL && (err = begin_rows(f, columns, at)) != 0)
+    for (uint32_t at = begin, count; at < end && err == 0; at += count) {
+        if (f->converter == NULL && (err = begin_rows(f)) != 0)
             break;
-        count = (uint32_t)MIN(rows - at, f->file_rows - f->file.rows);
+        count = (uint32_t)MIN(end - at, f->file_rows - f->file.rows);
+        if (f->point->schema.key_model != KEY_DUPLICATE &&
+            (err = add_keys(f, columns, at, at + count)) != 0)
+            break;
         for (uint32_t i = 0; i < MIN(f->contents->field_count, ICEBERG_STATS_FIELDS_MAX); i++)
             iceberg_stats_add(&f->stats[i], &columns[i], at, count);
         arrow_writer_batch(f->arrow, columns, at, count, &f->input);
@@ -153,25 +195,93 @@ bool lake_files_is_small(const struct lake_files *f, const struct iceberg_file *
            file->arrow_bytes < FILE_ARROW_BYTES / SMALL_FRACTION;
 }
 
+/* ---- Files from other files ---- */
+
 /* Into f->input. */
 static int fetch_file(struct lake_files *f, const struct iceberg_file *file)
 {
     char name[ICEBERG_NAME_BYTES];
 
     iceberg_object_name(file->object, ICEBERG_DATA, name);
-    int err = object_store_get(f->location->store, name, MAX(file->bytes, FILE_ARROW_BYTES),
-                               &f->input, f->msg);
-    if (err == 0 && f->input.len != file->bytes)
-        err =
-            tg_fail(f->msg, TG_CORRUPT,
-                    "the size of \"%s/%s\" has changed since it was exported; restore the file, or "
-                    "export to a new location",
-                    object_store_url(f->location->store), name);
+    const int err = object_store_get(f->location->store, name, MAX(file->bytes, FILE_ARROW_BYTES),
+                                     &f->input, f->msg);
+    return err != 0 || f->input.len == file->bytes
+               ? err
+               : lake_location_damaged(f->location, file->object, ICEBERG_DATA, f->msg);
+}
+
+static int send_size(struct lake_files *f, int64_t size)
+{
+    uint8_t bytes[8];
+
+    store_u64le(bytes, (uint64_t)size);
+    return converter_write(f->converter, slice_of(bytes, sizeof bytes), f->msg);
+}
+
+/* Sets *has_omitted if the bitmap has any row. */
+static int send_file(struct lake_files *f, const struct iceberg_file *file, struct slice deleted,
+                     bool *has_omitted)
+{
+    uint64_t rows = file->rows;
+    int err = 0;
+
+    for (size_t i = 0; i < deleted.len; i++)
+        rows -= (uint64_t)__builtin_popcount(deleted.data[i]);
+    TG_CHECK(rows > 0 && rows <= file->rows);
+    f->file.rows += rows;
+    f->file.arrow_bytes += file->arrow_bytes / file->rows * rows;
+    *has_omitted |= rows < file->rows;
+    if (rows < file->rows && (err = send_size(f, -(int64_t)deleted.len)) == 0)
+        err = converter_write(f->converter, deleted, f->msg);
+    if (err == 0 && file->keys.object.number != 0)
+        err = lake_key_file_copy(&f->keys, f->location, file, deleted, f->msg);
+    if (err == 0 && (err = fetch_file(f, file)) == 0 &&
+        (err = send_size(f, (int64_t)f->input.len)) == 0)
+        err = send_input(f);
     return err;
+}
+
+int lake_files_merge(struct lake_files *f, const struct iceberg_file *inputs, uint32_t *count)
+{
+    struct buf deleted = BUF_INIT;
+    bool has_omitted = false;
+    int err = begin_file(f, CONVERTER_MERGE);
+    uint32_t used = 0;
+
+    for (; err == 0 && used < *count && f->file.rows + inputs[used].rows <= f->file_rows &&
+           f->file.arrow_bytes + inputs[used].arrow_bytes <= FILE_ARROW_BYTES;
+         used++)
+        if ((err = lake_deleted_read(f->location, &inputs[used], &deleted, f->msg)) == 0)
+            err = send_file(f, &inputs[used], buf_slice(&deleted), &has_omitted);
+    buf_close(&deleted);
+    *count = used;
+    iceberg_stats_merge(f->contents, inputs, used, &f->file.stats);
+    return err != 0 ? err : end_file(f, has_omitted);
+}
+
+int lake_files_purge(struct lake_files *f, const struct iceberg_file *input, struct slice deleted)
+{
+    bool has_omitted = false;
+    int err = begin_file(f, CONVERTER_MERGE);
+
+    f->file.schema = input->schema;
+    buf_append(&f->file.stats, input->stats.data, input->stats.len);
+    if (err == 0)
+        err = send_file(f, input, deleted, &has_omitted);
+    return err != 0 ? err : end_file(f, has_omitted);
 }
 
 int lake_files_copy(struct lake_files *f, const struct iceberg_file *input)
 {
+    if (input->deletes.rows > 0) {
+        struct buf deleted = BUF_INIT;
+        int err = lake_deleted_read(f->location, input, &deleted, f->msg);
+
+        if (err == 0)
+            err = lake_files_purge(f, input, buf_slice(&deleted));
+        buf_close(&deleted);
+        return err;
+    }
     struct iceberg_file *copy = ICEBERG_APPEND(f->list, f->count);
     int err = fetch_file(f, input);
 
@@ -184,28 +294,69 @@ int lake_files_copy(struct lake_files *f, const struct iceberg_file *input)
     return err;
 }
 
-static int send_file(struct lake_files *f, const struct iceberg_file *file)
-{
-    uint8_t size[8];
-    int err = fetch_file(f, file);
+/* ---- Delete files ---- */
 
-    store_u64le(size, f->input.len);
-    if (err == 0)
-        err = converter_write(f->converter, slice_of(size, sizeof size), f->msg);
-    f->file.rows += file->rows;
-    f->file.arrow_bytes += file->arrow_bytes;
+/* Sends the rows of "Position Delete Files" in the Iceberg specification. Counts them in f->file. */
+static int send_positions(struct lake_files *f, struct arrow_writer *arrow,
+                          struct vector columns[2], struct slice path, struct slice deleted)
+{
+    int err = 0;
+
+    arrow_writer_schema(arrow, &f->input);
+    for (uint64_t row = 0, end = 8 * deleted.len; row < end && err == 0; row++) {
+        if (lake_is_deleted(deleted, row) &&
+            (err = vector_append_bytes(&columns[0], path.data, path.len)) == 0)
+            err = vector_append_fixed(&columns[1], &row);
+        if (err != 0 || (columns[1].rows < DELETE_BATCH_ROWS && row + 1 < end))
+            continue;
+        f->file.rows += columns[1].rows;
+        arrow_writer_batch(arrow, columns, 0, columns[1].rows, &f->input);
+        vector_clear(&columns[0]);
+        vector_clear(&columns[1]);
+        err = send_input(f);
+    }
+    arrow_writer_end(&f->input);
     return err != 0 ? err : send_input(f);
 }
 
-int lake_files_merge(struct lake_files *f, const struct iceberg_file *inputs, uint32_t *count)
+static int write_positions(struct lake_files *f, const struct iceberg_file *input,
+                           struct slice deleted)
 {
-    int err = begin_file(f, CONVERTER_MERGE);
-    uint32_t used = 0;
+    static const struct result_column schema[] = {{"file_path", {.kind = TYPE_STRING}, NULL},
+                                                  {"pos", {.kind = TYPE_BIGINT}, NULL}};
+    char name[ICEBERG_NAME_BYTES];
+    struct buf path = BUF_INIT;
+    struct vector columns[2];
+    struct arrow_writer *arrow;
+    int err = arrow_writer_open(schema, 2, ARROW_ICEBERG, &arrow);
 
-    while (err == 0 && used < *count && f->file.rows + inputs[used].rows <= f->file_rows &&
-           f->file.arrow_bytes + inputs[used].arrow_bytes <= FILE_ARROW_BYTES)
-        err = send_file(f, &inputs[used++]);
-    *count = used;
-    iceberg_stats_merge(f->contents, inputs, used, &f->file.stats);
-    return err != 0 ? err : end_file(f);
+    iceberg_object_name(input->object, ICEBERG_DATA, name);
+    buf_printf(&path, "%s/%s", f->location->state.location, name);
+    for (uint32_t i = 0; i < 2; i++) {
+        vector_init(&columns[i], schema[i].type);
+        if (err == 0)
+            err = arrow_writer_set_field(
+                arrow, i, i == 0 ? ICEBERG_DELETE_PATH_FIELD : ICEBERG_DELETE_POSITION_FIELD, true);
+    }
+    if (err == 0 && (err = path.err) == 0)
+        err = send_positions(f, arrow, columns, buf_slice(&path), deleted);
+    vector_close(&columns[0]);
+    vector_close(&columns[1]);
+    arrow_writer_close(arrow);
+    buf_close(&path);
+    return err;
+}
+
+int lake_files_add_deletes(struct lake_files *f, const struct iceberg_file *input,
+                           struct slice deleted, struct iceberg_deletes *deletes)
+{
+    int err = begin_file(f, CONVERTER_WRITE);
+
+    if (err == 0 && (err = write_positions(f, input, deleted)) == 0)
+        err = end_output(f);
+    *deletes = (struct iceberg_deletes){f->file.object, f->file.rows, f->output.len, f->snapshot};
+    if (err == 0)
+        err = lake_location_add(f->location, deletes->object, ICEBERG_DELETES, &f->output, f->msg);
+    buf_close(&f->output);
+    return err != 0 ? err : lake_deleted_write(f->location, deletes->object, deleted, f->msg);
 }

@@ -6,7 +6,7 @@
 #define TG_PARTICIPANT_EXPORT_LAKE_FILES_H
 
 #include "common/proto/msg_read.h"
-#include "participant/export/lake_location.h"
+#include "participant/export/lake_keys.h"
 
 /* The caller sets the first group, whose pointers are borrowed, and zeroes the rest. */
 struct lake_files {
@@ -15,6 +15,7 @@ struct lake_files {
     const struct msg_read_point_reply *point; /* NULL if it only merges */
     uint64_t snapshot;                        /* the id of the one that adds the files */
     uint64_t file_rows;                       /* 0 for the default */
+    bool has_keys;                            /* rows that are added get key files */
     const atomic_bool *stop;
     struct tg_errmsg *msg;
 
@@ -26,6 +27,8 @@ struct lake_files {
     struct converter *converter; /* NULL between files */
     struct iceberg_file file;
     struct iceberg_stats *stats;
+    struct lake_key_file keys;
+    struct buf key;
     struct buf input, output; /* of the converter */
 };
 
@@ -33,17 +36,25 @@ struct lake_files {
 int lake_files_open(struct lake_files *files);
 void lake_files_close(struct lake_files *files);
 
-/* `columns` has a vector for each field. The rows of a keyed table must come in key order. */
-int lake_files_add(struct lake_files *files, const struct vector *columns, uint32_t rows);
+/* Adds the rows [begin, end). `columns` has a vector for each field. The rows of a keyed table must come in
+ * key order. */
+int lake_files_add(struct lake_files *files, const struct vector *columns, uint32_t begin,
+                   uint32_t end);
 /* Ends the current file, if there is one. */
 int lake_files_finish(struct lake_files *files);
 
 /* Whether it has under a quarter of both the rows and the bytes at which a file ends. */
 bool lake_files_is_small(const struct lake_files *files, const struct iceberg_file *file);
-/* Writes one file with the rows of the first few of *count small files of the present schema, and sets
- * *count to how many. */
+/* Writes one file with the rows of the first few of *count small files of the present schema, without the
+ * deleted ones, and sets *count to how many. */
 int lake_files_merge(struct lake_files *files, const struct iceberg_file *inputs, uint32_t *count);
-/* Writes a copy of a file, of any schema. May precede lake_files_open. */
+/* Writes a copy of a file, of any schema, without its deleted rows. May precede lake_files_open. */
 int lake_files_copy(struct lake_files *files, const struct iceberg_file *input);
+/* The same without the rows of the bitmap `deleted`, which must leave some. */
+int lake_files_purge(struct lake_files *files, const struct iceberg_file *input,
+                     struct slice deleted);
+/* Writes a delete file for the rows of that bitmap. */
+int lake_files_add_deletes(struct lake_files *files, const struct iceberg_file *input,
+                           struct slice deleted, struct iceberg_deletes *deletes);
 
 #endif

@@ -13,6 +13,8 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/checksum.h"
+#include "common/base/endian.h"
 #include "common/base/failpoint.h"
 #include "common/base/random.h"
 #include "formats/iceberg/iceberg_metadata.h"
@@ -21,7 +23,7 @@
 #define SWEPT "metadata/tidegate-swept.text" /* the last number whose garbage was deleted */
 
 enum {
-    STATE_EXPANSION = 10, /* memory per encoded byte; a list of tiny files takes the most */
+    STATE_EXPANSION = 12, /* memory per encoded byte; a list of tiny files takes the most */
     /* With more objects, listing them all is worth it only once in so many commits. */
     SWEEP_ALWAYS_OBJECTS = 2000,
     SWEEP_COMMITS = 16,
@@ -128,6 +130,42 @@ int lake_location_read_metadata(struct lake_location *l, uint64_t *number, struc
     return err;
 }
 
+int lake_location_charge(struct memory_charge *charge, size_t bytes, struct tg_errmsg *msg)
+{
+    return memory_charge_set(charge, STATE_EXPANSION * bytes) ? 0 : no_memory(msg);
+}
+
+int lake_location_damaged(const struct lake_location *l, struct iceberg_object object,
+                          enum iceberg_kind kind, struct tg_errmsg *msg)
+{
+    char name[ICEBERG_NAME_BYTES];
+
+    iceberg_object_name(object, kind, name);
+    return tg_fail(msg, TG_CORRUPT,
+                   "\"%s/%s\" has changed since it was exported; restore the file, or export to a "
+                   "new location",
+                   object_store_url(l->store), name);
+}
+
+int lake_location_get_private(struct lake_location *l, struct iceberg_object object,
+                              enum iceberg_kind kind, size_t max, struct buf *bytes,
+                              struct tg_errmsg *msg)
+{
+    char name[ICEBERG_NAME_BYTES];
+
+    iceberg_object_name(object, kind, name);
+    const int err = object_store_get(l->store, name, max + sizeof(uint64_t), bytes, msg);
+    if (err != 0 && err != TG_TOO_LARGE)
+        return err;
+    if (err != 0 || bytes->len < sizeof(uint64_t))
+        return lake_location_damaged(l, object, kind, msg);
+    bytes->len -= sizeof(uint64_t);
+    return load_u64le(bytes->data + bytes->len) ==
+                   checksum64_named(name, strlen(name), bytes->data, bytes->len)
+               ? 0
+               : lake_location_damaged(l, object, kind, msg);
+}
+
 static int read_state(struct lake_location *l, uint64_t number, struct buf *bytes,
                       struct tg_errmsg *msg)
 {
@@ -138,10 +176,8 @@ static int read_state(struct lake_location *l, uint64_t number, struct buf *byte
     iceberg_object_name(object, ICEBERG_STATE, name);
     if (err == 0)
         err = object_store_get(l->store, name, ICEBERG_STATE_BYTES_MAX, bytes, msg);
-    if (err != 0)
+    if (err != 0 || (err = lake_location_charge(&l->charge, bytes->len, msg)) != 0)
         return err;
-    if (!memory_charge_set(&l->charge, STATE_EXPANSION * bytes->len))
-        return no_memory(msg);
     err = iceberg_state_decode(buf_slice(bytes), &l->state);
     if (err == 0 && memcmp(&l->state.self, &object, sizeof object) != 0)
         err = TG_CORRUPT;
@@ -193,6 +229,21 @@ int lake_location_add(struct lake_location *l, struct iceberg_object object, enu
     if (bytes->err != 0 || append_name(&l->uncommitted, name) != 0)
         return no_memory(msg);
     return object_store_add(l->store, name, buf_slice(bytes), msg);
+}
+
+int lake_location_add_private(struct lake_location *l, struct iceberg_object object,
+                              enum iceberg_kind kind, struct buf *bytes, struct tg_errmsg *msg)
+{
+    char name[ICEBERG_NAME_BYTES], scratch[ICEBERG_NAME_BYTES];
+
+    iceberg_object_name(object, kind, name);
+    buf_append_u64le(bytes, checksum64_named(name, strlen(name), bytes->data, bytes->len));
+    if (kind != ICEBERG_CHECKPOINT || bytes->err != 0)
+        return lake_location_add(l, object, kind, bytes, msg);
+    /* From here on another task may commit the files, whatever the response. */
+    buf_clear(&l->uncommitted);
+    iceberg_object_name(lake_location_name(l), ICEBERG_SCRATCH, scratch);
+    return object_store_replace(l->store, name, scratch, buf_slice(bytes), msg);
 }
 
 /* A temporary file has the state's number, so that it is garbage if a crash leaves it. */
@@ -275,17 +326,18 @@ struct sweep {
     const struct iceberg_state *state;
     struct buf live, garbage;
     struct buf current; /* like `live`, but without the files that only older snapshots have */
-    uint64_t listed;    /* files of `current` in the last listing */
-    uint64_t found;     /* garbage files in it, of which `garbage` has the first batch */
+    uint64_t listed[ICEBERG_SCRATCH + 1]; /* files of `current` in the last listing, by kind */
+    uint64_t found; /* garbage files in it, of which `garbage` has the first batch */
 };
 
 static int note_garbage(void *data, const char *name)
 {
     struct sweep *s = data;
     struct iceberg_object object;
+    enum iceberg_kind kind;
 
-    s->listed +=
-        iceberg_object_parse(name, &object) && iceberg_index_has(buf_slice(&s->current), object);
+    if (iceberg_object_parse(name, &object, &kind))
+        s->listed[kind] += iceberg_index_has(buf_slice(&s->current), object);
     if (!iceberg_is_garbage(s->state, buf_slice(&s->live), name))
         return 0;
     TG_CHECK(iceberg_metadata_number(name) < s->state->self.number); /* the newest commit stays */
@@ -300,7 +352,8 @@ static int sweep_folder(struct lake_location *l, struct sweep *s, const char *fo
 
     for (bool more = true; more && err == 0;) {
         buf_clear(&s->garbage);
-        s->listed = s->found = 0;
+        memset(s->listed, 0, sizeof s->listed);
+        s->found = 0;
         err = object_store_list(l->store, folder, note_garbage, s, msg);
         /* If deleting does not shorten the listing, the rest is left to the next sweep. */
         more = s->found > SWEEP_BATCH && s->found + SWEEP_BATCH / 2 <= before;
@@ -312,14 +365,23 @@ static int sweep_folder(struct lake_location *l, struct sweep *s, const char *fo
 }
 
 /* Rounds seldom read what they wrote, so the job would otherwise extend a table that nobody can read. */
-static int check_listed(struct lake_location *l, enum iceberg_kind kind, uint64_t listed,
+static int check_listed(struct lake_location *l, enum iceberg_kind kind, const struct sweep *s,
                         struct tg_errmsg *msg)
 {
     const struct iceberg_contents *current = &l->state.current;
+    const uint64_t listed =
+        s->listed[kind] +
+        s->listed[kind == ICEBERG_DATA ? ICEBERG_DELETES : ICEBERG_DELETE_MANIFEST];
     uint64_t needed = 0, newest;
 
-    for (uint32_t i = 0; i < current->partition_count; i++)
-        needed += kind == ICEBERG_DATA ? current->partitions[i].file_count : 1;
+    for (uint32_t i = 0; i < current->partition_count; i++) {
+        const struct iceberg_partition *p = &current->partitions[i];
+
+        for (uint32_t j = 0; kind == ICEBERG_DATA && j < p->file_count; j++)
+            needed += p->files[j].deletes.rows > 0 ? 2 : 1;
+        if (kind == ICEBERG_MANIFEST)
+            needed += p->delete_manifest_bytes > 0 ? 2 : 1;
+    }
     if (listed >= needed)
         return 0;
     const int err = find_newest(l, l->state.self.number, &newest, msg);
@@ -353,9 +415,9 @@ int lake_location_tidy(struct lake_location *l, bool thorough, struct tg_errmsg 
     const bool is_large = s.live.len > SWEEP_ALWAYS_OBJECTS * sizeof(struct iceberg_object);
     if (err == 0 && (thorough || swept + (is_large ? SWEEP_COMMITS : 1) <= number) &&
         (err = sweep_folder(l, &s, "data/", msg)) == 0 &&
-        (err = check_listed(l, ICEBERG_DATA, s.listed, msg)) == 0 &&
+        (err = check_listed(l, ICEBERG_DATA, &s, msg)) == 0 &&
         (err = sweep_folder(l, &s, "metadata/", msg)) == 0 &&
-        (err = check_listed(l, ICEBERG_MANIFEST, s.listed, msg)) == 0 && swept < number)
+        (err = check_listed(l, ICEBERG_MANIFEST, &s, msg)) == 0 && swept < number)
         err = put_number(l, SWEPT, msg);
     buf_close(&s.live);
     buf_close(&s.current);

@@ -37,6 +37,20 @@ struct iceberg_object lake_location_name(const struct lake_location *location);
 /* Writes a file of the next commit. Fails with TG_NOMEM if `bytes` has an error. */
 int lake_location_add(struct lake_location *location, struct iceberg_object object,
                       enum iceberg_kind kind, const struct buf *bytes, struct tg_errmsg *msg);
+/* The same for a file that only Tidegate reads, after appending a checksum to `bytes`. A checkpoint replaces
+ * the previous one, and closing the location then deletes none of the files that were written before it. */
+int lake_location_add_private(struct lake_location *location, struct iceberg_object object,
+                              enum iceberg_kind kind, struct buf *bytes, struct tg_errmsg *msg);
+/* Replaces `bytes` with such a file, without its checksum. TG_CORRUPT if it is damaged or exceeds `max`. */
+int lake_location_get_private(struct lake_location *location, struct iceberg_object object,
+                              enum iceberg_kind kind, size_t max, struct buf *bytes,
+                              struct tg_errmsg *msg);
+/* Returns TG_CORRUPT. */
+int lake_location_damaged(const struct lake_location *location, struct iceberg_object object,
+                          enum iceberg_kind kind, struct tg_errmsg *msg);
+/* Charges the memory of a list of files that will be decoded from so many bytes. */
+int lake_location_charge(struct memory_charge *charge, size_t bytes, struct tg_errmsg *msg);
+
 /* Tries to commit the state. On success the state is the newest one, and *won tells whether it is ours. */
 int lake_location_commit(struct lake_location *location, bool *won, struct tg_errmsg *msg);
 /* Writes the hint and deletes garbage. Without `thorough`, the garbage of a large table may be

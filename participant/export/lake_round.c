@@ -139,7 +139,8 @@ static int skip_version(struct exporter *r, version_t version, int err)
 }
 
 static int add_snapshot(struct exporter *r, struct iceberg_contents *contents, version_t version,
-                        const struct msg_read_point_reply *changes)
+                        const struct msg_read_point_reply *changes,
+                        struct lake_checkpoint *checkpoint)
 {
     struct iceberg_state *state = &r->location.state;
     struct pinned_read older = {0};
@@ -150,6 +151,7 @@ static int add_snapshot(struct exporter *r, struct iceberg_contents *contents, v
                              .point = is_latest ? &r->latest.point : &older.point,
                              .changes = changes,
                              .skips_changes = r->skips_changes,
+                             .checkpoint = checkpoint,
                              .result = r->result,
                              .msg = r->msg};
     int err = is_latest ? 0 : pin(r, scan_of(version), &older);
@@ -160,6 +162,8 @@ static int add_snapshot(struct exporter *r, struct iceberg_contents *contents, v
         step.is_unexportable = true;
     if (err == 0 && (err = lake_step_run(&step)) == 0)
         *ICEBERG_APPEND(state->snapshots, state->snapshot_count) = step.snapshot;
+    if (step.is_unexportable && checkpoint != NULL)
+        lake_checkpoint_discard(&r->location);
     pinned_read_close(&older);
     return step.is_unexportable && !is_latest ? skip_version(r, version, err) : err;
 }
@@ -175,9 +179,8 @@ static int add_merge(struct exporter *r, bool *added)
                              .msg = r->msg};
     int err = 0;
 
-    if (r->latest.point.schema.key_model == KEY_DUPLICATE &&
-        iceberg_find_snapshot(state, ICEBERG_MERGE_BASE + state->current.version) == NULL)
-        err = lake_step_merge(&step);
+    if (iceberg_find_snapshot(state, ICEBERG_MERGE_BASE + state->current.version) == NULL)
+        err = lake_step_merge(&step, r->latest.point.schema.key_model);
     *added = err == 0 && step.snapshot.removed.files > 0;
     if (*added)
         *ICEBERG_APPEND(state->snapshots, state->snapshot_count) = step.snapshot;
@@ -239,13 +242,19 @@ static int stop_at_drop(struct exporter *r, version_t *target, struct pinned_rea
 static int move_forward(struct exporter *r, version_t target)
 {
     struct iceberg_state *state = &r->location.state;
+    const bool has_checkpoints = r->latest.point.feature_level >= 3;
+    struct lake_checkpoint checkpoint = {0};
     struct pinned_read changes = {0};
     bool known = false;
-    int err = 0;
+    int err = has_checkpoints ? lake_checkpoint_load(&checkpoint, &r->location, r->msg) : 0;
+    const version_t begun = checkpoint.loaded.version;
 
-    if (state->self.number > 0 && r->round->keep_dropped_partitions) {
+    /* Its files are of use only for its own version, which must not have expired. */
+    if (begun > MAX(state->current.version, r->skipped) && begun >= r->latest.point.after)
+        target = MIN(target, begun);
+    if (err == 0 && state->self.number > 0 && r->round->keep_dropped_partitions) {
         err = stop_at_drop(r, &target, &changes, &known);
-    } else if (state->self.number > 0) {
+    } else if (err == 0 && state->self.number > 0) {
         known = (err = pin_changes(r, target, &changes)) == 0;
         if (err == TG_EXPIRED || err == TG_INVALID)
             err = 0;
@@ -253,7 +262,9 @@ static int move_forward(struct exporter *r, version_t target)
     if (known)
         target = changes.point.version;
     if (err == 0)
-        err = add_snapshot(r, &state->current, target, known ? &changes.point : NULL);
+        err = add_snapshot(r, &state->current, target, known ? &changes.point : NULL,
+                           has_checkpoints ? &checkpoint : NULL);
+    lake_checkpoint_close(&checkpoint);
     pinned_read_close(&changes);
     return err;
 }
@@ -267,7 +278,7 @@ static int add_detached(struct exporter *r, version_t version)
 
     for (uint32_t i = 0; i < state->current.field_count; i++)
         *ICEBERG_APPEND(contents.fields, contents.field_count) = state->current.fields[i];
-    const int err = add_snapshot(r, &contents, version, NULL);
+    const int err = add_snapshot(r, &contents, version, NULL, NULL);
     if (err == 0)
         state->snapshots[state->snapshot_count - 1].detached = true;
     /* The state lists only the current files, so these are retired at once, and stay as long as the snapshot. */
@@ -373,6 +384,10 @@ static int add_next_snapshot(struct exporter *r)
     if (is_new && latest->version == 0)
         return start_empty(r);
     if (latest->version == state->current.version) {
+        const struct iceberg_snapshot *current = iceberg_current_snapshot(state);
+
+        if (current != NULL && current->total_deletes.files > 0 && !r->round->merge_on_read)
+            return add_merge(r, &merged); /* the write mode has changed */
         err = find_untagged(r, 0, latest->version, &tagged);
         return err != 0 || tagged == 0 ? err : add_detached(r, tagged);
     }
@@ -446,7 +461,7 @@ static int check_owner(const struct exporter *r)
 static int report(const struct exporter *r)
 {
     const struct iceberg_state *state = &r->location.state;
-    const struct iceberg_snapshot *current = iceberg_find_snapshot(state, state->current.version);
+    const struct iceberg_snapshot *current = iceberg_current_snapshot(state);
     struct lake_result *result = r->result;
     const int err = check_owner(r);
 
@@ -457,9 +472,9 @@ static int report(const struct exporter *r)
     result->used_percent = r->location.used_percent;
     result->due_us = iceberg_next_expiry(state, keep_us(r));
     if (current != NULL) {
-        result->table_rows = current->total.rows;
-        result->table_bytes = current->total.bytes;
-        result->table_files = current->total.files;
+        result->table_rows = current->total.rows - current->total_deletes.rows;
+        result->table_bytes = current->total.bytes + current->total_deletes.bytes;
+        result->table_files = current->total.files + current->total_deletes.files;
     }
     FAILPOINT("export.confirmed");
     return 0;

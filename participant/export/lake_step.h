@@ -4,7 +4,7 @@
 #ifndef TG_PARTICIPANT_EXPORT_LAKE_STEP_H
 #define TG_PARTICIPANT_EXPORT_LAKE_STEP_H
 
-#include "participant/export/lake_location.h"
+#include "participant/export/lake_checkpoint.h"
 #include "participant/export/lake_round.h"
 
 /* The pointers are borrowed. */
@@ -15,6 +15,7 @@ struct lake_step {
     const struct msg_read_point_reply *point;   /* of a scan of the new version */
     const struct msg_read_point_reply *changes; /* since contents->version; NULL if unknown */
     bool skips_changes;                         /* they are gone, and may have dropped partitions */
+    struct lake_checkpoint *checkpoint;         /* NULL if the step uses and writes none */
     struct lake_result *result;                 /* what is written is added to its counts */
     struct tg_errmsg *msg;
     struct iceberg_snapshot snapshot; /* the result */
@@ -23,9 +24,9 @@ struct lake_step {
 
 /* After an error, the location's state must not be committed. */
 int lake_step_run(struct lake_step *step);
-/* Instead merges small files of a DUPLICATE table, and needs no `point` or `changes`. There is a merge
- * snapshot only if snapshot.removed has files. Errors are as above. */
-int lake_step_merge(struct lake_step *step);
+/* Instead merges small files, and for copy-on-write applies all delete files. Needs no `point` or `changes`.
+ * There is a merge snapshot only if snapshot.removed has files. Errors are as above. */
+int lake_step_merge(struct lake_step *step, enum key_model model);
 /* Whether the version drops partitions for good, as opposed to rebucketing or restoring the table. */
 bool lake_version_drops(const struct msg_read_point_reply *changes,
                         const struct read_point_version *version);

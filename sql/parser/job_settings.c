@@ -100,6 +100,13 @@ static int set_export_property(const struct named_text *property, struct job *jo
                    ? 0
                    : tg_fail(msg, TG_INVALID, "'%s' must be true or false", property->name);
     }
+    if (strcmp(property->name, "write_mode") == 0) {
+        job->lake.merge_on_read = is_in(property->value, "merge-on-read");
+        return is_in(property->value, "copy-on-write merge-on-read")
+                   ? 0
+                   : tg_fail(msg, TG_INVALID, "'%s' must be copy-on-write or merge-on-read",
+                             property->name);
+    }
     if (strcmp(property->name, "skip_to_version") == 0) { /* only a round reads it */
         uint64_t version;
         const int err = parse_number(property->name, property->value, 0, INT64_MAX, &version, msg);

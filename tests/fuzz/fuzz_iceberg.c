@@ -14,11 +14,18 @@ static void use_state(struct iceberg_state *state, const char *name)
     for (uint32_t i = 0; i < current->partition_count; i++) {
         const struct iceberg_partition *partition = &current->partitions[i];
 
-        iceberg_write_manifest(state, current, partition, i % 2 == 1, &out);
+        for (enum iceberg_content c = 0; c < ICEBERG_CONTENT_COUNT; c++)
+            iceberg_write_manifest(state, current,
+                                   &(struct iceberg_manifest){partition, c, i % 2 == 1}, &out);
         iceberg_stats_merge(current, partition->files, partition->file_count, &out);
+        buf_clear(&out);
+        buf_append(&out, partition->files->stats.data, partition->files->stats.len);
+        iceberg_stats_narrow(current, buf_slice(&partition->files[partition->file_count - 1].stats),
+                             &out);
     }
     if (state->snapshot_count > 0)
-        iceberg_write_manifest_list(state, current, &(struct iceberg_partition){0},
+        iceberg_write_manifest_list(state, current,
+                                    (struct iceberg_partition[ICEBERG_CONTENT_COUNT]){0},
                                     &state->snapshots[0], &out);
     iceberg_expire(state, state->updated_us, 1);
     iceberg_write_metadata(state, &out);
@@ -36,7 +43,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     buf_append(&name, data, size);
     TG_CHECK_MEMORY(buf_cstr(&name) != NULL);
-    iceberg_object_parse(buf_cstr(&name), &object);
+    iceberg_object_parse(buf_cstr(&name), &object, &(enum iceberg_kind){0});
     iceberg_metadata_number(buf_cstr(&name));
     iceberg_read_state_id(slice_of(data, size), &object.id);
     if (record_decode(iceberg_state_record, slice_of(data, size), &state) == 0)

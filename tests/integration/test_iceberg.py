@@ -3,6 +3,7 @@
 
 import ctypes
 import functools
+import itertools
 import json
 import threading
 
@@ -17,6 +18,7 @@ from test_lost_ranges import complete, corrupt, declare_lost, load
 from tide import wait_until
 
 pytestmark = pytest.mark.parquet
+BOUNDS = "lower_bounds", "upper_bounds"
 
 
 @pytest.fixture(scope="module")
@@ -59,21 +61,157 @@ def test_random_restores_of_kept_partitions(shared):
                 history.check()
 
 
+def operation(table):
+    return table.by_id[table.current]["summary"]["operation"]
+
+
 @pytest.mark.long
-def test_only_changed_ranges_are_rewritten(shared):
+def test_copy_on_write_rewrites_only_files_with_changed_rows(shared):
     export = Export(shared, "ranges", "(k INT, v INT) UNIQUE KEY(k)")
     export.insert(["NULL", *range(2, 320, 2)])
     first = set(export.start().check().files(1))
     export.sql("DELETE FROM @ WHERE k IS NULL OR k BETWEEN 64 AND 94")  # all of the third file
-    assert len(first - set(export.check().files(2))) == 2
-    export.insert([1, 70, 1000])
-    third = set(export.check().files(3))
-    assert len(first - third) == 3  # 1000 follows all rows of the last file, and starts a new one
-    export.insert(range(1001, 1010))  # which is small, and so is rewritten
-    fourth = set(export.check().files(4))
-    assert len(third - fourth) == 1 and len(fourth) == len(third)
-    export.sql("INSERT INTO @ VALUES (1009, -1), (2000, -1)")  # the first is the last exported key
-    assert len(fourth - set(export.check().files(5))) == 1
+    second = set(export.check().files(2))
+    assert len(first - second) == 2 and len(second - first) == 1
+    export.insert([1, 70, 201, 1000])
+    table = export.check()
+    third = set(table.files(3))
+    assert operation(table) == "append" and len(third - second) == 1
+    export.insert([201, 2000], -1)  # the old row is in the appended file, not in that of its range
+    assert third - set(export.check().files(4)) == third - second
+    export.sql("UPDATE @ SET v = 5 WHERE k % 20 = 0")  # most files, so all are put in order again
+    files = export.check().files(5).values()
+    bounds = sorted([int.from_bytes(f[side][1], "little") for side in BOUNDS] for f in files)
+    assert all(a[1] < b[0] for a, b in itertools.pairwise(bounds))
+
+
+@pytest.mark.long
+def test_merge_on_read_and_back(shared):
+    definition = f"(k INT, v INT) UNIQUE KEY(k) {PARTITIONED}"
+    export = Export(
+        shared, "modes", definition, file_rows=50, keep_dropped_partitions="true", keep_seconds=0
+    )
+    export.insert(range(300))
+    first = set(export.start().check().files(1))
+    assert "copy-on-write or merge-on-read" in str(
+        export.sql("CREATE EXPORT x ON @ TO 's3://b/x' PROPERTIES ('write_mode' = 'x')", fails=True)
+    )
+    export.alter(write_mode="merge-on-read")
+    for value in 1, 2:  # the second time, the first files have deleted rows of these keys
+        export.sql(f"UPDATE @ SET v = {value} WHERE k % 25 = 7")
+        table = export.check()
+        assert first < set(table.files(table.version)) and len(table.deletes(table.version)) == 6
+    export.sql("DELETE FROM @ WHERE k BETWEEN 110 AND 117 OR k BETWEEN 160 AND 168")
+    table = export.check()  # the second of these files would lack more than a fifth of its rows
+    assert len(first - set(table.files(4))) == 1
+    assert sorted(map(len, table.deletes(4).values())) == [2, 2, 2, 2, 10]
+    assert int(export.job()["Rows"]) == 283
+
+    rows = table.read(4)
+    export.sql("ALTER TABLE @ DROP PARTITION p0")
+    assert export.wait().read(5) == rows
+    export.sql("RESTORE TABLE @ TO VERSION 4")
+    wait_until("the restore is exported", lambda: int(export.job()["Version"]) == 6)
+    export.sql("RESTORE TABLE @ TO VERSION 5")
+    assert export.wait().read(7) == rows
+    export.sql("DELETE FROM @ WHERE k = 299")
+    export.sql("ALTER TABLE @ DROP PARTITION p2")
+    rows = export.wait().read(9)
+
+    export.alter(
+        write_mode="copy-on-write"
+    )  # of an idle table, whose deletes are in a kept partition
+    table = export.wait(lambda table: table.current != 9)
+    assert (
+        table.read(table.current) == rows and table.deletes(9) and not table.deletes(table.current)
+    )
+    assert table.metadata["snapshot-log"][-1]["snapshot-id"] == table.current
+    export.insert([150], 3)
+    table = export.wait()
+    assert table.current == 10 and len(table.read(10)[1]) == len(rows[1])
+
+
+@pytest.mark.long
+def test_small_keyed_files_are_merged_by_size(shared):
+    definition = "(k INT, v INT) UNIQUE KEY(k)"
+    export = Export(shared, "tiers", definition, file_rows=1000, write_mode="merge-on-read")
+    export.insert(range(0, 400, 2))
+    export.sql("CREATE SAVEPOINT s ON @")
+    for i in range(36):  # each savepoint is a commit, and so a file
+        export.insert([i * 37 % 400 | 1, *range(1000 + 9 * i, 1010 + 9 * i)], i)
+        export.sql(f"CREATE SAVEPOINT s{i} ON @")
+    table = export.start().wait()
+    assert len(table.merges) == 1 and len(table.data_files(37)) < 10
+    export.sql("DELETE FROM @ WHERE k % 11 = 0")  # finds the rows in the merged file
+    table = export.wait()
+    assert table.read(38) == canonical(export.scan(38))
+    assert table.data_files(37).keys() >= table.deletes(38).keys() != set()
+
+
+@pytest.mark.long
+def test_files_of_feature_level_2_get_key_files(cluster, tmp_path):
+    c = start(cluster, tmp_path, coordinator=["hold_feature_level=true"])
+    export = Export(c, "t", "(k INT, v INT) UNIQUE KEY(k)")
+    export.insert(range(0, 160, 2))
+    first = set(export.start().check().files(1))
+    export.insert([1, 3, 100], 1)
+    second = set(export.check().files(2))
+    assert len(first - second) == 2 and not any("keys" in name for name in export.objects())
+    export.sql("PAUSE EXPORT @")
+    change = "ALTER EXPORT @ PROPERTIES ('write_mode' = 'merge-on-read')"
+    assert "feature level" in str(export.sql(change, fails=True))
+    (coordinator,) = c.coordinators
+    coordinator.stop()
+    coordinator.set_option("hold_feature_level", "false")
+    coordinator.start()
+    wait_until("the level is raised", lambda: c.leader().metric("tidegate_feature_level") == 3)
+    export.sql(change)
+    export.sql("RESUME EXPORT @")
+    export.insert([1, 5, 158], 2)
+    table = export.check()
+    assert second < set(table.files(3)) and len(table.deletes(3)) == 2
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("model", ["UNIQUE", "DUPLICATE"])
+def test_first_round_continues_from_a_checkpoint(cluster, tmp_path, model):
+    c, written = start(cluster, tmp_path), []
+
+    def refuse_late_file(request):
+        if request.command == "PUT" and request.key.endswith(".parquet"):
+            written.append(request.key)
+            if len(written) == 30:
+                request.fail(403, "AccessDenied")
+
+    with ObjectServer() as server:
+        definition = f"(k INT, v INT) {model} KEY(k) {PARTITIONED}"
+        export = Export(c, "t", definition, server, file_rows=8)
+        export.insert(range(300))
+        server.hook = refuse_late_file
+        export.start().wait_paused("AccessDenied")
+        assert not any(name.endswith(".json") for name in export.objects())
+        c.participants[0].kill()
+        c.participants[0].start()
+        c.wait_healthy()
+        export.sql("DELETE FROM @ WHERE k = 0")
+        export.sql("RESUME EXPORT @")
+        table = export.check()
+        assert len({f"t/{name}" for name in table.files(1)} & set(written[:29])) >= 13
+        assert set(table.snapshots) == {1, 2}
+
+
+def test_damaged_key_file_pauses(shared):
+    export = Export(shared, "damaged", "(k INT, v INT) UNIQUE KEY(k)")
+    export.insert([1, 2])
+    export.start().wait()
+    (file,) = export.folder.glob("metadata/*.keys")
+    content = file.read_bytes()
+    file.write_bytes(content[8:16] + content[:8] + content[16:])
+    export.insert([1], 1)
+    export.wait_paused(f'{file.name}" has changed')
+    file.write_bytes(content)
+    export.sql("RESUME EXPORT @")
+    export.check()
 
 
 def test_schema_changes(shared):

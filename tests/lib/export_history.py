@@ -46,6 +46,7 @@ WIDER = {
     "DATE": ["DATETIME(6)"],
     "VARCHAR(200)": ["TEXT"],
 }
+MODES = "copy-on-write", "merge-on-read"
 RANGES = [f"PARTITION p{i} VALUES [('{i * 100}'), ('{i * 100 + 100}'))" for i in range(3)]
 PARTITIONED = f"PARTITION BY RANGE(k) ({', '.join(RANGES)})"
 
@@ -78,6 +79,12 @@ class Export:
 
     def job(self):
         return self.rows("SHOW EXPORT FOR @")[-1]
+
+    def alter(self, **properties):
+        self.sql("PAUSE EXPORT @")
+        for name, value in properties.items():
+            self.sql(f"ALTER EXPORT @ PROPERTIES ('{name}' = '{value}')")
+        self.sql("RESUME EXPORT @")
 
     def insert(self, keys, value=0):
         self.sql(f"INSERT INTO @ (k, v) VALUES {', '.join(f'({k}, {value})' for k in keys)}")
@@ -288,14 +295,15 @@ class KeptHistory(History):
 
 
 def start_histories(create, random):
-    """One for each key model, with and without partitions. create(name, definition) returns an Export."""
+    """One for each key model, with and without partitions, and each in both write modes.
+    create(name, definition, **properties) returns an Export."""
     histories, due = [], []
     for model in ("UNIQUE", "AGGREGATE", "DUPLICATE"):
-        for partitions in ("", PARTITIONED):
+        for partitions, mode in zip(("", PARTITIONED), random.sample(MODES, 2)):
             rule, total = (" REPLACE", " SUM") if model == "AGGREGATE" else ("", "")
             columns = ", ".join(f"c{i} {kind}{rule}" for i, kind in enumerate(VALUES))
             definition = f"(k INT, v INT{total}, {columns}) {model} KEY(k) {partitions}"
-            export = create(f"{model.lower()}{len(histories)}", definition)
+            export = create(f"{model.lower()}{len(histories)}", definition, write_mode=mode)
             histories.append(History(export.start(), random, due))
             histories[-1].load()
     return histories

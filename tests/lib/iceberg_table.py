@@ -6,6 +6,7 @@ import json
 import math
 import re
 import struct
+from decimal import Decimal
 
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -97,12 +98,14 @@ def check_statistics(entry, field, column):
             bound = struct.unpack("<f" if len(bound) == 4 else "<d", bound)[0]
         elif kind.startswith("decimal"):
             bound = f"{int.from_bytes(bound, 'big', signed=True)}e-{column.type.scale}"
-            bound = type(values[0])(bound)
+            bound = Decimal(bound)
         elif kind == "string":
             bound = bound.decode()
         elif kind != "binary":
             bound = int.from_bytes(bound, "little", signed=True)
-        assert extreme(bound, *values) == bound, (field, side)
+        assert extreme([bound, *values]) == bound, (field, side)
+        # Spark answers MIN and MAX from the bounds.
+        assert kind in ("string", "binary") or bound in values, (field, side)
 
 
 def canonical(table):
@@ -112,6 +115,7 @@ def canonical(table):
 
 
 STATUSES = "existing", "added", "deleted"
+PATH_FIELD = 2147483546
 
 
 class Table:
@@ -125,7 +129,8 @@ class Table:
         self.by_id = {s["snapshot-id"]: s for s in self.metadata["snapshots"]}
         self.merges = {i for i, s in self.by_id.items() if s["summary"]["operation"] == "replace"}
         self.snapshots = {i: s for i, s in self.by_id.items() if i not in self.merges}  # versions
-        self.version = self.metadata["current-snapshot-id"]
+        self.current = self.metadata["current-snapshot-id"]
+        self.version = self.current - 10**18 * (self.current in self.merges)
         refs = self.metadata["refs"].items()
         self.tags = {name: ref["snapshot-id"] for name, ref in refs if ref["type"] == "tag"}
 
@@ -144,11 +149,33 @@ class Table:
                 rows = [e["data_file"]["record_count"] for e in entries if e["status"] == status]
                 assert manifest[f"{word}_rows_count"] == sum(rows)
             for e in entries:
-                file = e["data_file"]
+                file = e["data_file"] | {"sequence": e["sequence_number"]}
+                assert file["content"] == manifest["content"]
                 yield self.name(file["file_path"]), STATUSES[e["status"]], e["snapshot_id"], file
 
     def files(self, version):
+        """Its data files and delete files."""
         return {name: f for name, status, _, f in self.entries(version) if status != "deleted"}
+
+    def data_files(self, version):
+        return {name: f for name, f in self.files(version).items() if f["content"] == 0}
+
+    def deletes(self, version):
+        """The deleted positions of each data file that has any."""
+        found, files = {}, self.files(version)
+        for name, entry in files.items():
+            if entry["content"] == 0:
+                continue
+            rows = pq.ParquetFile(pa.BufferReader(self.objects[name])).read(use_threads=False)
+            assert [file_ids(field)[0] for field in rows.schema] == [PATH_FIELD, PATH_FIELD - 1]
+            assert entry["record_count"] == len(rows)
+            assert entry["file_size_in_bytes"] == len(self.objects[name])
+            (path,), positions = set(rows["file_path"].to_pylist()), rows["pos"].to_pylist()
+            assert entry["lower_bounds"] == entry["upper_bounds"] == {PATH_FIELD: path.encode()}
+            assert positions == sorted(set(positions)) and self.name(path) not in found
+            assert entry["sequence"] >= files[self.name(path)]["sequence"]
+            found[self.name(path)] = set(positions)
+        return found
 
     def check_changes(self, version):
         """Its entries must tell a reader of changes how it differs from its parent."""
@@ -183,9 +210,15 @@ class Table:
         wanted = self.by_id[version]["schema-id"]
         (fields,) = (s["fields"] for s in self.metadata["schemas"] if s["schema-id"] == wanted)
         self.check_changes(version)
-        files = self.files(version).items()
-        rows = [row for file in files for row in zip(*self.read_file(*file, fields))]
-        assert self.by_id[version]["summary"]["total-records"] == str(len(rows))
+        deletes, summary = self.deletes(version), self.by_id[version]["summary"]
+        rows = [
+            row
+            for name, entry in self.data_files(version).items()
+            for position, row in enumerate(zip(*self.read_file(name, entry, fields)))
+            if position not in deletes.get(name, ())
+        ]
+        assert int(summary["total-delete-files"]) == len(deletes)
+        assert int(summary["total-records"]) - int(summary["total-position-deletes"]) == len(rows)
         return [field["name"] for field in fields], sorted(map(repr, rows))
 
     def garbage(self):
@@ -194,4 +227,10 @@ class Table:
             needed |= {self.name(snapshot["manifest-list"]), *self.files(version)}
             needed |= {self.name(manifest["manifest_path"]) for manifest in self.manifests(version)}
         assert needed <= set(self.objects)
+        needed |= {f"metadata/{name[5:-16]}.positions" for name in needed if "-deletes.p" in name}
+        key_files = {
+            name for name in self.objects if name.endswith(".keys")
+        }  # only the state names them
+        if key_files and len(key_files) <= len(self.data_files(self.current)):
+            needed |= key_files
         return {name for name in set(self.objects) - needed if not name.endswith(("json", "text"))}

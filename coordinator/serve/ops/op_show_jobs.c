@@ -367,6 +367,7 @@ static void export_properties(const struct row *row, struct json_writer *out)
     json_member_uint(out, "keep_seconds", job->lake.keep_seconds);
     json_member_uint(out, "file_rows", job->lake.file_rows);
     json_member_bool(out, "keep_dropped_partitions", job->lake.keep_dropped_partitions);
+    json_member_str(out, "write_mode", job->lake.merge_on_read ? "merge-on-read" : "copy-on-write");
     for (uint32_t i = 0; i < headers->count; i++)
         json_member_str(out, headers->list[i].name, headers->list[i].value);
     for (uint32_t i = 0; i < job->source.count; i++)

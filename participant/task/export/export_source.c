@@ -66,6 +66,7 @@ static int run_round(void *data, struct task *task, struct tg_errmsg *msg)
                                .tags = tags,
                                .keep_seconds = order->lake.keep_seconds,
                                .file_rows = order->lake.file_rows,
+                               .merge_on_read = order->lake.merge_on_read,
                                .keep_dropped_partitions = order->lake.keep_dropped_partitions};
     const char *skip = properties_get(&order->target.headers, "skip_to_version");
     struct lake_result result = {0};

@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "participant/export/lake_checkpoint.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "common/base/checksum.h"
+#include "common/base/knob.h"
+
+enum {
+    /* A checkpoint lists all files so far, so the distance between two grows with their number. */
+    CHECKPOINT_FILES = 8,
+    CHECKPOINT_FRACTION = 16
+};
+
+static struct iceberg_object object_of(const struct lake_location *location)
+{
+    return (struct iceberg_object){.number = lake_next_number(location)};
+}
+
+/* Before the first commit, the location may also have the checkpoint of another table. */
+static uint64_t source_of(const struct lake_files *f)
+{
+    const struct iceberg_state *state = &f->location->state;
+    struct slice fields = {0};
+    char text[NAME_BYTES + 80];
+
+    for (uint32_t i = 0; i < state->schema_count; i++)
+        if (state->schemas[i].id == f->contents->schema)
+            fields = buf_slice(&state->schemas[i].fields);
+    snprintf(text, sizeof text, "%s %" PRIu64 " %" PRIu64 " %u", state->cluster,
+             (uint64_t)state->table, f->point->time_us, f->contents->schema);
+    return checksum64_named(text, strlen(text), fields.data, fields.len);
+}
+
+int lake_checkpoint_load(struct lake_checkpoint *c, struct lake_location *location,
+                         struct tg_errmsg *msg)
+{
+    struct buf bytes = BUF_INIT;
+    struct tg_errmsg why = {0};
+    int err = lake_location_get_private(location, object_of(location), ICEBERG_CHECKPOINT,
+                                        ICEBERG_STATE_BYTES_MAX, &bytes, &why);
+
+    if (err == 0)
+        err = lake_location_charge(&c->charge, bytes.len, &why);
+    if (err == 0)
+        err = record_decode(iceberg_checkpoint_record, buf_slice(&bytes), &c->loaded);
+    buf_close(&bytes);
+    if (err == 0 || err == TG_NOT_FOUND || err == TG_CORRUPT || err == TG_UNSUPPORTED)
+        return 0;
+    return tg_fail(msg, err, "%s", why.text);
+}
+
+void lake_checkpoint_close(struct lake_checkpoint *c)
+{
+    record_close(iceberg_checkpoint_record, &c->loaded);
+    memory_charge_set(&c->charge, 0);
+}
+
+void lake_checkpoint_discard(struct lake_location *location)
+{
+    char name[ICEBERG_NAME_BYTES];
+
+    iceberg_object_name(object_of(location), ICEBERG_CHECKPOINT, name);
+    (void)object_store_delete(location->store, name, NULL);
+}
+
+struct lake_progress lake_checkpoint_adopt(const struct lake_checkpoint *c,
+                                           const struct iceberg_partition *partition,
+                                           struct lake_files *f)
+{
+    const struct iceberg_checkpoint *loaded = &c->loaded;
+    uint32_t at = 0;
+
+    TG_CHECK(f->count == 0);
+    while (at < loaded->partition_count && loaded->partitions[at].id != partition->id)
+        at++;
+    if (at == loaded->partition_count || loaded->partitions[at].losses != partition->losses ||
+        loaded->version != f->point->version || loaded->source != source_of(f))
+        return (struct lake_progress){0};
+    const struct iceberg_partition *old = &loaded->partitions[at];
+    struct lake_progress progress = {.is_complete = at + 1 < loaded->partition_count,
+                                     .tablets = loaded->tablets};
+    uint32_t count = old->file_count;
+
+    /* Only where a file starts is known, so the last one is written again. */
+    if (!progress.is_complete && f->has_keys && count > 0)
+        progress.from = buf_slice(&old->files[--count].from);
+    for (uint32_t i = 0; i < count; i++)
+        record_copy(iceberg_file_record, &old->files[i], ICEBERG_APPEND(f->list, f->count));
+    return progress;
+}
+
+bool lake_checkpoint_is_due(const struct lake_checkpoint *c, uint32_t written)
+{
+    return written >= c->files + MAX(KNOB(CHECKPOINT_FILES), c->files / CHECKPOINT_FRACTION);
+}
+
+static bool is_all_new(const struct iceberg_partition *p, uint64_t number)
+{
+    for (uint32_t i = 0; i < p->file_count; i++)
+        if (p->files[i].object.number != number)
+            return false;
+    return p->file_count > 0 && !p->kept;
+}
+
+int lake_checkpoint_save(struct lake_checkpoint *c, const struct iceberg_partition *partition,
+                         const struct lake_files *f, uint32_t tablets, uint32_t written)
+{
+    const struct iceberg_contents *contents = f->contents;
+    const struct iceberg_object object = object_of(f->location);
+    struct iceberg_checkpoint now = {
+        .version = f->point->version,
+        .source = source_of(f),
+        .partitions = tg_must_calloc(contents->partition_count, sizeof *now.partitions),
+        .tablets = tablets};
+    struct buf bytes = BUF_INIT;
+
+    /* These are shallow copies. */
+    for (uint32_t i = 0; i < contents->partition_count; i++)
+        if (&contents->partitions[i] != partition &&
+            is_all_new(&contents->partitions[i], object.number))
+            now.partitions[now.partition_count++] = contents->partitions[i];
+    now.partitions[now.partition_count++] = (struct iceberg_partition){
+        .id = partition->id, .losses = partition->losses, .files = f->list, .file_count = f->count};
+    record_encode(iceberg_checkpoint_record, &now, &bytes);
+    free(now.partitions);
+    c->files = written;
+    const int err =
+        lake_location_add_private(f->location, object, ICEBERG_CHECKPOINT, &bytes, f->msg);
+    buf_close(&bytes);
+    return err;
+}

@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A key file is an array of u64le. A positions file has a msgpack integer for each deleted row: the number
+ * of rows between it and the previous one. The location adds a checksum to both. */
+#include "participant/export/lake_keys.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "common/base/checksum.h"
+#include "common/base/endian.h"
+#include "common/base/search.h"
+#include "common/codec/msgpack.h"
+
+enum { HASH_BYTES = sizeof(uint64_t), POSITION_BYTES_MAX = 5 };
+
+static struct iceberg_prefix prefix_of(struct slice key)
+{
+    struct iceberg_prefix prefix = {0};
+
+    if (key.len > 0)
+        memcpy(prefix.bytes, key.data, MIN(key.len, sizeof prefix.bytes));
+    return prefix;
+}
+
+static bool precedes(const struct iceberg_prefix *a, const struct iceberg_prefix *b)
+{
+    return memcmp(a, b, sizeof *a) < 0;
+}
+
+/* ---- Key files ---- */
+
+static int read_hashes(struct lake_location *location, const struct iceberg_file *file,
+                       struct buf *hashes, struct tg_errmsg *msg)
+{
+    TG_CHECK(file->keys.object.number != 0);
+    const int err = lake_location_get_private(location, file->keys.object, ICEBERG_KEYS,
+                                              file->rows * HASH_BYTES, hashes, msg);
+
+    return err != 0 || hashes->len == file->rows * HASH_BYTES
+               ? err
+               : lake_location_damaged(location, file->keys.object, ICEBERG_KEYS, msg);
+}
+
+void lake_key_file_add(struct lake_key_file *out, struct slice key)
+{
+    out->keys.upper = prefix_of(key);
+    if (out->hashes.len == 0)
+        out->keys.lower = out->keys.upper;
+    buf_append_u64le(&out->hashes, checksum64(key.data, key.len));
+}
+
+int lake_key_file_copy(struct lake_key_file *out, struct lake_location *location,
+                       const struct iceberg_file *file, struct slice deleted, struct tg_errmsg *msg)
+{
+    struct buf hashes = BUF_INIT;
+    const int err = read_hashes(location, file, &hashes, msg);
+
+    if (out->hashes.len == 0 || precedes(&file->keys.lower, &out->keys.lower))
+        out->keys.lower = file->keys.lower;
+    if (precedes(&out->keys.upper, &file->keys.upper))
+        out->keys.upper = file->keys.upper;
+    for (uint64_t row = 0; err == 0 && row < file->rows; row++)
+        if (!lake_is_deleted(deleted, row))
+            buf_append(&out->hashes, hashes.data + row * HASH_BYTES, HASH_BYTES);
+    buf_close(&hashes);
+    return err;
+}
+
+int lake_key_file_finish(struct lake_key_file *out, struct lake_location *location,
+                         struct iceberg_keys *keys, struct tg_errmsg *msg)
+{
+    *keys = out->keys;
+    keys->object = lake_location_name(location);
+    const int err =
+        lake_location_add_private(location, keys->object, ICEBERG_KEYS, &out->hashes, msg);
+
+    buf_close(&out->hashes);
+    *out = (struct lake_key_file){0};
+    return err;
+}
+
+/* ---- Positions files ---- */
+
+int lake_deleted_read(struct lake_location *location, const struct iceberg_file *file,
+                      struct buf *bitmap, struct tg_errmsg *msg)
+{
+    const struct iceberg_deletes *deletes = &file->deletes;
+    struct buf bytes = BUF_INIT;
+    struct cursor gaps;
+
+    buf_clear(bitmap);
+    if (buf_extend(bitmap, file->rows / 8 + 1) == NULL)
+        return TG_NOMEM;
+    memset(bitmap->data, 0, bitmap->len);
+    if (deletes->rows == 0)
+        return 0;
+    int err = lake_location_get_private(location, deletes->object, ICEBERG_POSITIONS,
+                                        deletes->rows * POSITION_BYTES_MAX, &bytes, msg);
+
+    cursor_init(&gaps, bytes.data, bytes.len);
+    for (uint64_t i = 0, row = 0; i < deletes->rows && err == 0; i++, row++) {
+        row += mp_read_uint_max(&gaps, UINT32_MAX);
+        if (gaps.err != 0 || row >= file->rows)
+            err = lake_location_damaged(location, deletes->object, ICEBERG_POSITIONS, msg);
+        else
+            bitmap->data[row / 8] |= (uint8_t)(1 << row % 8);
+    }
+    buf_close(&bytes);
+    return err;
+}
+
+int lake_deleted_write(struct lake_location *location, struct iceberg_object object,
+                       struct slice bitmap, struct tg_errmsg *msg)
+{
+    struct buf bytes = BUF_INIT;
+
+    for (uint64_t row = 0, next = 0; row < 8 * bitmap.len; row++)
+        if (lake_is_deleted(bitmap, row)) {
+            mp_uint(&bytes, row - next);
+            next = row + 1;
+        }
+    const int err = lake_location_add_private(location, object, ICEBERG_POSITIONS, &bytes, msg);
+    buf_close(&bytes);
+    return err;
+}
+
+/* ---- Finding rows ---- */
+
+int lake_removed_add(struct lake_removed *removed, struct slice key)
+{
+    const struct iceberg_prefix prefix = prefix_of(key);
+    const uint64_t hash = checksum64(key.data, key.len);
+
+    removed->count++;
+    buf_append(&removed->hashes, &hash, sizeof hash);
+    buf_append(&removed->prefixes, &prefix, sizeof prefix);
+    return removed->hashes.err != 0 ? removed->hashes.err : removed->prefixes.err;
+}
+
+void lake_removed_close(struct lake_removed *removed)
+{
+    buf_close(&removed->hashes);
+    buf_close(&removed->prefixes);
+    buf_close(&removed->rows);
+    removed->count = 0;
+}
+
+static bool may_have_any(const struct lake_removed *removed, const struct iceberg_keys *keys)
+{
+    const struct iceberg_prefix *prefixes = (const void *)removed->prefixes.data;
+    uint32_t at;
+
+    BINARY_SEARCH(at, removed->count, precedes(&prefixes[at], &keys->lower));
+    return at < removed->count && !precedes(&keys->upper, &prefixes[at]);
+}
+
+/* Sorted hashes. Every row of a key file is looked up, so `starts` has the index of the first hash for each
+ * value of the leading bits. */
+struct hash_set {
+    uint64_t *hashes;
+    uint32_t *starts;
+    unsigned shift;
+};
+
+static int hash_set_open(struct hash_set *set, struct lake_removed *removed)
+{
+    unsigned bits = 10;
+
+    while (UINT64_C(1) << bits < 2 * (uint64_t)removed->count)
+        bits++;
+    *set = (struct hash_set){.hashes = (void *)removed->hashes.data,
+                             .starts = memory_calloc((((size_t)1 << bits) + 1) * sizeof(uint32_t)),
+                             .shift = 64 - bits};
+    if (set->starts == NULL)
+        return TG_NOMEM;
+    qsort(set->hashes, removed->count, HASH_BYTES, compare_u64);
+    for (uint32_t i = 0; i < removed->count; i++)
+        set->starts[(set->hashes[i] >> set->shift) + 1]++;
+    for (size_t i = 0; i < (size_t)1 << bits; i++)
+        set->starts[i + 1] += set->starts[i];
+    return 0;
+}
+
+static bool hash_set_has(const struct hash_set *set, uint64_t hash)
+{
+    const uint32_t *start = &set->starts[hash >> set->shift];
+
+    return start[1] > start[0] && bsearch(&hash, set->hashes + start[0], start[1] - start[0],
+                                          HASH_BYTES, compare_u64) != NULL;
+}
+
+int lake_removed_find(struct lake_removed *removed, struct lake_location *location,
+                      const struct iceberg_file *files, uint32_t file_count, struct tg_errmsg *msg)
+{
+    const size_t most = removed->count * sizeof(struct lake_row);
+    struct buf hashes = BUF_INIT, deleted = BUF_INIT, *rows = &removed->rows;
+    struct hash_set set;
+
+    if (removed->count == 0)
+        return 0;
+    int err = hash_set_open(&set, removed);
+    for (uint32_t i = 0; i < file_count && err == 0 && rows->len <= most; i++) {
+        if (!may_have_any(removed, &files[i].keys))
+            continue;
+        err = read_hashes(location, &files[i], &hashes, msg);
+        buf_clear(&deleted);
+        for (uint32_t row = 0; row < files[i].rows && err == 0 && rows->len <= most; row++) {
+            if (!hash_set_has(&set, load_u64le(hashes.data + (size_t)row * HASH_BYTES)))
+                continue;
+            if (deleted.len == 0)
+                err = lake_deleted_read(location, &files[i], &deleted, msg);
+            if (err == 0 && !lake_is_deleted(buf_slice(&deleted), row))
+                buf_append(rows, &(struct lake_row){i, row}, sizeof(struct lake_row));
+        }
+    }
+    memory_free(set.starts);
+    buf_close(&hashes);
+    buf_close(&deleted);
+    return err != 0 ? err : rows->err;
+}

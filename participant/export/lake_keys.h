@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the exported rows of given keys, without reading Parquet.
+ *
+ * The key file of a data file has a hash of each row's key, in the order of the rows. The positions file
+ * of a delete file lists the same rows as that does. In memory, deleted rows are a bitmap with the least
+ * significant bit first. Blocking; one thread. Errors are those of lake_round.h. */
+#ifndef TG_PARTICIPANT_EXPORT_LAKE_KEYS_H
+#define TG_PARTICIPANT_EXPORT_LAKE_KEYS_H
+
+#include "participant/export/lake_location.h"
+
+/* A key file that is being written. Starts zeroed. Errors are sticky in `hashes`. */
+struct lake_key_file {
+    struct buf hashes;
+    struct iceberg_keys keys;
+};
+
+/* Encoded keys must be added in ascending order. */
+void lake_key_file_add(struct lake_key_file *out, struct slice key);
+/* Adds the keys of a data file's rows that are not in the bitmap `deleted`. */
+int lake_key_file_copy(struct lake_key_file *out, struct lake_location *location,
+                       const struct iceberg_file *file, struct slice deleted,
+                       struct tg_errmsg *msg);
+/* Writes it for the next commit, and zeroes it. */
+int lake_key_file_finish(struct lake_key_file *out, struct lake_location *location,
+                         struct iceberg_keys *keys, struct tg_errmsg *msg);
+
+static inline bool lake_is_deleted(struct slice bitmap, uint64_t row)
+{
+    return (bitmap.data[row / 8] >> row % 8 & 1) != 0;
+}
+
+/* Replaces `bitmap` with a bit for each row of the file. */
+int lake_deleted_read(struct lake_location *location, const struct iceberg_file *file,
+                      struct buf *bitmap, struct tg_errmsg *msg);
+/* Writes the positions file for the delete file `object`. */
+int lake_deleted_write(struct lake_location *location, struct iceberg_object object,
+                       struct slice bitmap, struct tg_errmsg *msg);
+
+/* The keys whose exported rows were updated or deleted, and then those rows. Starts zeroed. */
+struct lake_removed {
+    uint32_t count;
+    struct buf hashes, prefixes;
+    struct buf rows; /* struct lake_row, ascending */
+};
+
+struct lake_row {
+    uint32_t file, row;
+};
+
+/* Encoded keys must be added in ascending order. Returns 0 or TG_NOMEM. */
+int lake_removed_add(struct lake_removed *removed, struct slice key);
+/* Lists the rows of `files` that are not deleted and have the hash of one of the keys. If each key has a
+ * row, then a list of `count` rows has exactly those, and a longer one means that hashes collide. It
+ * stops after count + 1. */
+int lake_removed_find(struct lake_removed *removed, struct lake_location *location,
+                      const struct iceberg_file *files, uint32_t file_count, struct tg_errmsg *msg);
+/* Zeroes it. */
+void lake_removed_close(struct lake_removed *removed);
+
+#endif
