@@ -5,6 +5,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -13,6 +14,7 @@
 
 #include "common/base/check.h"
 #include "common/base/whole_file.h"
+#include "common/s3/key_cache.h"
 #include "common/s3/object_client.h"
 
 struct storage {
@@ -133,31 +135,51 @@ int storage_list(struct storage *s, struct buf *names, struct tg_errmsg *msg)
     return explain(s, errno, "list", "", msg);
 }
 
-static const char *variable(const char *name, const char *otherwise)
-{
-    const char *value = getenv(name);
+/* All storages of the process share their temporary keys. */
+static struct key_source *shared_keys;
 
-    return value != NULL && value[0] != '\0' ? value : otherwise;
+static void open_keys(void)
+{
+    shared_keys = key_cache_open(NULL);
 }
 
 static int open_s3(struct storage *s, const char *url, uint64_t retry_s, struct tg_errmsg *msg)
 {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    const char *access_key = object_variable("AWS_ACCESS_KEY_ID", NULL);
+
+    pthread_once(&once, open_keys);
     const struct object_options options = {
-        .settings = {.endpoint =
-                         variable("AWS_ENDPOINT_URL_S3", variable("AWS_ENDPOINT_URL", NULL)),
-                     .region = variable("AWS_REGION", variable("AWS_DEFAULT_REGION", NULL)),
-                     .access_key = variable("AWS_ACCESS_KEY_ID", NULL),
-                     .secret_key = variable("AWS_SECRET_ACCESS_KEY", NULL),
-                     .session_token = variable("AWS_SESSION_TOKEN", NULL),
-                     .path_style = variable("TIDEGATE_S3_PATH_STYLE", NULL),
-                     .ca_file = variable("AWS_CA_BUNDLE", NULL)},
+        .settings = {.endpoint = object_variable("AWS_ENDPOINT_URL_S3",
+                                                 object_variable("AWS_ENDPOINT_URL", NULL)),
+                     .region =
+                         object_variable("AWS_REGION", object_variable("AWS_DEFAULT_REGION", NULL)),
+                     .access_key = access_key,
+                     .secret_key = object_variable("AWS_SECRET_ACCESS_KEY", NULL),
+                     .session_token = object_variable("AWS_SESSION_TOKEN", NULL),
+                     .credentials = access_key == NULL ? "node" : NULL,
+                     .role_arn = object_variable("TIDEGATE_S3_ROLE_ARN", NULL),
+                     .external_id = object_variable("TIDEGATE_S3_EXTERNAL_ID", NULL),
+                     .sse = object_variable("TIDEGATE_S3_SSE", NULL),
+                     .kms_key_id = object_variable("TIDEGATE_S3_KMS_KEY_ID", NULL),
+                     .path_style = object_variable("TIDEGATE_S3_PATH_STYLE", NULL),
+                     .ca_file = object_variable("AWS_CA_BUNDLE", NULL)},
+        .keys = shared_keys,
         .retry_ms = retry_s * 1000};
     struct object_url parts;
 
     if (object_url_parse(url, &parts, NULL) != 0 || parts.bucket.len == 0)
         return tg_fail(msg, TG_INVALID,
                        "invalid location of a backup; expected a directory or s3://bucket/prefix");
-    return object_client_open(&options, &s->s3, msg);
+    int err = object_client_open(&options, &s->s3, msg);
+    /* Without retries, so that who has forgotten the keys learns it soon. */
+    if (err == 0 && access_key == NULL) {
+        struct buf keys = BUF_INIT;
+
+        err = shared_keys->get(shared_keys, &options, "s3", url, false, &keys, msg);
+        buf_close(&keys);
+    }
+    return err;
 }
 
 int storage_open(const char *path, bool for_writing, uint64_t retry_s, struct storage **storage,

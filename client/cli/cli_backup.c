@@ -260,8 +260,10 @@ int cli_backup(int argc, char **argv)
     const struct cli_usage usage = {
         "tidegate backup create|verify|restore [--all | -D DB] DIRECTORY",
         "Copies a database or the whole cluster as of one instant, while loads continue.\n"
-        "DIRECTORY may be s3://BUCKET/PREFIX; set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,\n"
-        "AWS_REGION and, for other servers than Amazon's, AWS_ENDPOINT_URL.\n\n"
+        "DIRECTORY may be s3://BUCKET/PREFIX; set AWS_REGION and, for other servers than "
+        "Amazon's,\n"
+        "AWS_ENDPOINT_URL. Without AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, it uses the role\n"
+        "of its pod, container or instance.\n\n"
         "  create   back up the cluster or DB into an empty directory, or resume that\n"
         "  verify   check every file of a backup; needs no cluster\n"
         "  restore  create what it has; -D renames a single database\n\n"

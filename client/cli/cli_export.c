@@ -53,7 +53,8 @@ static void append_properties(struct export_call *call)
                                                {"AWS_SESSION_TOKEN", "s3.session_token"},
                                                {"AWS_REGION", "s3.region"},
                                                {"AWS_ENDPOINT_URL", "s3.endpoint"}};
-    const bool reads_environment = call->is_s3 && !is_given(call, "s3.access_key");
+    const bool reads_environment =
+        call->is_s3 && !is_given(call, "s3.access_key") && !is_given(call, "s3.credentials");
     struct buf *out = &call->statement;
     unsigned count = 0;
 
@@ -156,7 +157,8 @@ int cli_export(int argc, char **argv)
         "  pause, resume DB.NAME     halt a job, or let it continue\n"
         "  stop DB.NAME              end a job; its files stay\n\n"
         "For S3, create stores AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN,\n"
-        "AWS_REGION and AWS_ENDPOINT_URL in the job, unless s3.access_key is given.",
+        "AWS_REGION and AWS_ENDPOINT_URL in the job, unless s3.access_key or s3.credentials is "
+        "given.",
         flags, sizeof flags / sizeof flags[0]};
     struct cli_args args;
     int rc = cli_flags_parse(&usage, argc, argv, &args);

@@ -97,6 +97,7 @@ bool job_property_is_secret(const char *name)
 {
     static const char harmless[] =
         "s3.endpoint aws_endpoint s3.region aws_region use_path_style s3.use_path_style provider "
+        "s3.credentials s3.role_arn s3.sse s3.kms_key_id "
         "s3.connection.maximum s3.connection.timeout s3.connection.request.timeout "
         "aws_max_connections aws_connection_timeout_ms aws_request_timeout_ms "
         "property.client.rack property.broker.address.family property.isolation.level "

@@ -4,7 +4,6 @@
 #include "common/s3/transfer.h"
 
 #include <ctype.h>
-#include <openssl/sha.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,8 +12,10 @@
 #include "common/base/address.h"
 #include "common/base/ascii.h"
 #include "common/base/bundle.h"
+#include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/s3/s3_xml.h"
+#include "common/s3/sigv4.h"
 
 #define SET(t, option, value) (curl_easy_setopt((t)->easy, CURLOPT_##option, value) == CURLE_OK)
 
@@ -32,7 +33,7 @@ enum {
 
 static uint64_t now_ms(const struct transfer *t)
 {
-    return clock_monotonic_ms(t->options.clock != NULL ? t->options.clock : clock_system());
+    return clock_monotonic_ms(object_options_clock(&t->options));
 }
 
 static bool is_stopped(const struct transfer *t)
@@ -84,32 +85,78 @@ static size_t on_header(char *line, size_t size, size_t count, void *data)
 
 static bool add_header(struct transfer *t, const char *prefix, const char *value)
 {
-    struct buf line = BUF_INIT;
-
-    if (value == NULL || value[0] == '\0')
-        return true;
-    buf_printf(&line, "%s%s", prefix, value);
-    struct curl_slist *all =
-        buf_cstr(&line) != NULL ? curl_slist_append(t->headers, buf_cstr(&line)) : NULL;
-    buf_close(&line);
-    if (all != NULL)
-        t->headers = all;
-    return all != NULL;
+    return value == NULL || value[0] == '\0' || header_add(&t->headers, "%s%s", prefix, value);
 }
 
-static bool sign(struct transfer *t, struct slice body)
+/* "s3", another service, or NULL for a request that is never signed. */
+static const char *service_of(const struct transfer *t, const struct transfer_request *r)
+{
+    return t->is_s3 ? "s3" : r->service;
+}
+
+static bool has_temporary_keys(const struct transfer *t, const struct transfer_request *r)
 {
     const struct object_settings *s = &t->options.settings;
-    uint8_t digest[SHA256_DIGEST_LENGTH];
-    char scope[128], hex[2 * sizeof digest + 1];
 
-    if (SHA256(body.data, body.len, digest) == NULL)
-        return false;
-    ascii_print_hex(digest, sizeof digest, hex);
-    snprintf(scope, sizeof scope, "aws:amz:%s:s3", object_settings_region(s));
-    return SET(t, AWS_SIGV4, scope) && SET(t, USERNAME, s->access_key) &&
-           SET(t, PASSWORD, s->secret_key) && add_header(t, "x-amz-content-sha256: ", hex) &&
-           add_header(t, "x-amz-security-token: ", s->session_token);
+    return service_of(t, r) != NULL && (s->credentials != NULL || s->role_arn != NULL);
+}
+
+static int get_keys(const struct transfer *t, const struct transfer_request *r, bool was_rejected,
+                    struct buf *keys, struct tg_errmsg *msg)
+{
+    struct key_source *source = t->options.keys;
+
+    TG_CHECK(source != NULL);
+    return source->get(source, &t->options, service_of(t, r), r->url, was_rejected, keys, msg);
+}
+
+/* Call it after adding all other headers. */
+static bool sign(struct transfer *t, const struct transfer_request *r, const char *url)
+{
+    struct object_settings s = t->options.settings;
+
+    object_settings_set_keys(&s, &t->keys);
+    if (service_of(t, r) == NULL || s.access_key == NULL)
+        return true;
+    const struct sigv4_request request = {
+        .method = r->method,
+        .url = url,
+        .body = r->body,
+        .service = service_of(t, r),
+        .region = object_settings_region(&s),
+        .access_key = s.access_key,
+        .secret_key = s.secret_key,
+        .time_s = clock_wall_us(object_options_clock(&t->options)) / 1000000};
+    return add_header(t, "x-amz-security-token: ", s.session_token) &&
+           sigv4_sign(&request, &t->headers);
+}
+
+static bool has_body(const struct transfer_request *r)
+{
+    return strcmp(r->method, "PUT") == 0 || strcmp(r->method, "POST") == 0;
+}
+
+static bool set_request(struct transfer *t, const struct transfer_request *r, const char *url)
+{
+    return url != NULL && SET(t, URL, url) && SET(t, CUSTOMREQUEST, r->method) &&
+           SET(t, NOBODY, (long)(strcmp(r->method, "HEAD") == 0)) &&
+           SET(t, TIMEOUT_MS, (long)r->limit_ms) &&
+           (!has_body(r) ||
+            (SET(t, POSTFIELDSIZE_LARGE, (curl_off_t)r->body.len) &&
+             SET(t, POSTFIELDS, r->body.len > 0 ? (const char *)r->body.data : ""))) &&
+           add_header(t, "", r->headers[0]) && add_header(t, "", r->headers[1]) && sign(t, r, url);
+}
+
+/* S3 takes these with the request that begins an object, and refuses them with its parts. */
+static bool add_encryption(struct transfer *t, const struct transfer_request *r)
+{
+    const struct object_settings *s = &t->options.settings;
+
+    if (r->query != NULL && strcmp(r->query, "uploads=") != 0)
+        return true;
+    return add_header(t, "x-amz-server-side-encryption: ",
+                      s->sse == NULL && s->kms_key_id != NULL ? "aws:kms" : s->sse) &&
+           add_header(t, "x-amz-server-side-encryption-aws-kms-key-id: ", s->kms_key_id);
 }
 
 /* Redirects are not followed: they would carry the session token to another host. */
@@ -123,25 +170,24 @@ static bool set_s3_request(struct transfer *t, const struct transfer_request *r,
     object_url_locate(&t->options.settings, &url, &text);
     if (r->query != NULL)
         buf_printf(&text, "?%s", r->query);
-    bool ok = buf_cstr(&text) != NULL && SET(t, URL, buf_cstr(&text)) && SET(t, PATH_AS_IS, 1L) &&
-              SET(t, CUSTOMREQUEST, r->method) &&
-              SET(t, NOBODY, (long)(strcmp(r->method, "HEAD") == 0));
+    const bool ok = SET(t, PATH_AS_IS, 1L) &&
+                    (!has_body(r) || (add_header(t, "Content-Type: ", "application/octet-stream") &&
+                                      add_encryption(t, r))) &&
+                    set_request(t, r, buf_cstr(&text));
     buf_close(&text);
-    if (ok && (strcmp(r->method, "PUT") == 0 || strcmp(r->method, "POST") == 0))
-        ok = SET(t, POSTFIELDSIZE_LARGE, (curl_off_t)r->body.len) &&
-             SET(t, POSTFIELDS, r->body.len > 0 ? (const char *)r->body.data : "") &&
-             add_header(t, "Content-Type: ", "application/octet-stream");
-    return ok && (t->options.settings.access_key == NULL || sign(t, r->body));
+    return ok;
 }
 
-/* libcurl drops Authorization on a redirect to another host or port. */
-static bool set_http_request(struct transfer *t, const char *url)
+/* Only a download follows redirects. libcurl drops Authorization on one to another host or port. */
+static bool set_http_request(struct transfer *t, const struct transfer_request *r)
 {
-    return SET(t, URL, url) && SET(t, FOLLOWLOCATION, 1L) &&
+    return SET(t, FOLLOWLOCATION, (long)(r->service == NULL && strcmp(r->method, "GET") == 0)) &&
            SET(t, MAXREDIRS, (long)REDIRECTS_MAX) &&
            SET(t, REDIR_PROTOCOLS_STR,
-               strncasecmp(url, "https", 5) == 0 ? "https" : "http,https") &&
-           add_header(t, "Authorization: ", t->options.settings.authorization);
+               strncasecmp(r->url, "https", 5) == 0 ? "https" : "http,https") &&
+           (r->service != NULL ||
+            add_header(t, "Authorization: ", t->options.settings.authorization)) &&
+           set_request(t, r, r->url);
 }
 
 static bool set_connection(struct transfer *t)
@@ -149,8 +195,10 @@ static bool set_connection(struct transfer *t)
     const struct object_settings *s = &t->options.settings;
     struct curl_blob ca = {(void *)s->ca_pem, s->ca_pem != NULL ? strlen(s->ca_pem) : 0,
                            CURL_BLOB_COPY};
-    const char *ca_file = s->ca_file != NULL ? s->ca_file : bundle_ca_file();
+    const char *ca_file =
+        s->credentials != NULL && t->options.keys != NULL ? t->options.keys->ca_file : s->ca_file;
 
+    ca_file = ca_file != NULL ? ca_file : bundle_ca_file();
     /* A proxy would hide the address from the policy. */
     if (t->options.hosts != NULL &&
         !(SET(t, PROXY, "") && SET(t, OPENSOCKETFUNCTION, on_socket) && SET(t, OPENSOCKETDATA, t)))
@@ -173,6 +221,7 @@ static void end_request(struct transfer *t)
     curl_easy_cleanup(t->easy);
     curl_slist_free_all(t->headers);
     buf_clear(&t->body);
+    buf_close(&t->keys);
     *t = (struct transfer){.options = t->options,
                            .body = t->body,
                            .failing_since_ms = t->failing_since_ms,
@@ -268,7 +317,7 @@ int transfer_wait(struct transfer *t, size_t want, struct tg_errmsg *msg)
                : connection_error(t, msg);
 }
 
-/* Shows only the code of an S3 error, because the rest may repeat credentials. */
+/* Shows only the code of an error of S3 or STS, because the rest may repeat credentials. */
 static int status_error(const struct transfer *t, struct tg_errmsg *msg)
 {
     const long status = t->status;
@@ -277,15 +326,18 @@ static int status_error(const struct transfer *t, struct tg_errmsg *msg)
     const char *found = s3_xml_text(buf_slice(&t->body), "/Error/Code", &text);
     char code[64] = "", what[96];
 
+    if (found == NULL)
+        found = s3_xml_text(buf_slice(&t->body), "/ErrorResponse/Error/Code", &text);
     for (size_t i = 0; found != NULL && isalnum((unsigned char)found[i]) && i + 1 < sizeof code;
          i++)
         code[i] = found[i];
     buf_close(&text);
     snprintf(what, sizeof what, "HTTP %ld%s%s", status, code[0] != '\0' ? " " : "", code);
     if (status < 300 || status == 408 || status == 429 || (status >= 500 && status != 501) ||
-        strcmp(code, "RequestTimeout") == 0)
+        ascii_list_has("RequestTimeout Throttling IDPCommunicationError", ' ', slice_str(code)))
         return tg_fail(msg, TG_UNREACHABLE, "%s", what);
-    if (status == 401 || status == 403)
+    if (status == 401 || status == 403 ||
+        ascii_list_has("ExpiredToken InvalidToken", ' ', slice_str(code)))
         return tg_fail(msg, TG_DENIED, "%s; check the credentials and their permissions", what);
     if (status == 404 || status == 410)
         return tg_fail(msg, TG_NOT_FOUND, "not found (%s)", what);
@@ -297,8 +349,7 @@ static int status_error(const struct transfer *t, struct tg_errmsg *msg)
                    t->is_s3 ? "; check the endpoint and the region" : "");
 }
 
-int transfer_start(struct transfer *t, const struct transfer_request *request,
-                   struct tg_errmsg *msg)
+static int start(struct transfer *t, const struct transfer_request *request, struct tg_errmsg *msg)
 {
     struct object_url url;
 
@@ -307,12 +358,13 @@ int transfer_start(struct transfer *t, const struct transfer_request *request,
     if (err != 0)
         return err;
     t->is_s3 = url.bucket.len > 0;
-    t->is_post = strcmp(request->method, "POST") == 0;
+    t->is_post = t->is_s3 && strcmp(request->method, "POST") == 0;
+    if (has_temporary_keys(t, request) && (err = get_keys(t, request, false, &t->keys, msg)) != 0)
+        return err;
     t->easy = curl_easy_init(); /* also initializes libcurl, which is thread-safe since 7.84 */
     if (t->easy == NULL || (t->multi == NULL && (t->multi = curl_multi_init()) == NULL) ||
         !set_connection(t) ||
-        !(t->is_s3 ? set_s3_request(t, request, url) : set_http_request(t, request->url)) ||
-        !add_header(t, "", request->headers[0]) || !add_header(t, "", request->headers[1]) ||
+        !(t->is_s3 ? set_s3_request(t, request, url) : set_http_request(t, request)) ||
         !SET(t, HTTPHEADER, t->headers) || curl_multi_add_handle(t->multi, t->easy) != CURLM_OK)
         return tg_fail(msg, TG_NOMEM, "out of memory");
     if ((err = transfer_wait(t, 1, msg)) != 0)
@@ -324,6 +376,25 @@ int transfer_start(struct transfer *t, const struct transfer_request *request,
         return 0;
     (void)transfer_wait(t, ERROR_BODY_BYTES, NULL);
     return status_error(t, msg);
+}
+
+int transfer_start(struct transfer *t, const struct transfer_request *request,
+                   struct tg_errmsg *msg)
+{
+    struct buf newer = BUF_INIT;
+    struct tg_errmsg refresh = {0};
+    int err = start(t, request, msg);
+
+    /* Keys can be revoked, or expire early by our clock. The response to HEAD has no code. */
+    if (err == 0 || t->keys.len == 0 || (t->status != 400 && t->status != 403))
+        return err;
+    const int refresh_err = get_keys(t, request, true, &newer, &refresh);
+    if (refresh_err != 0)
+        err = tg_fail(msg, refresh_err, "HTTP %ld, and then %s", t->status, refresh.text);
+    else if (!slice_equal(buf_slice(&newer), buf_slice(&t->keys)))
+        err = start(t, request, msg);
+    buf_close(&newer);
+    return err;
 }
 
 bool transfer_retry(struct transfer *t, int err)

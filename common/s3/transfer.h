@@ -15,9 +15,11 @@ struct transfer_request {
     const char *method;
     const char *url;
     bool on_bucket;    /* ignore the key of `url` */
-    const char *query; /* for S3; escaped and sorted, since libcurl 7 signs it as written */
+    const char *query; /* for S3; escaped and sorted, since it is signed as written */
     const char *headers[2];
-    struct slice body; /* must outlive the request */
+    struct slice body;   /* must outlive the request */
+    const char *service; /* signs the request to an http(s) URL for this AWS service; optional */
+    uint32_t limit_ms;   /* for the whole request; 0 for none */
 };
 
 /* Starts zeroed but for the options. */
@@ -27,6 +29,7 @@ struct transfer {
     struct buf body;           /* received so far; the caller may clear it */
     uint64_t failing_since_ms; /* the caller zeroes it after progress */
 
+    struct buf keys; /* from options.keys, for the last request */
     CURLM *multi;
     CURL *easy;
     struct curl_slist *headers;
@@ -38,7 +41,8 @@ struct transfer {
 };
 
 void transfer_close(struct transfer *t);
-/* Abandons the previous request, and waits for the start of the body. Fails unless the status is 2xx. */
+/* Abandons the previous request, and waits for the start of the body. Fails unless the status is 2xx.
+ * A request whose temporary keys are rejected is repeated once, if there are newer ones. */
 int transfer_start(struct transfer *t, const struct transfer_request *request,
                    struct tg_errmsg *msg);
 /* Waits until t->body has `want` bytes, or the response is complete. */

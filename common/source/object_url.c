@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "common/base/address.h"
+#include "common/base/ascii.h"
 #include "common/base/percent.h"
 #include "common/source/glob.h"
 
@@ -48,6 +49,30 @@ const char *object_settings_region(const struct object_settings *settings)
     return settings->region != NULL ? settings->region : "us-east-1";
 }
 
+static int check_role(const struct object_settings *s, struct tg_errmsg *msg)
+{
+    if (s->credentials != NULL && strcmp(s->credentials, "node") != 0)
+        return tg_fail(msg, TG_INVALID, "s3.credentials must be \"node\", or left out");
+    /* The job's own CA could vouch for any host. */
+    if (s->credentials != NULL && (s->access_key != NULL || s->ca_pem != NULL))
+        return tg_fail(msg, TG_INVALID,
+                       "s3.credentials cannot be combined with keys or ssl.ca.pem; remove those, "
+                       "and give participants a private CA in AWS_CA_BUNDLE");
+    if (s->role_arn != NULL && s->credentials == NULL && s->access_key == NULL)
+        return tg_fail(msg, TG_INVALID,
+                       "s3.role_arn needs credentials with which to assume the role; give keys, or "
+                       "set s3.credentials to \"node\"");
+    if (s->external_id != NULL && s->role_arn == NULL)
+        return tg_fail(msg, TG_INVALID, "an external id needs a role; set its ARN too");
+    if (s->sse != NULL && !ascii_list_has(s->kms_key_id != NULL ? "aws:kms aws:kms:dsse"
+                                                                : "aws:kms aws:kms:dsse AES256",
+                                          ' ', slice_str(s->sse)))
+        return tg_fail(msg, TG_INVALID,
+                       "invalid server-side encryption; expected aws:kms, aws:kms:dsse, or AES256 "
+                       "without a KMS key");
+    return 0;
+}
+
 int object_settings_check(const struct object_settings *settings, struct tg_errmsg *msg)
 {
     const struct object_settings *s = settings;
@@ -68,13 +93,14 @@ int object_settings_check(const struct object_settings *settings, struct tg_errm
         return tg_fail(msg, TG_INVALID,
                        "incomplete S3 credentials; give both an access key and a secret key");
     if (has_control(s->access_key) || has_control(s->secret_key) || has_control(s->session_token) ||
-        has_control(s->authorization))
+        has_control(s->authorization) || has_control(s->role_arn) || has_control(s->external_id) ||
+        has_control(s->kms_key_id))
         return tg_fail(msg, TG_INVALID,
                        "a credential contains a line break or another control character");
     if (s->path_style != NULL && strcasecmp(s->path_style, "true") != 0 &&
         strcasecmp(s->path_style, "false") != 0)
         return tg_fail(msg, TG_INVALID, "use_path_style must be true or false");
-    return 0;
+    return check_role(s, msg);
 }
 
 static int parse_http(const char *authority, struct object_url *url, struct tg_errmsg *msg)

@@ -10,9 +10,14 @@
 struct object_settings {
     const char *endpoint; /* [http[s]://]host[:port]; Amazon S3 by default */
     const char *region;
-    const char *access_key; /* without it, requests are anonymous */
+    const char *access_key; /* without it or `credentials`, requests are anonymous */
     const char *secret_key;
     const char *session_token;
+    const char *credentials; /* "node" for the identity of the process, instead of keys */
+    const char *role_arn;    /* a role to assume with either */
+    const char *external_id;
+    const char *sse;           /* the value of x-amz-server-side-encryption */
+    const char *kms_key_id;    /* implies "aws:kms" */
     const char *path_style;    /* "true" or "false" */
     const char *authorization; /* the header's value, for http(s) URLs */
     const char *ca_pem;

@@ -89,6 +89,16 @@ const struct config_option participant_option_table[] = {
      NULL},
     {"job_denied_hosts", CONFIG_STRING, FIELD(job_hosts.denied), HOST_LIST_BYTES, 0, 0, "",
      "Hosts that they may not reach, even if job_allowed_hosts includes them.", NULL},
+    {"job_identity_locations", CONFIG_STRING, FIELD(job_identity.locations), IDENTITY_LIST_BYTES, 0,
+     0, "",
+     "Comma-separated s3://bucket/prefix locations below which jobs may use this node's cloud "
+     "identity. Empty means none.",
+     NULL},
+    {"job_identity_endpoints", CONFIG_STRING, FIELD(job_identity.endpoints), IDENTITY_LIST_BYTES, 0,
+     0, "",
+     "Comma-separated endpoints to which they may send requests with that identity. Empty means "
+     "Amazon's regional endpoints.",
+     NULL},
     TEXT(export_folders, "",
          "Comma-separated absolute paths below which exports may write. All participants must see "
          "the same files there. Empty allows only S3.",
@@ -191,7 +201,8 @@ int participant_options_check(struct participant_options *options, struct tg_err
     if (address_parse_host(options->host, strlen(options->host), options->host, msg) != 0)
         return tg_wrap(msg, TG_INVALID, "host");
     if (http_login_check_proxies(options->trusted_proxies, msg) != 0 ||
-        host_policy_validate(&options->job_hosts, msg) != 0)
+        host_policy_validate(&options->job_hosts, msg) != 0 ||
+        identity_scope_validate(&options->job_identity, msg) != 0)
         return TG_INVALID;
     if (auth_check_options(options->host, options->cluster_secret,
                            options->root_password[0] != '\0' || options->allow_empty_password,

@@ -9,6 +9,7 @@
 #include "common/base/config.h"
 #include "common/net/tls.h"
 #include "common/source/host_policy.h"
+#include "common/source/identity_scope.h"
 #include "common/types/ids.h"
 
 enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 4096 };
@@ -60,6 +61,7 @@ struct participant_options {
     uint64_t commit_visible_wait_ms;
     uint64_t job_tasks_max;
     struct host_policy job_hosts;
+    struct identity_scope job_identity;
     char export_folders[4096];
 
     uint64_t sql_statements_max;

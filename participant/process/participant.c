@@ -24,6 +24,7 @@
 #include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
 #include "common/net/watchdog.h"
+#include "common/s3/key_cache.h"
 #include "participant/api/api.h"
 #include "participant/connector/thrift_server.h"
 #include "participant/process/core.h"
@@ -45,6 +46,7 @@ struct participant {
     struct rebucketer rebucketer;
     struct task_service *tasks;
     struct task_source kafka;
+    struct object_options objects; /* what all jobs share */
     struct export_resources exports;
     struct sql_service *sql;
     struct memory_budget memory, sql_memory;
@@ -200,13 +202,16 @@ static void open_api(struct participant *p)
 
 static void open_tasks(struct participant *p)
 {
-    struct task_source sources[JOB_KINDS] = {[BROKER_LOAD] = object_source(&p->options->job_hosts)};
+    struct task_source sources[JOB_KINDS] = {[BROKER_LOAD] = object_source(&p->objects)};
 
+    p->objects = (struct object_options){.hosts = &p->options->job_hosts,
+                                         .keys = key_cache_open(&p->options->job_identity)};
     kafka_source_open(&p->options->job_hosts, &p->memory, &p->kafka);
     sources[ROUTINE_LOAD] = p->kafka;
     p->exports = (struct export_resources){.reads = p->api.read,
                                            .reader = reader_context(&p->core),
                                            .hosts = &p->options->job_hosts,
+                                           .keys = p->objects.keys,
                                            .folders = p->options->export_folders};
     sources[EXPORT_JOB] = export_source(&p->exports);
     p->tasks = task_service_open(&p->core.loads, sources, (unsigned)p->options->job_tasks_max);
@@ -513,6 +518,7 @@ static void close_workers(struct loop_work *work)
 
     task_service_close(p->tasks);
     kafka_source_close(&p->kafka);
+    key_cache_close(p->objects.keys);
     sql_service_join(p->sql);
     thread_pool_close(p->api.connectors.pool);
     participant_core_close_workers(&p->core); /* before the reads, which loads use */

@@ -26,8 +26,10 @@ enum { ITEM_BYTES = 32, DAY_SECONDS = 24 * 3600 };
     "format timezone jsonpaths json_root enclose escape unique_key_update_mode "            \
     "partial_update_new_key_behavior exec_mem_limit send_batch_parallelism workload_group " \
     "priority"
-#define STORE_PROPERTIES \
-    "s3.endpoint s3.region s3.access_key s3.secret_key s3.session_token use_path_style ssl.ca.pem"
+#define LEVEL_3_PROPERTIES "s3.credentials s3.role_arn s3.external_id s3.sse s3.kms_key_id"
+#define STORE_PROPERTIES                                                                 \
+    "s3.endpoint s3.region s3.access_key s3.secret_key s3.session_token use_path_style " \
+    "ssl.ca.pem " LEVEL_3_PROPERTIES
 #define FILE_HEADERS "skip_lines compress_type line_delimiter column_separator"
 #define FILE_FORMATS \
     "csv csv_with_names csv_with_names_and_types json arrow parquet mysql_text postgres_text"
@@ -47,9 +49,22 @@ bool job_property_gives_access(const char *name)
 {
     if (strstr(name, "ssl.ca.pem") != NULL)
         return false;
-    return is_in(name, "s3.endpoint kafka_broker_list") ||
+    return is_in(name, "s3.endpoint s3.credentials s3.role_arn kafka_broker_list") ||
            ((is_in(name, STORE_PROPERTIES) || kafka_settings_client_name(name) != NULL) &&
             job_property_is_secret(name));
+}
+
+bool job_uses_node_identity(const struct job *job)
+{
+    return properties_get(&job->source, "s3.credentials") != NULL;
+}
+
+const char *job_level_3_property(const struct job *job)
+{
+    for (uint32_t i = 0; i < job->source.count; i++)
+        if (is_in(job->source.list[i].name, LEVEL_3_PROPERTIES))
+            return job->source.list[i].name;
+    return NULL;
 }
 
 static int parse_number(const char *name, const char *text, uint64_t min, uint64_t max,

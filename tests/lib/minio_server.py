@@ -10,6 +10,7 @@ from urllib.parse import quote
 import tide
 from object_server import SECRET
 
+KMS_KEY = "lake"
 CURL = [
     *("curl", "-sS", "--fail", "--noproxy", "*", "--user", f"test:{SECRET}"),
     *("--aws-sigv4", "aws:amz:us-east-1:s3", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"),
@@ -34,6 +35,7 @@ class Minio:
             "HOME": self.folder,
             "MINIO_ROOT_USER": "test",
             "MINIO_ROOT_PASSWORD": SECRET,
+            "MINIO_KMS_SECRET_KEY": f"{KMS_KEY}:{'A' * 43}=",
             "MINIO_BROWSER": "off",
             "MINIO_UPDATE": "off",
             "MINIO_CALLHOME_ENABLE": "off",

@@ -67,6 +67,12 @@ _EXAMPLES = "".join(path.read_text() for path in SOURCE.glob("cluster-configs/ex
 OPTION_NAMES = set(re.findall(r"^#(\w+) =", _EXAMPLES, re.M))
 for _name in OPTION_NAMES | {"url", "user", "password", "ca_file"}:
     os.environ.pop(f"TIDEGATE_{_name.upper()}", None)
+# Nor may a program find the developer's cloud identity, or ask a real metadata service for one.
+for _name in [name for name in os.environ if name.startswith(("AWS_", "TIDEGATE_S3_"))]:
+    del os.environ[_name]
+os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+os.environ["AWS_EC2_METADATA_SERVICE_ENDPOINT"] = "http://127.0.0.1:1"
+os.environ["AWS_ENDPOINT_URL_STS"] = "http://127.0.0.1:1"
 
 # Runs when its stdin closes, so the cluster is removed even if the test process is killed. The
 # cluster's processes are those with its unique directory on their command line.

@@ -48,7 +48,7 @@ expect_trust() {
     local url=https://127.0.0.1:8030 output
     for command in "node list --url $url" 'backup verify s3://bucket/prefix --retry 0'; do
         # shellcheck disable=SC2086 # a list of words
-        output=$(AWS_ENDPOINT_URL=$url tidegate $command 2>&1 || true)
+        output=$(AWS_EC2_METADATA_DISABLED=true AWS_ENDPOINT_URL=$url tidegate $command 2>&1 || true)
         case $1:$output in
         no:*'local issuer certificate'* | yes:*yes* | yes:*'HTTP 40'*) ;;
         *) return 1 ;;

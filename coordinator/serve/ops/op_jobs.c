@@ -46,7 +46,9 @@ static int authorize_export(const struct op_call *call, const struct job *job, c
 
     if (err == 0)
         err = op_authorize(call, PRIV_ALTER, call->db, table, msg);
-    return err == 0 && export_is_to_folder(job) ? op_authorize(call, PRIV_ADMIN, "", "", msg) : err;
+    return err == 0 && (export_is_to_folder(job) || job_uses_node_identity(job))
+               ? op_authorize(call, PRIV_ADMIN, "", "", msg)
+               : err;
 }
 
 /* Finds the export that the statement changes. Whoever may alter the table may halt it, but only its owner
@@ -238,10 +240,14 @@ static int propose_job(struct op_call *call, struct tg_errmsg *msg)
                                       .job = call->draft.job, /* borrowed */
                                       .label_free_until = call->label_free_until}};
 
-    (void)msg;
+    const char *property = job_level_3_property(&call->draft.job);
+    int err = property != NULL ? state_require_level(op_state(call), 3, property, msg) : 0;
+    if (err == 0 && job_uses_node_identity(&call->draft.job))
+        err = op_authorize(call, PRIV_ADMIN, "", "", msg);
     call->request.done = on_applied;
-    op_submit(call, &command);
-    return 0;
+    if (err == 0)
+        op_submit(call, &command);
+    return err;
 }
 
 static int propose_control(struct op_call *call, const struct database *db, struct tg_errmsg *msg)

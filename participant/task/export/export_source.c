@@ -19,10 +19,12 @@ static int describe_store(const struct export_resources *resources, struct task 
                           uint64_t retry_ms, struct object_store_options *store,
                           struct tg_errmsg *msg)
 {
-    *store = (struct object_store_options){
-        .location = task->order.lake.location,
-        .folders = resources->folders,
-        .s3 = {.hosts = resources->hosts, .stop = &task->stop, .retry_ms = retry_ms}};
+    *store = (struct object_store_options){.location = task->order.lake.location,
+                                           .folders = resources->folders,
+                                           .s3 = {.keys = resources->keys,
+                                                  .hosts = resources->hosts,
+                                                  .stop = &task->stop,
+                                                  .retry_ms = retry_ms}};
     return broker_settings_parse(&task->order.source, &store->s3.settings, msg);
 }
 

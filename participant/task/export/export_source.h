@@ -3,7 +3,7 @@
 #ifndef TG_PARTICIPANT_TASK_EXPORT_EXPORT_SOURCE_H
 #define TG_PARTICIPANT_TASK_EXPORT_EXPORT_SOURCE_H
 
-#include "common/source/host_policy.h"
+#include "common/s3/object_options.h"
 #include "participant/read/read_service.h"
 #include "participant/task/task.h"
 
@@ -11,6 +11,7 @@ struct export_resources {
     struct read_service *reads;
     struct table_reader_context reader;
     const struct host_policy *hosts;
+    struct key_source *keys;
     const char *folders; /* see struct object_store_options */
 };
 

@@ -19,10 +19,11 @@ enum {
     SIGNATURE_BYTES = 16
 };
 
-static int open_client(const struct host_policy *hosts, struct task *task, uint64_t retry_ms,
+static int open_client(const struct object_options *shared, struct task *task, uint64_t retry_ms,
                        struct object_client **client, struct tg_errmsg *msg)
 {
-    struct object_options options = {.hosts = hosts, .stop = &task->stop, .retry_ms = retry_ms};
+    struct object_options options = {
+        .keys = shared->keys, .hosts = shared->hosts, .stop = &task->stop, .retry_ms = retry_ms};
     int err = broker_settings_parse(&task->order.source, &options.settings, msg);
 
     return err != 0 ? err : object_client_open(&options, client, msg);
@@ -129,10 +130,10 @@ static void remove_duplicates(struct msg_task_reply *reply)
     }
 }
 
-static int probe(void *hosts, struct task *task, struct tg_errmsg *msg)
+static int probe(void *shared, struct task *task, struct tg_errmsg *msg)
 {
     struct probe p = {.task = task};
-    int err = open_client(hosts, task, PROBE_RETRY_MS, &p.client, msg);
+    int err = open_client(shared, task, PROBE_RETRY_MS, &p.client, msg);
 
     for (uint32_t i = 0; i < task->order.target.path_count && err == 0; i++) {
         const char *url = task->order.target.paths[i].url;
@@ -243,7 +244,7 @@ static int next_file(struct load_source *files, struct load_file *file, struct t
     return 0;
 }
 
-static int load(void *hosts, struct task *task, struct tg_errmsg *msg)
+static int load(void *shared, struct task *task, struct tg_errmsg *msg)
 {
     struct download d = {.task = task,
                          .files = {.next_file = next_file, .ctx = &d},
@@ -252,7 +253,7 @@ static int load(void *hosts, struct task *task, struct tg_errmsg *msg)
     int err = names != NULL ? load_names_parse(names, &task->options.path_columns, msg) : 0;
 
     if (err == 0)
-        err = open_client(hosts, task, LOAD_RETRY_MS, &d.client, msg);
+        err = open_client(shared, task, LOAD_RETRY_MS, &d.client, msg);
     if (err == 0)
         err = task_load(task, (struct load_request){.source = &d.files}, msg);
     object_client_close(d.client);
@@ -260,7 +261,7 @@ static int load(void *hosts, struct task *task, struct tg_errmsg *msg)
     return err;
 }
 
-struct task_source object_source(const struct host_policy *hosts)
+struct task_source object_source(const struct object_options *shared)
 {
-    return (struct task_source){.probe = probe, .load = load, .ctx = (void *)hosts};
+    return (struct task_source){.probe = probe, .load = load, .ctx = (void *)shared};
 }

@@ -3,10 +3,10 @@
 #ifndef TG_PARTICIPANT_TASK_OBJECT_OBJECT_SOURCE_H
 #define TG_PARTICIPANT_TASK_OBJECT_OBJECT_SOURCE_H
 
-#include "common/source/host_policy.h"
+#include "common/s3/object_options.h"
 #include "participant/task/task.h"
 
-/* Borrows the policy, and has no other state. */
-struct task_source object_source(const struct host_policy *hosts);
+/* Borrows the options, of which it uses `hosts` and `keys`, and has no other state. */
+struct task_source object_source(const struct object_options *shared);
 
 #endif

@@ -14,7 +14,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/s3/key_cache.h"
 #include "common/s3/object_client.h"
+#include "tests/lib/fake_clock.h"
 
 #define RESPONSE(status, headers, body) \
     "HTTP/1.1 " #status " X\r\nConnection: close\r\n" headers "\r\n" body
@@ -229,16 +231,135 @@ static void a_listing_ends(void **state)
     }
 }
 
+/* ---- Temporary keys. The clock starts at 12:00. ---- */
+
+#define KEYS(key, expiry)                                                        \
+    OK("{\"AccessKeyId\":\"" key "\",\"SecretAccessKey\":\"s\",\"Token\":\"t\"," \
+       "\"Expiration\":\"2026-01-31T" expiry "\"}")
+
+static struct fake_clock key_clock;
+static struct object_options key_options;
+
+/* The server is both the container's credential endpoint and S3. */
+static struct object_client *start_with_keys(const char *const *responses)
+{
+    static const struct host_policy hosts;
+    struct object_client *client;
+
+    object_client_close(start(responses));
+    clearenv();
+    setenv("AWS_EC2_METADATA_DISABLED", "true", 1);
+    setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", server.url, 1);
+    fake_clock_init(&key_clock);
+    key_options =
+        (struct object_options){.settings = {.endpoint = server.url, .credentials = "node"},
+                                .keys = key_cache_open(NULL),
+                                .hosts = &hosts,
+                                .clock = &key_clock.clock};
+    assert_int_equal(object_client_open(&key_options, &client, NULL), 0);
+    return client;
+}
+
+static void finish_with_keys(struct object_client *client)
+{
+    finish(client, 0);
+    key_cache_close(key_options.keys);
+    assert_null(*server.responses);
+}
+
+/* The access key, or the name of the error. */
+static const char *key_after(uint64_t seconds)
+{
+    static _Thread_local char text[32];
+    struct buf keys = BUF_INIT;
+
+    if (seconds > 0)
+        fake_clock_advance_ms(&key_clock, seconds * 1000);
+    const int err =
+        key_options.keys->get(key_options.keys, &key_options, "s3", "s3://b/k", false, &keys, NULL);
+    snprintf(text, sizeof text, "%s", err == 0 ? (const char *)keys.data : tg_err_name(err));
+    buf_close(&keys);
+    return text;
+}
+
+static void keys_are_refreshed_early_and_survive_a_failure(void **state)
+{
+    const char *const responses[] = {KEYS("a", "15:00:00.5+02:00"),
+                                     RESPONSE(503, "", ""),
+                                     RESPONSE(403, "", ""),
+                                     RESPONSE(503, "", ""),
+                                     KEYS("b", "13:04:01Z"),
+                                     KEYS("c", "14:00:00Z"),
+                                     NULL};
+    struct object_client *client = start_with_keys(responses);
+
+    (void)state;
+    assert_string_equal(key_after(0), "a");
+    assert_string_equal(key_after(50 * 60 - 1), "a");
+    assert_string_equal(key_after(1), "a"); /* 503 */
+    assert_string_equal(key_after(9), "a");
+    assert_string_equal(key_after(1), "a"); /* 403 */
+    assert_string_equal(key_after(590), "UNREACHABLE");
+    assert_string_equal(key_after(0), "UNREACHABLE");
+    assert_string_equal(key_after(1), "b");
+    assert_string_equal(key_after(119), "b");
+    assert_string_equal(key_after(1), "c");
+    finish_with_keys(client);
+}
+
+static void *count_good_keys(void *count)
+{
+    for (int i = 0; i < 625; i++)
+        *(atomic_int *)count += strcmp(key_after(0), "a") == 0;
+    return NULL;
+}
+
+static void threads_share_one_request_for_keys(void **state)
+{
+    const char *const responses[] = {KEYS("a", "13:00:00Z"), NULL};
+    struct object_client *client = start_with_keys(responses);
+    pthread_t threads[8];
+    atomic_int count = 0;
+
+    (void)state;
+    for (int i = 0; i < 8; i++)
+        assert_int_equal(pthread_create(&threads[i], NULL, count_good_keys, &count), 0);
+    for (int i = 0; i < 8; i++)
+        pthread_join(threads[i], NULL);
+    assert_int_equal(count, 5000);
+    finish_with_keys(client);
+}
+
+/* Deleting would take "not found" for success. */
+static void a_bad_provider_is_not_a_missing_object(void **state)
+{
+    const char *const responses[] = {
+        RESPONSE(404, "", ""),         RESPONSE(412, "", ""), OK("<html>"), OK("[]"),
+        KEYS("a\\r\\nb", "13:00:00Z"), KEYS("a", "soon"),     NULL};
+    struct object_client *client = start_with_keys(responses);
+
+    (void)state;
+    for (size_t i = 0; responses[i] != NULL; i++) {
+        assert_int_equal(object_delete(client, "s3://b/k", NULL), TG_DENIED);
+        fake_clock_advance_ms(&key_clock, 1000);
+    }
+    finish_with_keys(client);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(resumes_at_the_right_byte),
-                                       cmocka_unit_test(never_mixes_versions),
-                                       cmocka_unit_test(never_ends_early),
-                                       cmocka_unit_test(checks_redirects),
-                                       cmocka_unit_test(single_bytes_are_no_progress),
-                                       cmocka_unit_test(the_caller_may_be_slow),
-                                       cmocka_unit_test(completing_an_upload_may_take_minutes),
-                                       cmocka_unit_test(a_listing_ends)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(resumes_at_the_right_byte),
+        cmocka_unit_test(never_mixes_versions),
+        cmocka_unit_test(never_ends_early),
+        cmocka_unit_test(checks_redirects),
+        cmocka_unit_test(single_bytes_are_no_progress),
+        cmocka_unit_test(the_caller_may_be_slow),
+        cmocka_unit_test(completing_an_upload_may_take_minutes),
+        cmocka_unit_test(a_listing_ends),
+        cmocka_unit_test(keys_are_refreshed_early_and_survive_a_failure),
+        cmocka_unit_test(threads_share_one_request_for_keys),
+        cmocka_unit_test(a_bad_provider_is_not_a_missing_object)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
