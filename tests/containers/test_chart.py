@@ -187,6 +187,44 @@ def test_mistakes_are_refused(value, message):
     assert message in render(value, status=1)
 
 
+def test_service_account_and_network_policies():
+    def pod(found, role):
+        return found["StatefulSet", f"tidegate-{role}"]["spec"]["template"]["spec"]
+
+    def policy(found, role):
+        return found["NetworkPolicy", f"tidegate-{role}"]["spec"]
+
+    found = objects(
+        "serviceAccount.annotations.role=lake", "coordinator.options.plain_http_port=81"
+    )
+    account = pod(found, "participant")["serviceAccountName"]
+    assert found["ServiceAccount", account]["metadata"]["annotations"] == {"role": "lake"}
+    assert "serviceAccountName" not in pod(found, "coordinator")
+    for role, ports in ("coordinator", [8030, 9030, 81]), ("participant", [8040, 9060]):
+        nodes, clients = policy(found, role)["ingress"]
+        assert nodes["from"][0]["podSelector"]["matchLabels"].items() < (
+            policy(found, role)["podSelector"]["matchLabels"].items()
+        )
+        assert clients == {"ports": [{"port": port} for port in ports]}
+        assert policy(found, role)["policyTypes"] == ["Ingress"]
+
+    block = {"ipBlock": {"cidr": "10.0.0.0/8"}}
+    found = objects(
+        *("serviceAccount.create=false", "serviceAccount.name=mine"),
+        *("participant.env[0].name=AWS_REGION", "participant.env[0].value=eu-west-1"),
+        "networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8",
+        "networkPolicy.egress[0].to[0].ipBlock.cidr=10.0.0.0/8",
+    )
+    assert [name for kind, name in found if kind == "ServiceAccount"] == []
+    participant = pod(found, "participant")
+    assert participant["serviceAccountName"] == "mine"
+    assert participant["containers"][0]["env"][-1] == {"name": "AWS_REGION", "value": "eu-west-1"}
+    assert policy(found, "coordinator")["ingress"][1]["from"] == [block]
+    assert policy(found, "participant")["egress"][2:] == [{"to": [block]}]
+    assert policy(found, "coordinator")["egress"][2:] == []
+    assert "NetworkPolicy" not in render("networkPolicy.enabled=false")
+
+
 def test_optional_objects():
     helm("lint", "--strict", CHART, *flags(*IMAGE))
     found = objects(

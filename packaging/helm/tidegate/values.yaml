@@ -28,6 +28,20 @@ service:
   annotations: {}
   loadBalancerSourceRanges: []
 
+# That of the participants, to which a cloud role can be attached.
+serviceAccount:
+  create: true
+  name: "" # default: that of the participants, or without `create` the namespace's default account
+  annotations: {}
+
+# Only the nodes may reach each other's internal ports.
+networkPolicy:
+  enabled: true
+  # NetworkPolicy peers that may reach the other ports, including Prometheus. Empty allows all.
+  clients: []
+  # NetworkPolicy rules for where jobs may connect, besides the nodes and DNS. Empty allows all.
+  egress: []
+
 # How long a node that is told to stop lets running requests finish.
 drainSeconds: 30
 # How long a coordinator keeps accepting requests before that, while the Service and any load
@@ -83,6 +97,7 @@ coordinator:
   resources:
     requests: {cpu: 500m, memory: 2Gi}
     limits: {memory: 2Gi}
+  env: []
   podAnnotations: {}
   podLabels: {}
   nodeSelector: {}
@@ -100,6 +115,7 @@ participant:
   resources:
     requests: {cpu: "1", memory: 4Gi}
     limits: {memory: 4Gi}
+  env: [] # more variables of the container, such as AWS_REGION
   podAnnotations: {}
   podLabels: {}
   nodeSelector: {}

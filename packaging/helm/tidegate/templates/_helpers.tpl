@@ -25,6 +25,11 @@ app.kubernetes.io/component: {{ last . }}
 {{ .Values.existingSecret | default (include "tidegate.name" .) }}
 {{- end }}
 
+{{- define "tidegate.serviceAccount" -}}
+{{- $own := printf "%s-participant" (include "tidegate.name" .) }}
+{{- .Values.serviceAccount.name | default (ternary $own "default" .Values.serviceAccount.create) }}
+{{- end }}
+
 {{- define "tidegate.tlsSecret" -}}
 {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "tidegate.name" .)) }}
 {{- end }}

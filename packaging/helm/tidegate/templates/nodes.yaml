@@ -86,6 +86,9 @@ spec:
       labels: {{ merge (fromYaml $selector) $values.podLabels | toJson }}
       annotations: {{ toJson $annotations }}
     spec:
+      {{- if eq $role "participant" }}
+      serviceAccountName: {{ include "tidegate.serviceAccount" $ | quote }}
+      {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables could start with TIDEGATE_
       terminationGracePeriodSeconds: {{ add $removal $.Values.drainSeconds 20 }}
@@ -141,6 +144,9 @@ spec:
             {{- /* toJson prints a large number without an exponent. */}}
             - name: TIDEGATE_{{ upper $option }}
               value: {{ ternary $value (toJson $value) (kindIs "string" $value) | replace "$" "$$" | quote }}
+            {{- end }}
+            {{- range $values.env }}
+            - {{ toJson . }}
             {{- end }}
           ports:
             {{- range $port, $number := $ports }}
