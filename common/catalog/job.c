@@ -101,7 +101,9 @@ bool job_property_is_secret(const char *name)
         "s3.connection.maximum s3.connection.timeout s3.connection.request.timeout "
         "aws_max_connections aws_connection_timeout_ms aws_request_timeout_ms "
         "property.client.rack property.broker.address.family property.isolation.level "
-        "property.ssl.endpoint.identification.algorithm";
+        "property.ssl.endpoint.identification.algorithm "
+        "catalog.type catalog.uri catalog.warehouse catalog.namespace catalog.table "
+        "catalog.oauth2-server-uri catalog.scope";
 
     return job_property_is_secret_at_level_2(name) &&
            !ascii_list_has(harmless, ' ', slice_str(name));
@@ -132,10 +134,13 @@ const char *job_print_places(const struct job *job, struct buf *out)
     for (const char *at = job_endpoint(job); at != NULL && *(at += strspn(at, ", ")) != '\0';
          at += strcspn(at, ", "))
         add_place(at, strcspn(at, ", "), out);
-    const char *name =
-        job->kind == EXPORT_JOB ? job->lake.location : properties_get(&job->source, "kafka_topic");
-    if (name != NULL)
-        add_place(name, strlen(name), out);
+    const char *names[] = {job->kind == EXPORT_JOB ? job->lake.location
+                                                   : properties_get(&job->source, "kafka_topic"),
+                           properties_get(&job->source, "catalog.uri"),
+                           properties_get(&job->source, "catalog.oauth2-server-uri")};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (names[i] != NULL)
+            add_place(names[i], strlen(names[i]), out);
     for (uint32_t t = 0; t < job->target_count; t++)
         for (uint32_t i = 0; i < job->targets[t].path_count; i++) {
             const char *url = job->targets[t].paths[i].url, *host = strstr(url, "://");

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One HTTP request at a time, whose response the caller pulls. Private to this module; errors are those
- * of object_client.h. */
+/* One HTTP request at a time, whose response the caller pulls. Errors are those of object_client.h. */
 #ifndef TG_COMMON_S3_TRANSFER_H
 #define TG_COMMON_S3_TRANSFER_H
 

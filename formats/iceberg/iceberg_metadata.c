@@ -396,6 +396,10 @@ static void print_refs(const struct iceberg_state *state, struct buf *out)
         json_append_cstr(out, state->tags[i].name);
         buf_printf(out, ":{\"snapshot-id\":%" PRIu64 ",\"type\":\"tag\"}", state->tags[i].version);
     }
+    if (state->catalog_job != 0) /* see iceberg_catalog.c; no savepoint has a slash in its name */
+        buf_printf(
+            out, ",\"tidegate/commit-%" PRIu64 "\":{\"snapshot-id\":%" PRIu64 ",\"type\":\"tag\"}",
+            state->self.number, current);
     buf_append_u8(out, '}');
 }
 

@@ -210,7 +210,10 @@ RECORD_DECLARE(iceberg_retired, ICEBERG_RETIRED_FIELDS);
     F(LIST(RECORD(iceberg_tag), tag_count, ICEBERG_TAGS_MAX), tags)                              \
     F(LIST(RECORD(iceberg_retired), retired_count, 8 * ICEBERG_FILES_MAX), retired)              \
     /* Kept partitions that the table has again, and a restore could remove. Feature level 3. */ \
-    F(ADDED(LIST(RECORD(iceberg_partition), saved_count, ICEBERG_PARTITIONS_MAX)), saved)
+    F(ADDED(LIST(RECORD(iceberg_partition), saved_count, ICEBERG_PARTITIONS_MAX)), saved)        \
+    /* The last job and generation that had an external catalog, or 0. Feature level 3. */       \
+    F(ADDED(UINT(uint64_t)), catalog_job)                                                        \
+    F(ADDED(UINT(uint64_t)), catalog_generation)
 RECORD_DECLARE(iceberg_state, ICEBERG_STATE_FIELDS);
 
 /* The files that a long step has written so far. See lake_checkpoint.h. */

@@ -67,6 +67,7 @@ void lake_location_close(struct lake_location *l)
 struct search {
     uint64_t newest;
     bool has_foreign;
+    bool has_numbered; /* such as 00001-UUID.metadata.json, which a catalog writes beside ours */
 };
 
 static int note_metadata(void *data, const char *name)
@@ -75,7 +76,10 @@ static int note_metadata(void *data, const char *name)
     const uint64_t number = iceberg_metadata_number(name);
 
     search->newest = MAX(search->newest, number);
-    search->has_foreign |= number == 0 && strstr(name, ".metadata.json") != NULL;
+    if (number == 0 && strstr(name, ".metadata.json") != NULL) {
+        search->has_numbered = true;
+        search->has_foreign |= strspn(name + strlen("metadata/"), "0123456789") == 0;
+    }
     return 0;
 }
 
@@ -95,7 +99,7 @@ static int find_newest(struct lake_location *l, uint64_t known, uint64_t *number
                                 &search, msg);
 
     *number = search.newest;
-    if (err == 0 && search.has_foreign)
+    if (err == 0 && (search.has_foreign || (search.has_numbered && search.newest == 0)))
         return foreign(l, msg);
     if (err == 0 && search.newest < known)
         return tg_fail(

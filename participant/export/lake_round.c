@@ -21,6 +21,7 @@
 struct exporter {
     const struct lake_round *round;
     struct lake_location location;
+    struct lake_catalog *catalog;
     struct pinned_read latest;
     bool *unreadable;   /* parallel to the round's tags */
     version_t skipped;  /* no step stops for a drop at this version or before */
@@ -429,6 +430,7 @@ static int prepare(struct exporter *r, bool *changed)
             iceberg_snapshot_version(&state->snapshots[i]) != state->current.version)
             state->snapshots[i].superseded_us = now_us;
     *changed = state->self.number == 0 || state->snapshot_count > before;
+    *changed |= lake_catalog_claim(r->catalog, state);
     *changed |= set_tags(r);
     *changed |= release_saved(r);
     *changed |= iceberg_expire(state, now_us, keep_us(r));
@@ -457,15 +459,16 @@ static int check_owner(const struct exporter *r)
     return 0;
 }
 
-/* Describes the state, which is the newest one, in the result. */
-static int report(const struct exporter *r)
+/* Describes the state, which is the newest one, in the result. The catalog must have it first, so that its
+ * outage shows as lag, and no garbage is deleted that it names. */
+static int report(struct exporter *r)
 {
     const struct iceberg_state *state = &r->location.state;
     const struct iceberg_snapshot *current = iceberg_current_snapshot(state);
     struct lake_result *result = r->result;
-    const int err = check_owner(r);
+    int err = check_owner(r);
 
-    if (err != 0)
+    if (err != 0 || (err = lake_catalog_follow(r->catalog, &r->location, r->msg)) != 0)
         return err;
     result->number = state->self.number;
     result->version = state->current.version;
@@ -515,6 +518,7 @@ static int begin(struct exporter *r)
         state->table = round->id;
         state->location = tg_must_strdup(object_store_url(location->store));
         uuid_generate(random_system(), state->uuid);
+        err = lake_catalog_follow(r->catalog, location, r->msg);
     }
     return err != 0 ? err : check_ttl(r, &r->latest.point);
 }
@@ -574,6 +578,7 @@ int lake_round_run(const struct lake_round *round, struct lake_result *result,
                    struct tg_errmsg *msg)
 {
     struct exporter r = {.round = round,
+                         .catalog = lake_catalog_open(&round->catalog, &round->store.s3),
                          .unreadable = tg_must_calloc(round->tag_count, sizeof(bool)),
                          .result = result,
                          .msg = msg};
@@ -586,6 +591,7 @@ int lake_round_run(const struct lake_round *round, struct lake_result *result,
     if (err == 0 || msg->text[0] == '\0')
         tg_fail(msg, err, "%s", err != 0 ? tg_strerror(err) : "");
     pinned_read_close(&r.latest);
+    lake_catalog_close(r.catalog);
     free(r.unreadable);
     read_memory_end(memory, err, msg);
     return err;

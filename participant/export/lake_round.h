@@ -8,6 +8,7 @@
 #define TG_PARTICIPANT_EXPORT_LAKE_ROUND_H
 
 #include "common/s3/object_store.h"
+#include "participant/export/lake_catalog.h"
 #include "participant/read/read_service.h"
 
 struct lake_tag {
@@ -41,6 +42,8 @@ struct lake_round {
     version_t held;  /* by the job's hold; at first the table's version when the job was created */
     uint32_t tag_count;
     const struct lake_tag *tags; /* all savepoints of the table */
+
+    struct lake_catalog_options catalog;
 
     uint64_t keep_seconds; /* for how long a snapshot stays after it has been superseded */
     uint64_t file_rows;    /* 0 for the default */

@@ -11,6 +11,7 @@
 #include "common/base/ascii.h"
 #include "common/proto/txn_2pc_response.h"
 #include "common/source/broker_settings.h"
+#include "common/source/catalog_settings.h"
 #include "common/source/kafka_settings.h"
 #include "common/types/time_zone.h"
 #include "sql/expr/civil_time.h"
@@ -49,8 +50,10 @@ bool job_property_gives_access(const char *name)
 {
     if (strstr(name, "ssl.ca.pem") != NULL)
         return false;
-    return is_in(name, "s3.endpoint s3.credentials s3.role_arn kafka_broker_list") ||
-           ((is_in(name, STORE_PROPERTIES) || kafka_settings_client_name(name) != NULL) &&
+    return is_in(name, "s3.endpoint s3.credentials s3.role_arn kafka_broker_list catalog.type "
+                       "catalog.uri catalog.oauth2-server-uri") ||
+           ((is_in(name, STORE_PROPERTIES) || catalog_is_property(name) ||
+             kafka_settings_client_name(name) != NULL) &&
             job_property_is_secret(name));
 }
 
@@ -62,7 +65,7 @@ bool job_uses_node_identity(const struct job *job)
 const char *job_level_3_property(const struct job *job)
 {
     for (uint32_t i = 0; i < job->source.count; i++)
-        if (is_in(job->source.list[i].name, LEVEL_3_PROPERTIES))
+        if (is_in(job->source.list[i].name, LEVEL_3_PROPERTIES " catalog.type"))
             return job->source.list[i].name;
     return NULL;
 }
@@ -128,6 +131,8 @@ static int set_export_property(const struct named_text *property, struct job *jo
 
         return err != 0 ? err : set(&job->targets[0].headers, property, msg);
     }
+    if (catalog_is_property(property->name))
+        return set(&job->source, property, msg);
     if (export_is_to_folder(job) || !is_in(property->name, STORE_PROPERTIES))
         return tg_fail(msg, TG_INVALID,
                        "unknown property '%s' for an export to %s; see docs/guide/export.md",
@@ -318,7 +323,8 @@ static int check_source(struct job *job, struct tg_errmsg *msg)
 {
     if (job->kind == ROUTINE_LOAD)
         return kafka_settings_check(&job->source, msg);
-    return broker_job_prepare(job, msg);
+    return job->kind == EXPORT_JOB ? catalog_settings_complete(job, msg)
+                                   : broker_job_prepare(job, msg);
 }
 
 static int check_size(const struct job *job, struct tg_errmsg *msg)
@@ -355,6 +361,8 @@ int job_settings_apply(const struct statement *stmt, struct job *job, struct tg_
         job->lake.keep_seconds = DAY_SECONDS;
         job->lake.file_rows = 1000000;
     }
+    if (job->kind == EXPORT_JOB)
+        err = catalog_settings_prepare(job, &stmt->job_properties, msg);
     for (uint32_t i = 0; err == 0 && stmt->kind == STATEMENT_ALTER_JOB && i < clauses->count; i++)
         err = set(&job->targets[0].headers, &clauses->list[i], msg);
     for (uint32_t i = 0; err == 0 && i < stmt->job_properties.count; i++)

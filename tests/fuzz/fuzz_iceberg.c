@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzzes what an export reads from its location: a state, a metadata file and a name. */
+/* Fuzzes what an export reads from its location: a state, a metadata file and a name; and from a catalog. */
 #include "common/base/check.h"
+#include "formats/iceberg/iceberg_catalog.h"
 #include "formats/iceberg/iceberg_metadata.h"
 #include "formats/iceberg/iceberg_stats.h"
 
@@ -35,6 +36,27 @@ static void use_state(struct iceberg_state *state, const char *name)
     buf_close(&out);
 }
 
+static void use_catalog_table(const uint8_t *data, size_t size)
+{
+    static const char commit[] =
+        "{\"table-uuid\":\"u\",\"location\":\"l\",\"last-sequence-number\":2,\"current-schema-id\":"
+        "0,"
+        "\"schemas\":[{\"schema-id\":0,\"fields\":[{\"name\":\"a\",\"type\":\"decimal(9, 2)\"}]}],"
+        "\"refs\":{\"main\":{\"snapshot-id\":2}},\"snapshots\":[{\"snapshot-id\":2,"
+        "\"sequence-number\":2,\"schema-id\":0,\"manifest-list\":\"m\"}]}";
+    struct json_doc *ours = NULL, *theirs = NULL;
+    struct buf request = BUF_INIT;
+
+    TG_CHECK(json_doc_parse(commit, sizeof commit - 1, NULL, &ours, NULL) == 0);
+    if (json_doc_parse(data, size, NULL, &theirs, NULL) == 0) {
+        iceberg_rest_update(json_doc_root(ours), json_doc_root(theirs), &request, NULL);
+        iceberg_glue_update(json_doc_root(ours), json_doc_root(theirs), "t", &request, NULL);
+    }
+    json_doc_close(ours);
+    json_doc_close(theirs);
+    buf_close(&request);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct iceberg_state state;
@@ -46,6 +68,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     iceberg_object_parse(buf_cstr(&name), &object, &(enum iceberg_kind){0});
     iceberg_metadata_number(buf_cstr(&name));
     iceberg_read_state_id(slice_of(data, size), &object.id);
+    use_catalog_table(data, size);
     if (record_decode(iceberg_state_record, slice_of(data, size), &state) == 0)
         use_state(&state, "data/1-0000000000000001.parquet");
     record_close(iceberg_state_record, &state);

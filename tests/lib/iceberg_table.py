@@ -132,7 +132,7 @@ class Table:
         self.current = self.metadata["current-snapshot-id"]
         self.version = self.current - 10**18 * (self.current in self.merges)
         refs = self.metadata["refs"].items()
-        self.tags = {name: ref["snapshot-id"] for name, ref in refs if ref["type"] == "tag"}
+        self.tags = {n: r["snapshot-id"] for n, r in refs if r["type"] == "tag" and "/" not in n}
 
     def name(self, url):
         return url.removeprefix(self.metadata["location"] + "/")

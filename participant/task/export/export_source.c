@@ -7,7 +7,6 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
-#include "common/source/broker_settings.h"
 #include "participant/export/lake_round.h"
 
 enum {
@@ -17,7 +16,7 @@ enum {
 
 static int describe_store(const struct export_resources *resources, struct task *task,
                           uint64_t retry_ms, struct object_store_options *store,
-                          struct tg_errmsg *msg)
+                          struct catalog_settings *catalog, struct tg_errmsg *msg)
 {
     *store = (struct object_store_options){.location = task->order.lake.location,
                                            .folders = resources->folders,
@@ -25,7 +24,7 @@ static int describe_store(const struct export_resources *resources, struct task 
                                                   .hosts = resources->hosts,
                                                   .stop = &task->stop,
                                                   .retry_ms = retry_ms}};
-    return broker_settings_parse(&task->order.source, &store->s3.settings, msg);
+    return catalog_settings_parse(&task->order.source, catalog, &store->s3.settings, msg);
 }
 
 static int fetch_metadata(void *data, struct task *task, struct tg_errmsg *msg)
@@ -35,7 +34,8 @@ static int fetch_metadata(void *data, struct task *task, struct tg_errmsg *msg)
         &resources->reader, fair_share_user(task->order.owner), &task->stop, false);
     struct msg_task_reply *reply = &task->reply;
     struct object_store_options store;
-    int err = describe_store(resources, task, FETCH_RETRY_MS, &store, msg);
+    struct catalog_settings catalog;
+    int err = describe_store(resources, task, FETCH_RETRY_MS, &store, &catalog, msg);
 
     if (err == 0)
         err = lake_fetch_metadata(&store, task->order.lake.progress.number, &reply->metadata_url,
@@ -66,6 +66,7 @@ static int run_round(void *data, struct task *task, struct tg_errmsg *msg)
                                .held = order->lake.progress.version,
                                .tag_count = order->tag_count,
                                .tags = tags,
+                               .catalog = {.job = order->job, .generation = order->generation},
                                .keep_seconds = order->lake.keep_seconds,
                                .file_rows = order->lake.file_rows,
                                .merge_on_read = order->lake.merge_on_read,
@@ -77,7 +78,8 @@ static int run_round(void *data, struct task *task, struct tg_errmsg *msg)
         round.skip_to_version = 0;
     for (uint32_t i = 0; i < order->tag_count; i++)
         tags[i] = (struct lake_tag){.name = order->tags[i].name, .version = order->tags[i].version};
-    int err = describe_store(resources, task, ROUND_RETRY_MS, &round.store, msg);
+    int err =
+        describe_store(resources, task, ROUND_RETRY_MS, &round.store, &round.catalog.settings, msg);
     if (err == 0)
         err = lake_round_run(&round, &result, msg);
     free(tags);

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "participant/export/lake_location.h"
+#include "participant/export/lake_catalog.h"
 #include "tests/lib/test_dir.h"
 
 static struct test_dir dir;
@@ -85,6 +85,49 @@ static void test_one_writer_wins(void **state)
     assert_false(exists(loser));
     lake_location_close(&a);
     lake_location_close(&b);
+}
+
+/* It would delete files that the catalog names. A later task may have no catalog again. */
+static void test_task_from_before_the_catalog_stops(void **state)
+{
+    const struct lake_catalog_options owner = {{.type = CATALOG_REST}, .job = 7, .generation = 3};
+    const struct {
+        struct lake_catalog_options options;
+        int err;
+    } tasks[] = {{{.job = 7, .generation = 2}, TG_STALE},
+                 {{.job = 6, .generation = 9}, TG_STALE},
+                 {{.job = 7, .generation = 4}, 0},
+                 {{.job = 8, .generation = 1}, 0}};
+    const struct object_options s3 = {0};
+    struct lake_catalog *catalog = lake_catalog_open(&owner, &s3);
+    struct lake_location l = load();
+
+    (void)state;
+    assert_true(lake_catalog_claim(catalog, &l.state));
+    assert_true(commit(&l));
+    assert_int_equal(lake_location_load(&l, 1, NULL), 0);
+    assert_false(lake_catalog_claim(catalog, &l.state));
+    lake_catalog_close(catalog);
+    for (size_t i = 0; i < sizeof tasks / sizeof tasks[0]; i++) {
+        catalog = lake_catalog_open(&tasks[i].options, &s3);
+        assert_int_equal(lake_catalog_follow(catalog, &l, &(struct tg_errmsg){0}), tasks[i].err);
+        lake_catalog_close(catalog);
+    }
+    lake_location_close(&l);
+}
+
+static void test_files_of_a_catalog_are_foreign_only_without_ours(void **state)
+{
+    struct lake_location l = load();
+    char path[TEST_PATH_SIZE];
+
+    (void)state;
+    assert_true(commit(&l));
+    test_dir_write(&dir, "metadata/00001-a.metadata.json", "", 0);
+    assert_int_equal(lake_location_load(&l, 0, NULL), 0);
+    assert_int_equal(unlink(test_dir_path(&dir, "metadata/v1.metadata.json", path)), 0);
+    assert_int_equal(lake_location_load(&l, 0, NULL), TG_CONFLICT);
+    lake_location_close(&l);
 }
 
 static void test_late_tidy_spares_later_files(void **state)
@@ -276,6 +319,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         IN_DIR(test_one_writer_wins),
+        IN_DIR(test_task_from_before_the_catalog_stops),
+        IN_DIR(test_files_of_a_catalog_are_foreign_only_without_ours),
         IN_DIR(test_tiny_files_are_charged_in_full),
         IN_DIR(test_late_tidy_spares_later_files),
         IN_DIR(test_missing_file_counts_only_in_the_newest_state),

@@ -1,0 +1,407 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A catalog names the files of the commit that it has, so those must not be deleted. Three rules ensure that:
+ *
+ * 1. A task deletes the garbage of commit N only after it has seen the catalog at N. No later commit needs it.
+ * 2. Every update is conditional on what the task saw, so a late one cannot move the catalog backwards.
+ * 3. A task from before the catalog was configured does not know rule 1. So a commit first records the job and
+ *    generation that have the catalog, and earlier tasks stop when they read it.
+ *
+ * But for that commit, a task commits N + 1 only after it has seen the catalog at N. An outage or a crash leaves the
+ * catalog one commit behind, and the location does not grow meanwhile. */
+#include "participant/export/lake_catalog.h"
+
+#include <ctype.h>
+
+#include "common/base/ascii.h"
+#include "common/base/check.h"
+#include "common/base/percent.h"
+#include "common/s3/transfer.h"
+#include "formats/iceberg/iceberg_catalog.h"
+#include "formats/iceberg/iceberg_metadata.h"
+
+enum {
+    TABLE_BYTES_MAX = 2 * ICEBERG_METADATA_BYTES_MAX, /* of a response with a table */
+    RESPONSE_BYTES_MAX = 1024 * 1024,                 /* of any other */
+    UPDATES_MAX = 4,                                  /* a new table takes two */
+    STATUS_TOKEN_EXPIRED = 419
+};
+
+struct lake_catalog {
+    const struct lake_catalog_options *options;
+    const struct catalog_settings *settings;
+    struct transfer transfer;
+    struct buf url, request;
+    struct json_doc *response; /* NULL unless the last one was JSON */
+    char code[64];             /* of its error */
+    struct buf authorization;  /* the whole header */
+    struct buf namespace_url;  /* empty until the configuration is known */
+};
+
+struct lake_catalog *lake_catalog_open(const struct lake_catalog_options *options,
+                                       const struct object_options *s3)
+{
+    struct lake_catalog *c = tg_must_calloc(1, sizeof *c);
+
+    TG_CHECK(options->settings.type == CATALOG_NONE || options->job != 0);
+    c->options = options;
+    c->settings = &options->settings;
+    c->transfer.options = *s3;
+    if (c->settings->type != CATALOG_GLUE)
+        c->transfer.options.settings = (struct object_settings){0};
+    c->transfer.options.settings.ca_pem = c->settings->ca_pem;
+    return c;
+}
+
+void lake_catalog_close(struct lake_catalog *c)
+{
+    transfer_close(&c->transfer);
+    json_doc_close(c->response);
+    buf_close(&c->url);
+    buf_close(&c->request);
+    buf_close(&c->authorization);
+    buf_close(&c->namespace_url);
+    free(c);
+}
+
+/* ---- Requests ---- */
+
+static int no_memory(struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_NOMEM, "out of memory");
+}
+
+static const struct json_value *response_member(const struct lake_catalog *c, const char *name)
+{
+    return c->response != NULL ? json_value_get(json_doc_root(c->response), name) : NULL;
+}
+
+/* Only the type of an error is shown, because its message may repeat credentials. */
+static void read_code(struct lake_catalog *c)
+{
+    const struct json_value *error = response_member(c, "error");
+    const struct slice candidates[] = {
+        json_value_text(json_value_get(error, "type")), json_value_text(error), /* OAuth2 */
+        json_value_text(response_member(c, "__type")),
+        slice_str(transfer_header(&c->transfer, "x-amzn-ErrorType"))};
+    size_t len = 0;
+
+    for (size_t i = 0; i < sizeof candidates / sizeof candidates[0] && len == 0; i++)
+        for (size_t at = 0; at < candidates[i].len && len + 1 < sizeof c->code; at++) {
+            const uint8_t byte = candidates[i].data[at];
+
+            if (byte == '#' || byte == '.') /* ends a qualifier */
+                len = 0;
+            else if (isalnum(byte) || byte == '_')
+                c->code[len++] = (char)byte;
+            else
+                break;
+        }
+    c->code[len] = '\0';
+}
+
+/* Glue and OAuth2 report most errors with status 400. TG_STALE is a failed condition. */
+static int explain_status(struct lake_catalog *c, int err, struct tg_errmsg *msg)
+{
+    static const struct {
+        int err;
+        const char *codes;
+    } known[] = {{TG_NOT_FOUND, "EntityNotFoundException"},
+                 {TG_CONFLICT, "AlreadyExistsException ConcurrentModificationException"},
+                 {TG_UNREACHABLE, "ThrottlingException OperationTimeoutException "
+                                  "InternalServiceException ResourceNotReadyException"},
+                 {TG_DENIED, "AccessDeniedException UnrecognizedClientException "
+                             "InvalidSignatureException ExpiredTokenException invalid_client "
+                             "invalid_grant invalid_scope unauthorized_client"}};
+
+    read_code(c);
+    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
+        if (ascii_list_has(known[i].codes, ' ', slice_str(c->code)))
+            err = known[i].err;
+    if (c->transfer.status == STATUS_TOKEN_EXPIRED)
+        err = TG_DENIED;
+    return tg_fail(msg, err == TG_CONFLICT ? TG_STALE : err, "HTTP %ld%s%s%s", c->transfer.status,
+                   c->code[0] != '\0' ? " " : "", c->code,
+                   err == TG_DENIED      ? "; check the credentials and their permissions"
+                   : err == TG_NOT_FOUND ? "; check the address, the warehouse and the namespace"
+                                         : "");
+}
+
+/* Sends one request to `url`: a POST if there is a body. The job retries, so this does not. */
+static int send_request(struct lake_catalog *c, struct buf *url, const struct buf *body,
+                        struct transfer_request request, size_t max, struct tg_errmsg *msg)
+{
+    struct transfer *t = &c->transfer;
+
+    json_doc_close(c->response);
+    c->response = NULL;
+    request.method = body != NULL ? "POST" : "GET";
+    request.body = body != NULL ? buf_slice(body) : slice_str("");
+    if ((request.url = buf_cstr(url)) == NULL || url->err != 0 || (body != NULL && body->err != 0))
+        return no_memory(msg);
+    int err = transfer_start(t, &request, msg);
+    if (err == 0 && (err = transfer_wait(t, max + 1, msg)) == 0 && t->body.len > max)
+        return tg_fail(msg, TG_TOO_LARGE, "its response exceeds %zu bytes", max);
+    if (t->body.len > 0 &&
+        json_doc_parse(t->body.data, t->body.len, NULL, &c->response, NULL) == TG_NOMEM)
+        return no_memory(msg);
+    return err != 0 && t->status >= 300 ? explain_status(c, err, msg) : err;
+}
+
+static int lacks(const char *what, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_INVALID, "its response has no valid %s; check the address", what);
+}
+
+/* ---- REST ---- */
+
+static void print_base(const struct lake_catalog *c, const char *path, struct buf *url)
+{
+    const char *uri = c->settings->uri;
+
+    buf_clear(url);
+    buf_printf(url, "%.*s/v1/%s", (int)strlen(uri) - (uri[strlen(uri) - 1] == '/'), uri, path);
+}
+
+static int set_token(struct lake_catalog *c, struct slice token, struct tg_errmsg *msg)
+{
+    size_t valid = 0;
+
+    while (valid < token.len && token.data[valid] >= ' ')
+        valid++;
+    if (valid == 0 || valid < token.len)
+        return lacks("token", msg);
+    buf_clear(&c->authorization);
+    buf_append_str(&c->authorization, "Authorization: Bearer ");
+    buf_append(&c->authorization, token.data, token.len);
+    return c->authorization.err == 0 && buf_cstr(&c->authorization) != NULL ? 0 : no_memory(msg);
+}
+
+/* RFC 6749, section 4.4, with the secret in the body, as Iceberg's clients send it. */
+static int log_in(struct lake_catalog *c, struct tg_errmsg *msg)
+{
+    const struct catalog_settings *s = c->settings;
+    const char *colon = strchr(s->credential, ':');
+    struct buf url = BUF_INIT, form = BUF_INIT;
+
+    if (s->oauth2_uri != NULL)
+        buf_append_str(&url, s->oauth2_uri);
+    else
+        print_base(c, "oauth/tokens", &url);
+    buf_append_str(&form, "grant_type=client_credentials&client_id=");
+    percent_encode(slice_of(s->credential, (size_t)(colon - s->credential)), "", &form);
+    buf_append_str(&form, "&client_secret=");
+    percent_encode(slice_str(colon + 1), "", &form);
+    buf_append_str(&form, "&scope=");
+    percent_encode(slice_str(s->scope != NULL ? s->scope : "catalog"), "", &form);
+    int err = send_request(
+        c, &url, &form,
+        (struct transfer_request){.headers = {"Content-Type: application/x-www-form-urlencoded"}},
+        RESPONSE_BYTES_MAX, msg);
+    if (err == 0)
+        err = set_token(c, json_value_text(response_member(c, "access_token")), msg);
+    buf_close(&url);
+    buf_close(&form);
+    /* The caller would take TG_NOT_FOUND for an absent table. */
+    return err == 0 ? 0 : tg_wrap(msg, err == TG_NOT_FOUND ? TG_INVALID : err, "could not log in");
+}
+
+/* A token may expire during a long round. */
+static int rest_call(struct lake_catalog *c, const struct buf *body, size_t max,
+                     struct tg_errmsg *msg)
+{
+    for (bool is_first = true;; is_first = false) {
+        const struct transfer_request request = {
+            .headers = {"Content-Type: application/json", buf_cstr(&c->authorization)}};
+        int err = send_request(c, &c->url, body, request, max, msg);
+
+        if (err != TG_DENIED || !is_first || c->settings->credential == NULL ||
+            (err = log_in(c, msg)) != 0)
+            return err;
+    }
+}
+
+/* Only the prefix is taken from the configuration: an address in it would receive our secrets. */
+static int rest_connect(struct lake_catalog *c, struct tg_errmsg *msg)
+{
+    const struct catalog_settings *s = c->settings;
+    struct buf *url = &c->namespace_url;
+    int err = s->token != NULL        ? set_token(c, slice_str(s->token), msg)
+              : s->credential != NULL ? log_in(c, msg)
+                                      : 0;
+
+    print_base(c, s->warehouse != NULL ? "config?warehouse=" : "config", &c->url);
+    percent_encode(slice_str(s->warehouse != NULL ? s->warehouse : ""), "", &c->url);
+    if (err != 0 || (err = rest_call(c, NULL, RESPONSE_BYTES_MAX, msg)) != 0)
+        return err == TG_NOT_FOUND ? TG_INVALID : err;
+    const struct json_value *prefix = json_value_get(response_member(c, "overrides"), "prefix");
+    if (prefix == NULL)
+        prefix = json_value_get(response_member(c, "defaults"), "prefix");
+    print_base(c, "", url);
+    percent_encode(json_value_text(prefix), "%/", url);
+    buf_append_str(url,
+                   url->len > 0 && url->data[url->len - 1] == '/' ? "namespaces/" : "/namespaces/");
+    for (const char *at = s->space; *at != '\0'; at++)
+        percent_encode(slice_of(*at == '.' ? "\x1F" : at, 1), "", url);
+    return url->err != 0 ? no_memory(msg) : 0;
+}
+
+static int rest_table_call(struct lake_catalog *c, bool registers, const struct buf *body,
+                           struct tg_errmsg *msg)
+{
+    const int err = c->namespace_url.len == 0 ? rest_connect(c, msg) : 0;
+
+    buf_clear(&c->url);
+    buf_append(&c->url, c->namespace_url.data, c->namespace_url.len);
+    buf_append_str(&c->url, registers ? "/register" : "/tables/");
+    percent_encode(slice_str(registers ? "" : c->settings->table), "", &c->url);
+    return err != 0 ? err : rest_call(c, body, TABLE_BYTES_MAX, msg);
+}
+
+/* Creating the table instead would renumber its fields. */
+static void print_registration(struct lake_catalog *c, const struct iceberg_state *state)
+{
+    char name[ICEBERG_NAME_BYTES], url[EXPORT_LOCATION_BYTES + sizeof name];
+
+    iceberg_metadata_name(state->self.number, name);
+    snprintf(url, sizeof url, "%s/%s", state->location, name);
+    buf_append_str(&c->request, "{\"name\":");
+    json_append_cstr(&c->request, c->settings->table);
+    buf_append_str(&c->request, ",\"metadata-location\":");
+    json_append_cstr(&c->request, url);
+    buf_append_u8(&c->request, '}');
+}
+
+/* ---- Glue ---- */
+
+/* c->request has the further members of the request, each after a comma. */
+static int glue_call(struct lake_catalog *c, const char *action, struct tg_errmsg *msg)
+{
+    const struct catalog_settings *s = c->settings;
+    const char *region = object_settings_region(&c->transfer.options.settings);
+    struct buf body = BUF_INIT;
+    char target[64];
+
+    buf_clear(&c->url);
+    if (s->uri != NULL)
+        buf_printf(&c->url, "%s%s", s->uri, s->uri[strlen(s->uri) - 1] == '/' ? "" : "/");
+    else
+        buf_printf(&c->url, "https://glue.%s.amazonaws.com/", region);
+    snprintf(target, sizeof target, "X-Amz-Target: AWSGlue.%s", action);
+    buf_append_str(&body, "{\"DatabaseName\":");
+    json_append_cstr(&body, s->space);
+    if (s->warehouse != NULL) {
+        buf_append_str(&body, ",\"CatalogId\":");
+        json_append_cstr(&body, s->warehouse);
+    }
+    buf_append(&body, c->request.data, c->request.len);
+    buf_append_u8(&body, '}');
+    const struct transfer_request request = {
+        .headers = {"Content-Type: application/x-amz-json-1.1", target}, .service = "glue"};
+    const int err = c->request.err != 0
+                        ? no_memory(msg)
+                        : send_request(c, &c->url, &body, request, TABLE_BYTES_MAX, msg);
+    buf_close(&body);
+    return err;
+}
+
+/* ---- Following ---- */
+
+/* Sets *table to what the catalog has, or to NULL. It is valid until the next request. */
+static int load_table(struct lake_catalog *c, const struct json_value **table,
+                      struct tg_errmsg *msg)
+{
+    const bool is_glue = c->settings->type == CATALOG_GLUE;
+
+    buf_clear(&c->request);
+    buf_append_str(&c->request, ",\"Name\":");
+    json_append_cstr(&c->request, c->settings->table);
+    const int err = is_glue ? glue_call(c, "GetTable", msg) : rest_table_call(c, false, NULL, msg);
+    *table = err == 0 ? response_member(c, is_glue ? "Table" : "metadata") : NULL;
+    if (err == 0 && json_value_count(*table) == 0)
+        return lacks("table", msg);
+    return err == TG_NOT_FOUND ? 0 : err;
+}
+
+/* Success is only what a load has shown, never the response to an update. */
+static int update_table(struct lake_catalog *c, const struct iceberg_state *state,
+                        const struct json_value *ours, bool may_write, struct tg_errmsg *msg)
+{
+    const bool is_glue = c->settings->type == CATALOG_GLUE;
+
+    for (unsigned updates = 0;; updates++) {
+        const struct json_value *theirs;
+        int err = load_table(c, &theirs, msg);
+
+        buf_clear(&c->request);
+        if (err == 0 && is_glue)
+            err = iceberg_glue_update(ours, theirs, c->settings->table, &c->request, msg);
+        else if (err == 0 && theirs != NULL)
+            err = iceberg_rest_update(ours, theirs, &c->request, msg);
+        else if (err == 0)
+            print_registration(c, state);
+        if (err == 0 && c->request.err != 0)
+            err = no_memory(msg);
+        if (err != 0 || !may_write || (theirs != NULL && c->request.len == 0))
+            return err;
+        if (updates == UPDATES_MAX)
+            return tg_fail(msg, TG_STALE, "it did not apply %d updates in a row", UPDATES_MAX);
+        err = is_glue ? glue_call(c, theirs != NULL ? "UpdateTable" : "CreateTable", msg)
+                      : rest_table_call(c, theirs == NULL, &c->request, msg);
+        if (err != 0 && err != TG_STALE)
+            return err;
+    }
+}
+
+/* Above 0 if this task is later than the one that claimed the location, and below 0 if it is earlier. */
+static int compare_claim(const struct lake_catalog *c, const struct iceberg_state *state)
+{
+    const struct lake_catalog_options *o = c->options;
+
+    if (o->job != state->catalog_job)
+        return o->job > state->catalog_job ? 1 : -1;
+    return (o->generation > state->catalog_generation) -
+           (o->generation < state->catalog_generation);
+}
+
+bool lake_catalog_claim(const struct lake_catalog *c, struct iceberg_state *state)
+{
+    TG_CHECK(compare_claim(c, state) >= 0);
+    if (c->settings->type == CATALOG_NONE || compare_claim(c, state) == 0)
+        return false;
+    state->catalog_job = c->options->job;
+    state->catalog_generation = c->options->generation;
+    return true;
+}
+
+int lake_catalog_follow(struct lake_catalog *c, struct lake_location *location,
+                        struct tg_errmsg *msg)
+{
+    const struct iceberg_state *state = &location->state;
+    uint64_t next = lake_next_number(location);
+    struct buf text = BUF_INIT;
+    struct json_doc *ours = NULL;
+
+    if (compare_claim(c, state) < 0)
+        return tg_fail(msg, TG_STALE,
+                       "\"%s\" was claimed by a later export, or a later definition of this one; "
+                       "if that lasts, create the export again",
+                       state->location);
+    if (c->settings->type == CATALOG_NONE)
+        return 0;
+    iceberg_write_metadata(state, &text);
+    int err =
+        text.err != 0 ? no_memory(msg) : json_doc_parse(text.data, text.len, NULL, &ours, msg);
+    buf_close(&text);
+    if (err == 0)
+        err = update_table(c, state, json_doc_root(ours), compare_claim(c, state) == 0, msg);
+    json_doc_close(ours);
+    /* The catalog is ahead of a task that another has overtaken. */
+    if (err == TG_CONFLICT && lake_location_read_metadata(location, &next, &text, NULL) == 0)
+        err = tg_fail(msg, TG_STALE, "another task is writing to \"%s\"", state->location);
+    buf_close(&text);
+    if (err != 0)
+        return tg_wrap(msg, err, "could not update table %s.%s in the catalog", c->settings->space,
+                       c->settings->table);
+    msg->text[0] = '\0'; /* of an absent table or a repeated update */
+    return 0;
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Makes an external catalog, Iceberg REST or Glue, follow the commits of a location. Blocking; one thread for
+ * each struct. Errors are those of lake_round.h. See docs/internals/export.md. */
+#ifndef TG_PARTICIPANT_EXPORT_LAKE_CATALOG_H
+#define TG_PARTICIPANT_EXPORT_LAKE_CATALOG_H
+
+#include "common/source/catalog_settings.h"
+#include "participant/export/lake_location.h"
+
+/* Zeroed for no catalog. */
+struct lake_catalog_options {
+    struct catalog_settings settings;
+    /* Of the task, also without a catalog. A later definition of the export has a higher pair. */
+    uint64_t job, generation;
+};
+
+struct lake_catalog;
+
+/* Borrows both, and sends nothing. Glue uses the credentials and the region of `s3`. */
+struct lake_catalog *lake_catalog_open(const struct lake_catalog_options *options,
+                                       const struct object_options *s3);
+void lake_catalog_close(struct lake_catalog *catalog);
+
+/* Records in the state of the next commit that this task's catalog follows the location. Returns whether that
+ * is a change. */
+bool lake_catalog_claim(const struct lake_catalog *catalog, struct iceberg_state *state);
+/* Brings the catalog to the location's state, which must be as it was loaded or committed. Until the claim is
+ * committed, it only checks that the catalog is usable. After an error, neither commit nor delete garbage. */
+int lake_catalog_follow(struct lake_catalog *catalog, struct lake_location *location,
+                        struct tg_errmsg *msg);
+
+#endif

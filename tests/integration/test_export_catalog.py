@@ -1,0 +1,289 @@
+# SPDX-License-Identifier: Apache-2.0
+"""An external catalog follows an export, also through faults. tests/lake has the real servers."""
+
+import copy
+import json
+import threading
+from pathlib import Path
+from urllib.parse import parse_qsl
+
+import pytest
+
+import tide
+from export_history import Export
+from iceberg_table import Table, canonical
+from object_server import SECRET, ObjectServer
+from test_iceberg import start
+from tide import wait_until
+
+pytestmark = pytest.mark.parquet
+
+DEFINITION = "(k INT, v INT) UNIQUE KEY(k)"
+
+
+class Catalog(ObjectServer):
+    """A REST catalog with one table, in a folder. `fault` may respond instead of it."""
+
+    def __init__(self):
+        super().__init__()
+        self.table, self.tokens, self.updates = None, {SECRET}, []
+        self.lock, self.hook, self.fault = threading.Lock(), self.serve, lambda request: None
+
+    def serve(self, request):
+        self.fault(request)
+        if not request.responded:
+            with self.lock:
+                status, body = self.route(request)
+                body = json.dumps(body or {"error": {"type": "Refusal", "message": SECRET}})
+            request.respond(status, body.encode())
+
+    def route(self, request):
+        if request.key == "/login":
+            form = dict(parse_qsl(request.body.decode()))
+            if (form["client_id"], form["client_secret"]) != ("me", f"{SECRET}:&+"):
+                return 400, {"error": "invalid_client", "error_description": SECRET}
+            self.tokens.add(token := f"issued-{len(self.updates)}")
+            return 200, {"access_token": token}
+        if request.headers.get("Authorization", "").removeprefix("Bearer ") not in self.tokens:
+            return 401, None
+        if request.key == "/v1/config":
+            return 200, {"overrides": {"prefix": request.query["warehouse"]}}
+        if request.key == "/v1/w/namespaces/a\x1fb/register" and self.table is None:
+            url = json.loads(request.body)["metadata-location"]
+            self.table = json.loads(Path(url.removeprefix("file://")).read_text())
+        elif not request.key.startswith("/v1/w/namespaces/a\x1fb/tables/") or self.table is None:
+            return 404, None
+        elif request.command == "POST" and not self.commit(json.loads(request.body)):
+            return 409, None
+        return 200, {"metadata": self.table}
+
+    def commit(self, body):
+        t = copy.deepcopy(self.table)
+        for need in body["requirements"]:
+            if "ref" in need:
+                if t["refs"].get(need["ref"], {}).get("snapshot-id") != need["snapshot-id"]:
+                    return False
+        for u in body["updates"]:
+            match u["action"]:
+                case "set-properties":
+                    t["properties"] |= u["updates"]
+                case "add-schema":
+                    t["schemas"].append(u["schema"])
+                case "set-current-schema":
+                    t["current-schema-id"] = u["schema-id"]
+                case "add-snapshot":
+                    t["snapshots"].append(u["snapshot"])
+                case "set-snapshot-ref":
+                    t["refs"][u["ref-name"]] = {key: u[key] for key in ("snapshot-id", "type")}
+                case "remove-snapshot-ref":
+                    del t["refs"][u["ref-name"]]
+                case _:
+                    gone = u["snapshot-ids"]
+                    t["snapshots"] = [s for s in t["snapshots"] if s["snapshot-id"] not in gone]
+        t["current-snapshot-id"] = t["refs"]["main"]["snapshot-id"]
+        self.table = t
+        self.updates.append(body)
+        return True
+
+    def export(self, c, name, **properties):
+        settings = {"type": "rest", "uri": self.url, "warehouse": "w", "namespace": "a.b"}
+        settings |= properties or {"token": SECRET}
+        export = Export(
+            c, name, DEFINITION, keep_seconds=0, **{f"catalog.{k}": v for k, v in settings.items()}
+        )
+        export.insert([1, 2])
+        return export
+
+    def read(self, export):
+        """Reads every snapshot that the catalog lists, and returns the table."""
+        newest = {"metadata/v999999.metadata.json": json.dumps(self.table)}
+        table = Table(export.objects() | newest)
+        for version in table.snapshots:
+            assert table.read(version) == canonical(export.scan(version))
+        return table
+
+    def check(self, export):
+        ours = export.wait(
+            lambda table: set(table.snapshots) == {table.version, *table.tags.values()}
+        )
+        theirs = self.read(export)
+        assert (theirs.version, theirs.tags) == (ours.version, ours.tags)
+        assert set(theirs.by_id) == set(ours.by_id)
+        return ours
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    with start(tide.Cluster, tmp_path_factory.mktemp("lake")) as c:
+        yield c
+
+
+@pytest.fixture
+def catalog():
+    with Catalog() as server:
+        yield server
+
+
+def refusal(export, statement):
+    body = json.dumps({"stmt": statement.replace("@", export.name)})
+    result = tide.request(export.c.address(), "POST", "/api/query/default_cluster/d", body).json()
+    assert result["code"] != 0
+    return str(result)
+
+
+def test_outage_shows_as_lag_and_deletes_nothing(shared, catalog):
+    export = catalog.export(shared, "outage").start()
+    number, refused = catalog.check(export).number, []
+
+    def refuse_updates(request):
+        if request.command == "POST":
+            refused.append(request)
+            request.respond(503)
+
+    catalog.fault = refuse_updates
+    for value in (1, 2):
+        export.insert([1], value)
+        seen = len(refused)
+        wait_until("the update is retried", lambda seen=seen: len(refused) > seen + 1)
+    job = export.job()
+    assert (job["State"], int(job["Version"])) == ("RUNNING", 1) and "HTTP 503" in job["LastError"]
+    assert Table(export.objects()).number == number + 1
+    assert catalog.read(export).version == 1  # which the location has expired
+    catalog.fault = lambda request: None
+    assert catalog.check(export).version == 3
+
+
+@pytest.mark.long
+def test_late_requests_fail(shared, catalog):
+    """Tags and their snapshots come and go while `main` stays."""
+    export = catalog.export(shared, "late")
+    export.sql("ALTER TABLE @ ADD COLUMN c INT")
+    catalog.check(export.start())
+    for statement in ("CREATE SAVEPOINT s ON @ VERSION 1", "DROP SAVEPOINT s ON @"):
+        export.sql(statement)
+        catalog.check(export)
+    assert len(catalog.updates) >= 3
+    assert not any(map(catalog.commit, catalog.updates.copy()))
+
+
+@pytest.mark.long
+def test_foreign_tag_during_a_commit_keeps_its_files(shared, catalog):
+    export = catalog.export(shared, "racing").start()
+    catalog.check(export)
+
+    def add_tag(request):
+        if request.command == "POST":
+            catalog.table["refs"]["theirs"] = {"snapshot-id": 1, "type": "tag"}
+            request.respond(409)
+
+    catalog.fault = add_tag
+    export.insert([1], 5)
+    export.wait_paused("a tag")
+    assert catalog.read(export).tags == {"theirs": 1}
+
+
+@pytest.mark.parametrize("what", ["snapshot", pytest.param("table", marks=pytest.mark.long)])
+def test_foreign_changes_pause(shared, catalog, what):
+    export = catalog.export(shared, f"foreign_{what}").start()
+    catalog.check(export)
+    files = export.objects()
+    catalog.updates.clear()
+    if what == "snapshot":
+        url = f"{catalog.table['location']}/metadata/snap-77-1-a.avro"
+        catalog.table["snapshots"].append({"snapshot-id": 77, "manifest-list": url})
+    else:
+        catalog.table["table-uuid"] = "other"
+    export.insert([1], 5)
+    export.wait_paused({"snapshot": "snapshot 77", "table": "another table"}[what])
+    assert export.objects() == files and not catalog.updates
+
+
+def test_oauth2_and_secrets(shared, catalog):
+    login = {"credential": f"me:{SECRET}", "oauth2-server-uri": f"{catalog.url}/login"}
+    export = catalog.export(shared, "oauth", **login).start()
+    export.wait_paused("could not log in: HTTP 400 invalid_client")
+    assert not export.objects()
+    for name in ("uri", "oauth2-server-uri"):
+        move = f"ALTER EXPORT @ PROPERTIES ('catalog.{name}' = 'http://127.0.0.1:1')"
+        assert "stored 'catalog.credential'" in refusal(export, move)
+    export.sql(f"ALTER EXPORT @ PROPERTIES ('catalog.credential' = 'me:{SECRET}:&+')")
+    export.sql("RESUME EXPORT @")
+    catalog.check(export)
+
+    def expire_tokens(request):
+        if request.command == "POST" and "/tables/" in request.key:
+            catalog.tokens.clear()
+            catalog.fault = lambda request: None
+
+    catalog.fault = expire_tokens
+    export.insert([3])
+    assert catalog.check(export).version == 2
+    audit = wait_until(
+        "the trail has the statement",
+        lambda: (
+            "'catalog.credential' = " in (text := str(shared.status("/api/_audit?limit=1000")))
+            and text
+        ),
+    )
+    logs = [node.log() for node in shared.nodes()]
+    assert all(logs) and catalog.url in audit and catalog.url in export.job()["Properties"]
+    assert not any(SECRET in text for text in (audit, str(export.job()), *logs))
+
+    export.sql("PAUSE EXPORT @")
+    export.sql("ALTER EXPORT @ PROPERTIES ('catalog.type' = '')")
+    assert "catalog." not in export.job()["Properties"]
+
+
+@pytest.mark.parametrize(
+    "name, status, body, reason",
+    [
+        ("denied", 403, json.dumps({"error": {"type": "No", "message": SECRET}}), "HTTP 403 No;"),
+        ("large", 200, " " * (2**20 + 1), "exceeds 1048576 bytes"),
+        ("other", 200, "<html>", "no valid table"),
+    ],
+    ids=["denied", "large", "other"],
+)
+def test_bad_responses_pause(shared, catalog, name, status, body, reason):
+    catalog.fault = lambda request: request.respond(status, body.encode())
+    export = catalog.export(shared, f"bad_{name}").start()
+    export.wait_paused(reason)
+    assert SECRET not in str(export.job())
+
+
+def test_invalid_settings(shared):
+    export = Export(shared, "settings", DEFINITION)
+    rest = "'catalog.type' = 'rest', 'catalog.namespace' = 'n'"
+    for properties, error in [
+        ("'catalog.uri' = 'http://h'", "needs 'catalog.type'"),
+        (rest, "needs 'catalog.uri'"),
+        (f"{rest}, 'catalog.uri' = 'http://h?key={SECRET}'", "without a login or a query"),
+        (f"{rest}, 'catalog.uri' = 'http://h', 'catalog.credential' = '{SECRET}'", "CLIENT_ID"),
+        ("'catalog.type' = 'glue', 'catalog.namespace' = 'n'", "needs an export to S3"),
+    ]:
+        text = refusal(
+            export, f"CREATE EXPORT @ ON @ TO '{export.folder}' PROPERTIES ({properties})"
+        )
+        assert error in text and SECRET not in text
+    glue = (
+        "'catalog.type' = 'glue', 'catalog.namespace' = 'n', 'catalog.uri' = 'http://127.0.0.1:1'"
+    )
+    keys = "'s3.endpoint' = 'http://127.0.0.1:1', 's3.access_key' = 'a', 's3.secret_key' = 'b'"
+    export.sql(f"CREATE EXPORT @ ON @ TO 's3://b/settings' PROPERTIES ({keys})")
+    export.sql("PAUSE EXPORT @")
+    assert "stored 's3.secret_key'" in refusal(export, f"ALTER EXPORT @ PROPERTIES ({glue})")
+    export.sql(f"ALTER EXPORT @ PROPERTIES ({glue}, {keys})")
+
+
+@pytest.mark.long
+def test_restricted_host_and_feature_level(cluster, tmp_path, catalog):
+    c = cluster(participant=[f"export_folders={tmp_path}", "job_denied_hosts=127.0.0.0/8"])
+    c.lake = tmp_path
+    c.sql("CREATE DATABASE d")
+    catalog.export(c, "restricted").start().wait_paused("127.0.0.1")
+    assert catalog.table is None
+
+    held = start(cluster, tmp_path, coordinator=["hold_feature_level=true"])
+    export = catalog.export(held, "held")
+    properties = ", ".join(f"'{name}' = '{value}'" for name, value in export.properties.items())
+    create = f"CREATE EXPORT @ ON @ TO '{export.folder}' PROPERTIES ({properties})"
+    assert "needs feature level 3" in refusal(export, create)

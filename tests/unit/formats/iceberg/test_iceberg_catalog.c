@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the test servers do not show: moto ignores VersionId, and Iceberg's server numbers schemas as we do. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "formats/iceberg/iceberg_catalog.h"
+
+static const char OURS[] =
+    "{'table-uuid':'u','location':'l','last-sequence-number':5,'current-schema-id':1,'schemas':["
+    "{'schema-id':0,'fields':[{'name':'a','type':'decimal(9, 2)'}]},"
+    "{'schema-id':1,'fields':[{'name':'b','type':{'type':'map','key':'long','value':"
+    "{'type':'struct','fields':[{'name':'c','type':{'type':'list','element':'int'}}]}}}]}],"
+    "'refs':{'main':{'snapshot-id':9}},'snapshots':["
+    "{'snapshot-id':8,'sequence-number':4,'timestamp-ms':10,'schema-id':0,'manifest-list':'x'},"
+    "{'snapshot-id':9,'sequence-number':5,'timestamp-ms':30,'schema-id':1,'manifest-list':'y'}]}";
+
+static struct buf request;
+
+static void replace(char *text, char from, char to)
+{
+    while ((text = strchr(text, from)) != NULL)
+        *text = to;
+}
+
+static struct json_doc *parse(const char *quoted)
+{
+    char *text = strdup(quoted);
+    struct json_doc *doc = NULL;
+
+    replace(text, '\'', '"');
+    assert_int_equal(json_doc_parse(text, strlen(text), NULL, &doc, NULL), 0);
+    free(text);
+    return doc;
+}
+
+static int update(bool is_glue, const char *table)
+{
+    struct json_doc *ours = parse(OURS), *theirs = parse(table);
+
+    buf_clear(&request);
+    const int err =
+        is_glue
+            ? iceberg_glue_update(json_doc_root(ours), json_doc_root(theirs), "t", &request, NULL)
+            : iceberg_rest_update(json_doc_root(ours), json_doc_root(theirs), &request, NULL);
+    assert_non_null(buf_cstr(&request));
+    replace((char *)request.data, '"', '\'');
+    json_doc_close(ours);
+    json_doc_close(theirs);
+    return err;
+}
+
+static void expect(const char *part)
+{
+    if (strstr(buf_cstr(&request), part) == NULL)
+        fail_msg("%s lacks %s", buf_cstr(&request), part);
+}
+
+#define GLUE_TABLE(file)                                                                     \
+    "{'VersionId':'7','Description':'d','Parameters':{'team':'x','metadata_location':'" file \
+    ".metadata.json'}}"
+
+static void test_glue_moves_only_forward(void **state)
+{
+    (void)state;
+    assert_int_equal(update(true, GLUE_TABLE("l/metadata/v4")), 0);
+    expect("'VersionId':'7'");
+    expect("'Description':'d'");
+    expect("'metadata_location':'l/metadata/v5.metadata.json','team':'x'}");
+    expect("{'Name':'b','Type':'map<bigint,struct<c:array<int>>>'}");
+    assert_int_equal(update(true, GLUE_TABLE("l/metadata/v5")), 0);
+    assert_int_equal(request.len, 0);
+    assert_int_equal(update(true, GLUE_TABLE("l/metadata/v6")), TG_CONFLICT);
+    assert_int_equal(update(true, GLUE_TABLE("l2/metadata/v4")), TG_CONFLICT);
+    buf_close(&request);
+}
+
+static void test_rest_uses_the_ids_and_the_time_of_the_catalog(void **state)
+{
+    (void)state;
+    assert_int_equal(update(false,
+                            "{'table-uuid':'u','last-sequence-number':3,'last-updated-ms':20,"
+                            "'schemas':[{'schema-id':4,'fields':"
+                            "[{'type':'decimal(9,2)','name':'a'}]}]}"),
+                     0);
+    expect("{'schema-id':4,'timestamp-ms':20,'snapshot-id':8,");
+    expect("'schema':{'type':'struct','schema-id':5,");
+    expect("{'schema-id':5,'timestamp-ms':30,'snapshot-id':9,");
+    expect("'set-current-schema','schema-id':5}");
+    assert_int_equal(update(false, "{'table-uuid':'u','properties':{'tidegate.commit':'6'}}"),
+                     TG_CONFLICT);
+    assert_int_equal(request.len, 0);
+    buf_close(&request);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_glue_moves_only_forward),
+        cmocka_unit_test(test_rest_uses_the_ids_and_the_time_of_the_catalog)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
