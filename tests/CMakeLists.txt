@@ -32,6 +32,15 @@ foreach(source IN LISTS helpers)
 endforeach()
 target_link_options(tg_tests_sim_input INTERFACE -Wl,--wrap=load_body_run,--wrap=load_body_try)
 target_link_options(tg_tests_fiber_pthread INTERFACE -Wl,--wrap=machine_cpus)
+foreach(name object_client_open object_client_close object_get_whole object_list object_put
+        object_create object_delete)
+  target_link_options(tg_tests_sim_bucket INTERFACE -Wl,--wrap=${name})
+endforeach()
+foreach(name read_pin_snapshot pinned_read_close read_memory_begin read_memory_end table_reader_run
+        table_diff_run checksum64 arrow_writer_schema arrow_writer_batch arrow_writer_end
+        converter_open converter_close converter_write converter_finish)
+  target_link_options(tg_tests_sim_lake_table INTERFACE -Wl,--wrap=${name})
+endforeach()
 
 set(TIMEOUT_FACTOR 1)
 if(SANITIZE MATCHES "thread")
@@ -87,7 +96,7 @@ target_link_options(test_coordinator_consensus_libraft_compat_raft_sync PRIVATE 
 file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/sim/test_*.c")
 # The simulator replaces pthreads with fibers, which TSan cannot follow.
 if(SANITIZE MATCHES "thread")
-  list(FILTER sources EXCLUDE REGEX "/test_(cluster|disk|scenarios|seeds)\\.c$")
+  list(FILTER sources EXCLUDE REGEX "/test_(cluster|disk|lake|scenarios|seeds)\\.c$")
 endif()
 foreach(source IN LISTS sources)
   get_filename_component(stem "${source}" NAME_WE)

@@ -192,10 +192,21 @@ static int read_state(struct lake_location *l, uint64_t number, struct buf *byte
                    err == TG_CORRUPT ? "; restore the file, or export to a new location" : "");
 }
 
+int lake_location_check_newest(struct lake_location *l, uint64_t number, struct tg_errmsg *msg)
+{
+    uint64_t newest;
+    const int err = find_newest(l, number, &newest, msg);
+
+    return err != 0 || newest == number
+               ? err
+               : tg_fail(msg, TG_STALE, "another task is writing to \"%s\"",
+                         object_store_url(l->store));
+}
+
 int lake_location_load(struct lake_location *l, uint64_t known, struct tg_errmsg *msg)
 {
     struct buf bytes = BUF_INIT;
-    uint64_t number, later;
+    uint64_t number;
     int err = find_newest(l, known, &number, msg);
 
     record_close(iceberg_state_record, &l->state);
@@ -206,11 +217,8 @@ int lake_location_load(struct lake_location *l, uint64_t known, struct tg_errmsg
     buf_close(&bytes);
     const bool is_missing = err == TG_NOT_FOUND;
     /* The file may have been deleted and created again since the first listing. */
-    if ((err != 0 && !is_missing) || (err = find_newest(l, number, &later, msg)) != 0)
+    if ((err != 0 && !is_missing) || (err = lake_location_check_newest(l, number, msg)) != 0)
         return err;
-    if (later != number)
-        return tg_fail(msg, TG_STALE, "another task is writing to \"%s\"",
-                       object_store_url(l->store));
     /* A program that commits to the table copies the id of the state, whose name has our number. */
     return is_missing ? foreign(l, msg) : 0;
 }

@@ -23,6 +23,9 @@ void lake_location_close(struct lake_location *location);
 
 /* Replaces the state with the newest one, whose number must be at least `known`. */
 int lake_location_load(struct lake_location *location, uint64_t known, struct tg_errmsg *msg);
+/* TG_STALE if there is a later commit than `number`. */
+int lake_location_check_newest(struct lake_location *location, uint64_t number,
+                               struct tg_errmsg *msg);
 /* Replaces `json` with vN.metadata.json. If that is gone, reads the newest and changes *number. */
 int lake_location_read_metadata(struct lake_location *location, uint64_t *number, struct buf *json,
                                 struct tg_errmsg *msg);

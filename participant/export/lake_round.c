@@ -548,6 +548,13 @@ static int run_commits(struct exporter *r)
         bool changed;
         int err = prepare(r, &changed);
 
+        /* A file that is missing needs the user, unless a later commit has deleted it. */
+        if (err == TG_NOT_FOUND) {
+            const int why =
+                lake_location_check_newest(&r->location, r->location.state.self.number, r->msg);
+
+            return why != 0 ? why : err;
+        }
         if (err != 0)
             return err;
         if (!changed) /* an idle round may follow a crash, which left garbage */
