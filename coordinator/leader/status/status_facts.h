@@ -42,6 +42,7 @@ struct object_facts {
     uint64_t lag; /* in messages */
     bool export_fails;
     uint64_t export_late_s; /* beyond its interval */
+    bool export_rewrites;   /* it runs, and merge-on-read would avoid most of what it writes */
 };
 
 /* Less than this is no defect. */
@@ -50,7 +51,8 @@ enum {
     STATUS_OPEN_S = 1800,
     STATUS_UNPUBLISHED_S = 60,
     STATUS_LAG = 1000000,
-    STATUS_EXPORT_LATE_S = 3600
+    STATUS_EXPORT_LATE_S = 3600,
+    STATUS_EXPORT_REWRITING_LATE_S = 60
 };
 
 struct status_facts {

@@ -191,8 +191,12 @@ static void judge_object(struct report *report, const struct object_facts *objec
     add_object_if(report, object->is_retrying, PROBLEM_routine_load_retrying, object, NULL);
     add_object_if(report, object->lag > STATUS_LAG, PROBLEM_routine_load_lagging, object, NULL);
     add_object_if(report, object->export_fails, PROBLEM_export_failing, object, NULL);
-    add_object_if(report, object->export_late_s > STATUS_EXPORT_LATE_S, PROBLEM_export_lagging,
-                  object, NULL);
+    if (object->export_rewrites)
+        add_object_if(report, object->export_late_s > STATUS_EXPORT_REWRITING_LATE_S,
+                      PROBLEM_export_rewriting, object, NULL);
+    else
+        add_object_if(report, object->export_late_s > STATUS_EXPORT_LATE_S, PROBLEM_export_lagging,
+                      object, NULL);
     add_object_if(report, object->has_failed, PROBLEM_load_job_failed, object, NULL);
 }
 

@@ -358,10 +358,16 @@ static void collect_export(struct status_source *source, const struct state *sta
     const uint64_t lag_s = export_lag_seconds(state, job, clock_wall_us(source->context->clock));
     const uint64_t late_s =
         lag_s > job->limits.batch_seconds ? lag_s - job->limits.batch_seconds : 0;
+    const struct table *table = catalog_live_table(&state->catalog, job->targets[0].table);
+    const struct export_progress *done = &job->lake.progress;
+    const bool rewrites = !fails && job->state == JOB_RUNNING && !job->lake.merge_on_read &&
+                          table != NULL && table->schema.key_model != KEY_DUPLICATE &&
+                          done->bytes_rewritten > done->bytes_written / 2;
 
-    if (fails || late_s > STATUS_EXPORT_LATE_S)
+    if (fails || late_s > (rewrites ? STATUS_EXPORT_REWRITING_LATE_S : STATUS_EXPORT_LATE_S))
         add_job(source, &state->catalog, job,
-                (struct object_facts){.export_fails = fails, .export_late_s = late_s});
+                (struct object_facts){
+                    .export_fails = fails, .export_late_s = late_s, .export_rewrites = rewrites});
 }
 
 static void collect_jobs(struct status_source *source, const struct state *state,

@@ -151,6 +151,7 @@ static void test_every_problem_is_reported(void **state)
     CASE(o->lag = 1000001, FINE " routine_load_lagging");
     CASE(o->export_fails = true, FINE " export_failing");
     CASE(o->export_late_s = 3601, FINE " export_lagging");
+    CASE((o->export_rewrites = true, o->export_late_s = 61), FINE " export_rewriting");
     CASE(o->has_failed = true, FINE " load_job_failed");
     for (size_t i = 0; i < KINDS; i++) {
         snprintf(expected, sizeof expected, "%s %s %s",
