@@ -18,7 +18,7 @@
 ## make format        format the C and Python sources
 ## make docs          build the documentation site in build/docs/site
 ## make reference     regenerate the pages of options, commands and metrics
-## make bench         benchmarks; also bench-peers, -growth, -soak, -aging and -faults
+## make bench         benchmarks; also bench-peers, -growth, -soak, -aging, -faults, -export
 ## make clean         remove the builds; distclean also removes the dependencies
 ##
 ## Every target installs what it needs. For the long runs (simulate, chaos, fuzz
@@ -46,7 +46,7 @@ PYTHON = $(VENV)/python
 
 .PHONY: all help install deb dist image setup setup-test setup-ci rigs demo playground check test ci \
 	nightly coverage docs reference format bench bench-aging bench-peers bench-growth tsan \
-	bench-soak bench-faults failpoints simulate chaos failover powercut sweep fuzz mutants clean distclean \
+	bench-soak bench-faults bench-export failpoints simulate chaos failover powercut sweep fuzz mutants clean distclean \
 	$(SUITES:%=suite-%)
 .NOTPARALLEL:
 .SILENT:
@@ -196,6 +196,10 @@ bench-faults: setup-test all
 	scripts/setup plot
 	$(NINJA) python_test_deps
 	$(PYTHON) tests/chaos/bench_faults.py $(ARGS)
+
+bench-export: all
+	scripts/setup java lake
+	$${TIDEGATE_DEPS:-build/deps}/lake/venv/bin/python tests/lake/bench_export.py $(ARGS)
 
 tsan failpoints: setup-ci
 	$(PYTHON) tests/run.py $@

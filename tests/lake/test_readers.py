@@ -245,6 +245,28 @@ def test_filters_on_widened_columns(lake):
     export.sql("STOP EXPORT @")
 
 
+def test_write_modes(lake):
+    """Version 3 has delete files, and the snapshot that replaces it has none."""
+    export = LakeExport(lake, "modes", "(k INT, v INT) UNIQUE KEY(k)", write_mode="merge-on-read")
+    export.insert(range(100), 1)
+    export.start().wait()
+    export.sql("UPDATE @ SET v = 2 WHERE k % 20 = 0")
+    export.wait()
+    export.sql("DELETE FROM @ WHERE k IN (0, 31, 50)")
+    assert len(export.wait().deletes(3)) == 3
+    rows, spark = export.scan(3), lake.readers[-1].session
+    for mode in "merge-on-read", "copy-on-write":
+        export.alter(write_mode=mode)
+        export.wait(lambda table, mode=mode: (table.current == 3) == (mode == "merge-on-read"))
+        for where in None, Filter("v", pa.int32(), "=", 1), Filter("k", pa.int32(), "<=", 31):
+            for catalog in False, True:
+                lake.compare(export.name, None, rows, where, catalog)
+        spark.sql("REFRESH TABLE lake.d.modes")
+        assert tuple(spark.sql("SELECT min(k), count(*) FROM lake.d.modes").first()) == (1, 97)
+    lake.compare(export.name, 3, rows)
+    export.sql("STOP EXPORT @")
+
+
 def test_incremental_reads(lake):
     """Version 33 follows a merge of small files, and version 35 removes rows."""
     export = LakeExport(lake, "appended", "(k INT, v INT) DUPLICATE KEY(k)")

@@ -204,6 +204,32 @@ static void test_retired_files_stay_while_a_snapshot_has_them(void **state)
     assert_int_equal(s.retired_count, 0);
 }
 
+static void test_snapshots_that_keep_many_bytes_expire_after_ten_minutes(void **state)
+{
+    const uint64_t gib = 1 << 30, day_us = 86400 * UINT64_C(1000000),
+                   later_us = 600 * UINT64_C(1000000) + 1;
+    struct iceberg_snapshot snapshots[5];
+    struct iceberg_state s = {.current.version = 5,
+                              .snapshots = snapshots,
+                              .snapshot_count = 5,
+                              .tags = &(struct iceberg_tag){.version = 1},
+                              .tag_count = 1};
+
+    (void)state;
+    for (uint64_t i = 0; i < 5; i++) /* each rewrites the table */
+        snapshots[i] = (struct iceberg_snapshot){.id = i + 1,
+                                                 .list.number = i + 1,
+                                                 .total.bytes = gib,
+                                                 .removed.bytes = gib,
+                                                 .superseded_us = i < 4};
+    assert_int_equal(iceberg_next_expiry(&s, day_us), later_us);
+    assert_false(iceberg_expire(&s, later_us - 1, day_us));
+    assert_true(iceberg_expire(&s, later_us, day_us));
+    assert_int_equal(s.snapshot_count, 4);
+    assert_null(iceberg_find_snapshot(&s, 2));
+    assert_int_equal(iceberg_next_expiry(&s, day_us), day_us + 1);
+}
+
 static int write_below(const char *suffix)
 {
     char location[2 * TEST_PATH_SIZE], folders[2 * TEST_PATH_SIZE];
@@ -327,6 +353,7 @@ int main(void)
         IN_DIR(test_repeated_number_is_no_commit),
         IN_DIR(test_no_escape_from_the_allowed_folder),
         cmocka_unit_test(test_retired_files_stay_while_a_snapshot_has_them),
+        cmocka_unit_test(test_snapshots_that_keep_many_bytes_expire_after_ten_minutes),
         IN_DIR(test_sweep_continues_only_while_deletes_work),
     };
 
