@@ -26,6 +26,16 @@ static bool is_valid_file(void *record)
     return file->rows <= UINT32_MAX && (file->deletes.rows == 0 || file->deletes.rows < file->rows);
 }
 
+static bool is_valid_partition(void *record)
+{
+    const struct iceberg_partition *p = record;
+
+    for (uint32_t i = 1; i < p->file_count; i++)
+        if ((p->files[i].keys.object.number == 0) != (p->files[0].keys.object.number == 0))
+            return false;
+    return true;
+}
+
 static bool is_valid_contents(void *record)
 {
     const struct iceberg_contents *c = record;
@@ -62,7 +72,7 @@ RECORD_DEFINE(iceberg_schema, ICEBERG_SCHEMA_FIELDS);
 RECORD_DEFINE(iceberg_keys, ICEBERG_KEYS_FIELDS);
 RECORD_DEFINE(iceberg_deletes, ICEBERG_DELETES_FIELDS);
 RECORD_DEFINE(iceberg_file, ICEBERG_FILE_FIELDS, .validate = is_valid_file);
-RECORD_DEFINE(iceberg_partition, ICEBERG_PARTITION_FIELDS);
+RECORD_DEFINE(iceberg_partition, ICEBERG_PARTITION_FIELDS, .validate = is_valid_partition);
 RECORD_DEFINE(iceberg_contents, ICEBERG_CONTENTS_FIELDS, .validate = is_valid_contents);
 RECORD_DEFINE(iceberg_totals, ICEBERG_TOTALS_FIELDS);
 RECORD_DEFINE(iceberg_snapshot, ICEBERG_SNAPSHOT_FIELDS);

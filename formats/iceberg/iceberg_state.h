@@ -218,6 +218,9 @@ RECORD_DECLARE(iceberg_state, ICEBERG_STATE_FIELDS);
 
 /* The files that a long step has written so far. See lake_checkpoint.h. */
 #define ICEBERG_CHECKPOINT_FIELDS(F)                                                              \
+    F(UINT(uint64_t), job)                                                                        \
+    F(UINT(uint64_t), generation)                                                                 \
+    F(UINT(uint64_t), file_rows)                                                                  \
     F(UINT(version_t), version)                                                                   \
     F(UINT(uint64_t), source) /* a hash of all else that the files depend on */                   \
     F(LIST(RECORD(iceberg_partition), partition_count, ICEBERG_PARTITIONS_MAX), partitions)       \

@@ -34,6 +34,45 @@ static uint64_t source_of(const struct lake_files *f)
     return checksum64_named(text, strlen(text), fields.data, fields.len);
 }
 
+struct listing {
+    struct buf wanted; /* see iceberg_index_objects */
+    uint64_t missing;
+};
+
+static int note_file(void *data, const char *name)
+{
+    struct listing *listing = data;
+    struct iceberg_object object;
+    enum iceberg_kind kind;
+
+    if (iceberg_object_parse(name, &object, &kind) &&
+        (kind == ICEBERG_DATA || kind == ICEBERG_KEYS))
+        listing->missing -= iceberg_index_has(buf_slice(&listing->wanted), object);
+    return 0;
+}
+
+/* Somebody may have cleaned up after the failed round. TG_NOT_FOUND then. */
+static int check_files(const struct iceberg_checkpoint *loaded, struct lake_location *location,
+                       struct tg_errmsg *msg)
+{
+    const struct iceberg_state files = {
+        .current = {.partitions = loaded->partitions, .partition_count = loaded->partition_count}};
+    struct listing listing = {0};
+    char prefix[ICEBERG_NAME_BYTES];
+    int err = iceberg_index_objects(&files, &listing.wanted);
+
+    for (uint32_t i = 0; i < loaded->partition_count; i++)
+        for (uint32_t j = 0; j < loaded->partitions[i].file_count; j++)
+            listing.missing += loaded->partitions[i].files[j].keys.object.number != 0 ? 2 : 1;
+    for (int i = 0; i < 2 && err == 0; i++) {
+        snprintf(prefix, sizeof prefix, "%s/%" PRIu64 "-", i == 0 ? "data" : "metadata",
+                 lake_next_number(location));
+        err = object_store_list(location->store, prefix, note_file, &listing, msg);
+    }
+    buf_close(&listing.wanted);
+    return err != 0 || listing.missing == 0 ? err : TG_NOT_FOUND;
+}
+
 int lake_checkpoint_load(struct lake_checkpoint *c, struct lake_location *location,
                          struct tg_errmsg *msg)
 {
@@ -47,6 +86,12 @@ int lake_checkpoint_load(struct lake_checkpoint *c, struct lake_location *locati
     if (err == 0)
         err = record_decode(iceberg_checkpoint_record, buf_slice(&bytes), &c->loaded);
     buf_close(&bytes);
+    if (err == 0)
+        err = c->loaded.job == c->job && c->loaded.file_rows == c->file_rows
+                  ? check_files(&c->loaded, location, &why)
+                  : TG_NOT_FOUND;
+    if (err != 0)
+        record_close(iceberg_checkpoint_record, &c->loaded);
     if (err == 0 || err == TG_NOT_FOUND || err == TG_CORRUPT || err == TG_UNSUPPORTED)
         return 0;
     return tg_fail(msg, err, "%s", why.text);
@@ -111,6 +156,9 @@ int lake_checkpoint_save(struct lake_checkpoint *c, const struct iceberg_partiti
     const struct iceberg_contents *contents = f->contents;
     const struct iceberg_object object = object_of(f->location);
     struct iceberg_checkpoint now = {
+        .job = c->job,
+        .generation = c->generation,
+        .file_rows = c->file_rows,
         .version = f->point->version,
         .source = source_of(f),
         .partitions = tg_must_calloc(contents->partition_count, sizeof *now.partitions),

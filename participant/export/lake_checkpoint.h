@@ -2,7 +2,7 @@
 /* Lets a step that writes whole partitions continue after a restart.
  *
  * A checkpoint lists data files that were written for the next commit, and is no commit itself: readers
- * see nothing of it. Any task that prepares the same commit, of the same version, may use those files. Like
+ * see nothing of it. Any task of the job that prepares the same commit, of the same version, may use those files. Like
  * the checkpoint, they are deleted only as garbage, which they cannot be before that commit exists.
  *
  * Blocking; one thread. Errors are those of lake_round.h. */
@@ -11,14 +11,15 @@
 
 #include "participant/export/lake_files.h"
 
-/* Starts zeroed. */
+/* The caller sets the first line, from the task, and zeroes the rest. */
 struct lake_checkpoint {
+    uint64_t job, generation, file_rows;
     struct iceberg_checkpoint loaded; /* its version is 0 if there is none */
     struct memory_charge charge;
     uint32_t files; /* in the newest one */
 };
 
-/* Ignores a damaged one. */
+/* Ignores one that is damaged, lacks a file, or is from another job or for files of another size. */
 int lake_checkpoint_load(struct lake_checkpoint *checkpoint, struct lake_location *location,
                          struct tg_errmsg *msg);
 void lake_checkpoint_close(struct lake_checkpoint *checkpoint);

@@ -225,6 +225,8 @@ static int send_file(struct lake_files *f, const struct iceberg_file *file, stru
     uint64_t rows = file->rows;
     int err = 0;
 
+    if (rows == 0)
+        return lake_location_damaged(f->location, file->object, ICEBERG_DATA, f->msg);
     for (size_t i = 0; i < deleted.len; i++)
         rows -= (uint64_t)__builtin_popcount(deleted.data[i]);
     TG_CHECK(rows > 0 && rows <= file->rows);

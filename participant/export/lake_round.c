@@ -139,6 +139,25 @@ static int skip_version(struct exporter *r, version_t version, int err)
         version, r->latest.point.version);
 }
 
+/* After a failed step. A checkpoint ties the job to its version, although the user may have corrected the table
+ * since. A read that fails may also succeed later, so then the checkpoint stays until the job is resumed. */
+static int review_checkpoint(struct exporter *r, const struct lake_step *step, int err)
+{
+    const struct lake_checkpoint *c = step->checkpoint;
+    const bool is_stuck = step->has_read_failed && c->loaded.version == step->point->version &&
+                          c->loaded.version < r->latest.point.version;
+
+    if (step->is_unexportable || err == TG_TOO_LARGE ||
+        (is_stuck && c->loaded.generation != c->generation))
+        lake_checkpoint_discard(&r->location);
+    else if (is_stuck)
+        tg_wrap(r->msg, err,
+                "could not continue with version %" PRIu64
+                " (to start again with the latest one, pause and resume the export)",
+                c->loaded.version);
+    return err;
+}
+
 static int add_snapshot(struct exporter *r, struct iceberg_contents *contents, version_t version,
                         const struct msg_read_point_reply *changes,
                         struct lake_checkpoint *checkpoint)
@@ -163,8 +182,8 @@ static int add_snapshot(struct exporter *r, struct iceberg_contents *contents, v
         step.is_unexportable = true;
     if (err == 0 && (err = lake_step_run(&step)) == 0)
         *ICEBERG_APPEND(state->snapshots, state->snapshot_count) = step.snapshot;
-    if (step.is_unexportable && checkpoint != NULL)
-        lake_checkpoint_discard(&r->location);
+    if (err != 0 && checkpoint != NULL)
+        err = review_checkpoint(r, &step, err);
     pinned_read_close(&older);
     return step.is_unexportable && !is_latest ? skip_version(r, version, err) : err;
 }
@@ -244,14 +263,17 @@ static int move_forward(struct exporter *r, version_t target)
 {
     struct iceberg_state *state = &r->location.state;
     const bool has_checkpoints = r->latest.point.feature_level >= 3;
-    struct lake_checkpoint checkpoint = {0};
+    struct lake_checkpoint checkpoint = {.job = r->round->catalog.job,
+                                         .generation = r->round->catalog.generation,
+                                         .file_rows = r->round->file_rows};
     struct pinned_read changes = {0};
     bool known = false;
     int err = has_checkpoints ? lake_checkpoint_load(&checkpoint, &r->location, r->msg) : 0;
     const version_t begun = checkpoint.loaded.version;
 
     /* Its files are of use only for its own version, which must not have expired. */
-    if (begun > MAX(state->current.version, r->skipped) && begun >= r->latest.point.after)
+    if (begun > MAX(state->current.version, r->skipped) &&
+        begun >= MAX(r->round->held, r->latest.point.after))
         target = MIN(target, begun);
     if (err == 0 && state->self.number > 0 && r->round->keep_dropped_partitions) {
         err = stop_at_drop(r, &target, &changes, &known);

@@ -153,6 +153,7 @@ static int on_rows(void *data, const struct vector *columns, const struct vector
 /* Returns the result of a read. That is TG_INVALID if a sum does not fit its type. */
 static int note_read(const struct work *w, int err)
 {
+    w->step->has_read_failed = err != 0 && err != TG_CANCELED && w->write_err == 0;
     w->step->is_unexportable = err == TG_INVALID && w->write_err == 0;
     return err;
 }

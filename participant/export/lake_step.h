@@ -19,6 +19,7 @@ struct lake_step {
     struct lake_result *result;                 /* what is written is added to its counts */
     struct tg_errmsg *msg;
     struct iceberg_snapshot snapshot; /* the result */
+    bool has_read_failed;             /* the error is from reading the table */
     bool is_unexportable; /* the error is due to the version's rows or schema, so it is permanent */
 };
 

@@ -172,32 +172,78 @@ def test_files_of_feature_level_2_get_key_files(cluster, tmp_path):
     assert second < set(table.files(3)) and len(table.deletes(3)) == 2
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("model", ["UNIQUE", "DUPLICATE"])
-def test_first_round_continues_from_a_checkpoint(cluster, tmp_path, model):
-    c, written = start(cluster, tmp_path), []
+def interrupt_first_round(c, server, name, model="UNIQUE"):
+    """Returns an export that has paused at its 30th data file, and the names of the others."""
+    written = []
 
     def refuse_late_file(request):
         if request.command == "PUT" and request.key.endswith(".parquet"):
-            written.append(request.key)
+            written.append(request.key.removeprefix(f"{name}/"))
             if len(written) == 30:
                 request.fail(403, "AccessDenied")
 
+    export = Export(c, name, f"(k INT, v INT) {model} KEY(k) {PARTITIONED}", server, file_rows=8)
+    export.insert(range(300))
+    server.hook = refuse_late_file
+    export.start().wait_paused("AccessDenied")
+    assert not any(name.endswith(".json") for name in export.objects())
+    return export, set(written[:29])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("model", ["UNIQUE", "DUPLICATE"])
+def test_first_round_continues_from_a_checkpoint(cluster, tmp_path, model):
+    c = start(cluster, tmp_path)
     with ObjectServer() as server:
-        definition = f"(k INT, v INT) {model} KEY(k) {PARTITIONED}"
-        export = Export(c, "t", definition, server, file_rows=8)
-        export.insert(range(300))
-        server.hook = refuse_late_file
-        export.start().wait_paused("AccessDenied")
-        assert not any(name.endswith(".json") for name in export.objects())
+        export, written = interrupt_first_round(c, server, "t", model)
         c.participants[0].kill()
         c.participants[0].start()
         c.wait_healthy()
         export.sql("DELETE FROM @ WHERE k = 0")
         export.sql("RESUME EXPORT @")
         table = export.check()
-        assert len({f"t/{name}" for name in table.files(1)} & set(written[:29])) >= 13
-        assert set(table.snapshots) == {1, 2}
+        assert len(table.files(1).keys() & written) >= 13 and set(table.snapshots) == {1, 2}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("case", ["deleted", "resized", "new_job"])
+def test_checkpoint_that_does_not_apply_is_ignored(shared, case):
+    with ObjectServer() as server:
+        export, written = interrupt_first_round(shared, server, f"checkpoint_{case}")
+        export.sql("ALTER TABLE @ DROP PARTITION p0")
+        if case == "deleted":
+            for name in written:
+                server.objects.pop(f"{export.name}/{name}", None)
+        elif case == "resized":
+            export.sql("ALTER EXPORT @ PROPERTIES ('file_rows' = '1000')")
+        else:
+            export.sql("STOP EXPORT @")
+            export.properties["keep_dropped_partitions"] = "true"
+            export.start()
+        if case != "new_job":
+            export.sql("RESUME EXPORT @")
+        table = export.check()
+        assert set(table.snapshots) == {2} and not table.files(2).keys() & written
+        export.sql("STOP EXPORT @")
+
+
+@pytest.mark.long
+def test_resuming_discards_the_checkpoint_of_an_unreadable_version(cluster, tmp_path):
+    c = start(cluster, tmp_path)
+    partitions = f"PARTITION BY RANGE(k) ({RANGES[0]}, PARTITION p1 VALUES LESS THAN ('99999'))"
+    export = Export(c, "t", f"(k INT, v STRING) UNIQUE KEY(k) {partitions}", file_rows=8)
+    load(c, range(100))
+    load(c, range(10000, 22000))
+    complete(c, "_compact")
+    c.participants[0].stop()
+    corrupt(c.participants[0], 12000)
+    c.participants[0].start()
+    export.start()
+    wait_until("a round has failed", lambda: export.job()["LastError"] or export.job()["Reason"])
+    export.sql("ALTER TABLE @ DROP PARTITION p1 FORCE")
+    wait_until("the job says what to do", lambda: "pause and resume" in str(export.job()))
+    export.alter()
+    assert set(export.check().snapshots) == {3}
 
 
 def test_damaged_key_file_pauses(shared):
