@@ -1,0 +1,577 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which files of a partition must be written again.
+ *
+ * A keyed partition follows the difference between the two versions: its new rows are appended, and its old
+ * rows are removed from the files that have them (lake_keys.h). Each key therefore has at most one row that is
+ * not deleted. A DUPLICATE partition gets new files if it has only had loads, and is otherwise replaced whole.
+ * Whatever is not known to be unchanged is read again. */
+#include "participant/export/lake_partition.h"
+
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "common/base/knob.h"
+#include "common/base/log.h"
+#include "common/types/type_widen.h"
+#include "participant/read/table_diff.h"
+
+enum {
+    FOUND = 1,                      /* ends a difference */
+    MERGE_FILES = 32,               /* small files that a partition collects before a merge */
+    REMOVED_KEYS_MAX = 1024 * 1024, /* held at once, at 40 bytes each */
+    DELETED_FRACTION = 5, /* of its rows, beyond which a file is rewritten even for merge-on-read */
+    APPEND_BATCH_BYTES = 1024 * 1024
+};
+
+/* Valid until the next call. */
+static struct table_read read_of(struct lake_work *w, const struct msg_read_point_reply *point,
+                                 const struct partition *partition)
+{
+    for (uint32_t i = 0; i < partition->bucket_count; i++)
+        w->tablets[i] = partition->first_tablet + i;
+    return (struct table_read){.point = point,
+                               .column_count = w->step->contents->field_count,
+                               .columns = w->ids,
+                               .tablet_count = partition->bucket_count,
+                               .tablets = w->tablets,
+                               .stop = w->step->round->store.s3.stop,
+                               .unresponsive = &w->unresponsive};
+}
+
+static bool is_keyed(const struct lake_work *w)
+{
+    return w->step->point->schema.key_model != KEY_DUPLICATE;
+}
+
+/* ---- Replacing files ---- */
+
+void lake_partition_retire_manifest(struct lake_step *step, struct iceberg_partition *p)
+{
+    iceberg_retire(&step->location->state, p->manifest, lake_next_number(step->location));
+    p->manifest = (struct iceberg_object){0};
+}
+
+/* Retires the data file or its delete file. One that this step has written is simply left as garbage. */
+static void retire_file(struct lake_work *w, const struct iceberg_file *file,
+                        enum iceberg_content content)
+{
+    struct lake_step *step = w->step;
+    const struct iceberg_listed old = iceberg_listed(file, content);
+    struct iceberg_partition *removed = &w->removed[content];
+
+    if (old.object.number == 0 || old.object.number == lake_next_number(step->location))
+        return;
+    iceberg_totals_add(
+        content == ICEBERG_ROWS ? &step->snapshot.removed : &step->snapshot.removed_deletes, old);
+    iceberg_retire(&step->location->state, old.object, lake_next_number(step->location));
+    struct iceberg_file *entry = ICEBERG_APPEND(removed->files, removed->file_count);
+
+    *entry =
+        (struct iceberg_file){.object = file->object, .rows = file->rows, .bytes = file->bytes};
+    if (content == ICEBERG_POSITION_DELETES)
+        entry->deletes = file->deletes;
+}
+
+void lake_partition_replace(struct lake_work *w, struct iceberg_partition *p, uint32_t begin,
+                            uint32_t end)
+{
+    struct lake_step *step = w->step;
+    const uint32_t added = w->files.count, count = p->file_count - (end - begin) + added;
+
+    TG_CHECK(begin <= end && end <= p->file_count && w->files.converter == NULL);
+    if (added == 0 && begin == end)
+        return;
+    lake_partition_retire_manifest(step, p);
+    for (uint32_t i = begin; i < end; i++) {
+        retire_file(w, &p->files[i], ICEBERG_ROWS);
+        retire_file(w, &p->files[i], ICEBERG_POSITION_DELETES);
+        record_close(iceberg_file_record, &p->files[i]);
+    }
+    p->files = tg_must_reallocarray(p->files, MAX(count, p->file_count), sizeof *p->files);
+    memmove(p->files + begin + added, p->files + end, (p->file_count - end) * sizeof *p->files);
+    p->file_count = count;
+    for (uint32_t i = 0; i < added; i++) {
+        const struct iceberg_file *file = &w->files.list[i];
+
+        p->files[begin + i] = *file;
+        step->result->rows_written += file->rows;
+        step->result->bytes_written += file->bytes;
+        step->result->bytes_rewritten += begin < end ? file->bytes : 0;
+    }
+    w->files_written += added;
+    w->files.count = 0;
+    /* A file starts at its first key, so its predecessor takes over any keys before that. */
+    if (count > 0)
+        buf_clear(&p->files[0].from);
+}
+
+static bool is_checkpoint_due(const struct lake_work *w)
+{
+    return w->rewritten != NULL &&
+           lake_checkpoint_is_due(w->step->checkpoint, w->files_written + w->files.count);
+}
+
+static int save_checkpoint(struct lake_work *w, uint32_t tablets)
+{
+    return lake_checkpoint_save(w->step->checkpoint, w->rewritten, &w->files, tablets,
+                                w->files_written + w->files.count);
+}
+
+static int on_rows(void *data, const struct vector *columns, const struct vector *versions,
+                   uint32_t rows)
+{
+    struct lake_work *w = data;
+
+    (void)versions;
+    w->write_err = lake_files_add(&w->files, columns, 0, rows);
+    if (w->write_err == 0 && is_keyed(w) && is_checkpoint_due(w))
+        w->write_err = save_checkpoint(w, 0);
+    return w->write_err;
+}
+
+/* Returns the result of a read. That is TG_INVALID if a sum does not fit its type. */
+static int note_read(const struct lake_work *w, int err)
+{
+    w->step->has_read_failed = err != 0 && err != TG_CANCELED && w->write_err == 0;
+    w->step->is_unexportable = err == TG_INVALID && w->write_err == 0;
+    return err;
+}
+
+static int add_rows(struct lake_work *w, const struct table_read *read)
+{
+    return note_read(w, table_reader_run(w->step->round->reader, read, on_rows, w, w->step->msg));
+}
+
+/* Replaces p->files[begin, end) with what was added, unless that has failed with `err`. */
+static int finish_files(struct lake_work *w, struct iceberg_partition *p, uint32_t begin,
+                        uint32_t end, int err)
+{
+    if (err == 0 && (err = lake_files_finish(&w->files)) == 0)
+        lake_partition_replace(w, p, begin, end);
+    return err;
+}
+
+/* The rows of a DUPLICATE tablet have no order in which a read could resume. */
+static int add_tablets(struct lake_work *w, const struct partition *partition, uint32_t first)
+{
+    int err = 0;
+
+    for (uint32_t i = first; i < partition->bucket_count && err == 0; i++) {
+        struct table_read read = read_of(w, w->step->point, partition);
+
+        read.tablets += i;
+        read.tablet_count = 1;
+        if (is_checkpoint_due(w) && (err = lake_files_finish(&w->files)) == 0)
+            err = save_checkpoint(w, i);
+        if (err == 0)
+            err = add_rows(w, &read);
+    }
+    return err;
+}
+
+/* Replaces all files. Those of a keyed partition are then in key order. */
+static int rewrite(struct lake_work *w, const struct partition *partition,
+                   struct iceberg_partition *p)
+{
+    struct table_read read = read_of(w, w->step->point, partition);
+    struct lake_progress done = {0};
+    int err = 0;
+
+    if (w->step->checkpoint != NULL) {
+        done = lake_checkpoint_adopt(w->step->checkpoint, p, &w->files);
+        w->rewritten = p;
+    }
+    read.in_key_order = true;
+    read.from = done.from;
+    if (!done.is_complete)
+        err = is_keyed(w) ? add_rows(w, &read) : add_tablets(w, partition, done.tablets);
+    w->rewritten = NULL;
+    return finish_files(w, p, 0, p->file_count, err);
+}
+
+/* ---- Finding changes ---- */
+
+static int on_change(void *key, struct slice changed, struct diff_row before, struct diff_row after)
+{
+    (void)before, (void)after;
+    buf_append(key, changed.data, changed.len);
+    return ((struct buf *)key)->err != 0 ? TG_NOMEM : FOUND;
+}
+
+/* Runs a difference between the exported version and the new one. */
+static int compare(struct lake_work *w, const struct partition *changed, struct slice from,
+                   table_diff_change *change, void *data)
+{
+    const struct msg_read_point_reply *changes = w->step->changes;
+    struct table_diff diff = {
+        .read = read_of(w, changes, changed), .before = changes->after, .after = changes->version};
+
+    diff.read.from = from;
+    /* A difference needs the key, even if users do not see it. */
+    if (schema_has_hidden_key(&changes->schema))
+        w->ids[diff.read.column_count++] = changes->schema.columns[0].id;
+    const int err = table_diff_run(w->step->round->reader, &diff, change, data, w->step->msg);
+    return err == FOUND ? 0 : note_read(w, err);
+}
+
+/* Replaces `key` with the first changed one from `from` on, or empties it. */
+static int find_change(struct lake_work *w, const struct partition *changed, struct slice from,
+                       struct buf *key)
+{
+    buf_clear(key);
+    return compare(w, changed, from, on_change, key);
+}
+
+/* ---- Keyed partitions without key files ---- */
+
+static struct table_read read_of_file(struct lake_work *w, const struct msg_read_point_reply *point,
+                                      const struct partition *partition,
+                                      const struct iceberg_partition *p, uint32_t index)
+{
+    struct table_read read = read_of(w, point, partition);
+
+    read.in_key_order = true;
+    read.from = buf_slice(&p->files[index].from);
+    if (index + 1 < p->file_count)
+        read.to = buf_slice(&p->files[index + 1].from);
+    return read;
+}
+
+/* Feature level 2 replaces each file that has a changed key in its range. */
+static int rewrite_ranges(struct lake_work *w, const struct partition *partition,
+                          const struct partition *changed, struct iceberg_partition *p)
+{
+    struct buf key = BUF_INIT;
+    int err = 0;
+
+    for (uint32_t i = 0; i < p->file_count && err == 0;) {
+        err = find_change(w, changed, buf_slice(&p->files[i].from), &key);
+        if (err != 0 || key.len == 0)
+            break;
+        while (i + 1 < p->file_count &&
+               slice_compare(buf_slice(&p->files[i + 1].from), buf_slice(&key)) <= 0)
+            i++;
+        const struct table_read read = read_of_file(w, w->step->point, partition, p, i);
+        const uint32_t later = p->file_count - i - 1;
+
+        err = finish_files(w, p, i, i + 1, add_rows(w, &read));
+        i = p->file_count - later;
+    }
+    buf_close(&key);
+    return err;
+}
+
+static int on_exported_key(void *data, struct slice key, struct diff_row before,
+                           struct diff_row after)
+{
+    struct lake_key_file *keys = data;
+
+    (void)before, (void)after;
+    lake_key_file_add(keys, key);
+    return keys->hashes.err;
+}
+
+/* Writes the key files from the exported version. Clears *is_exact if that does not match the files. */
+static int add_key_files(struct lake_work *w, const struct partition *changed,
+                         struct iceberg_partition *p, bool *is_exact)
+{
+    const struct msg_read_point_reply *changes = w->step->changes;
+    uint32_t ids[COLUMNS_MAX];
+    int err = 0;
+
+    for (uint32_t i = 0; i < changes->schema.key_count; i++)
+        ids[i] = changes->schema.columns[i].id;
+    for (uint32_t i = 0; i < p->file_count && err == 0 && *is_exact; i++) {
+        struct table_diff diff = {.read = read_of_file(w, changes, changed, p, i),
+                                  .before = changes->after,
+                                  .after = changes->after,
+                                  .all_differ = true};
+        struct lake_key_file keys = {0};
+
+        diff.read.columns = ids;
+        diff.read.column_count = changes->schema.key_count;
+        err = table_diff_run(w->step->round->reader, &diff, on_exported_key, &keys, w->step->msg);
+        *is_exact = keys.hashes.len == p->files[i].rows * sizeof(uint64_t);
+        if (err == 0 && *is_exact)
+            err = lake_key_file_finish(&keys, w->step->location, &p->files[i].keys, w->step->msg);
+        buf_close(&keys.hashes);
+    }
+    return err;
+}
+
+/* ---- Keyed partitions ---- */
+
+/* A part of the difference, with at most REMOVED_KEYS_MAX old rows. */
+struct batch {
+    struct lake_work *work;
+    struct vector *columns; /* new rows that are yet to be added to the files */
+    struct lake_removed removed;
+    struct buf next; /* the key at which the following part starts; empty if there is none */
+};
+
+static int flush_batch(struct batch *b)
+{
+    struct lake_work *w = b->work;
+
+    w->write_err = lake_files_add(&w->files, b->columns, 0, b->columns[0].rows);
+    for (uint32_t i = 0; i < w->step->contents->field_count; i++)
+        vector_clear(&b->columns[i]);
+    return w->write_err;
+}
+
+static int on_keyed_change(void *data, struct slice key, struct diff_row before,
+                           struct diff_row after)
+{
+    struct batch *b = data;
+    size_t bytes = 0;
+
+    if (b->removed.count == KNOB(REMOVED_KEYS_MAX))
+        return on_change(&b->next, key, before, after);
+    int err = before.columns != NULL ? lake_removed_add(&b->removed, key) : 0;
+    for (uint32_t i = 0;
+         after.columns != NULL && i < b->work->step->contents->field_count && err == 0; i++) {
+        struct vector *column = &b->columns[i];
+
+        err = vector_append_row(column, &after.columns[i], after.row);
+        bytes += column->bytes_len + (size_t)column->rows * MAX(column->width, sizeof(uint32_t));
+    }
+    return err != 0 || bytes < APPEND_BATCH_BYTES ? err : flush_batch(b);
+}
+
+static bool needs_purge(const struct lake_work *w, const struct iceberg_file *file, uint64_t more)
+{
+    return !w->step->round->merge_on_read ||
+           (file->deletes.rows + more) * DELETED_FRACTION > file->rows;
+}
+
+/* Returns where the rows of the file of rows[end - 1] begin. */
+static uint32_t first_of_file(const struct lake_row *rows, uint32_t end)
+{
+    uint32_t begin = end - 1;
+
+    while (begin > 0 && rows[begin - 1].file == rows[end - 1].file)
+        begin--;
+    return begin;
+}
+
+/* Whether removing the rows would rewrite most of the partition. Rewriting all of it then costs little more,
+ * and puts it in key order again. */
+static bool purges_most(const struct lake_work *w, const struct iceberg_partition *p,
+                        const struct lake_row *rows, uint32_t count)
+{
+    uint64_t all = 0, purged = 0;
+
+    for (uint32_t i = 0; i < p->file_count; i++)
+        all += p->files[i].rows - p->files[i].deletes.rows;
+    for (uint32_t end = count, begin; end > 0; end = begin) {
+        const struct iceberg_file *file = &p->files[rows[begin = first_of_file(rows, end)].file];
+
+        if (needs_purge(w, file, end - begin))
+            purged += file->rows - file->deletes.rows - (end - begin);
+    }
+    return 2 * purged > all - count;
+}
+
+/* Removes rows that are all in one file. */
+static int remove_rows(struct lake_work *w, struct iceberg_partition *p,
+                       const struct lake_row *rows, uint32_t count)
+{
+    struct iceberg_file *file = &p->files[rows->file];
+    struct iceberg_deletes deletes;
+    struct buf deleted = BUF_INIT;
+    int err = lake_deleted_read(w->step->location, file, &deleted, w->step->msg);
+
+    for (uint32_t i = 0; i < count && err == 0; i++)
+        deleted.data[rows[i].row / 8] |= (uint8_t)(1 << rows[i].row % 8);
+    if (err == 0 && needs_purge(w, file, count)) {
+        if (file->deletes.rows + count < file->rows)
+            err = lake_files_purge(&w->files, file, buf_slice(&deleted));
+        err = finish_files(w, p, rows->file, rows->file + 1, err);
+    } else if (err == 0 && (err = lake_files_add_deletes(&w->files, file, buf_slice(&deleted),
+                                                         &deletes)) == 0) {
+        TG_CHECK(deletes.rows == file->deletes.rows + count);
+        lake_partition_retire_manifest(w->step, p);
+        retire_file(w, file, ICEBERG_POSITION_DELETES);
+        file->deletes = deletes;
+        w->step->result->bytes_written += deletes.bytes;
+    }
+    buf_close(&deleted);
+    return err;
+}
+
+/* Applies the part of the difference that starts at `from`, unless it clears *is_exact. */
+static int apply_batch(struct batch *b, const struct partition *changed,
+                       struct iceberg_partition *p, struct slice from, bool *is_exact)
+{
+    struct lake_work *w = b->work;
+    const uint32_t old_files = p->file_count;
+    int err = compare(w, changed, from, on_keyed_change, b);
+
+    if ((err = finish_files(w, p, old_files, old_files, err != 0 ? err : flush_batch(b))) != 0 ||
+        (err = lake_removed_find(&b->removed, w->step->location, p->files, old_files,
+                                 w->step->msg)) != 0)
+        return err;
+    const struct lake_row *rows = (const void *)b->removed.rows.data;
+    const uint32_t count = (uint32_t)(b->removed.rows.len / sizeof *rows);
+
+    if (count != b->removed.count)
+        log_warn(
+            "export",
+            "key files do not identify the changed rows; rewriting table=%s.%s keys=%u rows=%u",
+            w->step->round->db, w->step->round->table, b->removed.count, count);
+    *is_exact = count == b->removed.count && !purges_most(w, p, rows, count);
+    /* Backwards, so that the indexes of the files stay valid. */
+    for (uint32_t end = count, begin; end > 0 && err == 0 && *is_exact; end = begin) {
+        begin = first_of_file(rows, end);
+        err = remove_rows(w, p, rows + begin, end - begin);
+    }
+    return err;
+}
+
+/* Clears *is_exact if the files are left incomplete, so that the partition must be rewritten. */
+static int apply_changes(struct lake_work *w, const struct partition *changed,
+                         struct iceberg_partition *p, bool *is_exact)
+{
+    const struct iceberg_contents *contents = w->step->contents;
+    const struct schema *schema = &w->step->changes->schema;
+    struct batch b = {.work = w,
+                      .columns = tg_must_calloc(contents->field_count, sizeof *b.columns)};
+    int err = 0;
+
+    for (uint32_t i = 0; i < contents->field_count; i++) {
+        vector_init(&b.columns[i], contents->fields[i].type);
+        /* A difference has the wider type of a column that a restore has narrowed. */
+        *is_exact &=
+            type_equal(contents->fields[i].type, schema->columns[schema_declared(schema, i)].type);
+    }
+    if (*is_exact && p->files[0].keys.object.number == 0)
+        err = add_key_files(w, changed, p, is_exact);
+    for (bool more = true; more && err == 0 && *is_exact; more = b.next.len > 0) {
+        struct buf from = b.next;
+
+        buf_init(&b.next);
+        err = apply_batch(&b, changed, p, buf_slice(&from), is_exact);
+        lake_removed_close(&b.removed);
+        buf_close(&from);
+    }
+    for (uint32_t i = 0; i < contents->field_count; i++)
+        vector_close(&b.columns[i]);
+    free(b.columns);
+    buf_close(&b.next);
+    return err;
+}
+
+static int update_keyed(struct lake_work *w, const struct partition *partition,
+                        const struct partition *changed, struct iceberg_partition *p)
+{
+    TG_CHECK(p->file_count > 0);
+    if (!w->files.has_keys && p->files[0].keys.object.number == 0)
+        return rewrite_ranges(w, partition, changed, p);
+    bool is_exact = w->files.has_keys;
+    const int err = apply_changes(w, changed, p, &is_exact);
+
+    return err != 0 || is_exact ? err : rewrite(w, partition, p);
+}
+
+/* ---- Merging ---- */
+
+static bool may_merge(const struct lake_work *w, const struct iceberg_file *file)
+{
+    return file->schema == w->step->contents->schema && lake_files_is_small(&w->files, file);
+}
+
+static int compare_sizes(const void *left, const void *right)
+{
+    const struct iceberg_file *a = left, *b = right;
+
+    return (a->rows > b->rows) - (a->rows < b->rows);
+}
+
+/* Once small files are many, moves them to the end and merges the smallest. A file is included only if it
+ * has no more rows than the smaller ones together, so a row is rewritten only as its file doubles. */
+static int merge_small_files(struct lake_work *w, struct iceberg_partition *p)
+{
+    uint32_t begin = p->file_count, small = 0, count = 2;
+    uint64_t rows = 0;
+
+    for (uint32_t i = 0; i < p->file_count; i++)
+        small += may_merge(w, &p->files[i]);
+    if (small < KNOB(MERGE_FILES))
+        return 0;
+    for (uint32_t i = p->file_count; i-- > 0;) {
+        const struct iceberg_file file = p->files[i];
+
+        if (may_merge(w, &file)) {
+            p->files[i] = p->files[--begin];
+            p->files[begin] = file;
+        }
+    }
+    qsort(p->files + begin, small, sizeof *p->files, compare_sizes);
+    for (uint32_t i = 0; i < KNOB(MERGE_FILES); rows += p->files[begin + i++].rows)
+        if (p->files[begin + i].rows <= rows)
+            count = i + 1;
+    const int err = lake_files_merge(&w->files, p->files + begin, &count);
+    return finish_files(w, p, begin, begin + count, err);
+}
+
+static int remove_delete_files(struct lake_work *w, struct iceberg_partition *p)
+{
+    int err = 0;
+
+    for (uint32_t i = 0; i < p->file_count && err == 0; i++)
+        if (p->files[i].deletes.rows > 0)
+            err = finish_files(w, p, i, i + 1, lake_files_copy(&w->files, &p->files[i]));
+    return err;
+}
+
+int lake_partition_merge(struct lake_work *w, struct iceberg_partition *p, enum key_model model)
+{
+    /* Without key files, the order of a keyed partition's files matters. */
+    const bool may_reorder = model == KEY_DUPLICATE || p->files[0].keys.object.number != 0;
+    const int err = !p->kept && may_reorder ? merge_small_files(w, p) : 0;
+
+    return err != 0 || w->step->round->merge_on_read ? err : remove_delete_files(w, p);
+}
+
+/* ---- Partitions ---- */
+
+static int update_duplicate(struct lake_work *w, const struct partition *partition,
+                            const struct partition *changed, struct iceberg_partition *p)
+{
+    if (!w->only_loads || changed->truncation_count > 0) {
+        struct buf key = BUF_INIT;
+        const int err = find_change(w, changed, slice_of(NULL, 0), &key);
+        const bool differs = key.len > 0;
+
+        buf_close(&key);
+        return err != 0 || !differs ? err : rewrite(w, partition, p);
+    }
+    struct table_read read = read_of(w, w->step->changes, changed);
+
+    read.mode = READ_TABLET_CHANGES;
+    return finish_files(w, p, p->file_count, p->file_count, add_rows(w, &read));
+}
+
+/* Here and above, `partition` is in the new version's read point, `changed` is the same partition in that of the
+ * changes, where it has no buckets if it is unchanged, and `p` has its files. */
+int lake_partition_update(struct lake_work *w, const struct partition *partition,
+                          struct iceberg_partition *p, bool must_rewrite)
+{
+    const struct msg_read_point_reply *changes = w->step->changes;
+    const struct partition *changed =
+        changes != NULL ? partition_by_id(&changes->partitions, partition->id) : NULL;
+    uint64_t losses = 0;
+
+    /* Declaring data lost changes rows without a version. */
+    for (uint32_t i = 0; i < partition->bucket_count; i++)
+        losses += w->step->point->tablets[partition->first_tablet + i].loss_generation;
+    must_rewrite |= changed == NULL || p->file_count == 0 || p->losses != losses;
+    p->losses = losses;
+    p->origin = partition_origin(partition);
+    if (must_rewrite)
+        return rewrite(w, partition, p);
+    if (changed->bucket_count == 0)
+        return 0;
+    return is_keyed(w) ? update_keyed(w, partition, changed, p)
+                       : update_duplicate(w, partition, changed, p);
+}
