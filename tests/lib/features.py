@@ -19,7 +19,8 @@ from urllib.parse import quote
 import tide
 import wire
 
-ROW_PRESERVING = ("alter_", "rebucket.")  # labels of the versions that change no row
+# Labels of the versions that change no row. ALTER uses a dot if a client may have taken its label.
+ROW_PRESERVING = ("alter_", "alter.", "rebucket.")
 BULK_ROWS = 9000  # over 4,096 for each of at most two buckets
 GETS = 60  # in one burst
 MODELS = {
