@@ -335,11 +335,11 @@ def test_a_serializable_select_after_ddl_is_checked(d, scope):
     assert not succeeds(s, "DELETE FROM t", "COMMIT")
 
 
-@pytest.mark.parametrize("begin", [[CREATE_AS], ["SET autocommit = 1", "BEGIN", DDL]], ids=len)
+@pytest.mark.parametrize("begin", [[], ["SET autocommit = 1", "BEGIN"]], ids=len)
 def test_the_status_shows_a_transaction_while_ddl_has_left_checks(d, begin):
     d.other("CREATE VIEW w AS SELECT * FROM t")
     s = d.session()
-    s(*begin)
+    s(*begin, CREATE_AS)
     assert s.db.server_status & 1
     s("COMMIT")
     assert not s.db.server_status & 1

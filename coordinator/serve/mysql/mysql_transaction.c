@@ -395,8 +395,7 @@ uint16_t mysql_transaction_flags(const struct mysql_transaction *t)
     if (has_autocommit(t))
         flags |= MYSQL_STATUS_AUTOCOMMIT;
     /* Some drivers send COMMIT only with this flag, and the next user's writes would be checked otherwise. */
-    if (t->is_started ||
-        (t->sql->reads.is_carried && (has_autocommit(t) || t->sql->reads.count > 0)))
+    if (t->is_started || (t->sql->reads.is_carried && t->sql->reads.count > 0))
         flags |= MYSQL_STATUS_IN_TRANSACTION;
     if (t->is_started && is_read_only(t))
         flags |= MYSQL_STATUS_READ_ONLY;
