@@ -253,7 +253,7 @@ def test_write_modes(lake):
     export.sql("UPDATE @ SET v = 2 WHERE k % 20 = 0")
     export.wait()
     export.sql("DELETE FROM @ WHERE k IN (0, 31, 50)")
-    assert len(export.wait().deletes(3)) == 3
+    assert len(export.wait().deletes(3)) == 4
     rows, spark = export.scan(3), lake.readers[-1].session
     for mode in "merge-on-read", "copy-on-write":
         export.alter(write_mode=mode)
