@@ -141,21 +141,27 @@ static int skip_version(struct exporter *r, version_t version, int err)
 
 /* After a failed step. A checkpoint ties the job to its version, although the user may have corrected the table
  * since. A read that fails may also succeed later, so then the checkpoint stays until the job is resumed. */
-static int review_checkpoint(struct exporter *r, const struct lake_step *step, int err)
+static int review_checkpoint(struct exporter *r, struct lake_step *step, int err)
 {
     const struct lake_checkpoint *c = step->checkpoint;
-    const bool is_stuck = step->has_read_failed && c->loaded.version == step->point->version &&
-                          c->loaded.version < r->latest.point.version;
+    const version_t version = c->loaded.version;
+    const bool is_tied =
+        version != 0 && version == step->point->version && version < r->latest.point.version;
+    const bool is_stuck = is_tied && step->has_read_failed;
 
     if (step->is_unexportable || err == TG_TOO_LARGE ||
-        (is_stuck && c->loaded.generation != c->generation))
+        (is_stuck && c->loaded.generation != c->generation)) {
         lake_checkpoint_discard(&r->location);
-    else if (is_stuck)
-        tg_wrap(r->msg, err,
-                "could not continue with version %" PRIu64
-                " (to start again with the latest one, pause and resume the export)",
-                c->loaded.version);
-    return err;
+        step->is_unexportable &= !is_tied;
+        return is_tied ? tg_wrap(r->msg, TG_STALE,
+                                 "starting again, because version %" PRIu64 " failed", version)
+                       : err;
+    }
+    return !is_stuck ? err
+                     : tg_wrap(r->msg, err,
+                               "could not continue with version %" PRIu64
+                               " (to start again with the latest one, pause and resume the export)",
+                               version);
 }
 
 static int add_snapshot(struct exporter *r, struct iceberg_contents *contents, version_t version,

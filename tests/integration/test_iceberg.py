@@ -10,7 +10,7 @@ import threading
 import pytest
 
 import tide
-from export_history import PARTITIONED, RANGES, Export, KeptHistory, start_histories
+from export_history import PARTITIONED, RANGES, Export, History, KeptHistory, start_histories
 from failpoints import EXPORT_POINTS
 from iceberg_table import Table, canonical
 from object_server import ObjectServer
@@ -241,8 +241,9 @@ def test_resuming_discards_the_checkpoint_of_an_unreadable_version(cluster, tmp_
     export.start()
     wait_until("a round has failed", lambda: export.job()["LastError"] or export.job()["Reason"])
     export.sql("ALTER TABLE @ DROP PARTITION p1 FORCE")
-    wait_until("the job says what to do", lambda: "pause and resume" in str(export.job()))
-    export.alter()
+    assert list(export.folder.glob("metadata/*.checkpoint"))
+    History(export, None, []).attempt("PAUSE EXPORT @")  # unless the error has paused it
+    export.sql("RESUME EXPORT @")
     assert set(export.check().snapshots) == {3}
 
 
