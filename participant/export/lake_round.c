@@ -511,6 +511,14 @@ static int report(struct exporter *r)
     return 0;
 }
 
+/* For an error that needs the user, unless its cause is that a later commit has deleted a file. */
+static int unless_overtaken(struct exporter *r, int err)
+{
+    const int why = lake_location_check_newest(&r->location, r->location.state.self.number, r->msg);
+
+    return why != 0 ? why : err;
+}
+
 /* Loads the state, or starts a new one, and pins the version at which the round ends. */
 static int begin(struct exporter *r)
 {
@@ -526,8 +534,9 @@ static int begin(struct exporter *r)
     if (err == 0 && state->self.number > 0)
         err = check_owner(r);
     iceberg_object_name(lake_location_name(location), ICEBERG_SCRATCH, scratch);
-    if (err == 0 && round->number == 0)
-        err = object_store_check_create(location->store, scratch, r->msg);
+    if (err == 0 && round->number == 0 &&
+        (err = object_store_check_create(location->store, scratch, r->msg)) == TG_UNSUPPORTED)
+        err = unless_overtaken(r, err);
     /* After loading, so that no other task can have exported a later version than this. */
     if (err != 0 ||
         (err = pin(r, (struct read_request){.kind = READ_SCAN, .bound = {.at = READ_LATEST}},
@@ -576,15 +585,8 @@ static int run_commits(struct exporter *r)
         bool changed;
         int err = prepare(r, &changed);
 
-        /* A file that is missing needs the user, unless a later commit has deleted it. */
-        if (err == TG_NOT_FOUND) {
-            const int why =
-                lake_location_check_newest(&r->location, r->location.state.self.number, r->msg);
-
-            return why != 0 ? why : err;
-        }
         if (err != 0)
-            return err;
+            return err == TG_NOT_FOUND ? unless_overtaken(r, err) : err;
         if (!changed) /* an idle round may follow a crash, which left garbage */
             return is_first ? lake_location_tidy(&r->location, true, r->msg) : 0;
         if ((err = commit(r, before)) != 0)

@@ -343,16 +343,27 @@ static void run_seed(uint64_t seed)
     buf_close(&sim.needed);
 }
 
+static void expect_pass(uint64_t seed)
+{
+    run_seed(seed);
+    if (sim.failure[0] != '\0')
+        fail_msg("SEEDS=%" PRIu64 "-%" PRIu64 ": %s", seed, seed, sim.failure);
+}
+
+/* A commit deletes the object with which a new task checks that the server honours conditions. */
+static void test_overtaken_check_of_the_server(void **state)
+{
+    (void)state;
+    expect_pass(323);
+}
+
 static void test_seeds(void **state)
 {
     const struct sim_seeds seeds = sim_seeds_of(SEEDS_DEFAULT);
 
     (void)state;
-    for (uint64_t seed = seeds.first; seed <= seeds.last; seed++) {
-        run_seed(seed);
-        if (sim.failure[0] != '\0')
-            fail_msg("SEEDS=%" PRIu64 "-%" PRIu64 ": %s", seed, seed, sim.failure);
-    }
+    for (uint64_t seed = seeds.first; seed <= seeds.last; seed++)
+        expect_pass(seed);
     print_message("%" PRIu64 " commits, %" PRIu64 " delete files, %" PRIu64 " checkpoints, %" PRIu64
                   " overtaken rounds, %" PRIu64 " late writes\n",
                   seen.commits, seen.delete_files, seen.checkpoints, seen.stale, seen.repeated);
@@ -363,7 +374,8 @@ static void test_seeds(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_seeds)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_seeds),
+                                       cmocka_unit_test(test_overtaken_check_of_the_server)};
 
     fiber_pthread_use();
     sim_log_init();
