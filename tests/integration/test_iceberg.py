@@ -239,9 +239,9 @@ def test_resuming_discards_the_checkpoint_of_an_unreadable_version(cluster, tmp_
     corrupt(c.participants[0], 12000)
     c.participants[0].start()
     export.start()
+    wait_until("a checkpoint", lambda: list(export.folder.glob("metadata/*.checkpoint")))
     wait_until("a round has failed", lambda: export.job()["LastError"] or export.job()["Reason"])
     export.sql("ALTER TABLE @ DROP PARTITION p1 FORCE")
-    assert list(export.folder.glob("metadata/*.checkpoint"))
     History(export, None, []).attempt("PAUSE EXPORT @")  # unless the error has paused it
     export.sql("RESUME EXPORT @")
     assert set(export.check().snapshots) == {3}
