@@ -124,16 +124,26 @@ static const char *write_statement(struct export_call *call, struct cli_args *ar
         buf_append_str(out, "SHOW EXPORT");
         return NULL;
     }
-    if (!cli_take_table(args, 1, &call->connect, &object) || args->count != (creates ? 2 : 1))
-        return creates ? "expected DB.TABLE and a location" : "expected DB.NAME";
+    const bool is_database = creates && args->count == 3 && call->connect.db[0] == '\0' &&
+                             strchr(args->items[1], '.') == NULL;
+    if (is_database) {
+        call->connect.db = args->items[1];
+        object = "lake";
+    } else if (!cli_take_table(args, 1, &call->connect, &object) ||
+               args->count != (creates ? 2 : 1)) {
+        return creates ? "expected DB or DB.TABLE, and a location" : "expected DB.NAME";
+    }
     buf_printf(out, lists ? "SHOW EXPORT FOR " : "%s EXPORT ", verb);
     ascii_backquote(call->name != NULL ? call->name : object, out);
     if (creates) {
-        buf_append_str(out, " ON ");
-        ascii_backquote(object, out);
+        const char *location = args->items[args->count - 1];
+
+        buf_append_str(out, is_database ? " ON DATABASE" : " ON ");
+        if (!is_database)
+            ascii_backquote(object, out);
         buf_append_str(out, " TO ");
-        append_string(out, args->items[1], strlen(args->items[1]));
-        call->is_s3 = strncmp(args->items[1], "s3://", 5) == 0;
+        append_string(out, location, strlen(location));
+        call->is_s3 = strncmp(location, "s3://", 5) == 0;
         append_properties(call);
     }
     return NULL;
@@ -145,14 +155,15 @@ int cli_export(int argc, char **argv)
     const struct cli_flag flags[] = {
         CLI_CONNECT_TABLE(call.connect),
         {"name", 0, CLI_TEXT, &call.name, 0, "NAME",
-         "create: name of the job (default: the table's)"},
+         "create: name of the job (default: the table's, or lake)"},
         {"property", 0, CLI_LIST, &call.properties, 0, "K=V",
          "create: a property, such as interval=10; may be repeated"},
         {"json", 0, CLI_BOOL, &call.as_json, 0, NULL, "print the result as JSON"}};
     const struct cli_usage usage = {
         "tidegate export create|list|pause|resume|stop [FLAGS] [DB.NAME] [LOCATION]",
-        "Manages the jobs that keep an Apache Iceberg table up to date.\n\n"
+        "Manages the jobs that keep Apache Iceberg tables up to date.\n\n"
         "  create DB.TABLE LOCATION  export to s3://bucket/prefix or an absolute path\n"
+        "  create DB LOCATION        export all tables, each to LOCATION/TABLE, as DB.lake\n"
         "  list [DB.NAME]            show the jobs, their lag and their errors\n"
         "  pause, resume DB.NAME     halt a job, or let it continue\n"
         "  stop DB.NAME              end a job; its files stay\n\n"

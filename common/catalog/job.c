@@ -17,7 +17,8 @@ static bool has_target(void *record)
 {
     const struct job *job = record;
 
-    return job->target_count > 0 && (job->kind == EXPORT_JOB) == (job->lake.location != NULL);
+    return job->target_count > 0 && (job->kind == EXPORT_JOB) == (job->lake.location != NULL) &&
+           job->lake.is_database + job->lake.is_table_job <= (job->kind == EXPORT_JOB);
 }
 
 RECORD_DEFINE(job_fingerprint, JOB_FINGERPRINT_FIELDS, );
@@ -29,6 +30,7 @@ RECORD_DEFINE(job_path, JOB_PATH_FIELDS, .validate = has_url);
 RECORD_DEFINE(job_target, JOB_TARGET_FIELDS, );
 RECORD_DEFINE(job_limits, JOB_LIMITS_FIELDS, );
 RECORD_DEFINE(export_progress, EXPORT_PROGRESS_FIELDS, );
+RECORD_DEFINE(export_point, EXPORT_POINT_FIELDS, );
 RECORD_DEFINE(job_export, JOB_EXPORT_FIELDS, );
 RECORD_DEFINE(job, JOB_FIELDS, .validate = has_target);
 

@@ -14,6 +14,7 @@ enum {
     JOB_ERROR_URL_BYTES = 512,
     JOB_TASKS_MAX = 64, /* of one job at a time */
     EXPORT_LOCATION_BYTES = 512,
+    EXPORT_FOLDER_BYTES = NAME_BYTES + 21, /* a table's name, a separator and its id */
     JOB_RATIO_ONE = 1000000000
 };
 
@@ -96,25 +97,39 @@ RECORD_DECLARE(job_target, JOB_TARGET_FIELDS);
 RECORD_DECLARE(job_limits, JOB_LIMITS_FIELDS);
 
 /* What a location holds. What was written counts one round, or in a job all of them. */
-#define EXPORT_PROGRESS_FIELDS(F)                                                     \
-    F(UINT(uint64_t), number)   /* of the metadata file; 0 if there is none */        \
-    F(UINT(version_t), version) /* of its current snapshot */                         \
-    F(UINT(uint64_t), rows)                                                           \
-    F(UINT(uint64_t), bytes)                                                          \
-    F(UINT(uint64_t), files)                                                          \
-    F(UINT(uint64_t), rows_written)                                                   \
-    F(UINT(uint64_t), bytes_written)                                                  \
-    F(UINT(uint64_t), bytes_rewritten)       /* the part that replaced other files */ \
-    F(SINCE(3, UINT(uint8_t)), used_percent) /* of the nearest limit on its files */
+#define EXPORT_PROGRESS_FIELDS(F)                                                            \
+    F(UINT(uint64_t), number)   /* of the metadata file; 0 if there is none */               \
+    F(UINT(version_t), version) /* of its current snapshot */                                \
+    F(UINT(uint64_t), rows)                                                                  \
+    F(UINT(uint64_t), bytes)                                                                 \
+    F(UINT(uint64_t), files)                                                                 \
+    F(UINT(uint64_t), rows_written)                                                          \
+    F(UINT(uint64_t), bytes_written)                                                         \
+    F(UINT(uint64_t), bytes_rewritten)              /* the part that replaced other files */ \
+    F(SINCE(3, UINT(uint8_t)), used_percent)        /* of the nearest limit on its files */  \
+    F(SINCE(3, CHARS(EXPORT_FOLDER_BYTES)), folder) /* of a table job, within the location */
 RECORD_DECLARE(export_progress, EXPORT_PROGRESS_FIELDS);
 
+/* A table as of one round of a database export. The database export itself uses only the time. */
+#define EXPORT_POINT_FIELDS(F)                                                 \
+    F(UINT(uint64_t), time_us) /* 0 if the round or the set lacks the table */ \
+    F(UINT(version_t), version)                                                \
+    F(CHARS(NAME_BYTES), name) /* "" if the table was dropped or did not exist */
+RECORD_DECLARE(export_point, EXPORT_POINT_FIELDS);
+
+/* A database export has one target, whose table is 0. It adds a "table job" for each table: an export with the
+ * same name, location and settings, but without `source`. See docs/internals/export.md#a-database. */
 #define JOB_EXPORT_FIELDS(F)                                                              \
     F(TEXT(EXPORT_LOCATION_BYTES), location) /* see export_location.h; holds no secret */ \
     F(UINT(uint64_t), keep_seconds)                                                       \
     F(UINT(uint64_t), file_rows)                                                          \
     F(BOOL, keep_dropped_partitions)                                                      \
     F(RECORD(export_progress), progress)                                                  \
-    F(SINCE(3, BOOL), merge_on_read)
+    F(SINCE(3, BOOL), merge_on_read)                                                      \
+    F(SINCE(3, BOOL), is_database)                                                        \
+    F(SINCE(3, BOOL), is_table_job)                                                       \
+    F(SINCE(3, RECORD(export_point)), round) /* what is to be exported */                 \
+    F(SINCE(3, RECORD(export_point)), set)   /* what readers get as the consistent set */
 RECORD_DECLARE(job_export, JOB_EXPORT_FIELDS);
 
 #define JOB_FIELDS(F)                                                                            \

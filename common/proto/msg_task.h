@@ -58,7 +58,10 @@ RECORD_DECLARE(export_tag, EXPORT_TAG_FIELDS);
     F(ADDED(CHARS(NAME_BYTES)), cluster)                                                          \
     F(ADDED(LIST(RECORD(export_tag), tag_count, TASK_TAGS_MAX)), tags)                            \
     /* Routine Load, from feature level 3: the job can store those of a probe, and spare ones. */ \
-    F(ADDED(BOOL), takes_fingerprints)
+    F(ADDED(BOOL), takes_fingerprints)                                                            \
+    /* Database export. */                                                                        \
+    F(ADDED(UINT(db_id)), database)                                                               \
+    F(ADDED(BUF(TASK_METADATA_BYTES_MAX)), set) /* JSON; empty before the first consistent set */
 MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
 
 enum task_outcome {

@@ -18,7 +18,7 @@
 
 #define FILE_SCHEME "file://"
 
-enum { NAME_BYTES_MAX = 100 };
+enum { NAME_BYTES_MAX = 128 };
 /* Other users' engines read the files. The allowed folder's own mode decides who gets that far. */
 enum { FILE_MODE = 0644, FOLDER_MODE = 0755 };
 

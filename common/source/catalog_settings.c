@@ -95,7 +95,7 @@ int catalog_settings_parse(const struct properties *source, struct catalog_setti
             list[others.count++] = source->list[i];
     if (err != 0)
         return err;
-    if (c->type != CATALOG_NONE && (c->space == NULL || c->table == NULL))
+    if (c->type != CATALOG_NONE && c->space == NULL)
         return tg_fail(msg, TG_INVALID, "a catalog needs 'catalog.namespace'");
     if (c->type == CATALOG_REST && c->uri == NULL)
         return tg_fail(msg, TG_INVALID, "a REST catalog needs 'catalog.uri'");
@@ -146,7 +146,7 @@ int catalog_settings_complete(struct job *job, struct tg_errmsg *msg)
     struct catalog_settings catalog;
     struct object_settings store;
 
-    if (properties_get(&job->source, TYPE) != NULL &&
+    if (!job->lake.is_database && properties_get(&job->source, TYPE) != NULL &&
         properties_get(&job->source, "catalog.table") == NULL &&
         !properties_set(&job->source, "catalog.table", job->targets[0].name))
         return tg_fail(msg, TG_INVALID, "a job has at most %d properties", PROPERTIES_MAX);

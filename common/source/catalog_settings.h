@@ -9,13 +9,13 @@
 
 enum catalog_type { CATALOG_NONE, CATALOG_REST, CATALOG_GLUE };
 
-/* Borrowed strings. With a type, `space` and `table` are set, and for REST also `uri`. */
+/* Borrowed strings. With a type, `space` is set, and for REST also `uri`. */
 struct catalog_settings {
     enum catalog_type type;
     const char *uri;
     const char *warehouse; /* for Glue, the id of the catalog */
     const char *space;     /* the namespace, with dots between its levels */
-    const char *table;
+    const char *table;     /* NULL in the properties of a database export */
     const char *token;
     const char *credential; /* CLIENT_ID:SECRET */
     const char *oauth2_uri, *scope;

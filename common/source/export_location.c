@@ -46,3 +46,10 @@ int export_location_parse(const char *text, char url[EXPORT_LOCATION_BYTES], str
         "%d bytes, without ?, #, %%, \\, \"//\", \".\" and \"..\"",
         EXPORT_LOCATION_BYTES);
 }
+
+const char *export_location_join(const char *location, const char *folder,
+                                 char url[EXPORT_LOCATION_BYTES])
+{
+    snprintf(url, EXPORT_LOCATION_BYTES, "%s%s%s", location, folder[0] != '\0' ? "/" : "", folder);
+    return url;
+}

@@ -8,5 +8,8 @@
 /* Writes the one spelling that all forms of a location have: s3://bucket/prefix or file:///path, without a
  * final slash. Returns 0 or TG_INVALID, with a message that does not quote the text. */
 int export_location_parse(const char *text, char url[EXPORT_LOCATION_BYTES], struct tg_errmsg *msg);
+/* Returns `url`, set to a folder within the location, or for "" to the location itself. */
+const char *export_location_join(const char *location, const char *folder,
+                                 char url[EXPORT_LOCATION_BYTES]);
 
 #endif

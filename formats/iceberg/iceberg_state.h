@@ -213,7 +213,8 @@ RECORD_DECLARE(iceberg_retired, ICEBERG_RETIRED_FIELDS);
     F(ADDED(LIST(RECORD(iceberg_partition), saved_count, ICEBERG_PARTITIONS_MAX)), saved)        \
     /* The last job and generation that had an external catalog, or 0. Feature level 3. */       \
     F(ADDED(UINT(uint64_t)), catalog_job)                                                        \
-    F(ADDED(UINT(uint64_t)), catalog_generation)
+    F(ADDED(UINT(uint64_t)), catalog_generation)                                                 \
+    F(ADDED(CHARS(NAME_BYTES)), catalog_table) /* the name that a table job gave it there */
 RECORD_DECLARE(iceberg_state, ICEBERG_STATE_FIELDS);
 
 /* The files that a long step has written so far. See lake_checkpoint.h. */
@@ -262,8 +263,10 @@ void iceberg_totals_add(struct iceberg_totals *totals, struct iceberg_listed fil
 void iceberg_retire(struct iceberg_state *state, struct iceberg_object object, uint64_t until);
 /* Removes the snapshots that have expired, and what only they needed. Returns whether there were any.
  * Those without a tag expire `keep_us` after they were superseded. That shrinks to ICEBERG_KEEP_SECONDS_MIN if
- * their files that the current snapshot lacks exceed both ICEBERG_KEEP_BYTES and twice its own. */
-bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_us);
+ * their files that the current snapshot lacks exceed both ICEBERG_KEEP_BYTES and twice its own.
+ * The snapshot of version `spared` stays in any case. */
+bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_us,
+                    version_t spared);
 /* Removes state->saved[index], and moves the last one there. */
 void iceberg_remove_saved(struct iceberg_state *state, uint32_t index);
 /* When the next one expires, or 0. */

@@ -7,7 +7,10 @@
  *    generation that have the catalog, and earlier tasks stop when they read it.
  *
  * But for that commit, a task commits N + 1 only after it has seen the catalog at N. An outage or a crash leaves the
- * catalog one commit behind, and the location does not grow meanwhile. */
+ * catalog one commit behind, and the location does not grow meanwhile.
+ *
+ * A table job also changes the name of its entry. It removes the old entry, commits the new name in the state, and
+ * only then adds the new entry. So after a crash, the state has the name of any entry that exists. */
 #include "participant/export/lake_catalog.h"
 
 #include <ctype.h>
@@ -29,6 +32,8 @@ enum {
 struct lake_catalog {
     const struct lake_catalog_options *options;
     const struct catalog_settings *settings;
+    lake_name_check *check_name;
+    void *check_data;
     struct transfer transfer;
     struct buf url, request;
     struct json_doc *response; /* NULL unless the last one was JSON */
@@ -38,12 +43,15 @@ struct lake_catalog {
 };
 
 struct lake_catalog *lake_catalog_open(const struct lake_catalog_options *options,
-                                       const struct object_options *s3)
+                                       const struct object_options *s3, lake_name_check *check_name,
+                                       void *data)
 {
     struct lake_catalog *c = tg_must_calloc(1, sizeof *c);
 
     TG_CHECK(options->settings.type == CATALOG_NONE || options->job != 0);
     c->options = options;
+    c->check_name = check_name;
+    c->check_data = data;
     c->settings = &options->settings;
     c->transfer.options = *s3;
     if (c->settings->type != CATALOG_GLUE)
@@ -126,7 +134,7 @@ static int explain_status(struct lake_catalog *c, int err, struct tg_errmsg *msg
                                          : "");
 }
 
-/* Sends one request to `url`: a POST if there is a body. The job retries, so this does not. */
+/* Sends one request to `url`: by default a GET, or a POST if there is a body. The job retries, so this does not. */
 static int send_request(struct lake_catalog *c, struct buf *url, const struct buf *body,
                         struct transfer_request request, size_t max, struct tg_errmsg *msg)
 {
@@ -134,7 +142,8 @@ static int send_request(struct lake_catalog *c, struct buf *url, const struct bu
 
     json_doc_close(c->response);
     c->response = NULL;
-    request.method = body != NULL ? "POST" : "GET";
+    if (request.method == NULL)
+        request.method = body != NULL ? "POST" : "GET";
     request.body = body != NULL ? buf_slice(body) : slice_str("");
     if ((request.url = buf_cstr(url)) == NULL || url->err != 0 || (body != NULL && body->err != 0))
         return no_memory(msg);
@@ -206,11 +215,12 @@ static int log_in(struct lake_catalog *c, struct tg_errmsg *msg)
 }
 
 /* A token may expire during a long round. */
-static int rest_call(struct lake_catalog *c, const struct buf *body, size_t max,
+static int rest_call(struct lake_catalog *c, const char *method, const struct buf *body, size_t max,
                      struct tg_errmsg *msg)
 {
     for (bool is_first = true;; is_first = false) {
         const struct transfer_request request = {
+            .method = method,
             .headers = {"Content-Type: application/json", buf_cstr(&c->authorization)}};
         int err = send_request(c, &c->url, body, request, max, msg);
 
@@ -231,7 +241,7 @@ static int rest_connect(struct lake_catalog *c, struct tg_errmsg *msg)
 
     print_base(c, s->warehouse != NULL ? "config?warehouse=" : "config", &c->url);
     percent_encode(slice_str(s->warehouse != NULL ? s->warehouse : ""), "", &c->url);
-    if (err != 0 || (err = rest_call(c, NULL, RESPONSE_BYTES_MAX, msg)) != 0)
+    if (err != 0 || (err = rest_call(c, "GET", NULL, RESPONSE_BYTES_MAX, msg)) != 0)
         return err == TG_NOT_FOUND ? TG_INVALID : err;
     const struct json_value *prefix = json_value_get(response_member(c, "overrides"), "prefix");
     if (prefix == NULL)
@@ -245,16 +255,19 @@ static int rest_connect(struct lake_catalog *c, struct tg_errmsg *msg)
     return url->err != 0 ? no_memory(msg) : 0;
 }
 
-static int rest_table_call(struct lake_catalog *c, bool registers, const struct buf *body,
-                           struct tg_errmsg *msg)
+/* Calls `path` and then `table` within the namespace. */
+static int rest_table_call(struct lake_catalog *c, const char *method, const char *path,
+                           const char *table, const struct buf *body, struct tg_errmsg *msg)
 {
     const int err = c->namespace_url.len == 0 ? rest_connect(c, msg) : 0;
 
     buf_clear(&c->url);
     buf_append(&c->url, c->namespace_url.data, c->namespace_url.len);
-    buf_append_str(&c->url, registers ? "/register" : "/tables/");
-    percent_encode(slice_str(registers ? "" : c->settings->table), "", &c->url);
-    return err != 0 ? err : rest_call(c, body, TABLE_BYTES_MAX, msg);
+    buf_append_str(&c->url, path);
+    percent_encode(slice_str(table), "", &c->url);
+    if (strcmp(method, "DELETE") == 0)
+        buf_append_str(&c->url, "?purgeRequested=false");
+    return err != 0 ? err : rest_call(c, method, body, TABLE_BYTES_MAX, msg);
 }
 
 /* Creating the table instead would renumber its fields. */
@@ -306,20 +319,88 @@ static int glue_call(struct lake_catalog *c, const char *action, struct tg_errms
 
 /* ---- Following ---- */
 
+/* Sends a request about one entry, as Glue's `action` or with REST's `method`. */
+static int entry_call(struct lake_catalog *c, const char *action, const char *method,
+                      const char *name, struct tg_errmsg *msg)
+{
+    if (name[strspn(name, ".")] == '\0') /* a URL would resolve it */
+        return tg_fail(msg, TG_INVALID, "its name has only dots; rename the table");
+    buf_clear(&c->request);
+    buf_append_str(&c->request, ",\"Name\":");
+    json_append_cstr(&c->request, name);
+    return c->settings->type == CATALOG_GLUE
+               ? glue_call(c, action, msg)
+               : rest_table_call(c, method, "/tables/", name, NULL, msg);
+}
+
 /* Sets *table to what the catalog has, or to NULL. It is valid until the next request. */
-static int load_table(struct lake_catalog *c, const struct json_value **table,
+static int load_table(struct lake_catalog *c, const char *name, const struct json_value **table,
                       struct tg_errmsg *msg)
 {
     const bool is_glue = c->settings->type == CATALOG_GLUE;
+    const int err = entry_call(c, "GetTable", "GET", name, msg);
 
-    buf_clear(&c->request);
-    buf_append_str(&c->request, ",\"Name\":");
-    json_append_cstr(&c->request, c->settings->table);
-    const int err = is_glue ? glue_call(c, "GetTable", msg) : rest_table_call(c, false, NULL, msg);
     *table = err == 0 ? response_member(c, is_glue ? "Table" : "metadata") : NULL;
     if (err == 0 && json_value_count(*table) == 0)
         return lacks("table", msg);
     return err == TG_NOT_FOUND ? 0 : err;
+}
+
+/* Whether an entry, which may be NULL, is that of a table in or below `location`. */
+static bool is_within(const struct lake_catalog *c, const struct json_value *entry,
+                      const char *location)
+{
+    const struct slice url = json_value_text(
+        c->settings->type == CATALOG_GLUE
+            ? json_value_get(json_value_get(entry, "Parameters"), "metadata_location")
+            : json_value_get(entry, "location"));
+    const size_t len = strlen(location);
+
+    return url.len >= len && memcmp(url.data, location, len) == 0 &&
+           (url.len == len || url.data[len] == '/');
+}
+
+/* Deletes no file. The request has no condition, so a task from before a RENAME must not send it. */
+static int remove_entry(struct lake_catalog *c, const char *name, struct tg_errmsg *msg)
+{
+    int err = c->check_name(c->check_data);
+
+    if (err == 0)
+        err = entry_call(c, "DeleteTable", "DELETE", name, msg);
+    return err == TG_NOT_FOUND ? 0 : err;
+}
+
+/* Prepares the catalog for a table job whose name has the entry *theirs. Removes that entry, and sets *theirs to
+ * NULL, if it is of another table of the database export. */
+static int take_name(struct lake_catalog *c, const struct iceberg_state *state, bool may_write,
+                     const struct json_value **theirs, struct tg_errmsg *msg)
+{
+    if (*theirs == NULL)
+        return may_write ? c->check_name(c->check_data) : 0;
+    if (is_within(c, *theirs, state->location) ||
+        !is_within(c, *theirs, c->options->database_location))
+        return 0;
+    *theirs = NULL;
+    return may_write ? remove_entry(c, c->settings->table, msg) : 0;
+}
+
+static bool is_renamed(const struct lake_catalog *c, const struct iceberg_state *state)
+{
+    return c->options->database_location != NULL &&
+           strcmp(state->catalog_table, c->settings->table) != 0;
+}
+
+static int release_old_name(struct lake_catalog *c, const struct iceberg_state *state,
+                            struct tg_errmsg *msg)
+{
+    const struct json_value *entry;
+
+    if (!is_renamed(c, state) || state->catalog_table[0] == '\0')
+        return 0;
+    const int err = load_table(c, state->catalog_table, &entry, msg);
+    return err == 0 && is_within(c, entry, state->location)
+               ? remove_entry(c, state->catalog_table, msg)
+               : err;
 }
 
 /* Success is only what a load has shown, never the response to an update. */
@@ -330,8 +411,10 @@ static int update_table(struct lake_catalog *c, const struct iceberg_state *stat
 
     for (unsigned updates = 0;; updates++) {
         const struct json_value *theirs;
-        int err = load_table(c, &theirs, msg);
+        int err = load_table(c, c->settings->table, &theirs, msg);
 
+        if (err == 0 && c->options->database_location != NULL)
+            err = take_name(c, state, may_write, &theirs, msg);
         buf_clear(&c->request);
         if (err == 0 && is_glue)
             err = iceberg_glue_update(ours, theirs, c->settings->table, &c->request, msg);
@@ -346,7 +429,9 @@ static int update_table(struct lake_catalog *c, const struct iceberg_state *stat
         if (updates == UPDATES_MAX)
             return tg_fail(msg, TG_STALE, "it did not apply %d updates in a row", UPDATES_MAX);
         err = is_glue ? glue_call(c, theirs != NULL ? "UpdateTable" : "CreateTable", msg)
-                      : rest_table_call(c, theirs == NULL, &c->request, msg);
+              : theirs != NULL
+                  ? rest_table_call(c, "POST", "/tables/", c->settings->table, &c->request, msg)
+                  : rest_table_call(c, "POST", "/register", "", &c->request, msg);
         if (err != 0 && err != TG_STALE)
             return err;
     }
@@ -363,11 +448,18 @@ static int compare_claim(const struct lake_catalog *c, const struct iceberg_stat
            (o->generation < state->catalog_generation);
 }
 
+static bool has_claimed(const struct lake_catalog *c, const struct iceberg_state *state)
+{
+    return compare_claim(c, state) == 0 && !is_renamed(c, state);
+}
+
 bool lake_catalog_claim(const struct lake_catalog *c, struct iceberg_state *state)
 {
     TG_CHECK(compare_claim(c, state) >= 0);
-    if (c->settings->type == CATALOG_NONE || compare_claim(c, state) == 0)
+    if (c->settings->type == CATALOG_NONE || has_claimed(c, state))
         return false;
+    if (is_renamed(c, state))
+        snprintf(state->catalog_table, sizeof state->catalog_table, "%s", c->settings->table);
     state->catalog_job = c->options->job;
     state->catalog_generation = c->options->generation;
     return true;
@@ -392,8 +484,8 @@ int lake_catalog_follow(struct lake_catalog *c, struct lake_location *location,
     int err =
         text.err != 0 ? no_memory(msg) : json_doc_parse(text.data, text.len, NULL, &ours, msg);
     buf_close(&text);
-    if (err == 0)
-        err = update_table(c, state, json_doc_root(ours), compare_claim(c, state) == 0, msg);
+    if (err == 0 && (err = release_old_name(c, state, msg)) == 0)
+        err = update_table(c, state, json_doc_root(ours), has_claimed(c, state), msg);
     json_doc_close(ours);
     /* The catalog is ahead of a task that another has overtaken. */
     if (err == TG_CONFLICT && lake_location_read_metadata(location, &next, &text, NULL) == 0)
@@ -404,4 +496,20 @@ int lake_catalog_follow(struct lake_catalog *c, struct lake_location *location,
                        c->settings->table);
     msg->text[0] = '\0'; /* of an absent table or a repeated update */
     return 0;
+}
+
+/* Asks for a table, because that needs no further permission. Whether it exists does not matter. */
+int lake_catalog_check(const struct lake_catalog_options *options, const struct object_options *s3,
+                       struct tg_errmsg *msg)
+{
+    if (options->settings.type == CATALOG_NONE)
+        return 0;
+    struct lake_catalog *c = lake_catalog_open(options, s3, NULL, NULL);
+    const struct json_value *entry;
+    const int err = load_table(c, "tidegate_check", &entry, msg);
+
+    lake_catalog_close(c);
+    return err == 0 ? 0
+                    : tg_wrap(msg, err, "could not use namespace %s in the catalog",
+                              options->settings.space);
 }

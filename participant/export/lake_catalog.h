@@ -12,14 +12,25 @@ struct lake_catalog_options {
     struct catalog_settings settings;
     /* Of the task, also without a catalog. A later definition of the export has a higher pair. */
     uint64_t job, generation;
+    /* Set for a table job, whose entry follows the table's name, and replaces that of any other table
+     * within this location. */
+    const char *database_location;
 };
 
 struct lake_catalog;
 
-/* Borrows both, and sends nothing. Glue uses the credentials and the region of `s3`. */
+/* Fails, and sets the message of the call in progress, unless the table still has the task's name. */
+typedef int lake_name_check(void *data);
+
+/* Borrows everything, and sends nothing. Glue uses the credentials and the region of `s3`. */
 struct lake_catalog *lake_catalog_open(const struct lake_catalog_options *options,
-                                       const struct object_options *s3);
+                                       const struct object_options *s3, lake_name_check *check_name,
+                                       void *data);
 void lake_catalog_close(struct lake_catalog *catalog);
+
+/* Checks that the catalog, if there is one, accepts the credentials. */
+int lake_catalog_check(const struct lake_catalog_options *options, const struct object_options *s3,
+                       struct tg_errmsg *msg);
 
 /* Records in the state of the next commit that this task's catalog follows the location. Returns whether that
  * is a change. */

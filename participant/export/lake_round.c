@@ -22,10 +22,10 @@ struct exporter {
     const struct lake_round *round;
     struct lake_location location;
     struct lake_catalog *catalog;
-    struct pinned_read latest;
-    bool *unreadable;   /* parallel to the round's tags */
-    version_t skipped;  /* no step stops for a drop at this version or before */
-    bool skips_changes; /* for the next step */
+    struct pinned_read latest; /* the version at which the round ends */
+    bool *unreadable;          /* parallel to the round's tags */
+    version_t skipped;         /* no step stops for a drop at this version or before */
+    bool skips_changes;        /* for the next step */
     struct lake_result *result;
     struct tg_errmsg *msg;
 };
@@ -66,6 +66,16 @@ static int pin(const struct exporter *r, struct read_request request, struct pin
         snapshot->point.time_us = changes.point.time_us;
         pinned_read_close(&changes);
     }
+    return err;
+}
+
+static int check_name(void *exporter)
+{
+    struct pinned_read latest = {0};
+    const int err = pin(
+        exporter, (struct read_request){.kind = READ_SCAN, .bound = {.at = READ_LATEST}}, &latest);
+
+    pinned_read_close(&latest);
     return err;
 }
 
@@ -461,7 +471,7 @@ static int prepare(struct exporter *r, bool *changed)
     *changed |= lake_catalog_claim(r->catalog, state);
     *changed |= set_tags(r);
     *changed |= release_saved(r);
-    *changed |= iceberg_expire(state, now_us, keep_us(r));
+    *changed |= iceberg_expire(state, now_us, keep_us(r), r->round->kept);
     state->updated_us = MAX(MAX(state->updated_us, state->current.time_us), now_us);
     return 0;
 }
@@ -548,6 +558,10 @@ static int begin(struct exporter *r)
                        ", which table %s.%s has lost; export to a new "
                        "location",
                        state->location, state->current.version, round->db, round->table);
+    const version_t end =
+        round->until != NULL ? MAX(*round->until, state->current.version) : UINT64_MAX;
+    if (end < r->latest.point.version && (err = pin(r, scan_of(end), &r->latest)) != 0)
+        return err == TG_EXPIRED ? TG_STALE : err; /* the job has moved on */
     if (state->self.number > 0) {
         err = report(r);
     } else {
@@ -615,7 +629,8 @@ int lake_round_run(const struct lake_round *round, struct lake_result *result,
                    struct tg_errmsg *msg)
 {
     struct exporter r = {.round = round,
-                         .catalog = lake_catalog_open(&round->catalog, &round->store.s3),
+                         .catalog =
+                             lake_catalog_open(&round->catalog, &round->store.s3, check_name, &r),
                          .unreadable = tg_must_calloc(round->tag_count, sizeof(bool)),
                          .result = result,
                          .msg = msg};

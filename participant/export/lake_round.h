@@ -40,6 +40,8 @@ struct lake_round {
     uint64_t user;   /* from fair_share_user(), for the memory of reads */
     uint64_t number; /* the job's last recorded one, or 0 */
     version_t held;  /* by the job's hold; at first the table's version when the job was created */
+    const version_t *until; /* where to end instead of the latest version, or NULL */
+    version_t kept; /* its snapshot is in a consistent set and does not expire; 0 for none */
     uint32_t tag_count;
     const struct lake_tag *tags; /* all savepoints of the table */
 

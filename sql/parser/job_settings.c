@@ -67,7 +67,7 @@ const char *job_level_3_property(const struct job *job)
     for (uint32_t i = 0; i < job->source.count; i++)
         if (is_in(job->source.list[i].name, LEVEL_3_PROPERTIES " catalog.type"))
             return job->source.list[i].name;
-    return NULL;
+    return job->lake.is_database ? "the export of a database" : NULL;
 }
 
 static int parse_number(const char *name, const char *text, uint64_t min, uint64_t max,
@@ -319,8 +319,32 @@ static int set_positions(const struct properties *given, struct job *job, struct
 
 /* ---- The whole job ---- */
 
+static int check_database_export(const struct job *job, struct tg_errmsg *msg)
+{
+    enum { LOCATION_MAX = EXPORT_LOCATION_BYTES - EXPORT_FOLDER_BYTES - 1 };
+    const char *property = job->lake.keep_dropped_partitions ? "keep_dropped_partitions"
+                           : job->targets[0].headers.count > 0
+                               ? job->targets[0].headers.list[0].name
+                           : properties_get(&job->source, "catalog.table") != NULL ? "catalog.table"
+                                                                                   : NULL;
+
+    if (property != NULL)
+        return tg_fail(msg, TG_INVALID,
+                       "export %s is of a database, and '%s' is only for one table; give that "
+                       "table an export of its own",
+                       job->name, property);
+    if (strlen(job->lake.location) > LOCATION_MAX)
+        return tg_fail(msg, TG_INVALID,
+                       "the location of export %s leaves no room for the names of tables; use at "
+                       "most %d bytes",
+                       job->name, LOCATION_MAX);
+    return 0;
+}
+
 static int check_source(struct job *job, struct tg_errmsg *msg)
 {
+    if (job->lake.is_database && check_database_export(job, msg) != 0)
+        return TG_INVALID;
     if (job->kind == ROUTINE_LOAD)
         return kafka_settings_check(&job->source, msg);
     return job->kind == EXPORT_JOB ? catalog_settings_complete(job, msg)
@@ -392,9 +416,9 @@ static bool is_well_formed(const struct job *job)
 
     if (job->kind == EXPORT_JOB)
         return is_valid && job->target_count == 1 && job->cursor_count == 0 &&
-               limits->batch_seconds > 0 && limits->batch_seconds <= DAY_SECONDS &&
-               job->lake.keep_seconds <= UINT32_MAX && job->lake.file_rows > 0 &&
-               job->lake.file_rows <= FILE_ROWS_MAX;
+               !job->lake.is_table_job && limits->batch_seconds > 0 &&
+               limits->batch_seconds <= DAY_SECONDS && job->lake.keep_seconds <= UINT32_MAX &&
+               job->lake.file_rows > 0 && job->lake.file_rows <= FILE_ROWS_MAX;
     if (job->kind == BROKER_LOAD) {
         for (uint32_t i = 0; i < job->target_count; i++)
             is_valid = is_valid && job->targets[i].path_count > 0;

@@ -359,7 +359,10 @@ int statement_job_parse_create_export(struct sql_lexer *lexer, struct statement 
     stmt->job.kind = EXPORT_JOB;
     parse_job_name(lexer, stmt);
     sql_lexer_expect(lexer, "ON");
-    statement_parse_table_name(lexer, db, add_target(&stmt->job)->name);
+    struct job_target *target = add_target(&stmt->job);
+    stmt->job.lake.is_database = sql_lexer_take(lexer, "DATABASE");
+    if (!stmt->job.lake.is_database)
+        statement_parse_table_name(lexer, db, target->name);
     if (stmt->db[0] == '\0')
         memcpy(stmt->db, db, sizeof db);
     else if (db[0] != '\0' && strcmp(db, stmt->db) != 0)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A table with an export, and random changes to it."""
 
+import ast
 import contextlib
 import json
 from pathlib import Path
@@ -51,6 +52,16 @@ RANGES = [f"PARTITION p{i} VALUES [('{i * 100}'), ('{i * 100 + 100}'))" for i in
 PARTITIONED = f"PARTITION BY RANGE(k) ({', '.join(RANGES)})"
 
 
+def read_folder(folder):
+    while True:  # a commit between the listings of two folders would seem to lack files
+        found, commits = {}, set(folder.glob("metadata/*.json"))
+        for path in folder.glob("*/*"):
+            with contextlib.suppress(FileNotFoundError):
+                found[str(path.relative_to(folder))] = path.read_bytes()
+        if commits == set(folder.glob("metadata/*.json")):
+            return found
+
+
 class Export:
     def __init__(self, c, name, definition, server=None, **properties):
         self.c, self.name, self.server, self.checked = c, name, server, set()
@@ -93,13 +104,7 @@ class Export:
         if self.server:
             prefix, found = f"{self.name}/", self.server.objects.copy().items()
             return {key.removeprefix(prefix): data for key, data in found if key.startswith(prefix)}
-        while True:  # a commit between the listings of two folders would seem to lack files
-            found, commits = {}, set(self.folder.glob("metadata/*.json"))
-            for path in self.folder.glob("*/*"):
-                with contextlib.suppress(FileNotFoundError):
-                    found[str(path.relative_to(self.folder))] = path.read_bytes()
-            if commits == set(self.folder.glob("metadata/*.json")):
-                return found
+        return read_folder(self.folder)
 
     def wait(self, condition=lambda table: True):
         """Waits until the lake has the latest version and all tags, and no garbage."""
@@ -307,3 +312,64 @@ def start_histories(create, random):
             histories.append(History(export.start(), random, due))
             histories[-1].load()
     return histories
+
+
+class DatabaseExport:
+    """A new database, and its export `lake` to a folder."""
+
+    def __init__(self, c, name, *tables, **properties):
+        self.c, self.name, self.location = c, name, f"{c.lake}/{name}"
+        self.properties = {"interval": 1, **properties}
+        c.sql(f"CREATE DATABASE {name}")
+        for value, table in enumerate(tables):
+            self.create(table, value)
+
+    def sql(self, statement, **kwargs):
+        return self.c.sql(statement, self.name, **kwargs)
+
+    def create(self, table, value):
+        columns = "(k INT, v INT) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1"
+        self.sql(f"CREATE TABLE `{table}` {columns}")
+        self.sql(f"INSERT INTO `{table}` VALUES (1, {value})")
+
+    def start(self):
+        properties = ", ".join(f'"{name}" = "{value}"' for name, value in self.properties.items())
+        self.sql(f"CREATE EXPORT lake ON DATABASE TO '{self.location}' PROPERTIES ({properties})")
+        return self
+
+    def jobs(self):
+        result = self.sql("SHOW EXPORT FOR lake")
+        rows = (dict(zip((c["name"] for c in result["meta"]), row)) for row in result["data"])
+        return {row["TableName"]: row for row in rows}
+
+    def read_file(self, name):
+        return Path(self.location, name).read_bytes()
+
+    def read_value(self, entry):
+        table = Table(read_folder(Path(self.location, entry["folder"])))
+        [row] = table.read(entry["snapshot_id"])[1]
+        return ast.literal_eval(row)[1]
+
+    def read_set(self):
+        """set.json, with the value of each table's only row under "values"; None before the first."""
+        try:
+            found = json.loads(self.read_file("_tidegate/set.json"))
+        except FileNotFoundError:
+            return None
+        entries = found["tables"].items()
+        return found | {"values": {t: self.read_value(e) for t, e in entries if e["snapshot_id"]}}
+
+    def wait(self, **values):
+        """Waits for a consistent set with exactly these values, and returns its folders."""
+        found = wait_until(
+            f"the set is {values}", lambda: (s := self.read_set()) and s["values"] == values and s
+        )
+        return {table: entry["folder"] for table, entry in found["tables"].items()}
+
+    def transfer(self, amount):
+        """Sets the tables `a` and `b` to values whose sum is 1, in one transaction."""
+        begin = {"txn_operation": "begin", "label": f"transfer{amount}"}
+        txn = self.c.two_phase(begin, self.name)["txn_id"]
+        for table, value in ("a", -amount), ("b", 1 + amount):
+            self.c.load_ok(table, f"1\t{value}\n", {"txn_id": str(txn)}, db=self.name)
+        self.c.commit(txn, self.name)

@@ -122,6 +122,11 @@ static void propose(void *daemon, const struct command *command)
     daemon_propose(daemon, command, on_applied, DAEMON_ARG(call));
 }
 
+static uint32_t count_failures(void *daemon, const struct job *job)
+{
+    return job_daemon_find(daemon, job)->slots[0].failures;
+}
+
 static struct job_view view_of(struct daemon *daemon)
 {
     const struct job_daemon *d = (const struct job_daemon *)daemon;
@@ -135,6 +140,7 @@ static struct job_view view_of(struct daemon *daemon)
                              .may_cancel = d->cancels < TICK_CANCELS,
                              .send = send_task,
                              .propose = propose,
+                             .failures = count_failures,
                              .data = daemon};
 }
 

@@ -106,6 +106,8 @@ __attribute__((format(printf, 4, 5))) static void give_up(const struct job_view 
     struct command_job_step step = {0};
     va_list args;
 
+    if (job_of(view, planner)->lake.is_table_job) /* the version that failed */
+        step.exported.version = planner->round.version;
     va_start(args, format);
     vsnprintf(step.reason, sizeof step.reason, format, args);
     va_end(args);
@@ -214,11 +216,18 @@ static void finish_round(const struct job_view *view, struct job_planner *planne
     const uint64_t rested_ms =
         MAX(planner->round.rested_ms, slot->started_ms) + (1 + EXPORT_REST_FACTOR) * took_ms;
     planner->round.rested_ms = rested_ms;
-    slot->due_ms = MAX(slot->started_ms + job->limits.batch_seconds * 1000,
+    const uint64_t next_ms = slot->started_ms + job->limits.batch_seconds * 1000;
+    /* In a database export, the interval is that of EXPORT_ROUND. */
+    slot->due_ms = MAX(job->lake.is_database || job->lake.is_table_job ? 0 : next_ms,
                        rested_ms - MIN(rested_ms, (uint64_t)EXPORT_POSTPONED_REST_MS));
     planner->error[0] = '\0';
     planner->round.is_done = true;
-    planner->round.expiry_ms = reply->due_in_ms != 0 ? view->now_ms + reply->due_in_ms : 0;
+    planner->round.expiry_ms =
+        reply->due_in_ms != 0 ? MAX(view->now_ms + reply->due_in_ms, next_ms) : 0;
+    if (planner->round.needs_recheck &&
+        (reply->due_in_ms == 0 || reply->due_in_ms > EXPORT_RECHECK_MS))
+        planner->round.expiry_ms = view->now_ms + EXPORT_RECHECK_MS;
+    planner->round.needs_recheck = false;
 }
 
 void job_planner_replied(const struct job_view *view, struct job_planner *planner, uint64_t task,
@@ -320,9 +329,8 @@ static void start_task(const struct job_view *view, struct job_planner *planner,
     order.job = job->id;
     order.generation = job->generation;
     order.kind = job->kind;
-    order.source = job->source;
+    order.source = jobs_definition(&view->state->jobs, job)->source;
     order.target = job->targets[slot->target];
-    order.schema = table->schema.id;
     order.limits = job->limits;
     if (slot->is_caught_up) /* its first message may have waited this long */
         order.limits.batch_seconds -= idle_probe_ms(view, job) / 1000;
@@ -331,7 +339,12 @@ static void start_task(const struct job_view *view, struct job_planner *planner,
     memcpy(order.name, job->name, sizeof order.name);
     memcpy(order.owner, job->owner, sizeof order.owner);
     memcpy(order.db, catalog_database_by_id(catalog, job->db)->name, sizeof order.db);
-    memcpy(order.target.name, table->name, sizeof order.target.name);
+    if (job->kind == EXPORT_JOB)
+        snprintf(order.cluster, sizeof order.cluster, "%s", view->state->cluster_uuid);
+    if (!job->lake.is_database) {
+        order.schema = table->schema.id;
+        memcpy(order.target.name, table->name, sizeof order.target.name);
+    }
     view->send(view->data, planner, slot->node, &order);
 }
 
@@ -540,11 +553,16 @@ uint64_t export_lag_seconds(const struct state *state, const struct job *job, ui
 {
     const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
     const struct export_progress *progress = &job->lake.progress;
-    uint64_t since_us = job->created_us;
+    uint64_t since_us = job->created_us, longest = 0;
 
+    for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);) {
+        const uint64_t seconds = export_lag_seconds(state, t.job, now_us);
+
+        longest = MAX(longest, seconds);
+    }
     if (job_has_ended(job) || !table_is_live(table) ||
         (progress->number > 0 && progress->version >= table->visible))
-        return 0;
+        return longest;
     if (progress->number > 0 && progress->version + 1 >= table->retention.horizon)
         since_us = MAX(since_us, table_version_time(table, progress->version + 1));
     return (now_us - MIN(since_us, now_us)) / 1000000;
@@ -560,25 +578,66 @@ static uint64_t sum_savepoints(const struct table_retention *retention)
     return sum;
 }
 
+static bool is_idle(const struct job_view *view, const struct job_planner *planner)
+{
+    return planner->round.is_done &&
+           (planner->round.expiry_ms == 0 || view->now_ms < planner->round.expiry_ms);
+}
+
+static bool awaits_turn(const struct job_view *view, struct job_planner *planner)
+{
+    if (!planner->has_turn && planner->place == 0)
+        planner->place = view->now_ms + 1;
+    return !planner->has_turn;
+}
+
+/* Whether the job keeps its table's current name in an external catalog. */
+static bool follows_names(const struct job_view *view, const struct job *job)
+{
+    return job->lake.is_table_job &&
+           properties_get(&jobs_definition(&view->state->jobs, job)->source, "catalog.type") !=
+               NULL;
+}
+
+/* Also changes if another table has had the name in between. */
+static uint64_t sum_name(const struct table *table)
+{
+    return checksum64(table->name, strlen(table->name)) + table->name_reused_us;
+}
+
 static void plan_export(const struct job_view *view, struct job_planner *planner)
 {
     const struct job *job = job_of(view, planner);
     const struct table *table = catalog_table_by_id(&view->state->catalog, job->targets[0].table);
     const struct table_retention *retention = &table->retention;
+    const version_t version = job->lake.is_table_job ? job->lake.round.version : table->visible;
 
     if (!is_ready(view, &planner->slots[0]))
         return;
+    if (job->lake.is_table_job &&
+        (job->lake.round.time_us == 0 ||
+         jobs_definition(&view->state->jobs, job)->lake.round.time_us == 0))
+        return;
     /* The round could fail on a version that this restore undoes; see jobs_follow_undo(). */
-    if (retention->restore_count > 0 &&
+    if (!job->lake.is_table_job && retention->restore_count > 0 &&
         retention->restores[retention->restore_count - 1].version > table->visible)
         return;
     const uint64_t savepoints = sum_savepoints(retention);
-    if (planner->round.is_done && planner->round.version == table->visible &&
-        planner->round.savepoints == savepoints &&
-        (planner->round.expiry_ms == 0 || view->now_ms < planner->round.expiry_ms))
+    const uint64_t name = follows_names(view, job) ? sum_name(table) : 0;
+    if ((is_idle(view, planner) && planner->round.version == version &&
+         planner->round.savepoints == savepoints && planner->round.name == name) ||
+        awaits_turn(view, planner))
         return;
-    if (!planner->has_turn) {
-        planner->place = planner->place != 0 ? planner->place : view->now_ms + 1;
+    planner->round.is_done = false;
+    planner->round.version = version;
+    planner->round.savepoints = savepoints;
+    planner->round.needs_recheck |= planner->round.name != name;
+    planner->round.name = name;
+    if (name != 0 && database_export_name_collides(&view->state->catalog, table)) {
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
+                "the name of table %s differs from another only in case, which catalogs may "
+                "ignore; rename one of them",
+                table->name);
         return;
     }
 
@@ -592,14 +651,92 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
         tags[i].version = retention->savepoints[i].version;
     }
     order.lake.progress.version = export_held_version(table, job);
-    snprintf(order.cluster, sizeof order.cluster, "%s", view->state->cluster_uuid);
-    planner->round.is_done = false;
-    planner->round.version = table->visible;
-    planner->round.savepoints = savepoints;
     start_task(view, planner, order);
 }
 
+static void write_set(const struct job_view *view, struct job_planner *planner)
+{
+    const struct job *job = job_of(view, planner);
+    struct msg_task order = {.lake = job->lake, .database = job->db};
+
+    database_export_print_set(&view->state->jobs, job, &order.set);
+    TG_CHECK_MEMORY(order.set.err == 0);
+    planner->round.needs_recheck |= !planner->round.is_done;
+    planner->round.is_done = false;
+    if (order.set.len <= TASK_METADATA_BYTES_MAX)
+        start_task(view, planner, order);
+    else
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
+                "the list of the database's tables exceeds %d bytes; drop some, and create the "
+                "export again",
+                TASK_METADATA_BYTES_MAX);
+    buf_close(&order.set);
+}
+
+/* Repeats three steps: EXPORT_ROUND, EXPORT_SET once the table jobs are done, and a task that writes the set. */
+static void plan_database(const struct job_view *view, struct job_planner *planner)
+{
+    const struct job *job = job_of(view, planner);
+    struct tg_errmsg why;
+
+    if (!is_ready(view, &planner->slots[0]))
+        return;
+    if (!is_idle(view, planner)) {
+        if (!awaits_turn(view, planner))
+            write_set(view, planner);
+        return;
+    }
+    const struct database_survey survey =
+        database_export_survey(view->state, job, view->elapsed_ms, view->failures, view->data);
+    const bool has_round = job->lake.round.time_us != 0;
+
+    planner->error[0] = '\0';
+    if (survey.skipped != NULL && export_check_room(view->state, survey.skipped, &why) != 0)
+        snprintf(planner->error, sizeof planner->error, "could not add table %s: %.400s",
+                 survey.skipped->name, why.text);
+    if (has_round && survey.is_waiting)
+        return;
+    if (survey.paused > planner->paused_tables) {
+        planner->round.is_done =
+            false; /* if the cause affects all tables, the task pauses the export */
+    } else if (has_round && survey.has_new_set) {
+        planner->round.is_done = false;
+        propose(view, planner, COMMAND_EXPORT_SET, (struct command_job_step){0});
+    } else if (!has_round || (survey.has_changes && view->now_ms >= planner->next_round_ms)) {
+        planner->next_round_ms = view->now_ms + job->limits.batch_seconds * 1000;
+        propose(view, planner, COMMAND_EXPORT_ROUND, (struct command_job_step){0});
+    }
+    planner->paused_tables = survey.paused;
+}
+
 /* ---- All kinds ---- */
+
+/* Whether a table or the database of the job was dropped. A new export could not continue without a gap, so an
+ * export waits for RECOVER. Other jobs are cancelled. */
+static bool lacks_target(const struct job_view *view, struct job_planner *planner)
+{
+    const struct catalog *catalog = &view->state->catalog;
+    const struct job *job = job_of(view, planner);
+
+    if (job->lake.is_database) {
+        if (catalog_stored_database(catalog, job->db) == NULL && view->may_cancel)
+            give_up(view, planner, COMMAND_LOAD_JOB_CANCEL, "its database was dropped");
+        return catalog_database_by_id(catalog, job->db) == NULL;
+    }
+    for (uint32_t i = 0; i < job->target_count; i++) {
+        const struct table *table = catalog_stored_table(catalog, job->targets[i].table);
+
+        if (table_is_live(table))
+            continue;
+        if (job->kind == EXPORT_JOB && (table != NULL || job->lake.is_table_job))
+            planner->error[0] = '\0';
+        else if (view->may_cancel)
+            give_up(view, planner, COMMAND_LOAD_JOB_CANCEL, "table %s was dropped",
+                    job->targets[i].name);
+        return true;
+    }
+    return false;
+}
 
 void job_planner_plan(const struct job_view *view, struct job_planner *planner)
 {
@@ -608,24 +745,7 @@ void job_planner_plan(const struct job_view *view, struct job_planner *planner)
     for (uint32_t i = 0; i <= JOB_PROBE_SLOT; i++)
         if (planner->slots[i].task != 0)
             poll_task(view, planner, &planner->slots[i]);
-    if (planner->proposals > 0)
-        return;
-    for (uint32_t i = 0; i < job->target_count; i++) {
-        const struct table *table =
-            catalog_stored_table(&view->state->catalog, job->targets[i].table);
-        /* A new export could not continue without a gap, so this one waits for RECOVER. */
-        if (job->kind == EXPORT_JOB && table != NULL && !table_is_live(table)) {
-            planner->error[0] = '\0';
-            return;
-        }
-        if (!table_is_live(table)) {
-            if (view->may_cancel)
-                give_up(view, planner, COMMAND_LOAD_JOB_CANCEL, "table %s was dropped",
-                        job->targets[i].name);
-            return;
-        }
-    }
-    if (job->state != JOB_RUNNING)
+    if (planner->proposals > 0 || lacks_target(view, planner) || job->state != JOB_RUNNING)
         return;
     if (job->outdated) {
         give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", job->reason);
@@ -645,7 +765,7 @@ void job_planner_plan(const struct job_view *view, struct job_planner *planner)
         tasks = MAX(tasks * ROUTINE_TASKS_PER_NODE / view->routine_loads, 1);
     tasks = (uint32_t)MIN(job->limits.tasks > 0 ? job->limits.tasks : tasks, JOB_TASKS_MAX);
     if (is_export)
-        plan_export(view, planner);
+        (job->lake.is_database ? plan_database : plan_export)(view, planner);
     else
         (job->kind == ROUTINE_LOAD ? plan_routine : plan_broker)(view, planner, tasks);
 }

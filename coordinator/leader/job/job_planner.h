@@ -8,6 +8,7 @@
 #include "common/base/random.h"
 #include "common/proto/msg_task.h"
 #include "coordinator/leader/health/health.h"
+#include "coordinator/leader/job/database_export.h"
 #include "coordinator/machine/apply/apply.h"
 
 enum {
@@ -16,6 +17,9 @@ enum {
     EXPORT_REST_FACTOR = 4, /* an export rests this many times as long as its rounds take */
     /* Rest that may be postponed, so that an occasional merge does not delay the next rows. */
     EXPORT_POSTPONED_REST_MS = 10000,
+    /* Writes of a consistent set and of names in a catalog have no condition, so a late request of an
+     * earlier task could undo them. They are checked once more after this time. */
+    EXPORT_RECHECK_MS = 60000,
     BROKER_LOADS_MAX = 8,      /* at a time; later ones wait */
     EXPORT_ROUNDS_PER_NODE = 4 /* at a time, on average; later ones wait */
 };
@@ -63,9 +67,14 @@ struct job_planner {
         bool is_done;        /* the last round succeeded, and the log has its progress */
         version_t version;   /* this and the next: of the table, when that round started */
         uint64_t savepoints; /* a checksum */
+        uint64_t name;       /* of a table job, likewise: a checksum */
+        bool needs_recheck;  /* see EXPORT_RECHECK_MS */
         uint64_t expiry_ms;  /* when a snapshot expires; 0 for never */
         uint64_t rested_ms;  /* when it would have had the rest for all its rounds */
     } round;
+    /* Database export. Its only task checks the location and the catalog, and writes the consistent set. */
+    uint64_t next_round_ms;
+    uint32_t paused_tables;
 };
 
 struct job_nodes {
@@ -86,6 +95,7 @@ struct job_view {
     void (*send)(void *data, const struct job_planner *planner, node_id node,
                  const struct msg_task *task);
     void (*propose)(void *data, const struct command *command);
+    table_job_failures *failures;
     void *data;
 };
 
@@ -104,7 +114,7 @@ void job_planner_close(const struct job_view *view, struct job_planner *planner)
 /* The participants that can run a task. Needs only the view's state, health and now_ms. */
 struct job_nodes job_usable_nodes(const struct job_view *view);
 
-/* The age of the oldest version that an export lacks, or 0. Times are since the epoch. */
+/* The age of the oldest version that an export lacks of any of its tables, or 0. Times are since the epoch. */
 uint64_t export_lag_seconds(const struct state *state, const struct job *job, uint64_t now_us);
 
 uint32_t job_planner_task_count(const struct job_planner *planner);

@@ -364,6 +364,10 @@ static void collect_export(struct status_source *source, const struct state *sta
                           table != NULL && table->schema.key_model != KEY_DUPLICATE &&
                           done->bytes_rewritten > done->bytes_written / 2;
 
+    /* A table job is listed only for what its database export does not show. */
+    if (job->lake.is_table_job &&
+        (table == NULL || !(fails || rewrites) || jobs_definition(&state->jobs, job)->failed))
+        return;
     if (fails || late_s > (rewrites ? STATUS_EXPORT_REWRITING_LATE_S : STATUS_EXPORT_LATE_S))
         add_job(source, &state->catalog, job,
                 (struct object_facts){

@@ -179,6 +179,8 @@ uint64_t state_estimate_work(const struct state *state, const struct command *co
                (UINT64_C(1) + state->txns.open.count + state->txns.publishing.count);
     case COMMAND_PARTITION_ADD:
     case COMMAND_LOAD_JOB_COMMIT:
+    case COMMAND_EXPORT_ROUND:
+    case COMMAND_EXPORT_SET:
     case COMMAND_RECYCLE_EXPIRE:
     case COMMAND_BACKUP_HOLD:
     case COMMAND_BACKUP_RENEW:

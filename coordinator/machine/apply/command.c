@@ -310,6 +310,8 @@ bool command_changes_past_reads(const struct command *command)
     case COMMAND_BACKUP_RENEW:
     case COMMAND_LOAD_JOB_ADVANCE:
     case COMMAND_EXPORT_ADVANCE:
+    case COMMAND_EXPORT_ROUND:
+    case COMMAND_EXPORT_SET:
         return false;
     default:
         return true;

@@ -500,6 +500,8 @@ RECORD_DECLARE(replica_step, REPLICA_STEP_FIELDS);
  *     LOAD_JOB_RETRY     replaces the transaction of a Broker Load
  *     LOAD_JOB_COMMIT    commits that transaction and finishes the job
  *     EXPORT_ADVANCE     records what a round of an export has committed, and moves its hold
+ *     EXPORT_ROUND       begins a round of a database export, at the visible versions of its tables
+ *     EXPORT_SET         makes the tables that have completed that round the consistent set
  *     LOAD_JOB_FAIL      cancels a Broker Load, and pauses other jobs
  *     LOAD_JOB_CANCEL    cancels any job, even if it is paused */
 #define COMMAND_JOB_STEP_FIELDS(F)                                          \
@@ -632,6 +634,8 @@ RECORD_DECLARE(replica_step, REPLICA_STEP_FIELDS);
         X(LOAD_JOB_FAIL, 157, job_step, apply_load_job_fail, 1)                                    \
         X(LOAD_JOB_CANCEL, 158, job_step, apply_load_job_cancel, 1)                                \
         X(EXPORT_ADVANCE, 245, job_step, apply_export_advance, 2, FREES_SPACE)                     \
+        X(EXPORT_ROUND, 246, job_step, apply_export_round, 3, FREES_SPACE)                         \
+        X(EXPORT_SET, 247, job_step, apply_export_set, 3, FREES_SPACE)                             \
     BODY(begin, COMMAND_BEGIN_FIELDS, )                                                            \
         X(TXN_BEGIN, 20, begin, apply_txn_begin, 1, NEW_WORK)                                      \
     BODY(load_start, COMMAND_LOAD_START_FIELDS, )                                                  \

@@ -11,6 +11,8 @@
 #include "common/base/check.h"
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/instants.h"
+#include "coordinator/machine/apply/txn_check.h"
+#include "coordinator/machine/state/dependents.h"
 
 #define TTL_REASON "rows expire without a change that could be exported"
 
@@ -53,6 +55,28 @@ const struct job *export_of(const struct state *state, const struct table *table
     return NULL;
 }
 
+bool export_has_table(const struct state *state, const struct job *database,
+                      const struct table *table)
+{
+    for (uint32_t i = 0; i < table->retention.hold_count; i++) {
+        const struct job *job = export_with_hold(state, &table->retention.holds[i]);
+
+        if (job != NULL && job->db == database->db && strcmp(job->name, database->name) == 0)
+            return true;
+    }
+    return false;
+}
+
+struct export_point export_next_set(const struct job *job)
+{
+    const struct export_progress *done = &job->lake.progress;
+    struct export_point point = job->lake.round;
+
+    if (job->state != JOB_RUNNING || done->number == 0 || done->version != point.version)
+        point.time_us = point.version = 0;
+    return point;
+}
+
 uint32_t export_used_percent(const struct state *state, const struct table *table)
 {
     uint32_t percent = 0;
@@ -91,6 +115,15 @@ void export_drop_hold(struct state *state, const struct job *job)
     memmove(hold, hold + 1, (size_t)(last - hold) * sizeof *hold);
 }
 
+void export_release_history(const struct table *table, const struct job *job)
+{
+    struct hold *hold = find_hold(table, job);
+
+    TG_CHECK(!job->lake.keep_dropped_partitions);
+    if (hold != NULL)
+        hold->version = table->visible;
+}
+
 static bool contains(const char *outer, const char *inner)
 {
     const size_t len = strlen(outer);
@@ -121,10 +154,27 @@ int export_check_location(const struct state *state, const struct job *job, stru
     return 0;
 }
 
+static int check_holds(const struct table *table, struct tg_errmsg *msg)
+{
+    if (table->retention.hold_count >= HOLDS_MAX)
+        return tg_fail(msg, TG_REFUSED, "table %s has too many holds (limit %d); drop one first",
+                       table->name, HOLDS_MAX);
+    return 0;
+}
+
+int export_check_room(const struct state *state, const struct table *table, struct tg_errmsg *msg)
+{
+    if (state->jobs.count >= JOBS_LIMIT)
+        return tg_fail(msg, TG_LIMIT, "the cluster already has %d jobs; stop some", JOBS_LIMIT);
+    return txn_check_state_growth(state, msg) != 0 ? TG_LIMIT : check_holds(table, msg);
+}
+
 int export_check_new(const struct state *state, const struct job *job, struct tg_errmsg *msg)
 {
     const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
 
+    if (job->lake.is_database)
+        return export_check_location(state, job, msg);
     if (!table_is_live(table))
         return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", job->targets[0].name);
     if (table->schema.ttl.seconds > 0 && !job->outdated) /* which must not fail a restore */
@@ -132,24 +182,18 @@ int export_check_new(const struct state *state, const struct job *job, struct tg
                        "could not export table %s: it has a row TTL, and " TTL_REASON
                        "; drop old partitions instead",
                        table->name);
-    if (table->retention.hold_count >= HOLDS_MAX)
-        return tg_fail(msg, TG_REFUSED, "table %s has too many holds (limit %d); drop one first",
-                       table->name, HOLDS_MAX);
-    return export_check_location(state, job, msg);
+    return check_holds(table, msg) != 0 ? TG_REFUSED : export_check_location(state, job, msg);
 }
 
 int export_check_schema(const struct state *state, const struct table *table,
                         const struct schema *draft, struct tg_errmsg *msg)
 {
-    for (uint32_t i = 0; draft->ttl.seconds > 0 && i < state->jobs.count; i++) {
-        const struct job *job = &state->jobs.list[i];
-
-        if (job->kind == EXPORT_JOB && job->targets[0].table == table->id)
+    for (struct dependent d = {0}; draft->ttl.seconds > 0 && dependents_next(state, table, &d);)
+        if (d.kind == DEPENDENT_EXPORT)
             return tg_fail(msg, TG_REFUSED,
                            "could not give table %s a row TTL: " TTL_REASON
                            "; stop export %s first",
-                           table->name, job->name);
-    }
+                           table->name, d.job->name);
     return 0;
 }
 

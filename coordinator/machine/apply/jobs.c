@@ -18,6 +18,9 @@
 #include "coordinator/machine/state/txn_access.h"
 
 enum { WINDOW_BATCHES = 10 }; /* of max_batch_rows, as in Doris */
+enum {
+    NEW_TABLE_JOBS_MAX = 512
+}; /* in one command, which bounds its time and the growth of the state */
 
 static int fail_stale(struct tg_errmsg *msg)
 {
@@ -40,7 +43,7 @@ static void abort_attempt(struct state *state, const struct job *job, const char
         txn_set_aborted(state, txn, NULL, text);
 }
 
-/* A final state invalidates the pointer. */
+/* A final state invalidates the pointer, except for a table job, which the caller then removes. */
 static void set_state(struct state *state, struct job *job, enum job_state to, const char *reason)
 {
     abort_attempt(state, job, reason);
@@ -52,10 +55,19 @@ static void set_state(struct state *state, struct job *job, enum job_state to, c
     snprintf(job->reason, sizeof job->reason, "%s", reason);
     if (job_has_ended(job) && job->kind == EXPORT_JOB)
         export_drop_hold(state, job);
-    if (job_has_ended(job))
-        jobs_retire(&state->jobs, job, state->feature_level);
-    else
+    for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);) {
+        t.job->failed &= to == JOB_PAUSED; /* and then keeps its own reason */
+        if (t.job->state != to)
+            set_state(state, t.job, to, "");
+    }
+    if (job->lake.is_database) /* the user may have corrected a table since the round began */
+        job->lake.round.time_us = 0;
+    if (job->lake.is_database && job_has_ended(job))
+        jobs_remove_ended_tables(&state->jobs);
+    if (!job_has_ended(job))
         job->generation++;
+    else if (!job->lake.is_table_job)
+        jobs_retire(&state->jobs, job, state->feature_level);
 }
 
 /* For a command that affects any number of jobs. It has no timestamps for aborting their transactions,
@@ -143,6 +155,8 @@ static int check_new_job(const struct state *state, const struct job *job,
 {
     if (db == NULL || db->id == SYSTEM_DB_ID)
         return tg_fail(msg, TG_NOT_FOUND, "the database was dropped or is read-only");
+    if (job->lake.is_table_job)
+        return tg_fail(msg, TG_INVALID, "only the export of a database can add a table job");
     if (job->kind == BROKER_LOAD && state->feature_level >= 3 &&
         check_room(state, job->owner, is_import, true, msg) != 0)
         return TG_LIMIT;
@@ -170,7 +184,7 @@ static void add_job(struct state *state, const struct job *given, enum job_state
     job->changed_elapsed_ms = state->elapsed_ms;
     job->txn = txn;
     job->last_version = job->failed_at = 0; /* a backup has those of another cluster */
-    if (job->kind == EXPORT_JOB)
+    if (job->kind == EXPORT_JOB && !job->lake.is_database)
         export_add_hold(state, job);
 }
 
@@ -235,6 +249,15 @@ int apply_load_job_import(struct state *state, const struct command_job *command
     return 0;
 }
 
+static void inherit_settings(struct job *job, const struct job *database)
+{
+    memcpy(job->owner, database->owner, sizeof job->owner);
+    job->limits = database->limits;
+    job->lake.keep_seconds = database->lake.keep_seconds;
+    job->lake.file_rows = database->lake.file_rows;
+    job->lake.merge_on_read = database->lake.merge_on_read;
+}
+
 /* The offsets in the command are current, because nothing changes within a paused generation. */
 int apply_load_job_alter(struct state *state, const struct command_job *command,
                          struct apply_result *result)
@@ -250,6 +273,8 @@ int apply_load_job_alter(struct state *state, const struct command_job *command,
     record_close(job_record, job);
     record_copy(job_record, &command->job, job);
     job->generation++;
+    for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);)
+        inherit_settings(t.job, job);
     return 0;
 }
 
@@ -273,7 +298,9 @@ int apply_load_job_control(struct state *state, const struct command_job_control
     for (uint32_t i = 0; i < command->count; i++) {
         struct job *job = jobs_find(&state->jobs, command->jobs[i]);
         found = found || job != NULL;
-        if (job != NULL && job->state != command->state) {
+        /* A running database export may have paused tables. */
+        if (job != NULL && (job->state != command->state ||
+                            (job->lake.is_database && job->state == JOB_RUNNING))) {
             struct database *db = catalog_database_by_id(&state->catalog, job->db);
             const bool begins =
                 job->kind == BROKER_LOAD && command->state == JOB_RUNNING && db != NULL;
@@ -380,8 +407,11 @@ void jobs_follow_schema(struct state *state, const struct table *table)
 static bool has_lost_name(const struct state *state, const struct job *job,
                           const struct name_change *old)
 {
-    if (job->db != (old->db != 0 ? old->db : old->id) || job->created_us > old->time_us)
+    if (job->db != (old->db != 0 ? old->db : old->id) || job->created_us > old->time_us ||
+        job->lake.is_table_job)
         return false;
+    if (job->lake.is_database)
+        return old->db == 0 && catalog_database_by_id(&state->catalog, job->db) != NULL;
     for (uint32_t i = 0; i < job->target_count; i++) {
         const struct table *table = catalog_live_table(&state->catalog, job->targets[i].table);
 
@@ -429,7 +459,7 @@ int apply_load_job_fail(struct state *state, const struct command_job_step *comm
         job->kind == EXPORT_JOB ? catalog_live_table(&state->catalog, job->targets[0].table) : NULL;
     set_state(state, job, job->kind == BROKER_LOAD ? JOB_CANCELLED : JOB_PAUSED, command->reason);
     if (exported != NULL && state->feature_level >= 3)
-        job->failed_at = exported->committed;
+        job->failed_at = job->lake.is_table_job ? command->exported.version : exported->committed;
     return 0;
 }
 
@@ -472,6 +502,104 @@ void jobs_suspend_owner(struct state *state, const char *owner)
         if (job->state == JOB_RUNNING && strcmp(job->owner, owner) == 0)
             suspend(state, job, reason);
     }
+}
+
+/* ---- Database exports ---- */
+
+/* Returns false if it has added as many as one command may. Skips the tables that a limit leaves no room for;
+ * the leader reports those. Invalidates pointers to jobs. */
+static bool add_table_jobs(struct state *state, const struct database *db, uint64_t id)
+{
+    uint32_t added = 0;
+
+    for (const struct table *table = db->tables; table != NULL && added < NEW_TABLE_JOBS_MAX;
+         table = table->hh_name.next) {
+        const struct job *database = jobs_find(&state->jobs, id);
+
+        if (export_has_table(state, database, table) || export_check_room(state, table, NULL) != 0)
+            continue;
+        struct job_target target = {.table = table->id};
+        struct job job = {.kind = EXPORT_JOB,
+                          .db = db->id,
+                          .target_count = 1,
+                          .targets = &target,
+                          .lake = {.location = database->lake.location, .is_table_job = true}};
+        memcpy(target.name, table->name, sizeof target.name);
+        memcpy(job.name, database->name, sizeof job.name);
+        inherit_settings(&job, database);
+        state->seq++; /* for its id */
+        add_job(state, &job, JOB_RUNNING, 0);
+        added++;
+    }
+    state->growth_steps += added > 0;
+    return added < NEW_TABLE_JOBS_MAX;
+}
+
+/* A user cannot stop one table job, so a failed one must not keep its table's versions for ever. It tries again
+ * after a schema change, which may have removed the cause. */
+static void review_failed_table(struct state *state, struct job *job, const struct table *table)
+{
+    const struct schema_history *history = &table->history;
+    const version_t altered = history->count > 0 ? history->list[history->count - 1].until : 0;
+
+    export_release_history(table, job);
+    if (altered > job->failed_at && altered <= table->visible) {
+        job->failed = false;
+        set_state(state, job, JOB_RUNNING, "");
+    }
+}
+
+/* All tables of a transaction become visible in one command, so these versions are of one instant. */
+int apply_export_round(struct state *state, const struct command_job_step *command,
+                       struct apply_result *result)
+{
+    struct job *job = find_running(state, &command->batch);
+    const struct database *db =
+        job != NULL ? catalog_database_by_id(&state->catalog, job->db) : NULL;
+
+    if (db == NULL || !job->lake.is_database)
+        return fail_stale(&result->msg);
+    job->lake.round.time_us = 0;
+    if (!add_table_jobs(state, db, job->id))
+        return 0; /* the leader repeats the command */
+    job = jobs_find(&state->jobs, command->batch.job);
+    job->lake.round.time_us = state_take_time(state);
+    for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);) {
+        const struct table *table = catalog_live_table(&state->catalog, t.job->targets[0].table);
+        struct export_point *point = &t.job->lake.round;
+
+        *point = (struct export_point){0};
+        if (table == NULL)
+            continue;
+        point->time_us = job->lake.round.time_us;
+        point->version = table->visible;
+        memcpy(point->name, table->name, sizeof point->name);
+        if (t.job->state == JOB_PAUSED)
+            review_failed_table(state, t.job, table);
+    }
+    return 0;
+}
+
+int apply_export_set(struct state *state, const struct command_job_step *command,
+                     struct apply_result *result)
+{
+    struct job *job = find_running(state, &command->batch);
+    bool has_purged = false;
+
+    if (job == NULL || !job->lake.is_database || job->lake.round.time_us == 0)
+        return fail_stale(&result->msg);
+    job->lake.set = job->lake.round;
+    for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);) {
+        t.job->lake.set = export_next_set(t.job);
+        if (t.job->lake.round.time_us == 0 &&
+            catalog_stored_table(&state->catalog, t.job->targets[0].table) == NULL) {
+            set_state(state, t.job, JOB_CANCELLED, "");
+            has_purged = true;
+        }
+    }
+    if (has_purged)
+        jobs_remove_ended_tables(&state->jobs);
+    return 0;
 }
 
 /* ---- Routine Load ---- */

@@ -107,6 +107,8 @@ void load_leases_end_after(struct state *state, const struct command *command, b
     case COMMAND_CLEAN_END:
     case COMMAND_CLUSTERING_MARK:
     case COMMAND_EXPORT_ADVANCE:
+    case COMMAND_EXPORT_ROUND:
+    case COMMAND_EXPORT_SET:
     case COMMAND_BACKUP_HOLD:
     case COMMAND_BACKUP_RENEW:
     case COMMAND_ACTION_START:

@@ -179,7 +179,8 @@ static void note_reuses(struct state *state, const struct change_index *index)
     for (uint32_t i = 0; i < state->jobs.count; i++) {
         const struct job *job = &state->jobs.list[i];
 
-        for (uint32_t t = 0; t < job->target_count; t++) {
+        for (uint32_t t = 0;
+             t < job->target_count && !job->lake.is_database && !job->lake.is_table_job; t++) {
             const struct job_target *target = &job->targets[t];
             const struct name_change *reuse =
                 find_reuse(index, job->db, target->name, target->table);

@@ -21,7 +21,8 @@ static bool advance(const struct state *state, struct dependent *d)
     d->load = NULL;
     for (; d->job_index < state->jobs.count; d->job_index++, d->position = 0) {
         d->job = &state->jobs.list[d->job_index];
-        if (d->position < d->job->target_count) {
+        if (d->position < d->job->target_count && !d->job->lake.is_database &&
+            !d->job->lake.is_table_job) {
             d->kind = d->job->kind == EXPORT_JOB ? DEPENDENT_EXPORT : DEPENDENT_LOAD_JOB;
             d->table = d->job->targets[d->position++].table;
             return true;

@@ -14,7 +14,7 @@ enum dependent_kind {
     DEPENDENT_OPEN = 1,     /* a load of a transaction in PREPARE */
     DEPENDENT_PRECOMMITTED, /* a load of a precommitted transaction */
     DEPENDENT_LOAD_JOB,     /* a Routine Load or Broker Load, running or paused */
-    DEPENDENT_EXPORT
+    DEPENDENT_EXPORT        /* of this table alone; that of a database follows every statement */
 };
 
 struct dependent {

@@ -36,6 +36,10 @@ static bool index_jobs(void *record)
 
     for (; i < jobs->count && (i == 0 || jobs->list[i - 1].id < jobs->list[i].id); i++)
         index_job(jobs, i);
+    for (uint32_t j = 0; i == jobs->count && j < i; j++)
+        if (jobs->list[j].lake.is_table_job &&
+            !jobs_definition(jobs, &jobs->list[j])->lake.is_database)
+            return false;
     return i == jobs->count;
 }
 
@@ -49,14 +53,38 @@ struct job *jobs_find(const struct jobs *jobs, uint64_t id)
     return at < jobs->count && jobs->list[at].id == id ? &jobs->list[at] : NULL;
 }
 
-struct job *jobs_named(const struct jobs *jobs, enum job_kind kind, db_id db, const char *name)
+static uint32_t seek_name(const struct jobs *jobs, enum job_kind kind, db_id db, const char *name)
 {
     uint32_t at;
 
     BINARY_SEARCH(at, jobs->count,
                   compare_name(&jobs->list[jobs->by_name[at]], kind, db, name) < 0);
+    return at;
+}
+
+struct job *jobs_named(const struct jobs *jobs, enum job_kind kind, db_id db, const char *name)
+{
+    const uint32_t at = seek_name(jobs, kind, db, name);
     struct job *job = at < jobs->count ? &jobs->list[jobs->by_name[at]] : NULL;
     return job != NULL && compare_name(job, kind, db, name) == 0 ? job : NULL;
+}
+
+const struct job *jobs_definition(const struct jobs *jobs, const struct job *job)
+{
+    return job->lake.is_table_job ? jobs_named(jobs, job->kind, job->db, job->name) : job;
+}
+
+/* Table jobs have the name of their database export and higher ids, so they follow it in by_name. */
+bool jobs_next_table(const struct jobs *jobs, const struct job *database, struct table_jobs *t)
+{
+    if (t->job == NULL && (!database->lake.is_database || jobs_find(jobs, database->id) == NULL))
+        return false;
+    if (t->job == NULL)
+        t->at = seek_name(jobs, database->kind, database->db, database->name);
+    if (++t->at >= jobs->count)
+        return false;
+    t->job = &jobs->list[jobs->by_name[t->at]];
+    return t->job->lake.is_table_job;
 }
 
 static uint64_t properties_bytes(const struct properties *properties)
@@ -126,4 +154,25 @@ void jobs_retire(struct jobs *jobs, struct job *job, uint32_t feature_level)
             jobs->by_name[kept++] = (uint16_t)(jobs->by_name[i] - (jobs->by_name[i] > gone));
     jobs->count--;
     memmove(job, job + 1, (size_t)(jobs->list + jobs->count - job) * sizeof *job);
+}
+
+void jobs_remove_ended_tables(struct jobs *jobs)
+{
+    uint16_t *moved_to = tg_must_calloc(jobs->count, sizeof *moved_to);
+    uint16_t kept = 0;
+
+    for (uint32_t i = 0; i < jobs->count; i++) {
+        struct job *job = &jobs->list[i];
+
+        moved_to[i] = job->lake.is_table_job && job_has_ended(job) ? UINT16_MAX : kept++;
+        if (moved_to[i] == UINT16_MAX)
+            record_close(job_record, job);
+        else if (moved_to[i] != i)
+            jobs->list[moved_to[i]] = *job;
+    }
+    for (uint32_t i = 0, at = 0; i < jobs->count; i++)
+        if (moved_to[jobs->by_name[i]] != UINT16_MAX)
+            jobs->by_name[at++] = moved_to[jobs->by_name[i]];
+    jobs->count = kept;
+    free(moved_to);
 }

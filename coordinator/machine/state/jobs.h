@@ -20,13 +20,26 @@ enum {
     F(LIST(RECORD(job), ended_count, JOBS_KEPT), ended)
 struct jobs {
     JOBS_FIELDS(RECORD_MEMBER)
-    uint16_t by_name[JOBS_MAX]; /* indexes of `list`, ordered by kind, database and name */
+    uint16_t by_name[JOBS_MAX]; /* indexes of `list`, ordered by kind, database, name and id */
 };
 record_type jobs_record;
 
-/* These return a job that has not ended, or NULL, in logarithmic time. */
+/* These return a job that has not ended, or NULL, in logarithmic time. A name never finds a table job. */
 struct job *jobs_find(const struct jobs *jobs, uint64_t id);
 struct job *jobs_named(const struct jobs *jobs, enum job_kind kind, db_id db, const char *name);
+
+/* The job that a user created: the database export of a table job, and otherwise `job` itself. */
+const struct job *jobs_definition(const struct jobs *jobs, const struct job *job);
+
+/* Visits the table jobs of a database export, oldest first. Any other job has none.
+ *
+ *     for (struct table_jobs t = {0}; jobs_next_table(jobs, database, &t);)
+ *         use(t.job); */
+struct table_jobs {
+    struct job *job;
+    uint32_t at; /* private */
+};
+bool jobs_next_table(const struct jobs *jobs, const struct job *database, struct table_jobs *t);
 
 /* Estimated memory. */
 uint64_t jobs_bytes(const struct jobs *jobs);
@@ -35,5 +48,7 @@ uint64_t jobs_bytes(const struct jobs *jobs);
 struct job *jobs_add(struct jobs *jobs, const struct job *job);
 /* Moves a job to the ended ones, without its secrets, paths and headers. */
 void jobs_retire(struct jobs *jobs, struct job *job, uint32_t feature_level);
+/* Frees the table jobs that are in a final state. Only jobs after the first of them move. */
+void jobs_remove_ended_tables(struct jobs *jobs);
 
 #endif

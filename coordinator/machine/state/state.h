@@ -45,7 +45,7 @@ struct state_limits {
 struct state {
     char cluster_uuid[UUID_BYTES];
     uint32_t feature_level; /* no command or field above it may be proposed */
-    uint64_t seq;           /* commands applied so far; the command being applied has this number */
+    uint64_t seq; /* rises by one before each command, and for each table job that one adds */
     uint64_t timestamp_us;  /* last timestamp used; also the closed timestamp */
     uint64_t batch_next_us; /* next timestamp to assign in the current batch */
     uint64_t elapsed_ms;    /* sum of the batches' deltas; measures ages (rule 9) */

@@ -533,13 +533,14 @@ static void pin_end(const struct state *state, struct job_cursor *cursor)
     cursor->time_ms = (int64_t)(state->timestamp_us / 1000);
 }
 
-/* Turns a copy into what a restore imports. Returns false if the job has lost a table. */
+/* Turns a copy into what a restore imports. Returns false if the job has lost a table, or is a table job,
+ * which its database export adds again. */
 static bool prepare_job(const struct state *state, struct job *job)
 {
-    for (uint32_t i = 0; i < job->target_count; i++) {
+    for (uint32_t i = 0; i < job->target_count && !job->lake.is_database; i++) {
         const struct table *table = catalog_table_by_id(&state->catalog, job->targets[i].table);
 
-        if (!table_is_live(table))
+        if (!table_is_live(table) || job->lake.is_table_job)
             return false;
         memcpy(job->targets[i].name, table->name, sizeof table->name);
     }

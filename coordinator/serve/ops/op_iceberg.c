@@ -147,7 +147,7 @@ static int fetch_table(struct op_call *call, struct tg_errmsg *msg)
     struct msg_task order = {.action = TASK_PROBE,
                              .id = (call->key.epoch + 2 * call->key.request) | 1,
                              .kind = EXPORT_JOB,
-                             .source = job->source,
+                             .source = jobs_definition(&op_state(call)->jobs, job)->source,
                              .lake = job->lake};
 
     memcpy(order.owner, call->user, sizeof order.owner);

@@ -61,13 +61,14 @@ static int find_export(const struct op_call *call, const struct database *db,
     const struct job *job = *found = jobs_named(&state->jobs, EXPORT_JOB, db->id, stmt->job.name);
     const struct table *table =
         job != NULL ? catalog_table_by_id(&state->catalog, job->targets[0].table) : NULL;
+    const char *name = table != NULL ? table->name : ""; /* which stands for the whole database */
 
-    if (table == NULL || !op_selects_job(call, job, PRIV_ALL))
+    if (job == NULL || (table == NULL && !job->lake.is_database) ||
+        !op_selects_job(call, job, PRIV_ALL))
         return fail_unknown(stmt, msg);
     if (stmt->kind == STATEMENT_CONTROL_JOBS && stmt->job.state != JOB_RUNNING)
-        return op_owns_job(call, job) ? 0
-                                      : op_authorize(call, PRIV_ALTER, db->name, table->name, msg);
-    return op_owns_job(call, job) ? authorize_export(call, job, table->name, msg)
+        return op_owns_job(call, job) ? 0 : op_authorize(call, PRIV_ALTER, db->name, name, msg);
+    return op_owns_job(call, job) ? authorize_export(call, job, name, msg)
                                   : op_authorize(call, PRIV_ADMIN, "", "", msg);
 }
 
@@ -83,7 +84,7 @@ static int build_create(const struct op_call *call, const struct database *db, s
                       ? authorize_export(call, job, target->name, msg)
                       : op_authorize(call, PRIV_LOAD, db->name, target->name, msg);
 
-        if (err != 0)
+        if (err != 0 || job->lake.is_database)
             return err;
         if (table == NULL)
             return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", target->name);
@@ -312,6 +313,8 @@ static int decode_import(struct op_call *call, struct tg_errmsg *msg)
 static void detach_export(struct job *job)
 {
     job->lake.progress = (struct export_progress){0};
+    job->lake.round = job->lake.set = (struct export_point){0};
+    job->targets[0].table = 0;
     properties_remove(&job->targets[0].headers, "skip_to_version");
     job->outdated = true;
     job->failed = false;
@@ -331,7 +334,7 @@ static int bind_import(struct op_call *call, struct tg_errmsg *msg)
     if (err != 0)
         return err;
     job->db = db->id;
-    for (uint32_t i = 0; i < job->target_count; i++) {
+    for (uint32_t i = 0; i < job->target_count && !job->lake.is_database; i++) {
         const struct table *table = catalog_table(db, job->targets[i].name);
 
         if (table == NULL)

@@ -8,12 +8,15 @@
 
 #include "common/base/check.h"
 #include "common/base/search.h"
+#include "common/base/time_text.h"
+#include "common/source/export_location.h"
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/machine/state/txn_access.h"
 #include "coordinator/serve/ops/op_call.h"
 #include "sql/expr/like.h"
 
 struct row {
+    const struct op_call *call;
     const struct job *job;
     const struct job_planner *planner;
     const char *state, *db, *table;
@@ -49,6 +52,7 @@ static const char *selected_db(const struct op_call *call)
 
 bool op_owns_job(const struct op_call *call, const struct job *job)
 {
+    job = jobs_definition(&op_state(call)->jobs, job);
     return users_is_owner(&op_state(call)->users, call->user, job->owner, job->created_us);
 }
 
@@ -388,12 +392,44 @@ static const struct result_heading export_columns[] = {
     {"BytesWritten", RESULT_NUMBER}, {"BytesRewritten", RESULT_NUMBER},
     {"Properties", RESULT_TEXT},     {"Reason", RESULT_TEXT},
     {"LastError", RESULT_TEXT},      {"CreateTime", RESULT_TEXT},
-    {"User", RESULT_TEXT},           {"Comment", RESULT_TEXT}};
+    {"User", RESULT_TEXT},           {"Comment", RESULT_TEXT},
+    {"SetVersion", RESULT_NUMBER},   {"SetTime", RESULT_TEXT}};
+
+/* Adds up the table jobs of a database export, and describes their errors unless it has one of its own. */
+static struct export_progress sum_tables(const struct row *row, struct tg_errmsg *error)
+{
+    const struct state *state = op_state(row->call);
+    struct export_progress sum = row->job->lake.progress;
+    unsigned failing = 0;
+
+    for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, row->job, &t);) {
+        const struct table *table = catalog_live_table(&state->catalog, t.job->targets[0].table);
+        const struct export_progress *done = &t.job->lake.progress;
+        const char *why = t.job->failed ? t.job->reason : planner_of(row->call, t.job)->error;
+
+        if (table == NULL)
+            continue;
+        sum.rows += done->rows;
+        sum.bytes += done->bytes;
+        sum.files += done->files;
+        sum.rows_written += done->rows_written;
+        sum.bytes_written += done->bytes_written;
+        sum.bytes_rewritten += done->bytes_rewritten;
+        if (why[0] != '\0')
+            tg_fail(error, TG_IO, "could not export %u of its tables; %s: %s", ++failing,
+                    table->name, why);
+    }
+    if (failing == 0 || row->planner->error[0] != '\0')
+        tg_fail(error, TG_IO, "%s", row->planner->error);
+    return sum;
+}
 
 static void print_export(const struct row *row, struct result *out)
 {
     const struct job *job = row->job;
-    const struct export_progress *done = &job->lake.progress;
+    char location[EXPORT_LOCATION_BYTES], time[TIME_TEXT_SIZE];
+    struct tg_errmsg error;
+    const struct export_progress sum = sum_tables(row, &error), *done = &sum;
     const uint64_t numbers[] = {
         done->version, row->latest, row->lag_seconds,   done->number,        done->rows,
         done->bytes,   done->files, done->rows_written, done->bytes_written, done->bytes_rewritten};
@@ -403,7 +439,8 @@ static void print_export(const struct row *row, struct result *out)
     result_text(out, row->db);
     result_text(out, row->table);
     result_text(out, row->state);
-    result_text(out, error_text(row, job->lake.location));
+    result_text(out,
+                error_text(row, export_location_join(job->lake.location, done->folder, location)));
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
         result_uint(out, numbers[i]);
     print_object(out, row, export_properties);
@@ -411,10 +448,16 @@ static void print_export(const struct row *row, struct result *out)
         result_text(out, "its table was dropped; the export waits for RECOVER");
     else
         result_text(out, error_text(row, job->reason));
-    result_text(out, error_text(row, row->planner->error));
+    result_text(out, error_text(row, error.text));
     result_datetime(out, job->created_us);
     result_text(out, job->owner);
     result_text(out, job->comment);
+    if (job->lake.is_table_job && job->lake.set.time_us != 0)
+        result_uint(out, job->lake.set.version);
+    else
+        result_null(out);
+    time_text_print(job->lake.set.time_us, time);
+    result_text(out, job->lake.set.time_us != 0 ? time : NULL);
 }
 
 /* ---- Listing ---- */
@@ -425,13 +468,16 @@ static struct row row_of(const struct op_call *call, const struct job *job)
     const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
 
     return (struct row){
+        .call = call,
         .job = job,
         .planner = planner_of(call, job),
         .state = state_name(call, job),
         .db = catalog_database_by_id(&state->catalog, job->db)->name,
-        .table = table != NULL ? table->name : job->targets[0].name,
+        .table = table != NULL           ? table->name
+                 : job->lake.is_database ? "*"
+                                         : job->targets[0].name,
         .latest = table != NULL ? table->visible : 0,
-        .is_dropped = !table_is_live(table),
+        .is_dropped = !table_is_live(table) && !job->lake.is_database,
         .lag_seconds = job->kind == EXPORT_JOB
                            ? export_lag_seconds(state, job, clock_wall_us(call->context.clock))
                            : 0,
@@ -459,7 +505,11 @@ int op_list_jobs(const struct op_call *call, struct result *out, struct tg_errms
     struct row *rows = tg_must_calloc(jobs->count + jobs->ended_count + 1, sizeof *rows);
     for (uint32_t i = 0; i < jobs->count + (stmt->full ? jobs->ended_count : 0); i++) {
         const struct job *job = i < jobs->count ? &jobs->list[i] : &jobs->ended[i - jobs->count];
-        if (op_selects_job(call, job, PRIV_ALL))
+        const bool is_gone =
+            job->lake.is_table_job &&
+            catalog_live_table(&op_state(call)->catalog, job->targets[0].table) == NULL;
+
+        if ((stmt->full || !is_gone) && op_selects_job(call, job, PRIV_ALL))
             rows[count++] = row_of(call, job);
     }
     qsort(rows, count, sizeof *rows, compare_rows);

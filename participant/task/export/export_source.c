@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Turns an order into a round, or into a request for the table's metadata. */
+/* Turns an order into a round, a request for a table's metadata, or the write of a consistent set. */
 #include "participant/task/export/export_source.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
+#include "common/source/export_location.h"
+#include "participant/export/lake_database.h"
 #include "participant/export/lake_round.h"
 
 enum {
@@ -35,8 +38,11 @@ static int fetch_metadata(void *data, struct task *task, struct tg_errmsg *msg)
     struct msg_task_reply *reply = &task->reply;
     struct object_store_options store;
     struct catalog_settings catalog;
+    char location[EXPORT_LOCATION_BYTES];
     int err = describe_store(resources, task, FETCH_RETRY_MS, &store, &catalog, msg);
 
+    store.location =
+        export_location_join(store.location, task->order.lake.progress.folder, location);
     if (err == 0)
         err = lake_fetch_metadata(&store, task->order.lake.progress.number, &reply->metadata_url,
                                   &reply->metadata, msg);
@@ -50,9 +56,41 @@ static int fetch_metadata(void *data, struct task *task, struct tg_errmsg *msg)
     return err;
 }
 
-static int run_round(void *data, struct task *task, struct tg_errmsg *msg)
+static int write_set(const struct export_resources *resources, struct task *task,
+                     struct tg_errmsg *msg)
 {
-    const struct export_resources *resources = data;
+    const struct msg_task *order = &task->order;
+    struct lake_catalog_options catalog = {.job = order->job};
+    struct object_store_options store;
+    int err = describe_store(resources, task, ROUND_RETRY_MS, &store, &catalog.settings, msg);
+
+    if (err == 0)
+        err = lake_database_write(&store, order->cluster, order->database, buf_slice(&order->set),
+                                  msg);
+    return err != 0 ? err : lake_catalog_check(&catalog, &store.s3, msg);
+}
+
+/* Directs the round of a table job to its version, its name in the catalog and its folder, whose URL is kept in
+ * `location`. */
+static int enter_folder(struct job_export *lake, struct lake_round *round,
+                        char location[EXPORT_LOCATION_BYTES], struct tg_errmsg *msg)
+{
+    char *folder = lake->progress.folder;
+    const int err = folder[0] != '\0'
+                        ? 0
+                        : lake_database_folder(&round->store, round->id, round->table, folder, msg);
+
+    round->store.location = export_location_join(lake->location, folder, location);
+    round->until = &lake->round.version;
+    round->kept = lake->set.version;
+    round->catalog.settings.table = round->table;
+    round->catalog.database_location = lake->location;
+    return err;
+}
+
+static int run_round(const struct export_resources *resources, struct task *task,
+                     struct tg_errmsg *msg)
+{
     const struct msg_task *order = &task->order;
     struct lake_tag *tags = tg_must_calloc(order->tag_count + 1, sizeof *tags);
     struct lake_round round = {.reads = resources->reads,
@@ -73,6 +111,8 @@ static int run_round(void *data, struct task *task, struct tg_errmsg *msg)
                                .keep_dropped_partitions = order->lake.keep_dropped_partitions};
     const char *skip = properties_get(&order->target.headers, "skip_to_version");
     struct lake_result result = {0};
+    struct job_export lake = order->lake;
+    char location[EXPORT_LOCATION_BYTES];
 
     if (skip != NULL && !ascii_parse_uint(skip, 0, INT64_MAX, &round.skip_to_version))
         round.skip_to_version = 0;
@@ -80,6 +120,8 @@ static int run_round(void *data, struct task *task, struct tg_errmsg *msg)
         tags[i] = (struct lake_tag){.name = order->tags[i].name, .version = order->tags[i].version};
     int err =
         describe_store(resources, task, ROUND_RETRY_MS, &round.store, &round.catalog.settings, msg);
+    if (err == 0 && lake.is_table_job)
+        err = enter_folder(&lake, &round, location, msg);
     if (err == 0)
         err = lake_round_run(&round, &result, msg);
     free(tags);
@@ -92,13 +134,19 @@ static int run_round(void *data, struct task *task, struct tg_errmsg *msg)
                                                     .bytes_written = result.bytes_written,
                                                     .bytes_rewritten = result.bytes_rewritten,
                                                     .used_percent = result.used_percent};
+    memcpy(task->reply.exported.folder, lake.progress.folder, EXPORT_FOLDER_BYTES);
     const uint64_t now_us = clock_wall_us(task->loads->clock);
     if (result.due_us != 0)
         task->reply.due_in_ms = 1 + (result.due_us > now_us ? result.due_us - now_us : 0) / 1000;
     return err;
 }
 
+static int run_task(void *data, struct task *task, struct tg_errmsg *msg)
+{
+    return (task->order.lake.is_database ? write_set : run_round)(data, task, msg);
+}
+
 struct task_source export_source(struct export_resources *resources)
 {
-    return (struct task_source){.probe = fetch_metadata, .load = run_round, .ctx = resources};
+    return (struct task_source){.probe = fetch_metadata, .load = run_task, .ctx = resources};
 }

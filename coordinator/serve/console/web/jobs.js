@@ -64,7 +64,7 @@ const EXPORT_COLUMNS = [
   ["Table", (job) => `${job.DbName}.${job.TableName}`, "wrap"],
   ["Location", (job) => job.Location, "wrap"],
   ["State", state],
-  ["Version", (job) => `${job.Version} of ${job.LatestVersion}`, "number"],
+  ["Version", (job) => job.TableName !== "*" && `${job.Version} of ${job.LatestVersion}`, "number"],
   ["Lag", (job) => (job.LagSeconds > 0 ? duration(job.LagSeconds * 1e6) : ""), "number"],
   ["Size", (job) => bytes(Number(job.Bytes)), "number"],
   ["Message", (job) => explanation(job.LastError || job.Reason), "wrap"],

@@ -99,7 +99,7 @@ static void test_task_from_before_the_catalog_stops(void **state)
                  {{.job = 7, .generation = 4}, 0},
                  {{.job = 8, .generation = 1}, 0}};
     const struct object_options s3 = {0};
-    struct lake_catalog *catalog = lake_catalog_open(&owner, &s3);
+    struct lake_catalog *catalog = lake_catalog_open(&owner, &s3, NULL, NULL);
     struct lake_location l = load();
 
     (void)state;
@@ -109,7 +109,7 @@ static void test_task_from_before_the_catalog_stops(void **state)
     assert_false(lake_catalog_claim(catalog, &l.state));
     lake_catalog_close(catalog);
     for (size_t i = 0; i < sizeof tasks / sizeof tasks[0]; i++) {
-        catalog = lake_catalog_open(&tasks[i].options, &s3);
+        catalog = lake_catalog_open(&tasks[i].options, &s3, NULL, NULL);
         assert_int_equal(lake_catalog_follow(catalog, &l, &(struct tg_errmsg){0}), tasks[i].err);
         lake_catalog_close(catalog);
     }
@@ -195,11 +195,11 @@ static void test_retired_files_stay_while_a_snapshot_has_them(void **state)
                               .retired_count = 4};
 
     (void)state;
-    assert_true(iceberg_expire(&s, 10, 5));
+    assert_true(iceberg_expire(&s, 10, 5, 0));
     assert_int_equal(iceberg_next_expiry(&s, 5), 14);
     assert_int_equal(s.retired_count, 3);
     assert_int_equal(retired[2].object.id, 4);
-    assert_true(iceberg_expire(&s, 14, 5));
+    assert_true(iceberg_expire(&s, 14, 5, 0));
     assert_int_equal(s.snapshot_count, 1);
     assert_int_equal(s.retired_count, 0);
 }
@@ -223,8 +223,8 @@ static void test_snapshots_that_keep_many_bytes_expire_after_ten_minutes(void **
                                                  .removed.bytes = gib,
                                                  .superseded_us = i < 4};
     assert_int_equal(iceberg_next_expiry(&s, day_us), later_us);
-    assert_false(iceberg_expire(&s, later_us - 1, day_us));
-    assert_true(iceberg_expire(&s, later_us, day_us));
+    assert_false(iceberg_expire(&s, later_us - 1, day_us, 0));
+    assert_true(iceberg_expire(&s, later_us, day_us, 0));
     assert_int_equal(s.snapshot_count, 4);
     assert_null(iceberg_find_snapshot(&s, 2));
     assert_int_equal(iceberg_next_expiry(&s, day_us), day_us + 1);

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A consistent set may lack a table, but never has one at another instant. What is decided here therefore
+ * affects only how complete and how recent the sets are. */
+#include "coordinator/leader/job/database_export.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "common/base/check.h"
+#include "common/base/json.h"
+#include "common/base/time_text.h"
+#include "coordinator/machine/apply/exports.h"
+
+/* That a table has fallen behind is no reason for a new set. Otherwise an outage of the location or the catalog
+ * would replace a complete set by one of the idle tables. */
+static bool needs_new_set(const struct state *state, const struct job *job)
+{
+    const struct export_point next = export_next_set(job), *set = &job->lake.set;
+
+    if (strcmp(next.name, set->name) != 0)
+        return true;
+    if (job->lake.round.time_us == 0) /* the command also removes the jobs of purged tables */
+        return catalog_stored_table(&state->catalog, job->targets[0].table) == NULL;
+    return next.time_us != 0 && (set->time_us == 0 || next.version != set->version);
+}
+
+/* A failed table job tries again in a round after a schema change, even if an earlier round had that change. */
+static bool has_changed(const struct job *job, const struct table *table)
+{
+    const struct export_point *round = &job->lake.round;
+
+    if (table == NULL)
+        return round->time_us != 0;
+    return table->visible != round->version || strcmp(table->name, round->name) != 0 ||
+           (job->state == JOB_PAUSED && job->changed_us >= round->time_us);
+}
+
+struct database_survey database_export_survey(const struct state *state, const struct job *database,
+                                              uint64_t elapsed_ms, table_job_failures *failures,
+                                              void *data)
+{
+    const struct database *db = catalog_database_by_id(&state->catalog, database->db);
+    struct database_survey survey = {.has_new_set = database->lake.set.time_us == 0};
+    bool has_lost_table = false;
+    uint32_t live = 0;
+
+    for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, database, &t);) {
+        const struct job *job = t.job;
+        const struct table *table = catalog_live_table(&state->catalog, job->targets[0].table);
+        const struct job_export *lake = &job->lake;
+        const bool is_first = lake->progress.number == 0;
+
+        live += table != NULL;
+        survey.paused += job->state == JOB_PAUSED;
+        survey.has_new_set |= needs_new_set(state, job);
+        survey.has_changes |= has_changed(job, table);
+        if (job->state != JOB_RUNNING || lake->round.time_us == 0 ||
+            (!is_first && lake->progress.version >= lake->round.version))
+            continue;
+        has_lost_table |= table == NULL && lake->set.time_us != 0;
+        survey.is_waiting |=
+            table != NULL && failures(data, job) < DATABASE_EXPORT_FAILURES_MAX &&
+            (!is_first || elapsed_ms < job->changed_elapsed_ms + DATABASE_EXPORT_FIRST_MS);
+    }
+    /* A table was dropped before it was exported. The next round has the one that replaced it, if any. */
+    survey.has_new_set &= !has_lost_table;
+    if (live == HASH_CNT(hh_name, db->tables))
+        return survey;
+    survey.has_changes = true;
+    for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next)
+        if (!export_has_table(state, database, table) && export_check_room(state, table, NULL) != 0)
+            survey.skipped = table;
+    return survey;
+}
+
+void database_export_print_set(const struct jobs *jobs, const struct job *database, struct buf *out)
+{
+    char time[TIME_TEXT_SIZE];
+    struct json_writer json;
+
+    if (database->lake.set.time_us == 0)
+        return;
+    time_text_print(database->lake.set.time_us, time);
+    json_writer_init(&json, out, 0);
+    json_writer_object(&json);
+    json_member_str(&json, "time", time);
+    json_member_object(&json, "tables");
+    for (struct table_jobs t = {0}; jobs_next_table(jobs, database, &t);) {
+        const struct export_point *set = &t.job->lake.set;
+
+        if (set->time_us == 0)
+            continue;
+        TG_CHECK(set->time_us == database->lake.set.time_us);
+        json_member_object(&json, set->name);
+        json_member_str(&json, "folder", t.job->lake.progress.folder);
+        json_member_uint(&json, "snapshot_id", set->version);
+        json_writer_object_end(&json);
+    }
+    json_writer_object_end(&json);
+    json_member_array(&json, "missing");
+    for (struct table_jobs t = {0}; jobs_next_table(jobs, database, &t);)
+        if (t.job->lake.set.time_us == 0 && t.job->lake.set.name[0] != '\0')
+            json_writer_str(&json, t.job->lake.set.name);
+    json_writer_array_end(&json);
+    json_writer_object_end(&json);
+}
+
+bool database_export_name_collides(const struct catalog *catalog, const struct table *table)
+{
+    if (strpbrk(table->name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == NULL)
+        return false;
+    const struct table *other = catalog_database_by_id(catalog, table->db)->tables;
+    while (other != NULL && (other == table || strcasecmp(other->name, table->name) != 0))
+        other = other->hh_name.next;
+    return other != NULL;
+}

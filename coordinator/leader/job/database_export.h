@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The decisions about the export of a database, and the text of its consistent set. Pure. Each function
+ * visits all tables of the database once. See docs/internals/export.md#a-database. */
+#ifndef TG_COORDINATOR_LEADER_JOB_DATABASE_EXPORT_H
+#define TG_COORDINATOR_LEADER_JOB_DATABASE_EXPORT_H
+
+#include "coordinator/machine/state/state.h"
+
+/* A round stops waiting for a table after so many failed tasks in a row, which take at least 16 s, or if the
+ * table's first export takes longer than this. */
+enum { DATABASE_EXPORT_FAILURES_MAX = 9, DATABASE_EXPORT_FIRST_MS = 60000 };
+
+struct database_survey {
+    bool is_waiting;             /* for a table to complete the round */
+    bool has_new_set;            /* EXPORT_SET is due once the round has ended */
+    bool has_changes;            /* since the round began */
+    uint32_t paused;             /* table jobs */
+    const struct table *skipped; /* one that has no table job because of a limit, or NULL */
+};
+
+/* How many tasks of a table job have failed in a row. */
+typedef uint32_t table_job_failures(void *data, const struct job *job);
+
+/* The job's database must not be dropped. */
+struct database_survey database_export_survey(const struct state *state, const struct job *database,
+                                              uint64_t elapsed_ms, table_job_failures *failures,
+                                              void *data);
+
+/* Appends the contents of the file set.json, or nothing before the first set. */
+void database_export_print_set(const struct jobs *jobs, const struct job *database,
+                               struct buf *out);
+
+/* Whether the table's name has capitals, and differs from another only in case. Glue and some REST catalogs
+ * ignore case, so the two would keep taking each other's entry. */
+bool database_export_name_collides(const struct catalog *catalog, const struct table *table);
+
+#endif

@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A folder belongs to one table for ever, even after the table is purged or the export is created again. The
+ * replicated state cannot remember that, so the location does, in small files that are created once and never
+ * change: NAME.folder has the id of the folder's table, and ID.table has the folder of a table.
+ *
+ * They are created in that order, so two tables never get one folder. A crash in between leaves at most a
+ * folder name that no table uses. */
+#include "participant/export/lake_database.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/random.h"
+
+#define OWN_FOLDER "_tidegate"
+
+enum { TEXT_BYTES = 128 }; /* of the name or the contents of such a file */
+
+static const char *name_scratch(char name[TEXT_BYTES])
+{
+    snprintf(name, TEXT_BYTES, OWN_FOLDER "/%016" PRIx64 ".tmp", random_u64(random_system()));
+    return name;
+}
+
+static int get_text(struct object_store *store, const char *name, char text[TEXT_BYTES],
+                    struct tg_errmsg *msg)
+{
+    struct buf bytes = BUF_INIT;
+    const int err = object_store_get(store, name, TEXT_BYTES - 1, &bytes, msg);
+
+    memset(text, 0, TEXT_BYTES);
+    if (err == 0 && bytes.len > 0)
+        memcpy(text, bytes.data, bytes.len);
+    buf_close(&bytes);
+    return err;
+}
+
+/* Creates the file with `wanted` unless it exists, and sets `found` to what it has. */
+static int claim(struct object_store *store, const char *name, const char *wanted,
+                 char found[TEXT_BYTES], struct tg_errmsg *msg)
+{
+    char scratch[TEXT_BYTES];
+    const int err = object_store_create(store, name, name_scratch(scratch), slice_str(wanted), msg);
+
+    return err == 0 || err == TG_CONFLICT ? get_text(store, name, found, msg) : err;
+}
+
+int lake_database_write(const struct object_store_options *options, const char *cluster, db_id db,
+                        struct slice set, struct tg_errmsg *msg)
+{
+    char ours[TEXT_BYTES], owner[TEXT_BYTES], scratch[TEXT_BYTES];
+    struct object_store *store = NULL;
+    int err = object_store_open(options, &store, msg);
+
+    snprintf(ours, sizeof ours, "%.64s %" PRIu64, cluster, db);
+    if (err == 0 && (err = get_text(store, OWN_FOLDER "/owner", owner, msg)) == TG_NOT_FOUND &&
+        (err = object_store_check_create(store, name_scratch(scratch), msg)) == 0)
+        err = claim(store, OWN_FOLDER "/owner", ours, owner, msg);
+    if (err == 0 && strcmp(owner, ours) != 0)
+        err = tg_fail(
+            msg, TG_CONFLICT,
+            "\"%s\" has the export of another database or cluster; choose an empty location",
+            object_store_url(store));
+    if (err == 0 && set.len > 0)
+        err = object_store_replace(store, OWN_FOLDER "/set.json", name_scratch(scratch), set, msg);
+    object_store_close(store);
+    return err;
+}
+
+/* Readers disagree on how to escape other characters in a path. */
+static bool is_plain(char c)
+{
+    return isalnum((unsigned char)c) || c == '_' || c == '-';
+}
+
+/* Tries NAME and NAME-ID, which another table may have as its name, and then NAME.ID, which none can get. */
+static int choose_folder(struct object_store *store, table_id table, const char *name,
+                         char folder[EXPORT_FOLDER_BYTES], struct tg_errmsg *msg)
+{
+    char id[21], file[TEXT_BYTES], owner[TEXT_BYTES];
+    size_t len = 0;
+
+    snprintf(id, sizeof id, "%" PRIu64, table);
+    for (; name[len] != '\0'; len++)
+        folder[len] = is_plain(name[len]) ? name[len] : '_';
+    folder[len] = '\0';
+    for (const char *separator = "-."; *separator != '\0'; separator++) {
+        /* A name that was changed here must not take the folder of a table that really has it. */
+        if (folder[len] != '\0' || (strcmp(folder, name) == 0 && strcmp(folder, OWN_FOLDER) != 0)) {
+            snprintf(file, sizeof file, OWN_FOLDER "/%s.folder", folder);
+            const int err = claim(store, file, id, owner, msg);
+            if (err != 0 || strcmp(owner, id) == 0)
+                return err;
+        }
+        snprintf(folder + len, EXPORT_FOLDER_BYTES - len, "%c%s", *separator, id);
+    }
+    return 0;
+}
+
+int lake_database_folder(const struct object_store_options *options, table_id table,
+                         const char *name, char folder[EXPORT_FOLDER_BYTES], struct tg_errmsg *msg)
+{
+    char file[TEXT_BYTES], chosen[EXPORT_FOLDER_BYTES], found[TEXT_BYTES] = "";
+    struct object_store *store = NULL;
+    int err = object_store_open(options, &store, msg);
+    size_t len = 0;
+
+    snprintf(file, sizeof file, OWN_FOLDER "/%" PRIu64 ".table", table);
+    if (err == 0 && (err = get_text(store, file, found, msg)) == TG_NOT_FOUND &&
+        (err = choose_folder(store, table, name, chosen, msg)) == 0)
+        err = claim(store, file, chosen, found, msg);
+    while (is_plain(found[len]) || (len > 0 && found[len] == '.'))
+        len++;
+    if (err == 0 && (len == 0 || len >= EXPORT_FOLDER_BYTES || found[len] != '\0'))
+        err = tg_fail(msg, TG_CORRUPT,
+                      "\"%s/%s\" does not name a folder for table %s; restore the file, or export "
+                      "to a new location",
+                      object_store_url(store), file, name);
+    if (err == 0) {
+        memcpy(folder, found, len + 1);
+        msg->text[0] = '\0'; /* of an absent file */
+    }
+    object_store_close(store);
+    return err;
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The files that the export of a database keeps in LOCATION/_tidegate. The functions block, and any number of
+ * them may run on one location. Errors are those of lake_round.h. See docs/internals/export.md#a-database. */
+#ifndef TG_PARTICIPANT_EXPORT_LAKE_DATABASE_H
+#define TG_PARTICIPANT_EXPORT_LAKE_DATABASE_H
+
+#include "common/catalog/job.h"
+#include "common/s3/object_store.h"
+
+/* Takes the location for the database, and replaces set.json with `set` unless that is empty. TG_CONFLICT if the
+ * location belongs to another database or cluster. */
+int lake_database_write(const struct object_store_options *options, const char *cluster, db_id db,
+                        struct slice set, struct tg_errmsg *msg);
+
+/* Sets `folder` to that of the table. The first call for a table derives it from `name`. */
+int lake_database_folder(const struct object_store_options *options, table_id table,
+                         const char *name, char folder[EXPORT_FOLDER_BYTES], struct tg_errmsg *msg);
+
+#endif

@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The rounds and the consistent sets of a database export. */
+#include "tests/unit/coordinator/leader/job/job_fixture.h"
+
+#define EXPORT                                                                                   \
+    "CREATE EXPORT e ON DATABASE TO 's3://b/d' PROPERTIES ('interval' = '1', 's3.access_key' = " \
+    "'a', "                                                                                      \
+    "'s3.secret_key' = 'hunter2'"
+#define ENTRY(table, version) \
+    "\"" table "\":{\"folder\":\"" table "\",\"snapshot_id\":" #version "}"
+
+static const struct jobs *jobs(void)
+{
+    return &coordinator_scene_state(&f.scene)->jobs;
+}
+
+static void commit_version(void)
+{
+    char label[LABEL_BYTES];
+
+    snprintf(label, sizeof label, "v%lu", ++f.requests);
+    coordinator_scene_load(&f.scene, f.requests, label, LOAD_FINISH_COMMIT);
+}
+
+static void create_table(const char *name)
+{
+    char text[128];
+
+    snprintf(text, sizeof text,
+             "CREATE TABLE %s (k INT) DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1", name);
+    sql(text);
+}
+
+/* The next task for a table, or with "" for the database; NULL if none starts within six seconds. */
+static struct call *task_of(const char *table)
+{
+    for (int tick = 0; tick < 24; tick++) {
+        run();
+        for (struct call *call = f.calls; call < f.calls + f.call_count; call++)
+            if (!call->taken && call->order.action == TASK_LOAD &&
+                strcmp(call->order.target.name, table) == 0) {
+                call->taken = true;
+                return call;
+            }
+        fake_clock_advance_ms(&f.scene.clock, 250);
+    }
+    return NULL;
+}
+
+static void finish(struct call *call)
+{
+    struct msg_task_reply reply = {.outcome = TASK_DONE};
+
+    assert_non_null(call);
+    if (call->order.lake.is_table_job) {
+        reply.exported.number = call->order.lake.progress.number + 1;
+        reply.exported.version = call->order.lake.round.version;
+        strcpy(reply.exported.folder, call->order.target.name);
+    }
+    answer(call, reply);
+}
+
+static void fail_table(const char *table, enum task_outcome outcome)
+{
+    struct call *call = task_of(table);
+
+    assert_non_null(call);
+    answer(call, (struct msg_task_reply){.outcome = outcome, .error = "broken"});
+}
+
+static void expect_set(const char *part)
+{
+    struct call *call = task_of("");
+
+    assert_non_null(call);
+    if (strstr(buf_cstr(&call->order.set), part) == NULL)
+        fail_msg("expected %s in %s", part, buf_cstr(&call->order.set));
+    finish(call);
+}
+
+static void start(void)
+{
+    coordinator_scene_commit_visibly(&f.scene);
+    create_table("u");
+    sql(EXPORT ")");
+    finish(task_of(""));
+    finish(task_of("t"));
+    finish(task_of("u"));
+    expect_set(ENTRY("t", 0) "," ENTRY("u", 0) "},\"missing\":[]");
+}
+
+static void test_a_round_keeps_its_instant(void **state)
+{
+    (void)state;
+    start();
+    commit_version();
+    fail_table("t", TASK_RETRY);
+    commit_version();
+    assert_non_null(task_of("t"));
+    assert_null(task_of("u")); /* it is idle */
+    change_leader();
+    expect_set(ENTRY("t", 0));
+    struct call *call = task_of("t");
+    assert_string_equal(properties_get(&call->order.source, "s3.secret_key"), "hunter2");
+    finish(call);
+    expect_set(ENTRY("t", 1));
+    finish(task_of("t"));
+    expect_set(ENTRY("t", 2));
+}
+
+static void test_a_round_waits_only_so_long(void **state)
+{
+    (void)state;
+    start();
+    commit_version();
+    for (int i = 0; i < DATABASE_EXPORT_FAILURES_MAX; i++)
+        fail_table("t", TASK_RETRY);
+    assert_null(task_of("")); /* the complete set stays while no other table changes */
+    create_table("large");
+    assert_non_null(task_of("large"));
+    assert_null(task_of(""));
+    fake_clock_advance_ms(&f.scene.clock, DATABASE_EXPORT_FIRST_MS);
+    expect_set(ENTRY("t", 0)); /* the recheck */
+    expect_set("{" ENTRY("u", 0) "},\"missing\":[\"t\",\"large\"]");
+}
+
+static void test_a_failed_table_keeps_no_history(void **state)
+{
+    (void)state;
+    start();
+    commit_version();
+    fail_table("t", TASK_FAILED);
+    finish(task_of(""));
+    expect("SHOW EXPORT", "could not export 1 of its tables; t: broken");
+    commit_version();
+    assert_null(task_of("t"));
+    assert_int_equal(coordinator_scene_table(&f.scene, "t")->retention.holds[0].version, 2);
+    commit_version();
+    sql("RESUME EXPORT e");
+    finish(task_of(""));
+    finish(task_of("t"));
+    expect_set(ENTRY("t", 3));
+}
+
+static void test_statements_reach_all_tables(void **state)
+{
+    (void)state;
+    start();
+    sql("CREATE EXPORT other ON u TO 's3://b/u'");
+    expect("CREATE EXPORT inside ON u TO 's3://b/d/x'", "overlaps");
+    sql("PAUSE EXPORT e");
+    commit_version();
+    assert_null(task_of("t"));
+    expect("ALTER EXPORT e PROPERTIES ('keep_dropped_partitions' = 'true')", "only for one table");
+    sql("ALTER EXPORT e PROPERTIES ('write_mode' = 'merge-on-read')");
+    sql("RESUME EXPORT e");
+    finish(task_of(""));
+    assert_true(task_of("t")->order.lake.merge_on_read);
+    sql("STOP EXPORT e");
+    assert_int_equal(jobs()->count, 1);
+    assert_int_equal(jobs()->ended_count, 1);
+    assert_int_equal(coordinator_scene_table(&f.scene, "t")->retention.hold_count, 0);
+    sql("STOP EXPORT other");
+}
+
+static void test_purging_removes_jobs(void **state)
+{
+    (void)state;
+    start();
+    sql("DROP TABLE t FORCE");
+    expect_set("{" ENTRY("u", 0) "},\"missing\":[]");
+    assert_int_equal(jobs()->count, 2);
+    sql("DROP DATABASE d FORCE");
+    assert_null(task_of(""));
+    assert_int_equal(jobs()->count, 0);
+}
+
+static void test_the_first_round_has_all_of_many_tables(void **state)
+{
+    enum { TABLES = 600 };
+    char name[16];
+
+    (void)state;
+    for (int i = 1; i < TABLES; i++) {
+        snprintf(name, sizeof name, "t%d", i);
+        create_table(name);
+    }
+    sql(EXPORT ")");
+    finish(task_of(""));
+    assert_null(task_of(""));
+    assert_int_equal(jobs()->count, 1 + TABLES);
+    assert_int_not_equal(jobs()->list[TABLES].lake.round.time_us, 0);
+    assert_int_equal(f.call_count, 1 + 3 * EXPORT_ROUNDS_PER_NODE);
+    unsigned nodes = 0;
+    for (unsigned i = 1; i < f.call_count; i++)
+        nodes |= 1u << f.calls[i].node;
+    assert_int_equal(__builtin_popcount(nodes), 3);
+}
+
+static void test_it_needs_privileges_on_the_database(void **state)
+{
+    (void)state;
+    sql("CREATE USER ann");
+    sql("GRANT SELECT_PRIV, ALTER_PRIV ON d.t TO ann");
+    f.user = "ann";
+    expect(EXPORT ")", "denied");
+    f.user = "root";
+    start();
+    f.user = "ann";
+    expect("STOP EXPORT e", "there is no export");
+    expect("SHOW EXPORT", "s3://b/d/t");
+    assert_null(strstr(f.response, "s3://b/d/u"));
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_round_keeps_its_instant),
+        TEST(test_a_round_waits_only_so_long),
+        TEST(test_a_failed_table_keeps_no_history),
+        TEST(test_statements_reach_all_tables),
+        TEST(test_purging_removes_jobs),
+        TEST(test_the_first_round_has_all_of_many_tables),
+        TEST(test_it_needs_privileges_on_the_database),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
