@@ -114,3 +114,17 @@ def test_location_of_another_database(shared):
     second.start()
     wait_until("it pauses", lambda: "another database" in second.jobs()["*"]["Reason"])
     assert first.read_set()["values"] == {"a": 0}
+
+
+@pytest.mark.long
+def test_backup_has_the_export(cluster, tmp_path):
+    old, new = start(cluster, tmp_path), cluster(participant=[f"export_folders={tmp_path}"])
+    export = DatabaseExport(old, "shop", "a", "b").start()
+    export.wait(a=0, b=1)
+    tide.run("tidegate", "backup", "create", tmp_path / "backup", "--all", "--url", old.address())
+    tide.run("tidegate", "backup", "restore", tmp_path / "backup", "--all", "--url", new.address())
+    export.c, export.location = new, tmp_path / "new"
+    assert [(job["State"], job["SetTime"]) for job in export.jobs().values()] == [("PAUSED", None)]
+    export.sql(f"ALTER EXPORT lake TO '{export.location}'")
+    export.sql("RESUME EXPORT lake")
+    export.wait(a=0, b=1)

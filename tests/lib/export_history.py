@@ -371,5 +371,5 @@ class DatabaseExport:
         begin = {"txn_operation": "begin", "label": f"transfer{amount}"}
         txn = self.c.two_phase(begin, self.name)["txn_id"]
         for table, value in ("a", -amount), ("b", 1 + amount):
-            self.c.load_ok(table, f"1\t{value}\n", {"txn_id": str(txn)}, db=self.name)
+            self.c.precommit(table, f"1\t{value}\n", {"txn_id": str(txn)}, db=self.name)
         self.c.commit(txn, self.name)

@@ -200,7 +200,7 @@ static void test_the_first_round_has_all_of_many_tables(void **state)
 static void test_it_needs_privileges_on_the_database(void **state)
 {
     (void)state;
-    sql("CREATE USER ann");
+    sql("CREATE USER ann IDENTIFIED BY 'pw'");
     sql("GRANT SELECT_PRIV, ALTER_PRIV ON d.t TO ann");
     f.user = "ann";
     expect(EXPORT ")", "denied");
