@@ -230,7 +230,8 @@ static bool may_expire(const struct iceberg_state *state, const struct iceberg_s
     for (uint32_t i = 0; i < state->tag_count; i++)
         if (state->tags[i].version == iceberg_snapshot_version(snapshot))
             return false;
-    return iceberg_snapshot_version(snapshot) != state->current.version;
+    return snapshot->superseded_us != 0 &&
+           iceberg_snapshot_version(snapshot) != state->current.version;
 }
 
 /* Whether a remaining snapshot has the object. A detached one has only those of its own number. */
@@ -295,8 +296,7 @@ static uint64_t expiry_of(const struct iceberg_snapshot *snapshot, bool is_costl
            (is_costly ? MIN(keep_us, ICEBERG_KEEP_SECONDS_MIN * UINT64_C(1000000)) : keep_us);
 }
 
-bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_us,
-                    version_t spared)
+bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_us)
 {
     const uint32_t before = state->snapshot_count, costly = count_costly(state);
     uint32_t candidates = 0, kept = 0;
@@ -310,7 +310,7 @@ bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_
     for (uint32_t i = 0; i < before; i++) {
         const struct iceberg_snapshot snapshot = state->snapshots[i];
 
-        if (may_expire(state, &snapshot) && iceberg_snapshot_version(&snapshot) != spared &&
+        if (may_expire(state, &snapshot) &&
             (candidates > room || expiry_of(&snapshot, i < costly, keep_us) <= now_us))
             candidates--;
         else

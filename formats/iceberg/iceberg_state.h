@@ -161,7 +161,7 @@ RECORD_DECLARE(iceberg_totals, ICEBERG_TOTALS_FIELDS);
     F(RECORD(iceberg_totals), total)                                                                \
     F(RECORD(iceberg_totals), added)                                                                \
     F(RECORD(iceberg_totals), removed)                                                              \
-    F(UINT(uint64_t), superseded_us) /* wall clock; 0 for the current one */                        \
+    F(UINT(uint64_t), superseded_us) /* wall clock; 0 while current or in a consistent set */       \
     F(BOOL, detached)                /* an older version that a tag needed; it shares no file */    \
     /* Since feature level 3. The totals above are those of data files, with their deleted rows. */ \
     F(ADDED(RECORD(iceberg_totals)), total_deletes)                                                 \
@@ -263,10 +263,8 @@ void iceberg_totals_add(struct iceberg_totals *totals, struct iceberg_listed fil
 void iceberg_retire(struct iceberg_state *state, struct iceberg_object object, uint64_t until);
 /* Removes the snapshots that have expired, and what only they needed. Returns whether there were any.
  * Those without a tag expire `keep_us` after they were superseded. That shrinks to ICEBERG_KEEP_SECONDS_MIN if
- * their files that the current snapshot lacks exceed both ICEBERG_KEEP_BYTES and twice its own.
- * The snapshot of version `spared` stays in any case. */
-bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_us,
-                    version_t spared);
+ * their files that the current snapshot lacks exceed both ICEBERG_KEEP_BYTES and twice its own. */
+bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_us);
 /* Removes state->saved[index], and moves the last one there. */
 void iceberg_remove_saved(struct iceberg_state *state, uint32_t index);
 /* When the next one expires, or 0. */

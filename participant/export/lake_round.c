@@ -463,15 +463,20 @@ static int prepare(struct exporter *r, bool *changed)
 
     if (err != 0)
         return err;
-    for (uint32_t i = 0; i < state->snapshot_count; i++)
-        if (state->snapshots[i].superseded_us == 0 &&
-            iceberg_snapshot_version(&state->snapshots[i]) != state->current.version)
-            state->snapshots[i].superseded_us = now_us;
     *changed = state->self.number == 0 || state->snapshot_count > before;
+    for (uint32_t i = 0; i < state->snapshot_count; i++) {
+        const version_t version = iceberg_snapshot_version(&state->snapshots[i]);
+
+        if (state->snapshots[i].superseded_us == 0 && version != state->current.version &&
+            version != r->round->kept) {
+            state->snapshots[i].superseded_us = now_us;
+            *changed = true;
+        }
+    }
     *changed |= lake_catalog_claim(r->catalog, state);
     *changed |= set_tags(r);
     *changed |= release_saved(r);
-    *changed |= iceberg_expire(state, now_us, keep_us(r), r->round->kept);
+    *changed |= iceberg_expire(state, now_us, keep_us(r));
     state->updated_us = MAX(MAX(state->updated_us, state->current.time_us), now_us);
     return 0;
 }
@@ -512,6 +517,13 @@ static int report(struct exporter *r)
     result->version = state->current.version;
     result->used_percent = r->location.used_percent;
     result->due_us = iceberg_next_expiry(state, keep_us(r));
+    if (r->round->kept != 0 && r->round->kept != state->current.version) {
+        /* A later round finds that the snapshot has left the set, and lets it begin to expire. */
+        const uint64_t due_us = clock_wall_us(clock_system()) +
+                                MIN(keep_us(r), ICEBERG_KEEP_SECONDS_MIN * UINT64_C(1000000));
+
+        result->due_us = result->due_us != 0 ? MIN(result->due_us, due_us) : due_us;
+    }
     if (current != NULL) {
         result->table_rows = current->total.rows - current->total_deletes.rows;
         result->table_bytes = current->total.bytes + current->total_deletes.bytes;

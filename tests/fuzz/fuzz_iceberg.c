@@ -28,7 +28,7 @@ static void use_state(struct iceberg_state *state, const char *name)
         iceberg_write_manifest_list(state, current,
                                     (struct iceberg_partition[ICEBERG_CONTENT_COUNT]){0},
                                     &state->snapshots[0], &out);
-    iceberg_expire(state, state->updated_us, 1, 0);
+    iceberg_expire(state, state->updated_us, 1);
     iceberg_write_metadata(state, &out);
     if (iceberg_index_objects(state, &out) == 0)
         iceberg_is_garbage(state, buf_slice(&out), name);

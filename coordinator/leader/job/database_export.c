@@ -11,7 +11,7 @@
 #include "common/base/time_text.h"
 #include "coordinator/machine/apply/exports.h"
 
-/* That a table has fallen behind is no reason for a new set. Otherwise an outage of the location or the catalog
+/* That a table's tasks are being retried is no reason for a new set. Otherwise an outage of the location or the catalog
  * would replace a complete set by one of the idle tables. */
 static bool needs_new_set(const struct state *state, const struct job *job)
 {
@@ -21,10 +21,11 @@ static bool needs_new_set(const struct state *state, const struct job *job)
         return true;
     if (job->lake.round.time_us == 0) /* the command also removes the jobs of purged tables */
         return catalog_stored_table(&state->catalog, job->targets[0].table) == NULL;
+    if (job->state == JOB_PAUSED)
+        return set->time_us != 0;
     return next.time_us != 0 && (set->time_us == 0 || next.version != set->version);
 }
 
-/* A failed table job tries again in a round after a schema change, even if an earlier round had that change. */
 static bool has_changed(const struct job *job, const struct table *table)
 {
     const struct export_point *round = &job->lake.round;
@@ -32,17 +33,17 @@ static bool has_changed(const struct job *job, const struct table *table)
     if (table == NULL)
         return round->time_us != 0;
     return table->visible != round->version || strcmp(table->name, round->name) != 0 ||
-           (job->state == JOB_PAUSED && job->changed_us >= round->time_us);
+           (job->state == JOB_PAUSED && export_may_retry(job, table));
 }
 
 struct database_survey database_export_survey(const struct state *state, const struct job *database,
-                                              uint64_t elapsed_ms, table_job_failures *failures,
-                                              void *data)
+                                              uint64_t elapsed_ms, table_job_failing_ms *failing_ms,
+                                              const void *data)
 {
     const struct database *db = catalog_database_by_id(&state->catalog, database->db);
     struct database_survey survey = {.has_new_set = database->lake.set.time_us == 0};
     bool has_lost_table = false;
-    uint32_t live = 0;
+    uint32_t live = 0, done = 0, behind = 0;
 
     for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, database, &t);) {
         const struct job *job = t.job;
@@ -51,30 +52,47 @@ struct database_survey database_export_survey(const struct state *state, const s
         const bool is_first = lake->progress.number == 0;
 
         live += table != NULL;
-        survey.paused += job->state == JOB_PAUSED;
+        done += export_next_set(job).time_us != 0;
+        if (table != NULL && job->state == JOB_PAUSED) {
+            survey.paused++;
+            /* A TTL says nothing about later tables. */
+            if (table->schema.ttl.seconds == 0 && !export_may_retry(job, table))
+                survey.all_failed = job;
+        }
         survey.has_new_set |= needs_new_set(state, job);
         survey.has_changes |= has_changed(job, table);
         if (job->state != JOB_RUNNING || lake->round.time_us == 0 ||
             (!is_first && lake->progress.version >= lake->round.version))
             continue;
+        behind++;
         has_lost_table |= table == NULL && lake->set.time_us != 0;
         survey.is_waiting |=
-            table != NULL && failures(data, job) < DATABASE_EXPORT_FAILURES_MAX &&
-            (!is_first || elapsed_ms < job->changed_elapsed_ms + DATABASE_EXPORT_FIRST_MS);
+            table != NULL && failing_ms(data, job) < DATABASE_EXPORT_WAIT_MS &&
+            (!is_first || elapsed_ms < job->changed_elapsed_ms + DATABASE_EXPORT_WAIT_MS);
     }
     /* A table was dropped before it was exported. The next round has the one that replaced it, if any. */
     survey.has_new_set &= !has_lost_table;
+    survey.has_new_set &= done > 0 || behind == 0;
+    if (survey.paused < HASH_CNT(hh_name, db->tables))
+        survey.all_failed = NULL;
     if (live == HASH_CNT(hh_name, db->tables))
         return survey;
-    survey.has_changes = true;
-    for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next)
-        if (!export_has_table(state, database, table) && export_check_room(state, table, NULL) != 0)
+    for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
+        if (export_has_table(state, database, table))
+            continue;
+        if (export_check_room(state, table, NULL) == 0)
+            survey.has_changes = true;
+        else
             survey.skipped = table;
+    }
     return survey;
 }
 
-void database_export_print_set(const struct jobs *jobs, const struct job *database, struct buf *out)
+void database_export_print_set(const struct state *state, const struct job *database,
+                               struct buf *out)
 {
+    const struct database *db = catalog_database_by_id(&state->catalog, database->db);
+    const struct jobs *jobs = &state->jobs;
     char time[TIME_TEXT_SIZE];
     struct json_writer json;
 
@@ -101,6 +119,10 @@ void database_export_print_set(const struct jobs *jobs, const struct job *databa
     for (struct table_jobs t = {0}; jobs_next_table(jobs, database, &t);)
         if (t.job->lake.set.time_us == 0 && t.job->lake.set.name[0] != '\0')
             json_writer_str(&json, t.job->lake.set.name);
+    for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next)
+        if (table->created_us < database->lake.set.time_us &&
+            !export_has_table(state, database, table))
+            json_writer_str(&json, table->name);
     json_writer_array_end(&json);
     json_writer_object_end(&json);
 }

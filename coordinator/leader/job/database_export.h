@@ -6,28 +6,28 @@
 
 #include "coordinator/machine/state/state.h"
 
-/* A round stops waiting for a table after so many failed tasks in a row, which take at least 16 s, or if the
- * table's first export takes longer than this. */
-enum { DATABASE_EXPORT_FAILURES_MAX = 9, DATABASE_EXPORT_FIRST_MS = 60000 };
+/* How long rounds wait for a table whose tasks fail, or for a table's first export. */
+enum { DATABASE_EXPORT_WAIT_MS = 60000 };
 
 struct database_survey {
-    bool is_waiting;             /* for a table to complete the round */
-    bool has_new_set;            /* EXPORT_SET is due once the round has ended */
-    bool has_changes;            /* since the round began */
-    uint32_t paused;             /* table jobs */
-    const struct table *skipped; /* one that has no table job because of a limit, or NULL */
+    bool is_waiting;              /* for a table to complete the round */
+    bool has_new_set;             /* EXPORT_SET is due once the round has ended */
+    bool has_changes;             /* since the round began */
+    uint32_t paused;              /* table jobs */
+    const struct table *skipped;  /* one that has no table job because of a limit, or NULL */
+    const struct job *all_failed; /* if errors have paused all table jobs, one of them */
 };
 
-/* How many tasks of a table job have failed in a row. */
-typedef uint32_t table_job_failures(void *data, const struct job *job);
+/* For how long all tasks of a table job have failed; 0 if the last one succeeded. */
+typedef uint64_t table_job_failing_ms(const void *data, const struct job *job);
 
 /* The job's database must not be dropped. */
 struct database_survey database_export_survey(const struct state *state, const struct job *database,
-                                              uint64_t elapsed_ms, table_job_failures *failures,
-                                              void *data);
+                                              uint64_t elapsed_ms, table_job_failing_ms *failing_ms,
+                                              const void *data);
 
 /* Appends the contents of the file set.json, or nothing before the first set. */
-void database_export_print_set(const struct jobs *jobs, const struct job *database,
+void database_export_print_set(const struct state *state, const struct job *database,
                                struct buf *out);
 
 /* Whether the table's name has capitals, and differs from another only in case. Glue and some REST catalogs

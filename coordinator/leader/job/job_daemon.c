@@ -122,9 +122,9 @@ static void propose(void *daemon, const struct command *command)
     daemon_propose(daemon, command, on_applied, DAEMON_ARG(call));
 }
 
-static uint32_t count_failures(void *daemon, const struct job *job)
+static const struct job_planner *find(void *daemon, const struct job *job)
 {
-    return job_daemon_find(daemon, job)->slots[0].failures;
+    return job_daemon_find(daemon, job);
 }
 
 static struct job_view view_of(struct daemon *daemon)
@@ -140,7 +140,7 @@ static struct job_view view_of(struct daemon *daemon)
                              .may_cancel = d->cancels < TICK_CANCELS,
                              .send = send_task,
                              .propose = propose,
-                             .failures = count_failures,
+                             .find = find,
                              .data = daemon};
 }
 
@@ -193,15 +193,19 @@ static bool uses_turn(const struct job_planner *planner)
 }
 
 /* `queue` has the jobs that use a turn, and then those that wait. A turn has no deadline, because a table
- * can have any size, so other users get the reserve of fair_share.h. */
+ * can have any size, so other users get the reserve of fair_share.h, and the first exports of table jobs get
+ * only half of the turns. */
 static void give_turns(struct daemon *daemon, struct job_planner **queue, enum job_kind kind,
                        uint32_t limit, const struct job_nodes *nodes)
 {
     uint64_t users[2 * EXPORT_ROUNDS_PER_NODE * NODES_MAX], refused = 0;
-    uint32_t running = 0;
+    uint32_t running = 0, first_exports = 0;
 
     for (struct job_planner *planner; (planner = *queue) != NULL; queue++) {
         if (planner->kind != kind || planner->user == refused || !is_current(daemon, planner))
+            continue;
+        if (planner->place != 0 && planner->round.is_first && running < limit &&
+            first_exports >= limit / 2)
             continue;
         uint32_t held = 0;
         for (uint32_t i = 0; planner->place != 0 && i < running; i++)
@@ -216,6 +220,7 @@ static void give_turns(struct daemon *daemon, struct job_planner **queue, enum j
         }
         if (uses_turn(planner))
             users[running++] = planner->user;
+        first_exports += uses_turn(planner) && planner->round.is_first;
     }
 }
 

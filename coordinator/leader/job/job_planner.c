@@ -12,6 +12,7 @@
 
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
+#include "coordinator/leader/job/database_export.h"
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/state/txn_access.h"
 
@@ -21,8 +22,10 @@ enum {
     PROBE_SECONDS_MAX = 10,
     OVERDUE_SECONDS = 600, /* after the batch interval; beyond the timeouts of the task itself */
     IDLE_PROBE_MS_MIN = 500,
-    IDLE_PROBE_GAP_MS = 50,        /* between those of all jobs on one participant, on average */
-    ROUTINE_TASKS_PER_NODE = 64,   /* shared by the jobs that do not set their number of tasks */
+    IDLE_PROBE_GAP_MS = 50,      /* between those of all jobs on one participant, on average */
+    ROUTINE_TASKS_PER_NODE = 64, /* shared by the jobs that do not set their number of tasks */
+    /* A new leader runs a round of every export. Those without a new version let others pass for so long. */
+    CURRENT_EXPORT_DELAY_MS = 300000,
     OBJECT_COST_BYTES = 256 * 1024 /* what a request is worth when objects are divided */
 };
 
@@ -213,8 +216,10 @@ static void finish_round(const struct job_view *view, struct job_planner *planne
     }
     slot->task = 0;
     slot->failures = 0;
-    const uint64_t rested_ms =
+    uint64_t rested_ms =
         MAX(planner->round.rested_ms, slot->started_ms) + (1 + EXPORT_REST_FACTOR) * took_ms;
+    if (job->lake.is_database || job->lake.is_table_job) /* all its other tables would wait too */
+        rested_ms = MIN(rested_ms, view->now_ms + job->limits.batch_seconds * 1000);
     planner->round.rested_ms = rested_ms;
     const uint64_t next_ms = slot->started_ms + job->limits.batch_seconds * 1000;
     /* In a database export, the interval is that of EXPORT_ROUND. */
@@ -556,7 +561,9 @@ uint64_t export_lag_seconds(const struct state *state, const struct job *job, ui
     uint64_t since_us = job->created_us, longest = 0;
 
     for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);) {
-        const uint64_t seconds = export_lag_seconds(state, t.job, now_us);
+        const uint64_t seconds = t.job->failed && job->state == JOB_RUNNING
+                                     ? 0
+                                     : export_lag_seconds(state, t.job, now_us);
 
         longest = MAX(longest, seconds);
     }
@@ -584,10 +591,11 @@ static bool is_idle(const struct job_view *view, const struct job_planner *plann
            (planner->round.expiry_ms == 0 || view->now_ms < planner->round.expiry_ms);
 }
 
-static bool awaits_turn(const struct job_view *view, struct job_planner *planner)
+/* Queues the job as if it had waited since `since_ms`, unless it has a turn. */
+static bool awaits_turn(struct job_planner *planner, uint64_t since_ms)
 {
-    if (!planner->has_turn && planner->place == 0)
-        planner->place = view->now_ms + 1;
+    if (!planner->has_turn && (planner->place == 0 || planner->place > since_ms))
+        planner->place = since_ms + 1;
     return !planner->has_turn;
 }
 
@@ -605,6 +613,15 @@ static uint64_t sum_name(const struct table *table)
     return checksum64(table->name, strlen(table->name)) + table->name_reused_us;
 }
 
+/* Until set.json has the latest set, a task could let a snapshot expire that the file still names. */
+static bool is_in_round(const struct job_view *view, const struct job *job)
+{
+    const struct job *database = jobs_definition(&view->state->jobs, job);
+
+    return job->lake.round.time_us != 0 && database->lake.round.time_us != 0 &&
+           view->find(view->data, database)->round.is_done;
+}
+
 static void plan_export(const struct job_view *view, struct job_planner *planner)
 {
     const struct job *job = job_of(view, planner);
@@ -614,9 +631,7 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
 
     if (!is_ready(view, &planner->slots[0]))
         return;
-    if (job->lake.is_table_job &&
-        (job->lake.round.time_us == 0 ||
-         jobs_definition(&view->state->jobs, job)->lake.round.time_us == 0))
+    if (job->lake.is_table_job && !is_in_round(view, job))
         return;
     /* The round could fail on a version that this restore undoes; see jobs_follow_undo(). */
     if (!job->lake.is_table_job && retention->restore_count > 0 &&
@@ -624,10 +639,14 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
         return;
     const uint64_t savepoints = sum_savepoints(retention);
     const uint64_t name = follows_names(view, job) ? sum_name(table) : 0;
+    const bool is_current = job->lake.progress.number > 0 && job->lake.progress.version >= version;
+    planner->round.is_first = job->lake.is_table_job && job->lake.progress.number == 0;
     if ((is_idle(view, planner) && planner->round.version == version &&
          planner->round.savepoints == savepoints && planner->round.name == name) ||
-        awaits_turn(view, planner))
+        awaits_turn(planner, view->now_ms + (is_current ? CURRENT_EXPORT_DELAY_MS : 0)))
         return;
+    if (planner->slots[0].failures == 0)
+        planner->round.began_ms = view->now_ms;
     planner->round.is_done = false;
     planner->round.version = version;
     planner->round.savepoints = savepoints;
@@ -636,7 +655,7 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
     if (name != 0 && database_export_name_collides(&view->state->catalog, table)) {
         give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
                 "the name of table %s differs from another only in case, which catalogs may "
-                "ignore; rename one of them",
+                "ignore; rename one of them, and resume the export",
                 table->name);
         return;
     }
@@ -659,7 +678,7 @@ static void write_set(const struct job_view *view, struct job_planner *planner)
     const struct job *job = job_of(view, planner);
     struct msg_task order = {.lake = job->lake, .database = job->db};
 
-    database_export_print_set(&view->state->jobs, job, &order.set);
+    database_export_print_set(view->state, job, &order.set);
     TG_CHECK_MEMORY(order.set.err == 0);
     planner->round.needs_recheck |= !planner->round.is_done;
     planner->round.is_done = false;
@@ -673,6 +692,14 @@ static void write_set(const struct job_view *view, struct job_planner *planner)
     buf_close(&order.set);
 }
 
+static uint64_t failing_ms(const void *data, const struct job *job)
+{
+    const struct job_view *view = data;
+    const struct job_planner *planner = view->find(view->data, job);
+
+    return planner->slots[0].failures > 0 ? view->now_ms - planner->round.began_ms : 0;
+}
+
 /* Repeats three steps: EXPORT_ROUND, EXPORT_SET once the table jobs are done, and a task that writes the set. */
 static void plan_database(const struct job_view *view, struct job_planner *planner)
 {
@@ -682,12 +709,12 @@ static void plan_database(const struct job_view *view, struct job_planner *plann
     if (!is_ready(view, &planner->slots[0]))
         return;
     if (!is_idle(view, planner)) {
-        if (!awaits_turn(view, planner))
+        if (!awaits_turn(planner, 0))
             write_set(view, planner);
         return;
     }
     const struct database_survey survey =
-        database_export_survey(view->state, job, view->elapsed_ms, view->failures, view->data);
+        database_export_survey(view->state, job, view->elapsed_ms, failing_ms, view);
     const bool has_round = job->lake.round.time_us != 0;
 
     planner->error[0] = '\0';
@@ -696,7 +723,10 @@ static void plan_database(const struct job_view *view, struct job_planner *plann
                  survey.skipped->name, why.text);
     if (has_round && survey.is_waiting)
         return;
-    if (survey.paused > planner->paused_tables) {
+    if (survey.all_failed != NULL) {
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "could not export any table: %s",
+                survey.all_failed->reason);
+    } else if (survey.paused > planner->paused_tables) {
         planner->round.is_done =
             false; /* if the cause affects all tables, the task pauses the export */
     } else if (has_round && survey.has_new_set) {

@@ -8,7 +8,6 @@
 #include "common/base/random.h"
 #include "common/proto/msg_task.h"
 #include "coordinator/leader/health/health.h"
-#include "coordinator/leader/job/database_export.h"
 #include "coordinator/machine/apply/apply.h"
 
 enum {
@@ -69,6 +68,8 @@ struct job_planner {
         uint64_t savepoints; /* a checksum */
         uint64_t name;       /* of a table job, likewise: a checksum */
         bool needs_recheck;  /* see EXPORT_RECHECK_MS */
+        bool is_first;       /* the first export of a table job, which may take hours */
+        uint64_t began_ms;   /* when the first attempt of the round started */
         uint64_t expiry_ms;  /* when a snapshot expires; 0 for never */
         uint64_t rested_ms;  /* when it would have had the rest for all its rounds */
     } round;
@@ -95,7 +96,7 @@ struct job_view {
     void (*send)(void *data, const struct job_planner *planner, node_id node,
                  const struct msg_task *task);
     void (*propose)(void *data, const struct command *command);
-    table_job_failures *failures;
+    const struct job_planner *(*find)(void *data, const struct job *job); /* never NULL */
     void *data;
 };
 
@@ -114,7 +115,8 @@ void job_planner_close(const struct job_view *view, struct job_planner *planner)
 /* The participants that can run a task. Needs only the view's state, health and now_ms. */
 struct job_nodes job_usable_nodes(const struct job_view *view);
 
-/* The age of the oldest version that an export lacks of any of its tables, or 0. Times are since the epoch. */
+/* The age of the oldest version that an export lacks, or 0. A running database export leaves out the tables
+ * that it has given up. Times are since the epoch. */
 uint64_t export_lag_seconds(const struct state *state, const struct job *job, uint64_t now_us);
 
 uint32_t job_planner_task_count(const struct job_planner *planner);

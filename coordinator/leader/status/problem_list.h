@@ -81,11 +81,11 @@ PROBLEM(leader_not_responding, WARNING, 0, "TidegateNoLeader",
     "runbook.md#coordinator-down")
 PROBLEM(coordinator_down, WARNING, 0, "TidegateNodeDown",
     "These coordinators do not respond. Loads and reads need a majority of the coordinators.",
-    "Check their hosts, and start those that have stopped; the end of the log says why. {?gone}If a disk is lost, start the node with an empty one; with a configured ID, drop it and add one with a new ID.",
+    "Check their hosts and logs. Start those that have stopped, and restart any that hang. {?gone}If a disk is lost, start the node with an empty one; with a configured ID, drop it and add one with a new ID.",
     "runbook.md#coordinator-down")
 PROBLEM(participant_down, WARNING, 0, "TidegateNodeDown",
     "These participants do not respond.",
-    "Check their hosts, and start those that have stopped; the end of the log says why. {?gone}If a disk is lost, start the node with an empty one, and with --rejoin if it has a configured ID. If it is gone for good: `tidegate node drop {participant}`",
+    "Check their hosts and logs. Start those that have stopped, and restart any that hang. {?gone}If a disk is lost, start the node with an empty one, and with --rejoin if it has a configured ID. If it is gone for good: `tidegate node drop {participant}`",
     "runbook.md#participant-down")
 PROBLEM(disk_stalled, WARNING, 0, "TidegateDiskStalled",
     "Syncs of these nodes hang. Requests avoid them wherever the other nodes have a quorum.",

@@ -46,13 +46,16 @@ static const struct job *export_with_hold(const struct state *state, const struc
 
 const struct job *export_of(const struct state *state, const struct table *table)
 {
+    const struct job *found = NULL;
+
     for (uint32_t i = 0; i < table->retention.hold_count; i++) { /* oldest first */
         const struct job *job = export_with_hold(state, &table->retention.holds[i]);
 
-        if (job != NULL && job->lake.progress.number > 0)
-            return job;
+        if (job != NULL && job->lake.progress.number > 0 &&
+            (found == NULL || (found->failed && !job->failed)))
+            found = job;
     }
-    return NULL;
+    return found;
 }
 
 bool export_has_table(const struct state *state, const struct job *database,
@@ -65,6 +68,14 @@ bool export_has_table(const struct state *state, const struct job *database,
             return true;
     }
     return false;
+}
+
+bool export_may_retry(const struct job *job, const struct table *table)
+{
+    const struct schema_history *history = &table->history;
+    const version_t altered = history->count > 0 ? history->list[history->count - 1].until : 0;
+
+    return altered > job->failed_at && altered <= table->visible;
 }
 
 struct export_point export_next_set(const struct job *job)

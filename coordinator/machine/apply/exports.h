@@ -21,11 +21,13 @@ void export_release_history(const struct table *table, const struct job *job);
 /* Whether a database export has a table job for the table. */
 bool export_has_table(const struct state *state, const struct job *database,
                       const struct table *table);
+/* Whether the schema has changed since a table job failed, which may have removed the cause. */
+bool export_may_retry(const struct job *job, const struct table *table);
 /* What a table job would have in a consistent set that is made now. */
 struct export_point export_next_set(const struct job *job);
 /* The version that the hold of a job on a live table keeps. */
 version_t export_held_version(const struct table *table, const struct job *job);
-/* The oldest export of a live table that has metadata, or NULL. */
+/* The oldest export of a live table that has metadata, or NULL. Those that an error has paused come last. */
 const struct job *export_of(const struct state *state, const struct table *table);
 /* How near any export of the table is to a limit on its files. */
 uint32_t export_used_percent(const struct state *state, const struct table *table);

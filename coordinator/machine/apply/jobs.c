@@ -535,20 +535,6 @@ static bool add_table_jobs(struct state *state, const struct database *db, uint6
     return added < NEW_TABLE_JOBS_MAX;
 }
 
-/* A user cannot stop one table job, so a failed one must not keep its table's versions for ever. It tries again
- * after a schema change, which may have removed the cause. */
-static void review_failed_table(struct state *state, struct job *job, const struct table *table)
-{
-    const struct schema_history *history = &table->history;
-    const version_t altered = history->count > 0 ? history->list[history->count - 1].until : 0;
-
-    export_release_history(table, job);
-    if (altered > job->failed_at && altered <= table->visible) {
-        job->failed = false;
-        set_state(state, job, JOB_RUNNING, "");
-    }
-}
-
 /* All tables of a transaction become visible in one command, so these versions are of one instant. */
 int apply_export_round(struct state *state, const struct command_job_step *command,
                        struct apply_result *result)
@@ -574,8 +560,14 @@ int apply_export_round(struct state *state, const struct command_job_step *comma
         point->time_us = job->lake.round.time_us;
         point->version = table->visible;
         memcpy(point->name, table->name, sizeof point->name);
-        if (t.job->state == JOB_PAUSED)
-            review_failed_table(state, t.job, table);
+        if (t.job->state != JOB_PAUSED)
+            continue;
+        /* A user cannot stop one table job, so a failed one must not keep versions for ever. */
+        export_release_history(table, t.job);
+        if (export_may_retry(t.job, table)) {
+            t.job->failed = false;
+            set_state(state, t.job, JOB_RUNNING, "");
+        }
     }
     return 0;
 }

@@ -17,6 +17,7 @@
 
 struct row {
     const struct op_call *call;
+    uint64_t group; /* keeps table jobs next to their database export */
     const struct job *job;
     const struct job_planner *planner;
     const char *state, *db, *table;
@@ -469,6 +470,7 @@ static struct row row_of(const struct op_call *call, const struct job *job)
 
     return (struct row){
         .call = call,
+        .group = jobs_definition(&state->jobs, job)->id,
         .job = job,
         .planner = planner_of(call, job),
         .state = state_name(call, job),
@@ -486,7 +488,10 @@ static struct row row_of(const struct op_call *call, const struct job *job)
 
 static int compare_rows(const void *a, const void *b)
 {
-    return compare_u64(&((const struct row *)a)->job->id, &((const struct row *)b)->job->id);
+    const struct row *x = a, *y = b;
+
+    return x->group != y->group ? compare_u64(&x->group, &y->group)
+                                : compare_u64(&x->job->id, &y->job->id);
 }
 
 int op_list_jobs(const struct op_call *call, struct result *out, struct tg_errmsg *msg)

@@ -195,11 +195,11 @@ static void test_retired_files_stay_while_a_snapshot_has_them(void **state)
                               .retired_count = 4};
 
     (void)state;
-    assert_true(iceberg_expire(&s, 10, 5, 0));
+    assert_true(iceberg_expire(&s, 10, 5));
     assert_int_equal(iceberg_next_expiry(&s, 5), 14);
     assert_int_equal(s.retired_count, 3);
     assert_int_equal(retired[2].object.id, 4);
-    assert_true(iceberg_expire(&s, 14, 5, 0));
+    assert_true(iceberg_expire(&s, 14, 5));
     assert_int_equal(s.snapshot_count, 1);
     assert_int_equal(s.retired_count, 0);
 }
@@ -223,8 +223,8 @@ static void test_snapshots_that_keep_many_bytes_expire_after_ten_minutes(void **
                                                  .removed.bytes = gib,
                                                  .superseded_us = i < 4};
     assert_int_equal(iceberg_next_expiry(&s, day_us), later_us);
-    assert_false(iceberg_expire(&s, later_us - 1, day_us, 0));
-    assert_true(iceberg_expire(&s, later_us, day_us, 0));
+    assert_false(iceberg_expire(&s, later_us - 1, day_us));
+    assert_true(iceberg_expire(&s, later_us, day_us));
     assert_int_equal(s.snapshot_count, 4);
     assert_null(iceberg_find_snapshot(&s, 2));
     assert_int_equal(iceberg_next_expiry(&s, day_us), day_us + 1);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rounds and the consistent sets of a database export. */
+#include "coordinator/leader/job/database_export.h"
 #include "tests/unit/coordinator/leader/job/job_fixture.h"
 
 #define EXPORT                                                                                   \
@@ -113,14 +114,14 @@ static void test_a_round_waits_only_so_long(void **state)
     (void)state;
     start();
     commit_version();
-    for (int i = 0; i < DATABASE_EXPORT_FAILURES_MAX; i++)
-        fail_table("t", TASK_RETRY);
-    assert_null(task_of("")); /* the complete set stays while no other table changes */
+    fail_table("t", TASK_RETRY);
+    fake_clock_advance_ms(&f.scene.clock, DATABASE_EXPORT_WAIT_MS);
+    expect_set(ENTRY("t", 0)); /* the recheck */
+    assert_null(task_of(""));  /* the complete set stays while no other table changes */
     create_table("large");
     assert_non_null(task_of("large"));
     assert_null(task_of(""));
-    fake_clock_advance_ms(&f.scene.clock, DATABASE_EXPORT_FIRST_MS);
-    expect_set(ENTRY("t", 0)); /* the recheck */
+    fake_clock_advance_ms(&f.scene.clock, DATABASE_EXPORT_WAIT_MS);
     expect_set("{" ENTRY("u", 0) "},\"missing\":[\"t\",\"large\"]");
 }
 
@@ -131,6 +132,7 @@ static void test_a_failed_table_keeps_no_history(void **state)
     commit_version();
     fail_table("t", TASK_FAILED);
     finish(task_of(""));
+    expect_set("\"missing\":[\"t\"]");
     expect("SHOW EXPORT", "could not export 1 of its tables; t: broken");
     commit_version();
     assert_null(task_of("t"));
@@ -140,6 +142,58 @@ static void test_a_failed_table_keeps_no_history(void **state)
     finish(task_of(""));
     finish(task_of("t"));
     expect_set(ENTRY("t", 3));
+}
+
+static void test_it_pauses_when_all_tables_fail(void **state)
+{
+    (void)state;
+    sql(EXPORT ")");
+    finish(task_of(""));
+    fail_table("t", TASK_FAILED);
+    assert_null(task_of(""));
+    expect("SHOW EXPORT", "could not export any table: broken");
+}
+
+static void test_a_long_round_does_not_delay_the_next(void **state)
+{
+    (void)state;
+    start();
+    commit_version();
+    struct call *call = task_of("t");
+    fake_clock_advance_ms(&f.scene.clock, 30000);
+    commit_version();
+    finish(call);
+    expect_set(ENTRY("t", 1));
+    assert_non_null(task_of("t"));
+}
+
+static void test_tables_wait_until_the_set_is_written(void **state)
+{
+    (void)state;
+    start();
+    commit_version();
+    finish(task_of("t"));
+    expect("CREATE SAVEPOINT s ON t", "[[s,1,");
+    assert_null(task_of("t"));
+    expect_set(ENTRY("t", 1));
+    assert_non_null(task_of("t"));
+}
+
+static void test_a_table_without_room_is_missing(void **state)
+{
+    char text[64];
+
+    (void)state;
+    for (int i = 0; i < HOLDS_MAX; i++) {
+        snprintf(text, sizeof text, "CREATE HOLD h%d ON t", i);
+        expect(text, "[[h");
+    }
+    sql(EXPORT ")");
+    finish(task_of(""));
+    expect_set("\"missing\":[\"t\"]");
+    expect("SHOW EXPORT", "could not add table t: table t has too many holds");
+    expect("DROP HOLD h0 ON t", "");
+    assert_non_null(task_of("t"));
 }
 
 static void test_statements_reach_all_tables(void **state)
@@ -190,7 +244,7 @@ static void test_the_first_round_has_all_of_many_tables(void **state)
     assert_null(task_of(""));
     assert_int_equal(jobs()->count, 1 + TABLES);
     assert_int_not_equal(jobs()->list[TABLES].lake.round.time_us, 0);
-    assert_int_equal(f.call_count, 1 + 3 * EXPORT_ROUNDS_PER_NODE);
+    assert_int_equal(f.call_count, 1 + 3 * EXPORT_ROUNDS_PER_NODE / 2);
     unsigned nodes = 0;
     for (unsigned i = 1; i < f.call_count; i++)
         nodes |= 1u << f.calls[i].node;
@@ -220,6 +274,10 @@ int main(void)
         TEST(test_a_round_waits_only_so_long),
         TEST(test_a_failed_table_keeps_no_history),
         TEST(test_statements_reach_all_tables),
+        TEST(test_it_pauses_when_all_tables_fail),
+        TEST(test_a_long_round_does_not_delay_the_next),
+        TEST(test_tables_wait_until_the_set_is_written),
+        TEST(test_a_table_without_room_is_missing),
         TEST(test_purging_removes_jobs),
         TEST(test_the_first_round_has_all_of_many_tables),
         TEST(test_it_needs_privileges_on_the_database),
