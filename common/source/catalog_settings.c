@@ -103,6 +103,13 @@ int catalog_settings_parse(const struct properties *source, struct catalog_setti
         return tg_fail(msg, TG_INVALID, "give 'catalog.token' or 'catalog.credential', not both");
     if (c->credential != NULL && strchr(c->credential, ':') == NULL)
         return tg_fail(msg, TG_INVALID, "'catalog.credential' must be CLIENT_ID:SECRET");
+    /* The job's own CA could vouch for any host. */
+    if (c->type == CATALOG_GLUE && c->ca_pem != NULL &&
+        properties_get(source, "s3.credentials") != NULL)
+        return tg_fail(
+            msg, TG_INVALID,
+            "for Glue, s3.credentials cannot be combined with catalog.ssl.ca.pem; remove "
+            "that, and give participants a private CA in AWS_CA_BUNDLE");
     return broker_settings_parse(&others, store, msg);
 }
 

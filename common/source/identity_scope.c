@@ -97,9 +97,17 @@ int identity_scope_check(const struct identity_scope *scope, const struct object
     const struct slice origin = origin_of(endpoint != NULL ? endpoint : amazon);
     const char *list =
         scope->endpoints[0] == '\0' && is_amazon_region(region) ? amazon : scope->endpoints;
+    /* BUCKET.HOST is not the operator's choice. A server that ignores it takes the bucket from the key. */
+    const bool is_exact = parts.bucket.len == 0 || object_is_path_style(settings, parts.bucket) ||
+                          slice_equal_str(origin, amazon);
     while (scope->locations[0] != '\0' && take_entry(&list, entry))
         if (slice_equal(origin, origin_of(entry)))
-            return 0;
+            return is_exact
+                       ? 0
+                       : tg_fail(msg, TG_REFUSED,
+                                 "the node's identity is not allowed for subdomains of %.200s; "
+                                 "set use_path_style to true",
+                                 entry);
     return tg_fail(msg, TG_REFUSED,
                    "the node's identity is not allowed for the endpoint %.*s; add it to the "
                    "participants' option job_identity_endpoints, or give the job keys",

@@ -148,9 +148,10 @@ int object_url_shown(const char *text)
 }
 
 /* By default, wherever BUCKET.HOST is unlikely to resolve or to match a certificate. */
-static bool is_path_style(const struct object_settings *s, const char *authority,
-                          struct slice bucket)
+bool object_is_path_style(const struct object_settings *s, struct slice bucket)
 {
+    const char *authority = s->endpoint != NULL ? s->endpoint + http_scheme(s->endpoint) : NULL;
+
     if (s->path_style != NULL)
         return strcasecmp(s->path_style, "true") == 0;
     return strspn((const char *)bucket.data, LOWER_NAME) < bucket.len ||
@@ -164,7 +165,7 @@ void object_url_locate(const struct object_settings *settings, const struct obje
 {
     const char *endpoint = settings->endpoint;
     const char *authority = endpoint != NULL ? endpoint + http_scheme(endpoint) : NULL;
-    const bool path_style = is_path_style(settings, authority, url->bucket);
+    const bool path_style = object_is_path_style(settings, url->bucket);
 
     buf_append_str(out, endpoint != NULL && skip(endpoint, "http://") > 0 ? "http://" : "https://");
     if (!path_style)

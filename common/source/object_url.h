@@ -39,6 +39,8 @@ int object_url_shown(const char *text);
 /* Ignores case. */
 bool object_name_ends_with(struct slice name, const char *suffix);
 const char *object_settings_region(const struct object_settings *settings);
+/* Whether requests name the bucket of a parsed URL in their path, and not in the host. */
+bool object_is_path_style(const struct object_settings *s, struct slice bucket);
 /* Appends the http(s) URL of an S3 key. The settings must have been checked. */
 void object_url_locate(const struct object_settings *settings, const struct object_url *url,
                        struct buf *out);

@@ -14,7 +14,8 @@
 static bool allows(const struct identity_scope *scope, const char *endpoint, const char *region,
                    const char *url)
 {
-    const struct object_settings settings = {.endpoint = endpoint, .region = region};
+    const struct object_settings settings = {
+        .endpoint = endpoint, .region = region, .path_style = "true"};
     const int err =
         identity_scope_check(scope, &settings, url[0] == 's' ? "s3" : "glue", url, NULL);
 
@@ -76,6 +77,19 @@ static void listed_endpoints_replace_amazon(void **state)
     assert_false(allows(scope, NULL, NULL, "s3://b/k"));
 }
 
+static void only_amazon_has_buckets_as_subdomains(void **state)
+{
+    const struct identity_scope *scope =
+        SCOPE("s3://b", "http://minio:9000, store.test, s3.us-east-1.amazonaws.com");
+    const struct object_settings settings[] = {
+        {0}, {.endpoint = "store.test"}, {.endpoint = "http://minio:9000", .path_style = "false"}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++)
+        assert_int_equal(identity_scope_check(scope, &settings[i], "s3", "s3://b/other/k", NULL),
+                         i == 0 ? 0 : TG_REFUSED);
+}
+
 static void mistakes_are_refused(void **state)
 {
     const struct identity_scope *scopes[] = {
@@ -89,9 +103,11 @@ static void mistakes_are_refused(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(locations_match_whole_segments), cmocka_unit_test(only_amazon_by_default),
-        cmocka_unit_test(listed_endpoints_replace_amazon), cmocka_unit_test(mistakes_are_refused)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(locations_match_whole_segments),
+                                       cmocka_unit_test(only_amazon_by_default),
+                                       cmocka_unit_test(listed_endpoints_replace_amazon),
+                                       cmocka_unit_test(only_amazon_has_buckets_as_subdomains),
+                                       cmocka_unit_test(mistakes_are_refused)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
