@@ -14,6 +14,7 @@
 #include "common/base/bundle.h"
 #include "common/base/check.h"
 #include "common/base/clock.h"
+#include "common/base/json.h"
 #include "common/s3/s3_xml.h"
 #include "common/s3/sigv4.h"
 
@@ -28,7 +29,9 @@ enum {
     BACKOFF_MS_MAX = 2000,
     REDIRECTS_MAX = 8,
     RECEIVE_BYTES = 256 * 1024,
-    ERROR_BODY_BYTES = 64 * 1024
+    ERROR_BODY_BYTES = 64 * 1024,
+    CODE_BYTES = 64,
+    STATUS_TOKEN_EXPIRED = 419 /* of an Iceberg REST catalog */
 };
 
 static uint64_t now_ms(const struct transfer *t)
@@ -317,32 +320,74 @@ int transfer_wait(struct transfer *t, size_t want, struct tg_errmsg *msg)
                : connection_error(t, msg);
 }
 
-/* Shows only the code of an error of S3 or STS, because the rest may repeat credentials. */
+/* The code of an error of S3, STS, a REST catalog, OAuth2 or Glue. The rest may repeat credentials. */
+static void read_code(const struct transfer *t, char code[CODE_BYTES])
+{
+    struct buf text = BUF_INIT;
+    struct json_doc *doc = NULL;
+    size_t len = 0;
+
+    if (s3_xml_text(buf_slice(&t->body), "/Error/Code", &text) == NULL &&
+        s3_xml_text(buf_slice(&t->body), "/ErrorResponse/Error/Code", &text) == NULL &&
+        t->body.len > 0)
+        (void)json_doc_parse(t->body.data, t->body.len, NULL, &doc, NULL);
+    const struct json_value *root = doc != NULL ? json_doc_root(doc) : NULL;
+    const struct json_value *error = json_value_get(root, "error");
+    const struct slice found[] = {buf_slice(&text), json_value_text(json_value_get(error, "type")),
+                                  json_value_text(error),
+                                  json_value_text(json_value_get(root, "__type")),
+                                  slice_str(transfer_header(t, "x-amzn-ErrorType"))};
+
+    for (size_t i = 0; i < sizeof found / sizeof found[0] && len == 0; i++)
+        for (size_t at = 0; at < found[i].len && len + 1 < CODE_BYTES; at++) {
+            const uint8_t byte = found[i].data[at];
+
+            if (byte == '#') /* ends a namespace */
+                len = 0;
+            else if (isalnum(byte) || byte == '_' || byte == '.')
+                code[len++] = (char)byte;
+            else
+                break;
+        }
+    code[len] = '\0';
+    json_doc_close(doc);
+    buf_close(&text);
+}
+
+/* Ignores a qualifier, such as the "KMS." with which S3 passes on the errors of that service. */
+static bool is_any(const char *code, const char *list)
+{
+    const char *dot = strrchr(code, '.');
+
+    return ascii_list_has(list, ' ', slice_str(dot != NULL ? dot + 1 : code));
+}
+
+/* Many errors of AWS and OAuth2 have status 400, so the code counts too. */
 static int status_error(const struct transfer *t, struct tg_errmsg *msg)
 {
     const long status = t->status;
-    const char *region = transfer_header(t, "x-amz-bucket-region");
-    struct buf text = BUF_INIT;
-    const char *found = s3_xml_text(buf_slice(&t->body), "/Error/Code", &text);
-    char code[64] = "", what[96];
+    char code[CODE_BYTES], what[CODE_BYTES + 32];
 
-    if (found == NULL)
-        found = s3_xml_text(buf_slice(&t->body), "/ErrorResponse/Error/Code", &text);
-    for (size_t i = 0; found != NULL && isalnum((unsigned char)found[i]) && i + 1 < sizeof code;
-         i++)
-        code[i] = found[i];
-    buf_close(&text);
+    read_code(t, code);
     snprintf(what, sizeof what, "HTTP %ld%s%s", status, code[0] != '\0' ? " " : "", code);
     if (status < 300 || status == 408 || status == 429 || (status >= 500 && status != 501) ||
-        ascii_list_has("RequestTimeout Throttling IDPCommunicationError", ' ', slice_str(code)))
+        is_any(code, "RequestTimeout OperationAborted Throttling ThrottlingException "
+                     "IDPCommunicationError OperationTimeoutException InternalServiceException "
+                     "ResourceNotReadyException"))
         return tg_fail(msg, TG_UNREACHABLE, "%s", what);
-    if (status == 401 || status == 403 ||
-        ascii_list_has("ExpiredToken InvalidToken", ' ', slice_str(code)))
+    if (status == 401 || status == 403 || status == STATUS_TOKEN_EXPIRED ||
+        is_any(code, "ExpiredToken ExpiredTokenException InvalidToken AccessDeniedException "
+                     "UnrecognizedClientException InvalidSignatureException invalid_client "
+                     "invalid_grant invalid_scope unauthorized_client"))
         return tg_fail(msg, TG_DENIED, "%s; check the credentials and their permissions", what);
-    if (status == 404 || status == 410)
+    if (status == 404 || status == 410 || is_any(code, "EntityNotFoundException"))
         return tg_fail(msg, TG_NOT_FOUND, "not found (%s)", what);
-    if (status == 409 || status == 412)
+    if (status == 409 || status == 412 ||
+        is_any(code, "AlreadyExistsException ConcurrentModificationException"))
         return tg_fail(msg, TG_CONFLICT, "%s", what);
+    if (strncasecmp(code, "KMS", 3) == 0)
+        return tg_fail(msg, TG_INVALID, "%s; check the KMS key", what);
+    const char *region = transfer_header(t, "x-amz-bucket-region");
     if (t->is_s3 && region[0] != '\0')
         return tg_fail(msg, TG_INVALID, "%s; the bucket is in region %.64s", what, region);
     return tg_fail(msg, TG_INVALID, "%s%s", what,
@@ -386,7 +431,8 @@ int transfer_start(struct transfer *t, const struct transfer_request *request,
     int err = start(t, request, msg);
 
     /* Keys can be revoked, or expire early by our clock. The response to HEAD has no code. */
-    if (err == 0 || t->keys.len == 0 || (t->status != 400 && t->status != 403))
+    if (t->keys.len == 0 || (t->status != 400 && t->status != 403) ||
+        (err != TG_DENIED && err != TG_INVALID))
         return err;
     const int refresh_err = get_keys(t, request, true, &newer, &refresh);
     if (refresh_err != 0)

@@ -23,6 +23,9 @@
 #define EACH_MEMBER(iter, object, name, value) \
     for (json_iter_init(&(iter), object); json_iter_member(&(iter), &(name), &(value));)
 
+/* A REST catalog keeps every schema that it was ever given, and each new snapshot searches them. */
+enum { SCHEMAS_MAX = 10000 };
+
 typedef const struct json_value *json;
 
 static struct slice text_of(json object, const char *name)
@@ -52,11 +55,12 @@ static uint64_t number_of(json object, const char *name)
 /* The element of an array whose `key` equals the `like_key` of `like`, or NULL. */
 static json find(json array, const char *key, json like, const char *like_key)
 {
+    const struct slice wanted = text_of(like, like_key); /* which may search a huge object */
     struct json_iter iter;
     json element;
 
     EACH_ELEMENT (iter, array, element)
-        if (slice_equal(text_of(element, key), text_of(like, like_key)))
+        if (slice_equal(text_of(element, key), wanted))
             return element;
     return NULL;
 }
@@ -88,8 +92,7 @@ static int check_order(json ours, uint64_t number, struct tg_errmsg *msg)
     if (number <= number_of(ours, "last-sequence-number"))
         return 0;
     return tg_fail(msg, TG_CONFLICT,
-                   "it has commit %" PRIu64 ", which the location lacks; drop the table from the "
-                   "catalog, without purging its files",
+                   "it has commit %" PRIu64 ", which the location lacks; " ICEBERG_CATALOG_RESET,
                    number);
 }
 
@@ -276,9 +279,7 @@ static void print_updates(struct update *u, uint64_t their_number)
 
 static int foreign(const char *what, struct tg_errmsg *msg)
 {
-    return tg_fail(msg, TG_CONFLICT,
-                   "another program has %s; undo that, or drop the table from the catalog without "
-                   "purging its files",
+    return tg_fail(msg, TG_CONFLICT, "another program has %s; undo that, or " ICEBERG_CATALOG_RESET,
                    what);
 }
 
@@ -297,6 +298,9 @@ static int check_contents(json ours, json theirs, bool is_current, struct tg_err
     if (json_value_count(json_value_get(theirs, "snapshots")) > ICEBERG_SNAPSHOTS_MAX ||
         json_value_count(json_value_get(theirs, "refs")) > 2 * ICEBERG_TAGS_MAX)
         return foreign("added snapshots or tags", msg);
+    if (json_value_count(json_value_get(theirs, "schemas")) > SCHEMAS_MAX)
+        return tg_fail(msg, TG_CONFLICT, "it has over %d schemas; " ICEBERG_CATALOG_RESET,
+                       SCHEMAS_MAX);
     EACH_ELEMENT (iter, json_value_get(theirs, "snapshots"), value)
         if (is_current ? !has_snapshot(ours, value, "manifest-list")
                        : !iceberg_object_parse(
@@ -401,7 +405,7 @@ static void copy_members(json object, const char *names, bool are_wanted, struct
             buf_append_u8(out, ',');
             json_append_string(out, name);
             buf_append_u8(out, ':');
-            json_value_print(value, out);
+            json_append_string(out, json_value_text(value));
         }
 }
 

@@ -10,6 +10,9 @@
 
 #include "common/base/json.h"
 
+/* Advice in errors. The next round then registers the table again. */
+#define ICEBERG_CATALOG_RESET "drop the table from the catalog, without purging its files"
+
 /* `theirs` is the "metadata" of a LoadTableResult, and the request a CommitTableRequest; see Iceberg's
  * rest-catalog-open-api.yaml. */
 int iceberg_rest_update(const struct json_value *ours, const struct json_value *theirs,

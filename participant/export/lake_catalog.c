@@ -13,9 +13,6 @@
  * only then adds the new entry. So after a crash, the state has the name of any entry that exists. */
 #include "participant/export/lake_catalog.h"
 
-#include <ctype.h>
-
-#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/percent.h"
 #include "common/s3/transfer.h"
@@ -25,8 +22,7 @@
 enum {
     TABLE_BYTES_MAX = 2 * ICEBERG_METADATA_BYTES_MAX, /* of a response with a table */
     RESPONSE_BYTES_MAX = 1024 * 1024,                 /* of any other */
-    UPDATES_MAX = 4,                                  /* a new table takes two */
-    STATUS_TOKEN_EXPIRED = 419
+    UPDATES_MAX = 4                                   /* a new table takes two */
 };
 
 struct lake_catalog {
@@ -37,7 +33,6 @@ struct lake_catalog {
     struct transfer transfer;
     struct buf url, request;
     struct json_doc *response; /* NULL unless the last one was JSON */
-    char code[64];             /* of its error */
     struct buf authorization;  /* the whole header */
     struct buf namespace_url;  /* empty until the configuration is known */
 };
@@ -83,58 +78,8 @@ static const struct json_value *response_member(const struct lake_catalog *c, co
     return c->response != NULL ? json_value_get(json_doc_root(c->response), name) : NULL;
 }
 
-/* Only the type of an error is shown, because its message may repeat credentials. */
-static void read_code(struct lake_catalog *c)
-{
-    const struct json_value *error = response_member(c, "error");
-    const struct slice candidates[] = {
-        json_value_text(json_value_get(error, "type")), json_value_text(error), /* OAuth2 */
-        json_value_text(response_member(c, "__type")),
-        slice_str(transfer_header(&c->transfer, "x-amzn-ErrorType"))};
-    size_t len = 0;
-
-    for (size_t i = 0; i < sizeof candidates / sizeof candidates[0] && len == 0; i++)
-        for (size_t at = 0; at < candidates[i].len && len + 1 < sizeof c->code; at++) {
-            const uint8_t byte = candidates[i].data[at];
-
-            if (byte == '#' || byte == '.') /* ends a qualifier */
-                len = 0;
-            else if (isalnum(byte) || byte == '_')
-                c->code[len++] = (char)byte;
-            else
-                break;
-        }
-    c->code[len] = '\0';
-}
-
-/* Glue and OAuth2 report most errors with status 400. TG_STALE is a failed condition. */
-static int explain_status(struct lake_catalog *c, int err, struct tg_errmsg *msg)
-{
-    static const struct {
-        int err;
-        const char *codes;
-    } known[] = {{TG_NOT_FOUND, "EntityNotFoundException"},
-                 {TG_CONFLICT, "AlreadyExistsException ConcurrentModificationException"},
-                 {TG_UNREACHABLE, "ThrottlingException OperationTimeoutException "
-                                  "InternalServiceException ResourceNotReadyException"},
-                 {TG_DENIED, "AccessDeniedException UnrecognizedClientException "
-                             "InvalidSignatureException ExpiredTokenException invalid_client "
-                             "invalid_grant invalid_scope unauthorized_client"}};
-
-    read_code(c);
-    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
-        if (ascii_list_has(known[i].codes, ' ', slice_str(c->code)))
-            err = known[i].err;
-    if (c->transfer.status == STATUS_TOKEN_EXPIRED)
-        err = TG_DENIED;
-    return tg_fail(msg, err == TG_CONFLICT ? TG_STALE : err, "HTTP %ld%s%s%s", c->transfer.status,
-                   c->code[0] != '\0' ? " " : "", c->code,
-                   err == TG_DENIED      ? "; check the credentials and their permissions"
-                   : err == TG_NOT_FOUND ? "; check the address, the warehouse and the namespace"
-                                         : "");
-}
-
-/* Sends one request to `url`: by default a GET, or a POST if there is a body. The job retries, so this does not. */
+/* Sends one request to `url`: by default a GET, or a POST if there is a body. The job retries, so this does not. TG_STALE is a
+ * failed condition. */
 static int send_request(struct lake_catalog *c, struct buf *url, const struct buf *body,
                         struct transfer_request request, size_t max, struct tg_errmsg *msg)
 {
@@ -149,11 +94,14 @@ static int send_request(struct lake_catalog *c, struct buf *url, const struct bu
         return no_memory(msg);
     int err = transfer_start(t, &request, msg);
     if (err == 0 && (err = transfer_wait(t, max + 1, msg)) == 0 && t->body.len > max)
-        return tg_fail(msg, TG_TOO_LARGE, "its response exceeds %zu bytes", max);
-    if (t->body.len > 0 &&
+        return tg_fail(msg, TG_TOO_LARGE, "its response exceeds %zu bytes; %s", max,
+                       max == TABLE_BYTES_MAX ? ICEBERG_CATALOG_RESET : "check the address");
+    if (err == 0 && t->body.len > 0 &&
         json_doc_parse(t->body.data, t->body.len, NULL, &c->response, NULL) == TG_NOMEM)
         return no_memory(msg);
-    return err != 0 && t->status >= 300 ? explain_status(c, err, msg) : err;
+    if (err == TG_NOT_FOUND)
+        return tg_wrap(msg, err, "wrong address, warehouse or namespace");
+    return err == TG_CONFLICT ? TG_STALE : err;
 }
 
 static int lacks(const char *what, struct tg_errmsg *msg)
@@ -480,12 +428,13 @@ int lake_catalog_follow(struct lake_catalog *c, struct lake_location *location,
                        state->location);
     if (c->settings->type == CATALOG_NONE)
         return 0;
+    location->may_lead_catalog = !has_claimed(c, state);
     iceberg_write_metadata(state, &text);
     int err =
         text.err != 0 ? no_memory(msg) : json_doc_parse(text.data, text.len, NULL, &ours, msg);
     buf_close(&text);
     if (err == 0 && (err = release_old_name(c, state, msg)) == 0)
-        err = update_table(c, state, json_doc_root(ours), has_claimed(c, state), msg);
+        err = update_table(c, state, json_doc_root(ours), !location->may_lead_catalog, msg);
     json_doc_close(ours);
     /* The catalog is ahead of a task that another has overtaken. */
     if (err == TG_CONFLICT && lake_location_read_metadata(location, &next, &text, NULL) == 0)

@@ -36,7 +36,8 @@ int lake_catalog_check(const struct lake_catalog_options *options, const struct 
  * is a change. */
 bool lake_catalog_claim(const struct lake_catalog *catalog, struct iceberg_state *state);
 /* Brings the catalog to the location's state, which must be as it was loaded or committed. Until the claim is
- * committed, it only checks that the catalog is usable. After an error, neither commit nor delete garbage. */
+ * committed, it only checks that the catalog is usable, and sets `may_lead_catalog`. After an error, neither
+ * commit nor delete garbage. */
 int lake_catalog_follow(struct lake_catalog *catalog, struct lake_location *location,
                         struct tg_errmsg *msg);
 

@@ -415,6 +415,8 @@ int lake_location_tidy(struct lake_location *l, bool thorough, struct tg_errmsg 
     uint64_t hint, swept = 0;
 
     TG_CHECK(number > 0 && l->uncommitted.len == 0);
+    if (l->may_lead_catalog)
+        return 0;
     int err = get_number(l, HINT, &hint, msg);
     if (err == 0 && hint < number)
         err = put_number(l, HINT, msg);

@@ -511,7 +511,8 @@ static int report(struct exporter *r)
     struct lake_result *result = r->result;
     int err = check_owner(r);
 
-    if (err != 0 || (err = lake_catalog_follow(r->catalog, &r->location, r->msg)) != 0)
+    if (err != 0 || (err = lake_catalog_follow(r->catalog, &r->location, r->msg)) != 0 ||
+        r->location.may_lead_catalog)
         return err;
     result->number = state->self.number;
     result->version = state->current.version;

@@ -4,7 +4,6 @@
 import copy
 import json
 import threading
-from pathlib import Path
 from urllib.parse import parse_qsl
 
 import pytest
@@ -13,7 +12,7 @@ import tide
 from export_history import Export
 from iceberg_table import Table, canonical
 from object_server import SECRET, ObjectServer
-from test_iceberg import start
+from test_iceberg import is_commit, start
 from tide import wait_until
 
 pytestmark = pytest.mark.parquet
@@ -22,7 +21,7 @@ DEFINITION = "(k INT, v INT) UNIQUE KEY(k)"
 
 
 class Catalog(ObjectServer):
-    """A REST catalog with one table, in a folder. `fault` may respond instead of it."""
+    """A REST catalog with one table. `fault` may respond instead of it."""
 
     def __init__(self):
         super().__init__()
@@ -50,7 +49,7 @@ class Catalog(ObjectServer):
             return 200, {"overrides": {"prefix": request.query["warehouse"]}}
         if request.key == "/v1/w/namespaces/a\x1fb/register" and self.table is None:
             url = json.loads(request.body)["metadata-location"]
-            self.table = json.loads(Path(url.removeprefix("file://")).read_text())
+            self.table = json.loads(self.files()[url[url.rindex("metadata/") :]])
         elif not request.key.startswith("/v1/w/namespaces/a\x1fb/tables/") or self.table is None:
             return 404, None
         elif request.command == "POST" and not self.commit(json.loads(request.body)):
@@ -85,12 +84,12 @@ class Catalog(ObjectServer):
         self.updates.append(body)
         return True
 
-    def export(self, c, name, **properties):
+    def export(self, c, name, server=None, **properties):
         settings = {"type": "rest", "uri": self.url, "warehouse": "w", "namespace": "a.b"}
         settings |= properties or {"token": SECRET}
-        export = Export(
-            c, name, DEFINITION, keep_seconds=0, **{f"catalog.{k}": v for k, v in settings.items()}
-        )
+        settings = {f"catalog.{name}": value for name, value in settings.items()}
+        export = Export(c, name, DEFINITION, server, keep_seconds=0, **settings)
+        self.files = export.objects
         export.insert([1, 2])
         return export
 
@@ -151,6 +150,32 @@ def test_outage_shows_as_lag_and_deletes_nothing(shared, catalog):
     assert catalog.read(export).version == 1  # which the location has expired
     catalog.fault = lambda request: None
     assert catalog.check(export).version == 3
+
+
+def test_losing_to_a_late_commit_deletes_nothing(shared, catalog):
+    """The commit of a paused task arrives just before that of its successor."""
+    commits = []
+
+    def delay(request):
+        if is_commit(request) and not commits:
+            commits.append(request.body)
+            request.fail(403, "AccessDenied")
+        elif is_commit(request) and len(commits) == 1:
+            commits.append(request.body)
+            server.objects[request.key] = commits[0]
+
+    with ObjectServer() as server:
+        export = catalog.export(shared, "overtaken", server).start()
+        catalog.check(export)
+        server.hook = delay
+        catalog.fault = lambda request: request.command == "POST" and request.respond(503)
+        export.insert([1], 5)
+        export.wait_paused("AccessDenied")
+        export.sql("RESUME EXPORT @")
+        wait_until("the update fails", lambda: "HTTP 503" in str(export.job()["LastError"]))
+        assert catalog.read(export).version == int(export.job()["Version"]) == 1
+        catalog.fault = lambda request: None
+        assert catalog.check(export).version == 2
 
 
 @pytest.mark.long

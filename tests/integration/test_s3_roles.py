@@ -209,6 +209,28 @@ def test_export_outlives_its_keys_and_pauses_without_new_ones(cluster, cloud):
     assert not [node for node in c.nodes() if SECRET in node.log()]
 
 
+@pytest.mark.parquet
+def test_glue_waits_for_new_keys_and_trusts_no_ca_of_the_job(cluster, cloud):
+    c = start(cluster, cloud, "web")
+    e = Export(c, "e", "(k INT, v INT) UNIQUE KEY(k)", cloud.s3)
+    e.properties |= {"s3.access_key": "", "s3.secret_key": "", "s3.credentials": "node"}
+    e.properties |= {"catalog.type": "glue", "catalog.uri": cloud.s3.url, "catalog.namespace": "n"}
+
+    def expire_keys_while_sts_is_down(request):
+        if request.headers["X-Amz-Target"]:
+            cloud.sts = lambda request, form: request.respond(503)
+            time.sleep(1)  # the keys are refreshed at most once a second
+            request.respond(400, b'{"__type": "ExpiredTokenException"}')
+
+    cloud.s3.hook = expire_keys_while_sts_is_down
+    e.start()
+    error = tide.wait_until("a round fails", lambda: e.job()["LastError"] or e.job()["Reason"])
+    assert e.job()["State"] == "RUNNING" and "web identity: HTTP 503" in error
+    e.sql("PAUSE EXPORT @")
+    alter = "ALTER EXPORT @ PROPERTIES ('catalog.ssl.ca.pem' = 'x')"
+    assert "cannot be combined" in str(e.sql(alter, fails=True))
+
+
 def test_the_identity_is_for_administrators(cluster, cloud):
     c = start(cluster, cloud, "none")
     c.sql("CREATE USER u IDENTIFIED BY 'pw'")

@@ -346,6 +346,26 @@ static void a_bad_provider_is_not_a_missing_object(void **state)
     finish_with_keys(client);
 }
 
+/* Asking for new keys would take the next response. */
+static void throttling_is_temporary_and_keeps_the_keys(void **state)
+{
+    const char *const responses[] = {
+        KEYS("a", "13:00:00Z"),
+        RESPONSE(400, "", "<Error><Code>KMS.ThrottlingException</Code></Error>"),
+        RESPONSE(409, "", "<Error><Code>OperationAborted</Code></Error>"),
+        RESPONSE(400, "", "{\"__type\":\"com.amazon#ThrottlingException\"}"),
+        RESPONSE(400, "x-amzn-ErrorType: ThrottlingException:http://a/\r\n", ""),
+        NULL};
+    struct object_client *client = start_with_keys(responses);
+
+    (void)state;
+    for (size_t i = 1; responses[i] != NULL; i++) {
+        assert_string_equal(key_after(1), "a");
+        assert_int_equal(object_put(client, "s3://b/k", slice_str(""), NULL), TG_UNREACHABLE);
+    }
+    finish_with_keys(client);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -359,6 +379,7 @@ int main(void)
         cmocka_unit_test(a_listing_ends),
         cmocka_unit_test(keys_are_refreshed_early_and_survive_a_failure),
         cmocka_unit_test(threads_share_one_request_for_keys),
+        cmocka_unit_test(throttling_is_temporary_and_keeps_the_keys),
         cmocka_unit_test(a_bad_provider_is_not_a_missing_object)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

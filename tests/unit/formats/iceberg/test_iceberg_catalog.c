@@ -98,10 +98,29 @@ static void test_rest_uses_the_ids_and_the_time_of_the_catalog(void **state)
     buf_close(&request);
 }
 
+/* Comparing each of these schemas with each member would take hours. */
+static void test_a_huge_table_is_refused(void **state)
+{
+    struct buf table = BUF_INIT;
+
+    (void)state;
+    buf_append_str(&table, "{'table-uuid':'u','last-sequence-number':5,'schemas':[0");
+    for (int i = 0; i < 1000000; i++)
+        buf_append_str(&table, ",0");
+    buf_append_str(&table, "],'refs':{'main':{'snapshot-id':9}}");
+    for (int i = 0; i < 1000000; i++)
+        buf_append_str(&table, ",'':0");
+    buf_append_str(&table, ",'current-schema-id':1}");
+    assert_int_equal(update(false, buf_cstr(&table)), TG_CONFLICT);
+    buf_close(&table);
+    buf_close(&request);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_glue_moves_only_forward),
+        cmocka_unit_test(test_a_huge_table_is_refused),
         cmocka_unit_test(test_rest_uses_the_ids_and_the_time_of_the_catalog)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
