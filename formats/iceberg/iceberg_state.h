@@ -82,7 +82,7 @@ RECORD_DECLARE(iceberg_keys, ICEBERG_KEYS_FIELDS);
     F(UINT(version_t), snapshot) /* that added it */
 RECORD_DECLARE(iceberg_deletes, ICEBERG_DELETES_FIELDS);
 
-/* In a keyed partition, either every file has a key file or none has. In the second case the files are in key
+/* In a partition, either every file has a key file or none has. In the second case those of a keyed one are in key
  * order, and each has the keys from its `from` up to that of the next. */
 #define ICEBERG_FILE_FIELDS(F)                                   \
     F(RAW(struct iceberg_object), object)                        \

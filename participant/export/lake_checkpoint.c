@@ -130,7 +130,7 @@ struct lake_progress lake_checkpoint_adopt(const struct lake_checkpoint *c,
     uint32_t count = old->file_count;
 
     /* Only where a file starts is known, so the last one is written again. */
-    if (!progress.is_complete && f->has_keys && count > 0)
+    if (!progress.is_complete && f->point->schema.key_model != KEY_DUPLICATE && count > 0)
         progress.from = buf_slice(&old->files[--count].from);
     for (uint32_t i = 0; i < count; i++)
         record_copy(iceberg_file_record, &old->files[i], ICEBERG_APPEND(f->list, f->count));

@@ -156,7 +156,7 @@ static int add_keys(struct lake_files *f, const struct vector *columns, uint32_t
 
     for (uint32_t i = 0; i < schema->key_count; i++)
         keys[i] = &columns[schema_position(schema, i)];
-    if (f->file.rows == 0)
+    if (f->file.rows == 0 && schema->key_model != KEY_DUPLICATE)
         row_key_encode(keys, schema->key_count, begin, &f->file.from);
     for (uint32_t row = begin; f->has_keys && row < end && f->key.err == 0; row++) {
         buf_clear(&f->key);
@@ -174,7 +174,7 @@ int lake_files_add(struct lake_files *f, const struct vector *columns, uint32_t 
         if (f->converter == NULL && (err = begin_rows(f)) != 0)
             break;
         count = (uint32_t)MIN(end - at, f->file_rows - f->file.rows);
-        if (f->point->schema.key_model != KEY_DUPLICATE &&
+        if ((f->has_keys || f->point->schema.key_model != KEY_DUPLICATE) &&
             (err = add_keys(f, columns, at, at + count)) != 0)
             break;
         for (uint32_t i = 0; i < MIN(f->contents->field_count, ICEBERG_STATS_FIELDS_MAX); i++)

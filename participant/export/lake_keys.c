@@ -42,11 +42,20 @@ static int read_hashes(struct lake_location *location, const struct iceberg_file
                : lake_location_damaged(location, file->keys.object, ICEBERG_KEYS, msg);
 }
 
+static void widen(struct lake_key_file *out, const struct iceberg_prefix *lower,
+                  const struct iceberg_prefix *upper)
+{
+    if (out->hashes.len == 0 || precedes(lower, &out->keys.lower))
+        out->keys.lower = *lower;
+    if (precedes(&out->keys.upper, upper))
+        out->keys.upper = *upper;
+}
+
 void lake_key_file_add(struct lake_key_file *out, struct slice key)
 {
-    out->keys.upper = prefix_of(key);
-    if (out->hashes.len == 0)
-        out->keys.lower = out->keys.upper;
+    const struct iceberg_prefix prefix = prefix_of(key);
+
+    widen(out, &prefix, &prefix);
     buf_append_u64le(&out->hashes, checksum64(key.data, key.len));
 }
 
@@ -56,10 +65,7 @@ int lake_key_file_copy(struct lake_key_file *out, struct lake_location *location
     struct buf hashes = BUF_INIT;
     const int err = read_hashes(location, file, &hashes, msg);
 
-    if (out->hashes.len == 0 || precedes(&file->keys.lower, &out->keys.lower))
-        out->keys.lower = file->keys.lower;
-    if (precedes(&out->keys.upper, &file->keys.upper))
-        out->keys.upper = file->keys.upper;
+    widen(out, &file->keys.lower, &file->keys.upper);
     for (uint64_t row = 0; err == 0 && row < file->rows; row++)
         if (!lake_is_deleted(deleted, row))
             buf_append(&out->hashes, hashes.data + row * HASH_BYTES, HASH_BYTES);

@@ -15,7 +15,7 @@ struct lake_key_file {
     struct iceberg_keys keys;
 };
 
-/* Encoded keys must be added in ascending order. */
+/* Takes an encoded key. */
 void lake_key_file_add(struct lake_key_file *out, struct slice key);
 /* Adds the keys of a data file's rows that are not in the bitmap `deleted`. */
 int lake_key_file_copy(struct lake_key_file *out, struct lake_location *location,
@@ -48,11 +48,10 @@ struct lake_row {
     uint32_t file, row;
 };
 
-/* Encoded keys must be added in ascending order. Returns 0 or TG_NOMEM. */
+/* Encoded keys must be added in ascending order, each once for every row that it has. Returns 0 or TG_NOMEM. */
 int lake_removed_add(struct lake_removed *removed, struct slice key);
-/* Lists the rows of `files` that are not deleted and have the hash of one of the keys. If each key has a
- * row, then a list of `count` rows has exactly those, and a longer one means that hashes collide. It
- * stops after count + 1. */
+/* Lists the rows of `files` that are not deleted and have the hash of one of the keys. A list of `count`
+ * rows has exactly those of the keys, and a longer one means that hashes collide. It stops after count + 1. */
 int lake_removed_find(struct lake_removed *removed, struct lake_location *location,
                       const struct iceberg_file *files, uint32_t file_count, struct tg_errmsg *msg);
 /* Zeroes it. */

@@ -3,7 +3,8 @@
  *
  * A keyed partition follows the difference between the two versions: its new rows are appended, and its old
  * rows are removed from the files that have them (lake_keys.h). Each key therefore has at most one row that is
- * not deleted. A DUPLICATE partition gets new files if it has only had loads, and is otherwise replaced whole.
+ * not deleted. A DUPLICATE partition gets new files if it has only had loads. Otherwise it is replaced whole,
+ * or with merge-on-read it follows a difference in which all rows of a changed key are replaced.
  * Whatever is not known to be unchanged is read again. */
 #include "participant/export/lake_partition.h"
 
@@ -96,7 +97,7 @@ void lake_partition_replace(struct lake_work *w, struct iceberg_partition *p, ui
         p->files[begin + i] = *file;
         step->result->rows_written += file->rows;
         step->result->bytes_written += file->bytes;
-        step->result->bytes_rewritten += begin < end ? file->bytes : 0;
+        step->result->bytes_rewritten += begin < end && step->point != NULL ? file->bytes : 0;
     }
     w->files_written += added;
     w->files.count = 0;
@@ -169,6 +170,15 @@ static int add_tablets(struct lake_work *w, const struct partition *partition, u
     return err;
 }
 
+/* New files of a DUPLICATE partition have key files if those before them do. Only merge-on-read uses them. */
+static void choose_key_files(struct lake_work *w, const struct iceberg_file *files, uint32_t count)
+{
+    if (!is_keyed(w))
+        w->files.has_keys = count > 0 ? files[0].keys.object.number != 0
+                                      : w->step->round->merge_on_read &&
+                                            !schema_has_hidden_key(&w->step->point->schema);
+}
+
 /* Replaces all files. Those of a keyed partition are then in key order. */
 static int rewrite(struct lake_work *w, const struct partition *partition,
                    struct iceberg_partition *p)
@@ -181,6 +191,7 @@ static int rewrite(struct lake_work *w, const struct partition *partition,
         done = lake_checkpoint_adopt(w->step->checkpoint, p, &w->files);
         w->rewritten = p;
     }
+    choose_key_files(w, w->files.list, w->files.count);
     read.in_key_order = true;
     read.from = done.from;
     if (!done.is_complete)
@@ -200,13 +211,14 @@ static int on_change(void *key, struct slice changed, struct diff_row before, st
 
 /* Runs a difference between the exported version and the new one. */
 static int compare(struct lake_work *w, const struct partition *changed, struct slice from,
-                   table_diff_change *change, void *data)
+                   bool whole_keys, table_diff_change *change, void *data)
 {
     const struct msg_read_point_reply *changes = w->step->changes;
     struct table_diff diff = {
         .read = read_of(w, changes, changed), .before = changes->after, .after = changes->version};
 
     diff.read.from = from;
+    diff.whole_keys = whole_keys;
     /* A difference needs the key, even if users do not see it. */
     if (schema_has_hidden_key(&changes->schema))
         w->ids[diff.read.column_count++] = changes->schema.columns[0].id;
@@ -219,7 +231,7 @@ static int find_change(struct lake_work *w, const struct partition *changed, str
                        struct buf *key)
 {
     buf_clear(key);
-    return compare(w, changed, from, on_change, key);
+    return compare(w, changed, from, false, on_change, key);
 }
 
 /* ---- Keyed partitions without key files ---- */
@@ -299,7 +311,7 @@ static int add_key_files(struct lake_work *w, const struct partition *changed,
     return err;
 }
 
-/* ---- Keyed partitions ---- */
+/* ---- Partitions with key files ---- */
 
 /* A part of the difference, with at most REMOVED_KEYS_MAX old rows. */
 struct batch {
@@ -405,9 +417,12 @@ static int apply_batch(struct batch *b, const struct partition *changed,
 {
     struct lake_work *w = b->work;
     const uint32_t old_files = p->file_count;
-    int err = compare(w, changed, from, on_keyed_change, b);
+    int err = compare(w, changed, from, !is_keyed(w), on_keyed_change, b);
 
+    /* A part could end among the rows of a DUPLICATE key. */
+    *is_exact = is_keyed(w) || b->next.len == 0;
     if ((err = finish_files(w, p, old_files, old_files, err != 0 ? err : flush_batch(b))) != 0 ||
+        !*is_exact ||
         (err = lake_removed_find(&b->removed, w->step->location, p->files, old_files,
                                  w->step->msg)) != 0)
         return err;
@@ -428,9 +443,10 @@ static int apply_batch(struct batch *b, const struct partition *changed,
     return err;
 }
 
-/* Clears *is_exact if the files are left incomplete, so that the partition must be rewritten. */
+/* No key before `first` has changed. Clears *is_exact if the files are left incomplete, so that the partition
+ * must be rewritten. */
 static int apply_changes(struct lake_work *w, const struct partition *changed,
-                         struct iceberg_partition *p, bool *is_exact)
+                         struct iceberg_partition *p, struct slice first, bool *is_exact)
 {
     const struct iceberg_contents *contents = w->step->contents;
     const struct schema *schema = &w->step->changes->schema;
@@ -450,7 +466,7 @@ static int apply_changes(struct lake_work *w, const struct partition *changed,
         struct buf from = b.next;
 
         buf_init(&b.next);
-        err = apply_batch(&b, changed, p, buf_slice(&from), is_exact);
+        err = apply_batch(&b, changed, p, from.len > 0 ? buf_slice(&from) : first, is_exact);
         lake_removed_close(&b.removed);
         buf_close(&from);
     }
@@ -468,7 +484,7 @@ static int update_keyed(struct lake_work *w, const struct partition *partition,
     if (!w->files.has_keys && p->files[0].keys.object.number == 0)
         return rewrite_ranges(w, partition, changed, p);
     bool is_exact = w->files.has_keys;
-    const int err = apply_changes(w, changed, p, &is_exact);
+    const int err = apply_changes(w, changed, p, slice_of(NULL, 0), &is_exact);
 
     return err != 0 || is_exact ? err : rewrite(w, partition, p);
 }
@@ -538,13 +554,16 @@ int lake_partition_merge(struct lake_work *w, struct iceberg_partition *p, enum 
 static int update_duplicate(struct lake_work *w, const struct partition *partition,
                             const struct partition *changed, struct iceberg_partition *p)
 {
+    choose_key_files(w, p->files, p->file_count);
     if (!w->only_loads || changed->truncation_count > 0) {
         struct buf key = BUF_INIT;
-        const int err = find_change(w, changed, slice_of(NULL, 0), &key);
-        const bool differs = key.len > 0;
+        int err = find_change(w, changed, slice_of(NULL, 0), &key);
+        bool is_exact = key.len == 0 || (w->files.has_keys && w->step->round->merge_on_read);
 
+        if (err == 0 && key.len > 0)
+            err = apply_changes(w, changed, p, buf_slice(&key), &is_exact);
         buf_close(&key);
-        return err != 0 || !differs ? err : rewrite(w, partition, p);
+        return err != 0 || is_exact ? err : rewrite(w, partition, p);
     }
     struct table_read read = read_of(w, w->step->changes, changed);
 

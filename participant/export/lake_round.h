@@ -21,7 +21,7 @@ struct lake_result {
     uint64_t number;   /* of the newest vN.metadata.json */
     version_t version; /* its current snapshot; 0 if there is none */
     uint64_t rows_written, bytes_written;
-    uint64_t bytes_rewritten;                      /* the part that replaced other files */
+    uint64_t bytes_rewritten;                      /* the part that replaced changed files */
     uint64_t table_rows, table_bytes, table_files; /* of the current snapshot */
     uint8_t used_percent;                          /* see struct lake_location */
     /* Wall clock: when a round has work even if the table does not change; 0 for never. */

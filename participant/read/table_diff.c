@@ -183,7 +183,8 @@ static bool add_tablet(struct side *s, const struct partition *partition, uint32
     return true;
 }
 
-/* In a tablet that both versions have, only keys that were written between them can differ. */
+/* In a tablet that both versions have, only keys that were written between them can differ. But the other
+ * rows of a DUPLICATE key may be in a tablet where it was not written. */
 static void choose_tablets(struct merge *m)
 {
     const struct table_read *read = &m->diff->read;
@@ -200,7 +201,8 @@ static void choose_tablets(struct merge *m)
             partition++;
         bool before = add_tablet(&m->before, partition, tablet);
         bool after = add_tablet(&m->after, partition, tablet);
-        m->only_written[tablet] = is_logged && !m->diff->all_differ && before && after;
+        m->only_written[tablet] =
+            is_logged && !m->diff->all_differ && !m->diff->whole_keys && before && after;
     }
 }
 
@@ -318,7 +320,8 @@ static int report_surplus(struct merge *m, struct side *s, int sign)
     int err = rewind_key(m, s);
 
     while (err == 0 && in_key(m, s) && (err = digest_row(m, s, &digest)) == 0)
-        err = diff_tally_take(&m->tally, digest, sign) ? report(m, s) : advance(m, s);
+        err = m->diff->whole_keys || diff_tally_take(&m->tally, digest, sign) ? report(m, s)
+                                                                              : advance(m, s);
     return err;
 }
 
@@ -329,11 +332,13 @@ static int compare_multisets(struct merge *m)
     set_mark(&m->before);
     set_mark(&m->after);
     int err = m->key.err;
-    for (bool more = true; more && err == 0; more = diff_tally_next_range(&m->tally)) {
-        err = tally_key(m);
-        if (err == 0 && diff_tally_finish(&m->tally) &&
-            (err = report_surplus(m, &m->before, -1)) == 0)
+    for (bool more = true, is_done = false; more && err == 0;
+         more = diff_tally_next_range(&m->tally)) {
+        if (is_done || (err = tally_key(m)) != 0 || !diff_tally_finish(&m->tally))
+            continue;
+        if ((err = report_surplus(m, &m->before, -1)) == 0)
             err = report_surplus(m, &m->after, 1);
+        is_done = m->diff->whole_keys;
     }
     m->before.marked = m->after.marked = false;
     return err;

@@ -14,6 +14,7 @@ struct table_diff {
     struct table_read read;
     version_t before, after;
     bool all_differ;            /* also report the rows that are equal */
+    bool whole_keys;            /* report all rows of a DUPLICATE key if any of them differs */
     struct read_filter *filter; /* rows that it rejects count as absent; may be NULL */
 };
 

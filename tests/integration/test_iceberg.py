@@ -132,6 +132,35 @@ def test_merge_on_read_and_back(shared):
 
 
 @pytest.mark.long
+def test_merge_on_read_of_duplicate_rows(shared):
+    """The rows of a key are in both tablets and in several files, and each occurs twice."""
+    export = Export(shared, "events", "(v INT, k INT) DUPLICATE KEY(v)", file_rows=100)
+    insert = f"INSERT INTO @ VALUES {', '.join(f'({k // 4}, {k})' for k in range(200))}"
+
+    def after(*statements):
+        """The numbers of the data files that were removed, and of the deleted positions."""
+        old = export.check()
+        export.sql("PAUSE EXPORT @")
+        for statement in *statements, "RESUME EXPORT @":
+            export.sql(statement)
+        new = export.check()
+        removed = old.data_files(old.current).keys() - new.data_files(new.current).keys()
+        return len(removed), sum(map(len, new.deletes(new.current).values()))
+
+    export.sql(insert)
+    export.start()
+    assert after("ALTER EXPORT @ PROPERTIES ('write_mode' = 'merge-on-read')", insert) == (0, 0)
+    assert after("DELETE FROM @ WHERE k = 0") == (4, 0)  # there were no key files
+    assert after("ALTER TABLE @ ADD COLUMN c INT", "DELETE FROM @ WHERE k = 9 LIMIT 1") == (0, 8)
+    assert after("INSERT INTO @ (v, k) VALUES (30, 1)") == (0, 8)
+    assert after("REVERT TABLE @ VERSION 6") == (1, 16)
+    # The revert leaves no trace, and the next load writes its key in only one tablet.
+    load = "INSERT INTO @ (v, k) VALUES (40, 1)"
+    assert after(load, "REVERT TABLE @ VERSION 8", load) == (0, 24)
+    assert after("ALTER EXPORT @ PROPERTIES ('write_mode' = 'copy-on-write')", load)[1] == 0
+
+
+@pytest.mark.long
 def test_small_keyed_files_are_merged_by_size(shared):
     definition = "(k INT, v INT) UNIQUE KEY(k)"
     export = Export(shared, "tiers", definition, file_rows=1000, write_mode="merge-on-read")
@@ -142,6 +171,7 @@ def test_small_keyed_files_are_merged_by_size(shared):
         export.sql(f"CREATE SAVEPOINT s{i} ON @")
     table = export.start().wait()
     assert len(table.merges) == 1 and len(table.data_files(37)) < 10
+    assert int(export.job()["BytesRewritten"]) == 0  # or the status would blame the write mode
     export.sql("DELETE FROM @ WHERE k % 11 = 0")  # finds the rows in the merged file
     table = export.wait()
     assert table.read(38) == canonical(export.scan(38))

@@ -338,7 +338,7 @@ void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
     SERIES(EXPORT_JOB, "tidegate_export_written_bytes_total", "counter",
            "bytes of data files committed", job->lake.progress.bytes_written);
     SERIES(EXPORT_JOB, "tidegate_export_rewritten_bytes_total", "counter",
-           "those that replaced other files", job->lake.progress.bytes_rewritten);
+           "those that replaced changed files", job->lake.progress.bytes_rewritten);
     SERIES(EXPORT_JOB, "tidegate_export_task_failures_total", "counter", "failed rounds",
            job_daemon_find(daemon, job)->failures);
     SERIES(EXPORT_JOB, "tidegate_export_failing", "gauge",

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rounds of exports. */
 #include "coordinator/leader/status/limit_usage.h"
+#include "coordinator/leader/status/status_source.h"
 #include "tests/unit/coordinator/leader/job/job_fixture.h"
 
 #define EXPORT(location) "CREATE EXPORT e ON t TO '" location "' "
@@ -269,6 +270,60 @@ static void test_export_grants(void **state)
     expect("RESUME EXPORT e", "ADMIN_PRIV");
 }
 
+static bool recommends_merge_on_read_after(uint64_t seconds)
+{
+    struct daemon_context context = f.scene.context;
+    struct status_source source = {
+        .context = &context, .jobs = &f.daemon, .repairs = &(struct daemon *){NULL}};
+    bool found = false;
+
+    context.self = FAKE_CONSENSUS_ID;
+    context.peers = &(struct peer_table){0};
+    context.configured = &(struct coordinator_infos){0};
+    context.options.state_memory_max = UINT32_MAX;
+    fake_clock_advance_ms(&f.scene.clock, seconds * 1000);
+    const struct status_facts *facts = status_source_facts(&source);
+    for (size_t i = 0; i < facts->object_count; i++)
+        found |= facts->objects[i].export_rewrites;
+    status_source_close(&source);
+    return found;
+}
+
+static void test_status_recommends_merge_on_read(void **state)
+{
+    struct msg_task_reply reply = {
+        .outcome = TASK_DONE,
+        .exported = {.number = 1, .bytes_written = 100, .bytes_rewritten = 60}};
+
+    (void)state;
+    sql("DROP TABLE t");
+    sql("CREATE TABLE t (k INT, v INT) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 2");
+    answer(start_export(), reply);
+    commit_version();
+    assert_false(recommends_merge_on_read_after(69)); /* the interval is 10 s */
+    assert_true(recommends_merge_on_read_after(3));
+    end_round(take(TASK_LOAD), 2, 0); /* which only appends */
+    assert_false(recommends_merge_on_read_after(0));
+    reply.exported =
+        (struct export_progress){.number = 3, .bytes_written = 100, .bytes_rewritten = 100};
+    commit_version();
+    answer(take(TASK_LOAD), reply);
+    assert_true(recommends_merge_on_read_after(0));
+
+    /* These have other causes. */
+    commit_version();
+    answer(take(TASK_LOAD), (struct msg_task_reply){.outcome = TASK_RETRY, .error = "down"});
+    assert_false(recommends_merge_on_read_after(0));
+    sql("PAUSE EXPORT e");
+    assert_false(recommends_merge_on_read_after(0));
+    sql("RESUME EXPORT e");
+    assert_true(recommends_merge_on_read_after(0));
+    sql("PAUSE EXPORT e");
+    sql("ALTER EXPORT e PROPERTIES ('write_mode' = 'merge-on-read')");
+    sql("RESUME EXPORT e");
+    assert_false(recommends_merge_on_read_after(0));
+}
+
 static void test_export_reports_its_limit_on_files(void **state)
 {
     struct state *replicated = fake_consensus_state(f.scene.fake);
@@ -315,6 +370,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_export_and_its_table, setup, teardown),
         cmocka_unit_test_setup_teardown(test_jobs_stop_when_their_name_is_reused, setup, teardown),
         cmocka_unit_test_setup_teardown(test_export_grants, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_status_recommends_merge_on_read, setup, teardown),
         cmocka_unit_test_setup_teardown(test_export_reports_its_limit_on_files, setup, teardown),
         cmocka_unit_test_setup_teardown(test_imported_export_holds_its_table, setup, teardown),
     };
