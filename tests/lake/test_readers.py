@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Real engines read exactly the rows of each exported version from MinIO, also after faults.
 
-The tests share one cluster and one instance of each reader. SEED repeats the statements and the
-filters, but not the timing of rounds and kills."""
+The tests share one cluster and one instance of each reader. The exports' keys expire within seconds.
+SEED repeats the statements and the filters, but not the timing of rounds and kills."""
 
 import collections
 import contextlib
@@ -18,8 +18,8 @@ import pyarrow.fs
 import pytest
 
 import tide
-from export_history import PARTITIONED, Export, History, start_histories
-from minio_server import Minio
+from export_history import MODES, PARTITIONED, Export, History, start_histories
+from minio_server import ExpiringKeys, Minio
 from object_server import SECRET
 from readers import READERS, Filter, from_arrow, plain
 from tide import wait_until
@@ -33,8 +33,8 @@ STEPS = (".parquet", "-manifest.avro", ".state", ".metadata.json")
 
 
 class Lake:
-    def __init__(self, c, s3, readers, pool):
-        self.c, self.s3, self.readers, self.pool = c, s3, readers, pool
+    def __init__(self, c, s3, keys, readers, pool):
+        self.c, self.s3, self.keys, self.readers, self.pool = c, s3, keys, readers, pool
         self.counts = collections.Counter()
         self.files = pyarrow.fs.S3FileSystem(
             access_key="test", secret_key=SECRET, endpoint_override=s3.url, region="us-east-1"
@@ -77,7 +77,7 @@ class Lake:
 
 class LakeExport(Export):
     def __init__(self, lake, name, definition, prefix="", **properties):
-        keys = {"s3.endpoint": lake.s3.url, "s3.access_key": "test", "s3.secret_key": SECRET}
+        keys = {"s3.endpoint": lake.s3.url, "s3.credentials": "node"}
         super().__init__(lake.c, prefix + name, definition, file_rows=32, **keys, **properties)
         self.lake, self.cache, self.compared = lake, {}, set()
 
@@ -128,14 +128,15 @@ def lake(tmp_path_factory):
         patch.setenv("SPARK_LOCAL_IP", "127.0.0.1")
         c = stack.enter_context(tide.Cluster(3, 3, tide.WAIT_VISIBLE, tide.WAIT_VISIBLE))
         c.lake, s3, readers = c.top, Minio(c), []
+        keys = stack.enter_context(ExpiringKeys(c, s3))
         c.sql("CREATE DATABASE d")
         for reader in READERS:
             folder = tmp_path_factory.mktemp(reader.__name__)
             readers.append(reader(f"http://{c.address()}/iceberg", s3, folder))
             stack.callback(readers[-1].close)
-        lake = Lake(c, s3, readers, stack.enter_context(ThreadPoolExecutor(len(readers))))
+        lake = Lake(c, s3, keys, readers, stack.enter_context(ThreadPoolExecutor(len(readers))))
         yield lake
-        print(f"\nqueries compared: {dict(lake.counts)}")
+        print(f"\nqueries compared: {dict(lake.counts)}; sets of keys: {len(keys.issued)}")
 
 
 def random_filter(random, rows, name):
@@ -168,7 +169,7 @@ def compare_filters(random, tables):
 def test_random_history(lake):
     random = tide.seeded_random()
     histories = start_histories(functools.partial(LakeExport, lake), random)
-    for _ in range(ROUNDS):
+    for turn in range(ROUNDS):
         tables = {}
         for history in histories:
             print(history.export.name, history.log)
@@ -176,6 +177,8 @@ def test_random_history(lake):
             export = history.export
             tables[export] = export.compare_new(random)
         compare_filters(random, tables)
+        if turn == 0:
+            lake.keys.wait_expired()
         for history in histories:
             history.step()
     for history in histories:
@@ -267,6 +270,17 @@ def test_write_modes(lake):
     export.sql("STOP EXPORT @")
 
 
+def test_position_deletes_of_duplicate_rows(lake):
+    definition = "(k INT, v INT) DUPLICATE KEY(k)"
+    export = LakeExport(lake, "events", definition, write_mode="merge-on-read")
+    export.insert([*range(50)] * 2)
+    export.start().wait()
+    export.sql("DELETE FROM @ WHERE k = 7 LIMIT 1")
+    assert export.wait().deletes(2)
+    lake.compare(export.name, 2, export.scan(2))
+    export.sql("STOP EXPORT @")
+
+
 def test_incremental_reads(lake):
     """Version 33 follows a merge of small files, and version 35 removes rows."""
     export = LakeExport(lake, "appended", "(k INT, v INT) DUPLICATE KEY(k)")
@@ -352,8 +366,9 @@ def test_kills(lake):
     for history in histories:
         history.export.wait()
     plan = list(itertools.product(STEPS, ("participant", "leader", "s3")))
-    for step, role in itertools.islice(itertools.cycle(plan), KILLS):
-        history, leader = random.choice(histories), c.leader()
+    for n, (step, role) in zip(range(KILLS), itertools.cycle(plan)):
+        mode, leader = MODES[(n + n // len(plan)) % 2], c.leader()  # the next pass has the other
+        history = random.choice([h for h in histories if h.export.properties["write_mode"] == mode])
         victim = {"participant": catch_round(history, step), "leader": leader, "s3": lake.s3}[role]
         victim.kill()
         uncommitted += is_uncommitted(history.export)
