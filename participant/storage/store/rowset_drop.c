@@ -42,6 +42,8 @@ struct extent_drop {
     uint32_t finished; /* by the last transaction */
 };
 
+/* To delete an extent, LMDB reads its first page. In a read transaction this only requests those pages, so
+ * that the writer, which all loads and merges need, does not wait for the disk once per extent. */
 static int apply_extents(void *data, struct lmdb_txn *txn)
 {
     struct extent_drop *self = data;
@@ -57,7 +59,10 @@ static int apply_extents(void *data, struct lmdb_txn *txn)
         bool found = victim->extents && lmdb_cursor_seek(&cursor, store_key_slice(&key));
         while (found && deleted < DROP_EXTENTS && store_key_parse(cursor.key, 3, numbers) == 0 &&
                numbers[0] == victim->tablet && numbers[1] == victim->rowset) {
-            lmdb_cursor_delete(&cursor);
+            if (txn->writable)
+                lmdb_cursor_delete(&cursor);
+            else
+                (void)lmdb_txn_prefetch(txn, slice_of(cursor.value.data, 1));
             deleted++;
             found = lmdb_cursor_next(&cursor);
         }
@@ -75,6 +80,10 @@ static int drop_extents(struct store *store, const struct dropped_rowset *victim
         struct extent_drop self = {
             .store = store, .class = (enum block_class)i, .victims = victims, .count = count};
         while (err == 0 && self.count > 0) {
+            struct lmdb_txn txn;
+            if (lmdb_txn_read(&store->blocks[i], &txn) == 0)
+                (void)apply_extents(&self, &txn);
+            lmdb_txn_abort(&txn);
             err = store_writer_run(store->block_writer[i], true, DROP_WORK_BYTES, apply_extents,
                                    &self);
             self.victims += self.finished;

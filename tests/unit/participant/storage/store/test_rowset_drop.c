@@ -10,6 +10,7 @@
 #include "common/base/failpoint.h"
 #include "participant/storage/store/store_internal.h"
 #include "participant/storage/store/store_keys.h"
+#include "tests/lib/fake_page_cache.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/storage/store/store_fixture.h"
 
@@ -114,6 +115,18 @@ static void test_drop_txn_removes_everything(void **state)
     assert_int_equal(store_measure(fixture->store, &after), 0);
     assert_true(after.blocks_256k_bytes <= before.blocks_256k_bytes + 65536);
     assert_true(after.blocks_64k_bytes <= before.blocks_64k_bytes + 65536);
+}
+
+static void test_caller_requests_the_pages_that_a_drop_reads(void **state)
+{
+    struct fixture *fixture = *state;
+    fixture->options.page_cache = fake_page_cache();
+    fixture_reopen(fixture);
+    assert_int_equal(fixture_put(fixture, 10, 1, 1, 3 * EXTENT_256K_BYTES, EXTENT_256K_BYTES), 0);
+    fake_page_cache_evict();
+    assert_int_equal(rowset_drop_txn(fixture->store, 10), 0);
+    assert_int_equal(fake_page_cache_counts().own_requests, 3);
+    assert_int_equal(fake_page_cache_counts().bytes, 3 * FAKE_PAGE_BYTES);
 }
 
 static void test_list_txns_in_pages(void **state)
@@ -484,6 +497,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_drop_txn_removes_everything),
+        TEST(test_caller_requests_the_pages_that_a_drop_reads),
         TEST(test_list_txns_in_pages),
         TEST(test_drop_txn_keeps_bound_rowsets),
         TEST(test_drop_races_with_bind),
