@@ -3,6 +3,7 @@
 updates docs/operate/performance.md. Needs root. --scale also multiplies the duration."""
 
 import contextlib
+import functools
 import itertools
 import os
 import random
@@ -139,10 +140,20 @@ class Clients:
         (node,) = self.cluster.participants
         harness.wait_until("a get", lambda: self.latencies)
         latencies, self.latencies = sorted(self.latencies), []
+        metric = functools.partial(self.cluster.metric, node)
+        run_bytes, garbage = metric("run_bytes"), metric("reclaimable_bytes")
         return usage(node["pid"], next(self.cluster.directory.glob("participant-*"))) | {
             "rows": self.rows,
-            "runs": self.cluster.metric(node, "compaction_runs_max"),
-            "rowsets": self.cluster.metric(node, "compaction_tail_max"),
+            # The rest of "stored" is output of running merges, and runs that await deletion.
+            "in_runs": run_bytes,
+            "in_changelog": max(0, metric("live_bytes") + garbage - run_bytes),
+            "in_free_pages": metric("store_free_bytes"),
+            "garbage": garbage,
+            "compacted": metric("compaction_written_bytes_total"),
+            "cpu_seconds": round(harness.cpu_seconds(node["pid"])),
+            "lag": metric("clean_lag_percent"),
+            "runs": metric("compaction_runs_max"),
+            "rowsets": metric("compaction_tail_max"),
             "p50": document.rounded(latencies[len(latencies) // 2]),
             "p99": document.rounded(latencies[len(latencies) * 99 // 100]),
         }
@@ -237,6 +248,11 @@ def plot(systems):
     panels = {
         "Thousand rows a second": {d["name"]: rate(d) for d in systems},
         "Files (GB)": {d["name"]: series(d, "stored", 1e9) for d in systems},
+        "Contents of Tidegate's files (GB)": {
+            x.replace("_", " "): series(own, f"in_{x}", 1e9)
+            for x in ("runs", "changelog", "free_pages")
+        },
+        "Cleaning lag of the worst tablet (%)": {"": series(own, "lag")},
         "Memory without the page cache (MB)": {
             d["name"]: series(d, "memory", 1e6) for d in systems
         },
@@ -244,13 +260,13 @@ def plot(systems):
         "Median get (ms)": {"": series(own, "p50")},
         "99th percentile of gets (ms)": {"": series(own, "p99")},
     }
-    script = ['set multiplot layout 3,2; set xlabel "minutes"; set yrange [0:*]; set grid ytics']
+    script = ['set multiplot layout 4,2; set xlabel "minutes"; set yrange [0:*]; set grid ytics']
     for title, lines in panels.items():
         names = ", ".join(f'"-" with lines linewidth 2 title "{name}"' for name in lines)
         script.append(f'set title "{title}"; plot {names}')
         for points in lines.values():
             script += [*(f"{seconds / 60:.4g} {value:.4g}" for seconds, value in points), "e"]
-    document.plot("performance-soak.svg", 900, 720, "\n".join(script))
+    document.plot("performance-soak.svg", 900, 960, "\n".join(script))
 
 
 def write(results):

@@ -66,15 +66,17 @@ RECORD_DECLARE(corrupt_version, CORRUPT_VERSION_FIELDS);
 
 /* Work that compaction has yet to do on a replica. It must exclude whatever compaction cannot reduce,
  * or the leader would refuse loads indefinitely. */
-#define TABLET_BACKLOG_FIELDS(F)                                                  \
-    F(UINT(tablet_id), tablet)                                                    \
-    F(UINT(uint32_t), tail)       /* visible rowsets whose flush is late */       \
-    F(UINT(uint32_t), runs)       /* runs that await a merge, weighted by size */ \
-    F(ADDED(UINT(uint32_t)), mib) /* MiB that flushes have to copy */
+#define TABLET_BACKLOG_FIELDS(F)                                                                \
+    F(UINT(tablet_id), tablet)                                                                  \
+    F(UINT(uint32_t), tail)       /* visible rowsets whose flush is late */                     \
+    F(UINT(uint32_t), runs)       /* runs that await a merge, weighted by size */               \
+    F(ADDED(UINT(uint32_t)), mib) /* MiB that flushes have to copy */                           \
+    /* Bytes flushed since a large clean fell due, in percent of what it frees; at most 100. */ \
+    F(ADDED(UINT(uint32_t)), lag)
 RECORD_DECLARE(tablet_backlog, TABLET_BACKLOG_FIELDS);
 
 /* A backlog below all of these is normal and is not reported. */
-enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64, BACKLOG_MIB_MIN = 32 };
+enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64, BACKLOG_MIB_MIN = 32, BACKLOG_LAG_MIN = 25 };
 
 /* What a heartbeat asks the leader to check; see coordinator/leader/health/ready_check.h. */
 enum heartbeat_phase {

@@ -269,6 +269,8 @@ static void refresh_compaction_metrics(struct participant *p)
                       stats.runs_max);
     metrics_set_gauge("tidegate_compaction_unflushed_bytes", "bytes of loads whose flush is due",
                       stats.unflushed_bytes);
+    metrics_set_gauge("tidegate_clean_lag_percent", "highest cleaning lag of one tablet",
+                      stats.lag_max);
     metrics_set_counter("tidegate_clean_freed_bytes_total", "bytes freed by cleaning",
                         stats.freed_bytes);
     metrics_set_gauge("tidegate_live_bytes", "estimated bytes that retained versions need",

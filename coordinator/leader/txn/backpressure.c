@@ -47,7 +47,8 @@ static struct backpressure plan_replica(const struct tablet_backlog *backlog)
     uint64_t tail_ms = delay_for(backlog->tail, BACKLOG_TAIL_MIN, BACKPRESSURE_TAIL_MAX);
     uint64_t runs_ms = delay_for(backlog->runs, BACKLOG_RUNS_MIN, BACKPRESSURE_RUNS_MAX);
     uint64_t mib_ms = delay_for(backlog->mib, BACKLOG_MIB_MIN, BACKPRESSURE_MIB_MAX);
-    uint64_t delay_ms = MAX(MAX(tail_ms, runs_ms), mib_ms);
+    uint64_t lag_ms = delay_for(backlog->lag, BACKLOG_LAG_MIN, BACKPRESSURE_LAG_MAX);
+    uint64_t delay_ms = MAX(MAX(tail_ms, runs_ms), MAX(mib_ms, lag_ms));
 
     return (struct backpressure){
         .delay_ms = delay_ms, .refuse = delay_ms == TXN_BEGIN_DELAY_MS_MAX, .backlog = *backlog};

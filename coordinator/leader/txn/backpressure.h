@@ -14,7 +14,8 @@ enum {
     /* Delays start at the minimums in msg_register.h and reach TXN_BEGIN_DELAY_MS_MAX here. */
     BACKPRESSURE_TAIL_MAX = 2000,
     BACKPRESSURE_RUNS_MAX = 256,
-    BACKPRESSURE_MIB_MAX = 128
+    BACKPRESSURE_MIB_MAX = 128,
+    BACKPRESSURE_LAG_MAX = 100
 };
 
 struct backpressure {

@@ -392,9 +392,11 @@ static void refuse(struct txn_call *call, const struct tablet_backlog *backlog)
         tg_fail(&msg, defers ? (int)CAUSE_LOAD_DEFERRED : TG_LIMIT,
                 "compaction of tablet %" PRIu64
                 " of table %s is lagging: %u rowsets to flush (limit %d) with %u MiB (limit %d), "
-                "%u runs to merge (limit %d); retry later, or send fewer loads or less data",
+                "%u runs to merge (limit %d), cleaning lag %u%% (limit %d%%); "
+                "retry later, or send fewer loads or less data",
                 tablet->id, tablet->table->name, backlog->tail, BACKPRESSURE_TAIL_MAX, backlog->mib,
-                BACKPRESSURE_MIB_MAX, backlog->runs, BACKPRESSURE_RUNS_MAX);
+                BACKPRESSURE_MIB_MAX, backlog->runs, BACKPRESSURE_RUNS_MAX, backlog->lag,
+                BACKPRESSURE_LAG_MAX);
     call->manager->stats.refused += !defers;
     fail_call(call, TG_LIMIT, &msg);
 }

@@ -16,7 +16,7 @@
  *   2. Trims the changelog, once no reader has an older manifest that needs the expired entries.
  *   3. Packs the flushed entries of the changelog, if there are enough of them.
  *   4. Notes which requested actions are finished, so that a heartbeat reports them.
- *   5. Runs one merge. A large one goes to a third pool, and small ones continue meanwhile.
+ *   5. Runs one merge. For a large one it queues the tablet for a third pool, and small ones continue.
  *
  * Each step works on a snapshot of the tablet and takes effect in one transaction. A flush and a merge of
  * the same tablet can overlap, because they write different versions and tablet_set_commit applies each
@@ -52,6 +52,7 @@ enum {
     RETRY_MAX_MS = 30000,
     READER_WAIT_MS = 2000, /* a requested clean then finishes without the trim */
     IDLE_PACK_SHARE = 8,   /* an idle tablet is packed at this fraction of pack_versions */
+    LAGGING_PERCENT = 10,  /* see LARGE_LAGGING; well before loads are delayed */
     COLLECT_MS = 500       /* the inputs of small merges are deleted together, in one transaction */
 };
 
@@ -61,6 +62,7 @@ struct large_merge {
     struct tablet_work *tablet;
     struct compaction work;
     struct merge_plan plan;
+    enum large_share share;
     struct thread_pool_item task;
 };
 
@@ -245,6 +247,7 @@ static bool commit_flushes(struct compactor *c, struct compaction *works, uint32
 
         record_result(c, tablet, WORK_FLUSH, work, work->err);
         if (work->err == 0) {
+            tablet->lag_bytes = MIN(tablet->lag_bytes + work->written_bytes, tablet->garbage_bytes);
             c->stats.flushes++;
             c->stats.flushed_bytes += work->read_bytes;
             c->stats.written_bytes += work->written_bytes;
@@ -492,37 +495,6 @@ static void run_merge(struct compactor *c, struct tablet_work *tablet, struct co
         add_work(&tablet->report.compaction, work->read_bytes, work->written_bytes);
 }
 
-static void run_large_merge(void *data)
-{
-    struct large_merge *large = data;
-    struct compactor *c = large->tablet->compactor;
-
-    pthread_mutex_lock(&c->lock);
-    run_merge(c, large->tablet, &large->work, large->plan);
-    large->tablet->large_last = 0;
-    c->large_merges--;
-    compactor_activate(c, large->tablet);
-    pthread_mutex_unlock(&c->lock);
-    free(large);
-}
-
-/* Takes ownership of work->state. */
-static void start_large_merge(struct compactor *c, struct tablet_work *tablet,
-                              struct compaction *work, struct merge_plan plan)
-{
-    struct large_merge *large = tg_must_malloc(sizeof *large);
-
-    *large = (struct large_merge){tablet, *work, plan, {.run = run_large_merge, .data = large}};
-    if (thread_pool_submit(c->pools[POOL_LARGE], &large->task) != 0) {
-        free(large);
-        run_merge(c, tablet, work, plan);
-        return;
-    }
-    tablet->large_last = work->state.manifest->runs[plan.first + plan.count - 1].last;
-    c->large_merges++;
-    work->state = (struct tablet_state){0};
-}
-
 static struct merge_policy policy_of(const struct compactor *c, const struct tablet_work *tablet,
                                      const struct tablet_state *state)
 {
@@ -537,6 +509,120 @@ static struct merge_policy policy_of(const struct compactor *c, const struct tab
         .thorough = clean_requested(tablet) && (flushed || tablet->backoff_ms[WORK_FLUSH] != 0),
         .compact =
             compaction_tail_has(state, tablet->compact_version) ? 0 : tablet->compact_version};
+}
+
+static version_t last_input(const struct manifest *manifest, struct merge_plan plan)
+{
+    return plan.count > 0 ? manifest->runs[plan.first + plan.count - 1].last : 0;
+}
+
+static version_t failing_until(const struct compactor *c, const struct tablet_work *tablet)
+{
+    return in_backoff(c, tablet, WORK_MERGE) ? tablet->failed_merge : 0;
+}
+
+/* Starts or stops counting the lag. Returns the version up to which runs are left to a large merge, because
+ * it is running, or is a clean that will rewrite them anyway. */
+static version_t track_large_merge(struct tablet_work *tablet, const struct manifest *manifest)
+{
+    struct merge_plan plan = {0};
+
+    if (tablet->large_last != 0)
+        return tablet->large_last;
+    if (tablet->backoff_ms[WORK_MERGE] == 0)
+        plan = merge_plan_large_clean(manifest);
+    if (plan.count == 0 || tablet->garbage_bytes == 0) {
+        tablet->garbage_bytes = plan.garbage_bytes;
+        tablet->lag_bytes = 0;
+    }
+    return last_input(manifest, plan);
+}
+
+static uint32_t lag_percent(const struct tablet_work *tablet)
+{
+    return (uint32_t)(100 * tablet->lag_bytes / MAX(tablet->garbage_bytes, 1));
+}
+
+static void run_large_merge(void *data)
+{
+    struct large_merge *large = data;
+    struct tablet_work *tablet = large->tablet;
+    struct compactor *c = tablet->compactor;
+    uint64_t waiting;
+
+    pthread_mutex_lock(&c->lock);
+    run_merge(c, tablet, &large->work, large->plan);
+    tablet->large_last = tablet->garbage_bytes = tablet->lag_bytes = 0;
+    c->large_merges[large->share]--;
+    compactor_activate(c, tablet);
+    /* A table's tablets reach the limit together. So that its loads need not wait until all are cleaned,
+     * each merge lets them add a quarter of one tablet's garbage. */
+    DL_COUNT2(c->large_queue, tablet, waiting, large_next);
+    for (tablet = c->large_queue; tablet != NULL; tablet = tablet->large_next)
+        tablet->lag_bytes =
+            MIN(tablet->lag_bytes, tablet->garbage_bytes - tablet->garbage_bytes / (4 * waiting));
+    pthread_mutex_unlock(&c->lock);
+    free(large);
+}
+
+static void leave_large_queue(struct compactor *c, struct tablet_work *tablet)
+{
+    if (tablet->large_prev != NULL)
+        DL_DELETE2(c->large_queue, tablet, large_prev, large_next);
+    tablet->large_prev = NULL;
+}
+
+/* Plans only now, so that the merge includes the runs that have expired while it waited. */
+static void start_large_merge(struct compactor *c, struct tablet_work *tablet,
+                              enum large_share share)
+{
+    struct large_merge *large = tg_must_malloc(sizeof *large);
+    struct compaction work = begin_work(c, tablet->id);
+    struct merge_policy policy = policy_of(c, tablet, &work.state);
+
+    policy.after = failing_until(c, tablet);
+    const struct merge_plan plan = merge_plan_next(work.state.manifest, &policy);
+    *large =
+        (struct large_merge){tablet, work, plan, share, {.run = run_large_merge, .data = large}};
+    leave_large_queue(c, tablet);
+    int err = plan.large ? thread_pool_submit(c->pools[POOL_LARGE], &large->task) : TG_STALE;
+    if (err != 0) {
+        record_result(c, tablet, WORK_MERGE, &work, err);
+        tablet->failed_merge = MAX(policy.after, last_input(work.state.manifest, plan));
+        tablet_state_close(&work.state);
+        free(large);
+        return;
+    }
+    (void)track_large_merge(tablet, work.state.manifest);
+    tablet->large_last = last_input(work.state.manifest, plan);
+    c->large_merges[share]++;
+}
+
+/* Skips tablets that are being visited, because the visit may be merging the same runs. */
+static struct tablet_work *next_large(const struct compactor *c, enum large_share share)
+{
+    struct tablet_work *worst = NULL;
+
+    for (struct tablet_work *tablet = c->large_queue; tablet != NULL; tablet = tablet->large_next) {
+        if (tablet->in_visit)
+            continue;
+        if (share == LARGE_IN_ORDER)
+            return tablet;
+        if (lag_percent(tablet) > (worst != NULL ? lag_percent(worst) : LAGGING_PERCENT))
+            worst = tablet;
+    }
+    return worst;
+}
+
+/* Keeps the lock. */
+static void start_large_merges(struct compactor *c)
+{
+    struct tablet_work *tablet;
+
+    for (enum large_share share = 0; share < LARGE_SHARES; share++)
+        while (2 * c->large_merges[share] + (share == LARGE_LAGGING) < c->options.workers &&
+               (tablet = next_large(c, share)) != NULL)
+            start_large_merge(c, tablet, share);
 }
 
 static void finish_orders(const struct compactor *c, struct tablet_work *tablet,
@@ -571,16 +657,28 @@ static struct visit visit_to_merge(struct compactor *c, struct tablet_work *tabl
     struct merge_policy policy = policy_of(c, tablet, &work->state);
     finish_orders(c, tablet, &work->state, &policy);
     visit.pending |= tablet->large_last != 0 || tablet->offered.seq != 0;
-    if (merge_plan_next(work->state.manifest, &policy).count == 0)
+    if (merge_plan_next(work->state.manifest, &policy).count == 0) {
+        leave_large_queue(c, tablet);
         return visit;
+    }
     visit.pending = true;
-    policy.small_only = tablet->large_last != 0 || 2 * c->large_merges >= c->options.workers;
-    policy.after =
-        MAX(in_backoff(c, tablet, WORK_MERGE) ? tablet->failed_merge : 0, tablet->large_last);
+    policy.after = MAX(failing_until(c, tablet), tablet->large_last);
     struct merge_plan plan = merge_plan_next(work->state.manifest, &policy);
+    if (plan.large && tablet->large_last == 0 && tablet->large_prev == NULL) {
+        DL_APPEND2(c->large_queue, tablet, large_prev, large_next);
+        visit.worked = true;
+        return visit;
+    }
+    if (plan.large) {
+        const version_t reserved = track_large_merge(tablet, work->state.manifest);
+
+        policy.small_only = true;
+        policy.after = MAX(policy.after, reserved);
+        plan = merge_plan_next(work->state.manifest, &policy);
+    }
     if (plan.count == 0)
         return visit;
-    (plan.large ? start_large_merge : run_merge)(c, tablet, work, plan);
+    run_merge(c, tablet, work, plan);
     collect_garbage(c);
     visit.worked = true;
     return visit;
@@ -597,9 +695,13 @@ static void run_visit(void *data)
         return;
     pthread_mutex_lock(&c->lock);
     tablet->revisit = false;
+    tablet->in_visit = true;
     struct compaction work = begin_work(c, tablet->id);
     const struct visit visit = visit_to_merge(c, tablet, &work);
     tablet_state_close(&work.state);
+    tablet->in_visit = false;
+    if (visit.worked && tablet->large_prev != NULL)
+        start_large_merges(c);
     if (visit.pending)
         schedule(c, tablet, visit.worked ? 0 : PENDING_MS);
     tablet->visiting = visit.worked || tablet->revisit;
@@ -624,12 +726,13 @@ static bool examine(struct compactor *c, struct tablet_work *tablet, uint64_t no
         tablet->changed_ms +
         MIN(MAX(IDLE_GAPS * tablet->gap_ms, o->idle_ms), IDLE_SCALE_MAX * o->idle_ms);
     const bool idle = now_ms >= idle_at_ms;
-    const struct merge_policy policy = {
-        .merge_runs = o->merge_runs, .history_rows = o->history_rows, .after = tablet->large_last};
     struct tablet_state state;
 
     c->stats.examined++;
     tablet_set_state(o->tablets, tablet->id, &state);
+    const struct merge_policy policy = {.merge_runs = o->merge_runs,
+                                        .history_rows = o->history_rows,
+                                        .after = track_large_merge(tablet, state.manifest)};
     tablet->table = state.table;
     tablet->keyed |= state.manifest->keyed;
     tablet->tail_bytes = version_map_bytes(&state.map, state.manifest->flushed, state.visible);
@@ -638,7 +741,8 @@ static bool examine(struct compactor *c, struct tablet_work *tablet, uint64_t no
     tablet->backlog = (struct tablet_backlog){
         tablet->id, compaction_tail(&state).count,
         merge_plan_tiered(state.manifest, &policy).backlog,
-        tablet->keyed && tablet->flush_due ? compaction_backlog_mib(&state) : 0};
+        tablet->keyed && tablet->flush_due ? compaction_backlog_mib(&state) : 0,
+        lag_percent(tablet)};
     tablet_state_close(&state);
     tablet->flushed = idle && !tablet->flush_due && !tablet->flushing;
     if (!tablet->flushed)
@@ -739,6 +843,7 @@ static uint64_t dispatch_round(void *data)
     pthread_mutex_lock(&c->lock);
     compactor_accept_orders(c);
     activate_changed(c);
+    start_large_merges(c);
     dispatch(c);
     pthread_mutex_unlock(&c->lock);
     return POLL_MS;

@@ -14,7 +14,7 @@ struct compactor_options {
     struct tablet_set *tablets;
     struct clock *clock;
     struct memory_budget *memory; /* may be NULL */
-    uint32_t workers; /* threads that flush; as many merge, and half as many run large merges */
+    uint32_t workers;       /* threads that flush; as many merge, and as many run large merges */
     uint32_t flush_rowsets; /* a tail this long is always flushed; 0: work only on orders */
     uint32_t merge_runs;    /* runs of similar size that trigger a merge; at least 2 */
     uint32_t block_rows;    /* rows per block of a run */
@@ -30,10 +30,10 @@ struct compactor *compactor_open(const struct compactor_options *options);
 /* Cancels running flushes and merges and joins the threads. Accepts NULL. */
 void compactor_close(struct compactor *compactor);
 
-/* Lists the `max` worst tablets with tail >= tail_min, runs >= runs_min (both positive) or BACKLOG_MIB_MIN,
- * and returns their count. A tail counts only beyond flush_rowsets. Omits work that is failing, which
- * slowing loads would not help. Also updates the last three of COMPACTOR_STATS. No I/O, but waits for the
- * compactor's lock. */
+/* Lists the `max` worst tablets with tail >= tail_min, runs >= runs_min (both positive), BACKLOG_MIB_MIN or
+ * BACKLOG_LAG_MIN, and returns their count. A tail counts only beyond flush_rowsets. Omits work that is
+ * failing, which slowing loads would not help. Also updates the last four of COMPACTOR_STATS. No I/O, but
+ * waits for the compactor's lock. */
 uint32_t compactor_backlog(struct compactor *compactor, uint32_t tail_min, uint32_t runs_min,
                            struct tablet_backlog *list, uint32_t max);
 
@@ -60,6 +60,7 @@ void compactor_on_heartbeat_response(struct compactor *compactor,
     X(reclaimable_bytes)                                       \
     /* As of the last compactor_backlog. */                    \
     X(tail_max) /* the largest backlogs of any tablet */       \
+    X(lag_max)                                                 \
     X(runs_max)                                                \
     X(unflushed_bytes) /* of the tails that are due */
 struct compactor_stats {

@@ -12,6 +12,9 @@
 /* Each slot covers POLL_MS of compactor.c. A longer wait goes around the wheel several times. */
 enum { WHEEL_SLOTS = 1024 };
 enum pool { POOL_DISPATCH, POOL_COLLECT, POOL_FLUSH, POOL_MERGE, POOL_LARGE, POOLS };
+/* Half of the threads for large merges take tablets in order. The others take only the one whose cleaning
+ * lags most, so that its loads do not wait for the whole queue. */
+enum large_share { LARGE_IN_ORDER, LARGE_LAGGING, LARGE_SHARES };
 enum work_kind { WORK_FLUSH, WORK_MERGE, WORK_PACK, WORK_CLEAN, WORK_MARK, WORK_KINDS };
 
 struct tablet_work {
@@ -41,14 +44,21 @@ struct tablet_work {
     uint64_t tail_bytes;
     struct tablet_backlog backlog;
 
+    /* While a large clean is due or running: what it would have freed when it fell due, and what has been
+     * flushed since, up to as much. Space is bounded if loads add no more than each clean frees. Garbage
+     * that appears at once, as when a hold ends, is no lag. */
+    uint64_t garbage_bytes, lag_bytes;
+
     bool flushing, visiting; /* queued or running */
+    bool in_visit;           /* running */
     bool revisit;            /* it was examined after its visit began */
     version_t large_last;    /* of the inputs of a running large merge, or 0 */
     struct thread_pool_item flush, visit;
     struct tablet_work *flush_next; /* flushed by the same work item */
     uint64_t tick;                  /* when it is examined, if wheel_prev is set */
     struct tablet_work *wheel_prev, *wheel_next;
-    struct tablet_work *prev, *next; /* in the active list; otherwise prev is NULL */
+    struct tablet_work *large_prev, *large_next; /* in large_queue, if large_prev is set */
+    struct tablet_work *prev, *next;             /* in the active list; otherwise prev is NULL */
     UT_hash_handle hh;
 };
 
@@ -72,8 +82,9 @@ struct compactor {
     struct tablet_work *tablets; /* by id */
     struct tablet_work *active;
     struct tablet_work *wheel[WHEEL_SLOTS]; /* active tablets, by their tick */
-    uint64_t tick;         /* monotonic time in units of POLL_MS, as of the last dispatch */
-    uint32_t large_merges; /* running */
+    uint64_t tick; /* monotonic time in units of POLL_MS, as of the last dispatch */
+    struct tablet_work *large_queue;     /* active tablets that wait for a large merge */
+    uint32_t large_merges[LARGE_SHARES]; /* running */
 };
 
 /* These require the lock. */

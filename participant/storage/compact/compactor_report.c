@@ -82,13 +82,13 @@ void compactor_report(struct compactor *c, struct msg_heartbeat *heartbeat)
 static double severity(struct tablet_backlog backlog, double tail_min, double runs_min)
 {
     return MAX(MAX(backlog.tail / tail_min, backlog.runs / runs_min),
-               (double)backlog.mib / BACKLOG_MIB_MIN);
+               MAX((double)backlog.mib / BACKLOG_MIB_MIN, (double)backlog.lag / BACKLOG_LAG_MIN));
 }
 
 uint32_t compactor_backlog(struct compactor *c, uint32_t tail_min, uint32_t runs_min,
                            struct tablet_backlog *list, uint32_t max)
 {
-    uint64_t tail_max = 0, runs_max = 0, unflushed_bytes = 0;
+    uint64_t tail_max = 0, runs_max = 0, lag_max = 0, unflushed_bytes = 0;
     uint32_t count = 0;
 
     pthread_mutex_lock(&c->lock);
@@ -97,6 +97,7 @@ uint32_t compactor_backlog(struct compactor *c, uint32_t tail_min, uint32_t runs
 
         tail_max = MAX(tail_max, backlog.tail);
         runs_max = MAX(runs_max, backlog.runs);
+        lag_max = MAX(lag_max, backlog.lag);
         unflushed_bytes += tablet->flush_due ? tablet->tail_bytes : 0;
         backlog.tail -= MIN(backlog.tail, c->options.flush_rowsets);
         if (tablet->backoff_ms[WORK_FLUSH] != 0 || c->options.flush_rowsets == 0)
@@ -118,6 +119,7 @@ uint32_t compactor_backlog(struct compactor *c, uint32_t tail_min, uint32_t runs
     }
     c->stats.tail_max = tail_max;
     c->stats.runs_max = runs_max;
+    c->stats.lag_max = lag_max;
     c->stats.unflushed_bytes = unflushed_bytes;
     pthread_mutex_unlock(&c->lock);
     return count;

@@ -104,9 +104,11 @@ static struct merge_plan plan_tier(const struct manifest *manifest,
     struct size all = own;
     uint64_t later_keys = 0;
 
-    /* Taking much more than is due would slow the reads of the first run's versions. */
+    /* Taking much more than is due would slow the reads of the first run's versions, if any are
+     * left. Otherwise it saves a tier when merges are behind. */
     while (plan.count < end - first && plan.count < MERGE_INPUT_RUNS_MAX &&
-           all.rows - own.rows <= own.rows * policy->merge_runs + policy->history_rows) {
+           (all.rows - own.rows <= own.rows * policy->merge_runs + policy->history_rows ||
+            (manifest->keyed && runs[plan.count].last <= manifest->retention.horizon))) {
         struct size more = add_run(all, &runs[plan.count], false);
         /* A large DUPLICATE run would hold up the trim mark until it expires. */
         bool may_be_large =
@@ -315,6 +317,16 @@ struct merge_plan merge_plan_clean(const struct manifest *manifest,
         plan = clean_group(manifest, policy, group);
     }
     return plan;
+}
+
+struct merge_plan merge_plan_large_clean(const struct manifest *manifest)
+{
+    struct merge_plan plan = {0};
+
+    if (manifest->keyed && manifest->run_count > 0)
+        plan = clean_group(manifest, &(struct merge_policy){0},
+                           manifest_group(manifest, manifest->run_count - 1));
+    return plan.large && plan.garbage_bytes > 0 ? plan : (struct merge_plan){0};
 }
 
 /* Copies the oldest restore with too many parents, which also shortens the chains of later ones. */

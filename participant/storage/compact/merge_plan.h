@@ -43,6 +43,9 @@ struct merge_plan {
 /* A rewrite that removes garbage. */
 struct merge_plan merge_plan_clean(const struct manifest *manifest,
                                    const struct merge_policy *policy);
+/* The same, if it is large and is needed to keep up with loads that replace rows. Its garbage_bytes are
+ * positive. Pruning is left out, because loads cannot wait for a pass that takes hours. */
+struct merge_plan merge_plan_large_clean(const struct manifest *manifest);
 /* A merge that policy->compact asks for. */
 struct merge_plan merge_plan_requested(const struct manifest *manifest,
                                        const struct merge_policy *policy);

@@ -20,7 +20,7 @@ struct fixture {
     struct tablet *tablet;
     struct command command;
     uint64_t now_ms;
-    uint32_t mib; /* of each report */
+    uint32_t mib, lag; /* of each report */
 };
 
 static int setup(void **state)
@@ -59,9 +59,9 @@ static void report(struct fixture *f, node_id node, uint32_t tail, uint32_t runs
     struct msg_heartbeat message = {.node = node, .backlog_count = 3};
 
     message.backlog = calloc(3, sizeof *message.backlog);
-    message.backlog[0] = (struct tablet_backlog){999999, UINT32_MAX, 0, 0};
-    message.backlog[1] = (struct tablet_backlog){999998, UINT32_MAX, 0, 0};
-    message.backlog[2] = (struct tablet_backlog){f->tablet->id, tail, runs, f->mib};
+    message.backlog[0] = (struct tablet_backlog){999999, UINT32_MAX, 0, 0, 0};
+    message.backlog[1] = (struct tablet_backlog){999998, UINT32_MAX, 0, 0, 0};
+    message.backlog[2] = (struct tablet_backlog){f->tablet->id, tail, runs, f->mib, f->lag};
     assert_int_equal(health_record_heartbeat(&f->health, &message, f->now_ms), 0);
 }
 
@@ -189,10 +189,25 @@ static void test_bytes_delay_and_refuse(void **state)
     }
 }
 
+static void test_cleaning_lag_delays_and_refuses(void **state)
+{
+    static const uint32_t lag[] = {25, 55, 100}, delay_ms[] = {0, 160, 1000};
+    struct fixture *f = *state;
+
+    for (int i = 0; i < 3; i++) {
+        f->lag = lag[i];
+        report(f, 1, 0, 0);
+        report(f, 2, 0, 0);
+        assert_int_equal(plan(f).delay_ms, delay_ms[i]);
+        assert_int_equal(plan(f).refuse, i == 2);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_bytes_delay_and_refuse, setup, teardown),
+        TEST(test_cleaning_lag_delays_and_refuses),
         TEST(test_thresholds),
         TEST(test_needs_healthy_majority),
         TEST(test_reports_expire),

@@ -2,6 +2,7 @@
 /* Tablets that exceed the limits of a merge, which a knob makes small. */
 #include "common/base/knob.h"
 #include "participant/storage/compact/compaction.h"
+#include "participant/storage/compact/compactor_internal.h"
 #include "tests/lib/rowset_maker.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/storage/compact/replica_world.h"
@@ -191,6 +192,111 @@ static void test_pruning_keeps_retained_versions(void **state)
     }
 }
 
+/* ---- cleaning that falls behind ---- */
+
+enum { LAG_KEYS = 600 };
+
+static void set_busy_threads(struct compactor *c, uint32_t in_order, uint32_t lagging)
+{
+    pthread_mutex_lock(&c->lock);
+    c->large_merges[LARGE_IN_ORDER] = in_order;
+    c->large_merges[LARGE_LAGGING] = lagging;
+    pthread_mutex_unlock(&c->lock);
+}
+
+/* Waits until the compactor has flushed everything and seen the result. Returns the lag that it reports. */
+static uint32_t reported_lag(struct compactor *c)
+{
+    struct tablet_backlog backlog = {0};
+
+    for (bool settled = false; !settled; usleep(1000)) {
+        pthread_mutex_lock(&c->lock);
+        const struct tablet_work *tablet = compactor_tablet(c, TABLET);
+        settled = tablet->last == world.version && tablet->flushed;
+        pthread_mutex_unlock(&c->lock);
+    }
+    (void)compactor_backlog(c, BACKLOG_TAIL_MIN, BACKLOG_RUNS_MIN, &backlog, 1);
+    return backlog.lag;
+}
+
+static uint32_t lag_after_updating(struct compactor *c, uint32_t keys)
+{
+    for (uint32_t k = 0; k < keys; k++)
+        add_row((int32_t)k, false);
+    stage(keys, keys);
+    publish(false, true);
+    return reported_lag(c);
+}
+
+/* Three copies of all rows, while other tablets occupy the threads for large merges. */
+static struct compactor *open_busy_compactor(bool expired)
+{
+    knobs_drawn[KNOB_WORK_ROWS_MAX] = LAG_KEYS;
+    open_world(true, false, 1);
+    world.replicas[1].down = true;
+    local->block_rows = 1024;
+    local->flush_rowsets = 1;
+    struct compactor *c = compactor_open(local);
+    set_busy_threads(c, 1, 1);
+    for (int i = 0; i < 3; i++)
+        assert_int_equal(lag_after_updating(c, LAG_KEYS), 0);
+    expire(expired ? world.version : 1, 0);
+    assert_int_equal(adopt(first, &world.retention), 0);
+    pthread_mutex_lock(&c->lock);
+    compactor_activate(c, compactor_tablet(c, TABLET));
+    pthread_mutex_unlock(&c->lock);
+    return c;
+}
+
+static void test_loads_add_no_more_than_a_late_clean_frees(void **state)
+{
+    struct compactor *c = open_busy_compactor(true);
+    const uint64_t before = manifest_bytes(manifest());
+    const uint64_t garbage = before - manifest()->runs[2].newest.bytes;
+
+    assert_int_equal(reported_lag(c), 0); /* however much has expired at once */
+    for (uint32_t keys = LAG_KEYS; keys >= LAG_KEYS / 2; keys /= 2) {
+        const uint32_t lag = lag_after_updating(c, keys);
+
+        assert_int_equal(lag, 100 * (manifest_bytes(manifest()) - before) / garbage);
+    }
+    assert_int_equal(lag_after_updating(c, LAG_KEYS), 100);
+    set_busy_threads(c, 1, 0);
+    while (reported_lag(c) > 0)
+        continue;
+    compactor_close(c);
+    assert_int_equal(stored_rows(), LAG_KEYS * 7 / 2);
+    check_local_scans();
+    close_world(state);
+}
+
+static void test_retained_rows_cause_no_lag(void **state)
+{
+    struct compactor *c = open_busy_compactor(false);
+
+    for (int i = 0; i < 3; i++)
+        assert_int_equal(lag_after_updating(c, LAG_KEYS), 0);
+    compactor_close(c);
+    close_world(state);
+}
+
+/* The estimate cannot know that savepoints need the rows, but it takes only one merge to find out. */
+static void test_rows_of_savepoints_end_the_lag(void **state)
+{
+    knobs_drawn[KNOB_WORK_ROWS_MAX] = LAG_KEYS;
+    open_world(true, false, 1);
+    for (int i = 0; i < 3; i++) {
+        load_range(0, LAG_KEYS, false);
+        expire(world.version, world.version - 1);
+    }
+    assert_int_equal(adopt(first, &world.retention), 0);
+    assert_int_equal(merge_plan_large_clean(manifest()).count, 3);
+    assert_int_equal(merge(first, false, false).count, 3);
+    assert_int_equal(stored_rows(), 3 * LAG_KEYS);
+    assert_int_equal(merge_plan_large_clean(manifest()).count, 0);
+    close_world(state);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -199,6 +305,9 @@ int main(void)
         cmocka_unit_test(test_tombstones_outlive_the_rows_of_earlier_runs),
         cmocka_unit_test(test_clean_frees_the_rows_of_a_dropped_savepoint),
         cmocka_unit_test(test_pruning_keeps_retained_versions),
+        cmocka_unit_test(test_loads_add_no_more_than_a_late_clean_frees),
+        cmocka_unit_test(test_retained_rows_cause_no_lag),
+        cmocka_unit_test(test_rows_of_savepoints_end_the_lag),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -117,6 +117,20 @@ static void test_backlog_is_what_merges_can_reduce(void **state)
     }
 }
 
+static void test_expired_runs_skip_a_tier(void **state)
+{
+    struct run runs[21];
+    struct manifest manifest = {.keyed = true, .runs = runs, .run_count = 21};
+    const struct merge_policy policy = {.merge_runs = 4};
+
+    (void)state;
+    for (version_t v = 1; v <= 21; v++)
+        runs[v - 1] = run_of(v, v, v == 1, v == 1 ? 1000 : 10, 0);
+    assert_int_equal(merge_plan_next(&manifest, &policy).count, 6);
+    manifest.retention.horizon = 17;
+    assert_int_equal(merge_plan_next(&manifest, &policy).count, 16);
+}
+
 static void test_pruning_needs_its_feature_level(void **state)
 {
     struct run runs[] = {run_of(1, 1, true, 20 * WORK_ROWS_MAX, 0),
@@ -158,6 +172,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_runs_grow_logarithmically),
         cmocka_unit_test(test_backlog_is_what_merges_can_reduce),
+        cmocka_unit_test(test_expired_runs_skip_a_tier),
         cmocka_unit_test(test_pruning_needs_its_feature_level),
         cmocka_unit_test(test_bulk_version_of_any_size_is_freed),
         cmocka_unit_test(test_runs_at_the_work_limit_are_cleaned),
