@@ -17,6 +17,7 @@ from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from pyiceberg.catalog import load_catalog
+from pyiceberg.exceptions import NoSuchTableError
 
 import jvm
 import tide
@@ -24,7 +25,7 @@ from export_history import MODES, PARTITIONED, VALUES, History
 from minio_server import ExpiringKeys, Minio
 from object_server import SECRET, ObjectServer
 from readers import from_arrow, plain
-from test_readers import Lake, LakeExport
+from test_readers import Lake, LakeDatabase, LakeExport
 
 pytestmark = pytest.mark.timeout(3600)
 
@@ -306,3 +307,33 @@ def test_foreign_snapshot_pauses(lake, catalog):
     tide.wait_until("the export continues", lambda: int(export.job()["Version"]) == 2)
     theirs = catalog.client.load_table(("company", export.name))
     assert rows_of(theirs.scan().to_arrow()) == rows_of(export.scan(2))
+
+
+def test_names_of_a_database(lake, catalog):
+    export = LakeDatabase(lake, f"names_{catalog.kind}", "a", "b", "c", **catalog.properties)
+
+    def read_catalog():
+        found = {}
+        for name in "abcz":
+            with contextlib.suppress(NoSuchTableError):
+                table = catalog.client.load_table(("company", name))
+                found[name] = sum(table.scan().to_arrow()["v"].to_pylist())
+        return found
+
+    def wait(**values):
+        export.wait(**values)
+        tide.wait_until(f"the catalog has {values}", lambda: read_catalog() == values)
+
+    export.start()
+    wait(a=0, b=1, c=2)
+    export.sql("ALTER TABLE a REPLACE WITH TABLE b")
+    export.sql("RENAME TABLE c TO z")
+    wait(a=1, b=0, z=2)
+    export.sql("DROP TABLE z FORCE")
+    export.create("z", 3)
+    export.create("A", 4)
+    export.sql("INSERT INTO a VALUES (1, 5)")
+    wait(a=5, b=0, z=3)
+    assert "only in case" in export.jobs()["A"]["Reason"]
+    assert export.read_value({"folder": "c", "snapshot_id": 1}) == 2
+    export.sql("STOP EXPORT lake")

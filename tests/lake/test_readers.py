@@ -16,12 +16,13 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.fs
 import pytest
+from pyiceberg.table import StaticTable
 
 import tide
-from export_history import MODES, PARTITIONED, Export, History, start_histories
+from export_history import MODES, PARTITIONED, DatabaseExport, Export, History, start_histories
 from minio_server import ExpiringKeys, Minio
 from object_server import SECRET
-from readers import READERS, Filter, from_arrow, plain
+from readers import READERS, Filter, from_arrow, plain, s3_properties
 from tide import wait_until
 
 pytestmark = pytest.mark.timeout(3600)
@@ -118,6 +119,22 @@ class LakeExport(Export):
             self.lake.compare(self.name, None, self.scan(table.version), catalog=catalog)
         for tag, version in table.tags.items():
             self.lake.compare(self.name, tag, self.scan(version), catalog=True)
+
+
+class LakeDatabase(DatabaseExport):
+    def __init__(self, lake, name, *tables, **properties):
+        keys = {"s3.endpoint": lake.s3.url, "s3.credentials": "node"}
+        super().__init__(lake.c, name, *tables, **keys, **properties)
+        self.lake, self.location = lake, f"s3://data/{name}"
+
+    def read_file(self, name):
+        return self.lake.s3.get(f"{self.name}/{name}")
+
+    def read_value(self, entry):
+        settings = s3_properties(self.lake.s3) | {"s3.region": "us-east-1"}
+        table = StaticTable.from_metadata(f"{self.location}/{entry['folder']}", settings)
+        [row] = table.scan(snapshot_id=entry["snapshot_id"]).to_arrow().to_pylist()
+        return row["v"]
 
 
 @pytest.fixture(scope="module")
@@ -381,6 +398,42 @@ def test_kills(lake):
     assert uncommitted > 0
     for history in histories:
         compare_all(history, random)
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_transfers_add_up_through_kills(lake, mode):
+    c, random, amounts, times = lake.c, tide.seeded_random(), itertools.count(1), set()
+    export = LakeDatabase(lake, f"bank_{mode[0]}", "a", "b", write_mode=mode).start()
+    export.wait(a=0, b=1)
+
+    def has_new_set():
+        for _ in range(5):
+            export.transfer(next(amounts))
+        found = export.read_set()
+        assert found["values"]["a"] + found["values"]["b"] == 1
+        return found["time"] not in times and found["time"]
+
+    def transfer_until_round():
+        before = set(folder.glob("*/data/*"))
+        wait_until(
+            "a round writes",
+            lambda: export.transfer(next(amounts)) or set(folder.glob("*/data/*")) - before,
+            every=0,
+        )
+
+    folder = lake.s3.folder / "data/data" / export.name
+    for n in range(max(3, KILLS // 5)):
+        victim = (random.choice(c.participants), c.leader(), lake.s3)[n % 3]
+        transfer_until_round()
+        victim.kill()
+        victim.start()
+        c.wait_healthy()
+        c.wait_probes()
+        for _ in range(2):
+            times.add(wait_until("there is a new set", has_new_set))
+    export.transfer(last := next(amounts))
+    export.wait(a=-last, b=1 + last)
+    export.sql("STOP EXPORT lake")
 
 
 def test_stale_task(lake):

@@ -58,6 +58,14 @@ class Minio:
         self.child.kill()
         self.child.wait()
 
+    def get(self, key):
+        """Uses one request, so the object may be replaced at any time."""
+        result = subprocess.run([*CURL, f"{self.url}/data/{quote(key)}"], capture_output=True)
+        if b"error: 404" in result.stderr:
+            raise FileNotFoundError(key)
+        assert result.returncode == 0, result.stderr
+        return result.stdout
+
     def put(self, objects):
         """Takes pairs of a key and its contents."""
         with tempfile.TemporaryDirectory(dir=self.folder) as folder:
