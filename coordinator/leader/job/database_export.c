@@ -78,7 +78,7 @@ struct database_survey database_export_survey(const struct state *state, const s
     if (live == HASH_CNT(hh_name, db->tables))
         return survey;
     for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
-        if (export_has_table(state, database, table))
+        if (export_table_job(state, database, table) != NULL)
             continue;
         if (export_check_room(state, table, NULL) == 0)
             survey.has_changes = true;
@@ -119,10 +119,14 @@ void database_export_print_set(const struct state *state, const struct job *data
     for (struct table_jobs t = {0}; jobs_next_table(jobs, database, &t);)
         if (t.job->lake.set.time_us == 0 && t.job->lake.set.name[0] != '\0')
             json_writer_str(&json, t.job->lake.set.name);
-    for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next)
-        if (table->created_us < database->lake.set.time_us &&
-            !export_has_table(state, database, table))
+    for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
+        const struct job *job = export_table_job(state, database, table);
+        const uint64_t set_us = database->lake.set.time_us;
+
+        if (table->created_us < set_us &&
+            (job == NULL || job->created_us > set_us)) /* it was skipped */
             json_writer_str(&json, table->name);
+    }
     json_writer_array_end(&json);
     json_writer_object_end(&json);
 }

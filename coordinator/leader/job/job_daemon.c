@@ -194,7 +194,7 @@ static bool uses_turn(const struct job_planner *planner)
 
 /* `queue` has the jobs that use a turn, and then those that wait. A turn has no deadline, because a table
  * can have any size, so other users get the reserve of fair_share.h, and the first exports of table jobs get
- * only half of the turns. */
+ * only half of the turns, unless their owner has none. */
 static void give_turns(struct daemon *daemon, struct job_planner **queue, enum job_kind kind,
                        uint32_t limit, const struct job_nodes *nodes)
 {
@@ -204,12 +204,11 @@ static void give_turns(struct daemon *daemon, struct job_planner **queue, enum j
     for (struct job_planner *planner; (planner = *queue) != NULL; queue++) {
         if (planner->kind != kind || planner->user == refused || !is_current(daemon, planner))
             continue;
-        if (planner->place != 0 && planner->round.is_first && running < limit &&
-            first_exports >= limit / 2)
-            continue;
         uint32_t held = 0;
         for (uint32_t i = 0; planner->place != 0 && i < running; i++)
             held += users[i] == planner->user;
+        if (held > 0 && planner->round.is_first && running < limit && first_exports >= limit / 2)
+            continue;
         if (planner->place != 0 && fair_share_available(limit, running, held) == 0) {
             refused = planner->user;
         } else if (planner->place != 0) {

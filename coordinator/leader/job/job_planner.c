@@ -124,6 +124,8 @@ __attribute__((format(printf, 4, 5))) static void give_up(const struct job_view 
 static void fail_task(const struct job_view *view, struct job_planner *planner,
                       struct job_slot *slot, const char *error)
 {
+    if (slot->failures == 0)
+        planner->round.failing_since_ms = view->now_ms;
     slot->task = 0;
     slot->due_ms = view->now_ms + backoff_ms(slot->failures++);
     planner->failures++;
@@ -645,8 +647,6 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
          planner->round.savepoints == savepoints && planner->round.name == name) ||
         awaits_turn(planner, view->now_ms + (is_current ? CURRENT_EXPORT_DELAY_MS : 0)))
         return;
-    if (planner->slots[0].failures == 0)
-        planner->round.began_ms = view->now_ms;
     planner->round.is_done = false;
     planner->round.version = version;
     planner->round.savepoints = savepoints;
@@ -697,7 +697,7 @@ static uint64_t failing_ms(const void *data, const struct job *job)
     const struct job_view *view = data;
     const struct job_planner *planner = view->find(view->data, job);
 
-    return planner->slots[0].failures > 0 ? view->now_ms - planner->round.began_ms : 0;
+    return planner->slots[0].failures > 0 ? view->now_ms - planner->round.failing_since_ms : 0;
 }
 
 /* Repeats three steps: EXPORT_ROUND, EXPORT_SET once the table jobs are done, and a task that writes the set. */

@@ -63,15 +63,15 @@ struct job_planner {
     uint64_t reports_due_ms;     /* until when a failed attempt waits for its tasks, or 0 */
     /* Export. It uses the first slot. */
     struct {
-        bool is_done;        /* the last round succeeded, and the log has its progress */
-        version_t version;   /* this and the next: of the table, when that round started */
-        uint64_t savepoints; /* a checksum */
-        uint64_t name;       /* of a table job, likewise: a checksum */
-        bool needs_recheck;  /* see EXPORT_RECHECK_MS */
-        bool is_first;       /* the first export of a table job, which may take hours */
-        uint64_t began_ms;   /* when the first attempt of the round started */
-        uint64_t expiry_ms;  /* when a snapshot expires; 0 for never */
-        uint64_t rested_ms;  /* when it would have had the rest for all its rounds */
+        bool is_done;              /* the last round succeeded, and the log has its progress */
+        version_t version;         /* this and the next: of the table, when that round started */
+        uint64_t savepoints;       /* a checksum */
+        uint64_t name;             /* of a table job, likewise: a checksum */
+        bool needs_recheck;        /* see EXPORT_RECHECK_MS */
+        bool is_first;             /* the first export of a table job, which may take hours */
+        uint64_t failing_since_ms; /* the first of the slot's failures in a row */
+        uint64_t expiry_ms;        /* when a snapshot expires; 0 for never */
+        uint64_t rested_ms;        /* when it would have had the rest for all its rounds */
     } round;
     /* Database export. Its only task checks the location and the catalog, and writes the consistent set. */
     uint64_t next_round_ms;

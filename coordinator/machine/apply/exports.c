@@ -58,16 +58,16 @@ const struct job *export_of(const struct state *state, const struct table *table
     return found;
 }
 
-bool export_has_table(const struct state *state, const struct job *database,
-                      const struct table *table)
+const struct job *export_table_job(const struct state *state, const struct job *database,
+                                   const struct table *table)
 {
     for (uint32_t i = 0; i < table->retention.hold_count; i++) {
         const struct job *job = export_with_hold(state, &table->retention.holds[i]);
 
         if (job != NULL && job->db == database->db && strcmp(job->name, database->name) == 0)
-            return true;
+            return job;
     }
-    return false;
+    return NULL;
 }
 
 bool export_may_retry(const struct job *job, const struct table *table)

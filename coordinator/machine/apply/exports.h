@@ -18,9 +18,9 @@ void export_add_hold(struct state *state, const struct job *job);
 void export_drop_hold(struct state *state, const struct job *job);
 /* Lets the versions before the visible one expire. The job then has to rewrite the live table. */
 void export_release_history(const struct table *table, const struct job *job);
-/* Whether a database export has a table job for the table. */
-bool export_has_table(const struct state *state, const struct job *database,
-                      const struct table *table);
+/* The table job that a database export has for the table, or NULL. */
+const struct job *export_table_job(const struct state *state, const struct job *database,
+                                   const struct table *table);
 /* Whether the schema has changed since a table job failed, which may have removed the cause. */
 bool export_may_retry(const struct job *job, const struct table *table);
 /* What a table job would have in a consistent set that is made now. */

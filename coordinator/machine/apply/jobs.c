@@ -516,7 +516,8 @@ static bool add_table_jobs(struct state *state, const struct database *db, uint6
          table = table->hh_name.next) {
         const struct job *database = jobs_find(&state->jobs, id);
 
-        if (export_has_table(state, database, table) || export_check_room(state, table, NULL) != 0)
+        if (export_table_job(state, database, table) != NULL ||
+            export_check_room(state, table, NULL) != 0)
             continue;
         struct job_target target = {.table = table->id};
         struct job job = {.kind = EXPORT_JOB,

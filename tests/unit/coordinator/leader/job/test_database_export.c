@@ -194,6 +194,8 @@ static void test_a_table_without_room_is_missing(void **state)
     expect("SHOW EXPORT", "could not add table t: table t has too many holds");
     expect("DROP HOLD h0 ON t", "");
     assert_non_null(task_of("t"));
+    change_leader();
+    expect_set("\"missing\":[\"t\"]");
 }
 
 static void test_statements_reach_all_tables(void **state)
@@ -249,6 +251,16 @@ static void test_the_first_round_has_all_of_many_tables(void **state)
     for (unsigned i = 1; i < f.call_count; i++)
         nodes |= 1u << f.calls[i].node;
     assert_int_equal(__builtin_popcount(nodes), 3);
+
+    sql("CREATE USER ann IDENTIFIED BY 'pw'");
+    sql("GRANT SELECT_PRIV, ALTER_PRIV ON d.* TO ann");
+    f.user = "ann";
+    sql("CREATE EXPORT other ON DATABASE TO 's3://b/other'");
+    finish(task_of(""));
+    const unsigned before = f.call_count;
+    assert_null(task_of(""));
+    assert_int_equal(f.call_count, before + 1);
+    assert_string_equal(f.calls[before].order.owner, "ann");
 }
 
 static void test_it_needs_privileges_on_the_database(void **state)
