@@ -9,7 +9,7 @@
 ## make image         build a container image: IMAGE=tidegate:latest
 ##
 ## make test          the fast tests; `make check` runs only the C unit tests
-## make test SUITE=x  engines, clients, lake, sources or upgrade; ARGS="-k spark"
+## make test SUITE=x  engines, clients, lake, sources, mirror or upgrade; ARGS="-k spark"
 ##                    as root also bare, package, dist or containers
 ## make ci            what else a change must pass: STAGES="lint asan"
 ## make nightly       slow tests, faults, fuzzing and random seeds (root)
@@ -28,7 +28,7 @@ JOBS ?= $(shell nproc)
 # Stages that mostly wait come first, while the later ones are built. Chaos needs an idle machine.
 CI_STAGES = long lint asan
 NIGHTLY_STAGES = slow privileged models browser flink failpoints clang fuzz asan_long chaos
-SUITES = engines clients lake sources upgrade bare package dist containers
+SUITES = engines clients lake sources mirror upgrade bare package dist containers
 PREFIX ?= /usr/local
 MINUTES ?= 2
 KILLS ?= 200
@@ -132,6 +132,10 @@ suite-clients: all
 suite-sources: setup-test all
 	scripts/setup java sources
 	$(PYTHON) -m pytest tests/sources $(ARGS)
+
+suite-mirror: setup-test all
+	scripts/setup java sources mirror
+	$(PYTHON) -m pytest tests/mirror $(ARGS)
 
 suite-lake: all
 	scripts/setup java lake

@@ -1,0 +1,84 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A real PostgreSQL server on loopback, ready for logical replication. See `scripts/setup mirror`."""
+
+import contextlib
+import os
+import pwd
+import shutil
+import signal
+import subprocess
+import tempfile
+from pathlib import Path
+
+import psycopg
+
+import tide
+
+DEPS = Path(os.environ.get("TIDEGATE_DEPS", Path(__file__).parents[2] / "build/deps")).resolve()
+PROGRAMS = {15: DEPS / "postgres/15/usr/lib/postgresql/15/bin", 18: DEPS / "postgres/18/bin"}
+SETTINGS = {
+    "listen_addresses": "127.0.0.1",
+    "unix_socket_directories": "",
+    "wal_level": "logical",
+    "max_replication_slots": 40,
+    "max_wal_senders": 40,
+    "fsync": "off",
+}
+
+
+class Postgres:
+    """Running when constructed. It trusts every user; the superuser is `postgres`."""
+
+    def __init__(self, version=15, **settings):
+        self.version, self.programs = version, PROGRAMS[version]
+        self.ports = tide.Ports()
+        self.port = self.ports.spare[0]
+        self.folder = Path(tempfile.mkdtemp(prefix="tidegate-postgres-"))
+        self.owner = {"cwd": self.folder}
+        if os.geteuid() == 0:  # PostgreSQL refuses to run as root
+            nobody = pwd.getpwnam("nobody")
+            os.chown(self.folder, nobody.pw_uid, nobody.pw_gid)
+            self.owner |= {"user": nobody.pw_uid, "group": nobody.pw_gid}
+        options = "--username=postgres --auth=trust --no-locale --encoding=UTF8 --no-sync data"
+        command = [self.programs / "initdb", *options.split()]
+        subprocess.run(command, check=True, stdout=subprocess.DEVNULL, **self.owner)
+        with (self.folder / "data/postgresql.conf").open("a") as file:
+            for name, value in (SETTINGS | {"port": self.port} | settings).items():
+                file.write(f"{name} = '{value}'\n")
+        self.start()
+
+    def start(self):
+        def accepts():
+            with contextlib.suppress(psycopg.OperationalError):
+                return self.sql("SELECT 1")
+
+        with (self.folder / "server.log").open("a") as log:
+            command = [self.programs / "postgres", "-D", "data"]
+            self.child = subprocess.Popen(command, stderr=log, **self.owner)
+        tide.wait_until("PostgreSQL is ready", accepts)
+
+    def kill(self):
+        """Ends all its processes without a checkpoint, so that start() recovers from a crash."""
+        self.child.send_signal(signal.SIGQUIT)
+        self.child.wait()
+
+    def url(self, db="postgres", user="postgres"):
+        return f"postgres://{user}@127.0.0.1:{self.port}/{db}"
+
+    def connect(self, db="postgres", **options):
+        return psycopg.connect(self.url(db), autocommit=True, **options)
+
+    def sql(self, text, db="postgres"):
+        """Runs statements as one transaction. Returns the rows of the first, if it has any."""
+        with self.connect(db) as connection:
+            cursor = connection.execute(text)
+            return cursor.fetchall() if cursor.description else None
+
+    def pgbench(self, db, *args):
+        """The command line that runs pgbench."""
+        return [PROGRAMS[18] / "pgbench", *map(str, args), self.url(db)]
+
+    def close(self):
+        self.kill()
+        shutil.rmtree(self.folder)
+        self.ports.close()
