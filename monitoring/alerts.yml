@@ -286,6 +286,15 @@ groups:
           summary: The tasks of a Routine Load keep failing.
           runbook: docs/operate/monitoring.md#tidegateroutineloadretrying
 
+      - alert: TidegateRoutineLoadLosingValues
+        expr: >
+          increase(tidegate_routine_load_changed_values_total[1h]) > 0
+          or increase(tidegate_routine_load_unknown_fields_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A Routine Load changes values or ignores unknown fields.
+          runbook: docs/operate/monitoring.md#tidegateroutineloadlosingvalues
+
       - alert: TidegateRoutineLoadLagging
         expr: tidegate_routine_load_lag > 1000000
         for: 15m

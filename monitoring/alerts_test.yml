@@ -405,6 +405,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_routine_load_changed_values_total{cluster="bad", id="1"}
+        values: 0+1x60
+      - series: tidegate_routine_load_unknown_fields_total{cluster="bad", id="2"}
+        values: 0+1x60
+      - series: tidegate_routine_load_unknown_fields_total{cluster="good"}
+        values: 7+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateRoutineLoadLosingValues", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 2}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_routine_load_lag{cluster="bad"}
         values: 2000000+0x60
       - series: tidegate_routine_load_lag{cluster="good"}

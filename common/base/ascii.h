@@ -58,6 +58,23 @@ static inline bool ascii_list_has(const char *list, char separator, struct slice
     return false;
 }
 
+/* Appends to a comma-separated list, of `size` bytes, those items of another that are new and fit. */
+static inline void ascii_list_merge(char *list, size_t size, const char *items)
+{
+    for (size_t len; *items != '\0'; items += len + (items[len] == ',')) {
+        size_t at = strlen(list);
+
+        len = strcspn(items, ",");
+        if (len == 0 || at + (at > 0) + len >= size ||
+            ascii_list_has(list, ',', slice_of(items, len)))
+            continue;
+        if (at > 0)
+            list[at++] = ',';
+        memcpy(list + at, items, len);
+        list[at + len] = '\0';
+    }
+}
+
 /* Copies as much as fits, and terminates it. For hot paths, instead of snprintf("%s"). */
 static inline void ascii_copy(char *out, size_t cap, struct slice text)
 {

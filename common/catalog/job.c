@@ -80,6 +80,12 @@ bool job_is_positioned(const struct job *job)
 
 void job_counts_add(struct job_counts *sum, const struct job_counts *counts)
 {
+    char older[UNKNOWN_NAMES_BYTES];
+
+    memcpy(older, sum->unknown_names, sizeof older);
+    memcpy(sum->unknown_names, counts->unknown_names, sizeof older);
+    ascii_list_merge(sum->unknown_names, sizeof older, older);
+    sum->unknown += counts->unknown;
     sum->loaded += counts->loaded;
     sum->filtered += counts->filtered;
     sum->changed += counts->changed;

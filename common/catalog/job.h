@@ -15,6 +15,7 @@ enum {
     JOB_TASKS_MAX = 64, /* of one job at a time */
     EXPORT_LOCATION_BYTES = 512,
     EXPORT_FOLDER_BYTES = NAME_BYTES + 21, /* a table's name, a separator and its id */
+    UNKNOWN_NAMES_BYTES = 128,
     JOB_RATIO_ONE = 1000000000
 };
 
@@ -55,12 +56,14 @@ RECORD_DECLARE(job_cursor, JOB_CURSOR_FIELDS);
     F(SINCE(3, RECORD(job_fingerprint)), spare)
 RECORD_DECLARE(job_range, JOB_RANGE_FIELDS);
 
-#define JOB_COUNTS_FIELDS(F)      \
-    F(UINT(uint64_t), loaded)     \
-    F(UINT(uint64_t), filtered)   \
-    F(UINT(uint64_t), unselected) \
-    F(UINT(uint64_t), bytes)      \
-    F(SINCE(2, UINT(uint64_t)), changed) /* values, not rows */
+#define JOB_COUNTS_FIELDS(F)                                                         \
+    F(UINT(uint64_t), loaded)                                                        \
+    F(UINT(uint64_t), filtered)                                                      \
+    F(UINT(uint64_t), unselected)                                                    \
+    F(UINT(uint64_t), bytes)                                                         \
+    F(SINCE(2, UINT(uint64_t)), changed) /* values, not rows */                      \
+    F(SINCE(3, UINT(uint64_t)), unknown) /* values whose JSON keys match no field */ \
+    F(SINCE(3, CHARS(UNKNOWN_NAMES_BYTES)), unknown_names) /* the latest, separated by commas */
 RECORD_DECLARE(job_counts, JOB_COUNTS_FIELDS);
 
 /* Progress that a log entry adds to a job. */
@@ -132,40 +135,41 @@ RECORD_DECLARE(export_point, EXPORT_POINT_FIELDS);
     F(SINCE(3, RECORD(export_point)), set)   /* what readers get as the consistent set */
 RECORD_DECLARE(job_export, JOB_EXPORT_FIELDS);
 
-#define JOB_FIELDS(F)                                                                            \
-    F(UINT(uint64_t), id)                                                                        \
-    F(RANGE(enum job_kind, 0, EXPORT_JOB), kind)                                                 \
-    F(UINT(db_id), db)                                                                           \
-    F(CHARS(LABEL_BYTES), name) /* or label */                                                   \
-    F(CHARS(NAME_BYTES), owner)                                                                  \
-    F(CHARS(256), comment)                                                                       \
-    F(RECORD(properties), source) /* FROM KAFKA or WITH S3; holds secrets until the job ends */  \
-    F(LIST(RECORD(job_target), target_count, TABLES_PER_TXN_MAX), targets)                       \
-    F(RECORD(job_limits), limits)                                                                \
-    F(RANGE(enum job_state, 0, JOB_FINISHED), state)                                             \
-    F(UINT(uint64_t), generation) /* raised to invalidate all tasks */                           \
-    F(CHARS(TG_ERRMSG_MAX), reason)                                                              \
-    F(BOOL, failed) /* the state was set by an error, not by a user */                           \
-    F(CHARS(JOB_ERROR_URL_BYTES), error_url)                                                     \
-    F(UINT(uint64_t), created_us)                                                                \
-    F(UINT(uint64_t), changed_us)                                                                \
-    F(UINT(uint64_t), changed_elapsed_ms)                                                        \
-    F(RECORD(job_counts), counts)                                                                \
-    /* Routine Load. */                                                                          \
-    F(LIST(RECORD(job_cursor), cursor_count, JOB_CURSORS_MAX), cursors)                          \
-    F(RECORD(job_cursor), start) /* for the partitions that the first probe finds */             \
-    F(BOOL, fixed_partitions)                                                                    \
-    F(UINT(uint64_t), batches)                                                                   \
-    F(UINT(uint64_t), window_rows) /* recent rows, to which the error limits apply */            \
-    F(UINT(uint64_t), window_errors)                                                             \
-    /* Broker Load. Its generation counts the attempts. */                                       \
-    F(UINT(txn_id), txn)                                                                         \
-    F(UINT(uint32_t), objects) /* once it has finished */                                        \
-    /* It may not go on as it is defined; see `reason`. Cleared by altering the job. */          \
-    F(SINCE(2, BOOL), outdated)                                                                  \
-    F(SINCE(2, RECORD(job_export)), lake)      /* of an export */                                \
-    F(SINCE(3, UINT(version_t)), last_version) /* that a Routine Load committed; 0 if unknown */ \
-    F(SINCE(3, UINT(version_t)), failed_at)    /* the table's, if a round has paused the export */
+#define JOB_FIELDS(F)                                                                              \
+    F(UINT(uint64_t), id)                                                                          \
+    F(RANGE(enum job_kind, 0, EXPORT_JOB), kind)                                                   \
+    F(UINT(db_id), db)                                                                             \
+    F(CHARS(LABEL_BYTES), name) /* or label */                                                     \
+    F(CHARS(NAME_BYTES), owner)                                                                    \
+    F(CHARS(256), comment)                                                                         \
+    F(RECORD(properties), source) /* FROM KAFKA or WITH S3; holds secrets until the job ends */    \
+    F(LIST(RECORD(job_target), target_count, TABLES_PER_TXN_MAX), targets)                         \
+    F(RECORD(job_limits), limits)                                                                  \
+    F(RANGE(enum job_state, 0, JOB_FINISHED), state)                                               \
+    F(UINT(uint64_t), generation) /* raised to invalidate all tasks */                             \
+    F(CHARS(TG_ERRMSG_MAX), reason)                                                                \
+    F(BOOL, failed) /* the state was set by an error, not by a user */                             \
+    F(CHARS(JOB_ERROR_URL_BYTES), error_url)                                                       \
+    F(UINT(uint64_t), created_us)                                                                  \
+    F(UINT(uint64_t), changed_us)                                                                  \
+    F(UINT(uint64_t), changed_elapsed_ms)                                                          \
+    F(RECORD(job_counts), counts)                                                                  \
+    /* Routine Load. */                                                                            \
+    F(LIST(RECORD(job_cursor), cursor_count, JOB_CURSORS_MAX), cursors)                            \
+    F(RECORD(job_cursor), start) /* for the partitions that the first probe finds */               \
+    F(BOOL, fixed_partitions)                                                                      \
+    F(UINT(uint64_t), batches)                                                                     \
+    F(UINT(uint64_t), window_rows) /* recent rows, to which the error limits apply */              \
+    F(UINT(uint64_t), window_errors)                                                               \
+    /* Broker Load. Its generation counts the attempts. */                                         \
+    F(UINT(txn_id), txn)                                                                           \
+    F(UINT(uint32_t), objects) /* once it has finished */                                          \
+    /* It may not go on as it is defined; see `reason`. Cleared by altering the job. */            \
+    F(SINCE(2, BOOL), outdated)                                                                    \
+    F(SINCE(2, RECORD(job_export)), lake)      /* of an export */                                  \
+    F(SINCE(3, UINT(version_t)), last_version) /* that a Routine Load committed; 0 if unknown */   \
+    F(SINCE(3, UINT(version_t)), failed_at)    /* the table's, if a round has paused the export */ \
+    F(SINCE(3, UINT(uint64_t)), lossy_us) /* of the last batch with changed or unknown values */
 RECORD_DECLARE(job, JOB_FIELDS);
 
 static inline bool job_has_ended(const struct job *job)

@@ -315,6 +315,9 @@ bool type_parse_date(const char *text, size_t len, const struct type_rules *rule
     struct date_text parts;
     int64_t datetime;
 
+    /* Java's ISO_OFFSET_DATE. Table definitions, which have no zone, must parse as they always did. */
+    if (rules->zone != NULL && len == strlen("2024-06-01Z") && text[len - 1] == 'Z')
+        len--;
     if (!read_date_text(text, len, DATETIME_SCALE_MAX, rules->strict, &parts))
         return false;
     /* Drop the fraction: rounding 23:59:59.9999999 would carry into the next day. */

@@ -2644,6 +2644,8 @@ components:
         NumberUnselectedRows: {type: integer, format: int64}
         NumberChangedValues: {type: integer, format: int64}
         NumberExpiredRows: {type: integer, format: int64}
+        NumberUnknownFields: {type: integer, format: int64}
+        UnknownFieldNames: {type: string, description: 'A few, separated by commas'}
         Conversions: {type: array, items: {$ref: '#/components/schemas/Conversion'}}
         LoadBytes: {type: integer, format: int64}
         LoadTimeMs: {type: integer, format: int64}

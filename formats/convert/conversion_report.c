@@ -37,6 +37,10 @@ void conversion_report_print(const struct conversion_report *report, bool detail
     json_member_uint(json, "NumberChangedValues", report->total);
     if (report->expired_rows > 0)
         json_member_uint(json, "NumberExpiredRows", report->expired_rows);
+    if (report->unknown > 0) {
+        json_member_uint(json, "NumberUnknownFields", report->unknown);
+        json_member_str(json, "UnknownFieldNames", report->unknown_names);
+    }
     if (!details)
         return;
     json_member_array(json, "Conversions");

@@ -4,6 +4,7 @@
 #define TG_FORMATS_CONVERT_CONVERSION_REPORT_H
 
 #include "common/base/json.h"
+#include "common/catalog/job.h"
 #include "common/types/ids.h"
 
 enum conversion_change {
@@ -20,6 +21,8 @@ enum { CONVERSION_ENTRIES_MAX = 16 };
 struct conversion_report {
     uint64_t total;        /* including values for which no entry was free */
     uint64_t expired_rows; /* that the table's row TTL hides from the start */
+    uint64_t unknown;      /* as in field_rows; not part of `total` */
+    char unknown_names[UNKNOWN_NAMES_BYTES];
     uint32_t entry_count;
     struct conversion_entry {
         uint64_t count;
@@ -31,8 +34,8 @@ struct conversion_report {
 
 void conversion_report_add(struct conversion_report *report, const char *column,
                            enum conversion_change change, struct slice value);
-/* Writes the members NumberChangedValues, NumberExpiredRows (unless it is 0) and, with `details`,
- * Conversions. */
+/* Writes the members NumberChangedValues, those about expired rows and unknown fields if there are
+ * any and, with `details`, Conversions. */
 void conversion_report_print(const struct conversion_report *report, bool details,
                              struct json_writer *json);
 

@@ -179,15 +179,39 @@ static void append_printable(struct buf *out, struct slice text)
     }
 }
 
+/* Most lines come in order, so the search goes on from the last. */
+static struct frame_header find_frame(struct error_log *log, struct slice line)
+{
+    TG_CHECK(line.data > log->frames);
+    if (line.data <= log->frame)
+        log->frame = log->frames;
+    for (;;) {
+        const struct frame_header header = frame_header_at(log->frame);
+        uint8_t *end = log->frame + FRAME_HEADER_BYTES + header.bytes;
+
+        if (line.data <= end)
+            return header;
+        log->frame = end;
+    }
+}
+
 void error_log_add(struct error_log *log, const char *reason, struct slice line)
 {
+    char position[64] = "";
+
+    if (log->frames != NULL) {
+        const struct frame_header header = find_frame(log, line);
+
+        snprintf(position, sizeof position, "partition %d, offset %" PRId64 ": ", header.partition,
+                 header.offset);
+    }
     if (log->rows == 0)
-        snprintf(log->first, sizeof log->first, "%s", reason);
+        snprintf(log->first, sizeof log->first, "%s%s", position, reason);
     if (!error_log_has_space(log))
         return;
     log->rows++;
     size_t shown = line.len < ERROR_LOG_LINE_MAX ? line.len : ERROR_LOG_LINE_MAX;
-    buf_append_str(&log->text, "Reason: ");
+    buf_printf(&log->text, "Reason: %s", position);
     append_printable(&log->text, slice_str(reason));
     if (log->input != NULL) {
         buf_append_str(&log->text, ". src file [");

@@ -11,6 +11,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/random.h"
+#include "formats/text/frame.h"
 
 enum {
     ERROR_LOG_ROWS_MAX = 50,
@@ -35,6 +36,8 @@ struct error_log {
     struct error_logs *logs; /* NULL to write no file */
     char name[ERROR_LOG_NAME_BYTES];
     const char *input; /* the file that rows now come from, or NULL; borrowed */
+    /* Of the current batch: field_rows.frames, and the frame of the last line. Borrowed. */
+    uint8_t *frames, *frame;
     uint32_t rows;
     struct buf text;
     char first[256]; /* the first reason */
@@ -46,6 +49,7 @@ static inline bool error_log_has_space(const struct error_log *log)
 {
     return log->rows < (log->is_probe ? 1 : ERROR_LOG_ROWS_MAX);
 }
+/* With framed input, `line` must be part of a message, whose position then precedes the reason. */
 void error_log_add(struct error_log *log, const char *reason, struct slice line);
 /* Writes the file if there are rows. Returns its name, NULL if there is none. */
 const char *error_log_finish(struct error_log *log);

@@ -58,6 +58,12 @@ struct flat_row {
 
 enum flat_step { FLAT_MISMATCH, FLAT_VALUE, FLAT_END };
 
+static inline struct slice json_flat_name(const struct json_flat *flat, uint32_t key)
+{
+    return slice_of(flat->texts.data + flat->keys[key].at + strlen(",\""),
+                    flat->keys[key].len - strlen(",\"\":"));
+}
+
 void json_flat_close(struct json_flat *flat);
 
 /* Records a row's keys: call begin, learn for each key in order, then end. One unsuitable key

@@ -568,6 +568,7 @@ int json_parser_split(struct json_parser *parser, bool final, struct field_rows 
         return err;
     rows->done = !p->in_array && !json_rows_full(p->rows);
     rows->broken = p->broken;
+    rows->frames = p->mode == MESSAGES ? p->data : NULL;
     TG_CHECK(p->cut == 0 || p->from == p->cut || !rows->done || p->broken);
     return 0;
 }

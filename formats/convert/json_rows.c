@@ -8,8 +8,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/memory_account.h"
+#include "formats/convert/conversion_report.h"
+#include "formats/convert/debezium.h"
 #include "formats/convert/json_flat.h"
 
 enum { MEMBERS_MAX = 2048, PADDING = 64, REASON_MAX = 4096 };
@@ -63,12 +66,14 @@ struct json_rows {
     struct buf changes; /* struct field_change */
     uint32_t *seen;     /* per field: the last row_number that set it */
     uint32_t row_number;
-    uint32_t *name_len;
+    uint32_t *name_len; /* per field; UINT32_MAX if no key is to match it */
     uint32_t slot_mask;
     int32_t *slots;             /* field + 1, 0 = free */
     struct json_field *members; /* MEMBERS_MAX */
     struct json_flat flat;
     struct name_set ignored;
+    uint32_t unknown; /* see field_rows */
+    char unknown_names[UNKNOWN_NAMES_BYTES];
     uint16_t ignored_slots[FLAT_KEYS_MAX]; /* per key of `flat` that matches no field */
 };
 
@@ -88,6 +93,12 @@ static struct shared_text add_shared(struct json_rows *r, const char *text)
     return shared;
 }
 
+/* Listing Debezium's marker in `columns` does not make anything act on it. */
+static bool is_unread_marker(const struct row_field *field)
+{
+    return field->target < 0 && field->input == NULL && strcmp(field->name, DEBEZIUM_DELETED) == 0;
+}
+
 static void fill_fields(struct json_rows *r)
 {
     const struct shared_text null = add_shared(r, "\\N");
@@ -103,8 +114,8 @@ static void fill_fields(struct json_rows *r)
     r->absent_begin = absent.begin;
     for (uint32_t i = 0; i < r->columns; i++) {
         const struct row_field *field = &r->mapping->fields[i];
-        r->name_len[i] = (uint32_t)strlen(field->name);
-        uint32_t slot = hash_name((const uint8_t *)field->name, r->name_len[i]) & r->slot_mask;
+        r->name_len[i] = is_unread_marker(field) ? UINT32_MAX : (uint32_t)strlen(field->name);
+        uint32_t slot = hash_name((const uint8_t *)field->name, strlen(field->name)) & r->slot_mask;
         while (r->slots[slot] != 0)
             slot = (slot + 1) & r->slot_mask;
         r->slots[slot] = (int32_t)i + 1;
@@ -201,6 +212,7 @@ void json_rows_clear(struct json_rows *rows)
     rows->bad_count = 0;
     rows->rows = 0;
     rows->literal_count = 0;
+    rows->unknown = 0;
     buf_clear(&rows->changes);
     rows->text.len = rows->text_front;
 }
@@ -405,10 +417,17 @@ static void put_value(struct json_rows *r, struct row_state *row_state, uint32_t
     r->ends[at] = (uint32_t)r->text.len;
 }
 
-/* Whether it depends on the row if it is a delete. */
-static bool signs_matter(const struct json_rows *r)
+/* Whether ignoring this key could store a delete as data. A load that computes its delete sign may do so
+ * from another of Debezium's fields. */
+static bool is_mark_name(const struct json_rows *r, struct slice name)
 {
-    return r->mapping->unique && !r->options->delete_rows;
+    const struct row_mapping *m = r->mapping;
+
+    if (name.len == 0 || name.data[0] != '_' || r->options->delete_rows)
+        return false;
+    if (slice_equal_str(name, DEBEZIUM_DELETED))
+        return !m->unique || m->targets[m->target_count - 1].expr == NULL;
+    return m->unique && load_text_is_sign_name(name);
 }
 
 /* Returns the index of the field with this name, trying `guess` first. */
@@ -426,7 +445,7 @@ static int find_field(const struct json_rows *r, struct slice name, uint32_t gue
             memcmp(name.data, r->mapping->fields[field].name, name.len) == 0)
             return (int)field;
     }
-    return signs_matter(r) && load_text_is_sign_name(name) ? FIELD_STRAY_SIGN : FIELD_UNKNOWN;
+    return is_mark_name(r, name) ? FIELD_STRAY_SIGN : FIELD_UNKNOWN;
 }
 
 /* Other text is ordinary data: Debezium, for one, puts a letter in __op. */
@@ -444,11 +463,9 @@ static const struct json_value *find_delete_mark(const struct json_rows *r,
     struct slice name;
     const struct json_value *value;
 
-    if (!signs_matter(r))
-        return NULL;
     json_iter_init(&iter, object);
     while (json_iter_member(&iter, &name, &value))
-        if (load_text_is_sign_name(name) &&
+        if (is_mark_name(r, name) &&
             (means_delete(json_value_text(value)) || json_value_bool(value)))
             return value;
     return NULL;
@@ -473,6 +490,22 @@ static void note_repeat(struct json_rows *r, struct row_state *row_state, uint32
         buf_append(&r->changes, &repeat, sizeof repeat);
 }
 
+/* `slot` is the name's in a name_set. */
+static void note_unknown(struct json_rows *r, struct slice name, uint32_t slot, enum json_kind kind)
+{
+    const bool is_lost = kind != JSON_NULL && (name.len != strlen(DEBEZIUM_DELETED) ||
+                                               !slice_equal_str(name, DEBEZIUM_DELETED));
+
+    if (is_lost && !name_set_has(&r->ignored, slot, false)) {
+        char text[UNKNOWN_NAMES_BYTES / 2];
+
+        ascii_copy(text, sizeof text, name);
+        ascii_list_merge(r->unknown_names, sizeof r->unknown_names, text);
+    }
+    r->unknown += is_lost;
+    name_set_add(&r->ignored, slot, kind == JSON_NULL);
+}
+
 static void fill_member(struct json_rows *r, struct row_state *row_state, struct slice name,
                         enum json_kind kind, struct slice text, const struct json_value *value)
 {
@@ -481,7 +514,7 @@ static void fill_member(struct json_rows *r, struct row_state *row_state, struct
     if (field == FIELD_STRAY_SIGN)
         row_state->stray_delete |= means_delete(text) || json_value_bool(value);
     if (field == FIELD_UNKNOWN)
-        name_set_add(&r->ignored, name_set_slot(name), kind == JSON_NULL);
+        note_unknown(r, name, name_set_slot(name), kind);
     if (field < 0)
         return;
     row_state->guess = (uint32_t)field + 1;
@@ -536,8 +569,11 @@ static void fill_by_paths(struct json_rows *r, struct row_state *row_state,
                           const struct json_value *object)
 {
     const struct json_paths *paths = &r->options->jsonpaths;
+    const struct json_value *payload = json_value_get(object, "payload"); /* of Kafka Connect */
     const struct json_value *unread_mark = find_delete_mark(r, object);
 
+    if (unread_mark == NULL && payload != NULL && json_value_get(object, "schema") != NULL)
+        unread_mark = find_delete_mark(r, payload);
     for (uint32_t i = 0; i < r->columns; i++) {
         const struct json_value *value = NULL;
         bool is_repeated = false;
@@ -556,7 +592,8 @@ static void fill_by_paths(struct json_rows *r, struct row_state *row_state,
                   json_value_text(value), value);
         if (r->text.len > VECTOR_BYTES_MAX) /* offsets have 32 bits */
             r->text.err = TG_NOMEM;
-        if (value == unread_mark || r->mapping->fields[i].is_sign)
+        if ((value == unread_mark && !is_unread_marker(&r->mapping->fields[i])) ||
+            r->mapping->fields[i].is_sign)
             unread_mark = NULL;
     }
     row_state->stray_delete = unread_mark != NULL;
@@ -598,9 +635,12 @@ static int reject_faulty(struct json_rows *r, const struct json_value *value, st
     char reason[REASON_MAX];
 
     if (row_state->stray_delete)
-        return json_rows_reject(r, value, line,
-                                "the row is marked as a delete by __op or " COLUMN_NAME_DELETE_SIGN
-                                ", but that key is not listed in columns or hidden_columns");
+        return json_rows_reject(
+            r, value, line,
+            "the row is marked as a delete by " DEBEZIUM_DELETED
+            ", __op or " COLUMN_NAME_DELETE_SIGN
+            ", but that key is not listed in columns or hidden_columns; " DEBEZIUM_DELETED
+            " also needs a delete condition (DELETE ON) or a column");
     if (row_state->repeated != NULL) {
         snprintf(reason, sizeof reason, "the object has the key `%s` more than once",
                  row_state->repeated);
@@ -665,7 +705,7 @@ static bool put_flat(struct json_rows *r, uint32_t key, const struct flat_value 
     const bool has_text = value->kind == JSON_NUMBER || value->kind == JSON_STRING;
 
     if (field == FIELD_UNKNOWN) {
-        name_set_add(&r->ignored, r->ignored_slots[key], value->kind == JSON_NULL);
+        note_unknown(r, json_flat_name(&r->flat, key), r->ignored_slots[key], value->kind);
         return true;
     }
     if (field == FIELD_STRAY_SIGN)
@@ -713,6 +753,7 @@ bool json_rows_add_flat(struct json_rows *rows, struct slice line)
     struct row_state row_state = {0};
     size_t text_before = r->text.len;
     size_t changes_before = r->changes.len;
+    const uint32_t unknown_before = r->unknown;
     bool matched;
 
     if (!json_flat_should_try(&r->flat))
@@ -728,6 +769,7 @@ bool json_rows_add_flat(struct json_rows *rows, struct slice line)
     matched = matched && !is_rejected(r, &row_state);
     json_flat_tried(&r->flat, matched);
     if (!matched) {
+        r->unknown = unknown_before;
         r->text.len = text_before;
         r->changes.len = changes_before;
         return false;
@@ -762,6 +804,8 @@ int json_rows_export(struct json_rows *rows, struct field_rows *out)
                                .change_count =
                                    (uint32_t)(r->changes.len / sizeof(struct field_change)),
                                .ignored = &r->ignored,
+                               .unknown = r->unknown,
+                               .unknown_names = r->unknown_names,
                                .absent_begin = r->absent_begin,
                                .absent_end = (uint32_t)r->text_front};
     return 0;

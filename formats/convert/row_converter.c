@@ -6,11 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/catalog/column_time.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_convert.h"
 #include "common/types/type_widen.h"
+#include "formats/convert/debezium.h"
 #include "formats/convert/row_errors.h"
 #include "formats/convert/row_fields.h"
 #include "formats/convert/row_rules.h"
@@ -572,6 +574,27 @@ static bool check_declared(struct row_converter *c, uint32_t rows, uint32_t inde
     return any;
 }
 
+/* Drops the rows of JSON that would store Debezium's placeholder. Returns whether there were any. */
+static bool check_placeholders(struct row_converter *c, uint32_t rows, uint32_t index)
+{
+    const struct vector *column = &c->columns[index];
+    const uint8_t *deletes = ignored_rows(c, &c->mapping->targets[index]);
+    bool any = false;
+
+    if (c->options->format != LOAD_JSON || column->width > 0)
+        return false;
+    for (uint32_t r = 0; r < rows; r++) {
+        const struct slice value = vector_bytes(column, r);
+
+        if (value.len >= strlen(DEBEZIUM_PLACEHOLDER) && debezium_is_placeholder(value) &&
+            !vector_is_null(column, r) && (deletes == NULL || deletes[r] == 0)) {
+            drop(c, r, DROP_PLACEHOLDER, index);
+            any = true;
+        }
+    }
+    return any;
+}
+
 /* Converts a TIMESTAMP to the table's zone, after the conditions have seen it in the load's. Drops
  * the rows that would be stored as another instant, in any mode, and returns whether there were any. */
 static bool shift_times(struct row_converter *c, const struct field_rows *rows, uint32_t index)
@@ -902,8 +925,10 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
     for (uint32_t i = 0; err >= 0 && i < count; i++) {
         err = convert_target(c, rows, (first + i) % count);
         c->any_dropped |= err > 0;
-        if (err >= 0)
+        if (err >= 0) {
             c->any_dropped |= check_declared(c, rows->rows, (first + i) % count);
+            c->any_dropped |= check_placeholders(c, rows->rows, (first + i) % count);
+        }
     }
     if (err >= 0 && c->mapping->unique && row_target_is_loaded(&c->mapping->targets[first]))
         normalize_signs(&c->columns[first]);
@@ -938,6 +963,11 @@ int row_converter_finish(struct row_converter *converter, const struct field_row
         return err;
     if (c->tally->report != NULL)
         c->tally->report->expired_rows += count_expired(c, rows->rows);
+    if (c->tally->report != NULL && rows->unknown > 0) {
+        c->tally->report->unknown += rows->unknown;
+        ascii_list_merge(c->tally->report->unknown_names, UNKNOWN_NAMES_BYTES, rows->unknown_names);
+    }
+    c->tally->log->frames = c->tally->log->frame = rows->frames;
     load_losses_add(&c->tally->losses, c->mapping, rows);
     *batch = (struct row_batch){.columns = c->columns,
                                 .column_count = c->mapping->target_count,

@@ -95,6 +95,13 @@ static void print_reason(const struct row_converter *c, uint32_t row,
         declared_type_explain(&target->declared, out);
         buf_printf(out, ", src value is %.*s", shown, text);
         break;
+    case DROP_PLACEHOLDER:
+        buf_printf(
+            out,
+            "column(%s) has Debezium's placeholder for an unchanged value; load whole events with "
+            "envelope: debezium, or set REPLICA IDENTITY FULL on the source table",
+            target->name);
+        break;
     case DROP_ZONE:
         buf_printf(out, SHIFT_FAILED_FORMAT, target->name, c->options->zone.name,
                    c->options->now_zone.name);

@@ -17,10 +17,11 @@ enum drop {
     DROP_KEY_LENGTH, /* the key columns together are too long */
     DROP_SEQUENCE, /* an invalid or rounded sequence value, which would change the order of rows */
     DROP_DECLARED, /* a value that the declared type lacks */
-    DROP_ZONE,     /* a TIMESTAMP that cannot be converted to the table's zone */
-    DROP_OMITTED,  /* a condition would act on the default of a column that the row omits */
-    DROP_NULL,     /* NULL in a NOT NULL column */
-    DROP_SIGN      /* a delete in a DUPLICATE table */
+    DROP_PLACEHOLDER, /* see DEBEZIUM_PLACEHOLDER */
+    DROP_ZONE,        /* a TIMESTAMP that cannot be converted to the table's zone */
+    DROP_OMITTED,     /* a condition would act on the default of a column that the row omits */
+    DROP_NULL,        /* NULL in a NOT NULL column */
+    DROP_SIGN         /* a delete in a DUPLICATE table */
 };
 
 /* Adds the batch's malformed and dropped rows to the error log, while that has space. */

@@ -504,6 +504,7 @@ static void export_batch(struct csv_splitter *s, bool done, struct field_rows *r
                                 .bad_count = s->bad_count,
                                 .literals = s->literals,
                                 .literal_count = s->literal_count,
+                                .frames = s->format.framed ? s->data : NULL,
                                 .done = done,
                                 .broken = s->broken};
 }

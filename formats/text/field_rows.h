@@ -66,8 +66,11 @@ struct field_rows {
     /* A field that begins within [absent_begin, absent_end) is a default: the row lacks it. */
     uint32_t absent_begin, absent_end;
     const struct name_set *ignored; /* names in the input that match no field; may be NULL */
-    bool done;                      /* no complete row remains in the reader's buffer */
-    bool broken;                    /* the load must fail, with the reason of the last bad row */
+    uint32_t unknown;          /* the values of this batch, other than NULL, that have such names */
+    const char *unknown_names; /* some of those, separated by commas */
+    uint8_t *frames;           /* of framed input: the first of the frames that contain all lines */
+    bool done;                 /* no complete row remains in the reader's buffer */
+    bool broken;               /* the load must fail, with the reason of the last bad row */
 };
 
 /* The source text of a row, for the error log. It may be in `scratch`. */

@@ -1,21 +1,41 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Framed input is a sequence of messages, each preceded by its length as a little-endian uint32. Rows
+/* Framed input is a sequence of messages, each preceded by a header. Rows
  * never span messages, so a malformed message cannot affect the next. Frames are made in this process. */
 #ifndef TG_FORMATS_TEXT_FRAME_H
 #define TG_FORMATS_TEXT_FRAME_H
 
+#include <string.h>
+
 #include "common/base/check.h"
-#include "common/base/endian.h"
 #include "formats/text/body_signature.h"
 
-enum { FRAME_HEADER_BYTES = 4, FRAME_BYTES_MAX = 32 * 1024 * 1024 /* fits the parsers' buffers */ };
+/* It is not aligned in the input. */
+struct frame_header {
+    uint32_t bytes; /* of the message */
+    uint16_t partition;
+    int64_t offset;
+};
+
+enum {
+    FRAME_HEADER_BYTES = sizeof(struct frame_header),
+    FRAME_BYTES_MAX = 32 * 1024 * 1024 /* fits the parsers' buffers */
+};
+
+static inline struct frame_header frame_header_at(const uint8_t *at)
+{
+    struct frame_header header;
+
+    memcpy(&header, at, sizeof header);
+    return header;
+}
 
 /* *left counts the unparsed bytes of the current message, which are at data[*from]. If there are none,
  * moves to the next message that has text. Returns false unless data[0..len) holds all of it. */
 static inline bool frame_next(const uint8_t *data, size_t len, size_t *from, size_t *left)
 {
     while (*left == 0 && len - *from >= FRAME_HEADER_BYTES) {
-        const size_t begin = *from + FRAME_HEADER_BYTES, bytes = load_u32le(data + *from);
+        const size_t begin = *from + FRAME_HEADER_BYTES,
+                     bytes = frame_header_at(data + *from).bytes;
 
         TG_CHECK(bytes <= FRAME_BYTES_MAX);
         if (bytes > len - begin)

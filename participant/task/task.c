@@ -40,6 +40,10 @@ static void count_rows(struct task_call *call, const struct load_result *result)
                                         .unselected = result->unselected_rows,
                                         .bytes = result->bytes,
                                         .changed = result->conversions.total});
+    if (call->task->order.takes_fingerprints) {
+        batch->counts.unknown = result->conversions.unknown;
+        memcpy(batch->counts.unknown_names, result->conversions.unknown_names, UNKNOWN_NAMES_BYTES);
+    }
     if (result->error_file[0] != '\0')
         set_error_url(call->task, result->error_file);
 }

@@ -29,12 +29,13 @@ def test_bad_rows_pause_the_job_and_nothing_is_skipped(cluster, broker):
     c = cluster()
     broker.produce("t", ["1,a", '2,"open', '3,"b"', None, "4,c\n5,d\n", "6," + "x" * 600_000])
     job = start(c, broker.address, "t", 'COLUMNS TERMINATED BY ","', enclose='"')
-    assert '2,"open' in error_log(job.wait_paused("too many filtered rows"))
+    log = error_log(job.wait_paused("too many filtered rows"))
+    assert re.fullmatch('Reason: partition 0, offset 1: .*2,"open.*\n', log)
     job.resume_with(max_error_number=1)
     counts = job.wait_keys([1, 3, 4, 5, 6])["Statistic"]
     assert (counts["errorRows"], counts["unselectedRows"]) == (1, 1)
     broker.produce("t", ["7,only,bad"])
-    job.wait_paused("first error: Column count mismatch")
+    job.wait_paused("first error: partition 0, offset 6: Column count mismatch")
 
 
 @pytest.mark.slow
@@ -112,10 +113,34 @@ def test_batch_limits(cluster, broker, limit):
     c.participants[0].stop()  # does not wait for the interval
 
 
-def test_changed_values_are_counted(cluster, broker):
+def test_changed_values_and_unknown_fields_are_reported(cluster, broker):
     c = cluster()
-    broker.produce("t", messages(["1.5", 2]))
-    assert start(c, broker.address, "t").wait_keys([1, 2])["Statistic"]["changedValues"] == 1
+    rows = ['{"k":1.5,"a":1,"b":null}', '{"k":2,"a":1,"b":2}', '{"k":3,"a":1,"c":null}']
+    broker.produce("t", rows)
+    job = start(c, broker.address, "t", format="json", max_batch_rows=3)
+    counts = job.wait_keys([1, 2, 3])["Statistic"]
+    assert (counts["changedValues"], counts["unknownFields"]) == (1, 4)
+    assert counts["unknownFieldNames"] == "a,b"
+    metrics = c.leader().get("/metrics").text()
+    assert re.findall(r"load_(?:changed_values|unknown_fields)_total{.*} (.*)", metrics) == [
+        "1",
+        "4",
+    ]
+    tide.wait_until(
+        "it warns", lambda: "routine_load_losing_values" in str(c.status("/api/status"))
+    )
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("source", [{}, {"kafka_partitions": 0}])
+def test_job_waits_for_its_topic_and_misses_no_message(cluster, broker, source):
+    broker.produce("t", messages([1, 2]))
+    broker.hide_topic("t")
+    source = source | {"property.kafka_default_offsets": "OFFSET_END"}
+    job = start(cluster(), broker.address, "t", source=source)
+    job.wait("it waits", lambda r: "the topic does not exist yet" in r["OtherMsg"])
+    broker.hide_topic("t", False)
+    assert job.wait_keys([1, 2])["OtherMsg"] == ""
 
 
 @pytest.mark.long

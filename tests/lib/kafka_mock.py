@@ -12,6 +12,7 @@ PRODUCER = 0
 COPY_PAYLOAD = 2
 BROKER_ID = 1
 LIST_OFFSETS = 2
+UNKNOWN_TOPIC = 3
 
 
 class Handle(c_void_p):
@@ -46,6 +47,10 @@ class Broker:
 
     def remove_leader(self, topic, partition):
         assert call("mock_partition_set_leader", self.mock, topic, partition, -1) == 0
+
+    def hide_topic(self, topic, hidden=True):
+        """The mock would create a topic that is really missing."""
+        call("mock_topic_set_error", self.mock, topic, UNKNOWN_TOPIC if hidden else 0)
 
     def delay_offset_lookups(self, ms):
         delay = (BROKER_ID, LIST_OFFSETS, c_size_t(1), 0, ms)

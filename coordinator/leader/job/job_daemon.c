@@ -310,6 +310,10 @@ void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
            job->counts.loaded);
     SERIES(ROUTINE_LOAD, "tidegate_routine_load_error_rows_total", "counter", "bad rows skipped",
            job->counts.filtered);
+    SERIES(ROUTINE_LOAD, "tidegate_routine_load_changed_values_total", "counter",
+           "values that a conversion changed", job->counts.changed);
+    SERIES(ROUTINE_LOAD, "tidegate_routine_load_unknown_fields_total", "counter",
+           "values ignored because their JSON keys match no field", job->counts.unknown);
     SERIES(ROUTINE_LOAD, "tidegate_routine_load_task_failures_total", "counter", "failed tasks",
            job_daemon_find(daemon, job)->failures);
     SERIES(ROUTINE_LOAD, "tidegate_routine_load_lag", "gauge", "offsets that remain to be loaded",

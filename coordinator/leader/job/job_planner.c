@@ -132,6 +132,20 @@ static void fail_task(const struct job_view *view, struct job_planner *planner,
     snprintf(planner->error, sizeof planner->error, "participant %u: %.480s", slot->node, error);
 }
 
+static void await_topic(const struct job_view *view, struct job_planner *planner,
+                        const struct job *job)
+{
+    bool starts_at_end = job->start.offset == JOB_OFFSET_END;
+
+    planner->slots[JOB_PROBE_SLOT].failures = 1; /* which keeps the error */
+    snprintf(planner->error, sizeof planner->error,
+             "the topic does not exist yet, so the job waits for it; check kafka_topic");
+    for (uint32_t i = 0; i < job->cursor_count; i++)
+        starts_at_end |= job->cursors[i].offset == JOB_OFFSET_END;
+    if (starts_at_end)
+        propose(view, planner, COMMAND_LOAD_JOB_POSITION, (struct command_job_step){0});
+}
+
 static void take_partitions(const struct job_view *view, struct job_planner *planner,
                             const struct msg_task_reply *reply)
 {
@@ -143,6 +157,10 @@ static void take_partitions(const struct job_view *view, struct job_planner *pla
     planner->probe_count = 1;
     planner->slots[JOB_PROBE_SLOT].due_ms =
         view->now_ms + 1000 * MIN(job->limits.batch_seconds, PROBE_SECONDS_MAX);
+    if (reply->batch.range_count == 0) {
+        await_topic(view, planner, job);
+        return;
+    }
     for (uint32_t i = 0; i < job->cursor_count; i++)
         if (find_range(&reply->batch, job->cursors[i].partition) == NULL) {
             give_up(view, planner, COMMAND_LOAD_JOB_FAIL,

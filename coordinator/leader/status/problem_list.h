@@ -235,6 +235,10 @@ PROBLEM(routine_load_retrying, WARNING, 0, "TidegateRoutineLoadRetrying",
     "The tasks of these Routine Loads fail and are retried.",
     "OtherMsg has the last error: `SHOW ROUTINE LOAD FOR {db}.{name}`",
     "monitoring.md#tidegateroutineloadretrying")
+PROBLEM(routine_load_losing_values, WARNING, 0, "TidegateRoutineLoadLosingValues",
+    "In the last hour, these Routine Loads changed values to fit their columns, or ignored unknown JSON fields.",
+    "Statistic has the counts and the fields: `SHOW ROUTINE LOAD FOR {db}.{name}`. Add or widen columns, or list the fields to ignore in the job's COLUMNS.",
+    "monitoring.md#tidegateroutineloadlosingvalues")
 PROBLEM(routine_load_lagging, WARNING, 0, "TidegateRoutineLoadLagging",
     "These Routine Loads are over a million messages behind.",
     "Raise their desired_concurrent_number, or add participants.",

@@ -38,7 +38,7 @@ struct object_facts {
     /* Transactions and jobs only. */
     char *name; /* owned: an id or a name */
     uint64_t open_s, unpublished_s;
-    bool is_paused, is_retrying, has_failed;
+    bool is_paused, is_retrying, is_lossy, has_failed;
     uint64_t lag; /* in messages */
     bool export_fails;
     uint64_t export_late_s; /* beyond its interval */

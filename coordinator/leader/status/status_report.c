@@ -189,6 +189,7 @@ static void judge_object(struct report *report, const struct object_facts *objec
     add_object_if(report, object->open_s > STATUS_OPEN_S, PROBLEM_transaction_stuck, object, NULL);
     add_object_if(report, object->is_paused, PROBLEM_routine_load_paused, object, NULL);
     add_object_if(report, object->is_retrying, PROBLEM_routine_load_retrying, object, NULL);
+    add_object_if(report, object->is_lossy, PROBLEM_routine_load_losing_values, object, NULL);
     add_object_if(report, object->lag > STATUS_LAG, PROBLEM_routine_load_lagging, object, NULL);
     add_object_if(report, object->export_fails, PROBLEM_export_failing, object, NULL);
     if (object->export_rewrites)

@@ -20,6 +20,7 @@
 enum {
     KEEP_MS_MIN = 200,
     KEEP_TABLETS_PER_MS = 32, /* a pass takes about 1% of the time for which it is kept */
+    LOSSY_S = 3600,           /* for which a job that has lost values is reported */
     LAG_MS = 5000
 };
 
@@ -378,17 +379,20 @@ static void collect_jobs(struct status_source *source, const struct state *state
                          uint64_t elapsed_ms)
 {
     const struct jobs *jobs = &state->jobs;
+    const uint64_t now_us = clock_wall_us(source->context->clock);
 
     for (const struct job *job = jobs->list; job != NULL && job < jobs->list + jobs->count; job++) {
         const struct job_planner *planner = job_daemon_find(*source->jobs, job);
-        const struct object_facts object = {.is_paused = job->failed,
-                                            .is_retrying = planner->error[0] != '\0',
-                                            .lag = job_total_lag(job, planner)};
+        const struct object_facts object = {
+            .is_paused = job->failed,
+            .is_retrying = planner->error[0] != '\0',
+            .is_lossy = job->lossy_us != 0 && now_us < job->lossy_us + LOSSY_S * UINT64_C(1000000),
+            .lag = job_total_lag(job, planner)};
 
         if (job->kind == EXPORT_JOB)
             collect_export(source, state, job, object.is_paused || object.is_retrying);
         if (job->kind == ROUTINE_LOAD &&
-            (object.is_paused || object.is_retrying || object.lag > STATUS_LAG))
+            (object.is_paused || object.is_retrying || object.is_lossy || object.lag > STATUS_LAG))
             add_job(source, &state->catalog, job, object);
     }
     for (uint32_t i = 0; i < jobs->ended_count; i++)

@@ -603,6 +603,15 @@ int apply_load_job_position(struct state *state, const struct command_job_step *
     struct job *job = find_running(state, &command->batch);
     if (job == NULL)
         return fail_stale(&result->msg);
+    /* The topic does not exist, so all of its messages will be later than the job. */
+    for (uint32_t i = 0;
+         command->batch.range_count == 0 && state->feature_level >= 3 && i <= job->cursor_count;
+         i++) {
+        struct job_cursor *cursor = i < job->cursor_count ? &job->cursors[i] : &job->start;
+
+        if (cursor->offset == JOB_OFFSET_END)
+            cursor->offset = JOB_OFFSET_BEGINNING;
+    }
     for (uint32_t i = 0; i < command->batch.range_count; i++) {
         const struct job_range *range = &command->batch.ranges[i];
         struct job_cursor cursor = {.partition = range->partition, .offset = range->from};
@@ -656,6 +665,8 @@ void job_add_batch(struct state *state, const struct job_batch *batch, version_t
     }
     if (version != 0 && state->feature_level >= 3)
         job->last_version = version;
+    if ((batch->counts.changed > 0 || batch->counts.unknown > 0) && state->feature_level >= 3)
+        job->lossy_us = state->timestamp_us;
     job->batches++;
     job_counts_add(&job->counts, &batch->counts);
     keep_error_url(job, batch);

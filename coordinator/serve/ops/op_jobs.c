@@ -134,6 +134,7 @@ static int build_alter(const struct op_call *call, const struct database *db, st
         return fail_unknown(&call->stmt, msg);
     record_copy(job_record, old, job);
     job->outdated = false;
+    job->lossy_us = 0;
     /* Whoever can alter a job can send its credentials to another broker. */
     return op_owns_job(call, old) ? 0 : op_authorize(call, PRIV_ADMIN, "", "", msg);
 }

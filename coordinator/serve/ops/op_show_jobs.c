@@ -188,6 +188,8 @@ static void statistic(const struct row *row, struct json_writer *out)
     json_member_uint(out, "committedTaskNum", row->job->batches);
     json_member_uint(out, "abortedTaskNum", row->planner->failures);
     json_member_uint(out, "changedValues", counts->changed);
+    json_member_uint(out, "unknownFields", counts->unknown);
+    json_member_str(out, "unknownFieldNames", error_text(row, counts->unknown_names));
 }
 
 /* As in Doris, the last offset that was loaded. */

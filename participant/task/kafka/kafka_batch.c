@@ -53,7 +53,7 @@ struct batch {
     int64_t step; /* how many offsets a probe's search steps back at most */
     bool is_full;
     bool has_ended;
-    uint8_t length[FRAME_HEADER_BYTES];
+    struct frame_header frame;
     struct slice header; /* what the load has yet to read of the current frame */
     struct slice text;
 };
@@ -361,9 +361,11 @@ static void take_message(struct batch *b, struct partition_state *p,
         b->task->reply.batch.counts.unselected++;
         return;
     }
-    store_u32le(b->length, (uint32_t)message->len);
-    b->header = slice_of(b->length, sizeof b->length);
     b->text = slice_of(message->payload, message->len);
+    b->frame = (struct frame_header){.bytes = (uint32_t)b->text.len,
+                                     .partition = (uint16_t)message->partition,
+                                     .offset = message->offset};
+    b->header = slice_of(&b->frame, sizeof b->frame);
 }
 
 /* Transaction markers and aborted messages may lie between the last message and the end. */

@@ -109,12 +109,24 @@ static int find_ranges(struct probe *p, const struct msg_task *order, struct job
     return err;
 }
 
+/* Whether the job has yet to see its topic, which a producer may create with its first message. */
+static bool awaits_topic(const struct msg_task *order)
+{
+    for (uint32_t i = 0; i < order->cursor_count; i++)
+        if (order->cursors[i].offset >= 0)
+            return false;
+    return order->takes_fingerprints;
+}
+
 static int probe_once(struct probe *p, struct task *task, struct tg_errmsg *msg)
 {
     struct job_batch *batch = &task->reply.batch;
     int count = 0;
     int err = count_partitions(p, &count, msg);
 
+    batch->range_count = 0;
+    if (err == TG_NOT_FOUND && awaits_topic(&task->order))
+        return 0;
     for (uint32_t i = 0; err == 0 && i < task->order.cursor_count; i++)
         if (task->order.cursors[i].partition >= count)
             err =

@@ -148,6 +148,7 @@ static void test_every_problem_is_reported(void **state)
     assert_non_null(strstr(json, "tidegate txn abort --db d --txn 7`\""));
     CASE(o->is_paused = true, FINE " routine_load_paused");
     CASE(o->is_retrying = true, FINE " routine_load_retrying");
+    CASE(o->is_lossy = true, FINE " routine_load_losing_values");
     CASE(o->lag = 1000001, FINE " routine_load_lagging");
     CASE(o->export_fails = true, FINE " export_failing");
     CASE(o->export_late_s = 3601, FINE " export_lagging");
