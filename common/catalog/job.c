@@ -78,6 +78,13 @@ bool job_is_positioned(const struct job *job)
     return job->cursor_count > 0;
 }
 
+bool job_has_envelope(const struct job *job)
+{
+    const char *envelope = properties_get(&job->targets[0].headers, "envelope");
+
+    return envelope != NULL && strcasecmp(envelope, "none") != 0;
+}
+
 void job_counts_add(struct job_counts *sum, const struct job_counts *counts)
 {
     char older[UNKNOWN_NAMES_BYTES];

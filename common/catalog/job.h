@@ -198,6 +198,8 @@ bool job_lacks_offset(const struct job *job, int32_t partition);
 bool job_gains_fingerprint(const struct job *job, const struct job_range *range);
 /* True once a Routine Load knows its partitions and their offsets. */
 bool job_is_positioned(const struct job *job);
+/* True for a Routine Load of change events. */
+bool job_has_envelope(const struct job *job);
 void job_counts_add(struct job_counts *sum, const struct job_counts *counts);
 /* True for every source property that is not known to be harmless. Apply removes these from a
  * finished job, so a change to the list of this function or the next needs a new feature level. */

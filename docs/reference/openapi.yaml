@@ -145,6 +145,7 @@ paths:
         - {name: strict_allows_empty, in: header, schema: {type: boolean}}
         - {name: read_json_by_line, in: header, schema: {type: boolean}}
         - {name: strip_outer_array, in: header, schema: {type: boolean}}
+        - {name: envelope, in: header, description: The documents are change events, schema: {type: string, enum: [debezium, none]}}
         - {name: json_root, in: header, description: The path to the rows, schema: {type: string}}
         - name: jsonpaths
           in: header

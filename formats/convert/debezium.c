@@ -2,10 +2,27 @@
 /* The formats are those of Kafka Connect's JsonConverter and of Debezium's connectors. */
 #include "formats/convert/debezium.h"
 
+#include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
-#define QUOTED    "\"" DEBEZIUM_PLACEHOLDER "\""
-#define IN_BASE64 "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="
+#include "common/base/ascii.h"
+#include "common/base/base64.h"
+#include "common/types/type_binary.h"
+#include "common/types/type_tree.h"
+#include "sql/expr/civil_time.h"
+
+enum {
+    DIGITS_MAX = 1000, /* of a decimal, and its scale; as in PostgreSQL's numeric(p, s) */
+    DEPTH_MAX = 8,
+    SCHEMA_MEMBERS_MAX = 32 /* bounds the lookups for each value */
+};
+
+#define MISMATCH    "does not match the event's schema; check the producer"
+#define SHOWN(text) (int)MIN((text).len, 64), (text).len > 0 ? (const char *)(text).data : ""
+
+#define QUOTED      "\"" DEBEZIUM_PLACEHOLDER "\""
+#define IN_BASE64   "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="
 #define FORM(text)                                \
     {                                             \
         (const uint8_t *)(text), sizeof(text) - 1 \
@@ -30,4 +47,484 @@ bool debezium_is_placeholder(struct slice text)
         if (slice_equal(text, FORMS[i]))
             return true;
     return false;
+}
+
+struct decoder {
+    const struct row_mapping *mapping;
+    struct buf *out;
+    struct buf scratch;
+    struct column_type type; /* of the current column, or of its elements if it is an ARRAY */
+    struct tg_errmsg *msg;
+};
+
+/* A member of an object in a schema, or NULL. */
+static const struct json_value *member(const struct json_value *schema, const char *name)
+{
+    return json_value_count(schema) <= SCHEMA_MEMBERS_MAX ? json_value_get(schema, name) : NULL;
+}
+
+static bool member_is(const struct json_value *schema, const char *name, const char *text)
+{
+    return slice_equal_str(json_value_text(member(schema, name)), text);
+}
+
+static bool parse_integer(const struct json_value *value, int64_t *number)
+{
+    const struct slice text = json_value_text(value);
+    union type_value parsed;
+
+    if (text.len == 0 ||
+        type_parse((struct column_type){.kind = TYPE_BIGINT}, (const char *)text.data, text.len,
+                   &(struct type_rules){.exact = true}, &parsed) != TYPE_PARSED)
+        return false;
+    *number = parsed.i64;
+    return true;
+}
+
+/* Into d->scratch. */
+static bool decode_bytes(struct decoder *d, const struct json_value *value)
+{
+    d->scratch.len = 0;
+    return json_value_kind(value) == JSON_STRING &&
+           base64_decode(json_value_text(value), &d->scratch) == 0;
+}
+
+/* ---- Values. Each function appends JSON, and returns NULL or what is wrong with the value. ---- */
+
+/* A decimal is big-endian two's complement, and a bit string is little-endian and unsigned. */
+static const char *put_number(struct decoder *d, const struct json_value *value, int64_t scale,
+                              bool is_bits)
+{
+    uint8_t digits[DIGITS_MAX]; /* the lowest first */
+    int64_t count = 0;
+
+    if (!decode_bytes(d, value) || (d->scratch.len == 0 && !is_bits))
+        return MISMATCH;
+    const struct slice bytes = buf_slice(&d->scratch);
+    const bool is_negative = !is_bits && bytes.data[0] >= 0x80;
+    for (size_t i = 0; i < bytes.len; i++) {
+        unsigned carry = bytes.data[is_bits ? bytes.len - 1 - i : i];
+
+        if (is_negative)
+            carry = 255 - carry + (i + 1 == bytes.len);
+        for (int64_t at = 0; at < count; at++, carry /= 10) {
+            carry += digits[at] * 256u;
+            digits[at] = (uint8_t)(carry % 10);
+        }
+        for (; carry > 0 && count < DIGITS_MAX; carry /= 10)
+            digits[count++] = (uint8_t)(carry % 10);
+        if (carry > 0 || scale > DIGITS_MAX || scale < -DIGITS_MAX)
+            return "has too many digits; set Debezium's decimal.handling.mode=string";
+    }
+    buf_append_str(d->out, is_negative ? "-" : "");
+    for (int64_t at = MAX(count > 0 ? count - 1 : scale, scale); at >= MIN(scale, 0); at--) {
+        buf_append_u8(d->out, (uint8_t)('0' + (at >= 0 && at < count ? digits[at] : 0)));
+        if (at == scale && scale > 0)
+            buf_append_u8(d->out, '.');
+    }
+    return NULL;
+}
+
+static const char *put_decimal(struct decoder *d, const struct json_value *value,
+                               const struct json_value *parameters)
+{
+    int64_t scale;
+
+    return parse_integer(member(parameters, "scale"), &scale) ? put_number(d, value, scale, false)
+                                                              : MISMATCH;
+}
+
+#define NS_PER_SECOND (1000 * US_PER_SECOND)
+#define NS_PER_DAY    (1000 * US_PER_DAY)
+
+static const struct time_type {
+    const char *name;
+    int64_t unit_ns;
+    bool has_date, has_time;
+} TIME_TYPES[] = {{"io.debezium.time.Date", NS_PER_DAY, true, false},
+                  {"io.debezium.time.Timestamp", 1000000, true, true},
+                  {"io.debezium.time.MicroTimestamp", 1000, true, true},
+                  {"io.debezium.time.NanoTimestamp", 1, true, true},
+                  {"io.debezium.time.Time", 1000000, false, true},
+                  {"io.debezium.time.MicroTime", 1000, false, true},
+                  {"io.debezium.time.NanoTime", 1, false, true},
+                  {"org.apache.kafka.connect.data.Date", NS_PER_DAY, true, false},
+                  {"org.apache.kafka.connect.data.Timestamp", 1000000, true, true},
+                  {"org.apache.kafka.connect.data.Time", 1000000, false, true}};
+
+static const char *put_time(struct decoder *d, const struct json_value *value,
+                            const struct time_type *type)
+{
+    int64_t count, date;
+
+    if (!parse_integer(value, &count))
+        return MISMATCH;
+    __int128 ns = (__int128)count * type->unit_ns;
+    buf_append_u8(d->out, '"');
+    if (type->has_date) {
+        const __int128 of_day = (ns % NS_PER_DAY + NS_PER_DAY) % NS_PER_DAY;
+
+        if (!civil_from_us((ns - of_day) / 1000, &date))
+            return "is infinite or outside the years 0 to 9999; a BIGINT column would get it as a "
+                   "number";
+        civil_print(date, slice_str(type->has_time ? "%Y-%m-%d " : "%Y-%m-%d"), d->out);
+        ns = of_day;
+    } else if (ns < 0) { /* MySQL's TIME is a duration */
+        buf_append_u8(d->out, '-');
+        ns = -ns;
+    }
+    const int64_t seconds = (int64_t)(ns / NS_PER_SECOND);
+    int fraction = (int)(ns % NS_PER_SECOND), width = 9;
+    for (; fraction > 0 && fraction % 10 == 0; width--)
+        fraction /= 10;
+    if (type->has_time)
+        buf_printf(d->out, "%02" PRId64 ":%02d:%02d", seconds / 3600, (int)(seconds / 60 % 60),
+                   (int)(seconds % 60));
+    if (fraction > 0)
+        buf_printf(d->out, ".%0*d", width, fraction);
+    buf_append_u8(d->out, '"');
+    return NULL;
+}
+
+/* Without a schema, 19875 may be a date, and "1234" may be -26588.24 in Base64. */
+static bool needs_schema(struct decoder *d, const struct json_value *value)
+{
+    const bool is_numeric = type_json_is_bare(d->type);
+
+    if (json_value_kind(value) == JSON_STRING)
+        return d->type.kind == TYPE_VARBINARY || (is_numeric && decode_bytes(d, value));
+    return !type_is_document(d->type) && (json_value_kind(value) == JSON_OBJECT ||
+                                          (json_value_kind(value) == JSON_NUMBER && !is_numeric));
+}
+
+static const char *put_scalar(struct decoder *d, const struct json_value *schema,
+                              const struct json_value *value)
+{
+    const struct slice name = json_value_text(member(schema, "name")),
+                       text = json_value_text(value);
+    const bool is_number = json_value_kind(value) == JSON_NUMBER;
+
+    if (schema == NULL && needs_schema(d, value))
+        return "cannot be decoded without the event's schema; set "
+               "value.converter.schemas.enable=true";
+    if (slice_equal_str(name, "org.apache.kafka.connect.data.Decimal") && !is_number)
+        return put_decimal(d, value, member(schema, "parameters"));
+    if (slice_equal_str(name, "io.debezium.data.VariableScaleDecimal"))
+        return put_decimal(d, member(value, "value"), value);
+    if (slice_equal_str(name, "io.debezium.data.Bits"))
+        return type_json_is_bare(d->type) ? put_number(d, value, 0, true)
+                                          : "is a bit string; use an integer column";
+    for (size_t i = 0; name.len > 0 && i < sizeof TIME_TYPES / sizeof TIME_TYPES[0]; i++)
+        if (slice_equal_str(name, TIME_TYPES[i].name) && !type_json_is_bare(d->type))
+            return put_time(d, value, &TIME_TYPES[i]);
+    if (is_number && (d->type.kind == TYPE_DATE || d->type.kind == TYPE_DATETIME))
+        return "is a number and not a time; use a numeric column";
+    if (is_number) {
+        buf_append(d->out, text.data, text.len);
+    } else if (member_is(schema, "type", "bytes")) {
+        if (!decode_bytes(d, value))
+            return MISMATCH;
+        buf_append_u8(d->out, '"');
+        binary_append_text(buf_slice(&d->scratch), d->out);
+        buf_append_u8(d->out, '"');
+    } else if (text.len > 0 && text.data[text.len - 1] == 'Z' &&
+               ascii_list_has("io.debezium.time.IsoDate io.debezium.time.IsoTime "
+                              "io.debezium.time.IsoTimestamp",
+                              ' ', name)) {
+        json_append_string(d->out, slice_of(text.data, text.len - 1)); /* these have no zone */
+    } else {
+        json_value_print(value, d->out);
+    }
+    return NULL;
+}
+
+/* Without the sign, the point, the exponent and the zeros at both ends. */
+static struct slice significant_digits(struct slice number, char digits[TYPE_TEXT_MAX])
+{
+    size_t len = 0, end = 0;
+
+    for (size_t i = 0; i < number.len && (number.data[i] | 0x20) != 'e'; i++) {
+        if (number.data[i] < (len > 0 ? '0' : '1') || number.data[i] > '9')
+            continue;
+        if (len < TYPE_TEXT_MAX)
+            digits[len++] = (char)number.data[i];
+        end = number.data[i] != '0' ? len : end;
+    }
+    return slice_of(digits, end);
+}
+
+/* The row converter reports all other rounding. Java may print more digits than a value of its own type needs. */
+static bool rounds_to_float(struct column_type type, const struct json_value *schema,
+                            struct slice json)
+{
+    char printed[TYPE_TEXT_MAX], before[TYPE_TEXT_MAX], after[TYPE_TEXT_MAX];
+    union type_value value;
+
+    if ((type.kind != TYPE_FLOAT && type.kind != TYPE_DOUBLE) ||
+        member_is(schema, "type", "float") ||
+        (type.kind == TYPE_DOUBLE && member_is(schema, "type", "double")) ||
+        (type.kind == TYPE_DOUBLE && schema == NULL && memchr(json.data, 'E', json.len) != NULL))
+        return false;
+    if (json.data[0] == '"')
+        json = slice_of(json.data + 1, json.len - 2);
+    return type_parse(type, (const char *)json.data, json.len, NULL, &value) == TYPE_PARSED &&
+           !slice_equal(
+               significant_digits(json, before),
+               significant_digits(slice_of(printed, type_print(type, &value, printed)), after));
+}
+
+/* Ends a list in which a comma follows every item. */
+static void close_list(struct buf *out, const char *end)
+{
+    out->len -= out->err == 0 && out->data[out->len - 1] == ',';
+    buf_append_str(out, end);
+}
+
+/* `schema` is NULL if the event has none. */
+static const char *put_value(struct decoder *d, const struct json_value *schema,
+                             const struct json_value *value, int depth)
+{
+    const enum json_kind kind = json_value_kind(value);
+    const struct json_value *item, *field;
+    const size_t begin = d->out->len;
+    struct json_iter items, fields;
+    const char *error = NULL;
+    struct slice name;
+
+    json_iter_init(&items, value);
+    if (depth > DEPTH_MAX)
+        return "is nested too deeply; leave it out with Debezium's column.exclude.list";
+    if (kind == JSON_NULL) {
+        buf_append_str(d->out, "null");
+    } else if (kind == JSON_ARRAY) {
+        buf_append_u8(d->out, '[');
+        while (error == NULL && json_iter_element(&items, &item))
+            error = put_value(d, member(schema, "items"), item, depth + 1);
+        close_list(d->out, "]");
+    } else if (kind == JSON_OBJECT && member_is(schema, "type", "struct") &&
+               !member_is(schema, "name", "io.debezium.data.VariableScaleDecimal")) {
+        json_iter_init(&fields, member(schema, "fields"));
+        buf_append_u8(d->out, '{');
+        while (error == NULL && json_iter_member(&items, &name, &item)) {
+            if (!json_iter_element(&fields, &field) ||
+                !slice_equal(name, json_value_text(member(field, "field"))))
+                return MISMATCH;
+            json_append_string(d->out, name);
+            buf_append_u8(d->out, ':');
+            error = put_value(d, field, item, depth + 1);
+        }
+        close_list(d->out, "}");
+    } else if ((error = put_scalar(d, schema, value)) == NULL && d->out->err == 0 &&
+               rounds_to_float(d->type, schema,
+                               slice_of(d->out->data + begin, d->out->len - begin))) {
+        return "has more digits than its column keeps; use DOUBLE, DECIMAL or STRING";
+    }
+    buf_append_u8(d->out, ',');
+    return error;
+}
+
+/* ---- Rows ---- */
+
+enum row_kind { NEW_ROW, UPDATED_ROW, DELETED_ROW, DELETED_KEY };
+
+/* The schema of a struct's field, or NULL. Names usually come in order, so the search goes on from *next. */
+static const struct json_value *find_schema(const struct json_value *parent, struct slice name,
+                                            struct json_iter *next)
+{
+    const struct json_value *field;
+
+    for (int pass = 0; pass < 2; pass++) {
+        while (next->left <= COLUMNS_MAX && json_iter_element(next, &field))
+            if (slice_equal(name, json_value_text(member(field, "field"))))
+                return field;
+        json_iter_init(next, member(parent, "fields"));
+    }
+    return NULL;
+}
+
+/* Likewise. */
+static const struct row_target *find_column(const struct row_mapping *m, struct slice name,
+                                            uint32_t *next)
+{
+    for (uint32_t i = 0; i < m->field_count; i++) {
+        const struct row_field *field = &m->fields[(*next)++ % m->field_count];
+
+        if (field->target >= 0 && !field->is_sign && ascii_equal_nocase(name, field->name))
+            return &m->targets[field->target];
+    }
+    return NULL;
+}
+
+static bool is_unavailable(struct decoder *d, const struct json_value *value)
+{
+    const size_t count = json_value_count(value);
+
+    if (count != 1 && count != strlen(DEBEZIUM_PLACEHOLDER))
+        return debezium_is_placeholder(json_value_text(value));
+    d->scratch.len = 0;
+    json_value_print(value, &d->scratch);
+    return debezium_is_placeholder(buf_slice(&d->scratch));
+}
+
+/* Appends nothing for a value that the row is to keep. */
+static const char *put_column(struct decoder *d, const struct row_target *column,
+                              const struct json_value *schema, const struct json_value *value,
+                              enum row_kind kind)
+{
+    if (is_unavailable(d, value)) {
+        if (kind != UPDATED_ROW || column->is_unique_key)
+            return "is Debezium's placeholder, but a new or changed key has no stored value to "
+                   "keep; set REPLICA IDENTITY FULL on the source table, copy this row yourself "
+                   "and skip the event";
+        return column->absent != NULL
+                   ? NULL
+                   : "is Debezium's placeholder for an unchanged value, which a NOT NULL column "
+                     "without a default cannot keep; allow NULL in the column";
+    }
+    d->type = column->type;
+    for (uint32_t i = 1; d->type.kind == TYPE_ARRAY; i++)
+        d->type = column->tree[i].type;
+    json_append_cstr(d->out, column->name);
+    buf_append_u8(d->out, ':');
+    return put_value(d, schema, value, 0);
+}
+
+static int put_row(struct decoder *d, const struct json_value *schema, const struct json_value *row,
+                   enum row_kind kind)
+{
+    struct json_iter members, fields = {0};
+    const struct json_value *value;
+    uint32_t next = 0, keys = 0;
+    struct slice name;
+
+    if (json_value_count(row) > COLUMNS_MAX)
+        return tg_fail(d->msg, TG_INVALID, "the event has more than %d columns", COLUMNS_MAX);
+    buf_append_str(d->out, kind >= DELETED_ROW ? "{\"" COLUMN_NAME_DELETE_SIGN "\":1," : "{");
+    for (json_iter_init(&members, row); json_iter_member(&members, &name, &value);) {
+        const struct row_target *column = find_column(d->mapping, name, &next);
+        const struct json_value *field = find_schema(schema, name, &fields);
+        const bool is_key = column != NULL && column->is_unique_key;
+
+        keys += is_key;
+        if (kind == DELETED_ROW && !is_key) /* it may be a filler, such as 0 */
+            continue;
+        const char *error =
+            kind == DELETED_KEY && !is_key ? "is in the message's key but not in the table's; give "
+                                             "the table the primary key of its source"
+            : column == NULL
+                ? "is not a column of the table; add or rename the column with ALTER TABLE"
+            : schema != NULL && field == NULL ? MISMATCH
+                                              : put_column(d, column, field, value, kind);
+        if (error != NULL)
+            return tg_fail(d->msg, TG_INVALID, "the field `%.*s` %s", SHOWN(name), error);
+    }
+    close_list(d->out, "},");
+    /* The keys are the first targets. The reader of the rows refuses a repeated one. */
+    if (keys < d->mapping->target_count && d->mapping->targets[keys].is_unique_key)
+        return tg_fail(d->msg, TG_INVALID,
+                       "the event lacks a key column of the table; give the table the primary key "
+                       "of its source");
+    return 0;
+}
+
+static bool is_same_text(const struct json_value *a, const struct json_value *b)
+{
+    return json_value_kind(a) == json_value_kind(b) && json_value_bool(a) == json_value_bool(b) &&
+           slice_equal(json_value_text(a), json_value_text(b));
+}
+
+/* A key is a scalar or a VariableScaleDecimal. */
+static bool is_same_key(const struct json_value *a, const struct json_value *b)
+{
+    return is_same_text(a, b) && is_same_text(member(a, "value"), member(b, "value")) &&
+           is_same_text(member(a, "scale"), member(b, "scale"));
+}
+
+/* Debezium sends a change of the primary key as a delete and an insert, but other producers do not. */
+static bool changes_key(const struct row_mapping *m, const struct json_value *before,
+                        const struct json_value *after)
+{
+    const struct json_value *old;
+    struct json_iter members;
+    uint32_t next = 0;
+    struct slice name;
+
+    json_iter_init(&members, before);
+    while (MAX(members.left, json_value_count(after)) <= COLUMNS_MAX &&
+           json_iter_member(&members, &name, &old)) {
+        const struct row_target *column = find_column(m, name, &next);
+        char text[NAME_BYTES];
+
+        if (column == NULL || !column->is_unique_key)
+            continue;
+        ascii_copy(text, sizeof text, name);
+        if (!is_same_key(old, json_value_get(after, text)))
+            return true;
+    }
+    return false;
+}
+
+static int put_image(struct decoder *d, const struct json_value *schema,
+                     const struct json_value *event, enum row_kind kind)
+{
+    const char *name = kind == DELETED_ROW ? "before" : "after";
+    const struct json_value *row = json_value_get(event, name);
+
+    if (json_value_kind(row) != JSON_OBJECT)
+        return tg_fail(d->msg, TG_INVALID,
+                       "the event has no row in `%s`; check the source table's replica identity",
+                       name);
+    return put_row(d, find_schema(schema, slice_str(name), &(struct json_iter){0}), row, kind);
+}
+
+static int put_event(struct decoder *d, const struct json_value *message)
+{
+    const struct json_value *key = json_value_get(message, DEBEZIUM_TOMBSTONE);
+    const struct json_value *event = key != NULL ? key : message, *schema = NULL;
+
+    if (json_value_get(event, "payload") != NULL &&
+        json_value_count(event) == 1u + (json_value_get(event, "schema") != NULL)) {
+        if (json_value_kind(json_value_get(event, "schema")) == JSON_OBJECT)
+            schema = json_value_get(event, "schema");
+        event = json_value_get(event, "payload");
+    }
+    if (json_value_kind(event) == JSON_NULL) /* a tombstone, as tools print it */
+        return 0;
+    if (key != NULL)
+        return put_row(d, schema, event, DELETED_KEY);
+    const struct slice op = json_value_text(json_value_get(event, "op"));
+    if (op.len == 0)
+        return tg_fail(
+            d->msg, TG_SYNTAX,
+            "the message has no `op`, so it is no change event; use Debezium without transforms");
+    if (slice_equal_str(op, "t"))
+        return tg_fail(d->msg, TG_INVALID,
+                       "the source table was truncated; run TRUNCATE TABLE and skip the event, or "
+                       "load a new snapshot if the topic has several partitions");
+    if (!ascii_list_has("r c u d", ' ', op) || op.data[0] < 'a')
+        return tg_fail(d->msg, TG_INVALID, "the operation `%.*s` is unknown; skip the event",
+                       SHOWN(op));
+    const bool is_update = op.data[0] == 'u';
+    const bool deletes = is_update ? changes_key(d->mapping, json_value_get(event, "before"),
+                                                 json_value_get(event, "after"))
+                                   : op.data[0] == 'd';
+    const int err = deletes ? put_image(d, schema, event, DELETED_ROW) : 0;
+
+    return err != 0 || op.data[0] == 'd'
+               ? err
+               : put_image(d, schema, event, is_update && !deletes ? UPDATED_ROW : NEW_ROW);
+}
+
+int debezium_decode(const struct row_mapping *mapping, const struct json_value *message,
+                    struct buf *out, struct tg_errmsg *msg)
+{
+    struct decoder d = {.mapping = mapping, .out = out, .msg = msg};
+
+    buf_append_u8(out, '[');
+    int err = put_event(&d, message);
+    close_list(out, "]");
+    if (out->err != 0 || d.scratch.err != 0)
+        err = TG_NOMEM;
+    buf_close(&d.scratch);
+    return err;
 }

@@ -1,16 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the JSON of Debezium. All functions are pure. */
+/* Reads the JSON of Debezium; see docs/guide/debezium.md. All functions are pure. */
 #ifndef TG_FORMATS_CONVERT_DEBEZIUM_H
 #define TG_FORMATS_CONVERT_DEBEZIUM_H
 
-#include "common/base/buf.h"
+#include "common/base/json.h"
+#include "formats/convert/row_mapping.h"
 
 /* The key that marks a delete in the rows of ExtractNewRecordState. */
 #define DEBEZIUM_DELETED "__deleted"
 /* Stands for a large value that an update did not change, and which the source therefore left out. */
 #define DEBEZIUM_PLACEHOLDER "__debezium_unavailable_value"
+/* A source passes on a Kafka tombstone as an object with this member, whose value is the message's key. */
+#define DEBEZIUM_TOMBSTONE "__tombstone"
 
 /* Whether the text, or compact JSON, is one of the forms of the placeholder. None is shorter than it. */
 bool debezium_is_placeholder(struct slice text);
+
+/* Appends a JSON array with the rows, at most two, of the flexible partial update that applies a change
+ * event. `mapping` must be that of a load with the envelope. Errors: TG_SYNTAX if the message is no change
+ * event, TG_INVALID if it cannot be applied exactly, and TG_NOMEM, which sets no message. */
+int debezium_decode(const struct row_mapping *mapping, const struct json_value *message,
+                    struct buf *out, struct tg_errmsg *msg);
 
 #endif

@@ -198,12 +198,16 @@ static struct frame_header find_frame(struct error_log *log, struct slice line)
 void error_log_add(struct error_log *log, const char *reason, struct slice line)
 {
     char position[64] = "";
+    struct frame_header header = {0};
 
     if (log->frames != NULL) {
-        const struct frame_header header = find_frame(log, line);
-
+        header = find_frame(log, line);
         snprintf(position, sizeof position, "partition %d, offset %" PRId64 ": ", header.partition,
                  header.offset);
+    }
+    if (log->is_exact && log->fatal.text[0] == '\0') {
+        tg_fail(&log->fatal, TG_DATA_QUALITY, "%s%s", position, reason);
+        log->fatal_frame = header;
     }
     if (log->rows == 0)
         snprintf(log->first, sizeof log->first, "%s%s", position, reason);

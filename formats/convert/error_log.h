@@ -19,6 +19,7 @@ enum {
     ERROR_LOG_FILES_MAX = 1000,
     ERROR_LOG_NAME_BYTES = 64
 };
+#define ERROR_LOG_NO_REASON       "the row is bad, and there was no memory to say why"
 #define ERROR_LOG_KEEP_US         (UINT64_C(48) * 3600 * 1000000)
 #define ERROR_LOG_TOTAL_BYTES_MAX (UINT64_C(256) * 1024 * 1024)
 
@@ -41,7 +42,11 @@ struct error_log {
     uint32_t rows;
     struct buf text;
     char first[256]; /* the first reason */
-    bool is_probe;   /* only tells whether any row is bad, so it is full after one */
+    /* With is_exact, the row that fails the load: the first that is added. */
+    bool is_exact;
+    struct tg_errmsg fatal;
+    struct frame_header fatal_frame; /* zeroed without one */
+    bool is_probe; /* only tells whether any row is bad, so it is full after one */
 };
 void error_log_init(struct error_log *log, struct error_logs *logs);
 /* Whether another row would be kept. */

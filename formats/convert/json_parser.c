@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/base/memory_account.h"
+#include "formats/convert/debezium.h"
 #include "formats/convert/json_rows.h"
 #include "formats/text/body_signature.h"
 #include "formats/text/frame.h"
@@ -45,6 +46,8 @@ struct json_parser {
     struct json_iter iter;
     struct slice array_line;
     struct json_rows *rows;
+    const struct row_mapping *mapping;
+    struct buf event; /* the rows of a change event, as JSON */
 };
 
 int json_parser_open(const struct row_mapping *mapping, const struct load_options *options,
@@ -52,6 +55,7 @@ int json_parser_open(const struct row_mapping *mapping, const struct load_option
 {
     struct json_parser *p = tg_must_calloc(1, sizeof *p);
     p->options = options;
+    p->mapping = mapping;
     p->at_start = !options->framed;
     if (options->framed)
         p->mode = MESSAGES;
@@ -59,8 +63,8 @@ int json_parser_open(const struct row_mapping *mapping, const struct load_option
         p->mode = BY_LINE;
     else
         p->mode = load_options_is_document(options) ? DOCUMENT : ARRAY;
-    p->may_be_flat =
-        !options->strip_outer_array && !options->has_json_root && options->jsonpaths.count == 0;
+    p->may_be_flat = !options->is_debezium && !options->strip_outer_array &&
+                     !options->has_json_root && options->jsonpaths.count == 0;
     p->capacity = chunk_bytes < JSON_CHUNK_BYTES_MIN ? JSON_CHUNK_BYTES_MIN : chunk_bytes;
     p->data = memory_alloc(p->capacity + PADDING);
     p->pool = json_pool_open();
@@ -79,6 +83,7 @@ void json_parser_close(struct json_parser *parser)
     json_doc_close(parser->doc);
     json_pool_close(parser->pool);
     json_rows_close(parser->rows);
+    buf_close(&parser->event);
     memory_free(parser->data);
     free(parser);
 }
@@ -189,6 +194,26 @@ static int continue_array(struct json_parser *p)
     return err;
 }
 
+/* Replaces the current document with the array of its rows. */
+static int add_event(struct json_parser *p, struct slice line)
+{
+    struct tg_errmsg reason;
+
+    buf_clear(&p->event);
+    int err = debezium_decode(p->mapping, json_doc_root(p->doc), &p->event, &reason);
+    if (err == TG_SYNTAX)
+        return json_rows_add_bad(p->rows, excerpt(line), "%s", reason.text);
+    if (err == TG_INVALID)
+        return json_rows_reject(p->rows, NULL, line, reason.text);
+    if (err != 0 ||
+        (err = json_doc_parse(p->event.data, p->event.len, p->pool, &p->doc, NULL)) != 0)
+        return err;
+    p->in_array = true;
+    p->array_line = line;
+    json_iter_init(&p->iter, json_doc_root(p->doc));
+    return continue_array(p);
+}
+
 /* Adds the rows of a document. The error log gets `line` for document errors and `row_line` for row
  * errors (see json_rows_add). */
 static int add_document(struct json_parser *p, const struct json_value *root, struct slice line,
@@ -196,6 +221,8 @@ static int add_document(struct json_parser *p, const struct json_value *root, st
 {
     const struct json_value *value = root;
 
+    if (p->options->is_debezium)
+        return add_event(p, line);
     p->root_per_element = p->options->has_json_root && p->options->strip_outer_array &&
                           json_value_kind(root) == JSON_ARRAY &&
                           p->options->json_root.steps[0].name != NULL;

@@ -300,7 +300,9 @@ static int report_changes(struct row_converter *c, const struct field_rows *rows
     for (uint32_t i = 0; c->tally->report != NULL && i < rows->change_count; i++) {
         const struct field_change *read = &rows->changes[i];
 
-        if (c->dropped[read->row] != DROP_NONE)
+        /* Debezium sends every JSON document as a string. */
+        if (c->dropped[read->row] != DROP_NONE ||
+            (read->kind == FIELD_PARSED && c->options->is_debezium))
             continue;
         if (read->kind == FIELD_PARSED)
             conversion_report_add(c->tally->report, read->column, CONVERSION_PARSED,
@@ -365,6 +367,8 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
         enum drop reason = DROP_NONE;
         if (bad == BAD_EXPR)
             reason = DROP_EXPR;
+        else if (found != 0 && c->options->is_exact)
+            reason = DROP_INEXACT;
         else if (bad == CONVERT_BAD_TOO_LONG && (strict || is_exact(target)))
             reason = DROP_LENGTH;
         else if (bad == CONVERT_BAD_VALUE && strict)

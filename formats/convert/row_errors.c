@@ -68,6 +68,16 @@ static void print_reason(const struct row_converter *c, uint32_t row,
                    "column(%s) value is incorrect while strict mode is true, src value is %.*s",
                    target->name, shown, text);
         break;
+    case DROP_INEXACT:
+        buf_printf(out,
+                   "column(%s) cannot hold the value exactly; give it a type that does%s, src "
+                   "value is %.*s",
+                   target->name,
+                   target->type.kind == TYPE_DATETIME && !time_zone_is_fixed(&c->options->zone)
+                       ? ", or set timezone to UTC"
+                       : "",
+                   MIN(len, TYPE_TEXT_MAX), text);
+        break;
     case DROP_LENGTH:
         buf_printf(out,
                    "column_name[%s], the length of input is too long than schema. first 32 bytes "
@@ -181,8 +191,8 @@ static void print_bad(const struct row_converter *c, uint32_t columns, const str
 static void log_row(struct row_converter *c, struct buf *reason, struct slice line)
 {
     const char *text = buf_cstr(reason);
-    if (text != NULL)
-        error_log_add(c->tally->log, text, line);
+
+    error_log_add(c->tally->log, text != NULL ? text : ERROR_LOG_NO_REASON, line);
     buf_clear(reason);
 }
 

@@ -12,6 +12,7 @@ enum drop {
     DROP_WHERE,      /* a fault in `where` */
     DROP_EXPR,       /* a fault in the expression of a column */
     DROP_VALUE,      /* invalid value in strict mode */
+    DROP_INEXACT,    /* any change, with load_options.is_exact */
     DROP_LENGTH,     /* too long, in strict mode or for a unique key */
     DROP_KEY,        /* a unique key that the column cannot hold exactly */
     DROP_KEY_LENGTH, /* the key columns together are too long */

@@ -422,6 +422,10 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         return tg_fail(msg, TG_INVALID,
                        DORIS_ANALYSIS
                        "load by MERGE or DELETE is only supported in unique tables.");
+    if (options->is_debezium && !(mapping->unique && schema->merge_on_write))
+        return tg_fail(msg, TG_INVALID,
+                       DORIS_ANALYSIS "envelope debezium needs a table with a PRIMARY KEY, or a "
+                                      "UNIQUE table with enable_unique_key_merge_on_write = true");
     mapping->by_row = options->partial && options->format == LOAD_JSON && mapping->unique;
     mapping->marks_copies = options->marks_copies;
     uint32_t capacity =

@@ -151,10 +151,13 @@ static int read_format(const struct reader *r)
                    {"parquet", LOAD_ARROW, 0, CSV_DORIS},
                    {"json", LOAD_JSON, 0, CSV_DORIS}};
     struct load_options *o = r->options;
-    const char *value = header(r, "format");
+    const char *value = header(r, "format"), *envelope = header(r, "envelope");
 
+    o->is_debezium = envelope != NULL && strcasecmp(envelope, "debezium") == 0;
+    if (envelope != NULL && !o->is_debezium && strcasecmp(envelope, "none") != 0)
+        return unsupported(r, "envelope", envelope);
     if (value == NULL)
-        value = "csv";
+        value = o->is_debezium ? "json" : "csv";
     for (size_t i = 0; i < sizeof FORMATS / sizeof FORMATS[0]; i++) {
         if (strcasecmp(FORMATS[i].name, value) == 0) {
             o->format = FORMATS[i].format;
@@ -476,6 +479,24 @@ static int read_commit_options(const struct reader *r)
     return 0;
 }
 
+static int read_envelope(const struct reader *r)
+{
+    struct load_options *o = r->options;
+
+    if (!o->is_debezium)
+        return 0;
+    if (o->format != LOAD_JSON || header(r, "columns") != NULL || o->jsonpaths.count > 0 ||
+        o->has_json_root || o->strip_outer_array || o->where.root != NULL ||
+        o->delete_when.root != NULL || o->delete_rows || o->commit_options.overwrite)
+        return tg_fail(
+            r->msg, TG_INVALID,
+            DORIS_INVALID
+            "envelope debezium applies JSON events as they are; remove any other format, and "
+            "columns, jsonpaths, json_root, strip_outer_array, where, merge_type and overwrite");
+    o->partial = o->strict_mode = o->is_exact = true;
+    return 0;
+}
+
 /* Unsupported headers that would change what is stored must fail the load. */
 static int refuse_unsupported(const struct reader *r)
 {
@@ -490,7 +511,6 @@ static int refuse_unsupported(const struct reader *r)
         {"partial_update", "false"},
         {"merge_condition", NULL},
         {"trim_space", "false"},
-        {"envelope", "none"},
     };
 
     for (size_t i = 0; i < sizeof REFUSED / sizeof REFUSED[0]; i++) {
@@ -549,7 +569,7 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
         read_compression, read_limits,         read_time_zone,     read_csv,
         read_json,        read_columns,        read_merge,         read_rules,
         read_partitions,  read_commit_options, refuse_unsupported, refuse_empty,
-        check_ignored};
+        read_envelope,    check_ignored};
     struct reader reader = {lookup, ctx, default_label, options, msg};
     const char *label = header(&reader, "label");
 

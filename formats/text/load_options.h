@@ -52,6 +52,8 @@ struct load_options {
     struct commit_options commit_options; /* borrows `partitions` */
     double max_filter_ratio;
     bool strict_mode;
+    bool
+        is_exact; /* a value that would be rounded is bad, and a bad row fails the load; not a header */
     bool zero_is_auto; /* a 0 in an AUTO_INCREMENT column gets a value; not a header */
     /* Each row ends with a further field, which has a character for each column of the schema: 1
      * for RULE_COPIED, plus 2 for RULE_READ. Not a header. */
@@ -84,6 +86,7 @@ struct load_options {
     uint32_t skip_lines;
     bool named_header; /* csv_with_names or csv_with_names_and_types */
 
+    bool is_debezium; /* the header `envelope`; implies partial, strict_mode and is_exact */
     bool by_line;
     bool multi_line; /* by_line is only the default, so a document may span lines */
     bool strip_outer_array;

@@ -220,6 +220,9 @@ static int consume(void *ctx, const struct field_rows *rows, struct row_batch *b
 
     if (err == 0 && pipeline->on_loop && pipeline->log.rows > 0) /* the log is a file */
         return TG_BUSY;
+    if (err == 0 && pipeline->log.fatal.text[0] != '\0')
+        return tg_fail(&pipeline->msg, TG_DATA_QUALITY, DORIS_DATA_QUALITY "%.450s",
+                       pipeline->log.fatal.text);
     if (err == 0 && rows->broken)
         return tg_fail(&pipeline->msg, TG_DATA_QUALITY, DORIS_DATA_QUALITY "%.400s",
                        rows->bad_count > 0 ? rows->bad[rows->bad_count - 1].reason : "");
@@ -586,6 +589,7 @@ static int run_stages(struct load_pipeline *pipeline)
 {
     error_log_init(&pipeline->log, pipeline->context->errors);
     pipeline->log.is_probe = pipeline->on_loop; /* a bad row ends the attempt */
+    pipeline->log.is_exact = pipeline->options->is_exact;
     pipeline->tally = (struct row_tally){.log = &pipeline->log,
                                          .report = &pipeline->result->conversions,
                                          .has_stored_keys = pipeline->request->has_stored_keys};
@@ -617,6 +621,7 @@ static void set_result(struct load_pipeline *pipeline)
 
     snprintf(result->error_file, sizeof result->error_file, "%s", file != NULL ? file : "");
     snprintf(result->first_error, sizeof result->first_error, "%s", pipeline->log.first);
+    result->fatal_frame = pipeline->log.fatal_frame;
     result->on_loop = pipeline->on_loop;
     result->total_rows = pipeline->tally.total;
     result->unselected_rows = pipeline->tally.unselected;

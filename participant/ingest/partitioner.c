@@ -307,9 +307,9 @@ static void filter(struct partitioner *p, struct row_batch *batch, const struct 
             buf_append_str(&reason, "no partition for this tuple. tuple=");
             partition_key_print(&p->plan->partitions, &p->plan->schema, key_of(p, batch, row),
                                 &reason);
-            if (buf_cstr(&reason) != NULL)
-                error_log_add(p->log, (const char *)reason.data,
-                              field_rows_line(source, row, &line));
+            error_log_add(
+                p->log, buf_cstr(&reason) != NULL ? (const char *)reason.data : ERROR_LOG_NO_REASON,
+                field_rows_line(source, row, &line));
         }
     }
     batch->selected = p->selected;

@@ -19,7 +19,7 @@ static bool is_fixed_zone(const char *name)
 static bool has_simple_options(const struct load_options *o)
 {
     return (o->format == LOAD_CSV || o->format == LOAD_JSON) && o->compression == LOAD_PLAIN &&
-           !o->framed && o->columns.count <= SMALL_LOAD_COLUMNS &&
+           !o->framed && !o->is_debezium && o->columns.count <= SMALL_LOAD_COLUMNS &&
            o->columns.assignment_count == 0 && o->where.root == NULL &&
            o->delete_when.root == NULL && o->jsonpaths.count == 0 && !o->has_json_root &&
            o->partitions == NULL;

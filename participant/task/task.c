@@ -105,6 +105,7 @@ int task_load(struct task *task, struct load_request request, struct tg_errmsg *
     call.request = request;
     loop_post(task->loads->loop, &post);
     completion_wait(&call.done);
+    task->fatal_frame = result->fatal_frame;
     if (!call.is_counted)
         count_rows(&call, result);
     else if (!task->has_rows && result->input_err != TG_ALTERED)
@@ -113,7 +114,8 @@ int task_load(struct task *task, struct load_request request, struct tg_errmsg *
         task->reply.loads++;
         return 0;
     }
-    if (result->input_err == TG_DATA_QUALITY && result->first_error[0] != '\0')
+    if (result->input_err == TG_DATA_QUALITY && result->first_error[0] != '\0' &&
+        !task->options.is_exact)
         return tg_fail(msg, TG_DATA_QUALITY, "%s; first error: %s", result->message,
                        result->first_error);
     /* Back-pressure acts before the input is read. This is a limit that the rows themselves exceed. */

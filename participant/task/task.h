@@ -14,6 +14,8 @@ struct task {
     atomic_bool stop;            /* set from any thread; the source must return within seconds */
     atomic_bool others_wait;     /* for a thread; a source that can end early should */
     atomic_ullong bytes;         /* the source adds what it downloads, for SHOW LOAD */
+    struct frame_header
+        fatal_frame; /* the message that failed the last load, if `bytes` is not 0 */
 
     /* Not for sources. */
     struct load_context *loads;
@@ -37,8 +39,8 @@ struct task_source {
      * Export: sets reply.metadata and reply.metadata_url, for the catalog. */
     int (*probe)(void *ctx, struct task *task, struct tg_errmsg *msg);
     /* Routine Load: reply.batch.ranges[i] starts empty at order.cursors[i], and the source raises `to`
-     * as it delivers or skips messages, up to the end of the input. It calls task_load() once, at the
-     * first message, or returns 0 if none arrives soon.
+     * as it delivers or skips messages, up to the end of the input. It calls task_load() at the
+     * first message, or returns 0 if none arrives soon. After a fatal_frame, it may try a shorter batch.
      *
      * Broker Load: loads all of order.objects, with one or a few calls of task_load().
      *

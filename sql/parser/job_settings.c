@@ -43,7 +43,8 @@ static bool is_in(const char *word, const char *list)
 
 bool job_property_is_header(enum job_kind kind, const char *name)
 {
-    return is_in(name, FLAGS " " HEADERS) || (kind == BROKER_LOAD && is_in(name, FILE_HEADERS));
+    return is_in(name, FLAGS " " HEADERS) ||
+           is_in(name, kind == BROKER_LOAD ? FILE_HEADERS : "envelope");
 }
 
 bool job_property_gives_access(const char *name)
@@ -67,6 +68,8 @@ const char *job_level_3_property(const struct job *job)
     for (uint32_t i = 0; i < job->source.count; i++)
         if (is_in(job->source.list[i].name, LEVEL_3_PROPERTIES " catalog.type"))
             return job->source.list[i].name;
+    if (job_has_envelope(job))
+        return "envelope";
     return job->lake.is_database ? "the export of a database" : NULL;
 }
 
@@ -196,12 +199,16 @@ static int check_headers(enum job_kind kind, const struct properties *headers,
                          struct tg_errmsg *msg)
 {
     const char *format = properties_get(headers, "format");
+    const char *envelope = properties_get(headers, "envelope");
     const char *formats = kind == ROUTINE_LOAD ? "csv json" : FILE_FORMATS;
     struct time_zone zone;
 
     if (format != NULL && !is_in(format, formats))
         return tg_fail(msg, TG_UNSUPPORTED, "format '%.64s' is not supported; use one of: %s",
                        format, formats);
+    if (envelope != NULL && !is_in(envelope, "debezium none"))
+        return tg_fail(msg, TG_UNSUPPORTED,
+                       "envelope '%.64s' is not supported; use debezium or none", envelope);
     for (uint32_t i = 0; i < headers->count; i++)
         if (is_in(headers->list[i].name, FLAGS) && !is_in(headers->list[i].value, "true false"))
             return tg_fail(msg, TG_INVALID, "'%s' must be true or false", headers->list[i].name);
@@ -393,6 +400,8 @@ int job_settings_apply(const struct statement *stmt, struct job *job, struct tg_
         err = set_property(stmt, &stmt->job_properties.list[i], job, msg);
     for (uint32_t i = 0; err == 0 && i < job->target_count; i++)
         err = check_headers(job->kind, &job->targets[i].headers, msg);
+    if (stmt->kind == STATEMENT_CREATE_JOB && job_has_envelope(job))
+        job->start.offset = JOB_OFFSET_BEGINNING; /* where the snapshot is */
     if (err == 0 && job->kind == ROUTINE_LOAD)
         err = set_positions(source, job, msg);
     for (uint32_t i = 0; err == 0 && i < source->count; i++)

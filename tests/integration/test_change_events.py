@@ -2,11 +2,15 @@
 """Debezium's JSON, written by hand. tests/mirror/test_debezium.py runs the real one."""
 
 import base64
+import contextlib
+import itertools
 import json
 
 import pytest
 
+import kafka_mock
 import tide
+from routine_load import Job
 
 PLACEHOLDER = "__debezium_unavailable_value"
 
@@ -59,3 +63,140 @@ def test_plain_json_stores_no_unread_delete(c, model):
             rows, columns="k,__deleted", merge_type="MERGE", delete="__deleted='true'"
         )
         assert c.read(table) == []
+
+
+ENVELOPE = {"envelope": "debezium", "max_filter_ratio": "1", "timezone": "+02:00"}
+TEXT = {"type": "string"}
+NAMES = (f"t{n}" for n in itertools.count())
+
+
+def named(name, base="int64"):
+    return {"type": base, "name": f"io.debezium.{name}"}
+
+
+def decimal(scale):
+    name = "org.apache.kafka.connect.data.Decimal"
+    return {"type": "bytes", "name": name, "parameters": {"scale": str(scale)}}
+
+
+def event(op, after=None, before=None, v=TEXT):
+    """`v` is the schema of that field, or None for an event without a schema."""
+    payload = {"before": before, "after": after, "op": op}
+    if v is None:
+        return payload
+    fields = [{"field": name, "type": "int32"} for name in "kn"] + [{"field": "v", **v}]
+    images = [{"field": name, "type": "struct", "fields": fields} for name in ("before", "after")]
+    return {"schema": {"type": "struct", "fields": images}, "payload": payload}
+
+
+def create(c, column="STRING"):
+    c.sql(f"CREATE TABLE d.{(table := next(NAMES))} (K INT PRIMARY KEY, v {column}, n INT)")
+    return table
+
+
+def rows_of(c, table):
+    return c.sql(f"SELECT * FROM d.{table} ORDER BY k")["data"]
+
+
+@pytest.mark.parametrize("together", [True, False])
+def test_operations(c, together):
+    events = [event("rc"[k % 2], {"k": k, "v": f"v{k}", "n": 0}) for k in range(4)] + [
+        event("u", {"k": 0, "v": PLACEHOLDER, "n": 1}),
+        event("u", {"k": 1, "v": None, "n": 2}, {"k": 1}),
+        event("d", before={"k": 2, "v": PLACEHOLDER, "dropped": 0}),
+        None,
+        {"schema": None, "payload": None},
+        event("u", {"k": 4, "v": "\\N", "n": 3}, {"k": 3}, v=None),
+    ]
+    table = create(c)
+    for body in [lines(*events)] if together else map(lines, events):
+        assert c.load_ok(table, body, ENVELOPE)["NumberChangedValues"] == 0
+    assert rows_of(c, table) == [[0, "v0", 1], [1, None, 2], [4, "\\N", 3]]
+
+
+def test_logical_types(c):
+    cases = [
+        (decimal(2), "1234", "-26588.24"),
+        (decimal(0), b64(b"\xff\0\0"), "-65536"),
+        (decimal(3), "AA==", "0.000"),
+        (decimal(-2), "AA==", "0"),
+        (decimal(-2), "BQ==", "500"),
+        (decimal(2), 1.25, "1.25"),
+        (decimal(60), b64((10**50 + 1).to_bytes(22, "big")), f"0.{10**50 + 1:060}"),
+        (named("data.VariableScaleDecimal", "struct"), {"scale": 1, "value": "Dw=="}, "1.5"),
+        (named("time.Date"), -1, "1969-12-31"),
+        (named("time.Timestamp"), -1, "1969-12-31 23:59:59.999"),
+        (named("time.MicroTimestamp"), 10**15, "2001-09-09 01:46:40"),
+        (named("time.NanoTimestamp"), 10, "1970-01-01 00:00:00.00000001"),
+        (named("time.MicroTime"), -360_000_500_000, "-100:00:00.5"),
+        (named("time.IsoTimestamp", "string"), "2024-06-01T10:00:00Z", "2024-06-01T10:00:00"),
+        ({"type": "bytes"}, "AAE=", "0x0001"),
+        ({"type": "array", "items": decimal(1)}, ["Dw==", None], "[1.5,null]"),
+    ]
+    events = [event("c", {"k": k, "v": case[1]}, v=case[0]) for k, case in enumerate(cases)]
+    c.load_ok(table := create(c), lines(*events), ENVELOPE)
+    assert [row[1] for row in rows_of(c, table)] == [case[2] for case in cases]
+
+
+@pytest.mark.parametrize(
+    "column, schema, value, error",
+    [
+        ("DECIMAL(9,1)", decimal(2), "BNI=", "cannot hold the value exactly"),
+        ("ARRAY<INT>", {"items": decimal(2)}, ["BNI="], "cannot hold the value exactly"),
+        ("DATETIME(3)", named("time.MicroTimestamp"), 1, "cannot hold the value exactly"),
+        ("TIME", named("time.MicroTime"), 1, "cannot hold the value exactly"),
+        ("VARCHAR(1)", TEXT, "abcde", "cannot hold the value exactly"),
+        ("FLOAT", {"type": "double"}, 0.123456789, "more digits"),
+        ("DOUBLE", {"type": "int64"}, 2**53 + 1, "more digits"),
+        ("DATE", named("time.Date"), 2**31 - 1, "outside the years"),
+        ("DATE", {"type": "int32"}, 20240601, "not a time"),
+        ("DATE", None, 20240601, "schemas.enable"),
+        ("DECIMAL(9,2)", None, "1234", "schemas.enable"),
+        ("STRING NOT NULL", TEXT, PLACEHOLDER, "allow NULL"),
+        ("STRING NOT NULL", TEXT, None, "not nullable"),
+    ],
+)
+def test_inexact_value_fails_the_load(c, column, schema, value, error):
+    body = lines(event("u", {"k": 1, "v": value}, v=schema))
+    tide.assert_load_failed(c.load(create(c, column), body, ENVELOPE), error)
+
+
+def test_inexact_event_fails_the_load(c):
+    table, good = create(c), event("c", {"k": 1})
+    for bad, error in [
+        (event("t"), "TRUNCATE TABLE"),
+        (event("x"), "`x` is unknown"),
+        (event("d"), "no row in `before`"),
+        (event("c", {"k": 1, "extra": None}), "`extra` is not a column"),
+        (event("c", {"k": 1, "__DORIS_DELETE_SIGN__": 1}, v=None), "is not a column"),
+        (event("c", {"v": "a"}), "lacks a key column"),
+        (event("c", {"k": 1, "v": PLACEHOLDER}), "REPLICA IDENTITY FULL"),
+        (event("u", {"k": 2, "v": PLACEHOLDER}, {"k": 1}), "REPLICA IDENTITY FULL"),
+        ({"k": 1}, "no change event"),
+    ]:
+        tide.assert_load_failed(c.load(table, lines(good, bad), ENVELOPE), error)
+    tide.assert_load_failed(c.load(table, lines(good) + "\n{", ENVELOPE), "Parse json")
+    tide.assert_load_failed(c.load(table, lines(good), ENVELOPE | {"where": "k > 1"}), "remove")
+    assert rows_of(c, table) == []
+    c.create_table("appended", "k INT")
+    tide.assert_load_failed(c.load("appended", lines(good), ENVELOPE), "PRIMARY KEY")
+
+
+@pytest.mark.long
+def test_job_pauses_exactly_at_the_event(c, runs_kafka_client):
+    with contextlib.closing(kafka_mock.Broker()) as broker:
+        broker.create_topic(table := create(c, "TINYINT"))
+        rows = [{"k": 0}, {"k": 1}, {"k": 2, "v": 300}, {"k": 3, "w": 3}]
+        broker.produce(table, [lines(event("c", row, v=None)) for row in rows])
+        broker.produce(table, [None], key='{"k":0}')
+        job = Job(c, broker.address, table, **ENVELOPE)
+        assert job.wait_paused("partition 0, offset 2: column(v)")["Progress"] == {"0": "1"}
+        c.sql(f"ALTER TABLE d.{table} MODIFY COLUMN v INT")
+        job.control("RESUME")
+        job.wait_paused("partition 0, offset 3: the field `w`")
+        c.sql(f"ALTER TABLE d.{table} RENAME COLUMN v w")
+        job.control("RESUME")
+        assert job.wait_loaded(5)["Statistic"]["totalRows"] == 5
+        expected = [[1, None, None], [2, 300, None], [3, 3, None]]
+        tide.wait_until("the rows are visible", lambda: rows_of(c, table) == expected)
+        job.control("STOP")

@@ -148,7 +148,7 @@ CASES["starrocks"] = [
             ("partial_columns", "1"),
             ("merge_condition", "v"),
             ("trim_space", "true"),
-            ("envelope", "debezium"),
+            ("envelope", "canal"),
             ("negative", "TRUE"),
         ]
     ],

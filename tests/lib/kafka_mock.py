@@ -57,11 +57,11 @@ class Broker:
         for _ in range(1000):
             assert call("mock_broker_push_request_error_rtts", self.mock, *delay) == 0
 
-    def produce(self, topic, values, partition=0):
+    def produce(self, topic, values, partition=0, key=None):
         """The values are ASCII text or None."""
         handle = call("topic_new", self.producer, topic, None, returns=Handle)
         for value in values:
-            payload, key = (value, c_size_t(len(value or ""))), (None, c_size_t(0))
-            assert call("produce", handle, partition, COPY_PAYLOAD, *payload, *key, None) == 0
+            texts = (value, c_size_t(len(value or "")), key, c_size_t(len(key or "")))
+            assert call("produce", handle, partition, COPY_PAYLOAD, *texts, None) == 0
         assert call("flush", self.producer, tide.DEADLINE_S * 1000) == 0
         call("topic_destroy", handle)

@@ -9,6 +9,7 @@
 
 #include "common/base/checksum.h"
 #include "common/base/fair_share.h"
+#include "formats/convert/debezium.h"
 #include "formats/text/frame.h"
 #include "participant/task/kafka/kafka_fetch.h"
 #include "participant/task/kafka/kafka_probe.h"
@@ -56,6 +57,9 @@ struct batch {
     struct frame_header frame;
     struct slice header; /* what the load has yet to read of the current frame */
     struct slice text;
+    struct buf tombstone;
+    /* If `bytes` is not 0, the batch has only the messages of this one's partition that precede it. */
+    struct frame_header until;
 };
 
 int kafka_task_error(const struct task *task, int err, struct tg_errmsg *msg)
@@ -348,6 +352,7 @@ static void take_message(struct batch *b, struct partition_state *p,
                          const rd_kafka_message_t *message)
 {
     const struct job_limits *limits = &b->task->order.limits;
+    const bool follows_gap = message->offset > p->range->to;
 
     p->range->to = message->offset + 1;
     p->range->last = fingerprint(message);
@@ -357,11 +362,19 @@ static void take_message(struct batch *b, struct partition_state *p,
     b->messages++;
     b->source.received += message->len;
     b->is_full = b->messages >= limits->batch_rows || b->source.received >= limits->batch_bytes;
-    if (message->len == 0) {
+    b->text = slice_of(message->payload, message->len);
+    /* Kafka's compaction may have removed the delete event that a tombstone follows. */
+    if (message->len == 0 && message->key_len > 0 && b->task->options.is_debezium &&
+        (follows_gap || *(const char *)message->key == '{')) {
+        buf_clear(&b->tombstone);
+        buf_printf(&b->tombstone, "{\"" DEBEZIUM_TOMBSTONE "\":%.*s}",
+                   (int)MIN(message->key_len, STRING_BYTES_MAX), (const char *)message->key);
+        b->text = buf_slice(&b->tombstone);
+    }
+    if (b->text.len == 0) {
         b->task->reply.batch.counts.unselected++;
         return;
     }
-    b->text = slice_of(message->payload, message->len);
     b->frame = (struct frame_header){.bytes = (uint32_t)b->text.len,
                                      .partition = (uint16_t)message->partition,
                                      .offset = message->offset};
@@ -397,11 +410,13 @@ static int take(struct batch *b, const rd_kafka_message_t *message, struct tg_er
                        "the message at offset %" PRId64
                        " of partition %d exceeds %d bytes; to skip it, " REPOSITION,
                        message->offset, message->partition, FRAME_BYTES_MAX);
-    if (message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF)
+    if (b->until.bytes != 0 && message->offset >= b->until.offset)
+        b->is_full = true;
+    else if (message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF)
         take_end(b, p, message->offset);
     else
         take_message(b, p, message);
-    return 0;
+    return b->tombstone.err != 0 ? tg_fail(msg, TG_NOMEM, "out of memory") : 0;
 }
 
 /* Connecting, or passing a long aborted transaction, can take longer than the interval. Since the next
@@ -491,8 +506,12 @@ static int add_partitions(struct batch *b, struct tg_errmsg *msg)
         const size_t i = (order->id % order->cursor_count + n) % order->cursor_count;
         const struct job_cursor *cursor = &order->cursors[i];
         struct job_range *range = &b->task->reply.batch.ranges[i];
-        int err = kafka_fetch_add(&b->fetch, cursor->partition, cursor->offset, msg);
 
+        *range = (struct job_range){cursor->partition, cursor->offset, cursor->offset, cursor->last,
+                                    cursor->spare};
+        if (b->until.bytes != 0 && cursor->partition != b->until.partition)
+            continue;
+        int err = kafka_fetch_add(&b->fetch, cursor->partition, cursor->offset, msg);
         if (err != 0)
             return kafka_task_error(b->task, err, msg);
         b->partitions[cursor->partition] =
@@ -501,12 +520,16 @@ static int add_partitions(struct batch *b, struct tg_errmsg *msg)
     return 0;
 }
 
-int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch, struct task *task,
-                     struct tg_errmsg *msg)
+/* Ends before task->fatal_frame, and then returns TG_DATA_QUALITY without a message if the batch is empty. */
+static int load_batch(struct kafka_client *client, struct memory_budget *prefetch,
+                      struct task *task, struct tg_errmsg *msg)
 {
     struct batch *b = tg_must_calloc(1, sizeof *b);
 
     task->options.framed = true;
+    b->until = task->fatal_frame;
+    task->fatal_frame.bytes = 0;
+    task->reply.batch.counts = (struct job_counts){0};
     b->task = task;
     b->source = (struct load_source){.read = read_frames, .accept = extend_interval, .ctx = b};
     b->memory = prefetch;
@@ -519,8 +542,24 @@ int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch
     b->load_started_ms = now_ms();
     if (err == 0 && !b->has_ended)
         err = task_load(task, (struct load_request){.source = &b->source}, msg);
+    if (err == 0 && b->until.bytes != 0 && b->messages == 0)
+        err = TG_DATA_QUALITY;
+    buf_close(&b->tombstone);
     kafka_fetch_close(&b->fetch);
     (void)charge(b, 0);
     free(b);
+    return err;
+}
+
+/* A job pauses exactly at an event that it cannot apply, so that a user who skips the event or renames a column
+ * affects no earlier one. Each attempt is shorter than the last; the next task then fails at its first message. */
+int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch, struct task *task,
+                     struct tg_errmsg *msg)
+{
+    int err;
+
+    do
+        err = load_batch(client, prefetch, task, msg);
+    while (err == TG_DATA_QUALITY && task->fatal_frame.bytes != 0);
     return err;
 }

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Fuzzes the decoder of change events. What it accepts must become at most two rows, each with its key. */
+#include <string.h>
+
+#include "common/base/check.h"
+#include "formats/convert/debezium.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static const char *lookup(void *ctx, const char *name)
+{
+    (void)ctx;
+    return strcmp(name, "envelope") == 0 ? "debezium" : NULL;
+}
+
+static void decode(const struct json_value *message, uint8_t kind)
+{
+    const struct schema_column columns[] = {
+        {.name = "k", .type = {.kind = TYPE_INT}},
+        {.name = "v", .type = {.kind = kind}, .nullable = true}};
+    struct schema schema;
+    struct load_options options;
+    struct row_mapping mapping;
+    struct buf out = BUF_INIT;
+    struct tg_errmsg msg = {0};
+    struct json_doc *rows;
+
+    schema_init(&schema);
+    schema.key_model = KEY_UNIQUE;
+    schema.merge_on_write = true;
+    for (size_t i = 0; i < 2; i++)
+        TG_CHECK(schema_add_column(&schema, &columns[i], NULL) == 0);
+    schema.key_count = 1;
+    TG_CHECK(load_options_parse(lookup, NULL, "L", &options, NULL) == 0);
+    TG_CHECK(row_mapping_build(&schema, &options, 0, &mapping, NULL) == 0);
+    if (debezium_decode(&mapping, message, &out, &msg) == 0) {
+        TG_CHECK(json_doc_parse(out.data, out.len, NULL, &rows, NULL) == 0);
+        for (size_t i = 0; i < json_value_count(json_doc_root(rows)); i++)
+            TG_CHECK(i < 2 && json_value_get(json_value_at(json_doc_root(rows), i), "k") != NULL);
+        json_doc_close(rows);
+    } else {
+        TG_CHECK(msg.text[0] != '\0');
+    }
+    buf_close(&out);
+    row_mapping_close(&mapping);
+    load_options_close(&options);
+    schema_close(&schema);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static const uint8_t KINDS[] = {TYPE_STRING, TYPE_FLOAT, TYPE_DOUBLE, TYPE_DATE, TYPE_JSON};
+    struct json_doc *doc;
+
+    if (json_doc_parse(data, size, NULL, &doc, NULL) != 0)
+        return 0;
+    for (size_t i = 0; i < sizeof KINDS; i++)
+        decode(json_doc_root(doc), KINDS[i]);
+    json_doc_close(doc);
+    return 0;
+}
