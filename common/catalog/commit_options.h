@@ -40,7 +40,9 @@ RECORD_DECLARE(revert_options, REVERT_OPTIONS_FIELDS);
     F(SINCE(2, RECORD(revert_options)), revert)                                                    \
     /* With `staged`: it brings the copy from version copy_after to version copy_end - 1. */       \
     F(SINCE(3, UINT(version_t)), copy_after)                                                       \
-    F(SINCE(3, UINT(version_t)), copy_end) /* 0 if the copy cannot catch up */
+    F(SINCE(3, UINT(version_t)), copy_end) /* 0 if the copy cannot catch up */                     \
+    /* It joins the running load of a Routine Load, whose report commits both. */                  \
+    F(SINCE(3, BOOL), of_rejected)
 RECORD_DECLARE(commit_options, COMMIT_OPTIONS_FIELDS);
 
 static inline bool commit_condition_is_set(const struct commit_condition *condition)

@@ -78,7 +78,7 @@ RECORD_DECLARE(job_batch, JOB_BATCH_FIELDS);
 #define JOB_PATH_FIELDS(F) F(TEXT(JOB_URL_BYTES_MAX), url) /* as written; never NULL */
 RECORD_DECLARE(job_path, JOB_PATH_FIELDS);
 
-/* The table of a Routine Load, or one DATA INFILE clause.
+/* The table of a Routine Load, then any for its rejected messages; or one DATA INFILE clause.
  *
  * `headers` are those of Stream Load. With COLUMNS FROM PATH there is also "columns_from_path", such as
  * "`a`,`b`"; those names are not in "columns". "format" and "compress_type" are absent unless given. */
@@ -175,6 +175,15 @@ RECORD_DECLARE(job, JOB_FIELDS);
 static inline bool job_has_ended(const struct job *job)
 {
     return job->state >= JOB_STOPPED;
+}
+
+#define REJECTED_COLUMNS \
+    "job VARCHAR(128), kafka_partition INT, kafka_offset BIGINT, reason STRING, message BLOB"
+
+/* The table for rejected messages, or 0. Since feature level 3. */
+static inline table_id job_rejected_table(const struct job *job)
+{
+    return job->kind == ROUTINE_LOAD && job->target_count > 1 ? job->targets[1].table : 0;
 }
 
 static inline bool export_is_to_folder(const struct job *job)

@@ -62,7 +62,10 @@ RECORD_DECLARE(export_tag, EXPORT_TAG_FIELDS);
     F(ADDED(BOOL), takes_fingerprints)                                                            \
     /* Database export. */                                                                        \
     F(ADDED(UINT(db_id)), database)                                                               \
-    F(ADDED(BUF(TASK_METADATA_BYTES_MAX)), set) /* JSON; empty before the first consistent set */
+    F(ADDED(BUF(TASK_METADATA_BYTES_MAX)), set) /* JSON; empty before the first consistent set */ \
+    /* Routine Load: the table for rejected messages, if its id is not 0. */                      \
+    F(ADDED(RECORD(job_target)), rejected)                                                        \
+    F(ADDED(UINT(uint32_t)), rejected_schema)
 MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
 
 enum task_outcome {

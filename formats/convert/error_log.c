@@ -195,7 +195,7 @@ static struct frame_header find_frame(struct error_log *log, struct slice line)
     }
 }
 
-void error_log_add(struct error_log *log, const char *reason, struct slice line)
+static void add(struct error_log *log, const char *reason, struct slice line, bool is_fatal)
 {
     char position[64] = "";
     struct frame_header header = {0};
@@ -205,13 +205,19 @@ void error_log_add(struct error_log *log, const char *reason, struct slice line)
         snprintf(position, sizeof position, "partition %d, offset %" PRId64 ": ", header.partition,
                  header.offset);
     }
-    if (log->is_exact && log->fatal.text[0] == '\0') {
+    if (log->reject != NULL && !header.is_rejected) {
+        header.is_rejected = true;
+        memcpy(log->frame, &header, sizeof header);
+        log->reject(log->reject_data, header,
+                    slice_of(log->frame + FRAME_HEADER_BYTES, header.bytes), reason);
+    }
+    if (is_fatal && log->fatal.text[0] == '\0') {
         tg_fail(&log->fatal, TG_DATA_QUALITY, "%s%s", position, reason);
         log->fatal_frame = header;
     }
     if (log->rows == 0)
         snprintf(log->first, sizeof log->first, "%s%s", position, reason);
-    if (!error_log_has_space(log))
+    if (!error_log_has_space(log) || log->rows == ERROR_LOG_ROWS_MAX)
         return;
     log->rows++;
     size_t shown = line.len < ERROR_LOG_LINE_MAX ? line.len : ERROR_LOG_LINE_MAX;
@@ -225,6 +231,16 @@ void error_log_add(struct error_log *log, const char *reason, struct slice line)
     buf_append_str(&log->text, ". src line [");
     append_printable(&log->text, slice_of(line.data, shown));
     buf_append_str(&log->text, shown < line.len ? " error log is too long]; \n" : "]; \n");
+}
+
+void error_log_add(struct error_log *log, const char *reason, struct slice line)
+{
+    add(log, reason, line, log->is_exact);
+}
+
+void error_log_add_malformed(struct error_log *log, const char *reason, struct slice line)
+{
+    add(log, reason, line, log->is_exact && log->reject == NULL);
 }
 
 static int write_file(const char *path, const struct buf *text)

@@ -32,6 +32,10 @@ void error_logs_close(struct error_logs *logs);
 /* Appends the file that ErrorURL names to `out`. Returns 0, TG_NOT_FOUND, TG_IO or TG_NOMEM. */
 int error_logs_read(struct error_logs *logs, const char *name, struct buf *out);
 
+/* Takes a message that has a bad row, once, with the reason of the first. */
+typedef void error_log_reject(void *data, struct frame_header header, struct slice message,
+                              const char *reason);
+
 /* The log of one load, buffered in memory. Best effort: a write failure does not fail the load. */
 struct error_log {
     struct error_logs *logs; /* NULL to write no file */
@@ -39,6 +43,8 @@ struct error_log {
     const char *input; /* the file that rows now come from, or NULL; borrowed */
     /* Of the current batch: field_rows.frames, and the frame of the last line. Borrowed. */
     uint8_t *frames, *frame;
+    error_log_reject *reject; /* optional, for framed input */
+    void *reject_data;
     uint32_t rows;
     struct buf text;
     char first[256]; /* the first reason */
@@ -52,10 +58,12 @@ void error_log_init(struct error_log *log, struct error_logs *logs);
 /* Whether another row would be kept. */
 static inline bool error_log_has_space(const struct error_log *log)
 {
-    return log->rows < (log->is_probe ? 1 : ERROR_LOG_ROWS_MAX);
+    return log->reject != NULL || log->rows < (log->is_probe ? 1 : ERROR_LOG_ROWS_MAX);
 }
 /* With framed input, `line` must be part of a message, whose position then precedes the reason. */
 void error_log_add(struct error_log *log, const char *reason, struct slice line);
+/* The same for text that holds no row. With `reject`, it does not fail an exact load. */
+void error_log_add_malformed(struct error_log *log, const char *reason, struct slice line);
 /* Writes the file if there are rows. Returns its name, NULL if there is none. */
 const char *error_log_finish(struct error_log *log);
 void error_log_close(struct error_log *log);

@@ -286,6 +286,8 @@ int json_rows_add_bad(struct json_rows *rows, struct slice line, const char *for
     const char *text = buf_cstr(&reason);
     if (text != NULL)
         err = json_rows_reject(rows, NULL, line, text);
+    if (err == 0)
+        rows->bad[rows->bad_count - 1].is_malformed = true;
     buf_close(&reason);
     return err;
 }

@@ -34,7 +34,7 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
 bool json_rows_add_flat(struct json_rows *rows, struct slice line);
 /* Whether `value` is an object with a delete sign that is set and would matter to this load. */
 bool json_rows_marks_delete(const struct json_rows *rows, const struct json_value *value);
-/* Adds a bad row. */
+/* Adds a bad row for a malformed document. */
 int json_rows_add_bad(struct json_rows *rows, struct slice line, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Adds a parsed value as a bad row; `line` is as for json_rows_add. */

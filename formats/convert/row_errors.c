@@ -201,6 +201,10 @@ void row_errors_log(struct row_converter *c, const struct field_rows *rows, bool
     struct buf reason = BUF_INIT, line = BUF_INIT;
 
     for (uint32_t i = 0; i < rows->bad_count && error_log_has_space(c->tally->log); i++) {
+        if (rows->bad[i].is_malformed) {
+            error_log_add_malformed(c->tally->log, rows->bad[i].reason, rows->bad[i].line);
+            continue;
+        }
         print_bad(c, rows->columns, &rows->bad[i], &reason);
         log_row(c, &reason, rows->bad[i].line);
     }

@@ -23,6 +23,7 @@ struct field_bad {
     uint32_t found;
     struct slice line;
     const char *reason; /* for FIELD_BAD_TEXT; owned by the reader */
+    bool is_malformed;  /* a JSON document in which no row was found */
 };
 
 /* A field that holds the two characters \N rather than NULL. */

@@ -13,6 +13,7 @@
 struct frame_header {
     uint32_t bytes; /* of the message */
     uint16_t partition;
+    bool is_rejected; /* set by the error log */
     int64_t offset;
 };
 

@@ -186,6 +186,10 @@ struct load_request {
     void (*probe_client)(void *data);
     /* Optional; called on any thread. Must make source->read fail instead of block. */
     void (*interrupt)(void *data);
+    /* Optional, both or neither; called on the worker. The second follows the end of the input, and may run a
+     * load with commit_options.of_rejected in the transaction. Its error aborts that. */
+    error_log_reject *reject;
+    int (*store_rejected)(void *data, txn_id txn, struct tg_errmsg *msg);
     /* Optional; called on the loop once the rows are written. Fills in the progress of a job that is
      * to be committed with them, which the load then owns. An error aborts the load. */
     int (*attach)(void *data, const struct load_result *result, struct job_batch *batch,

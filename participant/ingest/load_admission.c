@@ -12,9 +12,11 @@
 enum { QUEUED_MS_UNREFUSED = 50 * 1000 /* the longest delay of a load that must not be refused */ };
 
 /* A copy is maintenance, which has its own limits. */
+/* A load of rejected messages would queue behind the load that waits for it. */
 static bool needs_admission(const struct load_request *request)
 {
-    return !request->system && !request->is_empty && request->copy == NULL;
+    return !request->system && !request->is_empty && request->copy == NULL &&
+           !request->options->commit_options.of_rejected;
 }
 
 static bool must_queue(const struct load *load)

@@ -491,6 +491,8 @@ static int write_rows(struct load_pipeline *pipeline)
     err = pipeline->source->next_file != NULL ? read_files(pipeline) : read_file(pipeline, &whole);
     if (err == 0)
         err = check_quality(pipeline, true);
+    if (err == 0 && request->store_rejected != NULL)
+        err = request->store_rejected(request->data, pipeline->plan.txn, &pipeline->msg);
     if (err != 0 && request->withdrawn != NULL && !pipeline->options->commit_options.overwrite) {
         TG_CHECK(pipeline->options->join != 0 && !pipeline->on_loop);
         pipeline->is_withdrawing = true;
@@ -590,6 +592,8 @@ static int run_stages(struct load_pipeline *pipeline)
     error_log_init(&pipeline->log, pipeline->context->errors);
     pipeline->log.is_probe = pipeline->on_loop; /* a bad row ends the attempt */
     pipeline->log.is_exact = pipeline->options->is_exact;
+    pipeline->log.reject = pipeline->request->reject;
+    pipeline->log.reject_data = pipeline->request->data;
     pipeline->tally = (struct row_tally){.log = &pipeline->log,
                                          .report = &pipeline->result->conversions,
                                          .has_stored_keys = pipeline->request->has_stored_keys};

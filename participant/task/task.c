@@ -6,9 +6,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/completion.h"
+#include "common/base/doris_status.h"
+#include "common/types/type_binary.h"
 
 enum { BATCH_GRACE_SECONDS = 300 }; /* to write and commit a batch after its interval */
 
@@ -17,6 +20,7 @@ struct task_call {
     struct load_request request;
     struct load_result result;
     bool is_counted;
+    struct frame_header oversized; /* the first rejected message that no column can hold */
     struct completion done;
 };
 
@@ -54,7 +58,8 @@ static int attach(void *data, const struct load_result *result, struct job_batch
     struct task_call *call = data;
 
     count_rows(call, result);
-    if (call->task->reply.batch.counts.loaded == 0) { /* a commit would create a version */
+    /* A commit would create a version. */
+    if (call->task->reply.batch.counts.loaded == 0 && call->task->rejected.len == 0) {
         snprintf(call->task->reply.error, sizeof call->task->reply.error, "%s",
                  result->first_error);
         return tg_fail(msg, TG_CANCELED, "the batch has %s",
@@ -86,26 +91,123 @@ static void start_load(struct loop_call *post)
     load_start(call->task->loads, &call->request);
 }
 
+static void run_load(struct task_call *call)
+{
+    struct loop_call post = {.run = start_load, .data = call};
+
+    call->request.db = call->task->order.db;
+    call->request.user = call->task->order.owner;
+    call->request.interrupt = interrupt;
+    call->request.done = on_loaded;
+    call->request.data = call;
+    loop_post(call->task->loads->loop, &post);
+    completion_wait(&call->done);
+}
+
+/* ---- Rejected messages ---- */
+
+static void reject(void *data, struct frame_header header, struct slice message, const char *reason)
+{
+    struct task_call *call = data;
+    struct buf *out = &call->task->rejected;
+
+    if (message.len > STRING_BYTES_MAX) {
+        if (call->oversized.bytes == 0)
+            call->oversized = header;
+        return;
+    }
+    buf_printf(out,
+               "{\"job\":\"%s\",\"kafka_partition\":%d,\"kafka_offset\":%" PRId64 ",\"reason\":",
+               call->task->order.name, header.partition, header.offset);
+    json_append_string(out, slice_of(reason, strnlen(reason, TG_ERRMSG_MAX)));
+    buf_append_str(out, ",\"message\":\"");
+    binary_append_text(message, out);
+    buf_append_str(out, "\"}\n");
+}
+
+static int read_rejected(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
+                         size_t *n, struct tg_errmsg *msg)
+{
+    const struct buf *rows = source->ctx;
+
+    (void)deadline_ms;
+    (void)msg;
+    *n = MIN(cap, rows->len - (size_t)source->received);
+    memcpy(out, rows->data + source->received, *n);
+    source->received += *n;
+    return 0;
+}
+
+static const char *rejected_header(void *ctx, const char *name)
+{
+    (void)ctx;
+    return strcmp(name, "format") == 0 ? "json" : NULL;
+}
+
+static int store_rejected(void *data, txn_id txn, struct tg_errmsg *msg)
+{
+    const struct task_call *batch = data;
+    struct task *task = batch->task;
+    const struct job_target *table = &task->order.rejected;
+    struct load_source source = {.read = read_rejected, .ctx = &task->rejected};
+    struct load_options options;
+    struct task_call call = {.task = task,
+                             .done = COMPLETION_INIT,
+                             .request = {.table = table->name,
+                                         .options = &options,
+                                         .source = &source,
+                                         .size_hint = task->rejected.len,
+                                         .expected_table = table->table,
+                                         .expected_schema = task->order.rejected_schema}};
+
+    if (batch->oversized.bytes != 0)
+        return tg_fail(
+            msg, TG_DATA_QUALITY,
+            "partition %d, offset %" PRId64
+            ": the message is bad, and too large for table %s; set the job's offset after it",
+            batch->oversized.partition, batch->oversized.offset, table->name);
+    if (task->rejected.len == 0 || task->rejected.err != 0)
+        return task->rejected.err == 0
+                   ? 0
+                   : tg_fail(msg, TG_NOMEM, "out of memory for rejected messages");
+    int err = load_options_parse(rejected_header, NULL, "", &options, msg);
+    options.join = txn;
+    options.timeout_ms = BATCH_GRACE_SECONDS * 1000;
+    options.strict_mode = options.is_exact = options.commit_options.of_rejected = true;
+    if (err == 0)
+        run_load(&call);
+    load_options_close(&options);
+    if (call.result.status != LOAD_SUCCESS)
+        err = tg_fail(msg, call.result.input_err != 0 ? call.result.input_err : TG_TXN_ABORTED,
+                      "%s", doris_reason(call.result.message));
+    else if (call.result.conversions.unknown > 0)
+        err = tg_fail(msg, TG_INVALID, "it lacks the columns %s; add them",
+                      call.result.conversions.unknown_names);
+    return err == 0
+               ? 0
+               : tg_wrap(msg, err, "could not store rejected messages in table %s", table->name);
+}
+
+/* ---- Tasks ---- */
+
 int task_load(struct task *task, struct load_request request, struct tg_errmsg *msg)
 {
     struct task_call call = {.task = task, .done = COMPLETION_INIT};
-    struct loop_call post = {.run = start_load, .data = &call};
     const struct load_result *result = &call.result;
 
-    request.db = task->order.db;
     request.table = task->order.target.name;
-    request.user = task->order.owner;
     request.options = &task->options;
     request.expected_table = task->order.target.table;
     request.expected_schema = task->order.schema;
     request.attach = task->order.kind == ROUTINE_LOAD ? attach : NULL;
-    request.interrupt = interrupt;
-    request.done = on_loaded;
-    request.data = &call;
+    if (task->order.rejected.table != 0) {
+        request.reject = reject;
+        request.store_rejected = store_rejected;
+    }
     call.request = request;
-    loop_post(task->loads->loop, &post);
-    completion_wait(&call.done);
-    task->fatal_frame = result->fatal_frame;
+    run_load(&call);
+    buf_close(&task->rejected);
+    task->fatal_frame = result->fatal_frame.bytes != 0 ? result->fatal_frame : call.oversized;
     if (!call.is_counted)
         count_rows(&call, result);
     else if (!task->has_rows && result->input_err != TG_ALTERED)

@@ -7,6 +7,8 @@
 #include "common/proto/msg_task.h"
 #include "participant/ingest/load.h"
 
+enum { TASK_REJECTED_BYTES = 4 * 1024 * 1024 };
+
 struct task {
     struct msg_task order;
     struct load_options options; /* from order.target.headers; the source may adjust them */
@@ -16,6 +18,8 @@ struct task {
     atomic_ullong bytes;         /* the source adds what it downloads, for SHOW LOAD */
     struct frame_header
         fatal_frame; /* the message that failed the last load, if `bytes` is not 0 */
+    struct buf
+        rejected; /* JSON rows for order.rejected; the input should end at TASK_REJECTED_BYTES */
 
     /* Not for sources. */
     struct load_context *loads;

@@ -68,6 +68,8 @@ const char *job_level_3_property(const struct job *job)
     for (uint32_t i = 0; i < job->source.count; i++)
         if (is_in(job->source.list[i].name, LEVEL_3_PROPERTIES " catalog.type"))
             return job->source.list[i].name;
+    if (job_rejected_table(job) != 0)
+        return "rejected_table";
     if (job_has_envelope(job))
         return "envelope";
     return job->lake.is_database ? "the export of a database" : NULL;
@@ -172,6 +174,13 @@ static int set_property(const struct statement *stmt, const struct named_text *p
         return 0;
     if (job->kind == EXPORT_JOB)
         return set_export_property(property, job, msg);
+    if (job->kind == ROUTINE_LOAD && strcmp(name, "rejected_table") == 0) {
+        /* The caller finds the table. Without one, a limit that it has lifted would discard messages. */
+        if (properties_get(&stmt->job_properties, "max_error_number") == NULL &&
+            properties_get(&stmt->job_properties, "max_filter_ratio") == NULL)
+            job->limits.error_rows = property->value[0] != '\0' ? UINT64_MAX : 0;
+        return 0;
+    }
     if (strcmp(name, "max_filter_ratio") == 0)
         return set_ratio(stmt, property->value, &job->limits, msg);
     if (strcmp(name, "timezone") == 0 && property->value[0] == '\0')
@@ -179,7 +188,8 @@ static int set_property(const struct statement *stmt, const struct named_text *p
     if (!job_property_is_header(job->kind, name))
         return tg_fail(msg, TG_INVALID, "unknown property '%s'; see docs/guide/jobs.md", name);
     for (uint32_t i = 0; err == 0 && i < job->target_count; i++)
-        if (job->kind == ROUTINE_LOAD || properties_get(&job->targets[i].headers, name) == NULL)
+        if (job->kind == ROUTINE_LOAD ? i == 0
+                                      : properties_get(&job->targets[i].headers, name) == NULL)
             err = set(&job->targets[i].headers, property, msg);
     return err;
 }
@@ -437,7 +447,7 @@ static bool is_well_formed(const struct job *job)
     for (uint32_t i = 0; i < job->cursor_count; i++)
         is_valid = is_valid && is_valid_position(&job->cursors[i]) &&
                    job_find_cursor(job, job->cursors[i].partition) == &job->cursors[i];
-    return is_valid && job->target_count == 1 && is_valid_position(&job->start) &&
+    return is_valid && job->target_count <= 2 && is_valid_position(&job->start) &&
            limits->batch_seconds > 0 && limits->batch_seconds <= DAY_SECONDS &&
            limits->batch_rows > 0 && limits->batch_rows <= UINT32_MAX && limits->batch_bytes > 0;
 }

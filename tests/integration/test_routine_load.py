@@ -2,6 +2,7 @@
 """Routine Load from a mock broker. tests/sources/test_kafka.py has the cases that need a real one."""
 
 import contextlib
+import json
 import os
 import re
 import urllib.parse
@@ -11,6 +12,7 @@ import pytest
 import kafka_mock
 import tide
 from routine_load import Job, messages, start
+from test_backup import backup
 
 
 @pytest.fixture
@@ -302,3 +304,125 @@ def test_waiting_tasks_do_not_stop_other_requests(cluster, runs_kafka_client):
 
     last.wait("its tasks were refused several times", has_retried)
     assert "too many requests" not in c.leader().log()
+
+
+REJECTED = "job VARCHAR(128), kafka_partition INT, kafka_offset BIGINT, reason STRING, message BLOB"
+
+
+def with_rejected_table(c):
+    c.sql("CREATE DATABASE d")
+    c.create_table("bad", REJECTED)
+    return c
+
+
+def wait_rejected(c, count, table="bad"):
+    """The partition, offset and text of each, once there are so many."""
+    query = f"SELECT kafka_partition, kafka_offset, hex(message) FROM d.{table} ORDER BY 1, 2"
+    tide.wait_until("they are visible", lambda: len(c.sql(query)["data"]) >= count)
+    return [(p, int(at), bytes.fromhex(text).decode()) for p, at, text in c.sql(query)["data"]]
+
+
+@pytest.mark.parametrize(
+    "format, good, bad",
+    [
+        ("csv", "%d\tv", ["x\tv", "1", "1\n2\ny\tv"]),
+        ("json", '{"k":%d}', ['{"k":"x"}', "\0{", "{}{}"]),
+    ],
+)
+def test_rejected_messages_are_kept(cluster, broker, format, good, bad):
+    c = with_rejected_table(cluster())
+    values = [bad[i % 3] + " " * i if i % 2 else good % i for i in range(1500)]  # several chunks
+    broker.produce("t", values, partition=1)
+    job = start(c, broker.address, "t", format=format, rejected_table="bad", max_batch_rows=1500)
+    assert '"rejected_table":"bad"' in job.wait_keys(range(0, 1500, 2))["JobProperties"]
+    assert wait_rejected(c, 0) == [(1, i, values[i]) for i in range(1, 1500, 2)]
+    [[name, reason]] = c.sql("SELECT job, reason FROM d.bad WHERE kafka_offset = 3")["data"]
+    assert name == "t" and reason.startswith("column(k)")
+
+
+@pytest.mark.long
+def test_rejected_messages_commit_with_their_batch_or_not_at_all(cluster, broker):
+    c = with_rejected_table(cluster())
+    broker.produce("t", ["a", "1\tv"])
+    job = start(c, broker.address, "t", rejected_table="bad", max_error_number=0)
+    job.wait_paused("too many filtered rows")
+    c.sql("ALTER TABLE d.bad DROP COLUMN message")
+    job.resume_with(max_error_number=9)
+    job.wait_paused("in table bad: it lacks the columns message")
+    assert c.scan("bad") == c.scan("t") == []
+    c.sql("ALTER TABLE d.bad ADD COLUMN message BLOB")
+    c.sql("ALTER TABLE d.bad RENAME worse")
+    job.control("RESUME")
+    job.wait_keys([1])
+    broker.produce("t", ["b"])  # a batch without good rows
+    assert wait_rejected(c, 2, "worse") == [(0, 0, "a"), (0, 2, "b")]
+    broker.produce("t", ["2\tv", "c" * (2**20 + 1)])
+    assert job.wait_paused("offset 4: the message is bad, and too large")["Progress"]["0"] == "3"
+    job.resume_with({"kafka_partitions": 0, "kafka_offsets": 5})
+    c.sql("DROP TABLE d.worse")
+    job.wait_paused("rejected messages was dropped")
+    broker.produce("t", ["d"])
+    job.resume_with(rejected_table="")
+    job.wait_paused("too many filtered rows")
+
+
+@pytest.mark.slow
+def test_rejected_messages_are_kept_once_through_kills(cluster, broker):
+    c, r = with_rejected_table(cluster(1, 3)), tide.seeded_random()
+    values = [f"{i}\tv" if i % 2 else f"bad{i}" for i in range(400)]
+    job = start(c, broker.address, "t", rejected_table="bad", max_batch_rows=4)
+    for at in range(0, 400, 50):
+        broker.produce("t", values[at : at + 50])
+        job.wait_loaded(at // 2 + 1)
+        node = r.choice(c.nodes())
+        node.kill()
+        node.start()
+    job.wait_keys(range(1, 400, 2))
+    assert wait_rejected(c, 0) == [(0, i, values[i]) for i in range(0, 400, 2)]
+
+
+@pytest.mark.long
+def test_rejected_table_takes_no_change_event(cluster, broker):
+    c = with_rejected_table(cluster())
+    c.sql("CREATE TABLE d.t (k INT PRIMARY KEY, v INT)")
+    insert = '{"op":"c","after":{"k":%s}}'
+    broker.produce("t", ["{", "{}"] * 30 + [insert % 1, insert % 1.5])
+    job = Job(c, broker.address, "t", envelope="debezium", rejected_table="bad")
+    job.wait_paused("offset 61: column(k)")
+    assert len(wait_rejected(c, 60)) == 60 and len(c.scan("t")) == 1
+
+
+@pytest.mark.long
+def test_rejected_table_in_grants_backups_and_upgrades(cluster, broker, tmp_path):
+    def create(c, properties, user="root", name="t"):
+        source = f"'kafka_broker_list' = '{broker.address}', 'kafka_topic' = 't'"
+        sql = f"CREATE ROUTINE LOAD d.{name} ON t PROPERTIES ({properties}) FROM KAFKA ({source})"
+        body, auth = json.dumps({"stmt": sql}), {"Authorization": tide.basic_auth(user, "" if user == "root" else "pw")}
+        return tide.request(c.address(), "POST", "/api/query/default_cluster", body, auth).text()
+
+    c, held = cluster(), cluster(coordinator=["hold_feature_level=true"])
+    for each in c, held:
+        with_rejected_table(each).create_table("t", "k INT")
+    for properties in "'rejected_table' = 'bad'", "'envelope' = 'debezium'":
+        assert "feature level 3" in create(held, properties)
+    c.create_table("keyed", REJECTED, "UNIQUE")
+    c.create_table("narrow", "job INT")
+    for table in "t", "keyed", "narrow", "missing":
+        assert "DUPLICATE KEY" in create(c, f"'rejected_table' = '{table}'")
+    c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+    c.sql("GRANT LOAD_PRIV ON d.t TO ann")
+    assert "Access denied" in create(c, "'rejected_table' = 'bad'", "ann")
+    c.sql("GRANT LOAD_PRIV ON d.bad TO ann")
+    assert "success" in create(c, "'rejected_table' = 'bad'", "ann")
+    c.sql("REVOKE LOAD_PRIV ON d.bad FROM ann")
+    tide.wait_until("it pauses", lambda: "needs LOAD_PRIV" in str(c.sql("SHOW ROUTINE LOAD", "d")))
+
+    c.create_table("gone", REJECTED)
+    assert "success" in create(c, "'rejected_table' = 'gone'", name="u")
+    c.sql("DROP TABLE d.gone")
+    c.sql("ALTER TABLE d.bad RENAME worse")
+    new = cluster()
+    backup(c.address(), "create", tmp_path / "b", "--all")
+    backup(new.address(), "restore", tmp_path / "b", "--all")
+    jobs = {row[1]: json.loads(row[11]) for row in new.sql("SHOW ROUTINE LOAD", "d")["data"]}
+    assert jobs["t"]["rejected_table"] == "worse" and jobs["u"]["max_error_number"] == "0"

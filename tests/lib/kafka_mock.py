@@ -32,6 +32,7 @@ class Broker:
         for name, value in {
             "test.mock.num.brokers": "1",
             "max.in.flight": "1",
+            "message.max.bytes": "2000000",
             "log_level": "0",
         }.items():
             assert call("conf_set", conf, name, value, *error) == 0

@@ -370,6 +370,11 @@ static void start_task(const struct job_view *view, struct job_planner *planner,
         order.schema = table->schema.id;
         memcpy(order.target.name, table->name, sizeof order.target.name);
     }
+    if (job_rejected_table(job) != 0) {
+        table = catalog_table_by_id(catalog, order.rejected.table = job_rejected_table(job));
+        order.rejected_schema = table->schema.id;
+        memcpy(order.rejected.name, table->name, sizeof order.rejected.name);
+    }
     view->send(view->data, planner, slot->node, &order);
 }
 
@@ -776,6 +781,14 @@ static bool lacks_target(const struct job_view *view, struct job_planner *planne
 
         if (table_is_live(table))
             continue;
+        if (job->kind == ROUTINE_LOAD && i > 0) { /* not worth the job's offsets */
+            if (job->state == JOB_RUNNING)
+                give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
+                        "table %s for its rejected messages was dropped; recover it, or set "
+                        "'rejected_table' with ALTER ROUTINE LOAD",
+                        job->targets[i].name);
+            return true;
+        }
         if (job->kind == EXPORT_JOB && (table != NULL || job->lake.is_table_job))
             planner->error[0] = '\0';
         else if (view->may_cancel)

@@ -375,7 +375,8 @@ static bool still_fits(const struct job_target *target, const struct schema *old
 bool job_fits_schema(const struct job *job, table_id table, const struct schema *old,
                      const struct schema *now, struct tg_errmsg *why)
 {
-    if (job_has_envelope(job)) /* its tasks fail instead of losing values */
+    /* Such loads fail instead of losing values. */
+    if (job_has_envelope(job) || table == job_rejected_table(job))
         return true;
     for (uint32_t i = 0; i < job->target_count; i++)
         if (job->targets[i].table == table && !still_fits(&job->targets[i], old, now, why))

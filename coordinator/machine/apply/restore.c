@@ -64,6 +64,8 @@ static version_t ancestor_of(const struct table *table, version_t version, versi
 static int check_load_job(const struct table *table, const struct job *job, version_t parent,
                           struct tg_errmsg *msg)
 {
+    if (table->id == job_rejected_table(job)) /* last_version is not of this table */
+        return 0;
     const version_t last = job->last_version != 0 ? job->last_version : table->committed;
     const version_t kept = ancestor_of(table, parent, last);
     struct tg_errmsg why;

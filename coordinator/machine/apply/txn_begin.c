@@ -264,7 +264,8 @@ static int check_join(const struct state *state, const struct txn *txn, const st
         const int err = rebucket_check_load(state, table, commit_options, txn->id, msg);
         return err != 0 ? err : check_table(state, table, msg);
     }
-    if (!txn->explicit_begin)
+    if (!txn->explicit_begin &&
+        !(commit_options->of_rejected && !txn->two_phase && !rebucket_owns(txn)))
         return tg_fail(msg, TG_TXN_STATE,
                        "transaction [%" PRIu64
                        "] belongs to a single load; other loads cannot join it",

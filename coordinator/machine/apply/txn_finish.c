@@ -56,12 +56,8 @@ static int check_tables(const struct state *state, const struct txn *txn, struct
     return txn->state == TXN_PREPARE ? txn_check_names(state, txn, msg) : 0;
 }
 
-/* An explicit transaction may leave PREPARE once all its loads are done. A single-load transaction
- * leaves it only through LOAD_DONE. */
-static int check_loads(const struct txn *txn, struct tg_errmsg *msg)
+static int check_loads_done(const struct txn *txn, struct tg_errmsg *msg)
 {
-    if (!txn->explicit_begin || txn->failed)
-        return txn_fail_state(txn, msg);
     for (uint32_t i = 0; i < txn->load_count; i++) {
         if (txn->loads[i].state != LOAD_DONE)
             return tg_fail(msg, TG_TXN_STATE,
@@ -70,6 +66,15 @@ static int check_loads(const struct txn *txn, struct tg_errmsg *msg)
                            txn->id, txn->loads[i].load_no);
     }
     return 0;
+}
+
+/* An explicit transaction may leave PREPARE once all its loads are done. A single-load transaction
+ * leaves it only through LOAD_DONE. */
+static int check_loads(const struct txn *txn, struct tg_errmsg *msg)
+{
+    if (!txn->explicit_begin || txn->failed)
+        return txn_fail_state(txn, msg);
+    return check_loads_done(txn, msg);
 }
 
 /* Every rowset must still have at least one sealed copy. */
@@ -155,6 +160,26 @@ int txn_precheck_commit(const struct txn *txn, const struct command_finish *comm
     return txn->state == TXN_PRECOMMITTED ? 0 : txn_fail_state(txn, &result->msg);
 }
 
+int txn_check_commit(const struct state *state, const struct txn *txn,
+                     const struct commit_condition *condition, struct tg_errmsg *msg)
+{
+    int err = txn->state == TXN_PREPARE ? check_loads_done(txn, msg) : 0;
+    if (err == 0)
+        err = check_tables(state, txn, msg);
+    /* A precommitted transaction had its quorum, and may commit even if replicas failed since. */
+    if (err == 0 && txn->state == TXN_PREPARE)
+        err = txn_check_quorum(state, txn, msg);
+    if (err == 0)
+        err = check_copies(txn, msg);
+    if (err == 0)
+        err = txn_check_conflicts(state, txn, msg);
+    if (err == 0)
+        err = txn_check_commit_condition(state, txn, condition, msg);
+    if (err == 0) /* an overwritten table may have grown since the precommit */
+        err = txn_check_tablet_count(state, txn, msg);
+    return err;
+}
+
 int apply_txn_commit(struct state *state, const struct command_finish *command,
                      struct apply_result *result)
 {
@@ -168,18 +193,7 @@ int apply_txn_commit(struct state *state, const struct command_finish *command,
     if (err == 0)
         err = txn_check_reads(state, &command->reads, &result->msg);
     if (err == 0)
-        err = check_tables(state, txn, &result->msg);
-    /* A precommitted transaction had its quorum, and may commit even if replicas failed since. */
-    if (err == 0 && txn->state == TXN_PREPARE)
-        err = txn_check_quorum(state, txn, &result->msg);
-    if (err == 0)
-        err = check_copies(txn, &result->msg);
-    if (err == 0)
-        err = txn_check_conflicts(state, txn, &result->msg);
-    if (err == 0)
-        err = txn_check_commit_condition(state, txn, &command->condition, &result->msg);
-    if (err == 0) /* an overwritten table may have grown since the precommit */
-        err = txn_check_tablet_count(state, txn, &result->msg);
+        err = txn_check_commit(state, txn, &command->condition, &result->msg);
     if (err != 0)
         return err;
     txn_set_committed(state, txn, &command->key);

@@ -39,12 +39,14 @@ static int check_request(const struct state *state, const struct txn_load *load,
     return txn_check_epoch(state, &load->key, msg);
 }
 
-static int check_finish(const struct txn *txn, enum load_finish finish, struct tg_errmsg *msg)
+static int check_finish(const struct txn *txn, const struct txn_load *load, enum load_finish finish,
+                        struct tg_errmsg *msg)
 {
-    enum load_finish wanted = txn->explicit_begin || txn->loads[0].commit_options.copy_end != 0
-                                  ? LOAD_FINISH_NONE
-                              : txn->two_phase ? LOAD_FINISH_PRECOMMIT
-                                               : LOAD_FINISH_COMMIT;
+    enum load_finish wanted =
+        txn->explicit_begin || load != txn->loads || txn->loads[0].commit_options.copy_end != 0
+            ? LOAD_FINISH_NONE
+        : txn->two_phase ? LOAD_FINISH_PRECOMMIT
+                         : LOAD_FINISH_COMMIT;
     if (finish != wanted)
         return tg_fail(msg, TG_INVALID,
                        "invalid finish mode for a load of transaction [%" PRIu64 "]: %d", txn->id,
@@ -208,7 +210,7 @@ static int check_done(const struct state *state, const struct txn *txn,
     if (err == 0)
         err = txn_authorize_load(state, txn, msg);
     if (err == 0)
-        err = check_finish(txn, message->finish, msg);
+        err = check_finish(txn, load, message->finish, msg);
     if (err == 0)
         err = check_placement(table, load, message, msg);
     if (err == 0 && message->finish != LOAD_FINISH_NONE)
@@ -251,9 +253,10 @@ static int record_done(struct state *state, struct txn *txn,
     load->tablet_count = message->tablet_count;
     load->tablets = tablets;
     const int err = load->commit_options.copy_end != 0 ? txn_check_quorum(state, txn, &result->msg)
-                    : message->finish == LOAD_FINISH_COMMIT
-                        ? txn_check_conflicts(state, txn, &result->msg)
-                        : 0;
+                    : message->finish != LOAD_FINISH_COMMIT ? 0
+                    : txn->load_count > 1
+                        ? txn_check_commit(state, txn, &(struct commit_condition){0}, &result->msg)
+                        : txn_check_conflicts(state, txn, &result->msg);
     if (err != 0) {
         *load = before;
         free(tablets);

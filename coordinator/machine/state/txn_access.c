@@ -47,7 +47,13 @@ bool txn_shows_reason(const struct state *state, const struct txn *txn, const ch
 
 bool job_allows(const struct state *state, const struct job *job, const char *user, uint32_t any_of)
 {
-    for (uint32_t i = 0; i < job->target_count; i++)
+    /* Whoever may use the job must be able to replace a dropped table for rejected messages. */
+    const table_id rejected = job_rejected_table(job);
+    const uint32_t count = rejected != 0 && catalog_live_table(&state->catalog, rejected) == NULL
+                               ? 1
+                               : job->target_count;
+
+    for (uint32_t i = 0; i < count; i++)
         if (!state_allows(state, user, any_of, job->db, job->targets[i].table))
             return false;
     return true;

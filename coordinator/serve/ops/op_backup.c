@@ -537,6 +537,11 @@ static void pin_end(const struct state *state, struct job_cursor *cursor)
  * which its database export adds again. */
 static bool prepare_job(const struct state *state, struct job *job)
 {
+    if (job_rejected_table(job) != 0 &&
+        catalog_live_table(&state->catalog, job_rejected_table(job)) == NULL) {
+        job->target_count = 1;
+        job->limits.error_rows = 0; /* so that it discards no message */
+    }
     for (uint32_t i = 0; i < job->target_count && !job->lake.is_database; i++) {
         const struct table *table = catalog_table_by_id(&state->catalog, job->targets[i].table);
 

@@ -139,6 +139,42 @@ static int build_alter(const struct op_call *call, const struct database *db, st
     return op_owns_job(call, old) ? 0 : op_authorize(call, PRIV_ADMIN, "", "", msg);
 }
 
+/* In a keyed table, one message could replace another. */
+static bool can_hold_rejected(const struct schema *schema)
+{
+    for (const char *at = ", " REJECTED_COLUMNS; at != NULL; at = strchr(at + 1, ','))
+        if (schema_find(schema, at + 2, strcspn(at + 2, " ")) < 0)
+            return false;
+    return schema->key_model == KEY_DUPLICATE || schema_has_hidden_key(schema);
+}
+
+static int set_rejected_table(const struct op_call *call, const struct database *db,
+                              struct job *job, struct tg_errmsg *msg)
+{
+    const char *name = properties_get(&call->stmt.job_properties, "rejected_table");
+
+    if (name == NULL || job->kind != ROUTINE_LOAD)
+        return 0;
+    if (job->target_count > 1)
+        record_close(job_target_record, &job->targets[--job->target_count]);
+    if (name[0] == '\0')
+        return 0;
+    const struct table *table = catalog_table(db, name);
+    const int err = op_authorize(call, PRIV_LOAD, db->name, name, msg);
+    if (err != 0)
+        return err;
+    if (table == NULL || table->id == job->targets[0].table || !can_hold_rejected(&table->schema))
+        return tg_fail(msg, TG_INVALID,
+                       "table '%.64s' is missing, or cannot take the rejected messages of job %s; "
+                       "create another in database %s with (" REJECTED_COLUMNS
+                       ") DUPLICATE KEY (job)",
+                       name, job->name, db->name);
+    job->targets = tg_must_reallocarray(job->targets, job->target_count = 2, sizeof *job->targets);
+    job->targets[1] = (struct job_target){.table = table->id};
+    memcpy(job->targets[1].name, table->name, sizeof table->name);
+    return 0;
+}
+
 /* Whether the properties give the job another endpoint or other credentials. */
 static bool redirects(const struct job *job, const struct properties *given)
 {
@@ -282,6 +318,8 @@ static int propose(struct op_call *call, struct tg_errmsg *msg)
     record_close(job_record, job); /* of an attempt that needed the archive */
     err =
         (call->stmt.kind == STATEMENT_CREATE_JOB ? build_create : build_alter)(call, db, job, msg);
+    if (err == 0)
+        err = set_rejected_table(call, db, job, msg);
     if (err == 0 && (err = choose_owner(call, job, msg)) == 0)
         op_offload(call, apply_settings, propose_job);
     return err;

@@ -145,6 +145,13 @@ static void job_properties(const struct row *row, struct json_writer *out)
             json_writer_key(out, numbers[i].name);
             print_text(out, "%" PRIu64, numbers[i].value);
         }
+    if (job_rejected_table(row->job) != 0) {
+        const struct job_target *target = &row->job->targets[1];
+        const struct table *table =
+            catalog_live_table(&op_state(row->call)->catalog, target->table);
+
+        json_member_str(out, "rejected_table", table != NULL ? table->name : target->name);
+    }
     json_writer_key(out, "max_filter_ratio");
     print_text(out, "%g", (double)limits->error_ratio / JOB_RATIO_ONE);
     for (uint32_t i = 0; i < headers->count; i++)
