@@ -227,6 +227,8 @@ static const char *put_scalar(struct decoder *d, const struct json_value *schema
         buf_append_u8(d->out, '"');
         binary_append_text(buf_slice(&d->scratch), d->out);
         buf_append_u8(d->out, '"');
+    } else if (d->type.kind == TYPE_VARBINARY) { /* which would read "0x41" as one byte */
+        return "is not binary; use a STRING column, or Debezium's binary.handling.mode=bytes";
     } else if (text.len > 0 && text.data[text.len - 1] == 'Z' &&
                ascii_list_has("io.debezium.time.IsoDate io.debezium.time.IsoTime "
                               "io.debezium.time.IsoTimestamp",

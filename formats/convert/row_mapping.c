@@ -422,6 +422,11 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         return tg_fail(msg, TG_INVALID,
                        DORIS_ANALYSIS
                        "load by MERGE or DELETE is only supported in unique tables.");
+    if (options->is_debezium && schema_find_sequence(schema) >= 0)
+        return tg_fail(msg, TG_INVALID,
+                       DORIS_ANALYSIS
+                       "envelope debezium applies events in order, but the table's "
+                       "sequence column would discard some; use a table without one");
     if (options->is_debezium && !(mapping->unique && schema->merge_on_write))
         return tg_fail(msg, TG_INVALID,
                        DORIS_ANALYSIS "envelope debezium needs a table with a PRIMARY KEY, or a "

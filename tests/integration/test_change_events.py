@@ -146,6 +146,7 @@ def test_logical_types(c):
         ("DATETIME(3)", named("time.MicroTimestamp"), 1, "cannot hold the value exactly"),
         ("TIME", named("time.MicroTime"), 1, "cannot hold the value exactly"),
         ("VARCHAR(1)", TEXT, "abcde", "cannot hold the value exactly"),
+        ("BLOB", TEXT, "0x41", "is not binary"),
         ("FLOAT", {"type": "double"}, 0.123456789, "more digits"),
         ("DOUBLE", {"type": "int64"}, 2**53 + 1, "more digits"),
         ("DATE", named("time.Date"), 2**31 - 1, "outside the years"),
@@ -200,3 +201,12 @@ def test_job_pauses_exactly_at_the_event(c, runs_kafka_client):
         expected = [[1, None, None], [2, 300, None], [3, 3, None]]
         tide.wait_until("the rows are visible", lambda: rows_of(c, table) == expected)
         job.control("STOP")
+
+
+def test_sequence_column_discards_no_event(c):
+    c.sql(
+        "CREATE TABLE d.ordered (k INT, n INT) UNIQUE KEY (k) PROPERTIES "
+        "('enable_unique_key_merge_on_write' = 'true', 'function_column.sequence_col' = 'n')"
+    )
+    body = lines(event("c", {"k": 1, "n": 5}), event("u", {"k": 1, "n": 1}))
+    tide.assert_load_failed(c.load("ordered", body, ENVELOPE), "sequence column")
