@@ -15,7 +15,8 @@
 enum {
     DIGITS_MAX = 1000, /* of a decimal, and its scale; as in PostgreSQL's numeric(p, s) */
     DEPTH_MAX = 8,
-    SCHEMA_MEMBERS_MAX = 32 /* bounds the lookups for each value */
+    ARRAY_BYTES_MAX = 2 * STRING_BYTES_MAX, /* one byte of a decimal can become DIGITS_MAX */
+    SCHEMA_MEMBERS_MAX = 32                 /* bounds the lookups for each value */
 };
 
 #define MISMATCH    "does not match the event's schema; check the producer"
@@ -73,7 +74,8 @@ static bool parse_integer(const struct json_value *value, int64_t *number)
     const struct slice text = json_value_text(value);
     union type_value parsed;
 
-    if (text.len == 0 ||
+    /* A scale is parsed again for each element of an array. */
+    if (text.len == 0 || text.len > strlen("-9223372036854775808") ||
         type_parse((struct column_type){.kind = TYPE_BIGINT}, (const char *)text.data, text.len,
                    &(struct type_rules){.exact = true}, &parsed) != TYPE_PARSED)
         return false;
@@ -301,7 +303,10 @@ static const char *put_value(struct decoder *d, const struct json_value *schema,
     } else if (kind == JSON_ARRAY) {
         buf_append_u8(d->out, '[');
         while (error == NULL && json_iter_element(&items, &item))
-            error = put_value(d, member(schema, "items"), item, depth + 1);
+            error =
+                d->out->len - begin > ARRAY_BYTES_MAX
+                    ? "is too long for any column; leave it out with Debezium's column.exclude.list"
+                    : put_value(d, member(schema, "items"), item, depth + 1);
         close_list(d->out, "]");
     } else if (kind == JSON_OBJECT && member_is(schema, "type", "struct") &&
                !member_is(schema, "name", "io.debezium.data.VariableScaleDecimal")) {

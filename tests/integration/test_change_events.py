@@ -147,6 +147,8 @@ def test_logical_types(c):
         ("TIME", named("time.MicroTime"), 1, "cannot hold the value exactly"),
         ("VARCHAR(1)", TEXT, "abcde", "cannot hold the value exactly"),
         ("BLOB", TEXT, "0x41", "is not binary"),
+        ("JSON", {"items": decimal(1000)}, ["AA=="] * 3000, "too long for any column"),
+        ("JSON", {"items": decimal("0" * 100)}, ["AA=="], "does not match"),
         ("FLOAT", {"type": "double"}, 0.123456789, "more digits"),
         ("DOUBLE", {"type": "int64"}, 2**53 + 1, "more digits"),
         ("DATE", named("time.Date"), 2**31 - 1, "outside the years"),
