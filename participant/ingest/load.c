@@ -946,9 +946,11 @@ void load_cancel(struct load *load)
 void load_context_open(struct load_context *context)
 {
     /* One thread per load, so that a slow sender delays no other load. The queue covers the moment
-     * between a worker's last post and its return to the pool. */
+     * between a worker's last post and its return to the pool. The load in each slot may wait for
+     * another, of its rejected messages. */
     const unsigned loads =
-        context->loads_max + (unsigned)fair_share_reserve(context->loads_max) + SYSTEM_LOADS_MAX;
+        2 * (context->loads_max + (unsigned)fair_share_reserve(context->loads_max)) +
+        SYSTEM_LOADS_MAX;
     struct thread_pool_options options = {
         .threads_max = loads, .queue_max = loads, .stack_bytes = WORKER_STACK_BYTES};
     context->workers = thread_pool_open(&options, context->memory);

@@ -11,8 +11,8 @@
 
 enum { QUEUED_MS_UNREFUSED = 50 * 1000 /* the longest delay of a load that must not be refused */ };
 
-/* A copy is maintenance, which has its own limits. */
-/* A load of rejected messages would queue behind the load that waits for it. */
+/* A copy is maintenance, which has its own limits.
+ * A load of rejected messages would queue behind the load that waits for it. */
 static bool needs_admission(const struct load_request *request)
 {
     return !request->system && !request->is_empty && request->copy == NULL &&
@@ -187,7 +187,9 @@ static bool has_slot(const struct load *load)
     const bool queues = must_queue(load);
     unsigned held = 0, total = 0;
 
-    if (others < context->loads_max || waits_for_slot(load))
+    /* A load of rejected messages uses the slot of the load that waits for it. */
+    if (others < context->loads_max || waits_for_slot(load) ||
+        load->request.options->commit_options.of_rejected)
         return true;
     for (const struct load *other = context->admitted; other != NULL; other = other->next) {
         /* A full queue must not keep out other loads, nor must uploads that wait without a slot. */

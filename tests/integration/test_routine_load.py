@@ -397,7 +397,10 @@ def test_rejected_table_in_grants_backups_and_upgrades(cluster, broker, tmp_path
     def create(c, properties, user="root", name="t"):
         source = f"'kafka_broker_list' = '{broker.address}', 'kafka_topic' = 't'"
         sql = f"CREATE ROUTINE LOAD d.{name} ON t PROPERTIES ({properties}) FROM KAFKA ({source})"
-        body, auth = json.dumps({"stmt": sql}), {"Authorization": tide.basic_auth(user, "" if user == "root" else "pw")}
+        body, auth = (
+            json.dumps({"stmt": sql}),
+            {"Authorization": tide.basic_auth(user, "" if user == "root" else "pw")},
+        )
         return tide.request(c.address(), "POST", "/api/query/default_cluster", body, auth).text()
 
     c, held = cluster(), cluster(coordinator=["hold_feature_level=true"])
@@ -426,3 +429,11 @@ def test_rejected_table_in_grants_backups_and_upgrades(cluster, broker, tmp_path
     backup(new.address(), "restore", tmp_path / "b", "--all")
     jobs = {row[1]: json.loads(row[11]) for row in new.sql("SHOW ROUTINE LOAD", "d")["data"]}
     assert jobs["t"]["rejected_table"] == "worse" and jobs["u"]["max_error_number"] == "0"
+
+
+@pytest.mark.parametrize("loads_max, bad", [(1, "x"), (9, "__debezium_unavailable_value")])
+def test_rejected_message_does_not_stop_the_job(cluster, broker, loads_max, bad):
+    c = with_rejected_table(cluster(participant=[f"loads_max={loads_max}"]))
+    broker.produce("t", [bad, "1\tv"])
+    start(c, broker.address, "t", rejected_table="bad").wait_keys([1])
+    assert wait_rejected(c, 1) == [(0, 0, bad)]
