@@ -437,3 +437,14 @@ def test_rejected_message_does_not_stop_the_job(cluster, broker, loads_max, bad)
     broker.produce("t", [bad, "1\tv"])
     start(c, broker.address, "t", rejected_table="bad").wait_keys([1])
     assert wait_rejected(c, 1) == [(0, 0, bad)]
+
+
+def test_status_shows_a_job_with_a_rejected_table_to_its_users(cluster, broker):
+    c = with_rejected_table(cluster())
+    broker.produce("t", ["x"])
+    start(c, broker.address, "t", rejected_table="bad", max_error_number=0)
+    c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+    c.sql("GRANT LOAD_PRIV ON d.* TO ann")
+    tide.wait_until("it warns", lambda: "routine_load_paused" in str(c.status("/api/status")))
+    auth = {"Authorization": tide.basic_auth("ann", "pw")}
+    assert "routine_load_paused" in tide.request(c.address(), "GET", "/api/status", "", auth).text()

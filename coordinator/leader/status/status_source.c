@@ -347,7 +347,7 @@ static void collect_txns(struct status_source *source, const struct state *state
 static void add_job(struct status_source *source, const struct catalog *catalog,
                     const struct job *job, struct object_facts object)
 {
-    object.is_for_admins = job->target_count != 1;
+    object.is_for_admins = job->target_count != 1 && job->kind != ROUTINE_LOAD;
     add_object(source, catalog, job->db,
                job->target_count > 0 ? catalog_table_by_id(catalog, job->targets[0].table) : NULL,
                job->name, object);
