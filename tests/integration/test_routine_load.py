@@ -136,7 +136,8 @@ def test_changed_values_and_unknown_fields_are_reported(cluster, broker):
 @pytest.mark.long
 @pytest.mark.parametrize("source", [{}, {"kafka_partitions": 0}])
 def test_job_waits_for_its_topic_and_misses_no_message(cluster, broker, source):
-    broker.produce("t", messages([1, 2]))
+    broker.produce("t", messages([1]))
+    broker.produce("t", messages([2]), partition=0 if source else 1)
     broker.hide_topic("t")
     source = source | {"property.kafka_default_offsets": "OFFSET_END"}
     job = start(cluster(), broker.address, "t", source=source)
@@ -448,3 +449,18 @@ def test_status_shows_a_job_with_a_rejected_table_to_its_users(cluster, broker):
     tide.wait_until("it warns", lambda: "routine_load_paused" in str(c.status("/api/status")))
     auth = {"Authorization": tide.basic_auth("ann", "pw")}
     assert "routine_load_paused" in tide.request(c.address(), "GET", "/api/status", "", auth).text()
+
+
+@pytest.mark.long
+def test_corrected_topic_is_read_from_its_end(cluster, broker):
+    broker.produce("t", messages([1]))
+    broker.create_topic("typo")
+    broker.hide_topic("typo")
+    source = {"kafka_topic": "typo", "property.kafka_default_offsets": "OFFSET_END"}
+    job = start(cluster(), broker.address, "t", source=source)
+    job.wait("it waits", lambda r: "the topic does not exist yet" in r["OtherMsg"])
+    job.control("PAUSE")
+    job.resume_with({"kafka_topic": "t"})
+    job.wait("it is at the end", lambda r: r["Progress"].get("0") == "0")
+    broker.produce("t", messages([2]))
+    job.wait_keys([2])

@@ -135,7 +135,7 @@ static void fail_task(const struct job_view *view, struct job_planner *planner,
 static void await_topic(const struct job_view *view, struct job_planner *planner,
                         const struct job *job)
 {
-    bool starts_at_end = job->start.offset == JOB_OFFSET_END;
+    bool starts_at_end = job->cursor_count == 0 && job->start.offset == JOB_OFFSET_END;
 
     planner->slots[JOB_PROBE_SLOT].failures = 1; /* which keeps the error */
     snprintf(planner->error, sizeof planner->error,

@@ -606,14 +606,14 @@ int apply_load_job_position(struct state *state, const struct command_job_step *
     struct job *job = find_running(state, &command->batch);
     if (job == NULL)
         return fail_stale(&result->msg);
-    /* The topic does not exist, so all of its messages will be later than the job. */
-    for (uint32_t i = 0;
-         command->batch.range_count == 0 && state->feature_level >= 3 && i <= job->cursor_count;
-         i++) {
-        struct job_cursor *cursor = i < job->cursor_count ? &job->cursors[i] : &job->start;
-
-        if (cursor->offset == JOB_OFFSET_END)
-            cursor->offset = JOB_OFFSET_BEGINNING;
+    /* The topic does not exist, so all of its messages will be later than the job. With a cursor, the other
+     * partitions count as new. `start` stays as it is, for a corrected kafka_topic. */
+    if (command->batch.range_count == 0 && state->feature_level >= 3) {
+        if (job->cursor_count == 0 && job->start.offset == JOB_OFFSET_END)
+            job_set_cursor(job, (struct job_cursor){.offset = JOB_OFFSET_BEGINNING});
+        for (uint32_t i = 0; i < job->cursor_count; i++)
+            if (job->cursors[i].offset == JOB_OFFSET_END)
+                job->cursors[i].offset = JOB_OFFSET_BEGINNING;
     }
     for (uint32_t i = 0; i < command->batch.range_count; i++) {
         const struct job_range *range = &command->batch.ranges[i];
