@@ -52,8 +52,8 @@ struct load_options {
     struct commit_options commit_options; /* borrows `partitions` */
     double max_filter_ratio;
     bool strict_mode;
-    bool
-        is_exact; /* a value that would be rounded is bad, and a bad row fails the load; not a header */
+    /* a value that would be rounded is bad, and a bad row fails the load; not a header */
+    bool is_exact;
     bool zero_is_auto; /* a 0 in an AUTO_INCREMENT column gets a value; not a header */
     /* Each row ends with a further field, which has a character for each column of the schema: 1
      * for RULE_COPIED, plus 2 for RULE_READ. Not a header. */

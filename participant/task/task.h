@@ -16,10 +16,10 @@ struct task {
     atomic_bool stop;            /* set from any thread; the source must return within seconds */
     atomic_bool others_wait;     /* for a thread; a source that can end early should */
     atomic_ullong bytes;         /* the source adds what it downloads, for SHOW LOAD */
-    struct frame_header
-        fatal_frame; /* the message that failed the last load, if `bytes` is not 0 */
-    struct buf
-        rejected; /* JSON rows for order.rejected; the input should end at TASK_REJECTED_BYTES */
+    /* the message that failed the last load, if `bytes` is not 0 */
+    struct frame_header fatal_frame;
+    /* JSON rows for order.rejected; the input should end at TASK_REJECTED_BYTES */
+    struct buf rejected;
 
     /* Not for sources. */
     struct load_context *loads;
