@@ -185,7 +185,7 @@ void msg_read_point_reply_init(struct msg_read_point_reply *reply);
 
 /* ---- MSG_READ_DATABASE ---- */
 
-enum { READ_TABLES_MAX = 2 * TABLES_PER_TXN_MAX, READ_EVENTS_MAX = 512 };
+enum { READ_TABLES_MAX = TABLES_PER_TXN_MAX + LOADS_PER_TXN_MAX, READ_EVENTS_MAX = 512 };
 
 #define READ_POINT_TABLE_FIELDS(F) \
     F(CHARS(NAME_BYTES), name)     \

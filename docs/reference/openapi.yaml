@@ -2787,6 +2787,7 @@ components:
         user: {type: [string, 'null']}
         transaction_state: {$ref: '#/components/schemas/TransactionState'}
         reason: {type: string}
+        tables_left_off: {type: integer, format: int64, description: Beyond the first 64}
         automatic: {type: boolean}
         statistics: {$ref: '#/components/schemas/Statistics'}
     TableChange:
@@ -2928,6 +2929,7 @@ components:
       properties:
         db: {type: string}
         table: {type: string}
+        id: {type: integer, format: int64}
         key_model: {type: string, enum: [DUPLICATE, UNIQUE, AGGREGATE]}
         version: {type: integer, format: int64}
         earliest_version: {type: integer, format: int64}

@@ -154,3 +154,30 @@ def test_old_times_come_from_the_archive(cluster):
     tide.wait_until("the time is lost", lambda: "has lost it" in scan(f"as_of={times[1]}").text())
     by_number = scan("version=2")
     assert len(by_number.text().splitlines()) == 2 and "x-tidegate-as-of" not in by_number.headers
+
+
+@pytest.mark.slow
+def test_transactions_of_1024_tables(cluster):
+    c = cluster(
+        1, 1, coordinator=[*tide.AGGRESSIVE_EXPIRY, *tide.WAIT_VISIBLE, "timeline_summary_s=1"]
+    )
+    tables, labels = [f"t{i}" for i in range(1024)], [f"{i:0128}" for i in range(8)]
+    c.sql("CREATE DATABASE d")
+    for table in tables:
+        c.create_table(table, "k INT")
+    for label in labels:
+        txn = c.begin(label)
+        for table in tables if label == labels[0] else tables[-128:]:
+            c.load_ok(table, b"1\n", {"txn_id": txn, "two_phase_commit": "true"})
+        assert listed_labels(c, "d/t1023")[-1] == label
+        c.commit(txn)
+    archived = "/api/d/t1023/_timeline?action=archive"
+    tide.wait_until("pages are archived", lambda: c.status(archived)["instants"])
+    c.coordinators[0].kill()
+    c.coordinators[0].start()
+    c.wait_ready()
+
+    assert listed_labels(c, "d/t1023") == listed_labels(c, "d") == labels
+    assert c.status(f"/api/d/_timeline?label={labels[0]}")["instants"][0]["tables_left_off"] == 960
+    assert c.load_state(labels[0]) == "VISIBLE"
+    assert len(c.participants[0].get("/api/d/_changes?after=earliest").text().splitlines()) == 1024

@@ -21,6 +21,12 @@ struct slice timeline_key(timeline_id id, uint64_t after_us, struct buf *key)
     return buf_slice(key);
 }
 
+static bool lists_all_tables(void *data, const struct instant *instant)
+{
+    (void)data;
+    return instant->tables_left_off == 0;
+}
+
 /* The timeline whose pages, among the first `count` sealed ones, will hold this page's instants. */
 static timeline_id choose_source(const struct state *state, uint32_t count,
                                  const struct timeline_page *page)
@@ -31,7 +37,7 @@ static timeline_id choose_source(const struct state *state, uint32_t count,
     uint64_t covered_us = page->after_us;
     uint32_t pages = 0;
 
-    if (table == NULL)
+    if (table == NULL || !timeline_page_visit(page, lists_all_tables, NULL))
         return page->timeline;
     for (; count > 0 && covered_us < page->last_us; count--, other = other->next) {
         if (other->timeline == timeline_of_db(table->db) && other->after_us <= covered_us &&

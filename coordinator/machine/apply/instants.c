@@ -8,7 +8,7 @@
 
 /* A table in the recycle bin keeps its timeline. The archive has none, or archiving would create more
  * to archive. */
-static void append(struct state *state, db_id db, struct instant *instant)
+static void append(struct state *state, db_id db, struct instant *instant, bool to_database)
 {
     if (db == SYSTEM_DB_ID || catalog_stored_database(&state->catalog, db) == NULL)
         return;
@@ -21,7 +21,8 @@ static void append(struct state *state, db_id db, struct instant *instant)
     }
     TG_CHECK_MEMORY(bytes.err == 0);
     struct slice encoded = slice_of(bytes.data, bytes.len);
-    timeline_append(&state->timeline, timeline_of_db(db), instant->completed_us, encoded);
+    if (to_database)
+        timeline_append(&state->timeline, timeline_of_db(db), instant->completed_us, encoded);
     for (uint32_t i = 0; i < instant->table_count; i++)
         if (catalog_stored_table(&state->catalog, instant->tables[i].table) != NULL)
             timeline_append(&state->timeline, timeline_of_table(instant->tables[i].table),
@@ -32,8 +33,12 @@ static void append(struct state *state, db_id db, struct instant *instant)
 void instant_add_txn(struct state *state, const struct txn *txn)
 {
     struct instant instant;
-    instant_of_txn(&state->catalog, txn, &instant);
-    append(state, txn->db, &instant);
+
+    /* Each table gets an instant that lists it. The database gets the first of those. */
+    for (uint32_t first = 0; first == 0 || first < txn->table_count; first += INSTANT_TABLES_MAX) {
+        instant_of_txn(&state->catalog, txn, first, &instant);
+        append(state, txn->db, &instant, first == 0);
+    }
 }
 
 void instant_add_event(struct state *state, const struct audit_note *note)
@@ -78,7 +83,7 @@ void instant_complete(struct state *state, struct instant *instant)
     TG_CHECK(table != NULL);
     instant->state = INSTANT_COMPLETED;
     instant->completed_us = state_take_time(state);
-    append(state, table->db, instant);
+    append(state, table->db, instant, true);
     timeline_remove_pending(&state->timeline, instant);
 }
 

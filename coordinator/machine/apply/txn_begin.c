@@ -203,6 +203,11 @@ static const struct imported_label *imported_at(const struct command_labels *com
     return i < command->count ? &command->list[i] : &command->dropped[i - command->count];
 }
 
+static uint32_t tables_max(const struct state *state)
+{
+    return state->feature_level >= 3 ? LOADS_PER_TXN_MAX : TABLES_PER_TXN_MAX;
+}
+
 static int check_label_tables(const struct state *state, db_id db,
                               const struct command_labels *command, struct tg_errmsg *msg)
 {
@@ -211,8 +216,9 @@ static int check_label_tables(const struct state *state, db_id db,
         const struct table *table = catalog_table_by_id(&state->catalog, entry->table);
 
         if (entry->label >= command->count || (i > 0 && entry[-1].label > entry->label) ||
-            (i >= TABLES_PER_TXN_MAX && entry[-TABLES_PER_TXN_MAX].label == entry->label))
-            return tg_fail(msg, TG_INVALID, "a label has at most %d tables", TABLES_PER_TXN_MAX);
+            (i >= tables_max(state) &&
+             command->tables[i - tables_max(state)].label == entry->label))
+            return tg_fail(msg, TG_INVALID, "a label has at most %u tables", tables_max(state));
         if (!table_is_live(table) || table->db != db)
             return tg_fail(msg, TG_NOT_FOUND, "database %s has no table with the id %" PRIu64,
                            command->db, entry->table);
@@ -240,7 +246,7 @@ int apply_labels_import(struct state *state, const struct command_labels *comman
 
     for (uint32_t i = 0, next = 0; i < count; i++) {
         const struct imported_label *label = imported_at(command, i);
-        table_id tables[TABLES_PER_TXN_MAX] = {0};
+        table_id tables[LOADS_PER_TXN_MAX] = {0};
         uint32_t table_count = i >= command->count; /* table 0 */
 
         for (; next < command->table_count && command->tables[next].label == i; next++)
@@ -278,9 +284,9 @@ static int check_join(const struct state *state, const struct txn *txn, const st
     bool known = false;
     for (uint32_t i = 0; i < txn->table_count; i++)
         known = known || txn->tables[i].table == table->id;
-    if (!known && txn->table_count >= TABLES_PER_TXN_MAX)
-        return tg_fail(msg, TG_LIMIT, "transaction [%" PRIu64 "] writes too many tables (limit %d)",
-                       txn->id, TABLES_PER_TXN_MAX);
+    if (!known && txn->table_count >= tables_max(state))
+        return tg_fail(msg, TG_LIMIT, "transaction [%" PRIu64 "] writes too many tables (limit %u)",
+                       txn->id, tables_max(state));
     return check_table(state, table, msg);
 }
 

@@ -210,7 +210,7 @@ static size_t limit_tables(struct changed *list, size_t count,
     for (; kept < count && list[kept].first_us <= reply->until_us; kept++) {
         tablets += list[kept].table->tablet_count;
         bytes += list[kept].table->definition_bytes;
-        if (kept + TABLES_PER_TXN_MAX >= READ_TABLES_MAX || tablets >= TABLE_TABLETS_MAX ||
+        if (kept + LOADS_PER_TXN_MAX >= READ_TABLES_MAX || tablets >= TABLE_TABLETS_MAX ||
             bytes >= DEFINITIONS_BYTES_MAX)
             lower_end(reply, list[kept].first_us);
     }

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "coordinator/machine/state/catalog.h"
 
@@ -71,13 +72,13 @@ static void add_dropped(const struct table *table, uint32_t table_index, struct 
 
 /* Adds the partition whose tablets start at txn->publish[at], and returns the index after them. */
 static uint32_t add_published(const struct catalog *catalog, const struct txn *txn, uint32_t at,
-                              struct instant *instant)
+                              uint32_t table_index, struct instant *instant)
 {
     const struct tablet *tablet = catalog_tablet(catalog, txn->publish[at].tablet);
     const struct partition *partition = tablet_partition(tablet);
     tablet_id first = tablet->id - tablet->bucket; /* the ids are consecutive */
     bool is_listed = tablet->table->partitions.kind != PARTITION_NONE;
-    struct instant_partition entry = {.table_index = (uint8_t)txn->publish[at].table_index,
+    struct instant_partition entry = {.table_index = (uint8_t)table_index,
                                       .change = txn->publish[at].replace ? PARTITION_REPLACED
                                                                          : PARTITION_WRITTEN};
 
@@ -125,38 +126,44 @@ static void describe_revert(const struct revert_options *plan, struct instant *i
         snprintf(instant->reason, sizeof instant->reason, "of version %" PRIu64, plan->version);
 }
 
-void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct instant *instant)
+void instant_of_txn(const struct catalog *catalog, const struct txn *txn, uint32_t first,
+                    struct instant *instant)
 {
     *instant = (struct instant){.action = load_action(catalog, txn),
                                 .state = INSTANT_INFLIGHT,
                                 .requested_us = txn->begin_us,
                                 .txn = txn->id,
                                 .txn_state = txn->state,
-                                .table_count = txn->table_count};
+                                .table_count = MIN(txn->table_count - first, INSTANT_TABLES_MAX)};
+    instant->tables_left_off = txn->table_count - instant->table_count;
     memcpy(instant->label, txn->label, strnlen(txn->label, LABEL_BYTES - 1));
     memcpy(instant->user, txn->user, strnlen(txn->user, NAME_BYTES - 1));
     if (txn->reason != NULL)
         memcpy(instant->reason, txn->reason, strnlen(txn->reason, INSTANT_REASON_BYTES - 1));
-    for (uint32_t i = 0; i < txn->table_count; i++) {
+    for (uint32_t i = 0; i < instant->table_count; i++) {
         struct instant_table *entry = &instant->tables[i];
 
-        entry->table = txn->tables[i].table;
-        entry->version = txn->tables[i].version;
-        entry->parent = txn->tables[i].parent;
+        entry->table = txn->tables[first + i].table;
+        entry->version = txn->tables[first + i].version;
+        entry->parent = txn->tables[first + i].parent;
         for (uint32_t j = 0; j < txn->load_count; j++)
             if (txn->loads[j].table == entry->table)
                 add_load(entry, &txn->loads[j]);
-        if (txn->tables[i].truncate && entry->version != 0)
+        if (txn->tables[first + i].truncate && entry->version != 0)
             add_dropped(catalog_table_by_id(catalog, entry->table), i, instant);
-        if (txn->tables[i].truncate)
+        if (txn->tables[first + i].truncate)
             instant->action = INSTANT_REPLACECOMMIT;
-        if (txn->tables[i].restore) {
+        if (txn->tables[first + i].restore) {
             instant->action = INSTANT_RESTORE;
             describe_restore(catalog_table_by_id(catalog, entry->table), entry, instant);
         }
     }
-    for (uint32_t at = 0; at < txn->publish_count;)
-        at = add_published(catalog, txn, at, instant);
+    for (uint32_t at = 0; at < txn->publish_count;) {
+        const uint32_t index = txn->publish[at].table_index - first;
+
+        at =
+            index < instant->table_count ? add_published(catalog, txn, at, index, instant) : at + 1;
+    }
     if (txn->state == TXN_PREPARE && txn->load_count > 0 &&
         txn->loads[0].commit_options.staged != 0)
         instant->action = INSTANT_CLUSTERING;

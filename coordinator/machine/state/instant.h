@@ -66,7 +66,11 @@ enum partition_change { PARTITION_WRITTEN, PARTITION_REPLACED, PARTITION_DROPPED
     F(UINT(uint64_t), bytes)
 RECORD_DECLARE(instant_partition, INSTANT_PARTITION_FIELDS);
 
-enum { INSTANT_REASON_BYTES = TG_ERRMSG_MAX, INSTANT_PARTITIONS_MAX = 64 };
+enum {
+    INSTANT_REASON_BYTES = TG_ERRMSG_MAX,
+    INSTANT_PARTITIONS_MAX = 64,
+    INSTANT_TABLES_MAX = 64 /* so that it fits a page */
+};
 
 /* An instant owns no memory. A maintenance action has exactly one table. */
 #define INSTANT_FIELDS(F)                                                               \
@@ -78,18 +82,21 @@ enum { INSTANT_REASON_BYTES = TG_ERRMSG_MAX, INSTANT_PARTITIONS_MAX = 64 };
     F(RANGE(uint8_t, TXN_UNKNOWN, TXN_PRECOMMITTED), txn_state)                         \
     F(CHARS(LABEL_BYTES), label)           /* or the name of a savepoint */             \
     F(CHARS(INSTANT_REASON_BYTES), reason) /* of an abort; any other remark */          \
-    F(ARRAY(RECORD(instant_table), table_count, TABLES_PER_TXN_MAX), tables)            \
+    F(ARRAY(RECORD(instant_table), table_count, INSTANT_TABLES_MAX), tables)            \
     F(BOOL, automatic) /* a summary of background work between the two times */         \
     F(RECORD(instant_stats), stats)                                                     \
     F(ADDED(CHARS(NAME_BYTES)), user)                                                   \
     /* Those with the most rows, in descending order. */                                \
     F(ADDED(ARRAY(RECORD(instant_partition), partition_count, INSTANT_PARTITIONS_MAX)), \
       partitions)                                                                       \
-    F(SINCE(2, RECORD(audit_note)), note)
+    F(SINCE(2, RECORD(audit_note)), note)                                               \
+    F(SINCE(3, UINT(uint32_t)), tables_left_off)
 RECORD_DECLARE(instant, INSTANT_FIELDS);
 
-/* Describes an unfinished transaction in its current state. Partitions are listed from the commit on. */
-void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct instant *instant);
+/* Describes an unfinished transaction in its current state. Partitions are listed from the commit on.
+ * Tables are listed from index `first`, as many as fit. */
+void instant_of_txn(const struct catalog *catalog, const struct txn *txn, uint32_t first,
+                    struct instant *instant);
 /* The instant's entry for a table, or NULL. */
 const struct instant_table *instant_find_table(const struct instant *instant, table_id table);
 const char *instant_action_name(enum instant_action action);

@@ -281,29 +281,29 @@ static bool validate_txn(void *record)
     return txn_check(txn, NULL) == NULL;
 }
 
-#define TXN_FIELDS(F)                                                       \
-    F(UINT(txn_id), id)                                                     \
-    F(UINT(db_id), db)                                                      \
-    F(TEXT(LABEL_BYTES - 1), label)                                         \
-    F(CUSTOM(const char *, user_hooks), user)                               \
-    F(RANGE(uint8_t, TXN_PREPARE, TXN_PRECOMMITTED), state)                 \
-    F(BOOL, two_phase)                                                      \
-    F(BOOL, explicit_begin)                                                 \
-    F(BOOL, failed)                                                         \
-    F(INLINE(request_key), begin_key)                                       \
-    F(INLINE(request_key), finish_key)                                      \
-    F(UINT(uint64_t), state_seq)                                            \
-    F(UINT(uint64_t), timeout_ms)                                           \
-    F(UINT(uint64_t), begin_elapsed_ms)                                     \
-    F(UINT(uint64_t), precommit_elapsed_ms)                                 \
-    F(UINT(uint64_t), commit_elapsed_ms)                                    \
-    F(UINT(uint64_t), final_elapsed_ms)                                     \
-    F(UINT(uint64_t), begin_us)                                             \
-    F(UINT(uint64_t), precommit_us)                                         \
-    F(UINT(uint64_t), commit_us)                                            \
-    F(UINT(uint64_t), visible_us)                                           \
-    F(TEXT(REASON_MAX), reason)                                             \
-    F(LIST(RECORD(txn_load), load_count, LOADS_PER_TXN_MAX), loads)         \
-    F(LIST(RECORD(txn_table_ref), table_count, TABLES_PER_TXN_MAX), tables) \
+#define TXN_FIELDS(F)                                                      \
+    F(UINT(txn_id), id)                                                    \
+    F(UINT(db_id), db)                                                     \
+    F(TEXT(LABEL_BYTES - 1), label)                                        \
+    F(CUSTOM(const char *, user_hooks), user)                              \
+    F(RANGE(uint8_t, TXN_PREPARE, TXN_PRECOMMITTED), state)                \
+    F(BOOL, two_phase)                                                     \
+    F(BOOL, explicit_begin)                                                \
+    F(BOOL, failed)                                                        \
+    F(INLINE(request_key), begin_key)                                      \
+    F(INLINE(request_key), finish_key)                                     \
+    F(UINT(uint64_t), state_seq)                                           \
+    F(UINT(uint64_t), timeout_ms)                                          \
+    F(UINT(uint64_t), begin_elapsed_ms)                                    \
+    F(UINT(uint64_t), precommit_elapsed_ms)                                \
+    F(UINT(uint64_t), commit_elapsed_ms)                                   \
+    F(UINT(uint64_t), final_elapsed_ms)                                    \
+    F(UINT(uint64_t), begin_us)                                            \
+    F(UINT(uint64_t), precommit_us)                                        \
+    F(UINT(uint64_t), commit_us)                                           \
+    F(UINT(uint64_t), visible_us)                                          \
+    F(TEXT(REASON_MAX), reason)                                            \
+    F(LIST(RECORD(txn_load), load_count, LOADS_PER_TXN_MAX), loads)        \
+    F(LIST(RECORD(txn_table_ref), table_count, LOADS_PER_TXN_MAX), tables) \
     F(LIST(RECORD(txn_publish_tablet), publish_count, TXN_TABLETS_MAX), publish)
 RECORD_DEFINE(txn, TXN_FIELDS, .validate = validate_txn);

@@ -799,10 +799,12 @@ static bool was_visible(void *data, const struct txn *txn)
 }
 
 /* Only the client knows which tables its snapshot has: one may have been dropped or recovered since. */
-static void print_label_tables(const struct txn *newest, struct json_writer *out)
+static void print_label_tables(const struct txn *newest, txn_id end, struct json_writer *out)
 {
     json_member_array(out, "tables");
     for (const struct txn *txn = newest; txn != NULL; txn = txn->older_label) {
+        if (txn->id >= end)
+            continue;
         json_writer_array(out);
         for (uint32_t i = 0; i < txn->table_count; i++)
             json_writer_uint(out, txn->tables[i].table);
@@ -811,23 +813,40 @@ static void print_label_tables(const struct txn *newest, struct json_writer *out
     json_writer_array_end(out);
 }
 
+/* The id before which the response ends. Transactions with many tables shorten it. */
+static txn_id labels_end(const struct op_call *call)
+{
+    enum { RESPONSE_TABLES_MAX = 128 * LOADS_PER_TXN_MAX };
+
+    for (uint64_t span = call->search.limit;; span /= 2) {
+        uint64_t tables = 0;
+
+        for (const struct txn *txn = call->txns; txn != NULL; txn = txn->older_label)
+            tables += txn->id < call->search.id + span ? txn->table_count : 0;
+        if (tables <= RESPONSE_TABLES_MAX)
+            return call->search.id + span;
+    }
+}
+
 static int print_labels(const struct op_call *call, struct json_writer *out, struct tg_errmsg *msg)
 {
+    const txn_id end = labels_end(call);
+
     (void)msg;
     json_writer_object(out);
-    json_member_uint(
-        out, "next_txn",
-        id_skips_next(&op_state(call)->txn_skips, call->search.id + call->search.limit));
+    json_member_uint(out, "next_txn", id_skips_next(&op_state(call)->txn_skips, end));
     json_member_array(out, "labels");
     for (const struct txn *txn = call->txns; txn != NULL; txn = txn->older_label) {
         char line[LABEL_BYTES + NAME_BYTES];
 
+        if (txn->id >= end)
+            continue;
         snprintf(line, sizeof line, "%s%s%s", txn->label, txn->user[0] != '\0' ? " " : "",
                  txn->user);
         json_writer_str(out, line);
     }
     json_writer_array_end(out);
-    print_label_tables(call->txns, out);
+    print_label_tables(call->txns, end, out);
     json_writer_object_end(out);
     return 0;
 }

@@ -49,6 +49,7 @@ static void print_table(const struct op_call *call, const struct database *db,
     json_writer_object(out);
     json_member_str(out, "db", db->name);
     json_member_str(out, "table", table->name);
+    json_member_uint(out, "id", table->id);
     json_member_str(out, "key_model", key_model_name(table->schema.key_model));
     json_member_uint(out, "version", table->visible);
     json_member_uint(out, "earliest_version", table->retention.horizon);

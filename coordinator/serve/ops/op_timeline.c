@@ -191,6 +191,8 @@ static void print_entries(const struct state *state, const struct instant *insta
     }
     json_writer_array_end(out);
     json_member_uint(out, "rows", rows);
+    if (instant->tables_left_off > 0)
+        json_member_uint(out, "tables_left_off", instant->tables_left_off);
 }
 
 static void print_instant(const struct state *state, const struct instant *instant,
@@ -298,7 +300,7 @@ static uint64_t allowed_tables(const struct listing *listing, const struct insta
     const struct op_call *call = listing->call;
     uint64_t allowed = 0;
 
-    _Static_assert(TABLES_PER_TXN_MAX <= 64, "a set of tables must fit");
+    _Static_assert(INSTANT_TABLES_MAX <= 64, "a set of tables must fit");
     for (uint32_t i = 0; i < instant->table_count; i++)
         if (state_allows(op_state(call), call->user, any_of, listing->db, instant->tables[i].table))
             allowed |= UINT64_C(1) << i;
@@ -316,7 +318,7 @@ static bool choose_view(const struct listing *listing, const struct instant *ins
     /* The reason for a rollback may quote rows. */
     view->reason = instant->action != INSTANT_ROLLBACK || is_own(listing, instant) ||
                    __builtin_popcountll(allowed_tables(listing, instant, PRIV_SELECT)) ==
-                       (int)instant->table_count;
+                       (int)(instant->table_count + instant->tables_left_off);
     if (instant->table_count > 0)
         return view->entries != 0;
     return is_own(listing, instant) ||
@@ -389,6 +391,7 @@ static void end_response(struct listing *listing, struct position next)
 struct incomplete {
     uint64_t requested_us;
     const struct txn *txn;
+    uint32_t first_table; /* of txn, for instant_of_txn */
     const struct instant *action;
 };
 
@@ -398,8 +401,10 @@ static void collect_txns(const struct txn_list *list, db_id db, table_id table, 
         struct incomplete item = {.requested_us = txn->begin_us, .txn = txn};
         bool wanted = table == 0 && txn->db == db;
 
-        for (uint32_t i = 0; i < txn->table_count; i++)
-            wanted = wanted || txn->tables[i].table == table;
+        for (uint32_t i = 0; !wanted && i < txn->table_count; i++) {
+            wanted = txn->tables[i].table == table;
+            item.first_table = i - i % INSTANT_TABLES_MAX;
+        }
         if (wanted && txn->state != TXN_VISIBLE)
             buf_append(found, &item, sizeof item);
     }
@@ -451,7 +456,8 @@ static uint64_t add_incomplete(struct listing *listing, const struct database *d
         if (items[i].requested_us > listing->filter.cursor.us)
             continue;
         if (items[i].txn != NULL)
-            instant_of_txn(&op_state(listing->call)->catalog, items[i].txn, &instant);
+            instant_of_txn(&op_state(listing->call)->catalog, items[i].txn, items[i].first_table,
+                           &instant);
         else
             instant = *items[i].action;
         if (!add_instant(listing, &instant))

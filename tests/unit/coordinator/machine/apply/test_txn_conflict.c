@@ -122,14 +122,15 @@ static void test_largest_instant_fits_a_page(void **state)
     struct instant instant = {.requested_us = UINT64_MAX,
                               .completed_us = UINT64_MAX,
                               .txn = UINT64_MAX,
-                              .table_count = TABLES_PER_TXN_MAX};
+                              .tables_left_off = LOADS_PER_TXN_MAX,
+                              .table_count = INSTANT_TABLES_MAX};
     struct buf bytes = BUF_INIT;
 
     (void)state;
     memset(instant.label, 'x', sizeof instant.label - 1);
     memset(instant.reason, 'x', sizeof instant.reason - 1);
     memset(instant.user, 'x', sizeof instant.user - 1);
-    for (int i = 0; i < TABLES_PER_TXN_MAX; i++)
+    for (int i = 0; i < INSTANT_TABLES_MAX; i++)
         instant.tables[i] = (struct instant_table){.table = UINT32_MAX,
                                                    .version = UINT64_MAX,
                                                    .rows = UINT64_MAX,
