@@ -142,7 +142,9 @@ tidegate_module(client/import        USES client formats/arrow formats/parquet)
 tidegate_module(client/backup        USES client/import formats/arrow common/s3 FOREIGN dep_zstd
                                      dep_crypto)
 tidegate_module(client/cli           USES client/backup client/local_cluster FOREIGN dep_edit)
+tidegate_module(client/mirror        USES client/cli FOREIGN dep_pq)
 tidegate_program(tidegate client/cli)
+tidegate_program(tidegate-mirror client/mirror)
 
 # At -O2, gcc vectorizes only loops of known length.
 set_source_files_properties(common/types/vector.c sql/expr/functions_logic.c sql/select/aggregate.c

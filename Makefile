@@ -18,7 +18,8 @@
 ## make format        format the C and Python sources
 ## make docs          build the documentation site in build/docs/site
 ## make reference     regenerate the pages of options, commands and metrics
-## make bench         benchmarks; also bench-peers, -growth, -soak, -aging, -faults, -export
+## make bench         benchmarks; also bench-peers, -growth, -soak, -aging, -faults, -export,
+##                    -mirror
 ## make clean         remove the builds; distclean also removes the dependencies
 ##
 ## Every target installs what it needs. For the long runs (simulate, chaos, fuzz
@@ -46,7 +47,7 @@ PYTHON = $(VENV)/python
 
 .PHONY: all help install deb dist image setup setup-test setup-ci rigs demo playground check test ci \
 	nightly coverage docs reference format bench bench-aging bench-peers bench-growth tsan \
-	bench-soak bench-faults bench-export failpoints simulate chaos failover powercut sweep fuzz mutants clean distclean \
+	bench-soak bench-faults bench-export bench-mirror failpoints simulate chaos failover powercut sweep fuzz mutants clean distclean \
 	$(SUITES:%=suite-%)
 .NOTPARALLEL:
 .SILENT:
@@ -204,6 +205,10 @@ bench-faults: setup-test all
 bench-export: all
 	scripts/setup java lake
 	$${TIDEGATE_DEPS:-build/deps}/lake/venv/bin/python tests/lake/bench_export.py $(ARGS)
+
+bench-mirror: setup-test all
+	scripts/setup mirror
+	$(PYTHON) tests/mirror/bench_mirror.py $(ARGS)
 
 tsan failpoints: setup-ci
 	$(PYTHON) tests/run.py $@

@@ -739,6 +739,15 @@ uint64_t client_json_uint(const struct json_value *object, const char *key)
     return strtoull(number, NULL, 10);
 }
 
+const char *client_json_str(const struct json_value *object, const char *key, const char *fallback)
+{
+    const struct json_value *value = json_value_get(object, key);
+
+    return value != NULL && json_value_kind(value) == JSON_STRING
+               ? (const char *)json_value_text(value).data
+               : fallback;
+}
+
 void client_target(struct buf *out, const char *db, const char *table, const char *route)
 {
     buf_append_str(out, "/api/");

@@ -107,6 +107,8 @@ int client_sql(struct client *client, const char *db, const char *statement,
 struct json_iter client_json_iter(const struct json_value *array);
 /* Returns an unsigned integer member of a JSON object, or 0 if there is none. */
 uint64_t client_json_uint(const struct json_value *object, const char *key);
+/* Returns a string member, which lives as long as its document, or `fallback` if there is none. */
+const char *client_json_str(const struct json_value *object, const char *key, const char *fallback);
 /* Appends /api/DB/TABLE/route, or /api/DB/route if table is NULL. */
 void client_target(struct buf *out, const char *db, const char *table, const char *route);
 /* Appends text, percent-encoding everything except letters, digits and -_.~ */

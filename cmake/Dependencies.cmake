@@ -58,6 +58,7 @@ tidegate_pkg(curl libcurl)
 tidegate_pkg(expat expat)
 tidegate_pkg(rdkafka rdkafka>=2.0.2)
 tidegate_pkg(edit libedit)
+tidegate_pkg(pq libpq)
 tidegate_pkg(pcre2 libpcre2-8)
 tidegate_pkg(utf8proc libutf8proc)
 

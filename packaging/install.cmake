@@ -23,6 +23,9 @@ function(write_unit unit role node memory_max)
                  "${stage}/lib/systemd/system/tidegate-${unit}.service" @ONLY)
 endfunction()
 write_unit(participant@ participant participant-%i 25%) # one instance for each drive
+string(REPLACE "%" "%%" unit_environment_dir "${config_dir}")
+configure_file("${source}/tidegate-mirror.service.in"
+               "${stage}/lib/systemd/system/tidegate-mirror@.service" @ONLY)
 foreach(role coordinator participant)
   write_unit(${role} ${role} ${role} infinity)
   if(NOT EXISTS "$ENV{DESTDIR}${config_dir}/${role}.conf")

@@ -10,7 +10,7 @@ import pytest
 import tide
 from failpoints import POINTS
 
-PROGRAMS = ["tidegate", "tidegate-coordinator", "tidegate-participant"]
+PROGRAMS = ["tidegate", "tidegate-coordinator", "tidegate-participant", "tidegate-mirror"]
 
 
 def inspect(program, *command):
@@ -45,6 +45,10 @@ def test_fortified_calls_do_not_bypass_shim(shim):
     variants = {f"__{name}_{suffix}" for name in interposed for suffix in ("chk", "2")}
     for program in PROGRAMS:
         assert symbols(program, "--undefined-only") & variants <= interposed
+
+
+def test_only_the_mirror_links_libpq():
+    assert [p for p in PROGRAMS if "libpq" in inspect(p, "ldd")] == ["tidegate-mirror"]
 
 
 def test_release_has_no_failpoints():

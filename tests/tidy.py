@@ -23,6 +23,7 @@ LIBRARY_HEADERS = {
     "expat.h": "dep_expat",
     "librdkafka/": "dep_rdkafka",
     "histedit.h": "dep_edit",
+    "libpq-fe.h": "dep_pq",
     "ini.h": "dep_inih",
     "llhttp.h": "dep_llhttp",
     "lmdb.h": "dep_lmdb",

@@ -4,6 +4,8 @@
 #ifndef TG_CLIENT_CLI_CLI_H
 #define TG_CLIENT_CLI_CLI_H
 
+#include "client/client.h"
+#include "client/string_list.h"
 #include "common/operation/operation.h"
 
 int cli_start(int argc, char **argv);
@@ -25,6 +27,11 @@ int cli_timeline(int argc, char **argv);
 int cli_show(int argc, char **argv);
 int cli_export(int argc, char **argv);
 int cli_backup(int argc, char **argv);
+
+/* Creates the export DB.lake of the whole database, unless it exists. Properties are NAME=VALUE.
+ * Errors: those of client_sql, and TG_INVALID if that export has another location. */
+int cli_export_database(struct client *client, const char *db, const char *location,
+                        const struct string_list *properties, struct tg_errmsg *msg);
 
 /* The first operation whose command starts with this word, or NULL. */
 const struct operation *cli_operation_find(const char *name);

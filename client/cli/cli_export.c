@@ -149,6 +149,39 @@ static const char *write_statement(struct export_call *call, struct cli_args *ar
     return NULL;
 }
 
+static struct slice plain_location(struct slice text)
+{
+    const size_t skipped = text.len > 7 && memcmp(text.data, "file://", 7) == 0 ? 7 : 0;
+
+    while (text.len > skipped && text.data[text.len - 1] == '/')
+        text.len--;
+    return slice_of(text.data + skipped, text.len - skipped);
+}
+
+int cli_export_database(struct client *client, const char *db, const char *location,
+                        const struct string_list *properties, struct tg_errmsg *msg)
+{
+    struct export_call call = {.connect = CLI_CONNECT_INIT, .properties = *properties};
+    const struct json_value *data, *row;
+    int err = client_sql(client, db, "SHOW EXPORT LIKE 'lake'", &data, msg);
+
+    if (err == 0 && (row = json_value_at(json_value_get(data, "data"), 0)) != NULL) {
+        JSON_FOR_EACH (cell, row)
+            if (json_value_kind(cell) == JSON_STRING &&
+                slice_equal(plain_location(json_value_text(cell)),
+                            plain_location(slice_str(location))))
+                return 0;
+        return tg_fail(msg, TG_INVALID,
+                       "export %s.lake has another location; stop or alter it first", db);
+    }
+    write_statement(&call, &(struct cli_args){{"create", "db", location}, 3});
+    TG_CHECK_MEMORY(buf_cstr(&call.statement) != NULL);
+    if (err == 0)
+        err = client_sql(client, db, buf_cstr(&call.statement), &data, msg);
+    buf_close(&call.statement);
+    return err;
+}
+
 int cli_export(int argc, char **argv)
 {
     struct export_call call = {.connect = CLI_CONNECT_INIT};

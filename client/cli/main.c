@@ -2,6 +2,8 @@
 /* Entry point of the tidegate command-line tool. */
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -10,6 +12,22 @@
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
 #include "common/base/private_dir.h"
+
+/* A program of its own, so that nothing else needs libpq. */
+static int cli_mirror(int argc, char **argv)
+{
+    char self[PATH_MAX] = "", path[PATH_MAX + 32] = "tidegate-mirror";
+
+    (void)argc;
+    if (readlink("/proc/self/exe", self, sizeof self - 1) > 0) {
+        snprintf(path, sizeof path, "%s/tidegate-mirror", dirname(self));
+        argv[-1] = "tidegate-mirror";
+        execv(path, argv - 1);
+    }
+    fprintf(stderr, "tidegate: could not run %s: %s; install it next to tidegate\n", path,
+            strerror(errno));
+    return CLI_FAILED;
+}
 
 static const struct {
     const char *name;
@@ -24,6 +42,7 @@ static const struct {
     {"node", cli_node, "list participants; add, decommission, recommission or drop one"},
     {"sql", cli_sql, "run statements or a script, or prompt for statements"},
     {"load", cli_load, "load files into a table, or create a table from them"},
+    {"mirror", cli_mirror, "copy a PostgreSQL database, and follow its changes"},
     {"txn", cli_txn, "begin, precommit, commit, abort or inspect a transaction"},
     {"scan", cli_scan, "print the rows of a table, now or as of a version or time"},
     {"get", cli_get, "print one row by its key"},

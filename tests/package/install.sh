@@ -15,7 +15,9 @@ take_load() {
 }
 
 apt-get install -qq --no-install-recommends "$package" >/dev/null
-for program in tidegate tidegate-coordinator tidegate-participant; do $program --version; done
+for program in tidegate tidegate-coordinator tidegate-participant tidegate-mirror; do
+    $program --version
+done
 apt-get install -qq --no-install-recommends iproute2 >/dev/null
 
 cd /etc/tidegate

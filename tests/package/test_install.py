@@ -38,7 +38,7 @@ def complete(prefix, *words):
 
 
 def test_units(prefix):
-    for role in ("coordinator", "participant", "participant@"):
+    for role in ("coordinator", "participant", "participant@", "mirror@"):
         unit = prefix / f"lib/systemd/system/tidegate-{role}.service"
         output("systemd-analyze", "verify", "--recursive-errors=no", "--man=no", unit)
         output("systemd-analyze", "security", "--offline=true", "--threshold=20", unit)

@@ -1,0 +1,291 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Turns the messages of one table into JSON rows.
+ *
+ * An unchanged value is omitted, so that a partial update keeps it. But if the update also changes the key,
+ * the value must come from the old row: from earlier in the batch, or else from Tidegate. A first pass
+ * finds those rows, so that only their values are kept in memory. */
+#include "client/mirror/mirror.h"
+
+enum { MOVED_BYTES_MAX = 64 << 20, ROUTE_BYTES_MAX = 8000 };
+
+struct moved_row {
+    UT_hash_handle hh;
+    char *route;    /* that reads it */
+    char *values[]; /* by column, as the stream would send them; NULL if unknown or NULL */
+};
+
+struct converter {
+    struct mirror *m;
+    const struct mirror_table *table;
+    const struct definition *d;
+    struct spool_reader reader;
+    uint32_t sent_count;
+    int places[PG_COLUMNS_MAX];
+    struct buf labels[PG_COLUMNS_MAX]; /* "name": */
+    /* The present change, by column. */
+    struct pg_value before[PG_COLUMNS_MAX], after[PG_COLUMNS_MAX];
+    bool at_end, deletes, writes, lacks_values;
+    struct moved_row *moved, *fetching;
+    size_t moved_bytes;
+    struct buf route;
+};
+
+static int needs_copy(struct converter *c, const char *reason)
+{
+    return tg_fail(&c->m->msg, TG_STALE, "%s", reason);
+}
+
+static int arrange(struct converter *c, const struct pg_message *message)
+{
+    const bool has_before = message->before.count > 0;
+    bool is_complete = true;
+
+    c->deletes = message->kind == PG_DELETE;
+    c->writes = !c->deletes;
+    c->lacks_values = false;
+    if (c->d->key_count == 0 && message->kind != PG_INSERT)
+        return needs_copy(c, "a row was updated or deleted, and it has no primary key; add one");
+    if (c->sent_count == 0 || (c->writes && message->after.count != c->sent_count) ||
+        (has_before && message->before.count != c->sent_count))
+        return needs_copy(c, "a change has other columns than were announced");
+    for (uint32_t i = 0; i < c->d->count; i++) {
+        const struct source_column *column = &c->d->columns[i];
+        struct pg_value *before = &c->before[i], *after = &c->after[i];
+
+        *before = *after = (struct pg_value){.kind = PG_NULL};
+        if (c->places[i] < 0 && column->initial != NULL)
+            *after = (struct pg_value){PG_TEXT, slice_str(column->initial)};
+        if (c->places[i] < 0 || column->is_nulled)
+            continue;
+        if (has_before)
+            *before = message->before.values[c->places[i]];
+        *after = c->writes ? message->after.values[c->places[i]] : *before;
+        if (after->kind == PG_UNCHANGED && before->kind == PG_TEXT)
+            *after = *before;
+        c->lacks_values |= c->writes && after->kind == PG_UNCHANGED;
+        if (column->key != 0) {
+            is_complete &= after->kind == PG_TEXT && (!has_before || before->kind == PG_TEXT);
+            c->deletes |= has_before && !slice_equal(before->text, after->text);
+        }
+    }
+    return is_complete && !(c->lacks_values && message->kind == PG_INSERT)
+               ? 0
+               : needs_copy(c, "a change lacks its key or a value");
+}
+
+static int next_change(struct converter *c)
+{
+    struct pg_message *message = &c->m->message;
+
+    if (c->moved_bytes > MOVED_BYTES_MAX)
+        return needs_copy(c, "too many rows with large values have changed their keys");
+    for (;;) {
+        struct slice bytes;
+        const int err = spool_next(&c->reader, &bytes, &c->m->msg);
+
+        if (err != 0 || (c->at_end = bytes.len == 0))
+            return err;
+        TG_CHECK(pgoutput_decode(bytes, message) == 0);
+        if (message->kind != PG_RELATION)
+            return arrange(c, message);
+        if (!definition_match(c->d, c->table->earlier, message, c->places))
+            return needs_copy(c, "it had other columns or another replica identity for a while");
+        c->sent_count = message->column_count;
+    }
+}
+
+/* ---- Rows that change their keys ---- */
+
+/* Also sets c->route. */
+static struct moved_row *find_moved(struct converter *c, const struct pg_value *row)
+{
+    struct moved_row *found;
+
+    buf_clear(&c->route);
+    buf_append_str(&c->route, "_get?timezone=UTC");
+    for (uint32_t place = 1; place <= c->d->key_count; place++) {
+        for (uint32_t i = 0; i < c->d->count; i++) {
+            const bool is_binary = c->d->columns[i].type.kind == TYPE_VARBINARY;
+
+            if (c->d->columns[i].key != place)
+                continue;
+            buf_append_str(&c->route, is_binary ? "&key=0" : "&key=");
+            for (size_t at = is_binary; at < row[i].text.len; at++)
+                client_url_encode((char[]){(char)row[i].text.data[at], '\0'}, &c->route);
+        }
+    }
+    TG_CHECK_MEMORY(buf_cstr(&c->route) != NULL);
+    HASH_FIND(hh, c->moved, c->route.data, (unsigned)c->route.len, found);
+    return found;
+}
+
+static int collect_moved(struct converter *c)
+{
+    const size_t size = sizeof *c->moved + c->d->count * sizeof(char *);
+    int err;
+
+    spool_rewind(&c->reader, &c->table->changes.spool, c->m->spill);
+    while ((err = next_change(c)) == 0 && !c->at_end) {
+        if (!c->deletes || !c->lacks_values || find_moved(c, c->before) != NULL)
+            continue;
+        struct moved_row *row = tg_must_calloc(1, size);
+        row->route = tg_must_strdup((const char *)c->route.data);
+        HASH_ADD_KEYPTR(hh, c->moved, row->route, (unsigned)c->route.len, row);
+        c->moved_bytes += size + c->route.len;
+    }
+    return err;
+}
+
+static void set_value(struct converter *c, char **value, struct slice text)
+{
+    c->moved_bytes += text.len - (*value != NULL ? strlen(*value) : 0);
+    free(*value);
+    *value = text.len > 0 ? strndup((const char *)text.data, text.len) : NULL;
+    TG_CHECK_MEMORY(text.len == 0 || *value != NULL);
+}
+
+static void forget_values(struct converter *c, struct moved_row *row)
+{
+    for (uint32_t i = 0; row != NULL && i < c->d->count; i++)
+        set_value(c, &row->values[i], slice_of(NULL, 0));
+}
+
+static void take_stored(void *data, const struct json_value *row)
+{
+    struct converter *c = data;
+
+    for (uint32_t i = 0; i < c->d->count; i++)
+        if (c->after[i].kind == PG_UNCHANGED && c->fetching->values[i] == NULL)
+            set_value(c, &c->fetching->values[i],
+                      json_value_text(json_value_get(row, c->d->columns[i].name)));
+}
+
+static int fill_unchanged(struct converter *c, struct moved_row *old)
+{
+    c->fetching = old;
+    for (uint32_t i = 0; i < c->d->count; i++) {
+        int err;
+
+        if (c->after[i].kind != PG_UNCHANGED)
+            continue;
+        if (old->values[i] == NULL && strlen(old->route) <= ROUTE_BYTES_MAX &&
+            (err = target_read(&c->m->target, c->table->name, old->route, take_stored, c, NULL)) !=
+                0)
+            return err;
+        if (old->values[i] == NULL)
+            return needs_copy(c, "a row has changed its key, and its old values were not found");
+        c->after[i] = (struct pg_value){PG_TEXT, slice_str(old->values[i])};
+    }
+    return 0;
+}
+
+/* ---- Output ---- */
+
+static int print_row(struct converter *c, const struct pg_value *row, bool deletes, struct buf *out)
+{
+    uint8_t separator = '{';
+
+    for (uint32_t i = 0; i < c->d->count; i++) {
+        const struct source_column *column = &c->d->columns[i];
+        const struct slice text = row[i].text;
+
+        if (row[i].kind == PG_UNCHANGED || (deletes && column->key == 0))
+            continue;
+        buf_append_u8(out, separator);
+        separator = ',';
+        buf_append(out, c->labels[i].data, c->labels[i].len);
+        if (row[i].kind == PG_NULL)
+            buf_append_str(out, "null");
+        else if (!source_column_holds(column, text))
+            return definition_refuse_value(c->d, row, i, &c->m->msg);
+        else if (column->type.kind == TYPE_VARBINARY)
+            buf_printf(out, "\"0x%.*s\"", (int)text.len - 2, text.data + 2);
+        else
+            json_append_string(out, text);
+    }
+    buf_append_str(out, deletes ? ",\"__DORIS_DELETE_SIGN__\":1}\n" : "}\n");
+    return 0;
+}
+
+static int produce(void *data, struct buf *out, uint64_t *rows)
+{
+    struct converter *c = data;
+    int err = next_change(c);
+
+    if (err != 0 || c->at_end)
+        return err;
+    struct moved_row *from = c->moved != NULL && c->deletes ? find_moved(c, c->before) : NULL;
+    struct moved_row *to = c->moved != NULL && c->writes ? find_moved(c, c->after) : NULL;
+    if (c->deletes && c->lacks_values) {
+        TG_CHECK(from != NULL);
+        err = fill_unchanged(c, from);
+    }
+    if (err == 0 && c->deletes)
+        err = print_row(c, c->before, true, out);
+    if (err == 0 && c->writes)
+        err = print_row(c, c->after, false, out);
+    for (uint32_t i = 0; to != NULL && i < c->d->count; i++)
+        if (c->after[i].kind != PG_UNCHANGED)
+            set_value(c, &to->values[i], c->after[i].text);
+    forget_values(c, from);
+    *rows += (unsigned)c->deletes + c->writes;
+    return err;
+}
+
+/* The catalog does not show a partition that was added and removed between two looks at it. */
+static int check_partitions(struct converter *c)
+{
+    struct cursor oids;
+    char entry[16];
+
+    cursor_init(&oids, c->table->changes.partitions.data, c->table->changes.partitions.len);
+    while (cursor_left(&oids) > 0) {
+        snprintf(entry, sizeof entry, "(%u ", cursor_u32le(&oids));
+        if (strstr(c->d->partitions, entry) == NULL)
+            return needs_copy(c, "a partition was removed");
+    }
+    return 0;
+}
+
+int changes_load(struct mirror *m, const struct mirror_table *table)
+{
+    const struct table_changes *changes = &table->changes;
+    struct converter *c = tg_must_calloc(1, sizeof *c);
+    char headers[160];
+
+    c->m = m;
+    c->table = table;
+    c->d = table->definition;
+    for (uint32_t i = 0; i < c->d->count; i++) {
+        json_append_cstr(&c->labels[i], c->d->columns[i].name);
+        buf_append_u8(&c->labels[i], ':');
+        TG_CHECK_MEMORY(c->labels[i].err == 0);
+    }
+    snprintf(headers, sizeof headers, JSON_LINES "%s%s",
+             c->d->key_count > 0 ? "hidden_columns: __DORIS_DELETE_SIGN__\r\n" : "",
+             changes->has_unchanged && c->d->key_count > 0 ? "partial_columns: true\r\n"
+             : changes->is_truncated                       ? "overwrite: true\r\n"
+                                                           : "");
+    int err = check_partitions(c);
+    if (err == 0 && changes->may_move_unchanged)
+        err = collect_moved(c);
+    if (err == 0 && changes->is_truncated && changes->has_unchanged) /* one load cannot do both */
+        err = target_load(&m->target, table->name, "overwrite: true\r\n", NULL, NULL);
+    spool_rewind(&c->reader, &changes->spool, m->spill);
+    if (err == 0)
+        err = target_load(&m->target, table->name, headers, produce, c);
+
+    for (struct moved_row *row = c->moved, *next; row != NULL; row = next) {
+        next = row->hh.next;
+        HASH_DEL(c->moved, row);
+        forget_values(c, row);
+        free(row->route);
+        free(row);
+    }
+    for (uint32_t i = 0; i < c->d->count; i++)
+        buf_close(&c->labels[i]);
+    buf_close(&c->reader.loaded);
+    buf_close(&c->route);
+    free(c);
+    return err;
+}

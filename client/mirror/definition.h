@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The definition of a PostgreSQL table: its types in Tidegate, and what a change of it requires. Pure. */
+#ifndef TG_CLIENT_MIRROR_DEFINITION_H
+#define TG_CLIENT_MIRROR_DEFINITION_H
+
+#include "client/mirror/pgoutput.h"
+#include "common/base/json.h"
+#include "common/types/types.h"
+
+struct source_column {
+    const char *name;
+    const char *initial; /* of rows that are older than the column; may be NULL */
+    uint32_t number;     /* attnum, which is never reused */
+    uint32_t altered_by; /* the transaction that last changed its row in the catalog */
+    uint32_t source_type;
+    uint32_t key;   /* its place in the key, from 1, or 0 */
+    bool is_nulled; /* by --as-null */
+    struct column_type type;
+};
+
+struct definition {
+    char *text; /* the JSON that source_read_tables() returned */
+    struct json_doc *doc;
+    const char *name;       /* in Tidegate */
+    const char *sql_name;   /* qualified and quoted */
+    const char *signature;  /* of everything whose change always needs a new copy */
+    const char *partitions; /* "(oid file attached_by)" for each */
+    bool is_partitioned;
+    uint32_t file; /* relfilenode */
+    uint32_t last_number;
+    uint32_t key_count, count;
+    struct source_column columns[]; /* by number, without generated ones */
+};
+
+/* Returns NULL if the text is malformed. */
+struct definition *definition_parse(const char *text);
+void definition_free(struct definition *definition); /* accepts NULL */
+
+/* Why the stream cannot take the rows from one definition to the other, or NULL if it can. That assumes
+ * that the partitions which only `to` has were empty when they were added. */
+const char *definition_needs_copy(const struct definition *from, const struct definition *to);
+/* Appends the clauses of ALTER TABLE, each with a NUL. Returns false if the keys differ. */
+bool definition_print_changes(const struct definition *from, const struct definition *to,
+                              struct buf *out);
+/* Appends what follows the name in CREATE TABLE. `bytes` is the size of the table. */
+void definition_print(const struct definition *definition, uint64_t bytes, struct buf *out);
+
+/* Sets places[i] to the place of column i in the tuples that follow a RELATION message, or to -1 if
+ * they are older than the column. The message may be as old as `earlier`, if that is not NULL.
+ * Returns false if the places are not certain. */
+bool definition_match(const struct definition *definition, const struct definition *earlier,
+                      const struct pg_message *relation, int places[PG_COLUMNS_MAX]);
+
+/* Whether the column can store a value that PostgreSQL has printed. */
+bool source_column_holds(const struct source_column *column, struct slice text);
+/* Describes a value for which that is false. `row` has one value for each column.
+ * Returns TG_DATA_QUALITY. */
+int definition_refuse_value(const struct definition *definition, const struct pg_value *row,
+                            uint32_t column, struct tg_errmsg *msg);
+
+#endif

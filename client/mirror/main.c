@@ -1,0 +1,408 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Entry point of tidegate-mirror, which `tidegate mirror` executes: flags, the slot and retries. */
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "client/cli/cli.h"
+#include "client/cli/cli_connect.h"
+#include "client/mirror/mirror.h"
+#include "common/base/checksum.h"
+#include "common/base/log.h"
+
+enum { STOP_S = 5, RETRY_MS = 100, RETRY_MS_MAX = 5000, FIRST_ATTEMPTS = 3, REFUSALS_MAX = 8 };
+
+static const char SLOT_LETTERS[] = "abcdefghijklmnopqrstuvwxyz0123456789_";
+
+struct command {
+    struct cli_connect connect;
+    struct client *client, *reader;
+    char *url;
+    const char *settings[SETTING_COUNT], *location;
+    struct string_list properties;
+    bool once, verify, drop;
+    bool has_started; /* an attempt has reached both sides */
+    bool has_written; /* this attempt has committed */
+};
+
+static volatile sig_atomic_t stopping, stop_status;
+
+/* Exiting is safe at any time. Waiting a little lets the open transaction be aborted. */
+static void on_signal(int number)
+{
+    (void)number;
+    if (stopping)
+        _exit(stop_status);
+    stopping = true;
+    alarm(STOP_S);
+}
+
+static bool is_slot_name(const char *name, size_t len_max)
+{
+    return name[strspn(name, SLOT_LETTERS)] == '\0' && strlen(name) <= len_max;
+}
+
+/* Flags override what the position table remembers. */
+static int choose_settings(const struct command *command, struct mirror *m)
+{
+    const char *db = m->target.db, *named = command->settings[SETTING_SLOT];
+    char slot[64];
+    const char *const defaults[SETTING_COUNT] = {slot, "*", "", ""};
+
+    if (is_slot_name(db, 54))
+        snprintf(slot, sizeof slot, "tidegate_%s", db);
+    else
+        snprintf(slot, sizeof slot, "tidegate_%08x", (unsigned)checksum64(db, strlen(db)));
+    if (m->source_id[0] != '\0' && named != NULL && strcmp(named, m->settings[SETTING_SLOT]) != 0)
+        return tg_fail(
+            &m->msg, TG_INVALID,
+            "database %s uses slot %s; omit --slot, or remove that slot with --drop first", db,
+            m->settings[SETTING_SLOT]);
+    for (int i = 0; i < SETTING_COUNT; i++) {
+        if (command->settings[i] != NULL || m->settings[i] == NULL) {
+            free(m->settings[i]);
+            m->settings[i] =
+                tg_must_strdup(command->settings[i] != NULL ? command->settings[i] : defaults[i]);
+        }
+    }
+    return is_slot_name(m->settings[SETTING_SLOT], 63)
+               ? 0
+               : tg_fail(
+                     &m->msg, TG_INVALID,
+                     "the name of a slot has up to 63 lower-case letters, digits and underscores");
+}
+
+/* The lock only spares two mirrors from disturbing each other. The position table keeps them correct. */
+static int take_lock(const struct command *command, struct mirror *m)
+{
+    int err =
+        m->is_brief ? source_query(&m->catalog, "SELECT pg_advisory_lock(" LOCK_WANTED ")") : 0;
+
+    for (unsigned i = 0; err == 0 && !stopping; i++, usleep(200000)) {
+        err = source_query(&m->catalog,
+                           "SELECT CASE WHEN pg_try_advisory_xact_lock_shared(" LOCK_WANTED
+                           ") THEN pg_try_advisory_lock(" LOCK_RUNNING ") END");
+        /* After a wait, the settings are read again. The timeout keeps the application's DDL from
+         * waiting behind ours. */
+        if (source_bool(&m->catalog, 0))
+            return i > 0 && !m->is_brief && !command->drop
+                       ? tg_fail(&m->msg, TG_BUSY, "the other mirror has ended")
+                       : source_query(&m->catalog, "SET lock_timeout = '5s'");
+        if (i == 10 && command->drop)
+            return tg_fail(&m->msg, TG_INVALID, "a mirror is using slot %s; stop it first",
+                           m->settings[SETTING_SLOT]);
+        if (i == 10)
+            log_warn("mirror",
+                     "waiting for another mirror that uses slot %s; if it has another destination, "
+                     "choose a name with --slot",
+                     m->settings[SETTING_SLOT]);
+    }
+    return err != 0 ? err : tg_fail(&m->msg, TG_CANCELED, "interrupted");
+}
+
+static int drop_slot(struct mirror *m)
+{
+    const int err = source_await_slot(&m->catalog);
+
+    return err != 0 ? err
+                    : source_query(
+                          &m->catalog,
+                          "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "
+                          "WHERE slot_name = '%s' AND database = current_database()",
+                          m->settings[SETTING_SLOT]);
+}
+
+static int drop(struct mirror *m)
+{
+    const char *slot = m->settings[SETTING_SLOT];
+    int err = drop_slot(m);
+    const bool existed = PQntuples(m->catalog.result) > 0;
+
+    if (err != 0 ||
+        (err = source_query(&m->catalog, "DROP PUBLICATION IF EXISTS \"%s\"", slot)) != 0)
+        return err;
+    printf(existed ? "removed the slot and the publication %s\n" : "the source has no slot %s\n",
+           slot);
+    if (m->position.id == 0 || (err = position_take(m)) != 0)
+        return err;
+    m->source_id[0] = '\0';
+    return position_commit(m);
+}
+
+/* Sets *is_continued if the source has the history that the position refers to. */
+static int identify_source(struct mirror *m, bool *is_continued)
+{
+    char id[sizeof m->source_id];
+    int err = source_open(&m->stream, m->url, true, m->settings, &m->msg);
+
+    if (err != 0 || (err = source_query(&m->stream, "IDENTIFY_SYSTEM")) != 0 ||
+        (err = source_query(&m->catalog,
+                            "SELECT oid FROM pg_database WHERE datname = current_database()")) != 0)
+        return err;
+    snprintf(id, sizeof id, "%s/%s", source_text(&m->stream, 0), source_text(&m->catalog, 0));
+    if (m->source_id[0] != '\0' && strcmp(id, m->source_id) != 0)
+        return tg_fail(&m->msg, TG_INVALID,
+                       "database %s mirrors another source; check the URL, or run with --drop "
+                       "first to replace its tables",
+                       m->target.db);
+    const uint64_t timeline = strtoull(source_text(&m->stream, 1), NULL, 10);
+    *is_continued = m->source_id[0] != '\0' && timeline == m->timeline &&
+                    m->lsn <= source_parse_lsn(source_text(&m->stream, 2));
+    if (m->source_id[0] == '\0') /* oids and numbers of columns may mean something else now */
+        FOR_EACH_TABLE (table, m)
+            table->id = 0;
+    memcpy(m->source_id, id, sizeof id);
+    m->timeline = timeline;
+    source_close(&m->stream);
+    return 0;
+}
+
+/* Its commit fences any earlier mirror. */
+static int prepare_slot(struct command *command, struct mirror *m)
+{
+    const char *slot = m->settings[SETTING_SLOT];
+    struct source *catalog = &m->catalog;
+    bool is_continued = false;
+    int err = identify_source(m, &is_continued);
+
+    if (err == 0)
+        err =
+            source_query(catalog,
+                         "SELECT wal_status <> 'lost' AND confirmed_flush_lsn <= '" LSN_FORMAT
+                         "', pubname IS NOT NULL, "
+                         "slot_name IS NOT NULL AND database IS DISTINCT FROM current_database(), "
+                         "current_setting('max_slot_wal_keep_size') = '-1' FROM (SELECT) one "
+                         "LEFT JOIN pg_replication_slots ON slot_name = '%s' LEFT JOIN "
+                         "pg_publication ON pubname = '%s'",
+                         LSN_PARTS(m->lsn), slot, slot);
+    if (err != 0)
+        return err;
+    if (source_bool(catalog, 2))
+        return tg_fail(&m->msg, TG_INVALID,
+                       "slot %s belongs to another database; choose a name with --slot", slot);
+    if (source_bool(catalog, 3) && !command->has_started)
+        log_warn("mirror",
+                 "while the mirror is stopped, slot %s retains WAL without limit; set "
+                 "max_slot_wal_keep_size in PostgreSQL",
+                 slot);
+    const bool is_published = source_bool(catalog, 1);
+    if (!is_continued || !is_published || !source_bool(catalog, 0)) {
+        if (command->verify)
+            return tg_fail(&m->msg, TG_INVALID,
+                           "slot %s is lost; run the mirror to copy the tables again", slot);
+        FOR_EACH_TABLE (table, m)
+            position_mark(table, table->state == TABLE_SKIPPED ? TABLE_SKIPPED : TABLE_COPYING,
+                          "the slot was lost, or lacks some changes");
+        m->lsn = 0;
+    }
+    if ((err = position_commit(m)) != 0)
+        return err;
+    command->has_started = command->has_written = true;
+    if (m->lsn != 0 || (err = drop_slot(m)) != 0 ||
+        (!is_published && (err = source_query(catalog, "CREATE PUBLICATION \"%s\"", slot)) != 0) ||
+        (err = reconcile_tables(m)) != 0)
+        return err;
+    log_info("mirror", "creating slot %s, once the source's running transactions have ended", slot);
+    err = source_query(catalog,
+                       "SET LOCAL lock_timeout = 0; SELECT lsn FROM "
+                       "pg_create_logical_replication_slot('%s', 'pgoutput')",
+                       slot);
+    m->lsn = source_parse_lsn(source_text(catalog, 0));
+    return err != 0 ? err : position_commit(m);
+}
+
+static int follow(struct command *command, struct mirror *m)
+{
+    uint64_t end = UINT64_MAX;
+    int err = command->once ? source_current_lsn(&m->catalog, &end) : 0;
+
+    if (err == 0)
+        err = reconcile_tables(m);
+    while (err == 0) {
+        FOR_EACH_TABLE (table, m)
+            end = MAX(end, table->altered_lsn);
+        if (position_count(m, TABLE_COPYING) > 0) {
+            if ((err = position_commit(m)) == 0) /* the snapshot may take long */
+                err = copy_tables(m);
+        } else if (command->location != NULL) {
+            err = cli_export_database(command->client, m->target.db, command->location,
+                                      &command->properties, &m->msg);
+            if (err == 0)
+                command->location = NULL;
+        } else if (m->lsn < end) {
+            err = stream_follow(m, end);
+        } else {
+            log_info("mirror", "caught up lsn=" LSN_FORMAT, LSN_PARTS(m->lsn));
+            break;
+        }
+    }
+    return err;
+}
+
+static int attempt(struct command *command, struct mirror *m)
+{
+    int err = position_read(m);
+
+    if (err != 0 && command->drop) { /* the source's disk may be filling because Tidegate is gone */
+        log_warn("mirror", "continuing without the position table: %s", m->msg.text);
+        m->position.id = 0;
+        err = 0;
+    }
+    if (err == 0 && command->verify && m->position.id == 0)
+        return tg_fail(&m->msg, TG_INVALID,
+                       "database %s is not a mirror; run without --verify first", m->target.db);
+    const char *tables = command->settings[SETTING_TABLES], *saved = m->settings[SETTING_TABLES];
+    const bool selects_anew = tables != NULL && (saved == NULL || strcmp(tables, saved) != 0);
+    if (err == 0 && selects_anew && command->verify)
+        return tg_fail(&m->msg, TG_INVALID, "--verify compares all mirrored tables; omit --tables");
+    if (err != 0 || (err = choose_settings(command, m)) != 0 ||
+        (err = source_open(&m->catalog, m->url, false, m->settings, &m->msg)) != 0 ||
+        (err = take_lock(command, m)) != 0)
+        return err;
+    if (command->drop)
+        return drop(m);
+    if (selects_anew && (err = source_find_unmatched(&m->catalog)) == 0 &&
+        PQntuples(m->catalog.result) > 0)
+        return tg_fail(&m->msg, TG_INVALID, "the source has no table '%s'; check --tables",
+                       source_text(&m->catalog, 0));
+    if (err != 0 || (err = source_check(&m->catalog)) != 0 || (err = position_take(m)) != 0 ||
+        (err = prepare_slot(command, m)) != 0)
+        return err;
+    if (command->verify)
+        return (err = reconcile_tables(m)) != 0 ? err : verify_tables(m);
+    return follow(command, m);
+}
+
+static void close_mirror(struct mirror *m)
+{
+    target_abort(&m->target, NULL);
+    json_doc_close(m->target.listing);
+    source_close(&m->stream);
+    source_close(&m->snapshot);
+    source_close(&m->catalog);
+    position_clear(m);
+    for (int i = 0; i < SETTING_COUNT; i++)
+        free(m->settings[i]);
+    free(m);
+}
+
+/* Outages are waited out. A request that is refused again and again while both sides work is not one. */
+static int run(struct command *command)
+{
+    for (unsigned failures = 0, refusals = 0;;) {
+        struct mirror *m = tg_must_calloc(1, sizeof *m);
+
+        m->url = command->url;
+        m->is_brief = command->once || command->verify;
+        m->stopping = &stopping;
+        m->target = (struct target){.client = command->client,
+                                    .reader = command->reader,
+                                    .db = command->connect.db,
+                                    .msg = &m->msg};
+        command->has_written = false;
+        const int err = attempt(command, m);
+        const struct tg_errmsg msg = m->msg;
+        if (m->has_progressed)
+            failures = refusals = 0;
+        close_mirror(m);
+        if (err == 0 || stopping)
+            return err == 0 ? CLI_OK : stop_status;
+        failures += err != TG_BUSY;
+        refusals += err == TG_REFUSED && command->has_written;
+        if (err == TG_INVALID || err == TG_DATA_QUALITY || err == TG_IO ||
+            refusals == REFUSALS_MAX || (!command->has_started && failures == FIRST_ATTEMPTS))
+            return cli_failed(&msg);
+        if (command->has_started)
+            log_warn("mirror", "starting again: %s", msg.text);
+        usleep(1000 * MIN((unsigned)RETRY_MS << MIN(failures, 8), RETRY_MS_MAX));
+        client_choose_address(command->client);
+        client_choose_address(command->reader);
+    }
+}
+
+/* libpq's errors quote what it could not parse, which may be a part of the password. Also hides a
+ * password from ps. Returns a copy, or NULL. */
+static char *take_url(char *argument)
+{
+    PQconninfoOption *options = PQconninfoParse(argument, NULL);
+    bool is_valid = options != NULL, has_password = false;
+
+    for (const PQconninfoOption *option = options; is_valid && option->keyword != NULL; option++) {
+        if (option->val == NULL)
+            continue;
+        has_password |= option->dispchar[0] == '*';
+        if (strcmp(option->keyword, "host") == 0 || strcmp(option->keyword, "port") == 0 ||
+            strcmp(option->keyword, "dbname") == 0)
+            is_valid = strchr(option->val, '@') == NULL || strstr(argument, "://") == NULL;
+    }
+    PQconninfoFree(options);
+    char *url = is_valid ? tg_must_strdup(argument) : NULL;
+    if (has_password)
+        memset(argument, 'x', strlen(argument));
+    return url;
+}
+
+int main(int argc, char **argv)
+{
+    struct command command = {.connect = CLI_CONNECT_INIT};
+    const struct cli_flag flags[] = {
+        CLI_CLUSTER_TABLE(command.connect),
+        {"once", 0, CLI_BOOL, &command.once, 0, NULL, "exit after catching up"},
+        {"verify", 0, CLI_BOOL, &command.verify, 0, NULL,
+         "compare both sides at one position, and exit"},
+        {"drop", 0, CLI_BOOL, &command.drop, 0, NULL,
+         "remove the slot and the publication, and exit"},
+        {"tables", 0, CLI_TEXT, &command.settings[SETTING_TABLES], 0, "LIST",
+         "comma-separated TABLE, SCHEMA.TABLE or SCHEMA.* (default *)"},
+        {"as-text", 0, CLI_ANY_TEXT, &command.settings[SETTING_AS_TEXT], 0, "LIST",
+         "store each TABLE.COLUMN as text"},
+        {"as-null", 0, CLI_ANY_TEXT, &command.settings[SETTING_AS_NULL], 0, "LIST",
+         "store NULL in each TABLE.COLUMN"},
+        {"slot", 0, CLI_TEXT, &command.settings[SETTING_SLOT], 0, "NAME",
+         "name of the slot and the publication (default tidegate_DB)"},
+        {"export", 0, CLI_TEXT, &command.location, 0, "LOCATION",
+         "also export the database to Iceberg, as the job DB.lake"},
+        {"property", 0, CLI_LIST, &command.properties, 0, "K=V",
+         "a property of that export; may be repeated"}};
+    const struct cli_usage usage = {
+        "tidegate mirror [FLAGS] SOURCE DB",
+        "Copies a PostgreSQL database into DB, and follows its changes until it is stopped.\n\n"
+        "SOURCE is a URL such as postgres://app@db.example.com/shop. Its password comes from\n"
+        "~/.pgpass or PGPASSWORD. DB remembers --tables, --as-text, --as-null and --slot.",
+        flags, sizeof flags / sizeof flags[0]};
+    struct cli_args args;
+
+    client_set_allocators();
+    if (argc == 2 && strcmp(argv[1], "--version") == 0)
+        return puts("tidegate-mirror " TIDEGATE_VERSION) < 0;
+    int rc = cli_flags_parse(&usage, argc - 1, argv + 1, &args);
+    if (rc != CLI_OK)
+        return rc == CLI_HELP_SHOWN ? CLI_OK : rc;
+    if (args.count != 2 || command.once + command.verify + command.drop > 1)
+        return cli_usage_error(
+            &usage,
+            "expected a source, a database, and at most one of --once, --verify and --drop");
+    for (size_t i = 0; i < command.properties.count; i++)
+        if (command.location == NULL || strchr(command.properties.items[i], '=') == NULL)
+            return cli_usage_error(&usage, "--property needs NAME=VALUE and --export");
+    for (int i = 1; i < argc; i++)
+        if (argv[i] == args.items[0] && (command.url = take_url(argv[i])) == NULL)
+            return cli_usage_error(&usage, "the source is not a valid URL or connection string; "
+                                           "percent-encode special characters");
+    command.connect.db = args.items[1];
+    stop_status = command.once || command.verify || command.drop ? CLI_FAILED : CLI_OK;
+    signal(SIGPIPE, SIG_IGN);
+    signal(SIGINT, on_signal);
+    signal(SIGTERM, on_signal);
+    signal(SIGALRM, on_signal);
+    struct client_options options;
+    struct tg_errmsg msg = {0};
+    if ((rc = cli_client_options(&command.connect, &options)) == CLI_OK)
+        rc = client_open(&options, &command.client, &msg) == 0 &&
+                     client_open(&options, &command.reader, &msg) == 0
+                 ? run(&command)
+                 : cli_failed(&msg);
+    client_close(command.client);
+    client_close(command.reader);
+    free(command.url);
+    return rc;
+}

@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state of one attempt to mirror a database. After an error it is discarded, and the next attempt
+ * starts from the position table, as after a crash. Single-threaded.
+ *
+ * The invariant: in every version of the position table, each table that is `current` has exactly the
+ * source's transactions that committed before `lsn`.
+ *
+ * TG_INVALID and TG_DATA_QUALITY need an operator. Other errors may pass. */
+#ifndef TG_CLIENT_MIRROR_MIRROR_H
+#define TG_CLIENT_MIRROR_MIRROR_H
+
+#include <signal.h>
+
+#include "client/cli/progress_bar.h"
+#include "client/mirror/source.h"
+#include "client/mirror/spool.h"
+#include "client/mirror/target.h"
+#include "common/base/hash.h"
+#include "common/types/ids.h"
+
+#define POSITION_TABLE "_mirror"
+#define JSON_LINES     "format: json\r\nread_json_by_line: true\r\n"
+
+enum { MIRROR_TABLES_MAX = 1000 }; /* one transaction must be able to load them all */
+
+enum table_state {
+    TABLE_COPYING,  /* awaits a copy; its changes are ignored */
+    TABLE_SKIPPED,  /* cannot be published */
+    TABLE_ALTERING, /* gets its changes, but has the columns of a later position */
+    TABLE_CURRENT,
+    TABLE_REMOVED /* until the next commit deletes its row */
+};
+
+/* What a batch has for one table. */
+struct table_changes {
+    struct spool spool;
+    struct buf partitions; /* the oids of those that the stream has introduced */
+    bool has_rows, has_relation, is_truncated;
+    bool has_unchanged;
+    bool may_move_unchanged; /* to another key */
+};
+
+struct mirror_table {
+    uint32_t oid;
+    char name[NAME_BYTES];
+    enum table_state state;
+    char reason[TG_ERRMSG_MAX];
+    uint64_t id, version; /* in Tidegate; id is 0 if the table is not as the mirror left it */
+    struct definition *definition; /* of the table in Tidegate; NULL before the first copy */
+    struct definition *earlier;    /* while it is altering: what it had before */
+    uint64_t altered_lsn;          /* from which it is current again */
+    uint64_t bytes;                /* in the source, roughly */
+    uint64_t saved_version;
+    bool is_unsaved; /* in more than its version */
+    bool is_listed;
+    struct buf relation; /* its last RELATION message */
+    struct table_changes changes;
+    UT_hash_handle hh;
+};
+
+struct mirror {
+    const char *url;
+    char *settings[SETTING_COUNT];
+    bool is_brief; /* it will exit by itself, so a running mirror makes way for it */
+    const volatile sig_atomic_t *stopping;
+    struct source catalog, stream, snapshot;
+    struct target target;
+    struct mirror_table *tables; /* by oid */
+
+    struct target_table position; /* the position table, as this process left it */
+    uint64_t lsn;
+    char source_id[64]; /* of the cluster and the database */
+    uint64_t timeline;
+    uint64_t source_lsn; /* the end of its WAL */
+    uint64_t lag_ms, retained_bytes;
+
+    char catalog_hash[48];
+    uint64_t saved_ms, reported_ms;
+    bool has_progressed;
+    FILE *spill;
+    struct pg_message message; /* scratch space */
+    struct progress_bar bar;
+    uint64_t copied_bytes;
+    struct tg_errmsg msg;
+};
+
+#define FOR_EACH_TABLE(table, m) \
+    for (struct mirror_table *table = (m)->tables; table != NULL; table = table->hh.next)
+
+static inline bool mirror_table_follows(const struct mirror_table *table)
+{
+    return table->state == TABLE_CURRENT || table->state == TABLE_ALTERING;
+}
+
+/* The advisory locks in the source. The running mirror has the first. A brief one takes the second
+ * to ask for it. */
+#define LOCK_RUNNING "hashtext(current_setting('tidegate.slot')), 1"
+#define LOCK_WANTED  "hashtext(current_setting('tidegate.slot')), 2"
+
+/* ---- position.c ---- */
+
+struct mirror_table *position_find(const struct mirror *m, uint32_t oid);
+struct mirror_table *position_add(struct mirror *m, uint32_t oid, const char *name);
+void position_mark(struct mirror_table *table, enum table_state state, const char *reason);
+unsigned position_count(const struct mirror *m, enum table_state state);
+void position_clear_changes(struct mirror_table *table);
+void position_clear(struct mirror *m);
+/* Reads the position table, if it exists. Sets only the settings that are NULL. */
+int position_read(struct mirror *m);
+/* Creates the table or reads it again, and aborts the transaction that a predecessor has left open. */
+int position_take(struct mirror *m);
+/* Lists Tidegate's tables once the last commit is visible. TG_CONFLICT if there is another writer. */
+int position_refresh(struct mirror *m);
+/* Opens a transaction unless there is one. */
+int position_begin(struct mirror *m);
+/* Commits the loads so far, if any, together with the position and the states of the tables. */
+int position_commit(struct mirror *m);
+
+/* ---- reconcile.c ---- */
+
+/* Compares both catalogs with the tables, and publishes, alters, renames, drops or marks those.
+ * TG_BUSY if a brief mirror wants to run. */
+int reconcile_tables(struct mirror *m);
+/* Gives the table in Tidegate the columns of `to`. TG_REFUSED if ALTER TABLE cannot. */
+int reconcile_columns(struct mirror *m, struct mirror_table *table, const struct definition *to);
+/* The name under which a replacement for the table is loaded. */
+void reconcile_staging_name(const struct mirror_table *table, char name[NAME_BYTES]);
+
+/* ---- changes.c ---- */
+
+/* Loads the table's changes. TG_STALE, with the reason as the message, if it needs a new copy. */
+int changes_load(struct mirror *m, const struct mirror_table *table);
+
+/* ---- stream.c ---- */
+
+/* Applies the commits before `end`, and no other. Unless a snapshot is open, it returns early when a
+ * table needs a copy. */
+int stream_follow(struct mirror *m, uint64_t end);
+
+/* ---- copy.c ---- */
+
+/* Opens m->snapshot, and brings the mirror to exactly its position. */
+int copy_open_snapshot(struct mirror *m);
+/* Locks a table until the next call, and returns its definition, which the caller frees. That is NULL if
+ * the snapshot can no longer read the table. */
+int copy_lock_table(struct mirror *m, uint32_t oid, struct definition **definition);
+/* Copies the tables that await it. Those with concurrent DDL need another call. */
+int copy_tables(struct mirror *m);
+
+/* ---- verify.c ---- */
+
+/* Prints a line for each table. TG_INVALID if any differs. */
+int verify_tables(struct mirror *m);
+
+#endif

@@ -1,0 +1,271 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The position table has a row for each table, and one with the oid 0 for the database. Every transaction
+ * of the mirror writes it on the condition that nobody else has. */
+#include <inttypes.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "client/mirror/mirror.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
+
+enum { VISIBLE_POLLS = 600, VISIBLE_POLL_US = 50000 };
+
+static const char *const STATES[] = {"copying", "skipped", "altering", "current", "removed"};
+static const char COLUMNS[] =
+    "(oid BIGINT NOT NULL, name STRING, state STRING, reason STRING, lsn STRING, lag_ms BIGINT, "
+    "lag_bytes BIGINT, retained_bytes BIGINT, table_id BIGINT, table_version BIGINT, "
+    "definition STRING) UNIQUE KEY(oid) DISTRIBUTED BY HASH(oid) BUCKETS 1 "
+    "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')";
+
+struct mirror_table *position_find(const struct mirror *m, uint32_t oid)
+{
+    struct mirror_table *table;
+
+    HASH_FIND(hh, m->tables, &oid, sizeof oid, table);
+    return table;
+}
+
+struct mirror_table *position_add(struct mirror *m, uint32_t oid, const char *name)
+{
+    struct mirror_table *table = tg_must_calloc(1, sizeof *table);
+
+    table->oid = oid;
+    snprintf(table->name, sizeof table->name, "%s", name);
+    HASH_ADD(hh, m->tables, oid, sizeof oid, table);
+    return table;
+}
+
+void position_clear_changes(struct mirror_table *table)
+{
+    spool_clear(&table->changes.spool);
+    buf_close(&table->changes.partitions);
+    table->changes = (struct table_changes){0};
+}
+
+void position_mark(struct mirror_table *table, enum table_state state, const char *reason)
+{
+    if (state == TABLE_COPYING && mirror_table_follows(table))
+        log_warn("mirror", "table %s needs a new copy: %s", table->name, reason);
+    table->state = state;
+    table->is_unsaved = true;
+    snprintf(table->reason, sizeof table->reason, "%s", reason);
+    if (state != TABLE_ALTERING) {
+        definition_free(table->earlier);
+        table->earlier = NULL;
+    }
+    if (!mirror_table_follows(table))
+        position_clear_changes(table);
+}
+
+unsigned position_count(const struct mirror *m, enum table_state state)
+{
+    unsigned count = 0;
+
+    FOR_EACH_TABLE (table, m)
+        count += table->state == state;
+    return count;
+}
+
+static void free_removed(struct mirror *m)
+{
+    for (struct mirror_table *table = m->tables, *next; table != NULL; table = next) {
+        next = table->hh.next;
+        if (table->state != TABLE_REMOVED)
+            continue;
+        HASH_DEL(m->tables, table);
+        definition_free(table->definition);
+        buf_close(&table->relation);
+        free(table);
+    }
+}
+
+void position_clear(struct mirror *m)
+{
+    FOR_EACH_TABLE (table, m)
+        position_mark(table, TABLE_REMOVED, "");
+    free_removed(m);
+}
+
+static void read_settings(struct mirror *m, const char *text)
+{
+    struct json_doc *doc;
+
+    if (json_doc_parse(text, strlen(text), NULL, &doc, NULL) != 0)
+        return;
+    const struct json_value *root = json_doc_root(doc);
+    snprintf(m->source_id, sizeof m->source_id, "%s", client_json_str(root, "source", ""));
+    m->timeline = client_json_uint(root, "timeline");
+    for (int i = 0; i < SETTING_COUNT; i++)
+        if (m->settings[i] == NULL)
+            m->settings[i] = tg_must_strdup(client_json_str(root, source_setting_names[i], ""));
+    json_doc_close(doc);
+}
+
+static void read_row(void *data, const struct json_value *row)
+{
+    struct mirror *m = data;
+    const uint32_t oid = (uint32_t)client_json_uint(row, "oid");
+    const char *definition = client_json_str(row, "definition", "");
+    const char *state = client_json_str(row, "state", "");
+
+    if (oid == 0) {
+        m->lsn = source_parse_lsn(client_json_str(row, "lsn", ""));
+        read_settings(m, definition);
+        return;
+    }
+    struct mirror_table *table = position_add(m, oid, client_json_str(row, "name", ""));
+    table->definition = definition_parse(definition);
+    table->id = table->definition != NULL ? client_json_uint(row, "table_id") : 0;
+    table->version = table->saved_version = client_json_uint(row, "table_version");
+    /* An altering table is copied, because its earlier definition was only in memory. */
+    if (table->id != 0 && strcmp(state, STATES[TABLE_CURRENT]) == 0)
+        table->state = TABLE_CURRENT;
+    else
+        position_mark(table,
+                      strcmp(state, STATES[TABLE_SKIPPED]) == 0 ? TABLE_SKIPPED : TABLE_COPYING,
+                      client_json_str(row, "reason", ""));
+}
+
+int position_read(struct mirror *m)
+{
+    const int err = target_list(&m->target);
+
+    position_clear(m);
+    if (err != 0)
+        return m->msg.cause == CAUSE_UNKNOWN_DATABASE ? 0 : err;
+    m->position = target_find(&m->target, POSITION_TABLE);
+    return m->position.id == 0
+               ? 0
+               : target_read(&m->target, POSITION_TABLE, "_scan", read_row, m, &m->position);
+}
+
+/* The label follows from the position table, so a successor knows it. */
+static const char *next_label(const struct mirror *m, char label[LABEL_BYTES])
+{
+    snprintf(label, LABEL_BYTES, "mirror-%" PRIu64 "-%" PRIu64, m->position.id,
+             m->position.version + 1);
+    return label;
+}
+
+int position_take(struct mirror *m)
+{
+    char label[LABEL_BYTES];
+    int err = 0;
+
+    if (m->position.id == 0 &&
+        (err = target_sql(&m->target, "CREATE DATABASE IF NOT EXISTS", NULL, "", NULL)) == 0)
+        err = target_sql(&m->target, "CREATE TABLE IF NOT EXISTS", POSITION_TABLE, COLUMNS, NULL);
+    if (err != 0 || (err = position_read(m)) != 0)
+        return err;
+    if (m->position.id == 0)
+        return tg_fail(&m->msg, TG_INVALID,
+                       "the cluster does not list the ids of tables; upgrade it to 0.3");
+    target_abort(&m->target, next_label(m, label));
+    return 0;
+}
+
+int position_refresh(struct mirror *m)
+{
+    for (int i = 0; i < VISIBLE_POLLS; i++, usleep(VISIBLE_POLL_US)) {
+        const int err = target_list(&m->target);
+
+        if (err != 0)
+            return err;
+        const struct target_table found = target_find(&m->target, POSITION_TABLE);
+        if (found.id != m->position.id || found.version > m->position.version)
+            return tg_fail(&m->msg, TG_CONFLICT,
+                           "another process has changed table %s." POSITION_TABLE, m->target.db);
+        if (found.version == m->position.version) {
+            m->position.changed_us = MAX(m->position.changed_us, found.changed_us);
+            return 0;
+        }
+    }
+    return tg_fail(&m->msg, TG_TIMEOUT, "the last commit is not visible yet; see tidegate status");
+}
+
+int position_begin(struct mirror *m)
+{
+    char label[LABEL_BYTES];
+
+    return m->target.txn[0] != '\0' ? 0 : target_begin(&m->target, next_label(m, label));
+}
+
+static void print_database(const struct mirror *m, struct buf *out)
+{
+    const enum table_state state = position_count(m, TABLE_COPYING) > 0 || m->lsn == 0
+                                       ? TABLE_COPYING
+                                   : position_count(m, TABLE_ALTERING) > 0 ? TABLE_ALTERING
+                                                                           : TABLE_CURRENT;
+    struct buf settings = BUF_INIT;
+    struct json_writer writer;
+
+    json_writer_init(&writer, &settings, 0);
+    json_writer_object(&writer);
+    json_member_str(&writer, "source", m->source_id);
+    json_member_uint(&writer, "timeline", m->timeline);
+    for (int i = 0; i < SETTING_COUNT; i++)
+        json_member_str(&writer, source_setting_names[i], m->settings[i]);
+    json_writer_object_end(&writer);
+    TG_CHECK_MEMORY(settings.err == 0);
+    buf_printf(out,
+               "{\"oid\":0,\"state\":\"%s\",\"lsn\":\"" LSN_FORMAT "\",\"lag_ms\":%" PRIu64
+               ",\"lag_bytes\":%" PRIu64 ",\"retained_bytes\":%" PRIu64 ",\"definition\":",
+               STATES[state], LSN_PARTS(m->lsn), m->lag_ms,
+               m->lsn > 0 ? MAX(m->source_lsn, m->lsn) - m->lsn : 0, m->retained_bytes);
+    json_append_string(out, buf_slice(&settings));
+    buf_append_str(out, "}\n");
+    buf_close(&settings);
+}
+
+static int print_rows(void *data, struct buf *out, uint64_t *rows)
+{
+    struct mirror *m = data;
+    struct json_writer writer;
+
+    if (*rows > 0)
+        return 0;
+    print_database(m, out);
+    ++*rows;
+    FOR_EACH_TABLE (table, m) {
+        if (!table->is_unsaved && table->version == table->saved_version)
+            continue;
+        json_writer_init(&writer, out, 0);
+        json_writer_object(&writer);
+        json_member_uint(&writer, "oid", table->oid);
+        json_member_uint(&writer, "table_version", table->version);
+        if (table->is_unsaved) {
+            json_member_uint(&writer, "__DORIS_DELETE_SIGN__", table->state == TABLE_REMOVED);
+            json_member_str(&writer, "name", table->name);
+            json_member_str(&writer, "state", STATES[table->state]);
+            json_member_str(&writer, "reason", table->reason);
+            json_member_uint(&writer, "table_id", table->id);
+            json_member_str(&writer, "definition",
+                            table->definition != NULL ? table->definition->text : "");
+        }
+        json_writer_object_end(&writer);
+        buf_append_u8(out, '\n');
+        ++*rows;
+        table->is_unsaved = false;
+        table->saved_version = table->version;
+    }
+    return 0;
+}
+
+int position_commit(struct mirror *m)
+{
+    char headers[160];
+    int err = position_begin(m);
+
+    /* The version is named by its time, since numbers are refused if the database was created again. */
+    snprintf(headers, sizeof headers,
+             JSON_LINES "partial_columns: true\r\nif_version: %" PRIu64 "\r\n",
+             m->position.version > 0 ? m->position.changed_us : 0);
+    if (err != 0 || (err = target_load(&m->target, POSITION_TABLE, headers, print_rows, m)) != 0 ||
+        (err = target_commit(&m->target)) != 0)
+        return err;
+    m->position.version++;
+    m->saved_ms = clock_monotonic_ms(clock_system());
+    free_removed(m);
+    return position_refresh(m);
+}

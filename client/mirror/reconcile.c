@@ -1,0 +1,299 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The stream says nothing about DDL. So the source's catalog is read after a batch has been received and
+ * before it is applied, when it shows all DDL up to the end of the batch, and perhaps more.
+ *
+ * DDL in Tidegate is not part of a transaction, so the table's mark is committed before it. */
+#include <sys/param.h>
+
+#include "client/mirror/mirror.h"
+#include "common/base/log.h"
+
+static uint32_t listed_oid(const PGresult *list, int row)
+{
+    return (uint32_t)strtoul(PQgetvalue(list, row, LISTED_OID), NULL, 10);
+}
+
+/* Makes the publication have exactly the tables without an obstacle, which m->catalog has just listed. */
+static int publish(struct mirror *m)
+{
+    const char *name = m->settings[SETTING_SLOT];
+    const PGresult *list = m->catalog.result;
+    struct buf wanted = BUF_INIT, added = BUF_INIT;
+    int err = 0;
+
+    if (PQntuples(list) > MIRROR_TABLES_MAX)
+        return tg_fail(&m->msg, TG_INVALID,
+                       "the source has %d tables (limit %d); select some with --tables",
+                       PQntuples(list), MIRROR_TABLES_MAX);
+    for (int i = 0; i < PQntuples(list); i++) {
+        if (!PQgetisnull(list, i, LISTED_OBSTACLE))
+            continue;
+        buf_printf(&wanted, ",%u", listed_oid(list, i));
+        if (PQgetvalue(list, i, LISTED_IS_PUBLISHED)[0] != 't')
+            buf_printf(&added, ",ONLY %s", PQgetvalue(list, i, LISTED_SQL_NAME));
+    }
+    TG_CHECK_MEMORY(buf_cstr(&wanted) != NULL && buf_cstr(&added) != NULL);
+    err = source_query(
+        &m->catalog,
+        "SELECT pubinsert AND pubupdate AND pubdelete AND pubtruncate AND pubviaroot, "
+        "(SELECT string_agg('ONLY ' || prrelid::regclass, ',') FROM pg_publication_rel "
+        "WHERE prpubid = p.oid AND prrelid <> ALL ('{0%s}')) "
+        "FROM pg_publication p WHERE pubname = '%s'",
+        wanted.data, name);
+    const bool is_complete = source_bool(&m->catalog, 0);
+    if (err == 0 && source_text(&m->catalog, 1)[0] != '\0')
+        err = source_query(&m->catalog, "ALTER PUBLICATION \"%s\" DROP TABLE %s", name,
+                           source_text(&m->catalog, 1));
+    if (err == 0 && !is_complete)
+        err = source_query(&m->catalog,
+                           "ALTER PUBLICATION \"%s\" SET (publish_via_partition_root, "
+                           "publish = 'insert, update, delete, truncate')",
+                           name);
+    if (err == 0 && added.len > 0)
+        err = source_query(&m->catalog, "ALTER PUBLICATION \"%s\" ADD TABLE %s", name,
+                           added.data + 1);
+    buf_close(&wanted);
+    buf_close(&added);
+    return err;
+}
+
+void reconcile_staging_name(const struct mirror_table *table, char name[NAME_BYTES])
+{
+    snprintf(name, NAME_BYTES, "%.48s_copy_%u", strlen(table->name) <= 48 ? table->name : "table",
+             table->oid);
+}
+
+static int remove_table(struct mirror *m, struct mirror_table *table)
+{
+    const bool owns_name = table->state != TABLE_SKIPPED || table->definition != NULL;
+    char staging[NAME_BYTES];
+    int err = 0;
+
+    log_info("mirror", "dropping table %s", table->name);
+    reconcile_staging_name(table, staging);
+    if (mirror_table_follows(table)) {
+        position_mark(table, TABLE_ALTERING, "it is being dropped");
+        err = position_commit(m);
+    }
+    if (err == 0 && owns_name)
+        err = target_sql(&m->target, "DROP TABLE IF EXISTS", table->name, ",", staging);
+    position_mark(table, TABLE_REMOVED, "");
+    return err != 0 ? err : position_commit(m);
+}
+
+static bool is_taken(const struct mirror *m, const char *name)
+{
+    FOR_EACH_TABLE (table, m)
+        if (table->state != TABLE_SKIPPED && strcmp(table->name, name) == 0)
+            return true;
+    return target_find(&m->target, name).id != 0;
+}
+
+/* A table that cannot be renamed is removed, and then found as a new one. */
+static int rename_table(struct mirror *m, struct mirror_table *table, const char *name)
+{
+    const bool is_done =
+        table->id != 0 && target_find(&m->target, name).id == table->id; /* before a crash */
+    int err = 0;
+
+    if (!is_done && (target_find(&m->target, table->name).id == 0 || !mirror_table_follows(table) ||
+                     is_taken(m, name)))
+        return remove_table(m, table);
+    if (mirror_table_follows(table)) {
+        position_mark(table, TABLE_ALTERING, "it was renamed");
+        if ((err = source_current_lsn(&m->catalog, &table->altered_lsn)) == 0)
+            err = position_commit(m);
+    }
+    if (err == 0 && !is_done)
+        err = target_sql(&m->target, "ALTER TABLE", table->name, "RENAME TO", name);
+    snprintf(table->name, sizeof table->name, "%s", name);
+    table->is_unsaved = true;
+    return err != 0 ? err : position_commit(m);
+}
+
+int reconcile_columns(struct mirror *m, struct mirror_table *table, const struct definition *to)
+{
+    struct buf clauses = BUF_INIT;
+    int err = definition_print_changes(table->definition, to, &clauses)
+                  ? 0
+                  : tg_fail(&m->msg, TG_REFUSED, "its key has changed");
+
+    TG_CHECK_MEMORY(clauses.err == 0);
+    for (size_t at = 0; err == 0 && at < clauses.len; table->version++) {
+        const char *clause = (const char *)clauses.data + at;
+
+        if ((err = target_sql(&m->target, "ALTER TABLE", table->name, clause, NULL)) == 0)
+            log_info("mirror", "altered table %s: %s", table->name, clause);
+        at += strlen(clause) + 1;
+    }
+    if (err != 0)
+        table->id = 0;
+    buf_close(&clauses);
+    return err;
+}
+
+/* ATTACH PARTITION sends no rows. A partition brought none if its first file is still empty. */
+static int check_new_partitions(struct mirror *m, const struct definition *from,
+                                const struct definition *to, const char **reason)
+{
+    int err = 0;
+
+    for (const char *at = to->partitions;
+         err == 0 && *reason == NULL && (at = strchr(at, '(')) != NULL; at++) {
+        if (memmem(from->partitions, strlen(from->partitions), at, strcspn(at, ")")) != NULL)
+            continue;
+        err = source_query(&m->catalog,
+                           "SELECT relkind = 'p' OR pg_relation_size(oid) = 0 AND "
+                           "pg_relation_filenode(oid) = oid FROM pg_class WHERE oid = '%lu'",
+                           strtoul(at + 1, NULL, 10));
+        if (!source_bool(&m->catalog, 0))
+            *reason = "a new partition has rows";
+    }
+    return err;
+}
+
+static int follow_definition(struct mirror *m, struct mirror_table *table,
+                             const struct definition *to)
+{
+    const char *reason = definition_needs_copy(table->definition, to);
+    struct buf clauses = BUF_INIT;
+
+    if (reason == NULL && table->earlier != NULL)
+        reason = definition_needs_copy(table->earlier, to);
+    int err = check_new_partitions(m, table->definition, to, &reason);
+    definition_print_changes(table->definition, to, &clauses);
+    TG_CHECK_MEMORY(clauses.err == 0);
+    if (err == 0 && reason == NULL && clauses.len > 0) {
+        position_mark(table, TABLE_ALTERING, "its columns have changed");
+        if (table->earlier == NULL)
+            table->earlier = definition_parse(table->definition->text);
+        if ((err = source_current_lsn(&m->catalog, &table->altered_lsn)) == 0 &&
+            (err = position_commit(m)) == 0 && reconcile_columns(m, table, to) != 0)
+            reason = m->msg.text;
+    }
+    buf_close(&clauses);
+    if (err == 0 && reason != NULL) {
+        position_mark(table, TABLE_COPYING, reason);
+    } else if (err == 0) {
+        definition_free(table->definition);
+        table->definition = definition_parse(to->text);
+        table->is_unsaved = true;
+    }
+    return err;
+}
+
+static int compare_table(struct mirror *m, const PGresult *list, int row)
+{
+    const char *name = PQgetvalue(list, row, LISTED_NAME),
+               *sql_name = PQgetvalue(list, row, LISTED_SQL_NAME);
+    const char *obstacle = PQgetvalue(list, row, LISTED_OBSTACLE),
+               *text = PQgetvalue(list, row, LISTED_DEFINITION);
+    struct mirror_table *table = position_find(m, listed_oid(list, row));
+    const bool is_first = m->catalog_hash[0] == '\0';
+
+    if (table == NULL) {
+        table = position_add(m, listed_oid(list, row), name);
+        table->state = TABLE_SKIPPED;
+    }
+    table->bytes = strtoull(PQgetvalue(list, row, LISTED_BYTES), NULL, 10);
+    if (obstacle[0] != '\0') {
+        if (is_first || strcmp(table->reason, obstacle) != 0) {
+            log_warn("mirror", "table %s is not mirrored: %s", sql_name, obstacle);
+            position_mark(table, TABLE_SKIPPED, obstacle);
+        }
+        return 0;
+    }
+    if (table->state == TABLE_SKIPPED) {
+        if (table->definition == NULL && is_taken(m, name))
+            return tg_fail(&m->msg, TG_INVALID,
+                           "could not mirror %s: the name %s.%s belongs to another table; rename "
+                           "one of them, or use --tables",
+                           sql_name, m->target.db, name);
+        position_mark(table, TABLE_COPYING, "it is new");
+    }
+    const bool differs = table->definition == NULL || strcmp(table->definition->text, text) != 0;
+    if ((is_first || differs) && !PQgetisnull(list, row, LISTED_GENERATED))
+        log_warn("mirror", "the generated columns of table %s are not mirrored: %s", sql_name,
+                 PQgetvalue(list, row, LISTED_GENERATED));
+    if (!differs || !mirror_table_follows(table))
+        return 0;
+    struct definition *to = definition_parse(text);
+    TG_CHECK_MEMORY(to != NULL);
+    const int err = follow_definition(m, table, to);
+    definition_free(to);
+    return err;
+}
+
+/* Names are freed before they are given to other tables. */
+static int compare_source(struct mirror *m)
+{
+    struct mirror_table *table, *next;
+    int err = source_check(&m->catalog);
+    PGresult *list = PQcopyResult(m->catalog.result, PG_COPYRES_TUPLES);
+
+    if (err == 0)
+        err = publish(m);
+    for (int i = 0; err == 0 && i < PQntuples(list); i++)
+        if ((table = position_find(m, listed_oid(list, i))) != NULL)
+            table->is_listed = true;
+    for (table = m->tables; err == 0 && table != NULL; table = next) {
+        next = table->hh.next;
+        if (table->is_listed)
+            table->is_listed = false;
+        else
+            err = remove_table(m, table);
+    }
+    for (int i = 0; err == 0 && i < PQntuples(list); i++) {
+        const char *name = PQgetvalue(list, i, LISTED_NAME);
+
+        if ((table = position_find(m, listed_oid(list, i))) != NULL &&
+            strcmp(table->name, name) != 0)
+            err = rename_table(m, table, name);
+    }
+    for (int i = 0; err == 0 && i < PQntuples(list); i++)
+        err = compare_table(m, list, i);
+    PQclear(list);
+    return err;
+}
+
+/* Each write of the mirror adds one version, so any other write shows, even if it was concurrent. */
+static int compare_target(struct mirror *m)
+{
+    const int err = position_refresh(m);
+
+    if (err != 0)
+        return err;
+    FOR_EACH_TABLE (table, m) {
+        const struct target_table found = target_find(&m->target, table->name);
+
+        if (table->id == 0 || (found.id == table->id && found.version == table->version))
+            continue;
+        table->id = 0;
+        if (table->state != TABLE_SKIPPED)
+            position_mark(table, TABLE_COPYING, "it was changed in Tidegate");
+    }
+    return 0;
+}
+
+int reconcile_tables(struct mirror *m)
+{
+    char hash[sizeof m->catalog_hash];
+    int err = source_query(&m->catalog,
+                           "SELECT %s, pg_try_advisory_xact_lock_shared(" LOCK_WANTED
+                           "), pg_current_wal_lsn(), "
+                           "(SELECT pg_current_wal_lsn() - restart_lsn FROM pg_replication_slots "
+                           "WHERE slot_name = '%s')",
+                           source_catalog_hash, m->settings[SETTING_SLOT]);
+
+    if (err != 0)
+        return err;
+    if (!m->is_brief && !source_bool(&m->catalog, 1))
+        return tg_fail(&m->msg, TG_BUSY, "making way for a mirror with --once or --verify");
+    snprintf(hash, sizeof hash, "%s", source_text(&m->catalog, 0));
+    m->source_lsn = source_parse_lsn(source_text(&m->catalog, 2));
+    m->retained_bytes = (uint64_t)MAX(0, strtoll(source_text(&m->catalog, 3), NULL, 10));
+    if (strcmp(hash, m->catalog_hash) != 0)
+        err = compare_source(m);
+    memcpy(m->catalog_hash, hash, sizeof hash);
+    return err != 0 ? err : compare_target(m);
+}

@@ -1,0 +1,424 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* All queries use the simple protocol, which is the only one that replication connections have. */
+#include "client/mirror/source.h"
+
+#include <poll.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/base/check.h"
+
+const char *const source_setting_names[] = {"slot", "tables", "as_text", "as_null"};
+
+/* Overrides whatever the server, the database, the role or the URL say about the text of values, and
+ * about timeouts. TCP's keepalives release the slot if this machine disappears. */
+static const char SESSION[] =
+    "SET search_path = pg_catalog; "
+    "SELECT set_config(name, value, false) FROM pg_settings JOIN (VALUES "
+    "  ('client_encoding', 'UTF8'), ('DateStyle', 'ISO, YMD'), ('IntervalStyle', 'postgres'), "
+    "  ('TimeZone', 'UTC'), ('extra_float_digits', '3'), ('bytea_output', 'hex'), "
+    "  ('lc_monetary', 'C'), ('row_security', 'off'), ('quote_all_identifiers', 'off'), "
+    "  ('standard_conforming_strings', 'on'), ('client_min_messages', 'error'), ('jit', 'off'), "
+    "  ('default_transaction_read_only', 'off'), ('max_parallel_workers_per_gather', '0'), "
+    "  ('default_transaction_isolation', 'read committed'), ('statement_timeout', '0'), "
+    "  ('lock_timeout', '0'), ('transaction_timeout', '0'), ('idle_session_timeout', '0'), "
+    "  ('idle_in_transaction_session_timeout', '0'), ('wal_sender_timeout', '0'), "
+    "  ('tcp_keepalives_idle', '30'), ('tcp_keepalives_interval', '10'), "
+    "  ('tcp_keepalives_count', '3') "
+    ") AS wanted (name, value) USING (name) ";
+
+/* The selected tables. Oids below 16384 are the system's. */
+static const char SELECTED[] =
+    "SELECT c.*, format('%I.%I', nspname, relname) AS sql_name, spellings, "
+    "  CASE WHEN octet_length(long) <= 64 THEN long "
+    "    ELSE left(long, 12) || '_' || left(md5(long), 12) END AS name "
+    "FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace, "
+    "  concat(nullif(nspname, 'public') || '__', relname) AS long, LATERAL "
+    "  (SELECT ARRAY[long, nspname || '.' || relname, nspname || '.*', '*'] AS spellings) s "
+    "WHERE relkind IN ('r', 'p') AND NOT relispartition AND relpersistence <> 't' "
+    "  AND c.oid >= 16384 AND spellings && string_to_array(current_setting('tidegate.tables'), "
+    "',') ";
+
+/* Their partitions at all levels, their columns, the base types of domains, and the user-defined types
+ * that each table uses. Renaming a label of an enum changes values without a message. */
+static const char PARTS[] =
+    "part AS (SELECT pg_partition_root(c.oid)::oid AS root, c.*, i.xmin AS attached_by "
+    "  FROM pg_class c JOIN pg_inherits i ON inhrelid = c.oid "
+    "  WHERE relispartition AND relkind IN ('r', 'p', 'f')), "
+    "col AS NOT MATERIALIZED "
+    "  (SELECT xmin AS altered_by, * FROM pg_attribute WHERE attnum > 0 AND NOT attisdropped), "
+    "domain (type, base, modifier) AS ( "
+    "  SELECT oid, typbasetype, typtypmod FROM pg_type WHERE typtype = 'd' UNION ALL "
+    "  SELECT type, typbasetype, typtypmod FROM domain JOIN pg_type ON oid = base AND typtype = "
+    "'d'), "
+    "used (root, type) AS ( "
+    "  SELECT t.oid, atttypid FROM t JOIN col ON attrelid = t.oid WHERE atttypid >= 16384 UNION "
+    "  SELECT root, inside FROM used JOIN pg_type y ON y.oid = type, LATERAL ( "
+    "    VALUES (typbasetype), (typelem) UNION ALL "
+    "    SELECT atttypid FROM col WHERE attrelid = typrelid UNION ALL "
+    "    SELECT rngsubtype FROM pg_range WHERE y.oid IN (rngtypid, rngmultitypid)) i (inside) "
+    "  WHERE inside >= 16384) ";
+
+static const char DEFINITION[] =
+    "json_strip_nulls(json_build_object('name', name, 'sql_name', sql_name, "
+    "  'file', t.relfilenode::int8, 'last_number', t.relnatts, "
+    "  'signature', md5(concat_ws('/', pub.xmin, member.oid, "
+    "    coalesce((SELECT min(oid) FROM pg_constraint "
+    "      WHERE conrelid = t.oid AND conindid = k.indexrelid), k.indexrelid), "
+    "    (SELECT string_agg(e.xmin || enumlabel::text, ',' ORDER BY e.oid) "
+    "      FROM used JOIN pg_enum e ON enumtypid = type WHERE root = t.oid), "
+    "    (SELECT string_agg(a.xmin::text, ',' ORDER BY type, attnum) FROM used "
+    "      JOIN pg_type y ON y.oid = type JOIN pg_attribute a ON attrelid = typrelid "
+    "      WHERE root = t.oid))), "
+    "  'partitions', (SELECT string_agg(format('(%s %s %s)', oid, relfilenode, attached_by), '' "
+    "    ORDER BY oid) FROM part WHERE root = t.oid), "
+    "  'columns', (SELECT json_agg(json_build_object('name', attname, 'number', attnum, "
+    "      'altered_by', altered_by::text::int8, 'type', atttypid::int8, "
+    "      'key', array_position(key, attnum), "
+    "      'modifier', nullif(coalesce(modifier, atttypmod), -1), "
+    "      'base', CASE WHEN name || '.' || attname <> ALL (as_text) "
+    "        THEN coalesce(base, atttypid)::int8 END, "
+    "      'nulled', CASE WHEN name || '.' || attname = ANY (as_null) THEN 1 END, "
+    "      'initial', CASE WHEN t.relkind = 'r' THEN array_to_string(attmissingval, '') ELSE "
+    "        (SELECT max(array_to_string(p.attmissingval, '')) FROM part JOIN col p "
+    "          ON p.attrelid = part.oid AND p.attname = a.attname WHERE root = t.oid) END "
+    "    ) ORDER BY attnum) FROM col a "
+    "    LEFT JOIN domain ON type = atttypid AND base NOT IN (SELECT type FROM domain) "
+    "    WHERE attrelid = t.oid AND attgenerated = ''))) ";
+
+/* The columns from LISTED_BYTES on. Publishing a table that has an obstacle would make the application's
+ * updates fail, or would omit changes. */
+static const char CONDITIONS[] =
+    "8192 * (greatest(t.relpages, 0) + "
+    "  (SELECT coalesce(sum(greatest(relpages, 0)), 0) FROM part WHERE root = t.oid)), "
+    "member.oid IS NOT NULL, "
+    "CASE WHEN t.relpersistence = 'u' "
+    "  THEN format('it is unlogged; run ALTER TABLE %s SET LOGGED', sql_name) "
+    "WHEN NOT EXISTS (SELECT FROM col WHERE attrelid = t.oid AND attgenerated = '') "
+    "  THEN 'it has no columns' "
+    "WHEN t.relreplident = 'n' OR key IS NULL AND t.relreplident <> 'f' "
+    "  THEN format('it has no replica identity; give it a primary key that is not deferrable and "
+    "REPLICA IDENTITY DEFAULT, or run ALTER TABLE %s REPLICA IDENTITY FULL', sql_name) "
+    "WHEN EXISTS (SELECT FROM col WHERE attrelid = t.oid AND attgenerated <> '' "
+    "    AND (attnum = ANY (key) OR current_setting('server_version_num')::int >= 180000 AND "
+    "      (t.relreplident = 'f' OR t.oid IN (SELECT root FROM part WHERE relreplident = 'f')))) "
+    "  THEN 'its replica identity has a generated column; choose another with ALTER TABLE' "
+    "ELSE (SELECT format('its partition %s is foreign, unlogged or lacks the replica identity of "
+    "the table; change that with ALTER TABLE', p.oid::regclass) FROM part p "
+    "  WHERE root = t.oid AND relkind <> 'p' AND (relkind = 'f' OR relpersistence = 'u' OR "
+    "    relreplident <> 'f' AND NOT EXISTS (SELECT FROM pg_index i WHERE indrelid = p.oid "
+    "      AND pg_partition_root(i.indexrelid) = k.indexrelid "
+    "      AND (i.indisreplident OR relreplident = 'd' AND i.indisprimary))) LIMIT 1) END, "
+    "concat_ws(chr(10), "
+    "  CASE WHEN member.oid IS NULL AND NOT pg_has_role(t.relowner, 'USAGE') THEN format( "
+    "    'ALTER TABLE %s OWNER TO %I; -- or: GRANT %s TO %2$I', sql_name, user, "
+    "t.relowner::regrole) END, "
+    "  CASE WHEN NOT has_schema_privilege(t.relnamespace, 'USAGE') "
+    "    THEN format('GRANT USAGE ON SCHEMA %s TO %I;', t.relnamespace::regnamespace, user) END, "
+    "  CASE WHEN NOT has_table_privilege(t.oid, 'SELECT') "
+    "    THEN format('GRANT SELECT ON %s TO %I;', sql_name, user) END, "
+    "  CASE WHEN row_security_active(t.oid) "
+    "    THEN format('ALTER ROLE %I BYPASSRLS; -- for %s', user, sql_name) END, "
+    "  CASE WHEN prqual IS NOT NULL OR prattrs IS NOT NULL THEN format( "
+    "    'ALTER PUBLICATION %I DROP TABLE %s; -- it has a filter', pubname, sql_name) END), "
+    "(SELECT string_agg(attname, ', ') FROM col WHERE attrelid = t.oid AND attgenerated <> '') "
+    "FROM t LEFT JOIN pg_publication pub ON pubname = current_setting('tidegate.slot') "
+    "  LEFT JOIN pg_publication_rel member ON prpubid = pub.oid AND prrelid = t.oid "
+    "  LEFT JOIN pg_index k ON indrelid = t.oid AND indisvalid AND indimmediate "
+    "    AND CASE t.relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END, "
+    "  LATERAL (SELECT (k.indkey::int2[])[0:k.indnkeyatts - 1] AS key) keys, "
+    "  string_to_array(current_setting('tidegate.as_text'), ',') AS as_text, "
+    "  string_to_array(current_setting('tidegate.as_null'), ',') AS as_null "
+    "ORDER BY t.oid ";
+
+const char source_catalog_hash[] =
+    "(WITH c AS (SELECT oid, xmin FROM pg_class "
+    "  WHERE oid >= 16384 AND relkind IN ('r', 'p', 'f', 'c') AND relpersistence <> 't') "
+    "SELECT sum(hashtextextended(xmin::text, oid::int8)) FROM (TABLE c "
+    "  UNION ALL SELECT oid, a.xmin FROM c JOIN pg_attribute a ON attrelid = oid "
+    "    WHERE attnum > 0 AND attrelid >= 16384 "
+    "  UNION ALL SELECT indexrelid, i.xmin FROM c JOIN pg_index i ON indrelid = oid "
+    "  UNION ALL SELECT inhrelid, xmin FROM pg_inherits "
+    "  UNION ALL SELECT oid, xmin FROM pg_namespace "
+    "  UNION ALL SELECT oid, xmin FROM pg_enum "
+    "  UNION ALL SELECT oid, xmin FROM pg_publication "
+    "  UNION ALL SELECT oid, xmin FROM pg_publication_rel) entries) ";
+
+/* A copy needs a second, temporary slot. Amazon RDS grants replication through a role. */
+static const char SERVER_COMMANDS[] =
+    "SELECT concat_ws(chr(10), "
+    "  CASE WHEN current_setting('wal_level') <> 'logical' "
+    "    THEN 'ALTER SYSTEM SET wal_level = logical; -- then restart' END, "
+    "  (SELECT string_agg(format('ALTER SYSTEM SET %s = %s; -- then restart', name, need), "
+    "chr(10)) "
+    "    FROM (SELECT 'max_wal_senders', 2 UNION ALL "
+    "      SELECT 'max_replication_slots', count(*) + 2 FROM pg_replication_slots "
+    "      WHERE slot_name <> current_setting('tidegate.slot') AND NOT temporary) n (name, need) "
+    "    WHERE current_setting(name)::int < need), "
+    "  CASE WHEN NOT EXISTS (SELECT FROM pg_roles WHERE rolname = user AND "
+    "      (rolsuper OR rolreplication) OR rolname = 'rds_replication' AND pg_has_role(oid, "
+    "'USAGE')) "
+    "    THEN format('ALTER ROLE %I REPLICATION;', user) END, "
+    "  CASE WHEN NOT has_database_privilege(current_database(), 'CREATE') AND NOT EXISTS "
+    "      (SELECT FROM pg_publication WHERE pubname = current_setting('tidegate.slot')) "
+    "    THEN format('GRANT CREATE ON DATABASE %I TO %I;', current_database(), user) END) ";
+
+static int fail(struct source *source)
+{
+    const char *state = PQresultErrorField(source->result, PG_DIAG_SQLSTATE);
+    const char *text = state != NULL ? PQresultErrorField(source->result, PG_DIAG_MESSAGE_PRIMARY)
+                                     : PQerrorMessage(source->conn);
+    /* Classes 53 to 58 are about resources, locks and shutdowns. */
+    const bool may_pass =
+        state == NULL || state[0] == '5' || PQstatus(source->conn) != CONNECTION_OK;
+
+    if (text == NULL || text[0] == '\0')
+        text = "the server ended the stream";
+    return tg_fail(source->msg, may_pass ? TG_UNREACHABLE : TG_REFUSED, "PostgreSQL: %.*s",
+                   (int)strcspn(text, "\n"), text);
+}
+
+static int take_result(struct source *source, PGresult *result)
+{
+    const ExecStatusType status = PQresultStatus(result);
+
+    PQclear(source->result);
+    source->result = result;
+    return status == PGRES_FATAL_ERROR || status == PGRES_BAD_RESPONSE ? fail(source) : 0;
+}
+
+int source_query(struct source *source, const char *format, ...)
+{
+    va_list args;
+    char *text;
+
+    va_start(args, format);
+    TG_CHECK_MEMORY(vasprintf(&text, format, args) >= 0);
+    va_end(args);
+    const int err = take_result(source, PQexec(source->conn, text));
+    free(text);
+    return err;
+}
+
+int source_open(struct source *source, const char *url, bool replicates,
+                char *const settings[SETTING_COUNT], struct tg_errmsg *msg)
+{
+    /* The URL overrides the entries before it. */
+    const char *const names[] = {
+        "fallback_application_name", "connect_timeout", "keepalives_idle", "keepalives_interval",
+        "tcp_user_timeout",          "dbname",          "replication",     NULL};
+    const char *const values[] = {
+        "tidegate-mirror", "10", "30", "10", "60000", url, replicates ? "database" : "false", NULL};
+
+    *source = (struct source){.conn = PQconnectdbParams(names, values, true), .msg = msg};
+    if (PQstatus(source->conn) != CONNECTION_OK)
+        return fail(source);
+    const char *standby = PQparameterStatus(source->conn, "in_hot_standby");
+    if (PQserverVersion(source->conn) < 150000 || (standby != NULL && strcmp(standby, "on") == 0))
+        return tg_fail(msg, TG_INVALID,
+                       "the source must be a primary server of PostgreSQL 15 or later");
+    int err = source_query(source, "%s", SESSION);
+    for (int i = 0; err == 0 && i < SETTING_COUNT; i++) {
+        char *value = PQescapeLiteral(source->conn, settings[i], strlen(settings[i]));
+
+        err = value != NULL
+                  ? source_query(source, "SET tidegate.%s = %s", source_setting_names[i], value)
+                  : fail(source);
+        PQfreemem(value);
+    }
+    return err;
+}
+
+void source_close(struct source *source)
+{
+    PQfreemem(source->data);
+    PQclear(source->result);
+    PQfinish(source->conn);
+    *source = (struct source){0};
+}
+
+const char *source_text(const struct source *source, int column)
+{
+    return PQntuples(source->result) > 0 ? PQgetvalue(source->result, 0, column) : "";
+}
+
+bool source_bool(const struct source *source, int column)
+{
+    return source_text(source, column)[0] == 't';
+}
+
+uint64_t source_parse_lsn(const char *text)
+{
+    unsigned high, low;
+
+    return sscanf(text, LSN_FORMAT, &high, &low) == 2 ? (uint64_t)high << 32 | low : 0;
+}
+
+/* Taking a transaction id causes a commit record, with which the server flushes the WAL. */
+int source_current_lsn(struct source *source, uint64_t *lsn)
+{
+    const int err =
+        source_query(source, "SELECT pg_current_wal_insert_lsn(), pg_current_xact_id()");
+
+    *lsn = source_parse_lsn(source_text(source, 0));
+    return err;
+}
+
+int source_read_tables(struct source *source, uint32_t oid)
+{
+    return source_query(source,
+                        "WITH RECURSIVE t AS (%s AND (%u = 0 OR c.oid = '%u')), %s SELECT t.oid, "
+                        "name, sql_name, %s, %s",
+                        SELECTED, oid, oid, PARTS, DEFINITION, CONDITIONS);
+}
+
+int source_find_unmatched(struct source *source)
+{
+    return source_query(source,
+                        "SELECT unnest(string_to_array(current_setting('tidegate.tables'), ',')) "
+                        "EXCEPT SELECT unnest(spellings) FROM (%s) t EXCEPT SELECT '*'",
+                        SELECTED);
+}
+
+static bool print_commands(const char *lines)
+{
+    if (lines[0] != '\0')
+        fprintf(stderr, "%s\n", lines);
+    return lines[0] != '\0';
+}
+
+int source_check(struct source *source)
+{
+    int err = source_query(source, "%s", SERVER_COMMANDS);
+    bool lacks = print_commands(source_text(source, 0));
+
+    if (err != 0 || (err = source_read_tables(source, 0)) != 0)
+        return err;
+    for (int i = 0; i < PQntuples(source->result); i++)
+        if (PQgetisnull(source->result, i, LISTED_OBSTACLE))
+            lacks |= print_commands(PQgetvalue(source->result, i, LISTED_COMMANDS));
+    return lacks ? tg_fail(source->msg, TG_INVALID,
+                           "PostgreSQL lacks settings or privileges; run the commands above as a "
+                           "superuser in database %s",
+                           PQdb(source->conn))
+                 : 0;
+}
+
+/* ---- COPY ---- */
+
+int source_copy_start(struct source *source, const struct definition *d)
+{
+    struct buf list = BUF_INIT;
+
+    for (const struct source_column *c = d->columns; c < d->columns + d->count; c++) {
+        char *name = PQescapeIdentifier(source->conn, c->name, strlen(c->name));
+
+        TG_CHECK_MEMORY(name != NULL);
+        buf_printf(&list, c->type.kind == TYPE_VARBINARY ? ",'0x' || encode(%s, 'hex')" : ",%s",
+                   c->is_nulled ? "NULL" : name);
+        PQfreemem(name);
+    }
+    TG_CHECK_MEMORY(buf_cstr(&list) != NULL);
+    const int err = source_query(source, "COPY (SELECT %s FROM %s %s) TO STDOUT", list.data + 1,
+                                 d->is_partitioned ? "" : "ONLY", d->sql_name);
+    buf_close(&list);
+    return err;
+}
+
+/* `scratch` has room, so earlier values stay in place. */
+static struct pg_value decode_field(struct slice field, struct buf *scratch)
+{
+    static const char letters[] = "bfnrtv", bytes[] = "\b\f\n\r\t\v";
+    const size_t start = scratch->len;
+
+    if (slice_equal_str(field, "\\N"))
+        return (struct pg_value){.kind = PG_NULL};
+    for (size_t i = 0; i < field.len; i++) {
+        const char *letter = field.data[i] == '\\' ? strchr(letters, field.data[++i]) : NULL;
+
+        scratch->data[scratch->len++] =
+            letter != NULL ? (uint8_t)bytes[letter - letters] : field.data[i];
+    }
+    return (struct pg_value){PG_TEXT, slice_of(scratch->data + start, scratch->len - start)};
+}
+
+static int next_data(struct source *source, bool is_async, struct slice *data)
+{
+    PQfreemem(source->data);
+    source->data = NULL;
+    const int len = PQgetCopyData(source->conn, &source->data, is_async);
+    *data = slice_of(source->data, len > 0 ? (size_t)len : 0);
+    if (len >= 0)
+        return 0;
+    const int err = take_result(source, PQgetResult(source->conn));
+    return len == -1 && !is_async ? err : fail(source);
+}
+
+int source_copy_next(struct source *source, struct slice *line, struct pg_tuple *row,
+                     struct buf *scratch)
+{
+    const int err = next_data(source, false, line);
+
+    buf_clear(scratch);
+    TG_CHECK_MEMORY(buf_reserve(scratch, line->len) == 0);
+    row->count = 0;
+    for (size_t at = 0; at < line->len && row->count < PG_COLUMNS_MAX;) {
+        const uint8_t *start = line->data + at, *tab = memchr(start, '\t', line->len - at);
+        const struct slice field =
+            slice_of(start, tab != NULL ? (size_t)(tab - start) : line->len - 1 - at);
+
+        row->values[row->count++] = memchr(start, '\\', field.len) != NULL
+                                        ? decode_field(field, scratch)
+                                        : (struct pg_value){PG_TEXT, field};
+        at += field.len + 1;
+    }
+    return err;
+}
+
+/* ---- The stream ---- */
+
+int source_receive(struct source *source, struct slice *message)
+{
+    struct pollfd socket = {.fd = PQsocket(source->conn), .events = POLLIN};
+    const int err = next_data(source, true, message);
+
+    if (err != 0 || message->len > 0)
+        return err;
+    /* The server sends each message by itself. Waking up for each would slow down both sides. */
+    if (poll(&socket, 1, 0) == 0) {
+        usleep(2000);
+        poll(&socket, 1, 20);
+    }
+    return PQconsumeInput(source->conn) ? 0 : fail(source);
+}
+
+int source_confirm(struct source *source, uint64_t lsn)
+{
+    struct buf status = BUF_INIT;
+
+    buf_append_u8(&status, 'r');
+    for (int i = 0; i < 3; i++) /* written, flushed, applied */
+        buf_append_u64be(&status, lsn);
+    buf_append_u64be(&status, 0); /* time */
+    buf_append_u8(&status, 1);
+    TG_CHECK_MEMORY(status.err == 0);
+    const bool is_sent =
+        PQputCopyData(source->conn, (const char *)status.data, (int)status.len) == 1 &&
+        PQflush(source->conn) == 0;
+    buf_close(&status);
+    return is_sent ? 0 : fail(source);
+}
+
+int source_await_slot(struct source *source)
+{
+    for (int i = 0; i < 250; i++, usleep(20000)) {
+        const int err =
+            source_query(source, "SELECT slot_name, active_pid FROM pg_replication_slots WHERE "
+                                 "active AND slot_name = current_setting('tidegate.slot')");
+
+        if (err != 0 || PQntuples(source->result) == 0)
+            return err;
+    }
+    return tg_fail(source->msg, TG_BUSY, "slot %s is in use by PostgreSQL's process %s",
+                   source_text(source, 0), source_text(source, 1));
+}

@@ -1,0 +1,255 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Receives a batch of whole source transactions, and commits it as one transaction. */
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "client/mirror/mirror.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
+
+enum {
+    BATCH_MS = 200,
+    IDLE_BATCH_MS = 1000,
+    BACKLOG_MS = 3000, /* with this much lag, a batch lasts as long */
+    IDLE_SAVE_MS = 10000,
+    REPORT_MS = 60000,
+    MEMORY_BYTES = 32 << 20 /* of all spools */
+};
+
+struct batch {
+    uint64_t end;
+    uint64_t lsn; /* all commits before it have been received */
+    size_t bytes; /* in memory */
+    bool in_transaction, has_changes, has_commit;
+    uint32_t announced; /* the table of the previous message, if that was a RELATION */
+};
+
+static uint64_t now_ms(void)
+{
+    return clock_monotonic_ms(clock_system());
+}
+
+static struct mirror_table *find_following(const struct mirror *m, uint32_t oid)
+{
+    struct mirror_table *table = position_find(m, oid);
+
+    return table != NULL && mirror_table_follows(table) ? table : NULL;
+}
+
+static int add_change(struct mirror *m, struct batch *batch, struct slice bytes)
+{
+    struct mirror_table *table = find_following(m, m->message.table);
+    int err = 0;
+
+    if (table == NULL)
+        return 0;
+    struct table_changes *changes = &table->changes;
+    /* The first change of a partition follows a RELATION for the table and one for the partition. */
+    if (batch->announced != 0 && batch->announced != table->oid)
+        buf_append_u32le(&changes->partitions, batch->announced);
+    TG_CHECK_MEMORY(changes->partitions.err == 0 && table->relation.err == 0);
+    if (!changes->has_relation && table->relation.len > 0) {
+        spool_add(&changes->spool, buf_slice(&table->relation));
+        batch->bytes += table->relation.len;
+    }
+    spool_add(&changes->spool, bytes);
+    batch->has_changes = changes->has_rows = changes->has_relation = true;
+    changes->has_unchanged |= m->message.has_unchanged;
+    changes->may_move_unchanged |= m->message.has_unchanged && m->message.before.count > 0;
+    if ((batch->bytes += bytes.len) < MEMORY_BYTES)
+        return 0;
+    batch->bytes = 0;
+    for (table = m->tables; err == 0 && table != NULL; table = table->hh.next)
+        err = spool_spill(&table->changes.spool, &m->spill, &m->msg);
+    return err;
+}
+
+static int add_message(struct mirror *m, struct batch *batch, struct slice bytes)
+{
+    const struct pg_message *message = &m->message;
+    struct mirror_table *table;
+    struct cursor oids;
+    int err = 0;
+
+    if (pgoutput_decode(bytes, &m->message) != 0)
+        return tg_fail(&m->msg, TG_INVALID, "PostgreSQL sent a malformed message after " LSN_FORMAT,
+                       LSN_PARTS(batch->lsn));
+    switch (message->kind) {
+    case PG_KEEPALIVE:
+        if (!batch->in_transaction)
+            batch->lsn = MAX(batch->lsn, MIN(message->lsn, batch->end));
+        return 0;
+    case PG_BEGIN:
+        batch->in_transaction = message->lsn < batch->end;
+        if (!batch->in_transaction)
+            batch->lsn = batch->end;
+        break;
+    case PG_COMMIT:
+        batch->in_transaction = false;
+        batch->has_commit = true;
+        batch->lsn = message->lsn;
+        m->lag_ms = (MAX(message->sent_us, message->commit_us) - message->commit_us) / 1000;
+        break;
+    case PG_RELATION:
+        if ((table = find_following(m, message->table)) != NULL) {
+            buf_clear(&table->relation);
+            buf_append(&table->relation, bytes.data, bytes.len);
+            table->changes.has_relation = false;
+        }
+        batch->announced = message->table;
+        return 0;
+    case PG_TRUNCATE:
+        cursor_init(&oids, message->truncated.data, message->truncated.len);
+        while (cursor_left(&oids) > 0) {
+            if ((table = find_following(m, cursor_u32be(&oids))) != NULL) {
+                position_clear_changes(table);
+                batch->has_changes = table->changes.is_truncated = true;
+            }
+        }
+        break;
+    case PG_INSERT:
+    case PG_UPDATE:
+    case PG_DELETE:
+        err = add_change(m, batch, bytes);
+        break;
+    case PG_TYPE:
+    case PG_ORIGIN:
+        return 0;
+    }
+    batch->announced = 0;
+    return err;
+}
+
+static int receive_batch(struct mirror *m, struct batch *batch)
+{
+    const uint64_t started_ms = now_ms();
+    uint64_t asked_ms = started_ms;
+
+    while (!*m->stopping) {
+        struct slice bytes;
+        int err = source_receive(&m->stream, &bytes);
+
+        if (err != 0 || (bytes.len > 0 && (err = add_message(m, batch, bytes)) != 0))
+            return err;
+        if (batch->in_transaction)
+            continue;
+        const uint64_t ms = now_ms();
+        if (batch->lsn >= batch->end || m->spill != NULL ||
+            ms - started_ms >= (!batch->has_changes      ? IDLE_BATCH_MS
+                                : m->lag_ms < BACKLOG_MS ? BATCH_MS
+                                                         : BACKLOG_MS))
+            return 0;
+        if (ms - asked_ms >= BATCH_MS / 4 && batch->end != UINT64_MAX) {
+            asked_ms = ms;
+            if ((err = source_confirm(&m->stream, m->lsn)) != 0)
+                return err;
+        }
+    }
+    return tg_fail(&m->msg, TG_CANCELED, "interrupted");
+}
+
+static bool has_changes(const struct mirror_table *table)
+{
+    return table->changes.has_rows || table->changes.is_truncated;
+}
+
+/* Returns TG_STALE after it has taken a table out of the batch. */
+static int load_batch(struct mirror *m)
+{
+    FOR_EACH_TABLE (table, m) {
+        int err;
+
+        if (!has_changes(table) ||
+            ((err = position_begin(m)) == 0 && (err = changes_load(m, table)) == 0))
+            continue;
+        const struct tg_errmsg cause = m->msg;
+        target_abort(&m->target, NULL);
+        if (err == TG_STALE || err == TG_DATA_QUALITY)
+            position_mark(table, TABLE_COPYING, cause.text);
+        /* A bad value stays in the WAL when it is corrected, so only a copy gets past it. */
+        if (err == TG_DATA_QUALITY)
+            position_commit(m);
+        m->msg = cause;
+        return err;
+    }
+    return 0;
+}
+
+/* An idle position is saved before it is confirmed too, so a slot that is ahead always means a gap. */
+static int apply_batch(struct mirror *m, const struct batch *batch)
+{
+    bool is_due = batch->has_changes || batch->lsn >= batch->end ||
+                  (batch->lsn > m->lsn && now_ms() - m->saved_ms >= IDLE_SAVE_MS);
+    int err;
+
+    do
+        err = load_batch(m);
+    while (err == TG_STALE);
+    if (err != 0)
+        return err;
+    FOR_EACH_TABLE (table, m) {
+        table->version += has_changes(table);
+        position_clear_changes(table);
+        if (table->state == TABLE_ALTERING && batch->lsn >= table->altered_lsn)
+            position_mark(table, TABLE_CURRENT, "");
+        is_due |= table->is_unsaved;
+    }
+    if (!batch->has_commit && m->lag_ms > 0 && batch->lsn >= m->source_lsn) {
+        m->lag_ms = 0;
+        is_due = true;
+    }
+    if (is_due) {
+        m->lsn = batch->lsn;
+        err = position_commit(m);
+    }
+    return err != 0 ? err : source_confirm(&m->stream, m->lsn);
+}
+
+/* A slot that is ahead skips changes without an error. It is checked once nobody else can move it. */
+static int open_stream(struct mirror *m)
+{
+    const char *slot = m->settings[SETTING_SLOT];
+    int err = source_open(&m->stream, m->url, true, m->settings, &m->msg);
+
+    if (err != 0 || (err = source_await_slot(&m->catalog)) != 0)
+        return err;
+    err = source_query(&m->stream,
+                       "START_REPLICATION SLOT \"%s\" LOGICAL " LSN_FORMAT
+                       " (proto_version '1', publication_names '%s')",
+                       slot, LSN_PARTS(m->lsn), slot);
+    if (err == 0)
+        err = source_query(
+            &m->catalog,
+            "SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = '%s'", slot);
+    if (err == 0 && source_parse_lsn(source_text(&m->catalog, 0)) > m->lsn)
+        return tg_fail(&m->msg, TG_CONFLICT, "another process has advanced slot %s", slot);
+    return err != 0 ? err : source_confirm(&m->stream, m->lsn);
+}
+
+int stream_follow(struct mirror *m, uint64_t end)
+{
+    const bool is_exact = m->snapshot.conn != NULL;
+    struct batch batch = {.lsn = m->lsn};
+    int err = open_stream(m);
+
+    while (err == 0 && m->lsn < end && (is_exact || position_count(m, TABLE_COPYING) == 0)) {
+        batch = (struct batch){.end = end, .lsn = batch.lsn};
+        if ((err = receive_batch(m, &batch)) == 0 && (err = reconcile_tables(m)) == 0)
+            err = apply_batch(m, &batch);
+        if (m->spill != NULL)
+            fclose(m->spill);
+        m->spill = NULL;
+        m->has_progressed |=
+            err == 0 && !is_exact && (batch.has_changes || batch.lsn >= m->source_lsn);
+        if (err == 0 && (m->reported_ms == 0 || now_ms() - m->reported_ms >= REPORT_MS)) {
+            m->reported_ms = now_ms();
+            log_info("mirror",
+                     "following lsn=" LSN_FORMAT " lag_ms=%" PRIu64 " lag_bytes=%" PRIu64
+                     " retained_bytes=%" PRIu64,
+                     LSN_PARTS(batch.lsn), m->lag_ms, MAX(m->source_lsn, batch.lsn) - batch.lsn,
+                     m->retained_bytes);
+        }
+    }
+    source_close(&m->stream);
+    return err;
+}

@@ -1,0 +1,260 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Uses only what docs/reference/http-api.md describes. */
+#include "client/mirror/target.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/ascii.h"
+#include "common/base/check.h"
+
+enum { PIECE_BYTES = 256 * 1024 };
+static const uint64_t LOAD_BYTES = UINT64_C(16) << 30; /* well below streaming_load_max_mb */
+
+static const char *text_of(struct buf *buf)
+{
+    TG_CHECK_MEMORY(buf_cstr(buf) != NULL);
+    return (const char *)buf->data;
+}
+
+int target_sql(struct target *t, const char *verb, const char *name, const char *rest,
+               const char *other)
+{
+    const struct json_value *data;
+    struct buf text = BUF_INIT;
+
+    buf_printf(&text, "%s ", verb);
+    ascii_backquote(name != NULL ? name : t->db, &text);
+    buf_printf(&text, " %s ", rest);
+    if (other != NULL)
+        ascii_backquote(other, &text);
+    const int err = client_sql(t->client, name != NULL ? t->db : "", text_of(&text), &data, t->msg);
+    buf_close(&text);
+    return err != 0 ? tg_wrap(t->msg, err, "%s %s", verb, name != NULL ? name : t->db) : 0;
+}
+
+int target_list(struct target *t)
+{
+    const struct json_value *data;
+    struct http_reply reply = {0};
+    struct buf url = BUF_INIT;
+
+    json_doc_close(t->listing);
+    t->listing = NULL;
+    buf_append_str(&url, "/api/_tables?db=");
+    client_url_encode(t->db, &url);
+    int err = client_request(t->client, "GET", text_of(&url), NULL, NULL, 0, &reply, t->msg);
+    if (err == 0)
+        err = client_envelope(&reply, &t->listing, &data, t->msg);
+    http_reply_close(&reply);
+    buf_close(&url);
+    return err;
+}
+
+struct target_table target_find(const struct target *t, const char *name)
+{
+    JSON_FOR_EACH (entry,
+                   json_value_get(json_value_get(json_doc_root(t->listing), "data"), "tables")) {
+        if (strcmp(client_json_str(entry, "table", ""), name) == 0)
+            return (struct target_table){client_json_uint(entry, "id"),
+                                         client_json_uint(entry, "version"),
+                                         client_json_uint(entry, "changed_us")};
+    }
+    return (struct target_table){0};
+}
+
+/* ---- Transactions ---- */
+
+static int parse_outcome(const struct http_reply *reply, const char *field, struct json_doc **doc,
+                         struct tg_errmsg *msg)
+{
+    if (json_doc_parse(reply->body.data, reply->body.len, NULL, doc, NULL) != 0)
+        return client_unexpected_response(reply, msg);
+    const struct json_value *root = json_doc_root(*doc);
+    if (client_json_uint(root, "NumberFilteredRows") > 0)
+        return tg_fail(msg, TG_DATA_QUALITY,
+                       "rows were refused, which %s lists; change them in PostgreSQL, or use "
+                       "--as-text or --as-null",
+                       client_json_str(root, "ErrorURL", "the console"));
+    return strcmp(client_json_str(root, field, ""), "Success") == 0
+               ? 0
+               : client_response_error(root, msg);
+}
+
+static int operate(struct target *t, const char *operation, const char *label,
+                   struct tg_errmsg *msg)
+{
+    struct http_reply reply = {0};
+    struct json_doc *doc = NULL;
+    struct buf url = BUF_INIT;
+    char headers[256];
+
+    snprintf(headers, sizeof headers, "txn_operation: %s\r\n%s: %s\r\n", operation,
+             label != NULL ? "label" : "txn_id", label != NULL ? label : t->txn);
+    client_target(&url, t->db, NULL, "_stream_load_2pc");
+    int err = client_request(t->client, "PUT", text_of(&url), headers, NULL, 0, &reply, msg);
+    if (err == 0 && (err = parse_outcome(&reply, "status", &doc, msg)) == 0)
+        snprintf(t->txn, sizeof t->txn, "%s", client_json_str(json_doc_root(doc), "txn_id", ""));
+    json_doc_close(doc);
+    http_reply_close(&reply);
+    buf_close(&url);
+    return err;
+}
+
+int target_begin(struct target *t, const char *label)
+{
+    return operate(t, "begin", label, t->msg);
+}
+
+int target_commit(struct target *t)
+{
+    return operate(t, "commit", NULL, t->msg);
+}
+
+void target_abort(struct target *t, const char *label)
+{
+    if (label != NULL || t->txn[0] != '\0')
+        operate(t, "abort", label, &(struct tg_errmsg){0});
+    t->txn[0] = '\0';
+}
+
+/* ---- Loads ---- */
+
+struct body {
+    target_producer *produce; /* NULL after the end */
+    void *data;
+    struct buf piece;
+    size_t at;
+    uint64_t rows, bytes; /* of this load */
+    int err;
+};
+
+static void next_piece(struct body *body)
+{
+    buf_clear(&body->piece);
+    body->at = 0;
+    while (body->produce != NULL && body->piece.len < PIECE_BYTES && body->bytes < LOAD_BYTES) {
+        const size_t before = body->piece.len;
+
+        body->err = body->produce(body->data, &body->piece, &body->rows);
+        TG_CHECK_MEMORY(body->piece.err == 0);
+        if (body->err != 0 || body->piece.len == before)
+            body->produce = NULL;
+    }
+    body->bytes += body->piece.len;
+}
+
+static long read_body(void *data, void *bytes, size_t cap)
+{
+    struct body *body = data;
+
+    if (body->at == body->piece.len)
+        next_piece(body);
+    const size_t len = MIN(cap, body->piece.len - body->at);
+    memcpy(bytes, body->piece.data + body->at, len);
+    body->at += len;
+    return body->err != 0 ? -1 : (long)len;
+}
+
+static int send_load(struct target *t, const char *url, const char *headers, struct body *body)
+{
+    struct tg_errmsg msg = {0}; /* t->msg may have the producer's error */
+    struct http_reply reply = {0};
+    struct json_doc *doc = NULL;
+    int err = body->produce != NULL
+                  ? client_upload(t->client, url, headers, read_body, body, &reply, &msg)
+                  : client_request(t->client, "PUT", url, headers, body->piece.data,
+                                   body->piece.len, &reply, &msg);
+
+    if (err == 0 && (err = parse_outcome(&reply, "Status", &doc, &msg)) == 0 &&
+        client_json_uint(json_doc_root(doc), "NumberLoadedRows") != body->rows)
+        err = tg_fail(&msg, TG_INVALID,
+                      "the load did not count the %" PRIu64 " rows that were sent", body->rows);
+    json_doc_close(doc);
+    http_reply_close(&reply);
+    return err != 0 && body->err == 0 ? tg_fail_with(t->msg, err, &msg) : 0;
+}
+
+int target_load(struct target *t, const char *table, const char *headers, target_producer *produce,
+                void *data)
+{
+    struct body body = {.produce = produce, .data = data};
+    struct buf url = BUF_INIT, all = BUF_INIT;
+    int err;
+
+    TG_CHECK(t->txn[0] != '\0');
+    client_target(&url, t->db, table, "_stream_load");
+    buf_printf(&all,
+               "txn_id: %s\r\ntwo_phase_commit: true\r\nstrict_mode: true\r\ntimezone: UTC\r\n%s",
+               t->txn, headers);
+    do {
+        body.rows = body.bytes = 0;
+        next_piece(&body);
+        err = body.err == 0 ? send_load(t, text_of(&url), text_of(&all), &body) : 0;
+    } while (err == 0 && body.produce != NULL);
+    buf_close(&body.piece);
+    buf_close(&url);
+    buf_close(&all);
+    return err != 0 ? tg_wrap(t->msg, err, "could not load table %s", table) : body.err;
+}
+
+/* ---- Reads ---- */
+
+struct lines {
+    target_visitor *visit;
+    void *data;
+    struct buf rest;
+};
+
+static bool take_lines(void *data, const void *bytes, size_t len)
+{
+    struct lines *lines = data;
+
+    for (const char *at = bytes, *end = at + len; at < end;) {
+        const char *newline = memchr(at, '\n', (size_t)(end - at));
+        struct json_doc *doc;
+
+        buf_append(&lines->rest, at, (size_t)((newline != NULL ? newline : end) - at));
+        TG_CHECK_MEMORY(lines->rest.err == 0);
+        if (newline == NULL)
+            break;
+        if (json_doc_parse(lines->rest.data, lines->rest.len, NULL, &doc, NULL) != 0)
+            return false;
+        lines->visit(lines->data, json_doc_root(doc));
+        json_doc_close(doc);
+        buf_clear(&lines->rest);
+        at = newline + 1;
+    }
+    return true;
+}
+
+static uint64_t header_number(const struct http_reply *reply, const char *name)
+{
+    char text[32];
+
+    return http_reply_header(reply, name, text, sizeof text) == 0 ? strtoull(text, NULL, 10) : 0;
+}
+
+int target_read(struct target *t, const char *table, const char *route, target_visitor *visit,
+                void *data, struct target_table *point)
+{
+    struct lines lines = {.visit = visit, .data = data};
+    struct http_reply reply = {0};
+    struct json_doc *doc = NULL;
+    struct buf url = BUF_INIT;
+
+    client_target(&url, t->db, table, route);
+    int err = client_download(t->reader, text_of(&url), take_lines, &lines, &reply, t->msg);
+    if (err == 0 && (reply.status != 200 || reply.body.len > 0))
+        err = parse_outcome(&reply, "", &doc, t->msg);
+    if (err == 0 && point != NULL) {
+        point->version = header_number(&reply, "X-Tidegate-Version");
+        point->changed_us = header_number(&reply, "X-Tidegate-As-Of");
+    }
+    json_doc_close(doc);
+    http_reply_close(&reply);
+    buf_close(&lines.rest);
+    buf_close(&url);
+    return err != 0 ? tg_wrap(t->msg, err, "could not read table %s", table) : 0;
+}

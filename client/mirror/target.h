@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The requests that the mirror sends to Tidegate. Errors are those of client.h. */
+#ifndef TG_CLIENT_MIRROR_TARGET_H
+#define TG_CLIENT_MIRROR_TARGET_H
+
+#include "client/client.h"
+
+struct target {
+    struct client *client;
+    struct client *reader; /* for reads during an upload */
+    const char *db;
+    char txn[24]; /* the open transaction, or "" */
+    struct json_doc *listing;
+    struct tg_errmsg *msg;
+};
+
+struct target_table {
+    uint64_t id; /* 0 if there is no such table */
+    uint64_t version, changed_us;
+};
+
+/* Runs "VERB `name` REST `other`". A NULL name is the database; `other` may be NULL. */
+int target_sql(struct target *target, const char *verb, const char *name, const char *rest,
+               const char *other);
+/* Fetches the list that target_find() searches. */
+int target_list(struct target *target);
+struct target_table target_find(const struct target *target, const char *name);
+
+int target_begin(struct target *target, const char *label);
+int target_commit(struct target *target);
+/* Tries to abort the transaction with that label, or with NULL the open one, if any. */
+void target_abort(struct target *target, const char *label);
+
+/* Appends whole rows and counts them. Appends nothing at the end. */
+typedef int target_producer(void *data, struct buf *out, uint64_t *rows);
+/* Adds all rows to the open transaction, or fails. `produce` may be NULL. */
+int target_load(struct target *target, const char *table, const char *headers,
+                target_producer *produce, void *data);
+
+typedef void target_visitor(void *data, const struct json_value *row);
+/* `route` is a read with its parameters. Sets the version and time of *point, unless that is NULL. */
+int target_read(struct target *target, const char *table, const char *route, target_visitor *visit,
+                void *data, struct target_table *point);
+
+#endif

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Compares sums of hashes, which need neither memory nor a common order of the rows. */
+#include <ctype.h>
+#include <inttypes.h>
+
+#include "client/mirror/mirror.h"
+#include "common/base/checksum.h"
+
+struct sums {
+    const struct definition *d;
+    uint64_t rows;
+    uint64_t columns[PG_COLUMNS_MAX]; /* of each value together with its key */
+};
+
+/* The two sides print the same value differently. */
+static uint64_t hash_value(struct column_type type, struct pg_value value)
+{
+    const struct type_rules rules = {.strict = true, .exact = true};
+    union type_value parsed;
+    char text[TYPE_TEXT_MAX];
+    uint64_t hash = 1;
+
+    if (value.kind == PG_NULL)
+        return 0;
+    if (type.kind == TYPE_VARBINARY) {
+        for (size_t at = 0, len; at < value.text.len;
+             hash = checksum64_named(&hash, sizeof hash, text, len))
+            for (len = 0; len < sizeof text && at < value.text.len; len++)
+                text[len] = (char)tolower(value.text.data[at++]);
+        return hash;
+    }
+    if (!type_is_bytes(type) && type_parse(type, (const char *)value.text.data, value.text.len,
+                                           &rules, &parsed) == TYPE_PARSED)
+        return checksum64(text, type_print(type, &parsed, text));
+    return checksum64(value.text.data, value.text.len);
+}
+
+static void add_row(struct sums *sums, const struct pg_value *row)
+{
+    const struct definition *d = sums->d;
+    uint64_t hashes[PG_COLUMNS_MAX], key = 0;
+
+    for (uint32_t i = 0; i < d->count; i++) {
+        hashes[i] = hash_value(d->columns[i].type, row[i]);
+        if (d->columns[i].key != 0 || d->key_count == 0)
+            key = checksum64((uint64_t[]){key, hashes[i]}, 2 * sizeof key);
+    }
+    for (uint32_t i = 0; i < d->count; i++)
+        sums->columns[i] += checksum64((uint64_t[]){key, hashes[i]}, 2 * sizeof key);
+    sums->rows++;
+}
+
+static void add_stored(void *data, const struct json_value *object)
+{
+    struct sums *sums = data;
+    struct pg_value row[PG_COLUMNS_MAX];
+
+    for (uint32_t i = 0; i < sums->d->count; i++) {
+        const struct json_value *value = json_value_get(object, sums->d->columns[i].name);
+
+        row[i] = (struct pg_value){value != NULL && json_value_kind(value) == JSON_NULL ? PG_NULL
+                                                                                        : PG_TEXT,
+                                   json_value_text(value)};
+    }
+    add_row(sums, row);
+}
+
+static int compare(struct mirror *m, const struct mirror_table *table, bool *is_equal)
+{
+    const struct definition *d = table->definition;
+    struct sums source = {.d = d}, stored = {.d = d};
+    struct pg_tuple *row = &m->message.after;
+    struct buf scratch = BUF_INIT;
+    struct slice line;
+    char route[96];
+    int err = source_copy_start(&m->snapshot, d);
+
+    while (err == 0 && (err = source_copy_next(&m->snapshot, &line, row, &scratch)) == 0 &&
+           row->count == d->count)
+        add_row(&source, row->values);
+    buf_close(&scratch);
+    snprintf(route, sizeof route, "_scan?version=%" PRIu64 "&table_id=%" PRIu64, table->version,
+             table->id);
+    if (err != 0 ||
+        (err = target_read(&m->target, table->name, route, add_stored, &stored, NULL)) != 0)
+        return err;
+    *is_equal = memcmp(&source, &stored, sizeof source) == 0;
+    printf("%s: %s, %" PRIu64 " rows", table->name, *is_equal ? "equal" : "differs", stored.rows);
+    if (source.rows != stored.rows)
+        printf(" instead of %" PRIu64, source.rows);
+    for (uint32_t i = 0; source.rows == stored.rows && i < d->count; i++)
+        if (source.columns[i] != stored.columns[i])
+            printf(", column %s", d->columns[i].name);
+    puts(*is_equal ? "" : "; drop the table in Tidegate to have it copied again");
+    return 0;
+}
+
+int verify_tables(struct mirror *m)
+{
+    unsigned failed = 0;
+    int err = copy_open_snapshot(m);
+
+    /* The versions are known, so a running mirror can continue. */
+    if (err == 0)
+        err = source_query(&m->catalog, "SELECT pg_advisory_unlock_all()");
+    for (const struct mirror_table *table = m->tables; err == 0 && table != NULL;
+         table = table->hh.next) {
+        struct definition *d = NULL;
+        bool is_equal = false;
+
+        if (table->state != TABLE_CURRENT)
+            printf("%s: %s: %s\n", table->name,
+                   table->state == TABLE_SKIPPED ? "not mirrored" : "not current", table->reason);
+        else if ((err = copy_lock_table(m, table->oid, &d)) == 0 && d != NULL &&
+                 strcmp(d->text, table->definition->text) == 0)
+            err = compare(m, table, &is_equal);
+        else if (err == 0)
+            printf("%s: not compared: it was altered or truncated meanwhile; try again\n",
+                   table->name);
+        failed += !is_equal && (table->state != TABLE_SKIPPED || table->definition != NULL);
+        definition_free(d);
+    }
+    fflush(stdout);
+    if (err == 0 && failed > 0)
+        return tg_fail(&m->msg, TG_INVALID,
+                       "%u of %u tables could not be confirmed as equal at " LSN_FORMAT, failed,
+                       HASH_COUNT(m->tables), LSN_PARTS(m->lsn));
+    if (err == 0)
+        printf("all mirrored tables are equal at " LSN_FORMAT "\n", LSN_PARTS(m->lsn));
+    return err;
+}

@@ -1,0 +1,121 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A PostgreSQL database and its mirror. The comparison shares no code with --verify."""
+
+import itertools
+import re
+import subprocess
+from pathlib import Path
+from urllib.parse import quote
+
+import pyarrow as pa
+
+import iceberg_table
+import tide
+
+NUMBERS = itertools.count()
+PLAIN_OUTPUT = """SET DateStyle = ISO; SET TimeZone = UTC; SET IntervalStyle = postgres;
+    SET extra_float_digits = 1; SET bytea_output = hex; SET client_encoding = UTF8"""
+NATIVE = "boolean smallint integer bigint double date bytea timestamp".split()
+
+
+def as_stored(name, kind):
+    """The expression for what the guide promises of a type."""
+    name = '"' + name.replace('"', '""') + '"'
+    if kind == "real":
+        return f"{name}::float8"
+    if kind.startswith("timestamp") and kind.endswith("zone"):
+        return f"{name}::timestamp"
+    if not kind.endswith("]") and (kind.split()[0] in NATIVE or kind.startswith("numeric(")):
+        return name
+    return f"CASE WHEN num_nonnulls({name}) = 1 THEN format('%s', {name}) END"
+
+
+class Mirrored:
+    def __init__(self, postgres, cluster):
+        self.postgres, self.cluster, self.db = postgres, cluster, f"shop{next(NUMBERS)}"
+        self.url, self.slot = postgres.url(self.db), f"tidegate_{self.db}"
+        self.log_path = Path(cluster.top, f"{self.db}.log")
+        self.log_path.touch()
+        self.children = []
+        postgres.sql(f"CREATE DATABASE {self.db}")
+
+    def close(self):
+        for child in self.children:
+            child.kill()
+            child.wait()
+        print(self.log()[-4000:])
+        self.run("--drop", status=None)
+
+    def source(self, *transactions):
+        return [self.postgres.sql(text, self.db) for text in transactions][-1]
+
+    def target(self, statement):
+        return self.cluster.sql(statement, self.db).get("data")
+
+    def start(self, *flags):
+        addresses = ",".join(node.http for node in self.cluster.coordinators)
+        command = [Path(tide.BIN, "tidegate"), "mirror", "--url", addresses, self.url, self.db]
+        with self.log_path.open("a") as log:
+            self.children.append(subprocess.Popen([*command, *flags], stdout=log, stderr=log))
+        return self.children[-1]
+
+    def run(self, *flags, status=0):
+        """Returns what the mirror has printed."""
+        before = len(self.log())
+        found = self.start(*flags).wait(500)
+        assert status in (None, found), self.log()[before:][-2000:]
+        return self.log()[before:]
+
+    def log(self):
+        return self.log_path.read_text(errors="replace")
+
+    def scan(self, table, query=""):
+        """An Arrow table and its time. Raises OSError if it cannot be read now."""
+        path = f"/api/{self.db}/{quote(table)}/_scan?format=arrow{query}"
+        response = self.cluster.participants[0].get(path)
+        if response.status != 200:
+            raise OSError(response.text())
+        return pa.ipc.open_stream(response.body).read_all(), response.headers["x-tidegate-as-of"]
+
+    def states(self, query=""):
+        """By table; None is the database."""
+        return {row["name"]: row["state"] for row in self.scan("_mirror", query)[0].to_pylist()}
+
+    def wait_current(self):
+        tide.wait_until("the copy has ended", lambda: self.states().get(None) == "current")
+
+    def expected(self):
+        """The tables of `public`, as iceberg_table.canonical() would return them."""
+        listing = """SELECT relname, oid::regclass::text, array_agg(attname ORDER BY attnum),
+                array_agg(format_type(atttypid, atttypmod) ORDER BY attnum)
+            FROM pg_class JOIN pg_attribute ON attrelid = oid AND attnum > 0 AND NOT attisdropped
+            WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'p')
+                AND NOT relispartition GROUP BY 1, 2"""
+        tables = {}
+        with self.postgres.connect(self.db) as connection:
+            connection.execute(PLAIN_OUTPUT)
+            for name, quoted, columns, kinds in connection.execute(listing).fetchall():
+                query = f"SELECT {', '.join(map(as_stored, columns, kinds))} FROM {quoted}"
+                tables[name] = columns, sorted(map(repr, connection.execute(query)))
+        return tables
+
+    def stored(self):
+        listed = self.cluster.status(f"/api/_tables?db={self.db}")["tables"]
+        names = {entry["table"] for entry in listed} - {"_mirror"}
+        return {name: iceberg_table.canonical(self.scan(name)[0]) for name in names}
+
+    def wait_equal(self):
+        expected = self.expected()
+        tide.wait_until("both sides are equal", lambda: self.stored() == expected)
+        self.wait_current()
+
+    def sync(self, *flags):
+        """Catches up, compares all values, and returns the tables that were copied."""
+        output = self.run("--once", *flags)
+        stored, expected = self.stored(), self.expected()
+        assert stored.keys() == expected.keys(), (stored.keys(), expected.keys())
+        for name, (columns, rows) in expected.items():
+            assert stored[name][0] == columns, (name, stored[name][0], columns)
+            for pair in itertools.zip_longest(stored[name][1], rows):
+                assert pair[0] == pair[1], (name, *(str(row)[:1000] for row in pair))
+        return set(re.findall(r"copied table (.*):", output))

@@ -1,0 +1,581 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`tidegate mirror` against real PostgreSQL servers."""
+
+import contextlib
+import itertools
+import json
+import re
+import signal
+import subprocess
+from pathlib import Path
+
+import psycopg
+import pyarrow.compute as pc
+import pytest
+
+import iceberg_table
+import tide
+from mirrored import Mirrored
+from postgres_server import PROGRAMS, Postgres
+
+# Stored outside the row, so that updates of other columns omit it.
+LARGE = "(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, 200))"
+VALUES = {
+    "boolean": ["t", "f"],
+    "smallint": ["-32768", "32767"],
+    "integer": ["-2147483648", "7"],
+    "bigint": ["-9223372036854775808", "9223372036854775807"],
+    "real": ["0.1", "NaN", "-Infinity", "3.4028235e38", "1e-45", "-0", "16777216"],
+    "float8": ["0.30000000000000004", "NaN", "Infinity", "5e-324", "1.7976931348623157e308", "-0"],
+    "numeric(12,2)": ["-26588.24", "0"],
+    "numeric(38,10)": ["9" * 28 + "." + "9" * 10],
+    "numeric": ["1.500", "NaN", "1e60"],
+    "text": ["", "\\N", "a\tb\nc\r\\", 'é😀"\x01\b', " x ", "null", "NULL", "\ufeffa", "now()"],
+    "varchar(5)": ["ééééé", "it's", "\\."],
+    "char(4)": ["a", ""],
+    "bytea": ["", "\\x00ff5c0a"],
+    "date": ["0001-01-01", "9999-12-31", "2024-02-03"],
+    "timestamp": ["0001-01-01", "9999-12-31 23:59:59.999999"],
+    "timestamptz": ["2024-10-27 02:30:00.5+01", "1890-01-01 00:00+05"],
+    "time": ["24:00", "01:02:03.000004"],
+    "timetz": ["01:02+03"],
+    "interval": ["-1 year 2 days 00:00:03.5"],
+    "uuid": ["a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"],
+    "json": ['{"a": 1,  "a": 2}', "null", '"12"'],
+    "jsonb": ['{"b": [1.10, null]}', "null"],
+    "int[]": ["{{1,2},{3,NULL}}", "{}"],
+    "text[]": ['{"a,b",NULL,"NULL"}'],
+    "inet": ["10.0.0.1/8", "::1"],
+    "money": ["1234.5"],
+    "varbit": ["0101"],
+    "tstzrange": ["[2024-02-03,)"],
+    "box": ["(1.1,2),(3,4)"],
+    "mood": ["sad", "glad"],
+}
+ALL_TYPES = ", ".join(f"c{i} {kind}" for i, kind in enumerate(VALUES))
+ODD_SETTINGS = """DateStyle='SQL,DMY' TimeZone='Asia/Kathmandu' IntervalStyle=sql_standard
+    extra_float_digits=-5 bytea_output=escape default_transaction_isolation=serializable"""
+TABLE = """CREATE TABLE t (k int PRIMARY KEY, a int, b varchar(9), n numeric(5,2), e mood[]);
+    INSERT INTO t SELECT i, i, 'b' || i, i, '{sad}' FROM generate_series(1, 5) i"""
+PARTITIONED = """CREATE TABLE p (k int PRIMARY KEY, v text) PARTITION BY RANGE (k);
+    CREATE TABLE p0 PARTITION OF p FOR VALUES FROM (0) TO (10);
+    CREATE TABLE p1 (v text, k int NOT NULL);
+    ALTER TABLE p ATTACH PARTITION p1 FOR VALUES FROM (10) TO (20);
+    INSERT INTO p VALUES (1, 'a'), (11, 'b')"""
+NEW_PARTITION = "CREATE TABLE p2 PARTITION OF p FOR VALUES FROM (20) TO (30)"
+WRITE = "UPDATE t SET k = k + 10 WHERE k = (SELECT min(k) FROM t)"
+
+
+@pytest.fixture(scope="module", params=PROGRAMS, ids="pg{}".format)
+def postgres(request):
+    with contextlib.closing(Postgres(request.param)) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def node():
+    with tide.Cluster() as started:
+        yield started
+
+
+@contextlib.contextmanager
+def mirrored(postgres, cluster):
+    with contextlib.closing(Mirrored(postgres, cluster)) as m:
+        m.source("CREATE TYPE mood AS ENUM ('sad', 'glad')")
+        m.source(";".join(f"ALTER DATABASE {m.db} SET {s}" for s in ODD_SETTINGS.split()))
+        yield m
+
+
+@pytest.fixture
+def m(postgres, node):
+    with mirrored(postgres, node) as pair:
+        yield pair
+
+
+def literal(value):
+    return "NULL" if value is None else f"$v${value}$v$"
+
+
+def test_values_in_copy_and_stream(m):
+    m.source(f"CREATE TABLE t (k serial PRIMARY KEY, {ALL_TYPES})")
+    rows = (", ".join(map(literal, row)) for row in itertools.zip_longest(*VALUES.values()))
+    insert = "INSERT INTO t VALUES " + ", ".join(f"(DEFAULT, {row})" for row in rows)
+    m.source(insert)
+    assert m.sync() == {"t"}
+    m.source(insert)
+    assert not m.sync()
+    assert "t: equal, 18 rows" in m.run("--verify")
+
+
+def test_values_as_defaults(m):
+    cases = [(kind, value) for kind in VALUES for value in VALUES[kind]]
+    for i in range(len(cases)):
+        m.source(f"CREATE TABLE t{i} (k int PRIMARY KEY); INSERT INTO t{i} VALUES (1)")
+    m.sync()
+    for i, (kind, value) in enumerate(cases):
+        m.source(
+            f"INSERT INTO t{i} VALUES (2); ALTER TABLE t{i} ADD v {kind} DEFAULT {literal(value)}"
+        )
+    assert len(m.sync()) < len(cases) / 4
+
+
+def test_values_as_keys(m):
+    kinds = [kind for kind in VALUES if kind not in ("json", "box", "real", "float8")]
+    for i, kind in enumerate(kinds):
+        m.source(f"CREATE TABLE t{i} (k {kind}, v text, j int, PRIMARY KEY (j, k))")
+        m.source(
+            ";".join(f"INSERT INTO t{i} VALUES ({literal(v)}, {LARGE}, 1)" for v in VALUES[kind])
+        )
+    m.source(
+        "CREATE TABLE one (k text PRIMARY KEY); INSERT INTO one VALUES ('\ufeffa'), (''), (' ')"
+    )
+    m.sync()
+    m.source(";".join(f"UPDATE t{i} SET j = 2 WHERE k::text <> '\\N'" for i in range(len(kinds))))
+    assert not m.sync()
+    m.source(f"UPDATE t{kinds.index('text')} SET j = 3")  # a get cannot name the key \N
+    m.sync()
+
+
+def test_names(m):
+    table = '"Order Détails`.x"'
+    m.source(f'CREATE TABLE {table} ("a ""b" int PRIMARY KEY, "sel`ect,=" text, __op int)')
+    m.source(f"INSERT INTO {table} VALUES (1, 'a', 1)")
+    m.sync()
+    m.source(f"INSERT INTO {table} VALUES (2, 'a', 1)")
+    assert not m.sync()
+    m.source("CREATE SCHEMA s; CREATE DOMAIN d AS int; CREATE TABLE s.t (k d PRIMARY KEY)")
+    m.source("CREATE TABLE s.child () INHERITS (s.t); INSERT INTO s.child VALUES (2)")
+    m.source("INSERT INTO s.t VALUES (1)")
+    assert "no table 'typo'" in m.run("--once", "--tables", "s.*,typo", status=1)
+    m.run("--once", "--tables", "s.*")
+    m.source("UPDATE s.t SET k = k + 2")
+    m.run("--once")
+    assert m.stored() == {"s__t": (["k"], ["(3,)"])}
+
+
+# Statements, and the tables that need a new copy after them.
+CHANGES = {
+    "add": (
+        f"ALTER TABLE t ADD x int DEFAULT 3; {WRITE}; ALTER TABLE t ADD y text; UPDATE t SET y = 'y' WHERE k = 4",
+        "",
+    ),
+    "drop": (f"ALTER TABLE t DROP a; {WRITE}", ""),
+    "rename": ("ALTER TABLE t RENAME a TO z; ALTER TABLE t RENAME k TO id; UPDATE t SET z = 0", ""),
+    "widen": (
+        "ALTER TABLE t ALTER b TYPE text, ALTER n TYPE numeric(30,2); UPDATE t SET n = 1e20 WHERE k = 3",
+        "",
+    ),
+    "rename_table": ("ALTER TABLE t RENAME TO u; DELETE FROM u WHERE k = 3", ""),
+    "drop_table": ("DROP TABLE t", ""),
+    "truncate": ("TRUNCATE t; INSERT INTO t VALUES (3)", ""),
+    "truncate_only": ("TRUNCATE t", ""),
+    "cluster": ("CLUSTER t USING t_pkey", ""),
+    "move_row": ("UPDATE p SET k = 12 WHERE k = 1; ALTER TABLE p ADD x int DEFAULT 3", ""),
+    "empty_partition": (NEW_PARTITION, ""),
+    "rewrite": ("ALTER TABLE t ALTER a TYPE int USING a * 2", "t"),
+    "bigint": ("ALTER TABLE t ALTER a TYPE bigint", "t"),
+    "bigint_key": ("ALTER TABLE t ALTER k TYPE bigint", "t"),
+    "volatile": ("ALTER TABLE t ADD x float8 DEFAULT random()", "t"),
+    "default_rewritten": ("ALTER TABLE t ADD x int DEFAULT 3; CLUSTER t USING t_pkey", "t"),
+    "same_name": ("ALTER TABLE t DROP e, ADD e mood[]", "t"),
+    "swap_columns": (
+        "ALTER TABLE t RENAME a TO z; ALTER TABLE t RENAME b TO a; ALTER TABLE t RENAME z TO b",
+        "t",
+    ),
+    "swap_tables": (
+        "ALTER TABLE t RENAME TO u; ALTER TABLE p RENAME TO t; ALTER TABLE u RENAME TO p",
+        "p",
+    ),
+    "new_key": ("ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (b)", "t"),
+    "recreate": (f"DROP TABLE t; {TABLE}; {WRITE}", "t"),
+    "enum": ("ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'", "t"),
+    "unpublished": (
+        f"ALTER PUBLICATION $P DROP TABLE t; {WRITE}; ALTER PUBLICATION $P ADD TABLE t",
+        "t",
+    ),
+    "no_updates": (f"ALTER PUBLICATION $P SET (publish = 'insert'); {WRITE}", "t p"),
+    "no_publication": (f"DROP PUBLICATION $P; {WRITE}", "t p"),
+    "detach": ("ALTER TABLE p DETACH PARTITION p1", "p p1"),
+    "attach": (
+        "CREATE TABLE q (LIKE p); INSERT INTO q VALUES (25); ALTER TABLE p ATTACH PARTITION q DEFAULT",
+        "p",
+    ),
+    "truncate_partition": ("TRUNCATE p0", "p"),
+    "brief_partition": (f"{NEW_PARTITION}; INSERT INTO p VALUES (25); DROP TABLE p2", "p"),
+}
+
+
+@pytest.mark.parametrize("change", CHANGES)
+def test_ddl(m, change):
+    statements, copied = CHANGES[change]
+    m.source(TABLE, PARTITIONED)
+    m.start()
+    m.wait_current()
+    m.source(f"{WRITE}; {statements}".replace("$P", m.slot))
+    m.wait_equal()
+    m.children[0].terminate()
+    assert m.children[0].wait() == 0
+    assert not m.sync()
+    assert set(re.findall(r"copied table (.*):", m.log())[2:]) == set(copied.split())
+
+
+@pytest.mark.parametrize("identity", ["DEFAULT", "FULL", "USING INDEX t_u_key"])
+def test_unchanged_large_values(m, identity):
+    m.source("CREATE TABLE t (k int PRIMARY KEY, u int NOT NULL UNIQUE, n int, a text, b bytea)")
+    insert = f"INSERT INTO t VALUES (%d, %d, 0, {LARGE}, {LARGE}::bytea)"
+    move = "UPDATE t SET k = k + 10, u = u + 10"
+    m.source(f"ALTER TABLE t REPLICA IDENTITY {identity}", insert % (1, 1))
+    m.sync()
+    m.source(
+        insert % (2, 2),
+        f"UPDATE t SET a = {LARGE}",
+        move,
+        insert % (1, 5),
+        "DELETE FROM t WHERE k = 1",
+        move,
+        "UPDATE t SET n = 1",
+    )
+    assert not m.sync()
+    m.source("TRUNCATE t", insert % (21, 21), "UPDATE t SET n = 2", move)
+    assert not m.sync()
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "DELETE FROM t WHERE k = 3",
+        "ALTER TABLE t DROP COLUMN a",
+        "DROP TABLE t",
+        "RESTORE TABLE t TO VERSION 1",
+    ],
+)
+def test_change_in_tidegate(m, change):
+    m.source(TABLE)
+    m.sync()
+    m.source(WRITE)
+    m.sync()
+    m.target(change)
+    assert "t: not current: it was changed in Tidegate" in m.run("--verify", status=1)
+    assert m.sync() == {"t"}
+
+
+def test_database_is_dropped_or_has_the_name(m):
+    m.source(TABLE)
+    m.sync()
+    m.cluster.sql(f"DROP DATABASE {m.db} FORCE")
+    assert m.sync() == {"t"}
+    m.target("CREATE TABLE p (mine INT)")
+    m.source(PARTITIONED)
+    assert f"{m.db}.p belongs to another table" in m.run("--once", status=1)
+    assert m.stored()["p"] == (["mine"], [])
+
+
+def test_verify_compares_values(m):
+    m.source(TABLE)
+    m.sync()
+    m.target("UPDATE t SET a = 6 - a")
+    m.target("UPDATE _mirror SET table_version = table_version + 1 WHERE name = 't'")
+    assert "t: differs, 5 rows, column a;" in m.run("--verify", status=1)
+
+
+@pytest.mark.parametrize(
+    "loss",
+    ["pg_drop_replication_slot('%s')", "pg_replication_slot_advance('%s', pg_current_wal_lsn())"],
+    ids=["dropped", "advanced"],
+)
+def test_lost_slot(m, loss):
+    m.source(TABLE, PARTITIONED)
+    m.sync()
+    tide.wait_until(
+        "the slot is free", lambda: not m.source("SELECT 1 FROM pg_replication_slots WHERE active")
+    )
+    m.source(WRITE, "SELECT " + loss % m.slot)
+    assert m.sync() == {"t", "p"}
+    assert m.scan("t")[1] == m.scan("p")[1]
+
+
+@pytest.mark.parametrize(
+    "kind, value, flag",
+    [
+        ("timestamptz", "'infinity'", "--as-text"),
+        ("date", "'0044-03-15 BC'", "--as-text"),
+        ("numeric(5,2)", "'NaN'", "--as-text"),
+        ("text", "repeat('x', 1048577)", "--as-null"),
+    ],
+)
+def test_value_that_cannot_be_stored(m, kind, value, flag):
+    m.source(f"CREATE TABLE t (k int PRIMARY KEY, v {kind})")
+    m.sync()
+    m.source(f"INSERT INTO t VALUES (7, {value})")
+    for _ in "stream", "copy":
+        output = m.run("--once", status=1)
+        assert "tidegate: table t, key (k=7), column v:" in output and f"{flag} t.v" in output
+    m.source("UPDATE t SET v = NULL")
+    m.sync()
+    m.source(f"UPDATE t SET v = {value}")
+    m.run("--once", flag, "t.v")
+    m.source("UPDATE t SET k = 8")
+    m.run("--verify")
+    assert m.target("SELECT * FROM t") == [[8, value.strip("'") if flag == "--as-text" else None]]
+
+
+def test_replica_identity(m):
+    m.source(TABLE, PARTITIONED, "ALTER TABLE p1 REPLICA IDENTITY NOTHING")
+    m.source("CREATE TABLE bare AS SELECT 1 AS v FROM generate_series(1, 2)")
+    output = m.run("--once")
+    assert (
+        "ALTER TABLE public.bare REPLICA IDENTITY FULL" in output
+        and "partition public.p1" in output
+    )
+    m.source("UPDATE bare SET v = 2; UPDATE p SET v = 'c'; ALTER TABLE t DROP CONSTRAINT t_pkey")
+    m.run("--once")
+    assert m.states() == {None: "current", "t": "skipped", "p": "skipped", "bare": "skipped"}
+    m.source(WRITE, *(f"ALTER TABLE {name} REPLICA IDENTITY FULL" for name in ("t", "p1", "bare")))
+    assert m.sync() == {"t", "p", "bare"}
+    m.source("INSERT INTO bare VALUES (2); UPDATE p SET k = k + 1", WRITE)
+    assert m.sync() == {"t"}
+
+
+def test_printed_commands_suffice(postgres, node):
+    with (
+        contextlib.closing(Postgres(postgres.version, wal_level="replica")) as server,
+        mirrored(server, node) as m,
+    ):
+        m.source(
+            TABLE,
+            "CREATE USER app; ALTER TABLE t ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY",
+        )
+        m.url = server.url(m.db, "app:hunter2")
+        *commands, _ = m.run("--once", status=1).splitlines()
+        assert [m.db] not in node.sql("SHOW DATABASES")["data"]
+        m.source(*commands)
+        server.kill()
+        m.run("--once", status=1)
+        server.start()
+        privileges = "SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV, DROP_PRIV"
+        node.sql(f"CREATE USER {m.db} IDENTIFIED BY 'hunter2'")
+        node.sql(f"GRANT {privileges} ON {m.db}.* TO {m.db}")
+        child = m.start("--user", m.db, "--password", "hunter2")
+        m.wait_current()
+        m.source("ALTER TABLE t ALTER k TYPE bigint")
+        m.source(WRITE)
+        m.wait_equal()
+        assert "hunter2" not in Path(f"/proc/{child.pid}/cmdline").read_text()
+        for password in "hunter2%zz", "a@hunter2", "hunter2/a":
+            m.url = server.url(m.db, f"app:{password}")
+            m.run(status=2)
+        assert "hunter2" not in m.log()
+
+
+def test_idle_slot_advances_and_is_dropped(m):
+    m.source(TABLE)
+    child = m.start()
+    m.wait_current()
+    m.postgres.sql("CREATE TABLE elsewhere AS SELECT 1; DROP TABLE elsewhere")
+    [(lsn,)] = m.source("SELECT pg_current_wal_lsn()")
+    slot = f"SELECT 1 FROM pg_replication_slots WHERE slot_name = '{m.slot}'"
+    tide.wait_until("it confirms", lambda: m.source(f"{slot} AND confirmed_flush_lsn >= '{lsn}'"))
+    assert "max_slot_wal_keep_size" in m.log() and "retained_bytes=" in m.log()
+    assert "stop it first" in m.run("--drop", status=1)
+    child.kill()
+    m.run("--drop")
+    assert not m.source(f"{slot} UNION SELECT 1 FROM pg_publication")
+    m.source(WRITE)
+    assert m.sync() == {"t"}
+
+
+def test_second_mirror_fences_the_first(m):
+    m.source("CREATE TABLE log (v int); ALTER TABLE log REPLICA IDENTITY FULL")
+    first = m.start()
+    m.wait_current()
+    second = m.start()
+    tide.wait_until("it waits", lambda: "waiting for another mirror" in m.log())
+    for i in range(4):
+        m.source(f"INSERT INTO log SELECT {i} FROM generate_series(1, 20000)")
+        first.send_signal(signal.SIGSTOP)
+        m.source(
+            "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'tidegate-mirror'"
+        )
+        m.wait_equal()
+        first.send_signal(signal.SIGCONT)
+        first, second = second, first
+    m.sync()
+    assert m.log().count("copied table") == 1
+
+
+def test_copy_resumes_and_survives_concurrent_ddl(m):
+    for name in "abc":
+        m.source(f"CREATE TABLE {name} (v date); ALTER TABLE {name} REPLICA IDENTITY FULL")
+    m.source("INSERT INTO b SELECT '2020-01-01' FROM generate_series(1, 200000)")
+    m.source("INSERT INTO b VALUES ('infinity'); INSERT INTO c VALUES ('2020-01-01')")
+    assert "copied table a" in m.run("--once", status=1)
+    m.source("DELETE FROM b WHERE v = 'infinity'; INSERT INTO a VALUES ('2020-01-01')")
+    child = m.start("--once")
+    snapshot = (
+        "SELECT 1 FROM pg_replication_slots WHERE temporary AND confirmed_flush_lsn IS NOT NULL"
+    )
+    tide.wait_until(
+        "it has a snapshot", lambda: child.poll() is not None or m.source(snapshot), every=0
+    )
+    m.source("ALTER TABLE c ALTER v TYPE date USING v + 1")
+    assert child.wait() == 0
+    m.sync()
+    assert m.log().count("copied table a") == 1 and "copied table c: 0" not in m.log()
+
+
+def test_transaction_larger_than_the_spool(m):
+    m.source(TABLE, "CREATE TABLE big (k int PRIMARY KEY, v text)")
+    m.sync()
+    fill = "INSERT INTO big SELECT i, repeat(md5(i::text), 1000) FROM generate_series(1, 2000) i"
+    m.source(f"{WRITE}; {fill}; {WRITE}; UPDATE big SET k = -k WHERE k % 2 = 0; {WRITE}")
+    assert not m.sync()
+    assert m.scan("t")[1] == m.scan("big")[1]
+
+
+def test_transaction_of_500_tables(m):
+    m.source(";".join(f"CREATE TABLE t{i} (k int PRIMARY KEY)" for i in range(500)))
+    m.run("--once")
+    m.source(";".join(f"INSERT INTO t{i} VALUES ({i})" for i in range(500)))
+    assert not m.sync()
+    assert len({m.scan(f"t{i}")[1] for i in range(500)}) == 1
+
+
+def test_pgbench_balances_agree_at_every_instant(m):
+    columns = {
+        "accounts": "abalance",
+        "tellers": "tbalance",
+        "branches": "bbalance",
+        "history": "delta",
+    }
+    subprocess.run(m.postgres.pgbench(m.db, "-iq"), check=True, capture_output=True)
+    m.source(f"ALTER TABLE pgbench_history REPLICA IDENTITY FULL; ALTER DATABASE {m.db} RESET ALL")
+    m.children.append(subprocess.Popen(m.postgres.pgbench(m.db, "-n", "-c2", "-R200", "-T600")))
+    totals = set()
+
+    def has_new_total():
+        at = f"&as_of={m.scan('_mirror')[1]}"
+        current = [name for name, state in m.states(at).items() if name and state == "current"]
+        reads = (m.scan(name, f"{at}&columns={columns[name[8:]]}")[0] for name in current)
+        sums = {pc.sum(rows[0], min_count=0).as_py() for rows in reads}
+        assert len(sums) <= 1
+        is_new = len(current) == 4 and not sums <= totals
+        totals.update(sums)
+        return is_new
+
+    for name in columns:
+        child = m.start()
+        for i in range(10):
+            tide.wait_until("the balances change", has_new_total)
+            if i == 3:  # causes a copy at another snapshot
+                m.source(f"ALTER TABLE pgbench_{name} ADD x float8 DEFAULT random()")
+        m.run("--verify")
+        child.kill()
+
+
+class History:
+    """Draws statements. PostgreSQL refuses some of them, which are then rolled back."""
+
+    def __init__(self, random):
+        self.random, self.numbers = random, itertools.count(100)
+
+    def value(self, kind):
+        if kind == "text" and self.random.random() < 0.5:
+            return LARGE
+        return literal(self.random.choice([*VALUES.get(kind, ["1"]), None]))
+
+    def statement(self, connection):
+        pick, number = self.random.choice, next(self.numbers)
+        table, key = f"t{pick(range(5))}", pick(range(20))
+        listing = f"""SELECT attname, atttypid FROM pg_attribute
+            WHERE attrelid = to_regclass('{table}') AND attnum > 1 AND NOT attisdropped ORDER BY attnum"""
+        oids = connection.execute("SELECT unnest(%s::text[])::regtype::oid", [list(VALUES)])
+        kinds = dict(reversed([(oid, kind) for (oid,), kind in zip(oids, VALUES)]))
+        columns = [(name, kinds[oid]) for name, oid in connection.execute(listing)]
+        if not columns:
+            create = f"CREATE TABLE {table} (k int PRIMARY KEY, {ALL_TYPES})"
+            parts = (
+                f"CREATE TABLE p{number}_{i} PARTITION OF {table} FOR VALUES WITH (MODULUS 2, REMAINDER {i})"
+                for i in (0, 1)
+            )
+            return pick([create, create, f"{create} PARTITION BY HASH (k); {';'.join(parts)}"])
+        (column, kind), new = pick(columns), pick(list(VALUES))
+        if self.random.random() < 0.96:
+            insert = f"INSERT INTO {table} VALUES ({key}, {', '.join(self.value(k) for _, k in columns)})"
+            return pick(
+                [
+                    insert,
+                    insert,
+                    f"UPDATE {table} SET {column} = {self.value(kind)} WHERE k % 5 = {key % 5}",
+                    f"UPDATE {table} SET k = {pick(range(20))} WHERE k = {key}",
+                    f"DELETE FROM {table} WHERE k = {key}",
+                ]
+            )
+        clauses = [
+            f"ADD c{number} {new}",
+            f"ADD c{number} {new} DEFAULT {literal(pick(VALUES[new]))}",
+            f"DROP {column}",
+            f"RENAME {column} TO c{number}",
+            f"ALTER {column} TYPE {pick(['text', 'bigint'])}",
+            f"ALTER k TYPE {pick(['int', 'bigint'])} USING 19 - k",
+            f"REPLICA IDENTITY {pick(['FULL', 'DEFAULT'])}",
+        ]
+        others = [
+            f"TRUNCATE {table}",
+            f"DROP TABLE IF EXISTS old; ALTER TABLE {table} RENAME TO old",
+        ]
+        return pick([*(f"ALTER TABLE {table} {clause}" for clause in clauses), *others])
+
+    def write(self, m, transactions):
+        with m.postgres.connect(m.db, prepare_threshold=None) as connection:
+            for _ in range(transactions):
+                with connection.transaction(force_rollback=self.random.random() < 0.1):
+                    for _ in range(self.random.randint(1, 8)):
+                        statement = self.statement(connection)
+                        with contextlib.suppress(psycopg.DatabaseError), connection.transaction():
+                            connection.execute(statement)
+
+
+def read_lake(lake):
+    tables = {}
+    for name, entry in json.loads((lake / "_tidegate/set.json").read_text())["tables"].items():
+        if name != "_mirror" and entry["snapshot_id"] != 0:
+            folder = lake / entry["folder"]
+            files = {str(p.relative_to(folder)): p.read_bytes() for p in folder.glob("*/*")}
+            tables[name] = iceberg_table.Table(files).read(entry["snapshot_id"])
+    return tables
+
+
+@pytest.mark.parquet
+def test_random_history_with_kills(postgres, cluster, tmp_path):
+    random = tide.seeded_random(postgres.version)
+    history = History(random)
+    c = cluster(coordinators=3, participant=[f"export_folders={tmp_path}"])
+    lake = tmp_path / "lake"
+    flags = "--export", str(lake), "--property", "interval=5"
+    with mirrored(postgres, c) as m:
+        history.write(m, 40)
+        m.sync(*flags)
+        child = m.start(*flags)
+        for kill in range(30):
+            seen = tide.wait_until("it can be read", lambda: m.scan("_mirror")[1])
+            history.write(m, 5)
+            tide.wait_until("the mirror commits", lambda: m.scan("_mirror")[1] != seen)
+            history.write(m, random.randrange(15))
+            assert child.poll() is None
+            victim = random.choice([child, child, child, postgres, c.leader(), c.participants[0]])
+            victim.kill()
+            if victim is not child:
+                victim.start()
+                c.wait_ready()
+            if victim is child or child.poll() is not None:  # it gives up if it cannot even begin
+                child = m.start(*flags)
+            if kill % 3 == 2:  # a later copy would hide a difference
+                m.wait_equal()
+        m.sync()
+        m.run("--verify")
+        expected = m.expected()
+        assert sum(len(rows) for _, rows in expected.values()) > 10
+        with contextlib.suppress(tide.Timeout):
+            tide.wait_until("the lake is equal", lambda: read_lake(lake) == expected, every=1)
+        print(*m.target("SHOW EXPORT FOR lake"), sep="\n")
+        assert read_lake(lake) == expected
