@@ -455,7 +455,7 @@ int lake_catalog_check(const struct lake_catalog_options *options, const struct 
         return 0;
     struct lake_catalog *c = lake_catalog_open(options, s3, NULL, NULL);
     const struct json_value *entry;
-    const int err = load_table(c, "tidegate_check", &entry, msg);
+    const int err = load_table(c, "access_check", &entry, msg);
 
     lake_catalog_close(c);
     return err == 0 ? 0
