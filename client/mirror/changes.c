@@ -232,18 +232,17 @@ static int produce(void *data, struct buf *out, uint64_t *rows)
     return err;
 }
 
-/* The catalog does not show a partition that was added and removed between two looks at it. */
+/* The catalog does not show a partition that was added and removed between two looks at it, nor what
+ * has emptied a new one. */
 static int check_partitions(struct converter *c)
 {
+    const struct definition *known = c->table->earlier != NULL ? c->table->earlier : c->d;
     struct cursor oids;
-    char entry[16];
 
     cursor_init(&oids, c->table->changes.partitions.data, c->table->changes.partitions.len);
-    while (cursor_left(&oids) > 0) {
-        snprintf(entry, sizeof entry, "(%u ", cursor_u32le(&oids));
-        if (strstr(c->d->partitions, entry) == NULL)
-            return needs_copy(c, "a partition was removed");
-    }
+    while (cursor_left(&oids) > 0)
+        if (!definition_has_partition(known, cursor_u32le(&oids)))
+            return needs_copy(c, "a new or removed partition had rows");
     return 0;
 }
 

@@ -34,6 +34,7 @@ int copy_open_snapshot(struct mirror *m)
         err = stream_follow(m, lsn);
     } else if ((err = reconcile_tables(m)) == 0) {
         m->lsn = lsn;
+        m->last = (struct source_commit){.lsn = lsn};
         err = position_commit(m);
     }
     TG_CHECK(err != 0 || m->lsn == lsn);

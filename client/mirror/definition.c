@@ -232,6 +232,24 @@ bool definition_match(const struct definition *d, const struct definition *earli
     return true;
 }
 
+bool definition_has_partition(const struct definition *d, uint32_t oid)
+{
+    char entry[16];
+
+    snprintf(entry, sizeof entry, "(%u ", oid);
+    return strstr(d->partitions, entry) != NULL;
+}
+
+bool definition_is_identified(const struct definition *d, const struct pg_message *relation)
+{
+    for (const struct source_column *c = d->columns; c < d->columns + d->count; c++)
+        for (uint32_t i = 0; c->key != 0 && i < relation->column_count; i++)
+            if (!relation->columns[i].in_identity &&
+                slice_equal_str(relation->columns[i].name, c->name))
+                return false;
+    return true;
+}
+
 /* ---- Statements ---- */
 
 static void print_name(const char *before, const char *name, struct buf *out)

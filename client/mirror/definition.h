@@ -50,6 +50,10 @@ void definition_print(const struct definition *definition, uint64_t bytes, struc
  * Returns false if the places are not certain. */
 bool definition_match(const struct definition *definition, const struct definition *earlier,
                       const struct pg_message *relation, int places[PG_COLUMNS_MAX]);
+bool definition_has_partition(const struct definition *definition, uint32_t oid);
+/* False if a partition's RELATION message has a column of the key outside its replica identity. */
+bool definition_is_identified(const struct definition *definition,
+                              const struct pg_message *relation);
 
 /* Whether the column can store a value that PostgreSQL has printed. */
 bool source_column_holds(const struct source_column *column, struct slice text);

@@ -8,8 +8,12 @@
 #include "client/mirror/mirror.h"
 #include "common/base/checksum.h"
 #include "common/base/log.h"
+#include "common/base/secret.h"
 
 enum { STOP_S = 5, RETRY_MS = 100, RETRY_MS_MAX = 5000, FIRST_ATTEMPTS = 3, REFUSALS_MAX = 8 };
+
+/* The comment on a publication that a mirror has created. */
+#define OWN_COMMENT "'tidegate mirror'"
 
 static const char SLOT_LETTERS[] = "abcdefghijklmnopqrstuvwxyz0123456789_";
 
@@ -161,6 +165,7 @@ static int prepare_slot(struct command *command, struct mirror *m)
 {
     const char *slot = m->settings[SETTING_SLOT];
     struct source *catalog = &m->catalog;
+    const bool is_new = m->source_id[0] == '\0';
     bool is_continued = false;
     int err = identify_source(m, &is_continued);
 
@@ -170,15 +175,20 @@ static int prepare_slot(struct command *command, struct mirror *m)
                          "SELECT wal_status <> 'lost' AND confirmed_flush_lsn <= '" LSN_FORMAT
                          "', pubname IS NOT NULL, "
                          "slot_name IS NOT NULL AND database IS DISTINCT FROM current_database(), "
-                         "current_setting('max_slot_wal_keep_size') = '-1' FROM (SELECT) one "
+                         "current_setting('max_slot_wal_keep_size') = '-1', "
+                         "coalesce(slot_name, pubname) IS NOT NULL AND "
+                         "obj_description(oid, 'pg_publication') IS DISTINCT FROM " OWN_COMMENT
+                         " FROM (SELECT) one "
                          "LEFT JOIN pg_replication_slots ON slot_name = '%s' LEFT JOIN "
                          "pg_publication ON pubname = '%s'",
                          LSN_PARTS(m->lsn), slot, slot);
     if (err != 0)
         return err;
-    if (source_bool(catalog, 2))
+    if (source_bool(catalog, 2) || (is_new && source_bool(catalog, 4)))
         return tg_fail(&m->msg, TG_INVALID,
-                       "slot %s belongs to another database; choose a name with --slot", slot);
+                       "slot or publication %s belongs to another database or program; choose a "
+                       "name with --slot",
+                       slot);
     if (source_bool(catalog, 3) && !command->has_started)
         log_warn("mirror",
                  "while the mirror is stopped, slot %s retains WAL without limit; set "
@@ -198,7 +208,10 @@ static int prepare_slot(struct command *command, struct mirror *m)
         return err;
     command->has_started = command->has_written = true;
     if (m->lsn != 0 || (err = drop_slot(m)) != 0 ||
-        (!is_published && (err = source_query(catalog, "CREATE PUBLICATION \"%s\"", slot)) != 0) ||
+        (!is_published &&
+         (err = source_query(
+              catalog, "CREATE PUBLICATION \"%s\"; COMMENT ON PUBLICATION \"%s\" IS " OWN_COMMENT,
+              slot, slot)) != 0) ||
         (err = reconcile_tables(m)) != 0)
         return err;
     log_info("mirror", "creating slot %s, once the source's running transactions have ended", slot);
@@ -207,6 +220,7 @@ static int prepare_slot(struct command *command, struct mirror *m)
                        "pg_create_logical_replication_slot('%s', 'pgoutput')",
                        slot);
     m->lsn = source_parse_lsn(source_text(catalog, 0));
+    m->last = (struct source_commit){.lsn = m->lsn};
     return err != 0 ? err : position_commit(m);
 }
 
@@ -388,6 +402,12 @@ int main(int argc, char **argv)
         if (argv[i] == args.items[0] && (command.url = take_url(argv[i])) == NULL)
             return cli_usage_error(&usage, "the source is not a valid URL or connection string; "
                                            "percent-encode special characters");
+    char *properties[STRING_LIST_MAX]; /* copies, since ps must not show a secret key */
+    for (size_t i = 0; i < command.properties.count; i++) {
+        properties[i] = tg_must_strdup(command.properties.items[i]);
+        secret_hide(strchr(command.properties.items[i], '=') + 1);
+        command.properties.items[i] = properties[i];
+    }
     command.connect.db = args.items[1];
     stop_status = command.once || command.verify || command.drop ? CLI_FAILED : CLI_OK;
     signal(SIGPIPE, SIG_IGN);
@@ -404,5 +424,7 @@ int main(int argc, char **argv)
     client_close(command.client);
     client_close(command.reader);
     free(command.url);
+    for (size_t i = 0; i < command.properties.count; i++)
+        free(properties[i]);
     return rc;
 }

@@ -58,6 +58,11 @@ struct mirror_table {
     UT_hash_handle hh;
 };
 
+/* The start of a commit record, and its time. With the time 0, only a position. */
+struct source_commit {
+    uint64_t lsn, us;
+};
+
 struct mirror {
     const char *url;
     char *settings[SETTING_COUNT];
@@ -69,7 +74,8 @@ struct mirror {
 
     struct target_table position; /* the position table, as this process left it */
     uint64_t lsn;
-    char source_id[64]; /* of the cluster and the database */
+    struct source_commit last; /* the stream has no other between it and `lsn` */
+    char source_id[64];        /* of the cluster and the database */
     uint64_t timeline;
     uint64_t source_lsn; /* the end of its WAL */
     uint64_t lag_ms, retained_bytes;

@@ -98,7 +98,8 @@ int pgoutput_decode(struct slice bytes, struct pg_message *message)
     switch (message->kind) {
     case PG_BEGIN:
         message->lsn = cursor_u64be(&in);
-        cursor_bytes(&in, 8 + 4); /* time, transaction id */
+        message->commit_us = cursor_u64be(&in);
+        cursor_bytes(&in, 4); /* transaction id */
         break;
     case PG_COMMIT:
         cursor_bytes(&in, 1 + 8); /* flags, start of the record */

@@ -96,6 +96,8 @@ static void read_settings(struct mirror *m, const char *text)
     const struct json_value *root = json_doc_root(doc);
     snprintf(m->source_id, sizeof m->source_id, "%s", client_json_str(root, "source", ""));
     m->timeline = client_json_uint(root, "timeline");
+    m->last.lsn = client_json_uint(root, "commit_lsn");
+    m->last.us = client_json_uint(root, "commit_us");
     for (int i = 0; i < SETTING_COUNT; i++)
         if (m->settings[i] == NULL)
             m->settings[i] = tg_must_strdup(client_json_str(root, source_setting_names[i], ""));
@@ -204,6 +206,8 @@ static void print_database(const struct mirror *m, struct buf *out)
     json_writer_object(&writer);
     json_member_str(&writer, "source", m->source_id);
     json_member_uint(&writer, "timeline", m->timeline);
+    json_member_uint(&writer, "commit_lsn", m->last.lsn);
+    json_member_uint(&writer, "commit_us", m->last.us);
     for (int i = 0; i < SETTING_COUNT; i++)
         json_member_str(&writer, source_setting_names[i], m->settings[i]);
     json_writer_object_end(&writer);

@@ -163,8 +163,9 @@ static int follow_definition(struct mirror *m, struct mirror_table *table,
     int err = check_new_partitions(m, table->definition, to, &reason);
     definition_print_changes(table->definition, to, &clauses);
     TG_CHECK_MEMORY(clauses.err == 0);
-    if (err == 0 && reason == NULL && clauses.len > 0) {
-        position_mark(table, TABLE_ALTERING, "its columns have changed");
+    if (err == 0 && reason == NULL &&
+        (clauses.len > 0 || strcmp(table->definition->partitions, to->partitions) != 0)) {
+        position_mark(table, TABLE_ALTERING, "its columns or partitions have changed");
         if (table->earlier == NULL)
             table->earlier = definition_parse(table->definition->text);
         if ((err = source_current_lsn(&m->catalog, &table->altered_lsn)) == 0 &&

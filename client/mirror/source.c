@@ -144,11 +144,15 @@ const char source_catalog_hash[] =
     "  UNION ALL SELECT oid, xmin FROM pg_publication "
     "  UNION ALL SELECT oid, xmin FROM pg_publication_rel) entries) ";
 
-/* A copy needs a second, temporary slot. Amazon RDS grants replication through a role. */
+/* A copy needs a second, temporary slot. Amazon RDS grants replication through a role. As a synchronous
+ * standby, the mirror would delay commits, and acknowledge those that no real standby has. */
 static const char SERVER_COMMANDS[] =
     "SELECT concat_ws(chr(10), "
     "  CASE WHEN current_setting('wal_level') <> 'logical' "
     "    THEN 'ALTER SYSTEM SET wal_level = logical; -- then restart' END, "
+    "  CASE WHEN strpos(current_setting('synchronous_standby_names'), '*') > 0 "
+    "    THEN 'ALTER SYSTEM SET synchronous_standby_names = ...; "
+    "-- name the standbys, since * includes the mirror; then reload' END, "
     "  (SELECT string_agg(format('ALTER SYSTEM SET %s = %s; -- then restart', name, need), "
     "chr(10)) "
     "    FROM (SELECT 'max_wal_senders', 2 UNION ALL "

@@ -19,6 +19,7 @@ enum {
 struct batch {
     uint64_t end;
     uint64_t lsn; /* all commits before it have been received */
+    struct source_commit last;
     size_t bytes; /* in memory */
     bool in_transaction, has_changes, has_commit;
     uint32_t announced; /* the table of the previous message, if that was a RELATION */
@@ -39,8 +40,11 @@ static struct mirror_table *find_following(const struct mirror *m, uint32_t oid)
 static int add_change(struct mirror *m, struct batch *batch, struct slice bytes)
 {
     struct mirror_table *table = find_following(m, m->message.table);
+    struct mirror_table *announced = find_following(m, batch->announced);
     int err = 0;
 
+    if (announced != NULL && announced != table)
+        position_mark(announced, TABLE_COPYING, "it was a partition for a while");
     if (table == NULL)
         return 0;
     struct table_changes *changes = &table->changes;
@@ -83,6 +87,8 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
         batch->in_transaction = message->lsn < batch->end;
         if (!batch->in_transaction)
             batch->lsn = batch->end;
+        else
+            batch->last = (struct source_commit){message->lsn, message->commit_us};
         break;
     case PG_COMMIT:
         batch->in_transaction = false;
@@ -91,6 +97,10 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
         m->lag_ms = (MAX(message->sent_us, message->commit_us) - message->commit_us) / 1000;
         break;
     case PG_RELATION:
+        if ((table = find_following(m, batch->announced)) != NULL &&
+            definition_has_partition(table->definition, message->table) &&
+            !definition_is_identified(table->definition, message))
+            position_mark(table, TABLE_COPYING, "a partition had another replica identity");
         if ((table = find_following(m, message->table)) != NULL) {
             buf_clear(&table->relation);
             buf_append(&table->relation, bytes.data, bytes.len);
@@ -200,13 +210,14 @@ static int apply_batch(struct mirror *m, const struct batch *batch)
     }
     if (is_due) {
         m->lsn = batch->lsn;
+        m->last = batch->last;
         err = position_commit(m);
     }
     return err != 0 ? err : source_confirm(&m->stream, m->lsn);
 }
 
 /* A slot that is ahead skips changes without an error. It is checked once nobody else can move it. */
-static int open_stream(struct mirror *m)
+static int start_replication(struct mirror *m, uint64_t from, uint64_t *confirmed)
 {
     const char *slot = m->settings[SETTING_SLOT];
     int err = source_open(&m->stream, m->url, true, m->settings, &m->msg);
@@ -216,24 +227,66 @@ static int open_stream(struct mirror *m)
     err = source_query(&m->stream,
                        "START_REPLICATION SLOT \"%s\" LOGICAL " LSN_FORMAT
                        " (proto_version '1', publication_names '%s')",
-                       slot, LSN_PARTS(m->lsn), slot);
+                       slot, LSN_PARTS(from), slot);
     if (err == 0)
         err = source_query(
             &m->catalog,
             "SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = '%s'", slot);
-    if (err == 0 && source_parse_lsn(source_text(&m->catalog, 0)) > m->lsn)
+    if (err == 0 && (*confirmed = source_parse_lsn(source_text(&m->catalog, 0))) > m->lsn)
         return tg_fail(&m->msg, TG_CONFLICT, "another process has advanced slot %s", slot);
+    return err;
+}
+
+/* A slot is behind after a crash, but also if the source has returned to a snapshot of its disk, which
+ * keeps its timeline. Only then does the stream have other commits before the position than it had. */
+static int check_history(struct mirror *m, uint64_t confirmed)
+{
+    const struct pg_message *message = &m->message;
+    uint64_t last_us = 0;
+
+    for (;;) {
+        struct slice bytes;
+        int err = *m->stopping ? tg_fail(&m->msg, TG_CANCELED, "interrupted")
+                               : source_receive(&m->stream, &bytes);
+
+        if (err != 0 || (bytes.len == 0 && (err = source_confirm(&m->stream, confirmed)) != 0))
+            return err;
+        if (bytes.len == 0 || pgoutput_decode(bytes, &m->message) != 0)
+            continue;
+        if ((message->kind == PG_BEGIN || message->kind == PG_KEEPALIVE) && message->lsn >= m->lsn)
+            break;
+        if (message->kind == PG_BEGIN)
+            last_us = message->commit_us;
+    }
+    if (last_us == (confirmed <= m->last.lsn ? m->last.us : 0))
+        return 0;
+    m->lsn = 0; /* the next attempt treats the slot as lost */
+    const int err = position_commit(m);
+    return err != 0 ? err
+                    : tg_fail(&m->msg, TG_CONFLICT, "the source was restored to an earlier state");
+}
+
+static int open_stream(struct mirror *m)
+{
+    uint64_t confirmed = 0;
+    int err = start_replication(m, m->last.lsn, &confirmed);
+
+    if (err == 0 && MAX(confirmed, m->last.lsn) < m->lsn &&
+        (err = check_history(m, confirmed)) == 0) {
+        source_close(&m->stream);
+        err = start_replication(m, m->lsn, &confirmed);
+    }
     return err != 0 ? err : source_confirm(&m->stream, m->lsn);
 }
 
 int stream_follow(struct mirror *m, uint64_t end)
 {
     const bool is_exact = m->snapshot.conn != NULL;
-    struct batch batch = {.lsn = m->lsn};
+    struct batch batch = {.lsn = m->lsn, .last = m->last};
     int err = open_stream(m);
 
     while (err == 0 && m->lsn < end && (is_exact || position_count(m, TABLE_COPYING) == 0)) {
-        batch = (struct batch){.end = end, .lsn = batch.lsn};
+        batch = (struct batch){.end = end, .lsn = batch.lsn, .last = batch.last};
         if ((err = receive_batch(m, &batch)) == 0 && (err = reconcile_tables(m)) == 0)
             err = apply_batch(m, &batch);
         if (m->spill != NULL)

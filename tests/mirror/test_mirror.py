@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import json
 import re
+import shutil
 import signal
 import subprocess
 from pathlib import Path
@@ -202,6 +203,13 @@ CHANGES = {
     ),
     "truncate_partition": ("TRUNCATE p0", "p"),
     "brief_partition": (f"{NEW_PARTITION}; INSERT INTO p VALUES (25); DROP TABLE p2", "p"),
+    "emptied_partition": (f"{NEW_PARTITION}; INSERT INTO p VALUES (25); TRUNCATE p2", "p"),
+    "brief_partition_identity": (
+        """ALTER TABLE p0 ALTER v SET NOT NULL; CREATE UNIQUE INDEX i ON p0 (v);
+        ALTER TABLE p0 REPLICA IDENTITY USING INDEX i; UPDATE p SET k = 2 WHERE k = 1;
+        ALTER TABLE p0 REPLICA IDENTITY DEFAULT""",
+        "p",
+    ),
 }
 
 
@@ -268,6 +276,74 @@ def test_database_is_dropped_or_has_the_name(m):
     m.source(PARTITIONED)
     assert f"{m.db}.p belongs to another table" in m.run("--once", status=1)
     assert m.stored()["p"] == (["mine"], [])
+
+
+def test_table_was_a_partition_for_a_while(m):
+    m.source(PARTITIONED, "CREATE TABLE q (LIKE p INCLUDING ALL)")
+    m.sync()
+    m.source(
+        "ALTER TABLE p ATTACH PARTITION q DEFAULT",
+        "INSERT INTO q VALUES (25)",
+        "ALTER TABLE p DETACH PARTITION q",
+    )
+    assert m.sync() == {"p", "q"}
+
+
+@pytest.mark.parametrize("written", ["before", "after"])
+def test_source_returns_to_a_disk_snapshot(m, written):
+    """Its identifier, timeline and slot stay, and its new history passes the mirror's position."""
+    server, data, saved = m.postgres, m.postgres.folder / "data", m.postgres.folder / "saved"
+    advance = "SELECT pg_logical_emit_message(true, '', repeat('x', %d))"
+    m.source(TABLE)
+    m.sync()
+    server.kill()
+    subprocess.run(["cp", "-a", data, saved], check=True)
+    server.start()
+    m.source(WRITE if written == "before" else "SELECT", advance % 1e6)
+    m.sync()
+    server.kill()  # a crash also takes the slot back
+    server.start()
+    assert not m.sync()
+    server.kill()
+    shutil.rmtree(data)
+    saved.rename(data)
+    server.start()
+    m.source(WRITE if written == "after" else "SELECT", advance % 9e6)
+    assert m.sync() == {"t"}
+
+
+def test_slot_and_publication_of_others_stay(m):
+    m.source(TABLE, PARTITIONED, "CREATE PUBLICATION theirs FOR TABLE p")
+    m.source("SELECT pg_create_logical_replication_slot('other', 'pgoutput')")
+    state = """SELECT confirmed_flush_lsn, tablename FROM pg_replication_slots, pg_publication_tables
+        WHERE slot_name = 'other'"""
+    before = m.source(state)
+    for name in "theirs", "other":
+        output = m.run("--once", "--tables", "t", "--slot", name, status=None)
+        assert m.source(state) == before
+        assert "choose a name with --slot" in output
+    m.source("SELECT pg_drop_replication_slot('other')")
+    m.sync()
+
+
+def test_never_a_synchronous_standby(postgres, node):
+    settings = {"synchronous_standby_names": "ANY 1 (*)", "synchronous_commit": "local"}
+    with (
+        contextlib.closing(Postgres(postgres.version, **settings)) as server,
+        mirrored(server, node) as m,
+    ):
+        child = m.start()
+        counted = "SELECT 1 FROM pg_stat_replication WHERE sync_state = 'quorum'"
+        tide.wait_until("it ends or counts", lambda: child.poll() or m.source(counted))
+        assert child.poll() == 1 and "synchronous_standby_names" in m.log()
+
+
+def test_export_secret_is_hidden(m):
+    m.start()
+    m.wait_current()
+    child = m.start("--export", "s3://lake/a", "--property", "s3.secret_key=hunter2")
+    tide.wait_until("it waits", lambda: "waiting for another mirror" in m.log())
+    assert "hunter2" not in Path(f"/proc/{child.pid}/cmdline").read_text()
 
 
 def test_verify_compares_values(m):
