@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Upserts random keys for 45 minutes into one copy of a table ten times the size of memory, and
-updates docs/operate/performance.md. Needs root. --scale also multiplies the duration."""
+updates docs/operate/performance.md. Needs root. --scale also multiplies the duration and the
+buckets, so that tablets keep their size."""
 
 import contextlib
 import functools
@@ -31,6 +32,8 @@ KEYS, BATCH_ROWS = 50_000_000, 50_000
 KEY_BYTES, ROW_BYTES = 36, 211  # as in bench_soak.c
 SLOW_TABLES, SLOW_INTERVAL_S, SLOW_CLIENTS = 1000, 30, 10
 GET_INTERVAL_S = 0.05
+BUCKETS_BEFORE, BUCKETS_AFTER = 10, 16
+REBUCKET_AT = float(os.environ.get("SOAK_REBUCKET_AT", 0.25))  # share of the keys
 RETENTION_S = 60  # RocksDB keeps no history
 TABLE = datasets.Dataset(
     "soak", datasets.columns("id CHAR(36), n BIGINT, payload VARCHAR(160)"), ("id",), "id"
@@ -126,12 +129,13 @@ class Clients:
             expect(f"rows of {table.name}", sorted(rows), sorted(loaded[table.name]))
 
     def rebucket(self):
-        while self.rows < self.keys / 4 and not self.stop.wait(1):
+        while self.rows < self.keys * REBUCKET_AT and not self.stop.wait(1):
             pass
         began = time.monotonic()
-        self.cluster.api("POST", "bench/soak/_cluster?buckets=16&wait_ms=0")
+        buckets = max(2, self.cluster.run.scaled(BUCKETS_AFTER))
+        self.cluster.api("POST", f"bench/soak/_cluster?buckets={buckets}&wait_ms=0")
         while not self.stop.wait(1):
-            if "BUCKETS 16" in self.cluster.sql("SHOW CREATE TABLE soak")[0][1]:
+            if f"BUCKETS {buckets}" in self.cluster.sql("SHOW CREATE TABLE soak")[0][1]:
                 self.rebucketed_s = round(time.monotonic() - began)
                 break
         self.stop.wait()
@@ -175,7 +179,7 @@ def tidegate(run):
     slow = [replace(TABLE, name=f"slow{i}") for i in range(SLOW_TABLES)]
     for table in slow:
         cluster.create(table, replicas=1, buckets=1, model="UNIQUE")
-    cluster.create(TABLE, replicas=1, buckets=10, model="UNIQUE")
+    cluster.create(TABLE, replicas=1, buckets=run.scaled(BUCKETS_BEFORE), model="UNIQUE")
     cluster.sql(f'ALTER TABLE soak SET ("retention_seconds" = "{RETENTION_S}")')
 
     clients = Clients(cluster, run.scaled(KEYS))
