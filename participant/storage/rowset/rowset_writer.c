@@ -59,11 +59,11 @@ void rowset_writer_close(struct rowset_writer *writer)
     buf_close(&writer->last_key);
 }
 
-/* Returns the row count of the block starting at `begin`: BLOCK_ROWS, or fewer if rows are wide. */
+/* Returns the row count of the block starting at `begin`: `max`, or fewer if rows are wide. */
 static uint32_t block_rows(const struct vector *const *columns, uint32_t column_count,
-                           uint32_t begin, uint32_t rows)
+                           uint32_t begin, uint32_t rows, uint32_t max)
 {
-    uint32_t count = rows - begin < KNOB(BLOCK_ROWS) ? rows - begin : KNOB(BLOCK_ROWS);
+    uint32_t count = rows - begin < max ? rows - begin : max;
 
     for (;;) {
         size_t bytes = 0;
@@ -94,11 +94,25 @@ static uint64_t count_deletes(const struct rowset_writer *writer,
     return deletes;
 }
 
+static size_t meta_bytes(const struct rowset_meta *meta)
+{
+    return meta->key_bytes.len + (meta->block_count + (size_t)1) * ROWSET_WRITER_REF_BYTES_MAX;
+}
+
 static bool is_full(const struct rowset_meta *meta)
 {
-    return meta->key_bytes.len + (meta->block_count + (size_t)1) * ROWSET_WRITER_REF_BYTES_MAX +
-               2 * (size_t)ROWSET_REF_KEY_MAX >
-           ROWSET_WRITER_META_BYTES_MAX;
+    return meta_bytes(meta) + 2 * (size_t)ROWSET_REF_KEY_MAX > ROWSET_WRITER_META_BYTES_MAX;
+}
+
+/* No later version is flushed before one with rules, whose flush holds a block of every segment. Many
+ * segments therefore get smaller blocks, as far as the metadata has room to spare. */
+static uint32_t block_rows_max(const struct rowset_writer *w)
+{
+    enum { MANY_SEGMENTS = 4, SMALL_BLOCK_SHARE = 8 };
+    const bool small = w->meta.rules.len > 0 && w->segments >= MANY_SEGMENTS &&
+                       meta_bytes(&w->meta) < ROWSET_WRITER_META_BYTES_MAX / 4;
+
+    return small ? (KNOB(BLOCK_ROWS) - 1) / SMALL_BLOCK_SHARE + 1 : KNOB(BLOCK_ROWS);
 }
 
 static int record_block(struct rowset_writer *w, struct slice block, uint32_t rows,
@@ -161,7 +175,7 @@ int rowset_writer_segment(struct rowset_writer *writer, struct block_encoder *en
     for (uint32_t i = 0; i < column_count; i++)
         ids[i] = schema_stored_id(w->schema, i);
     for (uint32_t begin = 0; begin < rows && err == 0;) {
-        uint32_t count = block_rows(columns, column_count, begin, rows);
+        uint32_t count = block_rows(columns, column_count, begin, rows, block_rows_max(w));
         err = rowset_writer_block(w, encoder, columns, ids, column_count, begin, count, out);
         begin += count;
     }
