@@ -287,7 +287,8 @@ static void test_dates(void **state)
         {T(DATE), "2024-04-0a", NULL},
         {T(DATE), "2024-04-01x", NULL},
         {T(DATE), "2024 04 01", NULL},
-        {T(DATE), "2024-04-01Z", NULL},
+        {T(DATE), "2024-04-01Z", "2024-04-01"},
+        {T(DATE), "2024-04-01ZZ", NULL},
         {T(DATE), "", NULL},
         {T(DATE), "today", NULL},
     };
