@@ -190,8 +190,14 @@ def test_files_level_off_and_shrink(cluster):
         response = tide.request(c.leader().http, "POST", "/api/d/t/_clean?keep=1")
         assert response.status in (200, 202), response.text()
         wait_until("only one version is stored", is_clean)
+        wait_until(
+            "the other pages are free",
+            lambda: file_bytes() - node.metric("tidegate_store_free_bytes") < 300_000,
+        )
         sizes.append(file_bytes())
-    assert sizes[-1] < 2 * sizes[1], sizes
+    # A round loads 1.06 MB. Depending on timing, its clean briefly needs up to three times that.
+    # Without reuse of pages, the files would have over 8 MB.
+    assert sizes[-1] < 5_000_000, sizes
 
     program = os.readlink(f"/proc/{node.pid}/exe")
     assert "another process" in shrink(node.data).stderr
