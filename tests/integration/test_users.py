@@ -629,7 +629,7 @@ def test_tuning_a_job_keeps_its_owner(c):
         assert ann.sql(f"CREATE {kind} j ON t {definition}").json()["code"] == 0
         c.sql(f"PAUSE {kind} FOR d.j")
         c.sql(f"ALTER {kind} FOR d.j {change}")
-        assert ann.column(f"SHOW {kind} FOR j", -2) == [owner], change
+        assert ann.column(f"SHOW {kind} FOR j", 20) == [owner], change
         assert "another" in c.sql(f"ALTER {kind} FOR d.j PROPERTIES ('owner'='ann')", fails=True)
         c.sql(f"STOP {kind} FOR d.j")
 

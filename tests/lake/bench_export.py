@@ -21,7 +21,11 @@ from export_history import Export  # noqa: E402
 
 CHANGED_ROWS, LOAD_ROWS = 1000, 1_000_000
 # (what each round does, the write mode, targets for the bytes in percent and the latency in seconds)
-CASES = {"new": ("copy-on-write", 1, 5), "updated": ("merge-on-read", 2, 10)}
+CASES = {
+    "new": ("copy-on-write", 1, 5),
+    "appended": ("merge-on-read", 1, 5),
+    "updated": ("merge-on-read", 2, 10),
+}
 
 
 def load(export, session, numbers, value):
