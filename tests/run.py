@@ -231,7 +231,8 @@ def lint(report):
     else:
         report.skipped.append("actionlint: scripts/setup needs micromamba or conda to install it")
     compiler = """cc -std=c17 -D_GNU_SOURCE -Wall -Wextra -Wshadow -Wconversion -Werror -I.
-        -isystem build/deps/include -isystem /usr/share/include/llhttp -fsyntax-only"""
+        -isystem build/deps/include -isystem /usr/share/include/llhttp
+        -isystem /usr/include/postgresql -fsyntax-only"""
     report.check("headers", compiler.split() + files(PRODUCT, "*.h"))
     # Suppressed: behaviour that gcc and clang define on Linux, and casts that UBSan checks.
     cppcheck = f"""cppcheck --quiet -j {JOBS} --std=c11 --language=c -I . -D_GNU_SOURCE
