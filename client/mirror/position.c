@@ -127,6 +127,11 @@ static void read_row(void *data, const struct json_value *row)
         position_mark(table,
                       strcmp(state, STATES[TABLE_SKIPPED]) == 0 ? TABLE_SKIPPED : TABLE_COPYING,
                       client_json_str(row, "reason", ""));
+    /* A crash may have come between RENAME and the commit that records the new name. */
+    const char *name =
+        strcmp(table->reason, REASON_RENAMED) == 0 ? target_name(&m->target, table->id) : NULL;
+    if (name != NULL)
+        snprintf(table->name, sizeof table->name, "%s", name);
 }
 
 int position_read(struct mirror *m)

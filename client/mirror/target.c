@@ -64,6 +64,16 @@ struct target_table target_find(const struct target *t, const char *name)
     return (struct target_table){0};
 }
 
+const char *target_name(const struct target *t, uint64_t id)
+{
+    JSON_FOR_EACH (entry,
+                   json_value_get(json_value_get(json_doc_root(t->listing), "data"), "tables")) {
+        if (client_json_uint(entry, "id") == id)
+            return client_json_str(entry, "table", NULL);
+    }
+    return NULL;
+}
+
 /* ---- Transactions ---- */
 
 static int parse_outcome(const struct http_reply *reply, const char *field, struct json_doc **doc,

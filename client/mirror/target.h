@@ -25,6 +25,8 @@ int target_sql(struct target *target, const char *verb, const char *name, const 
 /* Fetches the list that target_find() searches. */
 int target_list(struct target *target);
 struct target_table target_find(const struct target *target, const char *name);
+/* The name that the last listing has for a table, or NULL. Valid until the next listing. */
+const char *target_name(const struct target *target, uint64_t id);
 
 int target_begin(struct target *target, const char *label);
 int target_commit(struct target *target);

@@ -548,6 +548,15 @@ def test_pgbench_balances_agree_at_every_instant(m):
         child.kill()
 
 
+def test_crash_after_a_rename_whose_table_is_replaced(m):
+    m.source("CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t VALUES (1)")
+    m.sync()
+    m.target("UPDATE _mirror SET state = 'altering', reason = 'it was renamed' WHERE name = 't'")
+    m.target("ALTER TABLE t RENAME TO u")
+    m.source("DROP TABLE t; CREATE TABLE u (k int PRIMARY KEY); INSERT INTO u VALUES (2)")
+    assert m.sync() == {"u"}
+
+
 class History:
     """Draws statements. PostgreSQL refuses some of them, which are then rolled back."""
 
