@@ -19,7 +19,6 @@
 #include "common/types/ids.h"
 
 #define POSITION_TABLE "_mirror"
-#define REASON_RENAMED "it was renamed"
 #define JSON_LINES     "format: json\r\nread_json_by_line: true\r\n"
 
 enum { MIRROR_TABLES_MAX = 1000 }; /* one transaction must be able to load them all */

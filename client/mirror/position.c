@@ -129,7 +129,7 @@ static void read_row(void *data, const struct json_value *row)
                       client_json_str(row, "reason", ""));
     /* A crash may have come between RENAME and the commit that records the new name. */
     const char *name =
-        strcmp(table->reason, REASON_RENAMED) == 0 ? target_name(&m->target, table->id) : NULL;
+        strcmp(state, STATES[TABLE_ALTERING]) == 0 ? target_name(&m->target, table->id) : NULL;
     if (name != NULL)
         snprintf(table->name, sizeof table->name, "%s", name);
 }

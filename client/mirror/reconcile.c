@@ -100,7 +100,7 @@ static int rename_table(struct mirror *m, struct mirror_table *table, const char
                      is_taken(m, name)))
         return remove_table(m, table);
     if (mirror_table_follows(table)) {
-        position_mark(table, TABLE_ALTERING, REASON_RENAMED);
+        position_mark(table, TABLE_ALTERING, "it was renamed");
         if ((err = source_current_lsn(&m->catalog, &table->altered_lsn)) == 0)
             err = position_commit(m);
     }
