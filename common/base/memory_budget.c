@@ -3,6 +3,7 @@
 #include "common/base/memory_budget.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
@@ -100,6 +101,27 @@ struct memory_user *memory_budget_user(struct memory_budget *budget, uint64_t us
     return &budget->users[user % MEMORY_USERS_MAX];
 }
 
+/* The part of `used` that counts against a user's reserve. Forced charges can take the largest user
+ * beyond the limit, as when many uploads are admitted before any has allocated. That excess must
+ * not use up the reserve of the other users. */
+static uint64_t without_excess(const struct memory_budget *budget, uint64_t limit, uint64_t used,
+                               uint64_t held)
+{
+    uint64_t sum = 0, largest = 0;
+
+    if (used <= limit)
+        return used;
+    while (budget->parent != NULL)
+        budget = budget->parent;
+    for (int i = 0; i < MEMORY_USERS_MAX; i++) {
+        const uint64_t bytes = atomic_load(&budget->users[i].used);
+
+        sum += bytes;
+        largest = MAX(largest, bytes);
+    }
+    return held < largest ? MIN(used, limit + sum - largest) : used;
+}
+
 uint64_t memory_budget_share(const struct memory_budget *budget, const struct memory_user *user,
                              unsigned spare)
 {
@@ -107,8 +129,11 @@ uint64_t memory_budget_share(const struct memory_budget *budget, const struct me
 
     for (; budget != NULL; budget = budget->parent) {
         const uint64_t used = atomic_load(&budget->used);
-        const uint64_t own = fair_share_available(memory_budget_limit_leaving(budget, spare), used,
-                                                  user != NULL ? atomic_load(&user->used) : used);
+        const uint64_t limit = memory_budget_limit_leaving(budget, spare);
+        const uint64_t held = user != NULL ? atomic_load(&user->used) : used;
+        const uint64_t own =
+            fair_share_available(limit, without_excess(budget, limit, used, held), held);
+
         share = own < share ? own : share;
     }
     return share;

@@ -171,19 +171,24 @@ static void test_trims_near_the_limit_and_when_idle(void **state)
 static void test_one_user_cannot_hold_all_memory(void **state)
 {
     struct memory_account *first = enter((struct memory_account_options){.user = 1});
-    struct memory_charge most = {0}, more = {0};
+    struct memory_charge most = {0}, more = {0}, forced = {0};
 
     (void)state;
     assert_true(memory_charge_set(&most, 56 * MIB));
     struct memory_account *same = enter((struct memory_account_options){.user = 1});
     assert_false(memory_charge_set(&more, 2 * MIB));
     leave(same);
+    /* The first user's guaranteed memory exceeds the limit by more than the reserve. */
+    same = enter((struct memory_account_options){.user = 1, .guaranteed_bytes = 32 * MIB});
+    assert_true(memory_charge_set(&forced, 32 * MIB));
     struct memory_account *other =
         enter((struct memory_account_options){.user = 1 + MEMORY_USERS_MAX});
     assert_true(memory_charge_set(&more, 3 * MIB));
     assert_false(memory_charge_set(&more, 4 * MIB)); /* over half of the reserve */
     assert_true(memory_charge_set(&more, 0) && memory_charge_set(&most, 0));
+    assert_true(memory_charge_set(&forced, 0));
     leave(other);
+    leave(same);
     leave(first);
     assert_int_equal(atomic_load(&memory_budget_user(&budget, 1)->used), 0);
 }
