@@ -64,6 +64,7 @@ struct large_merge {
     struct merge_plan plan;
     enum large_share share;
     struct thread_pool_item task;
+    bool ends_lag; /* the lag counts only for the tablet's newest group of runs */
 };
 
 /* ---- bookkeeping; requires the lock ---- */
@@ -552,7 +553,9 @@ static void run_large_merge(void *data)
 
     pthread_mutex_lock(&c->lock);
     run_merge(c, tablet, &large->work, large->plan);
-    tablet->large_last = tablet->garbage_bytes = tablet->lag_bytes = 0;
+    tablet->large_last = 0;
+    if (large->ends_lag)
+        tablet->garbage_bytes = tablet->lag_bytes = 0;
     c->large_merges[large->share]--;
     compactor_activate(c, tablet);
     /* A table's tablets reach the limit together. So that its loads need not wait until all are cleaned,
@@ -582,8 +585,8 @@ static void start_large_merge(struct compactor *c, struct tablet_work *tablet,
 
     policy.after = failing_until(c, tablet);
     const struct merge_plan plan = merge_plan_next(work.state.manifest, &policy);
-    *large =
-        (struct large_merge){tablet, work, plan, share, {.run = run_large_merge, .data = large}};
+    *large = (struct large_merge){
+        tablet, work, plan, share, {.run = run_large_merge, .data = large}, false};
     leave_large_queue(c, tablet);
     int err = plan.large ? thread_pool_submit(c->pools[POOL_LARGE], &large->task) : TG_STALE;
     if (err != 0) {
@@ -595,6 +598,8 @@ static void start_large_merge(struct compactor *c, struct tablet_work *tablet,
     }
     (void)track_large_merge(tablet, work.state.manifest);
     tablet->large_last = last_input(work.state.manifest, plan);
+    large->ends_lag =
+        manifest_group(work.state.manifest, plan.first).end == work.state.manifest->run_count;
     c->large_merges[share]++;
 }
 
@@ -708,6 +713,7 @@ static void run_visit(void *data)
     if (tablet->visiting) {
         submit(c, POOL_MERGE, &tablet->visit);
     } else if (!visit.pending && tablet->flushed) {
+        TG_CHECK(tablet->large_prev == NULL && tablet->large_last == 0);
         unschedule(c, tablet);
         DL_DELETE(c->active, tablet);
         c->stats.tablets--;
