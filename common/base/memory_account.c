@@ -44,8 +44,7 @@ struct memory_account *memory_account_open(const struct memory_account_options *
     if (options->step_bytes == 0)
         a->options.step_bytes = STEP_BYTES;
     a->user = memory_budget_user(options->budget, options->user);
-    for (const struct memory_budget *b = options->budget; b != NULL; b = b->parent)
-        a->options.reserve_bytes = MIN(a->options.reserve_bytes, b->limit / 8);
+    a->options.reserve_bytes = MIN(options->reserve_bytes, memory_account_limit(a) / 8);
     pthread_mutex_init(&a->lock, NULL);
     return a;
 }
@@ -115,6 +114,16 @@ size_t memory_account_used(struct memory_account *a)
     const size_t used = a->used;
     pthread_mutex_unlock(&a->lock);
     return used;
+}
+
+uint64_t memory_account_limit(const struct memory_account *a)
+{
+    uint64_t limit = UINT64_MAX;
+
+    for (const struct memory_budget *b = a != NULL ? a->options.budget : NULL; b != NULL;
+         b = b->parent)
+        limit = MIN(limit, b->limit);
+    return limit;
 }
 
 struct memory_account *memory_account_current(void)

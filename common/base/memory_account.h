@@ -54,6 +54,8 @@ void memory_account_run(struct memory_account *account, void (*run)(void *data),
 struct memory_account *memory_account_current(void);
 /* The sum of its charges. */
 size_t memory_account_used(struct memory_account *account);
+/* The lowest limit among the account's budget and its ancestors; UINT64_MAX for NULL. */
+uint64_t memory_account_limit(const struct memory_account *account);
 uint64_t memory_account_user(const struct memory_account *account);
 
 /* If `err` is TG_NOMEM and the account was refused memory, writes the reason to `msg` and returns true. */

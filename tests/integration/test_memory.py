@@ -3,6 +3,8 @@
 
 from concurrent.futures import ThreadPoolExecutor, wait
 
+import pytest
+
 import tide
 
 
@@ -51,3 +53,26 @@ def test_large_load_into_one_bucket(cluster):
     assert load.result()["NumberLoadedRows"] == rows * megabytes
     assert_below(peak, 512)
     assert c.read("t", "_scan?limit=1&columns=w") == ["some words that repeat"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("model, rule", [("UNIQUE", ""), ("AGGREGATE", "REPLACE_IF_NOT_NULL")])
+def test_unsorted_load_larger_than_memory_is_read_and_compacted(cluster, model, rule):
+    c = cluster(1, 1, participant=["memory_bytes=64m", "load_memory_bytes=16m"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", f"k BIGINT, v STRING {rule}", model, buckets=1)
+    rng, rows, width = tide.seeded_random(7), 400_000, 1000
+    keys = rng.sample(range(rows), rows)
+    lines = (f"{k}\t{k:06}{rng.randbytes(width // 2).hex()}\n".encode() for k in keys)
+    c.load_ok("t", lines, node=c.participants[0].http, timeout=600)
+    check = "SELECT count(*), sum(k), min(length(v)) FROM d.t WHERE CAST(left(v, 6) AS INT) = k"
+    expected = [rows, sum(keys), width + 6]
+
+    assert list(map(int, c.sql(check)["data"][0])) == expected
+    tide.request(c.address(), "POST", "/api/d/t/_compact?wait_ms=0")
+    tide.wait_until(
+        "the version is in a run",
+        lambda: c.participants[0].metric("tidegate_run_bytes") > rows * width / 2,
+        seconds=300,
+    )
+    assert list(map(int, c.sql(check)["data"][0])) == expected

@@ -5,6 +5,8 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/knob.h"
+#include "common/base/memory_account.h"
 #include "common/base/search.h"
 #include "common/catalog/row_key.h"
 #include "common/codec/msgpack.h"
@@ -15,6 +17,9 @@ enum { POSITION_FIELDS = 3 };
 /* Memory limit for the rowset metadata of one merge. */
 #define MERGE_META_BYTES_MAX ((uint64_t)1 << 30)
 enum { MERGE_READ_AHEAD_BYTES = 64 * 1024 * 1024 }; /* shared by the runs of one merge */
+/* A merge holds whole blocks up to this size or this fraction of its memory budget, whichever is
+ * less, and as much again in excerpts. */
+enum { MERGE_BLOCK_BYTES = 1024 * 1024 * 1024, MERGE_BUDGET_SHARE = 8 };
 enum { SMALL_ROWSET_BYTES = 16 * 1024, META_BYTES = 512, BLOCK_REF_BYTES = 192 };
 
 /* ---- columns ---- */
@@ -214,6 +219,9 @@ static int open_runs(struct merge_cursor *c, struct tg_errmsg *msg)
 
     if (err != 0)
         return err;
+    const uint64_t limit = memory_account_limit(memory_account_current());
+    c->plan.whole_bytes = MIN(limit / MERGE_BUDGET_SHARE, KNOB(MERGE_BLOCK_BYTES));
+    c->plan.excerpt_bytes = 1 + c->plan.whole_bytes / MAX(total, 1);
     c->runs = calloc((size_t)total + 1, sizeof *c->runs);
     c->prefixes = calloc((size_t)total + 1, sizeof *c->prefixes);
     c->heap = calloc((size_t)total + 1, sizeof *c->heap);

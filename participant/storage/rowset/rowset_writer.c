@@ -3,6 +3,7 @@
 #include "participant/storage/rowset/rowset_writer.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/knob.h"
@@ -59,11 +60,11 @@ void rowset_writer_close(struct rowset_writer *writer)
     buf_close(&writer->last_key);
 }
 
-/* Returns the row count of the block starting at `begin`: `max`, or fewer if rows are wide. */
+/* Returns the row count of the block starting at `begin`: BLOCK_ROWS, or fewer if rows are wide. */
 static uint32_t block_rows(const struct vector *const *columns, uint32_t column_count,
-                           uint32_t begin, uint32_t rows, uint32_t max)
+                           uint32_t begin, uint32_t rows, size_t bytes_max)
 {
-    uint32_t count = rows - begin < max ? rows - begin : max;
+    uint32_t count = MIN(rows - begin, KNOB(BLOCK_ROWS));
 
     for (;;) {
         size_t bytes = 0;
@@ -75,7 +76,7 @@ static uint32_t block_rows(const struct vector *const *columns, uint32_t column_
                 bytes +=
                     column->ends[begin + count - 1] - (begin == 0 ? 0 : column->ends[begin - 1]);
         }
-        if (bytes <= ROWSET_WRITER_BLOCK_BYTES || count == 1)
+        if (bytes <= bytes_max || count == 1)
             return count;
         count = count / 2;
     }
@@ -104,15 +105,15 @@ static bool is_full(const struct rowset_meta *meta)
     return meta_bytes(meta) + 2 * (size_t)ROWSET_REF_KEY_MAX > ROWSET_WRITER_META_BYTES_MAX;
 }
 
-/* No later version is flushed before one with rules, whose flush holds a block of every segment. Many
- * segments therefore get smaller blocks, as far as the metadata has room to spare. */
-static uint32_t block_rows_max(const struct rowset_writer *w)
+/* Reads of a keyed table hold a block of every segment, and decode it several times if memory is short.
+ * Many segments therefore get smaller blocks, until the metadata has a quarter of its largest size. */
+static size_t block_bytes_max(const struct rowset_writer *w)
 {
-    enum { MANY_SEGMENTS = 4, SMALL_BLOCK_SHARE = 8 };
-    const bool small = w->meta.rules.len > 0 && w->segments >= MANY_SEGMENTS &&
+    enum { MANY_SEGMENTS = 4, SMALL_BLOCK_BYTES = 256 * 1024 };
+    const bool small = w->schema->key_model != KEY_DUPLICATE && w->segments >= MANY_SEGMENTS &&
                        meta_bytes(&w->meta) < ROWSET_WRITER_META_BYTES_MAX / 4;
 
-    return small ? (KNOB(BLOCK_ROWS) - 1) / SMALL_BLOCK_SHARE + 1 : KNOB(BLOCK_ROWS);
+    return small ? (size_t)SMALL_BLOCK_BYTES : ROWSET_WRITER_BLOCK_BYTES;
 }
 
 static int record_block(struct rowset_writer *w, struct slice block, uint32_t rows,
@@ -175,7 +176,7 @@ int rowset_writer_segment(struct rowset_writer *writer, struct block_encoder *en
     for (uint32_t i = 0; i < column_count; i++)
         ids[i] = schema_stored_id(w->schema, i);
     for (uint32_t begin = 0; begin < rows && err == 0;) {
-        uint32_t count = block_rows(columns, column_count, begin, rows, block_rows_max(w));
+        uint32_t count = block_rows(columns, column_count, begin, rows, block_bytes_max(w));
         err = rowset_writer_block(w, encoder, columns, ids, column_count, begin, count, out);
         begin += count;
     }

@@ -10,7 +10,7 @@
 
 enum {
     ROWSET_WRITER_BLOCK_BYTES = 8 * 1024 * 1024, /* approximate uncompressed limit per block */
-    /* The metadata must fit in one RPC header. This allows over 200 million rows, or 150 with rules. */
+    /* The metadata must fit in one RPC header. This allows over 150 million rows. */
     ROWSET_WRITER_META_BYTES_MAX = 6 * 1024 * 1024,
     ROWSET_WRITER_REF_BYTES_MAX = 24 /* metadata per block, excluding its keys */
 };

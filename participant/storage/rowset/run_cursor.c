@@ -3,7 +3,11 @@
  *
  * Blocks outside the key range are skipped using the keys in the rowset metadata. Those may be
  * truncated to ROWSET_REF_KEY_MAX, so skipping is conservative; loaded blocks are then clipped to
- * the range by their full keys. */
+ * the range by their full keys.
+ *
+ * All segments of an unsorted load overlap, so a merge needs rows of each at once, and one block per
+ * segment can exceed the node's memory. A cursor then keeps an excerpt: a copy of the block's next
+ * rows. It reads the block again for each excerpt, which trades time for memory. */
 #include "participant/storage/rowset/run_cursor.h"
 
 #include <stdlib.h>
@@ -11,9 +15,15 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/memory_account.h"
 #include "common/base/search.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_widen.h"
+
+enum {
+    EXCERPTS_MAX = 64,                  /* per block; bounds the repeated reads */
+    EXCERPT_BYTES_MAX = 4 * 1024 * 1024 /* with more memory per segment, blocks are kept whole */
+};
 
 void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
                      const struct run_plan *plan, version_t version, uint32_t load,
@@ -159,8 +169,8 @@ bool run_cursor_move(struct run_cursor *run)
     if (run->loaded) {
         if (run->row < run->rows)
             return true;
-        run->block++;
-        run->row = 0;
+        run->block += run->excerpt_next == 0;
+        run->row = run->excerpt_next;
         run->loaded = false;
     }
     if (run->from.len > 0) /* the blocks before a resume position were counted earlier */
@@ -560,9 +570,79 @@ static int keep_visible(struct run_cursor *run, struct block_decoder *decoder,
     return err;
 }
 
+/* ---- excerpts ---- */
+
+/* Ends the loaded rows where an excerpt is full, by the row size of the last fill. */
+static void end_excerpt(struct run_cursor *run)
+{
+    const uint64_t count = MAX(run->plan->excerpt_bytes / MAX(run->row_bytes, 1),
+                               howmany(block_rows(run), EXCERPTS_MAX));
+
+    if (count < run->rows - run->row)
+        run->rows = run->excerpt_next = run->row + (uint32_t)count;
+}
+
+/* Frees the encoded block except for its directory, which run_cursor_stored_type reads. */
+static int keep_directory(struct run_cursor *run)
+{
+    struct block_column first;
+    struct buf copy = BUF_INIT;
+
+    block_column_at(&run->bytes, 0, &first);
+    buf_append(&copy, run->bytes.directory,
+               (size_t)(run->bytes.data + first.offset - run->bytes.directory));
+    buf_close(&run->scratch);
+    run->scratch = copy;
+    run->bytes = (struct block){.column_count = run->bytes.column_count, .directory = copy.data};
+    return copy.err;
+}
+
+static int copy_excerpt(struct run_cursor *run)
+{
+    const uint32_t count = run->rows - run->row;
+    int err = keep_directory(run);
+
+    for (uint32_t i = 0; i < run->plan->column_count && err == 0; i++) {
+        struct vector *all = &run->vectors[i], kept;
+
+        if (all->rows <= 1) /* not decoded, or one value for all rows */
+            continue;
+        vector_init(&kept, all->type);
+        if (count > 0)
+            err = run_cursor_copy(run, i, run->row, count, &kept);
+        vector_close(all);
+        *all = kept;
+    }
+    run->excerpt_begin = run->row;
+    run->row = run->filled_from = 0;
+    run->rows = count;
+    return err;
+}
+
+/* Replaces a block that was just loaded with an excerpt, if memory is short. */
+static int limit_memory(struct run_cursor *run, struct block_decoder *decoder,
+                        struct tg_errmsg *msg)
+{
+    const struct run_plan *plan = run->plan;
+
+    if (run->is_part || plan->excerpt_bytes == 0 || plan->excerpt_bytes > EXCERPT_BYTES_MAX)
+        return 0;
+    const bool is_short =
+        memory_account_used(memory_account_current()) + run->bytes.len > plan->whole_bytes;
+
+    if (is_short)
+        end_excerpt(run);
+    /* A whole block is decoded now too, so that the account shows its size to the next segment. */
+    int err = run->row < run->rows ? run_cursor_fill(run, decoder, msg) : 0;
+    if (err != 0 || !is_short)
+        return err;
+    end_excerpt(run);
+    return copy_excerpt(run);
+}
+
 /* ---- loading ---- */
 
-int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg)
+static int load_block(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg)
 {
     TG_CHECK(!run->loaded && run->block < run->block_end);
     const struct rowset_meta *meta = run->reader->meta;
@@ -572,9 +652,10 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
     struct block_filter *filter = run->plan->filter;
     if (filter != NULL && filter->stop != NULL && atomic_load(filter->stop))
         return tg_fail(msg, TG_CANCELED, "read was canceled");
-    if (filter != NULL)
+    if (filter != NULL && (run->excerpt_next == 0 || run->block != run->vectors_block))
         filter->read++;
     run->filled = false;
+    run->excerpt_begin = run->excerpt_next = 0;
     if (run->ahead.end == 0)
         run->ahead.end = range_end(run);
     int err =
@@ -606,6 +687,13 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
     if (err == 0 && run->is_part && run->version != 0 && run->row < run->rows)
         return keep_visible(run, decoder, msg);
     return wrap_error(run, err, msg);
+}
+
+int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg)
+{
+    int err = load_block(run, decoder, msg);
+
+    return err != 0 ? err : limit_memory(run, decoder, msg);
 }
 
 int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg)
@@ -641,8 +729,8 @@ int run_cursor_find(struct run_cursor *run, uint64_t hash, struct block_decoder 
     while (err == 0 && run_cursor_move(run) && !run->loaded) {
         if (rowset_reader_excludes(run->reader, run->block, hash, &run->scratch))
             skip_blocks(run, run->block + 1, true);
-        else if ((err = run_cursor_load(run, decoder, msg)) == 0)
+        else if ((err = load_block(run, decoder, msg)) == 0)
             rowset_reader_add_filter(run->reader, run->block, run->vectors, run->plan->key_count);
     }
-    return err;
+    return err == 0 && run->loaded ? limit_memory(run, decoder, msg) : err;
 }

@@ -47,6 +47,9 @@ struct run_plan {
     version_t resume_version;
     uint64_t resume_ordinal;
     bool *part_failed; /* if not NULL, set when reading a part fails */
+    /* Once the thread's memory account holds whole_bytes, a segment keeps only an excerpt of its
+     * block, of about excerpt_bytes. If excerpt_bytes is 0, blocks are always kept whole. */
+    uint64_t whole_bytes, excerpt_bytes;
 };
 
 enum run_hidden { RUN_VERSIONS, RUN_ORDINALS, RUN_SUPERSEDED, RUN_HIDDEN_COUNT };
@@ -63,6 +66,9 @@ struct run_cursor {
     uint32_t row;                    /* next row in the block */
     uint32_t rows;                   /* end of the block's rows within the key range */
     bool loaded;                     /* vectors hold `block` */
+    /* If the vectors hold an excerpt, `row` and `rows` count from excerpt_begin. Otherwise both are 0. */
+    uint32_t excerpt_begin; /* the excerpt's first row in the block */
+    uint32_t excerpt_next;  /* that of the next excerpt, or 0 after the block's last */
     bool has_deletes;
     bool sum_overflowed;    /* a decoded value of an is_sum column is wrong; the caller clears it */
     bool retyped;           /* some column was decoded from another type than the plan's */
@@ -110,7 +116,7 @@ static inline uint64_t run_cursor_ordinal(const struct run_cursor *run, uint32_t
     if (run->is_part)
         return run->plan->has_ordinals ? run_cursor_hidden(run, RUN_ORDINALS, row) : 0;
     return (uint64_t)run->load << ORDINAL_LOAD_SHIFT |
-           (uint64_t)run->vectors_block << ORDINAL_BLOCK_SHIFT | row;
+           (uint64_t)run->vectors_block << ORDINAL_BLOCK_SHIFT | (run->excerpt_begin + row);
 }
 
 /* Does no I/O. `reader` and `plan` must outlive the cursor. */

@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "common/base/knob.h"
 #include "common/base/random.h"
 #include "common/catalog/row_key.h"
 #include "participant/storage/rowset/merge_cursor.h"
@@ -473,6 +474,14 @@ static void test_prefetching_follows_the_range(void **state)
     assert_in_range(read_cold(f, 2, false, 0, 0).requests, 1, BLOCKS / 3); /* across segments */
 }
 
+/* Merges then hold only excerpts of blocks. */
+static int limit_memory(void **state)
+{
+    (void)state;
+    knobs_drawn[KNOB_MERGE_BLOCK_BYTES] = 64;
+    return 0;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -486,6 +495,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_random_duplicates_long_keys, setup, teardown),
         cmocka_unit_test_setup_teardown(test_prefetching_follows_the_range, setup, teardown),
     };
+    const struct CMUnitTest with_excerpts[] = {
+        cmocka_unit_test_setup_teardown(test_random_unique, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_random_duplicates_long_keys, setup, teardown),
+    };
+    const int failures = cmocka_run_group_tests(tests, NULL, NULL);
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return failures + cmocka_run_group_tests(with_excerpts, limit_memory, NULL);
 }
