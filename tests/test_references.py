@@ -39,9 +39,8 @@ def test_chart_has_the_version_of_the_programs():
     assert re.findall(r"^(?:version|appVersion): (.*)", chart, re.M) == [version] * 2
 
 
-def test_reliability_document():
+def missing_tests(text):
     """In a row or list item, `path/file` is below tests/ and contains each `some_name` after it."""
-    text = (tide.SOURCE / "docs/internals/reliability.md").read_text().split("## Test coverage")[1]
     missing = []
     for row in re.findall(r"^ *[|-].*(?:\n +`.*)*", text, re.M):
         source = None
@@ -58,7 +57,17 @@ def test_reliability_document():
                 continue
             if not found:
                 missing.append(span)
-    assert not missing, " ".join(missing)
+    return missing
+
+
+def test_guarantees_name_their_tests():
+    text = (tide.SOURCE / "docs/guarantees.md").read_text().split("## Durability")[1]
+    assert missing_tests(text) == []
+
+
+def test_reliability_document():
+    text = (tide.SOURCE / "docs/internals/reliability.md").read_text().split("## Test coverage")[1]
+    assert missing_tests(text) == []
     assert [name for name in POINTS if f"`{name}`" not in text] == []
 
 

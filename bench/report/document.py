@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Writes the generated parts of docs/operate/performance.md: text between markers, and plots."""
+"""Writes the generated parts of the pages of results: text between markers, and plots."""
 
 import re
 import subprocess
@@ -7,7 +7,7 @@ import textwrap
 
 from harness import SOURCE
 
-DOCS = SOURCE / "docs/operate"
+PLOTS = SOURCE / "bench/plots"
 
 
 def rounded(value):
@@ -42,8 +42,8 @@ def conditions(results):
     return "\n".join(paragraph(f"- {', '.join(n)}: {text}") for text, n in subjects.items())
 
 
-def replace(part, *blocks):
-    path = DOCS / "performance.md"
+def replace(part, *blocks, page="bench/README.md"):
+    path = SOURCE / page
     pattern = rf"(<!-- generated: {part} -->\n).*?(<!-- end -->)"
     body = "\n\n".join(blocks)
     text, count = re.subn(pattern, lambda m: f"{m[1]}\n{body}\n\n{m[2]}", path.read_text(), 0, re.S)
@@ -54,4 +54,4 @@ def replace(part, *blocks):
 def plot(name, width, height, script):
     terminal = f'set terminal svg size {width},{height} font "sans-serif,12" background "white"'
     script = f"{terminal} noenhanced\nset border 3\nset tics nomirror\n{script}\n"
-    (DOCS / name).write_text(subprocess.check_output("gnuplot", input=script, text=True))
+    (PLOTS / name).write_text(subprocess.check_output("gnuplot", input=script, text=True))

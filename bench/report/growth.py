@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Measures CPU time and memory as one quantity grows, and updates docs/operate/performance.md."""
+"""Measures CPU time and memory as one quantity grows, and updates bench/README.md."""
 
 import contextlib
 import json
@@ -400,7 +400,7 @@ def plot_history(rows):
     ]
     for part in parts:
         script += [*(f"{row['commits'] / 1e6} {row[f'{part}, MB']}" for row in rows), "e"]
-    document.plot("performance-history.svg", 900, 280, "\n".join(script))
+    document.plot("history.svg", 900, 280, "\n".join(script))
 
 
 def show(data):
@@ -440,7 +440,7 @@ def plot(curves):
             for name, first in points[0][part].items():
                 unit = first if part == "cpu" else 1
                 script += [*(f"{p['x']} {p[part][name] / unit:.4g}" for p in points), "e"]
-    document.plot("performance-growth.svg", 900, 220 * len(curves), "\n".join(script))
+    document.plot("growth.svg", 900, 220 * len(curves), "\n".join(script))
 
 
 def sizing(curves):
@@ -467,7 +467,8 @@ def write(results):
     document.replace("growth", document.conditions(results))
     for name, data in curves.items():
         document.replace(name, show(data))
-    document.replace("sizing", document.table(["Resource", "Figure"], sizing(curves)))
+    figures = document.table(["Resource", "Figure"], sizing(curves))
+    document.replace("sizing", figures, page="docs/operate/performance.md")
     plot_history(curves.pop("history")["history"])
     plot(list(curves.values()))
 

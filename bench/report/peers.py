@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Compares Tidegate with other systems and updates docs/operate/performance.md."""
+"""Compares Tidegate with other systems and updates bench/README.md."""
 
 import itertools
 import random
@@ -405,7 +405,7 @@ def write(results):
         f'"{r["work"]} / {r["peer"]}" {advantage(r):.3g} "{number(advantage(r))}"' for r in rows
     )
     document.plot(
-        "performance-peers.svg",
+        "peers.svg",
         900,
         70 + 20 * len(rows),
         f"""$bars <<END\n{bars}\nEND

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Upserts random keys for 45 minutes into one copy of a table ten times the size of memory, and
-updates docs/operate/performance.md. Needs root. --scale also multiplies the duration and the
+updates bench/README.md. Needs root. --scale also multiplies the duration and the
 buckets, so that tablets keep their size."""
 
 import contextlib
@@ -270,7 +270,7 @@ def plot(systems):
         script.append(f'set title "{title}"; plot {names}')
         for points in lines.values():
             script += [*(f"{seconds / 60:.4g} {value:.4g}" for seconds, value in points), "e"]
-    document.plot("performance-soak.svg", 900, 960, "\n".join(script))
+    document.plot("soak.svg", 900, 960, "\n".join(script))
 
 
 def write(results):

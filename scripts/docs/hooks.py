@@ -15,6 +15,7 @@ DOCS = SOURCE / "docs"
 TOP_PAGES = {
     SOURCE / "README.md": "guide/introduction.md",
     SOURCE / "CHANGELOG.md": "reference/changelog.md",
+    SOURCE / "SECURITY.md": "reference/security-policy.md",
     SOURCE / "ARCHITECTURE.md": "internals/architecture.md",
     SOURCE / "CONTRIBUTING.md": "internals/contributing.md",
 }
@@ -37,10 +38,10 @@ def site_name(path):
 
 
 def on_config(config):
-    """Each heading of the index is a section, and each list item a page."""
+    """Up to its terms, each heading of the index is a section, and each list item a page."""
     config.nav = [{"Home": "README.md"}]
     sections = [config.nav]
-    for line in (DOCS / "README.md").read_text().splitlines():
+    for line in (DOCS / "README.md").read_text().split("\n## Terms")[0].splitlines():
         if heading := re.match(r"#(#+) (.*)", line):
             sections[len(heading[1]) :] = [[]]
             sections[-2].append({heading[2]: sections[-1]})

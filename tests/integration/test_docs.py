@@ -80,6 +80,7 @@ PAGES = {
     "docs/operate/single-node.md": [],
     "docs/operate/tls.md": [],
     "docs/reference/mysql.md": [],
+    "docs/tutorial.md": [],
 }
 MARKS = {"README.md": (), "docs/operate/single-node.md": pytest.mark.slow}
 
