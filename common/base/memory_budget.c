@@ -103,7 +103,8 @@ struct memory_user *memory_budget_user(struct memory_budget *budget, uint64_t us
 
 /* The part of `used` that counts against a user's reserve. Forced charges can take the largest user
  * beyond the limit, as when many uploads are admitted before any has allocated. That excess must
- * not use up the reserve of the other users. */
+ * not use up the reserve of the other users. Holdings are known only for the whole node, so the result
+ * errs on the high side. */
 static uint64_t without_excess(const struct memory_budget *budget, uint64_t limit, uint64_t used,
                                uint64_t held)
 {

@@ -446,7 +446,12 @@ static int skip_to_floor(struct merge_cursor *c, struct buf *floor, const struct
             row_key_encode(keys_of(c, c->heap[0], c->a_keys), c->plan.key_count, top->row, floor);
             return floor->err;
         }
+        /* Passes over the excerpts below the floor with one read. */
+        const struct slice from = top->from;
+        if (top->excerpt_next != 0 && slice_compare(buf_slice(floor), from) > 0)
+            top->from = buf_slice(floor);
         err = moved ? settle_top(c, batch) : load_top(c, batch);
+        top->from = from;
     }
     return err;
 }

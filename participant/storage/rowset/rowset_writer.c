@@ -105,15 +105,18 @@ static bool is_full(const struct rowset_meta *meta)
     return meta_bytes(meta) + 2 * (size_t)ROWSET_REF_KEY_MAX > ROWSET_WRITER_META_BYTES_MAX;
 }
 
-/* Reads of a keyed table hold a block of every segment, and decode it several times if memory is short.
- * Many segments therefore get smaller blocks, until the metadata has a quarter of its largest size. */
+/* A read of a keyed table holds a block of every overlapping segment, and decodes the block several times
+ * if memory is short. Such segments therefore get smaller blocks, unless the overhead of each column would
+ * dominate, and until the metadata has a quarter of its largest size. */
 static size_t block_bytes_max(const struct rowset_writer *w)
 {
-    enum { MANY_SEGMENTS = 4, SMALL_BLOCK_BYTES = 256 * 1024 };
-    const bool small = w->schema->key_model != KEY_DUPLICATE && w->segments >= MANY_SEGMENTS &&
-                       meta_bytes(&w->meta) < ROWSET_WRITER_META_BYTES_MAX / 4;
+    enum { MANY_OVERLAPS = 4, SMALL_BLOCK_BYTES = 256 * 1024, COLUMN_BYTES_MIN = 8 * 1024 };
+    const size_t small = MAX(SMALL_BLOCK_BYTES, w->schema->column_count * COLUMN_BYTES_MIN);
 
-    return small ? (size_t)SMALL_BLOCK_BYTES : ROWSET_WRITER_BLOCK_BYTES;
+    if (w->schema->key_model == KEY_DUPLICATE || w->overlaps < MANY_OVERLAPS ||
+        meta_bytes(&w->meta) >= ROWSET_WRITER_META_BYTES_MAX / 4)
+        return ROWSET_WRITER_BLOCK_BYTES;
+    return MIN(small, ROWSET_WRITER_BLOCK_BYTES);
 }
 
 static int record_block(struct rowset_writer *w, struct slice block, uint32_t rows,
@@ -172,6 +175,11 @@ int rowset_writer_segment(struct rowset_writer *writer, struct block_encoder *en
     TG_CHECK(rows > 0 && !w->finished);
     if (w->segments == ROWSET_SEGMENTS_MAX)
         return TG_LIMIT;
+    if (w->segments > 0) {
+        buf_clear(&w->first_key);
+        row_key_encode(columns, w->schema->key_count, 0, &w->first_key);
+        w->overlaps += slice_compare(buf_slice(&w->first_key), buf_slice(&w->last_key)) < 0;
+    }
     uint32_t *ids = tg_must_malloc(column_count * sizeof *ids);
     for (uint32_t i = 0; i < column_count; i++)
         ids[i] = schema_stored_id(w->schema, i);

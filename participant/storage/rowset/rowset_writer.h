@@ -20,9 +20,10 @@ struct rowset_writer {
     struct rowset_meta meta;     /* the caller sets the ids after init */
     struct digest_stream *digest;
     uint32_t segments;
+    uint32_t overlaps; /* segments that begin below the end of their predecessor */
     bool finished;
     struct buf first_key; /* scratch */
-    struct buf last_key;
+    struct buf last_key;  /* of the last block */
 };
 
 /* Returns 0 or TG_NOMEM. Close the writer in either case. */

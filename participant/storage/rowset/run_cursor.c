@@ -602,6 +602,7 @@ static int copy_excerpt(struct run_cursor *run)
     const uint32_t count = run->rows - run->row;
     int err = keep_directory(run);
 
+    TG_CHECK(run->excerpt_begin == 0);
     for (uint32_t i = 0; i < run->plan->column_count && err == 0; i++) {
         struct vector *all = &run->vectors[i], kept;
 
@@ -632,6 +633,8 @@ static int limit_memory(struct run_cursor *run, struct block_decoder *decoder,
 
     if (is_short)
         end_excerpt(run);
+    else if (run->block_end - run->block_begin == run->reader->meta->block_count)
+        return 0; /* a load of one segment may be replaced by later ones, and never be decoded */
     /* A whole block is decoded now too, so that the account shows its size to the next segment. */
     int err = run->row < run->rows ? run_cursor_fill(run, decoder, msg) : 0;
     if (err != 0 || !is_short)
@@ -732,5 +735,6 @@ int run_cursor_find(struct run_cursor *run, uint64_t hash, struct block_decoder 
         else if ((err = load_block(run, decoder, msg)) == 0)
             rowset_reader_add_filter(run->reader, run->block, run->vectors, run->plan->key_count);
     }
-    return err == 0 && run->loaded ? limit_memory(run, decoder, msg) : err;
+    const bool is_whole = err == 0 && run->loaded && run->bytes.data != NULL;
+    return is_whole ? limit_memory(run, decoder, msg) : err;
 }

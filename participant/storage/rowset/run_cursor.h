@@ -78,7 +78,7 @@ struct run_cursor {
     uint32_t row_bytes;     /* average row size in the filled block */
     struct vector *vectors; /* plan->column_count, owned; NULL before the first load */
     uint32_t vectors_block; /* the block in `vectors`, even after moving past it */
-    struct block bytes;     /* that block; points into scratch or the store's cache */
+    struct block bytes;     /* in scratch or the store's cache; an excerpt has no `data` */
     struct buf scratch;
     struct read_ahead ahead; /* its `end` is 0 until the first load */
     struct vector *hidden;   /* of a part: indexed by enum run_hidden; follows `vectors` */

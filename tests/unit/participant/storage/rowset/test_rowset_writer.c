@@ -187,20 +187,21 @@ static void test_metadata_fits_in_message(void **state)
     buf_close(&described);
 }
 
-static void test_many_keyed_segments_get_small_blocks(void **state)
+static void test_overlapping_segments_get_small_blocks(void **state)
 {
     struct fixture *f = *state;
     struct rowset_meta *meta = &f->writer.meta;
 
-    fill(f, 0, BLOCK_ROWS, 200);
-    for (int i = 0; i < 6; i++) {
+    for (int i = 0; i < 11; i++) { /* the first six are in key order */
         const uint32_t first = meta->block_count;
 
+        fill(f, i < 6 ? (i - 5) * BLOCK_ROWS : 0, BLOCK_ROWS, 200);
         assert_int_equal(
             rowset_writer_segment(&f->writer, f->encoder, f->pointers, BLOCK_ROWS, &f->content), 0);
-        assert_int_equal(meta->blocks[first].rows, BLOCK_ROWS / (i < 4 ? 1 : 8));
+        assert_int_equal(meta->blocks[first].rows, BLOCK_ROWS / (i < 9 ? 1 : 8));
     }
-    assert_int_equal(read_back(f), 6 * BLOCK_ROWS * (BLOCK_ROWS - 1) / 2);
+    assert_int_equal(read_back(f),
+                     11 * BLOCK_ROWS * (BLOCK_ROWS - 1) / 2 - 15 * BLOCK_ROWS * BLOCK_ROWS);
 }
 
 int main(void)
@@ -209,7 +210,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_segments_round_trip, setup, teardown),
         cmocka_unit_test_setup_teardown(test_metadata_fits_in_message, setup, teardown),
         cmocka_unit_test_setup_teardown(test_wide_rows_shrink_blocks, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_many_keyed_segments_get_small_blocks, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_overlapping_segments_get_small_blocks, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
