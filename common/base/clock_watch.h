@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Detects wall-clock jumps by comparison with the monotonic clock. This only alerts operators;
- * correctness does not depend on it (docs/internals/transactions.md, rules 9 and 14). */
+ * correctness does not depend on it (docs/internals/transactions.md, rule 9: timeouts use elapsed
+ * time; rule 14: timestamps strictly increase). */
 #ifndef TG_COMMON_BASE_CLOCK_WATCH_H
 #define TG_COMMON_BASE_CLOCK_WATCH_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What an SQL transaction has read, which its commit checks (rule 32). A set may cover more than
+/* What an SQL transaction has read (rule 32: a commit checks its reads). A set may cover more than
  * was read, but never less. All functions are pure, and exit if memory runs out. */
 #ifndef TG_COMMON_CATALOG_READ_SET_H
 #define TG_COMMON_CATALOG_READ_SET_H

@@ -69,8 +69,8 @@ struct rowset_meta {
     struct buf ranges;    /* owned; see rowset_range_at */
     uint32_t first_row;   /* of the tablet, within the block */
     uint32_t shared_rows; /* of the whole block */
-    /* If not 0, a row is ignored if its key has an image from a later version than this one. The rowset then
-     * has rules. Feature level 2; see rule 27. */
+    /* If not 0, a row is ignored if its key has an image from a later version than this one. The
+     * rowset then has rules. Feature level 2; see rule 27 (a revert gives way to later writes). */
     version_t unless_after;
 };
 

@@ -180,8 +180,8 @@ void http_exchange_keep_body(struct http_exchange *exchange, struct buf *body, c
  * for HEAD. */
 void http_exchange_respond(struct http_exchange *exchange, int status, const char *content_type,
                            const char *headers, const void *body, size_t len);
-/* Closes the connection without a response, for when the outcome is unknown (rule 11 in
- * docs/internals/transactions.md). */
+/* Closes the connection without a response, for when the outcome is unknown
+ * (docs/internals/transactions.md, rule 11: an unknown outcome is not a failure). */
 void http_exchange_abort(struct http_exchange *exchange);
 
 /* Sends a chunked response. stream_write copies its bytes. Once stream_full is true (more than

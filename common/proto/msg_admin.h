@@ -24,7 +24,8 @@ MESSAGE_DECLARE(msg_node_admin, MSG_NODE_ADMIN_FIELDS);
     F(CHARS(32), state) /* as in GET /api/nodes, or "dropped" */
 MESSAGE_DECLARE(msg_node_admin_reply, MSG_NODE_ADMIN_REPLY_FIELDS);
 
-/* ---- MSG_DECLARE_LOST: give up data of which no copy is left (rule 4) ---- */
+/* ---- MSG_DECLARE_LOST: give up data of which no copy is left ----
+ * See rule 4 (a commit always finishes). */
 
 #define MSG_DECLARE_LOST_FIELDS(F)                                                   \
     F(CHARS(NAME_BYTES), db)                                                         \

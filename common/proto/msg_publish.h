@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_PUBLISH: binds staged rowsets to versions. Binding alone makes nothing readable (rule 2).
+/* MSG_PUBLISH: binds staged rowsets to versions. Binding alone makes nothing readable (rule 2: only
+ * the log makes a version visible).
  *
  * MSG_ANNOUNCE, from feature level 3, has the same fields. The receiver only keeps the binds in
  * memory for reads (pending_binds.h), and responds at once, without statuses. */
@@ -28,7 +29,8 @@ RECORD_DECLARE(publish_rowset, PUBLISH_ROWSET_FIELDS);
     F(UINT(tablet_id), tablet)                                                                     \
     F(UINT(table_id), table)                                                                       \
     F(UINT(version_t), version)                                                                    \
-    F(UINT(version_t), prev) /* previous version that wrote this tablet, or 0 (rule 1) */          \
+    /* Previous version that wrote this tablet, or 0 (rule 1: version gaps are detected). */       \
+    F(UINT(version_t), prev)                                                                       \
     F(UINT(txn_id), txn)                                                                           \
     F(BOOL, replace) /* TRUNCATE: hides all earlier versions */                                    \
     /* In ascending id order, so the newest load is last. */                                       \

@@ -103,7 +103,7 @@ RECORD_DECLARE(read_lease, READ_LEASE_FIELDS);
 
 #define READ_POINT_TABLET_FIELDS(F)                                                         \
     F(UINT(tablet_id), tablet)                                                              \
-    /* A replica's last bound version must be at least this (rule 1). */                    \
+    /* A replica must have bound up to this (rule 1: version gaps are detected). */         \
     F(UINT(version_t), required_version)                                                    \
     F(UINT(uint32_t), loss_generation) /* how often the tablet has lost data */             \
     F(UINT(uint32_t), ready) /* number of replicas that are not lagging; they come first */ \

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_REGISTER and MSG_HEARTBEAT: a participant proves its identity (rule 13), reports what it
- * stores, and learns what it may delete (rule 10). */
+/* MSG_REGISTER and MSG_HEARTBEAT: a participant proves its identity (rule 13: stale participants
+ * are fenced), reports what it stores, and learns what it may delete (rule 10: only the log
+ * authorizes garbage collection). */
 #ifndef TG_COMMON_PROTO_MSG_REGISTER_H
 #define TG_COMMON_PROTO_MSG_REGISTER_H
 
@@ -91,7 +92,7 @@ enum { HEARTBEAT_REASON_BYTES = 128 };
     F(UINT(node_id), node)                                                                   \
     F(UINT(uint64_t), epoch)                                                                 \
     F(UINT(uint64_t), request_high) /* highest request id issued in this epoch */            \
-    /* Request ids of the loads in flight (rule 7). */                                       \
+    /* Request ids of the loads in flight (rule 7: begin is idempotent). */                  \
     F(LIST(UINT(uint64_t), live_count, HEARTBEAT_LIVE_MAX), live)                            \
     /* Rotating subsets of the transactions with staged rowsets, and of the tablets. */      \
     F(LIST(UINT(txn_id), staged_count, HEARTBEAT_STAGED_MAX), staged)                        \

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* MSG_REPLICATE: rowset data and seals, from the loading node to a replica. The pieces of a rowset
  * arrive in offset order on one connection. Acknowledging a seal means that the whole rowset is
- * durable and matches its counts and digest (rule 6). */
+ * durable and matches its counts and digest (rule 6: seals are atomic). */
 #ifndef TG_COMMON_PROTO_MSG_REPLICATE_H
 #define TG_COMMON_PROTO_MSG_REPLICATE_H
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_RESERVE: a statement asks the leader to hold back other commits to some partitions (rule 31).
- * The request is idempotent. The sender repeats it until it is granted. */
+/* MSG_RESERVE: a statement asks the leader to hold back other commits to some partitions (rule 31:
+ * a reservation only delays). The request is idempotent. The sender repeats it until it is
+ * granted. */
 #ifndef TG_COMMON_PROTO_MSG_RESERVE_H
 #define TG_COMMON_PROTO_MSG_RESERVE_H
 

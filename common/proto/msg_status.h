@@ -17,7 +17,7 @@ enum status_phase {
 /* Free space on the disk that holds the Raft log. */
 enum status_disk {
     STATUS_DISK_OK = 0,
-    STATUS_DISK_LOW = 1, /* only the reserve is left (rule 19) */
+    STATUS_DISK_LOW = 1, /* only the reserve is left (rule 19: new work needs disk space) */
     STATUS_DISK_FULL = 2
 };
 
@@ -34,7 +34,8 @@ RECORD_DECLARE(coordinator_info, COORDINATOR_INFO_FIELDS);
     F(ARRAY(RECORD(coordinator_info), count, COORDINATORS_MAX), list)
 RECORD_DECLARE(coordinator_infos, COORDINATOR_INFOS_FIELDS);
 
-/* The coordinators of a cluster. Only the list of its initial members has nonces (rule 30). */
+/* The coordinators of a cluster. Only the list of its initial members has nonces (rule 30: an empty
+ * node neither votes nor forms a second cluster). */
 #define MEMBER_LIST_FIELDS(F)                                                                  \
     F(UINT(uint64_t), bootstrap_id) /* tells apart clusters with the same ids and addresses */ \
     F(RECORD(coordinator_infos), members)                                                      \

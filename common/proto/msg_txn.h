@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transaction requests to the leader. All are idempotent, even across leaders (rule 7), so a caller
- * that does not learn the outcome resends the same request until its deadline. */
+/* Transaction requests to the leader. All are idempotent, even across leaders (rule 7: begin is
+ * idempotent), so a caller that does not learn the outcome resends the same request until its
+ * deadline. */
 #ifndef TG_COMMON_PROTO_MSG_TXN_H
 #define TG_COMMON_PROTO_MSG_TXN_H
 
@@ -157,7 +158,8 @@ MESSAGE_DECLARE_WITH(msg_load_done, MSG_LOAD_DONE_FIELDS, uint32_t tablet_count;
     F(ADDED(UINT(uint64_t)), leader) /* the coordinator that responds */
 MESSAGE_DECLARE(msg_txn_reply, MSG_TXN_REPLY_FIELDS);
 
-/* ---- MSG_LOAD_LEASE: get a plan and ids for small loads that need no begin (rule 24) ---- */
+/* ---- MSG_LOAD_LEASE: get a plan and ids for small loads that need no begin ----
+ * See rule 24 (a leased id begins once). */
 
 enum { LOAD_LEASE_MS = 2000, LOAD_LEASE_IDS_MAX = 256 }; /* replaying the log depends on them */
 

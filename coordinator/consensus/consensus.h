@@ -22,7 +22,7 @@ struct consensus_request {
      * TG_INVALID before it reached the log, because it does not decode.
      * - TG_UNKNOWN_OUTCOME: leadership was lost; the next leader may or may not commit it.
      * - Anything else: definitely not in the log. TG_NOT_LEADER, TG_BUSY (queue full),
-     * TG_NOSPACE (rule 19), TG_TOO_LARGE, TG_UNSUPPORTED, TG_NOMEM. */
+     * TG_NOSPACE (rule 19: new work needs disk space), TG_TOO_LARGE, TG_UNSUPPORTED, TG_NOMEM. */
     void (*done)(struct consensus_request *request, int err, const struct apply_result *result);
     void *data;
     struct consensus_request *next; /* this and the following fields are private */
@@ -57,7 +57,8 @@ enum consensus_step {
     CONSENSUS_STEP_REMOVE
 };
 
-/* The local wall clock compared with the peers' (docs/internals/transactions.md, rule 14). */
+/* The local wall clock compared with the peers' (docs/internals/transactions.md, rule 14:
+ * timestamps strictly increase). */
 enum consensus_clock {
     CONSENSUS_CLOCK_OK = 0,
     CONSENSUS_CLOCK_UNKNOWN, /* no peer has reported its time yet */

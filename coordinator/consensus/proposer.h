@@ -32,7 +32,8 @@ struct proposer_time {
     uint64_t monotonic_us;
 };
 
-/* Free space on the log disk (docs/internals/transactions.md, rule 19). */
+/* Free space on the log disk (docs/internals/transactions.md, rule 19: new work needs disk
+ * space). */
 enum proposer_disk {
     PROPOSER_DISK_OK = 0,
     PROPOSER_DISK_LOW = 1, /* accept only commands that finish existing work */

@@ -213,7 +213,8 @@ static void node_turn(struct loop_turn_hook *hook)
 /* ---- watchdogs ---- */
 
 /* While a majority has space, even a leader without it accepts work: it is about to hand over, and
- * commits need only the others (docs/internals/transactions.md, rule 19). */
+ * commits need only the others (docs/internals/transactions.md, rule 19: new work needs disk
+ * space). */
 static void node_update_admission(struct raft_node *node)
 {
     struct tg_errmsg *why = &node->core.consensus.no_space;

@@ -48,7 +48,8 @@ struct raft_node_options {
     /* Status of the other coordinators. Each callback may be NULL. */
     enum consensus_clock (*clock_state)(void *data, uint64_t wall_us, uint64_t monotonic_us);
     bool (*can_lead)(void *data, uint64_t id); /* alive, with free space and a correct clock */
-    /* Rule 19, given the state of the local disk. `why` names the voters without space, or is "". */
+    /* Checks rule 19 (new work needs disk space), given the state of the local disk. `why` names
+     * the voters without space, or is "". */
     bool (*voters_have_space)(void *data, bool local_has_space, struct tg_errmsg *why);
     bool (*has_successor)(void *data); /* another voter could take over */
     /* Asks a server for its term, in a request sent after this call. consensus_ops.report_term must follow

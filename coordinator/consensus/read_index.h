@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Read barriers without a log entry: ReadIndex (Ongaro, "Consensus: Bridging Theory and Practice",
- * section 6.4; docs/internals/transactions.md, rule 22). Pure: the caller supplies the network and the time.
+ * section 6.4; docs/internals/transactions.md, rule 22: only a confirmed leader resolves the latest
+ * version). Pure: the caller supplies the network and the time.
  *
- * A leader may have been replaced without knowing it. Its successor needed the votes of a majority, which
- * are then in a later term. So if a majority is still in the leader's term after a read has arrived, no
- * other leader had committed anything when it did.
+ * A leader may have been replaced without knowing it. Its successor needed the votes of a majority,
+ * which are then in a later term. So if a majority is still in the leader's term after a read has
+ * arrived, no other leader had committed anything when it did.
  *
  *   waiting ──a round starts──▶ confirming ──majority, and applied──▶ finished
  *                                   └──────────no majority──────────▶ a barrier in the log
  *
- * One round runs at a time, for all reads that arrived before it. It first asks only as many voters as it
- * needs. Time decides only when it asks the others, never whether a read succeeds. */
+ * One round runs at a time, for all reads that arrived before it. It first asks only as many voters
+ * as it needs. Time decides only when it asks the others, never whether a read succeeds. */
 #ifndef TG_COORDINATOR_CONSENSUS_READ_INDEX_H
 #define TG_COORDINATOR_CONSENSUS_READ_INDEX_H
 

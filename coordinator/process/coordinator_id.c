@@ -11,7 +11,7 @@
  *
  * Only then does Raft start. Until the directory has a log, a restart ignores the id and asks
  * again: with the same nonce if Raft has never run, otherwise with a new one, which gets a new id
- * (rule 30). */
+ * (rule 30: an empty node neither votes nor forms a second cluster). */
 #include <string.h>
 
 #include "common/base/log.h"

@@ -86,7 +86,8 @@ static void handle_publish(struct rpc_handlers *handlers, struct rpc_request *re
         rpc_request_fail(request, err, "malformed publish request");
         return;
     }
-    /* A leader whose log is an old copy may know only an earlier registration (rule 28). */
+    /* A leader whose log is an old copy may know only an earlier registration (rule 28: an old log
+     * is not served). */
     const struct log_points seen = store_log_points(handlers->store);
     const bool is_old_probe = message.bind_count == 0 && seen.count > 0 &&
                               message.node == atomic_load(&handlers->identity->node) &&

@@ -2,14 +2,15 @@
 /* Decides when a new load may begin, from how long the running ones wait for CPU and for a quorum
  * of stores. No I/O and no clock; not thread-safe. Times are monotonic milliseconds.
  *
- * Loads are classed by size, so that small ones do not queue behind large ones. A class has no limit
- * until its loads wait longer than the target. It then runs only as much as it has recently finished
- * within that time, which by Little's law keeps the wait near the target. PIE (RFC 8033) estimates a
- * queue's delay in the same way.
+ * Loads are classed by size, so that small ones do not queue behind large ones. A class has no
+ * limit until its loads wait longer than the target. It then runs only as much as it has recently
+ * finished within that time, which by Little's law keeps the wait near the target. PIE (RFC 8033)
+ * estimates a queue's delay in the same way.
  *
- * The others are queued. From a queue that does not drain, the newest load is taken, because its
- * client still has time (adaptive LIFO: B. Maurer, "Fail at Scale", ACM Queue, 2015). So that none
- * starves, a load goes first once it has waited longer than the clients that give up. */
+ * Loads beyond the limit are queued. From a queue that does not drain, the newest load is taken,
+ * because its client still has time (adaptive LIFO: B. Maurer, "Fail at Scale", ACM Queue, 2015).
+ * So that none starves, a load goes first once it has waited longer than the clients that give
+ * up. */
 #ifndef TG_PARTICIPANT_INGEST_ADMISSION_H
 #define TG_PARTICIPANT_INGEST_ADMISSION_H
 
@@ -31,7 +32,8 @@ enum admission_activity {
     ADMISSION_FINISHING /* waits only for replicas beyond the quorum, or for its commit */
 };
 
-/* One load. Its owner zeroes it, sets the first group, and updates the second before each tick. */
+/* One load. Its owner zeroes it, sets `data`, `user` and `size`, and updates `activity` and
+ * `progress` before each tick. */
 struct admission_ticket {
     void *data;
     uint64_t user; /* from fair_share_user() */
@@ -57,9 +59,9 @@ struct admission_class {
     double finished_bytes;              /* per target time; a moving average */
     double user_bytes[ADMISSION_USERS]; /* recently admitted */
     uint64_t peak_ms;                   /* the longest wait under this limit */
-    uint64_t calm_ms;                   /* for which no load has waited long */
-    uint64_t queued_ms;                 /* for which loads were queued under this limit */
-    uint64_t client_timeout_ms;         /* the longest after which a running load was given up */
+    uint64_t calm_ms;                   /* time during which no load has waited long */
+    uint64_t queued_ms;                 /* time during which loads were queued under this limit */
+    uint64_t client_timeout_ms; /* the highest age at which a client gave up a running load */
 };
 
 /* Starts zeroed. */
@@ -74,13 +76,14 @@ struct admission {
 bool admission_is_full(const struct admission *admission, uint64_t size);
 void admission_enqueue(struct admission *admission, struct admission_ticket *ticket,
                        uint64_t now_ms);
-/* Counts a new or queued load as running, whether or not there is room. */
+/* Counts a new or queued load as running, even if that exceeds the limit of its class. */
 void admission_run(struct admission *admission, struct admission_ticket *ticket);
-/* Does that to a queued load for which there is room and returns it, or returns NULL. Call it until
- * then after each of the next two functions. */
+/* Marks as running a queued load that the limit of its class allows, and returns it, or NULL. After
+ * admission_leave and admission_tick, call it until it returns NULL. */
 struct admission_ticket *admission_next(struct admission *admission, uint64_t now_ms);
 
-/* Whether to check now that a queued load still has a client, because the load is about to go first. */
+/* Whether to check now that a queued load still has a client, because the load is about to go
+ * first. */
 bool admission_take_probe(const struct admission *admission, struct admission_ticket *ticket,
                           uint64_t age_ms);
 

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Turns one file of a load into batches of typed rows, a chunk at a time.
  *
- * If the end of a chunk's last row can be found without parsing it, a helper thread parses the chunk
- * while the next one is read. The batches, the counts and the error log are the same either way.
+ * If the end of a chunk's last row can be found without parsing it, a helper thread parses the
+ * chunk while the next one is read. The batches, the counts and the error log are the same either
+ * way.
  *
- * The caller repeats: chunk_parser_buffer, copy input, chunk_parser_filled; once the buffer is full or
- * the input ends, chunk_parser_parse. One thread at a time. */
+ * The caller repeats: chunk_parser_buffer, copy input, chunk_parser_filled; once the buffer is full
+ * or the input ends, chunk_parser_parse. One thread at a time. */
 #ifndef TG_PARTICIPANT_INGEST_CHUNK_PARSER_H
 #define TG_PARTICIPANT_INGEST_CHUNK_PARSER_H
 
@@ -18,8 +19,8 @@ struct chunk_parser_options {
     const struct load_options *load;
     const struct load_file *file;
     const struct row_mapping *mapping;
-    const struct schema *schema; /* from which `mapping` was built, */
-    uint64_t now_us;             /* and at what time */
+    const struct schema *schema; /* from which `mapping` was built */
+    uint64_t now_us;             /* when `mapping` was built */
     size_t chunk_bytes;          /* 0 for the format's default */
     uint64_t text_bytes_max;     /* see arrow_rows_open */
     struct row_tally *tally;
@@ -41,11 +42,11 @@ void chunk_parser_close(struct chunk_parser *parser);
 int chunk_parser_buffer(struct chunk_parser *parser, uint8_t **at, size_t *len);
 void chunk_parser_filled(struct chunk_parser *parser, size_t n);
 
-/* Parses the complete rows in the buffer. With `helpers`, and unless the input is `final`, some batches
- * may be left to a later call. Returns the error of row_converter.h or of consume, after which the
- * parser can only be closed. */
+/* Parses the complete rows in the buffer. With `helpers`, and unless the input is `final`, some
+ * batches may be left to a later call. Returns the error of row_converter.h or of consume, after
+ * which the parser can only be closed. */
 int chunk_parser_parse(struct chunk_parser *parser, struct thread_pool *helpers, bool final);
-/* Consumes the batches that earlier calls have left. Errors as above. */
+/* Consumes the batches that chunk_parser_parse has left pending, and has that function's errors. */
 int chunk_parser_drain(struct chunk_parser *parser);
 
 /* Frees the buffers that helpers have finished with. */

@@ -9,18 +9,20 @@
  * A load is QUEUED while the node is overloaded (admission.h). It has no transaction yet.
  *
  * BEGINNING, WRITING, SEALING and REPORTING can fail, which leads through ABORTING to DONE. WRITING
- * pauses for EXTENDING when a row needs a partition that the plan does not list. A load that is withdrawn
- * goes from WRITING to REPORTING.
+ * pauses for EXTENDING when a row needs a partition that the plan does not list. A load that is
+ * withdrawn goes from WRITING to REPORTING.
  *
- * VALIDATING and WRITING_ON_LOOP try to spare a small load (small_load.h) its worker. They never fail
- * it: if anything is in the way, they discard their work and WRITING starts from the first byte.
+ * VALIDATING and WRITING_ON_LOOP try to spare a small load (small_load.h) its worker. They never
+ * fail it: if they cannot finish, they discard their work and WRITING starts from the first byte.
  *
- * A small load that finds a load lease (rule 24) skips BEGINNING, and its report also begins it. That too
- * is only an attempt: if anything is in the way, the load starts over from BEGINNING, which gives every
- * error its usual response. Once it has sent the report, it must pass ABORTING to learn that it may.
+ * A small load that finds a load lease (rule 24: a leased id begins once) skips BEGINNING, and its
+ * report also begins it. If this attempt fails for any reason, the load starts over from BEGINNING,
+ * which gives every error its usual response. Once it has sent the report, it must pass ABORTING to
+ * learn whether it may start over.
  *
  * Once its transaction has begun, a load fails only if the leader confirms the abort. Otherwise its
- * status is LOAD_UNKNOWN (rule 11 in docs/internals/transactions.md). */
+ * status is LOAD_UNKNOWN (docs/internals/transactions.md, rule 11: an unknown outcome is not a
+ * failure). */
 #ifndef TG_PARTICIPANT_INGEST_LOAD_H
 #define TG_PARTICIPANT_INGEST_LOAD_H
 
@@ -70,7 +72,7 @@ struct load_context {
     struct process_list *processes;  /* may be NULL */
     struct error_logs *errors;       /* may be NULL */
     struct load_history *history;    /* may be NULL; used on the loop */
-    struct load_lease_cache *leases; /* may be NULL; likewise */
+    struct load_lease_cache *leases; /* may be NULL; used on the loop */
     struct thread_pool *helpers;     /* may be NULL; runs the load_tasks of large loads */
     unsigned loads_max;              /* concurrent loads, shared as in fair_share.h */
     uint64_t memory_bytes;           /* memtable limit of one load */
@@ -87,11 +89,11 @@ struct load_context {
     /* Set by load_context_open(). */
     struct thread_pool *workers;
     atomic_uint active;
-    atomic_ullong memory_refusals;            /* loads since startup */
-    struct load *admitted;                    /* loop only */
-    unsigned begun;                           /* those of them that are not QUEUED; likewise */
-    struct admission admission;               /* likewise */
-    struct loop_timer *ticker;                /* of admission; exists while `admitted` has loads */
+    atomic_ullong memory_refusals; /* loads since startup */
+    struct load *admitted;         /* loop only */
+    unsigned begun;                /* loads in `admitted` that are not QUEUED; loop only */
+    struct admission admission;    /* loop only */
+    struct loop_timer *ticker;     /* of admission; exists while `admitted` has loads */
     uint64_t queued_total, overload_refusals; /* loads since startup; loop only */
     pthread_mutex_t lock;
     pthread_cond_t idle; /* signaled when active drops to 0 */
@@ -107,11 +109,12 @@ enum load_status {
 
 struct load_result {
     enum load_status status;
-    /* LOAD_FAIL: why. An error with a 4xx status in the table means that the request is at fault. */
+    /* LOAD_FAIL: why. An error with a 4xx status in the table means that the request is at
+     * fault. */
     int err, cause;
     int input_err;           /* LOAD_FAIL: the error of the source or the row pipeline, or 0 */
     txn_id txn;              /* 0 if none began */
-    table_id table;          /* likewise */
+    table_id table;          /* 0 if no transaction began */
     version_t version;       /* that its commit made; 0 if none or unknown */
     char label[LABEL_BYTES]; /* of the transaction */
     bool conflict;           /* LOAD_FAIL: its commit condition did not hold */
@@ -140,7 +143,8 @@ struct load_result {
     uint64_t leader;     /* the coordinator that took its report, or 0 */
 };
 
-/* Takes complete rows of one partition: one vector for each stored column. An error ends the load. */
+/* Takes complete rows of one partition: one vector for each stored column. An error ends the
+ * load. */
 typedef int load_add_rows(void *load, partition_id partition, const struct vector *columns,
                           uint32_t rows);
 
@@ -158,13 +162,14 @@ struct load_request {
     /* If not 0, the input was made for this table and schema, and any other is a conflict. */
     table_id expected_table;
     uint32_t expected_schema;
-    /* For the loads of an SQL transaction. One preallocates AUTO_INCREMENT values, and a later one gives them to
-     * its rows instead of generating others. */
+    /* For the loads of an SQL transaction. One preallocates AUTO_INCREMENT values, and a later one
+     * gives them to its rows instead of generating others. */
     uint64_t auto_preallocate;
     const int64_t *auto_given;
     size_t auto_given_count;
-    /* Optional, with options->join. If the input fails, the load reports no rows, so that the transaction can
-     * still commit. It then sets this, and ends as LOAD_FAIL. An overwrite cannot be withdrawn. */
+    /* Optional, with options->join. If the input fails, the load reports no rows, so that the
+     * transaction can still commit. It then sets this, and ends as LOAD_FAIL. An overwrite cannot
+     * be withdrawn. */
     bool *withdrawn;
     /* All keys were read from the table, so its AUTO_INCREMENT already avoids them. */
     bool has_stored_keys;
@@ -176,26 +181,28 @@ struct load_request {
                 struct tg_errmsg *msg);
     /* Optional; called once on the loop. Asks the caller to buffer the input and then call
      * load_input_ready(), which saves a small load the cost of a worker blocking for it. If the
-     * source has `accept`, only one of the two is called, and only once the options are found valid. */
+     * source has `accept`, only one of `accept` and `prefetch` is called, and only once the options
+     * are found valid. */
     void (*prefetch)(void *data);
     /* Optional, with prefetch; called on the loop. Gets the whole input, size_hint bytes, if it has
      * arrived. Does not consume it: the worker may still read it from the source. */
     bool (*peek)(void *data, struct slice *body);
-    /* Set for uploads; called on the loop while the load is queued. Should lead to load_cancel() if the
-     * client has gone. */
+    /* Set for uploads; called on the loop while the load is queued. Should lead to load_cancel() if
+     * the client has gone. */
     void (*probe_client)(void *data);
     /* Optional; called on any thread. Must make source->read fail instead of block. */
     void (*interrupt)(void *data);
-    /* Optional, both or neither; called on the worker. The second follows the end of the input, and may run a
-     * load with commit_options.of_rejected in the transaction. Its error aborts that. */
+    /* Optional, both or neither; called on the worker. store_rejected is called after the input
+     * ends, and may run a load with commit_options.of_rejected in the transaction. If it fails, the
+     * transaction is aborted. */
     error_log_reject *reject;
     int (*store_rejected)(void *data, txn_id txn, struct tg_errmsg *msg);
-    /* Optional; called on the loop once the rows are written. Fills in the progress of a job that is
-     * to be committed with them, which the load then owns. An error aborts the load. */
+    /* Optional; called on the loop once the rows are written. Fills in the progress of a job that
+     * is to be committed with them, which the load then owns. An error aborts the load. */
     int (*attach)(void *data, const struct load_result *result, struct job_batch *batch,
                   struct tg_errmsg *msg);
-    /* Called once on the loop, never from within a function below, and after everything that the
-     * source posted to the loop. The load and the result are freed when it returns. */
+    /* Called once on the loop, never from within a function of this header, and after everything
+     * that the source posted to the loop. The load and the result are freed when it returns. */
     void (*done)(void *data, const struct load_result *result);
     void *data;
 };

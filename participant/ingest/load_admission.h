@@ -37,7 +37,7 @@ struct load {
     bool needs_repair;
     bool is_small; /* it may be written on the loop */
     bool prefetched;
-    struct load_lease_claim claim; /* while it has a lease, pipeline.plan is borrowed from that */
+    struct load_lease_claim claim; /* if it has a lease, that lease lends pipeline.plan */
     int worker_err;
     struct plan_fetch *fetch; /* while EXTENDING */
     struct loop_call fetch_post;
@@ -52,13 +52,15 @@ struct load {
 
 /* Gives a new load its slot and its request id. An error has its message in pipeline.msg. */
 int load_admission_check(struct load *load);
-/* Returns whether the load may begin now. Otherwise start its timer, which fires early on admission. */
+/* Returns whether the load may begin now. Otherwise start its timer, which fires early on
+ * admission. */
 bool load_admission_enter(struct load *load);
-/* For a QUEUED load: returns 1 if it may begin, 0 if it must poll again, or an error as above. */
+/* For a QUEUED load: returns 1 if it may begin, 0 if it must poll again, or an error whose message
+ * is in pipeline.msg. */
 int load_admission_poll(struct load *load);
 /* What the load's next begin asks of the leader. May probe the client. */
 enum backlog_action load_admission_on_backlog(struct load *load);
-/* Also accepts a load that has not entered. */
+/* Removes the load from admission control. Safe even without load_admission_enter. */
 void load_admission_leave(struct load *load);
 
 #endif

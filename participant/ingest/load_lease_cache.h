@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The load leases that this node holds (rule 24), with their decoded plans.
+/* The load leases that this node holds (rule 24: a leased id begins once), with their decoded
+ * plans.
  *
  * A lease costs a log entry and ids, so the cache asks for one only while a table gets small loads
- * frequently, and does so in the background: no load waits for a lease. It need not know whether a lease
- * is still valid, because the log checks that. Loop only. */
+ * frequently, and does so in the background: no load waits for a lease. It need not know whether a
+ * lease is still valid, because the log checks that. Loop only. */
 #ifndef TG_PARTICIPANT_INGEST_LOAD_LEASE_CACHE_H
 #define TG_PARTICIPANT_INGEST_LOAD_LEASE_CACHE_H
 
@@ -21,7 +22,7 @@ struct leased_table {
     struct load_lease_cache *cache;
     char db[NAME_BYTES], table[NAME_BYTES];
     uint64_t second_ms;           /* when the current second of counting began */
-    uint32_t loads, loads_before; /* in it, and in the one before */
+    uint32_t loads, loads_before; /* in the current second, and in the one before */
     bool asking;
     uint64_t asked_ms, asked_epoch;
     uint64_t retry_ms; /* no request until then */
@@ -47,8 +48,9 @@ struct load_lease_claim {
 /* All claims must be released, and the calls to the leader must have ended. */
 void load_lease_cache_close(struct load_lease_cache *cache);
 
-/* If the table has a lease under which the load qualifies as small, takes the next ids and returns true.
- * *plan must be empty. It gets its own schema, and shares the rest with other loads, read-only. */
+/* If the table has a lease under which the load qualifies as small, takes the next ids and returns
+ * true. *plan must be empty. It gets its own schema, and shares the rest with other loads,
+ * read-only. */
 bool load_lease_cache_claim(struct load_lease_cache *cache, const char *db, const char *table,
                             const struct load_options *options, uint64_t bytes,
                             struct load_lease_claim *claim, struct msg_txn_begin_reply *plan);
@@ -57,7 +59,8 @@ void load_lease_claim_release(struct load_lease_claim *claim, struct msg_txn_beg
 
 /* Counts a successful load that used a lease or could have, and asks for one if that is due. */
 void load_lease_cache_count(struct load_lease_cache *cache, const char *db, const char *table);
-/* A load has written its rows in vain. Drops the table's leases and starts counting again. */
+/* Drops the table's leases and restarts its count of loads. Call it when a leased load has to
+ * discard the rows that it wrote. */
 void load_lease_cache_forget(struct load_lease_cache *cache, const char *db, const char *table);
 /* Drops the leases that have expired, or that the cluster's txn_low_water shows to have ended. */
 void load_lease_cache_trim(struct load_lease_cache *cache, txn_id low_water);

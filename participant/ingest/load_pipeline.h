@@ -22,9 +22,9 @@ struct load_pipeline {
     struct load_source *source;
     struct load_result *result;
     struct live_request live; /* live.stopped may be set at any time */
-    atomic_bool canceled;     /* likewise */
+    atomic_bool canceled;     /* may be set at any time */
     atomic_bool is_reading;   /* the worker is in its source; may be read at any time */
-    atomic_ullong progress;   /* bytes read and written; likewise */
+    atomic_ullong progress;   /* bytes read and written; may be read at any time */
     uint64_t epoch;
     node_id node;
     uint64_t deadline_ms;
@@ -50,17 +50,20 @@ struct load_pipeline {
 /* Returns TG_CANCELED or TG_TIMEOUT if the load must stop, otherwise 0. */
 int load_pipeline_check(struct load_pipeline *pipeline, struct tg_errmsg *msg);
 
-/* Counts a rejection by the memory limit, whose reason is in pipeline->msg, and returns TG_NOMEM. */
+/* Counts a rejection by the memory limit, whose reason is in pipeline->msg, and returns
+ * TG_NOMEM. */
 int load_pipeline_no_memory(struct load_pipeline *pipeline);
 
-/* Reads all input, sends the rowsets to their replicas and asks those to seal them. Blocks. On success
- * fills in pipeline->report, except for what is sealed, and leaves pipeline->replicator to be polled;
- * on failure sets pipeline->msg. load_body_close() must follow in either case. */
+/* Reads all input, sends the rowsets to their replicas and asks those to seal them. Blocks. On
+ * success fills in pipeline->report, except for what is sealed, and leaves pipeline->replicator to
+ * be polled; on failure sets pipeline->msg. load_body_close() must follow in either case. */
 int load_body_run(struct load_pipeline *pipeline);
-/* For a load that qualifies (small_load.h): does the same with `body` on the loop and returns true, if
- * that succeeds without blocking and filters no row. Otherwise it has had no effect. */
+/* Does the work of load_body_run() on the loop, for a small load (small_load.h) whose input is
+ * `body`. Returns true if that succeeds without blocking and filters no row. Otherwise it has had
+ * no effect. */
 bool load_body_try(struct load_pipeline *pipeline, struct slice body);
-/* For such a load: whether load_body_run() would get as far as to accept the input. Has no effect. */
+/* For a small load (small_load.h): whether load_body_run() would pass the checks that it makes
+ * before it accepts the input. Has no effect. */
 bool load_body_validate(struct load_pipeline *pipeline);
 /* Closes the replicator and releases the load's memory. */
 void load_body_close(struct load_pipeline *pipeline);

@@ -23,7 +23,7 @@ struct load_preview {
     bool lacks_partition; /* a row has none in `table`, but a load might find or create one */
 };
 
-/* `body` is uncompressed. Returns false if only a load can tell the result. */
+/* Converts the uncompressed `body`. Returns false if only a real load can tell the result. */
 bool load_preview_run(struct load_preview *preview, struct slice body);
 
 #endif

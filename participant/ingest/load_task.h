@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A piece of a load's work that runs on a helper thread if the pool accepts it, and otherwise on the
- * load's worker. A task waits only for memory, so waiting for one takes bounded time. */
+/* A piece of a load's work that runs on a helper thread if the pool accepts it, and otherwise on
+ * the load's worker. A task waits only for memory, so waiting for one takes bounded time. */
 #ifndef TG_PARTICIPANT_INGEST_LOAD_TASK_H
 #define TG_PARTICIPANT_INGEST_LOAD_TASK_H
 
@@ -15,7 +15,7 @@ struct load_task {
     void *data;
     bool submitted;
     atomic_bool done;
-    int err; /* unless submitted */
+    int err; /* the result of `run`, unless `submitted` */
     struct thread_pool_item work;
     struct completion completion;
 };

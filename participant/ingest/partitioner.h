@@ -7,7 +7,8 @@
 #include "common/proto/msg_txn.h"
 #include "formats/convert/row_converter.h"
 
-/* Has the leader create these partitions, and decodes a plan with all of the table's into *plan. Blocks. */
+/* Has the leader create these partitions, and decodes a plan with all of the table's partitions
+ * into *plan. Blocks. */
 typedef int partitioner_fetch(void *ctx, const struct partition_map *create,
                               struct msg_txn_begin_reply *plan);
 
@@ -21,19 +22,19 @@ struct partitioner {
 
     uint32_t *partitions; /* per row of the last batch: its index in the plan; NULL if all are 0 */
     uint32_t *selected;
-    uint32_t capacity; /* of both, in rows */
+    uint32_t capacity; /* of `partitions` and `selected`, in rows */
     bool *named;       /* per partition; NULL without the partitions header */
     struct partition_index index;
     struct buf key;
 };
 
-/* `names` is the partitions header, or NULL; with it the plan must be complete. Returns 0, TG_NOMEM,
- * or TG_INVALID for an unknown name. Close the partitioner in either case. */
+/* `names` is the partitions header, or NULL; with it the plan must be complete. Returns 0,
+ * TG_NOMEM, or TG_INVALID for an unknown name. Close the partitioner in either case. */
 int partitioner_open(struct partitioner *p, const char *names, struct tg_errmsg *msg);
-/* It can then be opened again. */
+/* Frees the partitioner's buffers. It can then be opened again. */
 void partitioner_close(struct partitioner *p);
-/* Sets p->partitions. Rows without a partition are logged, with their `source`, and removed from the
- * batch's selection. Returns 0, TG_NOMEM, the error of a fetch, or TG_REFUSED with msg. */
+/* Sets p->partitions. Rows without a partition are logged, with their `source`, and removed from
+ * the batch's selection. Returns 0, TG_NOMEM, the error of a fetch, or TG_REFUSED with msg. */
 int partitioner_run(struct partitioner *p, struct row_batch *batch, const struct field_rows *source,
                     struct tg_errmsg *msg);
 

@@ -2,8 +2,9 @@
 /* Streams a load's encoded blocks to the replicas of their tablets, then seals the rowsets.
  *
  * A replica that fails or stalls is dropped from the load and lags once the load commits. The
- * load continues as long as every tablet has a quorum (rule 20 in docs/internals/transactions.md). A
- * replicator is used by one thread at a time. A bucket, of whichever partition, is an index into the plan's tablets. */
+ * load continues as long as every tablet has a quorum (docs/internals/transactions.md, rule 20: a
+ * slow replica cannot stall a load). A replicator is used by one thread at a time. A bucket, of
+ * whichever partition, is an index into the plan's tablets. */
 #ifndef TG_PARTICIPANT_INGEST_REPLICATOR_H
 #define TG_PARTICIPANT_INGEST_REPLICATOR_H
 
@@ -29,7 +30,7 @@ enum {
     REPLICATOR_POLL_MS = 100 /* how often a wait checks the clock and whether to stop */
 };
 
-/* How long a load has waited for replicas: for room in a backlog, or for the seals. */
+/* How long a load has waited for replicas: for a full backlog to shrink, or for the seals. */
 struct replica_waits {
     _Atomic node_id current; /* awaited now, or 0; any thread may read it */
     node_id slowest;         /* awaited longest, or 0 */
@@ -58,9 +59,10 @@ struct replicator;
 /* Copies options; what they point to must outlive the replicator. Returns TG_CORRUPT
  * if the plan has a replica on an unlisted node. */
 int replicator_open(const struct replicator_options *options, struct replicator **replicator);
-/* Must be called after tablets or nodes were appended to the plan. Errors as above. */
+/* Must be called after tablets or nodes were appended to the plan. Returns TG_CORRUPT if the plan
+ * has a replica on an unlisted node. */
 int replicator_follow_plan(struct replicator *replicator);
-/* Lowers the bytes in flight per node below the option's, but not below one message. */
+/* Lowers the limit on bytes in flight per node from backlog_bytes, but not below one message. */
 void replicator_limit_backlog(struct replicator *replicator, size_t bytes);
 /* Does not wait for requests in flight. Accepts NULL. */
 void replicator_close(struct replicator *replicator);
@@ -71,12 +73,12 @@ int replicator_piece(struct replicator *replicator, uint32_t bucket, uint64_t of
                      struct slice content, struct tg_errmsg *msg);
 
 /* Asks the replicas to seal the complete rowset of each buckets[i] with metas[i]. Does not wait.
- * Only the functions below and replicator_close() may follow. */
+ * Afterwards the replicator may only be polled, woken, queried and closed. */
 void replicator_seal(struct replicator *replicator, const uint32_t *buckets,
                      const struct rowset_meta *const *metas, uint32_t count);
 
-/* The same for rowsets that share one block, which is sent with the seals instead of as pieces. The buckets
- * are those of its ranges, in order. */
+/* Like replicator_seal, for rowsets that share one block, which is sent with the seals instead of
+ * as pieces. The buckets are those of its ranges, in order. */
 void replicator_seal_shared(struct replicator *replicator, const uint32_t *buckets, uint32_t count,
                             const struct rowset_meta *whole, struct slice content);
 
@@ -84,15 +86,16 @@ void replicator_seal_shared(struct replicator *replicator, const uint32_t *bucke
  * otherwise TG_QUORUM or TG_CANCELED. Does not wait.
  *
  * After false, wake(data) is called exactly once, on any thread: when responses may have decided
- * the outcome, or by replicator_wake(). Until then the replicator must be neither polled nor closed. */
+ * the outcome, or by replicator_wake(). Until then the replicator must be neither polled nor
+ * closed. */
 bool replicator_poll(struct replicator *replicator, void (*wake)(void *data), void *data, int *err,
                      struct tg_errmsg *msg);
-/* Calls the last poll's wake, unless a response has done so. Call it every REPLICATOR_POLL_MS, since
- * only a poll notices stragglers, timeouts and stop requests. */
+/* Calls the last poll's wake, unless a response has done so. Call it every REPLICATOR_POLL_MS,
+ * since only a poll notices stragglers, timeouts and stop requests. */
 void replicator_wake(struct replicator *replicator);
 
-/* Whether the quorum of some rowset includes a slow replica that was still catching up. The leader accepts
- * the report only once that replica is healthy. */
+/* Whether the quorum of some rowset includes a slow replica that was still catching up. The leader
+ * accepts the report only once that replica is healthy. */
 bool replicator_needs_repair(const struct replicator *replicator);
 
 /* Whether every rowset is sealed on a quorum. May be called between a poll and its wake. */

@@ -49,7 +49,8 @@ struct tablet_router {
     size_t memory;          /* bytes in the tablets' memtables */
     size_t memory_limit;    /* of the last batch */
     uint64_t rows;          /* added so far */
-    /* The caller may lower it; more tablets must share a block, or fail with TG_LIMIT. */
+    /* The most tablets with an output; the caller may lower it. A load with more tablets must use a
+     * shared block, or fails with TG_LIMIT. */
     uint32_t outputs_max;
     uint32_t bucket_count;
     struct tablet_output **outputs; /* per bucket; NULL until it gets a row */
@@ -66,18 +67,18 @@ struct tablet_router {
     uint32_t *buckets;
     uint32_t *starts; /* bucket_count + 1 */
     const struct vector **distribution;
-    /* A small first batch, with its order and starts above; further small ones may extend it. If no other
-     * follows, the tablets get their rows one after the other and can share one memtable. */
+    /* A small first batch, indexed by `order` and `starts`; further small ones may extend it. If no
+     * other follows, the tablets get their rows one after the other and can share one memtable. */
     struct memtable first;
-    /* They may instead share one block, which is not emitted. */
-    struct buf shared; /* empty if they do not */
+    /* One block with the rows of `first` for all tablets. It is not passed to `emit`. */
+    struct buf shared; /* empty if the tablets share no block */
     struct rowset_writer shared_writer;
     struct rowset_meta view;
     struct rowset_block_ref view_block;
 };
 
-/* Whether the tablets may share a block. A version has at most one shared rowset, so that a bulk version
- * keeps at most one such block. */
+/* Whether the tablets may share a block. A version has at most one shared rowset, so that a bulk
+ * version keeps at most one such block. */
 static inline bool tablet_router_may_share(const struct msg_txn_begin_reply *plan)
 {
     return plan->load_no <= 1;
@@ -87,8 +88,8 @@ void tablet_router_init(struct tablet_router *router, const struct msg_txn_begin
                         tablet_router_emit *emit, void *ctx);
 void tablet_router_close(struct tablet_router *router);
 
-/* Sets the pool for later flushes. NULL, the default, also completes those in progress and frees their
- * memory. Errors as below. */
+/* Sets the pool for later flushes. NULL, the default, also completes those in progress and frees
+ * their memory. Errors are those of tablet_router_add. */
 int tablet_router_set_helpers(struct tablet_router *router, struct thread_pool *helpers);
 
 /* Adds the batch's selected rows, then flushes memtables to stay within memory_limit bytes.
@@ -97,14 +98,14 @@ int tablet_router_set_helpers(struct tablet_router *router, struct thread_pool *
 int tablet_router_add(struct tablet_router *router, const struct row_batch *batch,
                       const uint32_t *partitions, size_t memory_limit);
 
-/* Flushes and frees memtables, largest first, until at most memory_limit bytes remain. Also frees the
- * buffers for flushing. Errors as above. */
+/* Flushes and frees memtables, largest first, until at most memory_limit bytes remain. Also frees
+ * the buffers for flushing. Errors are those of tablet_router_add. */
 int tablet_router_release(struct tablet_router *router, size_t memory_limit);
 /* Flushes all memtables and finalizes the rowset metadata. */
 int tablet_router_finish(struct tablet_router *router);
 
-/* Returns a touched bucket's rowset metadata, complete after tablet_router_finish(). That of a shared
- * rowset is valid until the next call. */
+/* Returns a touched bucket's rowset metadata, complete after tablet_router_finish(). That of a
+ * shared rowset is valid until the next call. */
 struct rowset_meta *tablet_router_meta(struct tablet_router *router, uint32_t bucket);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Registry of the loads running on this node, by request id. Heartbeats report them to the leader
- * (rule 7 in docs/internals/transactions.md), whose response names those to stop. Thread-safe. */
+ * (docs/internals/transactions.md, rule 7: begin is idempotent), whose response names those to
+ * stop. Thread-safe. */
 #ifndef TG_PARTICIPANT_LINK_LIVE_REQUESTS_H
 #define TG_PARTICIPANT_LINK_LIVE_REQUESTS_H
 

@@ -2,7 +2,8 @@
 /* Registers this participant with the cluster, then sends heartbeats.
  *
  * Each registration presents the last accepted nonce and a new one, which lets the leader fence a
- * stale copy of the data directory (rule 13 in docs/internals/transactions.md):
+ * stale copy of the data directory (docs/internals/transactions.md, rule 13: stale participants are
+ * fenced):
  *
  * 1. If a previous run left a pending nonce, repeat that registration first.
  * 2. Generate a nonce and save it as pending.

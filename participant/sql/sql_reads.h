@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Collects what a statement reads in work->reads, for the commit to check (rule 32), and reserves it
- * after conflicts (rule 31). For the statement's worker; errors are reported in work->ctx. */
+/* Collects what a statement reads in work->reads (rule 32: a commit checks its reads), and reserves
+ * it after conflicts (rule 31: a reservation only delays). For the statement's worker; errors are
+ * reported in work->ctx. */
 #ifndef TG_PARTICIPANT_SQL_SQL_READS_H
 #define TG_PARTICIPANT_SQL_SQL_READS_H
 

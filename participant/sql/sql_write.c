@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Repeats a write whose commit met a conflict. After two, each attempt reserves what the previous
- * one has read (rule 31). */
+ * one has read (rule 31: a reservation only delays). */
 #include "participant/sql/sql_write.h"
 
 #include <sys/param.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Inspects libraft's files to decide whether a server may start. A server that lost its log must
  * not rejoin under its old id, because it may have acknowledged entries that it no longer has
- * (docs/internals/transactions.md, rule 12). */
+ * (docs/internals/transactions.md, rule 12: coordinator ids are never reused). */
 #ifndef TG_COORDINATOR_CONSENSUS_LIBRAFT_COMPAT_RAFT_DIR_H
 #define TG_COORDINATOR_CONSENSUS_LIBRAFT_COMPAT_RAFT_DIR_H
 

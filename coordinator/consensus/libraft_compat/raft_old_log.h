@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Limits the harm of a server that was started from an old copy of its directory (rule 28), which
- * Raft assumes never to happen. No measure here changes the messages' format, or refuses anything that a
- * correct history needs. Labels such as B1 refer to README.md. */
+/* Limits the harm of a server that was started from an old copy of its directory (rule 28: an old
+ * log is not served), which Raft assumes never to happen. No measure here changes the messages'
+ * format, or refuses anything that a correct history needs. Labels such as B1 refer to
+ * README.md. */
 #ifndef TG_COORDINATOR_CONSENSUS_LIBRAFT_COMPAT_RAFT_OLD_LOG_H
 #define TG_COORDINATOR_CONSENSUS_LIBRAFT_COMPAT_RAFT_OLD_LOG_H
 

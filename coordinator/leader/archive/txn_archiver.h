@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Moves finished transactions out of memory, oldest first: it writes a batch to the archive and, once
- * that is visible, proposes its eviction (rule 21). Both steps are idempotent, so a new leader starts
- * over. */
+/* Moves finished transactions out of memory, oldest first: it writes a batch to the archive and,
+ * once that is visible, proposes its eviction (rule 21: archive before eviction). Both steps are
+ * idempotent, so a new leader starts over. */
 #ifndef TG_COORDINATOR_LEADER_ARCHIVE_TXN_ARCHIVER_H
 #define TG_COORDINATOR_LEADER_ARCHIVE_TXN_ARCHIVER_H
 

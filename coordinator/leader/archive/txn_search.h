@@ -2,7 +2,8 @@
 /* Finds transactions wherever they are, in memory or in the archive. Use it on the leader's loop.
  *
  * Matches in memory are copied when the search starts. Everything evicted before then is in the
- * archive (rule 21), so a concurrent eviction cannot hide a transaction. */
+ * archive (rule 21: archive before eviction), so a concurrent eviction cannot hide a
+ * transaction. */
 #ifndef TG_COORDINATOR_LEADER_ARCHIVE_TXN_SEARCH_H
 #define TG_COORDINATOR_LEADER_ARCHIVE_TXN_SEARCH_H
 

@@ -22,7 +22,9 @@
 
 /* The leader's local settings; see the coordinator's options. */
 struct daemon_options {
-    uint64_t publish_wait_ms;      /* then one healthy replica per tablet suffices (rule 4) */
+    /* After this wait, one healthy replica per tablet suffices (rule 4: a commit always
+     * finishes). */
+    uint64_t publish_wait_ms;
     uint64_t precommit_timeout_ms; /* measured from the precommit */
     uint64_t replace_dead_ms;      /* 0: never */
     bool balance;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A new leader compares its log with what the participants have seen committed (rule 28). Raft
- * assumes that no disk goes back in time. If a majority's did, it elects a leader that lacks
- * acknowledged commits, and only the participants can tell.
+/* A new leader compares its log with what the participants have seen committed (rule 28: an old log
+ * is not served). Raft assumes that no disk goes back in time. If a majority's did, it elects a
+ * leader that lacks acknowledged commits, and only the participants can tell.
  *
  *     LOG_UNCHECKED ── the probes agree, or LOG_CHECK_MS pass ──▶ LOG_CURRENT
  *        │    ▲                                                       │
@@ -10,8 +10,8 @@
  *
  * The barrier excludes the innocent cause: that this leader has been replaced. Unless the result is
  * LOG_CURRENT, the leader serves no data and runs no daemon, so it neither changes its log nor has
- * anything deleted. Reads and new loads also wait for the first participant, however long that takes.
- * Each leadership starts over. Loop thread only. */
+ * anything deleted. Reads and new loads also wait for the first participant, however long that
+ * takes. Each leadership starts over. Loop thread only. */
 #ifndef TG_COORDINATOR_LEADER_DAEMON_LOG_CHECK_H
 #define TG_COORDINATOR_LEADER_DAEMON_LOG_CHECK_H
 

@@ -148,7 +148,8 @@ bool health_is_stopping(const struct health *health, node_id node);
 /* Time since the last heartbeat, or since the start of leadership if there was none. */
 uint64_t health_heartbeat_age_ms(const struct health *health, node_id node, uint64_t now_ms);
 /* True if the load cannot still be running: its node's lease expired, its epoch ended, or a
- * heartbeat sent after the load began does not list it (rule 7 in docs/internals/transactions.md). */
+ * heartbeat sent after the load began does not list it (docs/internals/transactions.md, rule 7:
+ * begin is idempotent). */
 bool health_load_is_lost(const struct health *health, const struct participants *participants,
                          const struct request_key *key, uint64_t now_ms);
 /* True if the heartbeat lists tablets that no longer have a replica on the node. */

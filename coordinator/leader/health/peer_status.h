@@ -11,12 +11,13 @@
 #include "common/types/ids.h"
 
 enum {
-    PEER_POLL_MS = 500,               /* polling interval */
-    PEER_TIMEOUT_MS = 1000,           /* request timeout */
-    PEER_ALIVE_MS = 2500,             /* a peer is alive for this long after a response */
-    PEER_FRESH_MS = 10000,            /* its clock and disk status are used for this long */
-    PEER_CLOCK_AHEAD_US_MAX = 500000, /* tolerated skew (docs/internals/transactions.md rule 14) */
-    PEER_WRITE_MS_MAX = 500,          /* with an older running write, a peer is no successor */
+    PEER_POLL_MS = 500,     /* polling interval */
+    PEER_TIMEOUT_MS = 1000, /* request timeout */
+    PEER_ALIVE_MS = 2500,   /* a peer is alive for this long after a response */
+    PEER_FRESH_MS = 10000,  /* its clock and disk status are used for this long */
+    /* Tolerated skew (docs/internals/transactions.md rule 14: timestamps strictly increase). */
+    PEER_CLOCK_AHEAD_US_MAX = 500000,
+    PEER_WRITE_MS_MAX = 500, /* with an older running write, a peer is no successor */
     PEER_TABLE_MAX = COORDINATORS_MAX
 };
 

@@ -32,7 +32,7 @@ struct coordinator_view {
     uint64_t leader; /* 0 if none is known */
     bool is_leader;
     uint64_t applied_index;
-    bool has_old_log; /* rule 28 */
+    bool has_old_log; /* rule 28: an old log is not served */
     enum status_disk disk;
     const struct state *state;
     const struct peer_table *peers;

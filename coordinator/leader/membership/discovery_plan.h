@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides what a coordinator does that has no log (rule 30). Pure.
+/* Decides what a coordinator does that has no log (rule 30: an empty node neither votes nor forms a
+ * second cluster). Pure.
  *
  * It gets an id in one of two ways, and each gives an id to one data directory only:
  *

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides whether a participant without a configured id takes over the id that is registered at its
- * address. That is a rejoin (rule 13): the id's replicas lag until they are verified and repaired.
+ * address. That is a rejoin (rule 13: stale participants are fenced): the id's replicas lag until
+ * they are verified and repaired.
  *
  * An empty directory may be a disk that is merely not mounted. So a takeover waits while the id has
  * anything that no running participant has, and the directory that was replaced can take the id

@@ -65,7 +65,7 @@ struct status_facts {
     struct node_set verifying, incomplete;
     uint64_t replicas_left; /* to be repaired or copied */
     uint64_t repair_s;      /* an estimate of how long that takes; 0: unknown */
-    bool log_is_old;        /* rule 28 */
+    bool log_is_old;        /* rule 28: an old log is not served */
     bool is_state_full, is_label_memory_full;
     uint32_t near_limits;
     uint64_t user_tables; /* including those without a defect */

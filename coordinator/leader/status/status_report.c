@@ -120,7 +120,7 @@ static void judge_coordinators(struct report *report)
     add_if(report, facts->leader != 0 && facts->leader != facts->self,
            PROBLEM_leader_not_responding, leader, NULL);
     add_if(report, full != 0 && 2 * (voters - __builtin_popcountll(down | full)) <= voters,
-           PROBLEM_coordinators_full, down | full, NULL); /* rule 19 */
+           PROBLEM_coordinators_full, down | full, NULL); /* rule 19: new work needs disk space */
 }
 
 static void judge_participants(struct report *report)

@@ -53,9 +53,10 @@ struct publish_read {
     void *data;
 };
 
-/* Publishes the versions at once, and waits until a majority of each tablet has received them, or all of
- * its replicas that respond in time. So success does not mean that any has: replicas check that (rule 1),
- * and the reader waits for the tablets that it needs. Only on the leader. */
+/* Publishes the versions at once, and waits until a majority of each tablet has received them, or
+ * all of its replicas that respond in time. So success does not mean that any has: replicas check
+ * that (rule 1: version gaps are detected), and the reader waits for the tablets that it needs.
+ * Only on the leader. */
 void publish_daemon_await(struct daemon *daemon, const struct publish_read *read);
 
 #endif

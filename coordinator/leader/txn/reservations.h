@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides which commits wait for a statement or transaction that has met repeated conflicts (rule 31).
+/* Decides which commits wait for a statement or transaction that has met repeated conflicts
+ * (rule 31: a reservation only delays).
  *
- * Reservations exist only in the leader's memory, and only delay proposals. Losing one costs its statement
- * another attempt; what keeps data safe is the check of its reads at the commit.
+ * Reservations exist only in the leader's memory, and only delay proposals. Losing one costs its
+ * statement another attempt; what keeps data safe is the check of its reads at the commit.
  *
  * A table's reservations take turns in order of arrival:
  *

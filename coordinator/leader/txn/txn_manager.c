@@ -4,10 +4,11 @@
  * Each request becomes one command. A two-phase request that matches no transaction waits for a
  * barrier instead, so that "not found" is linearizable too. The response is sent when the command
  * is applied, or, for a commit, when the transaction is VISIBLE or the wait times out. Most
- * commits make it VISIBLE themselves (rule 23).
+ * commits make it VISIBLE themselves (rule 23: visible before bound).
  *
  * If apply needs an evicted transaction, the manager fetches it from the archive and responds as if
- * it were in memory. A begin whose label turns out to be free is proposed again with that verdict. */
+ * it were in memory. A begin whose label turns out to be free is proposed again with that
+ * verdict. */
 #include "coordinator/leader/txn/txn_manager.h"
 
 #include <inttypes.h>
@@ -187,7 +188,8 @@ static void on_fetched(void *data, int err, const char *error, const struct txn 
     if (free_if_orphaned(call))
         return;
     if (err != 0) {
-        /* A participant must keep asking until it knows the outcome of its load (rule 11). */
+        /* A participant must keep asking until it knows the outcome of its load (rule 11: an
+         * unknown outcome is not a failure). */
         fail_call(call, type == COMMAND_LOAD_DONE || type == COMMAND_LOAD_FAILED ? TG_BUSY : err,
                   TG_ERRMSG(error));
     } else if (state_archived_result(state_of(call), &call->command, txn, &result)) {
@@ -280,7 +282,7 @@ static struct command_load_done *committing_report(struct command *command)
     return report != NULL && report->message.finish == LOAD_FINISH_COMMIT ? report : NULL;
 }
 
-/* Returns true if the commit waits for a reservation (rule 31). */
+/* Returns true if the commit waits for a reservation (rule 31: a reservation only delays). */
 static bool hold_back(struct txn_call *call)
 {
     struct txn_manager *m = call->manager;
@@ -578,7 +580,7 @@ static void respond_or_wait(struct txn_call *call, const struct txn *txn, uint64
         respond_with_state(call, txn, 0, TG_ERRMSG(""));
 }
 
-/* ---- Reservations (rule 31) ---- */
+/* ---- Reservations (rule 31: a reservation only delays) ---- */
 
 static void respond_to_reserve(struct txn_call *call, bool granted)
 {
@@ -787,7 +789,7 @@ void txn_manager_load_failed(struct txn_manager *m, const struct msg_load_failed
     propose(call);
 }
 
-/* ---- Leased loads (rule 24) ---- */
+/* ---- Leased loads (rule 24: a leased id begins once) ---- */
 
 /* The state may be later than the grant, but while the lease lasts its plan is the same. */
 static void respond_to_lease(struct txn_call *call, const struct apply_result *result,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Selects transactions to abort. A pure function; its decisions take effect through the
- * log, as compare-and-set (rules 8 and 9). */
+ * log (rule 8: automatic aborts are compare-and-set; rule 9: timeouts use elapsed time). */
 #ifndef TG_COORDINATOR_LEADER_TXN_TXN_SWEEPER_H
 #define TG_COORDINATOR_LEADER_TXN_TXN_SWEEPER_H
 

@@ -23,9 +23,9 @@ struct apply_result {
     uint64_t time_us;
     txn_id first_leased; /* LOAD_LEASE */
     uint64_t expired;    /* an automatic CLEAN_BEGIN: versions that the horizon of `table` passed */
-    /* REPLICA_STEPS: a bit for each refused step. `msg` has the reason of one. */
+    /* REPLICA_STEPS: a bit for each refused step. `msg` explains one of the refusals. */
     uint8_t refused[REPLICA_STEPS_MAX / 8];
-    bool has_mismatch; /* that one was refused with TG_DIGEST */
+    bool has_mismatch; /* the step that `msg` explains was refused with TG_DIGEST */
 };
 
 /* Whether a step of the command from replica_steps_command was refused. */
@@ -36,19 +36,22 @@ static inline bool apply_step_was_refused(const struct apply_result *result, uin
 
 /* The only source of time for the commands of a batch. */
 struct batch_header {
-    uint64_t timestamp_us;     /* the batch's i-th timestamp is timestamp_us + i */
-    uint64_t elapsed_delta_ms; /* the leader's monotonic time since its previous batch (rule 9) */
-    uint32_t count;            /* of commands */
+    uint64_t timestamp_us; /* the batch's i-th timestamp is timestamp_us + i */
+    /* The leader's monotonic time since its previous batch (rule 9: timeouts use elapsed time). */
+    uint64_t elapsed_delta_ms;
+    uint32_t count; /* of commands */
 };
 
 /* Advances the timestamp and elapsed time for a new batch. Returns TG_INVALID unless the timestamp
- * increases (rule 14); every coordinator then skips the whole batch. */
+ * increases (rule 14: timestamps strictly increase); every coordinator then skips the whole
+ * batch. */
 int state_begin_batch(struct state *state, const struct batch_header *header);
 /* Applies one command of the current batch. Exits the process if memory runs out. */
 void state_apply(struct state *state, const struct command *command, struct apply_result *result);
 
-/* Estimates how many tablets and rowsets applying the command will visit. The leader ends a batch at
- * BATCH_WORK_MAX, because a batch is applied in one turn of the event loop. Only that choice depends on it. */
+/* Estimates how many tablets and rowsets applying the command will visit. The leader ends a batch
+ * at BATCH_WORK_MAX, because a batch is applied in one turn of the event loop. The estimate affects
+ * only where batches end. */
 uint64_t state_estimate_work(const struct state *state, const struct command *command);
 enum { BATCH_WORK_MAX = 16384 };
 

@@ -9,7 +9,8 @@
  * char[AUDIT_OBJECT_BYTES]. There is at least one. The caller closes the buffer. */
 void audit_events_find_objects(const struct state *state, const struct command *command,
                                struct buf *objects);
-/* After the command has had an effect. */
+/* Adds an event for each of the `objects` from audit_events_find_objects. Call it after the command
+ * has had an effect. */
 void audit_events_add(struct state *state, const struct command *command,
                       const struct buf *objects);
 

@@ -15,7 +15,8 @@ enum { COMMAND_FORMAT = 1, BATCH_HEADER_BYTES = 24, BATCH_ALIGN = 8 };
 /* The timestamp of a batch that is written without access to the state: the next unused one. */
 #define BATCH_TIMESTAMP_NEXT (UINT64_C(1) << 63)
 
-/* To encode a batch into an empty buffer: batch_begin, command_encode for each command, batch_end. */
+/* To encode a batch into an empty buffer: batch_begin, command_encode for each command,
+ * batch_end. */
 void batch_begin(const struct batch_header *header, struct buf *out);
 void batch_end(struct buf *out);
 /* Returns 0, TG_CORRUPT, or TG_UNSUPPORTED for an unknown format version. */

@@ -33,18 +33,18 @@ enum { COMMAND_LARGE_BYTES_MAX = 6 * 1024 * 1024 };
 
 /* ---- Cluster and membership ---- */
 
-/* CLUSTER_INIT sets the cluster's UUID. Only the first one has an effect. A new cluster has no older
- * nodes to wait for, so it starts at the feature level of its first leader. */
+/* CLUSTER_INIT sets the cluster's UUID. Only the first one has an effect. A new cluster has no
+ * older nodes to wait for, so it starts at the feature level of its first leader. */
 #define COMMAND_CLUSTER_INIT_FIELDS(F) \
     F(CHARS(UUID_BYTES), uuid)         \
     F(ADDED(UINT(uint32_t)), feature_level) /* 0 for level 1, which lacks this field */
 
 /* SET_LIMITS replicates the leader's options, so that all coordinators enforce the same limits. */
-#define LIMITS_FIELDS(F)                                                                  \
-    F(UINT(uint32_t), running_txns_per_db_max)   /* PREPARE + PRECOMMITTED + COMMITTED */ \
-    F(UINT(uint32_t), unpublished_per_table_max) /* rule 16 */                            \
-    F(UINT(uint64_t), label_memory_max)          /* bytes of finished transactions */     \
-    F(UINT(uint64_t), label_keep_ms)                                                      \
+#define LIMITS_FIELDS(F)                                                                       \
+    F(UINT(uint32_t), running_txns_per_db_max)   /* PREPARE + PRECOMMITTED + COMMITTED */      \
+    F(UINT(uint32_t), unpublished_per_table_max) /* rule 16: the publish backlog is bounded */ \
+    F(UINT(uint64_t), label_memory_max)          /* bytes of finished transactions */          \
+    F(UINT(uint64_t), label_keep_ms)                                                           \
     F(BOOL, state_full)
 RECORD_DECLARE(limits, LIMITS_FIELDS);
 #define COMMAND_LIMITS_FIELDS(F) \
@@ -61,14 +61,15 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(INLINE(request_key), key)     \
     F(CHARS(TIME_ZONE_RECORDED_BYTES), name)
 
-/* RECOVER is written by --recover-alone: participants and clients may have seen entries that this log
- * lacks. It skips the ids that those can have used, and has every replica verified. */
+/* RECOVER is written by --recover-alone: participants and clients may have seen entries that this
+ * log lacks. It skips the ids that the lost entries can have used, and has every replica
+ * verified. */
 #define COMMAND_RECOVER_FIELDS(F) F(UINT(uint32_t), skipped_ids)
 
 /* SKIP_IDS raises the counters far above those of the cluster that a backup is from. */
-#define COMMAND_SKIP_IDS_FIELDS(F)                                                           \
-    F(UINT(txn_id), next_txn)                                                                \
-    F(UINT(uint64_t), next_object) /* above its databases, tables, partitions and tablets */ \
+#define COMMAND_SKIP_IDS_FIELDS(F)                                                       \
+    F(UINT(txn_id), next_txn)                                                            \
+    F(UINT(uint64_t), next_object) /* above the ids of that cluster's catalog objects */ \
     F(UINT(uint64_t), random)
 
 /* BACKUP_HOLD gives every table a hold of its latest version. BACKUP_RENEW renews those holds. */
@@ -77,8 +78,8 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(UINT(db_id), db)             /* BACKUP_HOLD: 0 for all */ \
     F(UINT(table_id), first_table) /* BACKUP_RENEW drops the holds of lower ids */
 
-/* PARTICIPANT_REGISTER starts a new epoch of a participant. PARTICIPANT_REJOIN does so for one whose data
- * directory is lost or outdated; its replicas lag until they are verified. */
+/* PARTICIPANT_REGISTER starts a new epoch of a participant. PARTICIPANT_REJOIN does so for one
+ * whose data directory is lost or outdated; its replicas lag until they are verified. */
 #define COMMAND_PARTICIPANT_FIELDS(F)                    \
     F(INLINE_AS(msg_register, logged_register), message) \
     F(ADDED(CHARS(ADDRESS_BYTES)), public_http)          \
@@ -87,15 +88,16 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(ADDED(CHARS(NAME_BYTES)), zone)                    \
     F(ADDED(UINT(uint32_t)), feature_level)
 
-/* NODE_DRAIN starts or cancels decommissioning. NODE_DROP removes a participant and its replicas. */
+/* NODE_DRAIN starts or cancels decommissioning. NODE_DROP removes a participant and its
+ * replicas. */
 #define COMMAND_NODE_FIELDS(F)                                                         \
     F(UINT(node_id), node)                                                             \
     F(UINT(uint64_t), epoch) /* NODE_DROP: refused if the node has registered again */ \
     F(BOOL, drain)           /* NODE_DRAIN: false cancels */
 
-/* COORDINATOR_BOOTSTRAP lists a founding member from the Raft configuration, and SET_ADDRESS records
- * that a coordinator has moved. For the others see coordinator/machine/state/coordinators.h; PROMOTE, DROP
- * and GONE use only the id. */
+/* COORDINATOR_BOOTSTRAP lists a founding member from the Raft configuration, and SET_ADDRESS
+ * records that a coordinator has moved. For the other COORDINATOR commands, see
+ * coordinator/machine/state/coordinators.h; PROMOTE, DROP and GONE use only the id. */
 #define COMMAND_COORDINATOR_FIELDS(F)                                         \
     F(RANGE(uint64_t, 0, UINT32_MAX), id)                                     \
     F(UINT(uint64_t), nonce) /* ADD: identifies the joining data directory */ \
@@ -120,7 +122,8 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(RANGE(enum view_mode, 0, VIEW_ALTER), mode) \
     F(RECORD(view_def), view)
 
-/* Recovers or purges the newest entry of the recycle bin that has these names, and the id unless it is 0. */
+/* Recovers or purges the newest entry of the recycle bin that has these names, and the id unless it
+ * is 0. */
 #define COMMAND_RECYCLED_FIELDS(F)                          \
     F(INLINE(request_key), key)                             \
     F(RANGE(enum recycle_kind, 0, RECYCLE_PARTITION), kind) \
@@ -159,13 +162,14 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(RECORD(schema_change), change) /* ALTER_COLUMNS */ \
     F(CHARS(NAME_BYTES), new_name)   /* RENAME_TABLE, RENAME_DB */
 
-#define COMMAND_CHANGE_TABLES_FIELDS(F)                 \
-    F(INLINE(request_key), key)                         \
-    F(RECORD(table_changes), changes)                   \
-    F(UINT(uint32_t), recycle_s) /* as in DROP_TABLE */ \
+#define COMMAND_CHANGE_TABLES_FIELDS(F)                                                   \
+    F(INLINE(request_key), key)                                                           \
+    F(RECORD(table_changes), changes)                                                     \
+    F(UINT(uint32_t), recycle_s) /* time that a dropped table stays in the recycle bin */ \
     F(SINCE(3, BOOL), force)     /* even under a precommitted transaction or a job */
 
-/* The candidates are the live participants, in the leader's order of preference. */
+/* CREATE_TABLE places replicas on `candidates`: the live participants, in the leader's order of
+ * preference. */
 #define COMMAND_CREATE_TABLE_FIELDS(F)                                                        \
     F(CHARS(NAME_BYTES), db)                                                                  \
     F(CHARS(NAME_BYTES), table)                                                               \
@@ -188,8 +192,8 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(SINCE(3, BOOL), is_import)                                                              \
     F(SINCE(3, RANGE(uint32_t, 0, BUCKETS_MAX)), auto_buckets) /* 0 unless BUCKETS AUTO */
 
-/* Adds, drops or truncates partitions, all or none. The last two use only their names and, if set,
- * their ids. */
+/* Adds, drops or truncates partitions, all or none. Dropping and truncating use only the
+ * partitions' names and, if set, their ids. */
 #define COMMAND_PARTITIONS_FIELDS(F)                                                               \
     F(UINT(table_id), table)                                                                       \
     F(INLINE(request_key), key)                                                                    \
@@ -197,7 +201,7 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(BOOL, if_exists) /* for ADD: IF NOT EXISTS */                                                \
     F(BOOL, force)     /* DROP: even under a precommitted transaction */                           \
     F(BOOL, automatic) /* ADD: skip those that overlap, and rename those whose name is taken */    \
-    F(UINT(uint64_t), dynamic_seq) /* if nonzero, refused if the table's has changed */            \
+    F(UINT(uint64_t), dynamic_seq) /* if nonzero, must equal table->dynamic_seq */                 \
     F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)                                \
     F(SINCE(2, UINT(uint32_t)), recycle_s)                     /* DROP: time in the recycle bin */ \
     F(SINCE(3, RANGE(uint32_t, 0, BUCKETS_MAX)), auto_buckets) /* ADD: replaces the default */
@@ -225,13 +229,14 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(CHARS(NAME_BYTES), table)                                                                    \
     F(RECORD(read_bound), to)                                                                      \
     F(BOOL, conditional)                                                                           \
-    F(UINT(version_t), if_version) /* must then be the last committed version */                   \
+    F(UINT(version_t), if_version) /* if conditional, must be the last committed version */        \
     F(BOOL, force) /* despite precommitted transactions, jobs and kept partitions */               \
     F(INLINE(request_key), key)                                                                    \
     F(SINCE(3, UINT(table_id)), found_table) /* what `to` means, in case it is an archived time */ \
     F(SINCE(3, UINT(version_t)), found_version)
 
-/* Raises the horizon as far as the properties or a requested clean ask, and holds and repair allow. */
+/* CLEAN_BEGIN raises the table's horizon (see table_retention.h) toward what its properties or a
+ * requested clean ask for, as far as holds and repairs allow. */
 #define COMMAND_CLEAN_BEGIN_FIELDS(F) \
     F(UINT(table_id), table)          \
     F(UINT(uint64_t), action) /* 0 for an automatic clean */
@@ -246,7 +251,7 @@ enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTE
     F(BOOL, if_exists) /* or IF NOT EXISTS */                       \
     F(RECORD(index_list), added)
 
-/* Issues the next record by which replicas delete. */
+/* CLEAN_END issues the next retention record, which tells replicas what they may delete. */
 #define COMMAND_CLEAN_END_FIELDS(F) \
     F(UINT(table_id), table)        \
     F(RECORD(retention), record)
@@ -301,8 +306,8 @@ enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTE
     F(CHARS(NAME_BYTES), table)      \
     F(ADDED(RECORD(commit_options)), commit_options)
 
-/* The participants that the leader expects not to respond. Unless it is `known`, a transaction becomes
- * visible only when it is published. */
+/* The participants that the leader expects not to respond. If `known` is false, a transaction
+ * becomes visible only when it is published. */
 #define REACHABILITY_FIELDS(F) \
     F(BOOL, known)             \
     F(ARRAY(UINT(node_id), unreachable_count, NODES_MAX), unreachable)
@@ -312,26 +317,28 @@ RECORD_DECLARE(reachability, REACHABILITY_FIELDS);
 #define COMMAND_LOAD_DONE_FIELDS(F)                                                          \
     F(INLINE_AS(msg_load_done, logged_load_done), message)                                   \
     F(ADDED(UINT(uint64_t)), auto_used) /* from the message; an INLINE record cannot grow */ \
-    F(ADDED(RECORD(job_batch)), batch)  /* likewise */                                       \
-    F(SINCE(2, RECORD(auto_report)), auto_report)   /* likewise */                           \
-    F(SINCE(2, RECORD(reachability)), reachability) /* LOAD_FINISH_COMMIT */                 \
-    F(SINCE(3, RECORD(read_set)), reads)            /* likewise */
+    F(ADDED(RECORD(job_batch)), batch)  /* from the message */                               \
+    F(SINCE(2, RECORD(auto_report)), auto_report)   /* from the message */                   \
+    F(SINCE(2, RECORD(reachability)), reachability) /* for LOAD_FINISH_COMMIT */             \
+    F(SINCE(3, RECORD(read_set)), reads)            /* from the message */
 
-/* LOAD is a TXN_BEGIN and a LOAD_DONE with the leased ids of the latter. It applies both or neither. */
+/* LOAD combines a TXN_BEGIN and a LOAD_DONE, and applies both or neither. The transaction and its
+ * rowset get the leased ids in `done`. */
 #define COMMAND_LOAD_FIELDS(F)      \
     F(RECORD(command_begin), begin) \
     F(RECORD(command_load_done), done)
 
-#define COMMAND_LOAD_FAILED_FIELDS(F)                                                 \
-    F(INLINE(request_key), key)                                                       \
-    F(UINT(txn_id), txn) /* 0: abort whatever the key began, or else fence the key */ \
-    F(UINT(rowset_id), rowset)                                                        \
-    F(CHARS(COMMAND_REASON_BYTES), reason)                                            \
-    F(SINCE(2, BOOL), leased) /* this and the next are those of MSG_LOAD_FAILED */    \
+#define COMMAND_LOAD_FAILED_FIELDS(F)                                                   \
+    F(INLINE(request_key), key)                                                         \
+    F(UINT(txn_id), txn) /* 0: abort whatever the key began, or else fence the key */   \
+    F(UINT(rowset_id), rowset)                                                          \
+    F(CHARS(COMMAND_REASON_BYTES), reason)                                              \
+    F(SINCE(2, BOOL), leased) /* `leased` and `finished_before`: see MSG_LOAD_FAILED */ \
     F(SINCE(2, UINT(uint64_t)), finished_before)
 
-/* With a nonzero expect_state the command is a compare-and-set (rule 8): it applies only if the
- * transaction is still in that state, as set by command number expect_seq. */
+/* With a nonzero expect_state the command is a compare-and-set (rule 8: automatic aborts are
+ * compare-and-set): it applies only if the transaction is still in that state, as set by command
+ * number expect_seq. */
 #define COMMAND_FINISH_FIELDS(F)                                                    \
     F(UINT(txn_id), txn)                                                            \
     F(UINT(db_id), db)          /* if nonzero, the transaction must belong to it */ \
@@ -340,12 +347,13 @@ RECORD_DECLARE(reachability, REACHABILITY_FIELDS);
     F(UINT(uint64_t), expect_seq)                                                   \
     F(CHARS(COMMAND_REASON_BYTES), reason)          /* TXN_ABORT */                 \
     F(ADDED(RECORD(commit_condition)), condition)   /* TXN_COMMIT */                \
-    F(SINCE(2, RECORD(reachability)), reachability) /* likewise */                  \
-    F(SINCE(3, RECORD(read_set)), reads)            /* likewise */
+    F(SINCE(2, RECORD(reachability)), reachability) /* TXN_COMMIT */                \
+    F(SINCE(3, RECORD(read_set)), reads)            /* TXN_COMMIT */
 
 /* TXN_VISIBLE records the replicas that have bound transactions, and publishes those that are not
- * published yet, in version order. That makes them visible, unless they already are. TXN_CONFIRM only
- * records; it is in the logs of 0.1.0. `confirmed` has a slot mask for each of the publish tablets. */
+ * published yet, in version order. That makes them visible, unless they already are. TXN_CONFIRM
+ * only records; it is in the logs of 0.1.0. `confirmed` has a slot mask for each of the publish
+ * tablets. */
 #define VISIBLE_TXN_FIELDS(F)                                                          \
     F(UINT(txn_id), txn)                                                               \
     F(BOOL, one_is_enough) /* publish_wait has passed: one healthy replica suffices */ \
@@ -358,7 +366,7 @@ RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
 #define COMMAND_SEALED_FIELDS(F) F(RECORD(reachability), reachability)
 enum { COMMAND_SEALED_TXNS_MAX = 256 }; /* replaying the log depends on it */
 
-/* Takes labels, as if a transaction without rows had committed under each. */
+/* LABELS_IMPORT marks labels as used, as if an empty transaction had committed under each. */
 #define IMPORTED_LABEL_FIELDS(F) \
     F(CHARS(LABEL_BYTES), text)  \
     F(CHARS(NAME_BYTES), user) /* may look it up without a grant on the whole database */
@@ -368,12 +376,12 @@ RECORD_DECLARE(imported_label, IMPORTED_LABEL_FIELDS);
     F(UINT(table_id), table)
 RECORD_DECLARE(label_table, LABEL_TABLE_FIELDS);
 enum { COMMAND_LABELS_MAX = 1000, COMMAND_LABEL_TABLES_MAX = 8192 };
-#define COMMAND_LABELS_FIELDS(F)                                                          \
-    F(CHARS(NAME_BYTES), db)                                                              \
-    F(LIST(INLINE(imported_label), count, COMMAND_LABELS_MAX), list)                      \
-    /* The same, as if that transaction had written a table that was then dropped. */     \
-    F(SINCE(2, LIST(INLINE(imported_label), dropped_count, COMMAND_LABELS_MAX)), dropped) \
-    /* The tables that have the rows of the labels, in the order of `list`. */            \
+#define COMMAND_LABELS_FIELDS(F)                                                              \
+    F(CHARS(NAME_BYTES), db)                                                                  \
+    F(LIST(INLINE(imported_label), count, COMMAND_LABELS_MAX), list)                          \
+    /* More labels, each imported as if its transaction had written a table since dropped. */ \
+    F(SINCE(2, LIST(INLINE(imported_label), dropped_count, COMMAND_LABELS_MAX)), dropped)     \
+    /* The tables that have the rows of the labels, in the order of `list`. */                \
     F(SINCE(2, LIST(INLINE(label_table), table_count, COMMAND_LABEL_TABLES_MAX)), tables)
 
 /* Renames all of these databases or none. The list is sorted by the new names. */
@@ -385,10 +393,12 @@ RECORD_DECLARE(new_db_name, NEW_DB_NAME_FIELDS);
     F(INLINE(request_key), key)      \
     F(LIST(INLINE(new_db_name), count, DATABASES_MAX), list)
 
-/* Evicts the finished transactions up to this position. They must be in the archive (rule 21). */
-#define COMMAND_EVICT_FIELDS(F)                                                                 \
-    F(UINT(uint64_t), until)                                                                    \
-    F(ADDED(UINT(uint64_t)), losses) /* of the archive before the put; refused after another */ \
+/* Evicts the finished transactions up to position `until`. They must be in the archive (rule 21:
+ * archive before eviction). */
+#define COMMAND_EVICT_FIELDS(F)                                                                   \
+    F(UINT(uint64_t), until)                                                                      \
+    /* The archive's loss count before the transactions were written to it; must be unchanged. */ \
+    F(ADDED(UINT(uint64_t)), losses)                                                              \
     F(SINCE(3, UINT(uint64_t)), filter_bytes_max) /* 0 for label_memory_max */
 
 /* ---- Timelines and the archive ---- */
@@ -396,15 +406,17 @@ RECORD_DECLARE(new_db_name, NEW_DB_NAME_FIELDS);
 /* Creates the archive table, with a replica on each of the nodes, unless it exists. */
 #define COMMAND_ARCHIVE_CREATE_FIELDS(F) F(ARRAY(UINT(node_id), count, REPLICATION_MAX), nodes)
 
-/* The first `pages` timeline pages ever sealed are visible in the archive, and leave memory.
- * Unless times_kept is 0, each table also evicts the oldest eighth of its times, in units of that many,
- * but not the newest unit. Times that the archive may have lost stay, unless discards_lost is set. */
+/* TIMELINE_EVICT frees the first `pages` timeline pages ever sealed, which must be visible in the
+ * archive. Unless times_kept is 0, each table also evicts the oldest eighth of its version times,
+ * in units of times_kept, but never the newest unit. Times that the archive may have lost stay,
+ * unless discards_lost is set. */
 #define COMMAND_TIMELINE_EVICT_FIELDS(F)    \
     F(UINT(uint64_t), pages)                \
     F(SINCE(3, UINT(uint32_t)), times_kept) \
     F(SINCE(3, BOOL), discards_lost)
 
-/* Lets the records expire that are keep_ms old, but none within the lifetime of a label (rule 29). */
+/* Lets archived records expire once they are keep_ms old, but none within the lifetime of a label
+ * (rule 29: only the log expires archived records). */
 #define COMMAND_ARCHIVE_EXPIRE_FIELDS(F) F(UINT(uint64_t), keep_ms)
 
 /* AUDIT only carries a note, for a change that has no command of its own. */
@@ -443,7 +455,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     F(UINT(version_t), version) /* the chain covers versions up to this one */ \
     F(RAW(struct digest), chain)
 
-/* The result of comparing the rows of a tablet's healthy replicas. Both are slot masks. */
+/* The result of comparing the rows of a tablet's healthy replicas. `compared` and `equal` are slot
+ * masks. */
 #define COMMAND_COMPARED_FIELDS(F)     \
     F(UINT(tablet_id), tablet)         \
     F(UINT(uint64_t), placement_epoch) \
@@ -454,13 +467,13 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
 #define COMMAND_LOST_FIELDS(F)                                                            \
     F(UINT(tablet_id), tablet)                                                            \
     F(UINT(version_t), kept)         /* the last version that some replica holds, or 0 */ \
-    F(RECORD(salvage), salvage)      /* zero if those versions are intact */              \
+    F(RECORD(salvage), salvage)      /* zero if the versions up to `kept` are intact */   \
     F(SINCE(2, UINT(uint8_t)), down) /* the slots that `force` ignores */
 
 #define COMMAND_MOVE_FIELDS(F) \
     F(UINT(tablet_id), tablet) \
     F(UINT(node_id), node)     \
-    F(UINT(uint64_t), placement_epoch) /* refused if the table's has changed */
+    F(UINT(uint64_t), placement_epoch) /* refused unless it equals the table's epoch */
 
 /* Takes a tablet one step toward replication_num; see coordinator/machine/state/replication.h. */
 #define COMMAND_REPLICATION_FIELDS(F) \
@@ -480,28 +493,29 @@ RECORD_DECLARE(replica_step, REPLICA_STEP_FIELDS);
 
 /* ---- Load jobs (see docs/guide/jobs.md) ---- */
 
-/* LOAD_JOB_ALTER replaces the paused job that has the same id and generation. LOAD_JOB_IMPORT adds a
- * job from a backup, paused. */
+/* LOAD_JOB_ALTER replaces the paused job that has the same id and generation. LOAD_JOB_IMPORT adds
+ * a job from a backup, paused. */
 #define COMMAND_JOB_FIELDS(F)   \
     F(INLINE(request_key), key) \
     F(RECORD(job), job)         \
     F(UINT(uint64_t), label_free_until) /* as in TXN_BEGIN */
 
-/* LOAD_JOB_CONTROL is a user's PAUSE, RESUME, STOP or CANCEL. It skips jobs that have ended, unless all have. */
+/* LOAD_JOB_CONTROL is a user's PAUSE, RESUME, STOP or CANCEL. It skips jobs that have ended, unless
+ * all have. */
 #define COMMAND_JOB_CONTROL_FIELDS(F)                 \
     F(INLINE(request_key), key)                       \
     F(RANGE(enum job_state, 0, JOB_CANCELLED), state) \
     F(LIST(UINT(uint64_t), count, JOBS_MAX), jobs)
 
-/* The leader's commands. Each is refused unless the job is running in the batch's generation.
+/* The leader's job commands. Each is refused unless the job is running in the batch's generation.
  *
  *     LOAD_JOB_POSITION  sets the offsets that a Routine Load lacks to `from`
- *     LOAD_JOB_ADVANCE   adds a batch without rows to it
+ *     LOAD_JOB_ADVANCE   adds a batch without rows to a Routine Load
  *     LOAD_JOB_RETRY     replaces the transaction of a Broker Load
- *     LOAD_JOB_COMMIT    commits that transaction and finishes the job
+ *     LOAD_JOB_COMMIT    commits a Broker Load's transaction and finishes the job
  *     EXPORT_ADVANCE     records what a round of an export has committed, and moves its hold
  *     EXPORT_ROUND       begins a round of a database export, at the visible versions of its tables
- *     EXPORT_SET         makes the tables that have completed that round the consistent set
+ *     EXPORT_SET         makes the tables that have completed a round the consistent set
  *     LOAD_JOB_FAIL      cancels a Broker Load, and pauses other jobs
  *     LOAD_JOB_CANCEL    cancels any job, even if it is paused */
 #define COMMAND_JOB_STEP_FIELDS(F)                                          \
@@ -517,7 +531,7 @@ RECORD_DECLARE(replica_step, REPLICA_STEP_FIELDS);
  * X(NAME, id, body, apply function, feature level, attributes...) declares COMMAND_<NAME>.
  *
  *     STATEMENT(body)  a retry with the same body.key gets the original result
- *     NEW_WORK         not proposed while a coordinator is low on disk space (rule 19)
+ *     NEW_WORK         not proposed if disk space is low (rule 19: new work needs disk space)
  *     FREES_SPACE      a step toward freeing space; proposed even on a full disk, which a
  *                      participant may share. An abort is one, because a purged table keeps its
  *                      rows while a transaction refers to it
@@ -540,9 +554,9 @@ RECORD_DECLARE(replica_step, REPLICA_STEP_FIELDS);
         X(BACKUP_RENEW, 214, backup_hold, apply_backup_renew, 3, FREES_SPACE)                      \
     BODY(feature_level, COMMAND_FEATURE_LEVEL_FIELDS, )                                            \
         X(RAISE_FEATURE_LEVEL, 79, feature_level, apply_raise_feature_level, 1)                    \
-    BODY(participant, COMMAND_PARTICIPANT_FIELDS, )                                                          \
-        X(PARTICIPANT_REGISTER, 2, participant, apply_participant_register, 1)                                    \
-        X(PARTICIPANT_REJOIN, 61, participant, apply_participant_rejoin, 1)                                       \
+    BODY(participant, COMMAND_PARTICIPANT_FIELDS, )                                                \
+        X(PARTICIPANT_REGISTER, 2, participant, apply_participant_register, 1)                     \
+        X(PARTICIPANT_REJOIN, 61, participant, apply_participant_rejoin, 1)                        \
     BODY(node, COMMAND_NODE_FIELDS, )                                                              \
         X(NODE_DRAIN, 50, node, apply_node_drain, 1)                                               \
         X(NODE_DROP, 51, node, apply_node_drop, 1)                                                 \
@@ -611,13 +625,13 @@ RECORD_DECLARE(replica_step, REPLICA_STEP_FIELDS);
         X(INDEX_CHANGE, 130, index, apply_index_change, 1, STATEMENT(index))                       \
     BODY(clean_end, COMMAND_CLEAN_END_FIELDS, )                                                    \
         X(CLEAN_END, 86, clean_end, apply_clean_end, 1, FREES_SPACE)                               \
-    BODY(action_request, COMMAND_ACTION_REQUEST_FIELDS, )                                                \
-        X(ACTION_REQUEST, 87, action_request, apply_action_request, 1, STATEMENT(action_request))              \
-    BODY(clustering_mark, COMMAND_CLUSTERING_MARK_FIELDS, )                                              \
-        X(CLUSTERING_MARK, 125, clustering_mark, apply_clustering_mark, 1)                                  \
+    BODY(action_request, COMMAND_ACTION_REQUEST_FIELDS, )                                          \
+        X(ACTION_REQUEST, 87, action_request, apply_action_request, 1, STATEMENT(action_request))  \
+    BODY(clustering_mark, COMMAND_CLUSTERING_MARK_FIELDS, )                                        \
+        X(CLUSTERING_MARK, 125, clustering_mark, apply_clustering_mark, 1)                         \
     BODY(rebucket, COMMAND_REBUCKET_FIELDS, )                                                      \
         X(REBUCKET_STEP, 126, rebucket, apply_rebucket_step, 1)                                    \
-    BODY(action, COMMAND_ACTION_FIELDS, )                                                                \
+    BODY(action, COMMAND_ACTION_FIELDS, )                                                          \
         X(ACTION_START, 88, action, apply_action_start, 1, FREES_SPACE)                            \
         X(ACTION_END, 89, action, apply_action_end, 1, FREES_SPACE)                                \
     BODY(job, COMMAND_JOB_FIELDS, )                                                      \
@@ -699,18 +713,20 @@ struct command {
         COMMANDS(COMMAND_UNION_MEMBER, COMMAND_IGNORE)
     };
     char user[NAME_BYTES]; /* on whose behalf; "" if the cluster acts by itself */
-    /* From feature level 2. If it is set and the command has an effect, that is an event of the audit
-     * trail. */
+    /* From feature level 2. If it is set and the command has an effect, that is an event of the
+     * audit trail. */
     struct audit_note note;
 };
 
 /* Appends the command to out. Errors are sticky in out->err. */
 void command_encode(const struct command *command, struct buf *out);
 /* Decodes the next command. Returns 0, TG_CORRUPT, TG_NOMEM or TG_UNSUPPORTED (unknown type,
- * field or feature level). After an error the command owns nothing; its type is kept for the error message. */
+ * field or feature level). After an error the command owns nothing; its type is kept for the error
+ * message. */
 int command_decode(struct cursor *cursor, struct command *command);
-/* Like command_decode, but returns TG_INVALID and leaves the cursor after the command if that is well
- * formed and only violates a limit (see record_read_lenient). The caller always closes the command. */
+/* Like command_decode, but returns TG_INVALID and leaves the cursor after the command if that is
+ * well formed and only violates a limit (see record_read_lenient). The caller always closes the
+ * command. */
 int command_read(struct cursor *cursor, struct command *command, struct tg_errmsg *msg);
 /* Whether every coordinator can decode the output of command_encode. Returns 0, TG_NOMEM, or
  * TG_INVALID with a message for the client. */
@@ -731,12 +747,13 @@ void command_close(struct command *command);
 const char *command_type_name(enum command_type type);
 /* The feature level needed to decode the command: that of its row, or of a SINCE field it uses. */
 uint32_t command_level(const struct command *command);
-/* An upper bound on the timestamps that applying it consumes; the leader reserves that many. */
+/* An upper bound on the timestamps that applying the command consumes; the leader reserves that
+ * many. */
 uint32_t command_timestamps(const struct command *command);
 bool command_is_new_work(const struct command *command);
 bool command_frees_space(const struct command *command);
-/* Whether it may change how a visible version or a closed time is read, and so must wait for the read
- * lease to end. */
+/* Whether the command may change how a visible version or a closed time is read, and so must wait
+ * for the read lease to end. */
 bool command_changes_past_reads(const struct command *command);
 /* The request key of a STATEMENT, or NULL if it has none. */
 const struct request_key *command_statement_key(const struct command *command);

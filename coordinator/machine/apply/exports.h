@@ -7,9 +7,10 @@
 
 /* Checks the table and the location of a job that is about to be added. */
 int export_check_new(const struct state *state, const struct job *job, struct tg_errmsg *msg);
-/* Fails if a limit on jobs, holds or the state leaves no room for a table job. */
+/* Checks the limits on jobs, holds and state size before a table job (one table's part of a
+ * database export) is added. Returns 0, TG_LIMIT, or TG_REFUSED for too many holds. */
 int export_check_room(const struct state *state, const struct table *table, struct tg_errmsg *msg);
-/* Whether they are the same, or one is inside the other. */
+/* Whether two export locations are equal, or one is inside the other. */
 bool export_locations_overlap(const char *a, const char *b);
 /* TG_EXISTS if the job's location overlaps that of another. */
 int export_check_location(const struct state *state, const struct job *job, struct tg_errmsg *msg);
@@ -23,13 +24,15 @@ const struct job *export_table_job(const struct state *state, const struct job *
                                    const struct table *table);
 /* Whether the schema has changed since a table job failed, which may have removed the cause. */
 bool export_may_retry(const struct job *job, const struct table *table);
-/* What a table job would have in a consistent set that is made now. */
+/* A table job's version and time in a consistent set that is made now. Both are 0 unless the job is
+ * running and has completed its round. */
 struct export_point export_next_set(const struct job *job);
 /* The version that the hold of a job on a live table keeps. */
 version_t export_held_version(const struct table *table, const struct job *job);
-/* The oldest export of a live table that has metadata, or NULL. Those that an error has paused come last. */
+/* The oldest export of a live table that has metadata, or NULL. Those that an error has paused come
+ * last. */
 const struct job *export_of(const struct state *state, const struct table *table);
-/* How near any export of the table is to a limit on its files. */
+/* The highest use of a limit on files among the table's exports, in percent; 0 without exports. */
 uint32_t export_used_percent(const struct state *state, const struct table *table);
 /* TG_REFUSED if the table is exported and `draft` has a row TTL. */
 int export_check_schema(const struct state *state, const struct table *table,

@@ -12,9 +12,9 @@ void instant_add_txn(struct state *state, const struct txn *txn);
 /* Adds an event by the acting user to the audit trail. Takes one timestamp. */
 void instant_add_event(struct state *state, const struct audit_note *note);
 
-/* Adds a REQUESTED instant. The caller may set its label, reason, version and statistics and make it
- * INFLIGHT, now or after finding it again with timeline_pending(). The caller also bounds the number
- * of pending instants. Purging the table discards them. */
+/* Adds a REQUESTED instant. The caller may set its label, reason, version and statistics and make
+ * it INFLIGHT, now or after finding it again with timeline_pending(). The caller also bounds the
+ * number of pending instants. Purging the table discards them. */
 struct instant *instant_request(struct state *state, const struct table *table,
                                 enum instant_action action, version_t version);
 /* Completes a pending instant and frees it. */

@@ -509,8 +509,9 @@ void jobs_suspend_owner(struct state *state, const char *owner)
 
 /* ---- Database exports ---- */
 
-/* Returns false if it has added as many as one command may. Skips the tables that a limit leaves no room for;
- * the leader reports those. Invalidates pointers to jobs. */
+/* Adds the missing table jobs of a database export. Returns false if it has added as many as one
+ * command may. Skips a table whose job would exceed a limit; the leader reports such tables.
+ * Invalidates pointers to jobs. */
 static bool add_table_jobs(struct state *state, const struct database *db, uint64_t id)
 {
     uint32_t added = 0;

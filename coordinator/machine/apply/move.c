@@ -2,10 +2,11 @@
 /* Moving replicas between participants, and decommissioning and dropping participants.
  *
  * A move is two commands with a repair in between. REPLICA_ADD gives the tablet one extra replica.
- * It lags from the first version, so it counts for no quorum (rule 3) and is cloned like any other
- * lagging replica. Once it is healthy, REPLICA_REMOVE removes the old replica, provided that enough
- * others are healthy and no transaction planned under an older placement needs it (rule 17). Quorum
- * sizes follow tablet_replication throughout.
+ * It lags from the first version, so it counts for no quorum (rule 3: quorums exclude lagging
+ * replicas) and is cloned like any other lagging replica. Once it is healthy, REPLICA_REMOVE
+ * removes the old replica, provided that enough others are healthy and no transaction planned under
+ * an older placement needs it (rule 17: placement changes have an epoch). Quorum sizes follow
+ * tablet_replication throughout.
  *
  * Load plans, load reports and publishing identify replicas by slot, so a replica never changes its
  * slot. Removing it clears the slot's bit in all unfinished transactions. A report for the removed

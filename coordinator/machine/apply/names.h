@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a change of names means for those who use them (rule 15). A command that gives or takes away
- * a name lists its changes, calls names_check, changes the catalog, and calls names_record. Neither
- * does anything below feature level 3. */
+/* Protects loads and jobs when the names that they use change (rule 15: reference by id, check
+ * names). A command that gives or takes away a name lists its changes, calls names_check, changes
+ * the catalog, and calls names_record. Neither function does anything below feature level 3. */
 #ifndef TG_COORDINATOR_MACHINE_APPLY_NAMES_H
 #define TG_COORDINATOR_MACHINE_APPLY_NAMES_H
 
 #include "coordinator/machine/state/state.h"
 
-/* For a database, a view or a new table; see struct name_change. */
+/* Describes the name change of a database, a view or a new table; see struct name_change. */
 struct name_change name_change_of(db_id db, uint64_t id, const char *from, const char *to);
-/* For a database that loses its name. */
+/* Describes the rename of a database, or its drop if `to` is "". */
 struct name_change name_change_of_db(const struct state *state, const struct database *db,
                                      const char *to);
-/* For a table that is live or in the recycle bin. */
+/* Describes the name change of a table that is live or in the recycle bin. */
 struct name_change name_change_of_table(const struct table *table, const char *to);
 
 /* TG_REFUSED if the changes drop the table of a precommitted load, give another object a name that

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Participant registration. A participant's identity is its data directory, which it proves with
- * the nonce of its previous start (rule 13). */
+ * the nonce of its previous start (rule 13: stale participants are fenced). */
 #include <string.h>
 
 #include "common/base/check.h"

@@ -16,11 +16,11 @@ struct placement {
 /* Adds those of the nodes that are registered, not decommissioning and not yet listed. */
 void placement_add(const struct state *state, const node_id *nodes, uint32_t count,
                    struct placement *placement);
-/* TG_REFUSED if there are too few. */
+/* Returns TG_REFUSED if the placement has fewer than `replication` participants. */
 int placement_check(const struct placement *placement, uint32_t replication, struct tg_errmsg *msg);
 
 /* Checks the command's partitions against the table and each other, and appends them, with their
- * final names, bounds and buckets, to `staged`. The caller closes that even after an error. */
+ * final names, bounds and buckets, to `staged`. The caller closes `staged` even after an error. */
 int partitions_stage(const struct state *state, const struct table *table,
                      const struct command_partitions *command, struct partition_map *staged,
                      struct tg_errmsg *msg);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Dropping, recovering and purging databases, tables and partitions (rule 26).
+/* Dropping, recovering and purging databases, tables and partitions (rule 26: only a purge
+ * deletes).
  *
- * Participants delete the replicas of any tablet that the catalog lacks. So only a purge may remove a
- * tablet of an entry from the catalog, and nothing else here concerns them. */
+ * Participants delete the replicas of any tablet that the catalog lacks. So only a purge may remove
+ * a tablet of an entry from the catalog, and nothing else here concerns them. */
 #include "coordinator/machine/apply/recycle_bin.h"
 
 #include <inttypes.h>

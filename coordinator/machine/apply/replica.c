@@ -155,7 +155,7 @@ int apply_replicas_compared(struct state *state, const struct command_compared *
     return 0;
 }
 
-/* ---- Data with no copy left (rule 4) ---- */
+/* ---- Data with no copy left (rule 4: a commit always finishes) ---- */
 
 static struct txn_publish_tablet *publish_of(struct txn *txn, tablet_id tablet)
 {

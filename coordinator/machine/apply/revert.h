@@ -5,10 +5,11 @@
 
 #include "coordinator/machine/state/revert.h"
 
-/* Records the version that the table has just committed. The plan must have passed revert_check_plan. */
+/* Records the version that the table has just committed. The plan must have passed
+ * revert_check_plan. */
 void revert_commit(const struct state *state, struct table *table,
                    const struct revert_options *plan);
-/* Forgets what only versions outside the issued retention record need. */
+/* Discards the revert history that only versions outside the issued retention record need. */
 void revert_forget(struct table *table);
 
 #endif

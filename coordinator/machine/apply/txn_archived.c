@@ -88,8 +88,8 @@ static int load_start_result(const struct state *state, const struct command_loa
     return txn_fail_state(txn, &result->msg);
 }
 
-/* A leased id that is in no archive has never begun, unless the archive has lost it (rule 11). One that
- * may have expired does not get here. */
+/* A leased id that is in no archive has never begun, unless the archive has lost it (rule 11: an
+ * unknown outcome is not a failure). One that may have expired does not get here. */
 static int load_failed_result(const struct state *state, const struct command_load_failed *command,
                               const struct txn *txn, struct apply_result *result)
 {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The two halves of a begin, for LOAD, which must also check its report before it changes anything. */
+/* The two halves of a begin, for LOAD, which must also check its report before it changes
+ * anything. */
 #ifndef TG_COORDINATOR_MACHINE_APPLY_TXN_BEGIN_H
 #define TG_COORDINATOR_MACHINE_APPLY_TXN_BEGIN_H
 

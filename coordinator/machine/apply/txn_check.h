@@ -27,21 +27,24 @@ int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t 
 
 /* TG_LIMIT if the state has reached state_memory_max. */
 int txn_check_state_size(const struct state *state, struct tg_errmsg *msg);
-/* The same, for the commands that ignored the limit before feature level 2. */
+/* Like txn_check_state_size, but returns 0 at feature level 1, where the calling commands ignored
+ * state_memory_max. */
 int txn_check_state_growth(const struct state *state, struct tg_errmsg *msg);
 /* TG_FENCED if a participant's request is not from its current registration. */
 int txn_check_epoch(const struct state *state, const struct request_key *key,
                     struct tg_errmsg *msg);
-/* TG_LIMIT if the table has too many committed versions that are not visible (rule 16). */
+/* TG_LIMIT if the table has too many committed versions that are not visible (rule 16: the publish
+ * backlog is bounded). */
 int txn_check_unpublished(const struct state *state, const struct table *table,
                           struct tg_errmsg *msg);
 /* TG_LIMIT if the transaction writes or overwrites too many tablets. */
 int txn_check_tablet_count(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
-/* TG_QUORUM unless each written tablet has a quorum of healthy replicas that hold all its rowsets. */
+/* TG_QUORUM unless each written tablet has a quorum of healthy replicas that hold all its
+ * rowsets. */
 int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
 
-/* TG_CONFLICT if a name that a load of the open transaction used now means another object (rule 15).
- * Its tables must be live. */
+/* TG_CONFLICT if a name that a load of the open transaction used now means another object (rule 15:
+ * reference by id, check names). Its tables must be live. */
 int txn_check_names(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
 /* TG_NOT_FOUND if the tablet's partition is dropped. */
 int txn_check_partition(const struct tablet *tablet, struct tg_errmsg *msg);

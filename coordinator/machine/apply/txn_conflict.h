@@ -13,8 +13,8 @@ int txn_check_conflicts(const struct state *state, const struct txn *txn, struct
 /* Checks the condition of a commit request, if it has one. TG_INVALID unless there is one table. */
 int txn_check_commit_condition(const struct state *state, const struct txn *txn,
                                const struct commit_condition *condition, struct tg_errmsg *msg);
-/* Checks that what an SQL transaction has read is unchanged (rule 32). TG_LIMIT if the set is
- * incomplete. */
+/* Checks that what an SQL transaction has read is unchanged (rule 32: a commit checks its reads).
+ * TG_LIMIT if the set is incomplete. */
 int txn_check_reads(const struct state *state, const struct read_set *reads, struct tg_errmsg *msg);
 /* Fails if the table is already past if_version, which saves the client the upload, or if
  * a version in the condition may be that of an earlier table of the name. */

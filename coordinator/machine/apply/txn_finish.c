@@ -15,7 +15,8 @@ static int check_target(const struct txn *txn, const struct command_finish *comm
     if (txn == NULL || (command->db != 0 && txn->db != command->db))
         return txn_fail_not_found(command->txn, &result->msg);
     txn_report(txn, result);
-    /* Compare-and-set (rule 8): the proposer decided on a state that may have changed since. */
+    /* Rule 8 (automatic aborts are compare-and-set): the proposer decided on a state that may have
+     * changed since. */
     if (command->expect_state != TXN_UNKNOWN &&
         (txn->state != command->expect_state || txn->state_seq != command->expect_seq))
         return tg_fail(&result->msg, TG_TXN_STATE,

@@ -68,7 +68,7 @@ static uint8_t rejoined_slots(const struct state *state, const struct tablet *ta
 }
 
 /* Validates one tablet of the report and sets *sealed to the seals that count. Slots that were
- * freed or reused since the load was planned do not (rule 17). */
+ * freed or reused since the load was planned do not (rule 17: placement changes have an epoch). */
 static int check_tablet(const struct state *state, const struct txn *txn,
                         const struct txn_load *load, const struct table *table, bool has_rejoined,
                         const struct load_report_tablet *report, uint8_t *sealed,
@@ -298,7 +298,7 @@ int apply_load_done(struct state *state, const struct command_load_done *command
     return err != 0 ? err : record_done(state, txn, command, tablets, result);
 }
 
-/* ---- LOAD (rule 24) ---- */
+/* ---- LOAD (rule 24: a leased id begins once) ---- */
 
 static int check_lease(const struct state *state, const struct command_load *command,
                        const struct table *table, struct tg_errmsg *msg)

@@ -20,7 +20,8 @@ int txn_precheck_load_done(const struct txn *txn, const struct msg_load_done *me
 int txn_precheck_load_failed(const struct txn *txn, const struct command_load_failed *command,
                              struct apply_result *result);
 
-/* What a commit must check if loads of the transaction were reported by earlier commands. */
+/* Checks that a transaction whose loads were reported by earlier commands can commit: its loads,
+ * tables, replicas, conflicts and `condition`. */
 int txn_check_commit(const struct state *state, const struct txn *txn,
                      const struct commit_condition *condition, struct tg_errmsg *msg);
 

@@ -318,8 +318,8 @@ static uint8_t reachable_slots(const struct tablet *tablet, const struct reachab
     return (uint8_t)slots;
 }
 
-/* Beyond half the limit of rule 16, commits wait for their publish. So a client that waits for each
- * response is slowed down, and never rejected. */
+/* Beyond half the limit of rule 16 (the publish backlog is bounded), commits wait for their
+ * publish. So a client that waits for each response is slowed down, and never rejected. */
 static bool may_precede_publish(const struct state *state, const struct txn_table_ref *ref)
 {
     const struct table *table = catalog_table_by_id(&state->catalog, ref->table);
@@ -351,7 +351,8 @@ bool txn_set_visible_if_sealed(struct state *state, struct txn *txn,
         if (!may_precede_publish(state, &txn->tables[i]))
             return false;
     }
-    /* A healthy replica has sealed or bound every committed version (rule 3). */
+    /* A healthy replica has sealed or bound every committed version (rule 3: quorums exclude
+     * lagging replicas). */
     for (uint32_t i = 0; i < txn->publish_count; i++) {
         const struct tablet *tablet = catalog_tablet(&state->catalog, txn->publish[i].tablet);
         if (!tablet_published(tablet, reachable_slots(tablet, reachability), false))

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Access checks on transactions and holds. They belong to apply, because those and the grants
- * may both change while a command is in flight. */
+/* Access checks on transactions and holds. They belong to apply, because transactions, holds and
+ * grants may all change while a command is in flight. */
 #ifndef TG_COORDINATOR_MACHINE_APPLY_USERS_H
 #define TG_COORDINATOR_MACHINE_APPLY_USERS_H
 
@@ -10,7 +10,8 @@
 /* The transaction that a client's command joins or finishes, or 0. */
 txn_id command_client_txn(const struct command *command);
 
-/* Returns TG_REFUSED if the command's user may not do so. txn is that transaction, or NULL. */
+/* Returns TG_REFUSED if the command's user may not join or finish `txn`, which is the transaction
+ * that command_client_txn names, or NULL. */
 int command_authorize(const struct state *state, const struct command *command,
                       const struct txn *txn, struct tg_errmsg *msg);
 

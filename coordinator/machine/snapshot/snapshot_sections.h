@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The large sections of a snapshot, which are decoded in this order, after the header. For `strip`, see
- * state_decode_stripped. Errors are sticky in the cursor. */
+/* The large sections of a snapshot, which are decoded in this order, after the header. For `strip`,
+ * see state_decode_stripped. Errors are sticky in the cursor. */
 #ifndef TG_COORDINATOR_MACHINE_SNAPSHOT_SNAPSHOT_SECTIONS_H
 #define TG_COORDINATOR_MACHINE_SNAPSHOT_SNAPSHOT_SECTIONS_H
 

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Maps elapsed time (rule 9) to timestamps, so that the age of a version follows from its completion
- * time, yet a jump of the wall clock expires nothing.
+/* Maps elapsed time (rule 9: timeouts use elapsed time) to timestamps, so that the age of a version
+ * follows from its completion time, yet a jump of the wall clock expires nothing.
  *
  * Samples thin out with age, as in an exponential histogram (Datar et al., SODA 2002). An age is
- * never overestimated, and underestimated by at most 1/32 of it or AGE_STEP_MS, whichever is more. */
+ * never overestimated, and underestimated by at most 1/32 of it or AGE_STEP_MS, whichever is
+ * more. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_AGE_MAP_H
 #define TG_COORDINATOR_MACHINE_STATE_AGE_MAP_H
 
@@ -25,8 +26,9 @@ void age_map_advance(struct age_map *map, struct age_sample last, uint64_t now_m
 /* The latest timestamp known to have been assigned at or before elapsed_ms, or 0. */
 uint64_t age_map_timestamp(const struct age_map *map, uint64_t elapsed_ms);
 
-/* The lowest estimate of the wall time at now_ms, from the samples of the last window_ms and the one
- * before. So a forward jump counts only once it has lasted that long. UINT64_MAX without samples. */
+/* The lowest estimate of the wall time at now_ms, from the samples of the last window_ms and the
+ * one before. So a forward jump counts only once it has lasted that long. UINT64_MAX without
+ * samples. */
 uint64_t age_map_settled_time(const struct age_map *map, uint64_t now_ms, uint64_t window_ms);
 
 #endif

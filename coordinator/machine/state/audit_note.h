@@ -20,10 +20,11 @@ static inline bool audit_note_is_set(const struct audit_note *note)
     return note->action[0] != '\0';
 }
 
-/* Truncates what is too long. */
+/* Fills in a note, truncating arguments that are too long. */
 void audit_note_init(struct audit_note *note, const char *action, const char *client,
                      const char *object, const char *detail);
-/* Writes one line to the log. `err` is 0 if the change was made, TG_UNKNOWN_OUTCOME, or why it was not. */
+/* Writes one line to the log. `err` is 0 if the change was made, TG_UNKNOWN_OUTCOME, or why it was
+ * not. */
 void audit_note_log(const struct audit_note *note, const char *user, int err);
 
 #endif

@@ -12,7 +12,8 @@ enum {
     BACKUP_DROPPED_RENEW_S = 12 * 3600 /* after a drop; then only administrators can renew */
 };
 
-/* Whether a backup of `db` (0 for all) includes the table, which lacks its hold and has room for it. */
+/* Whether a backup of `db` (0 for all) should add its hold to the table: the backup includes the
+ * table, the hold does not exist yet, and the limits on holds allow it. */
 bool backup_hold_is_due(const struct state *state, const struct table *table, db_id db,
                         const char *name, const char *user);
 /* The table's hold of this backup, or NULL. */

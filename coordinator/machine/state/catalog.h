@@ -28,9 +28,10 @@ enum {
 };
 
 /* A replica is healthy, or lagging because it missed a write or a publish or its data is corrupt. A
- * lagging replica counts for no quorum (rule 3) and cannot serve the versions it lacks. Near the
- * end of its repair loads write to it again; it is then also catching up. A newly added replica is
- * joining until it first becomes healthy. replica.h has the state diagram. */
+ * lagging replica counts for no quorum (rule 3: quorums exclude lagging replicas) and cannot serve
+ * the versions it lacks. Near the end of its repair loads write to it again; it is then also
+ * catching up. A newly added replica is joining until it first becomes healthy. replica.h has the
+ * state diagram. */
 struct replica {
     node_id node; /* 0: the slot is free and all other fields are zero */
     bool lagging;
@@ -53,8 +54,9 @@ struct lost_versions {
 };
 enum { TABLET_LOSSES_MAX = 256 /* older ones are forgotten */ };
 
-/* Flushed data that was declared lost. Which rows that removes depends on a replica's layout, so only
- * the survivor discards it, and the first replica to become healthy is copied to the others. */
+/* Flushed data that was declared lost. Which rows that removes depends on a replica's layout, so
+ * only the survivor discards it, and the first replica to become healthy is copied to the
+ * others. */
 #define SALVAGE_FIELDS(F)      \
     F(UINT(node_id), survivor) \
     F(RECORD(clone_damage), damage)
@@ -71,8 +73,8 @@ struct tablet {
     /* Nonzero from a step down until the removal that follows it. Loads with a lower rowset id were
      * planned for the replication before that step. */
     rowset_id lowered_at;
-    /* The committed versions that wrote this tablet (rule 1): the first one, or 0, and the recent
-     * ones, ascending and owned. See tablet_forget_touches. */
+    /* The committed versions that wrote this tablet (rule 1: version gaps are detected): the first
+     * one, or 0, and the recent ones, ascending and owned. See tablet_forget_touches. */
     version_t first_touched;
     version_t *touched;
     uint32_t touched_count, touched_capacity;
@@ -99,9 +101,9 @@ struct tablet {
 struct auto_range {
     uint64_t next;
     uint64_t end;
-    txn_id txn; /* this and `load`: the borrower, or 0 */
+    txn_id txn; /* `txn` and `load` have borrowed the range; 0 if it is free */
     rowset_id load;
-    struct auto_span supplied; /* covers those of them that rows have supplied */
+    struct auto_span supplied; /* covers the values in the range that rows have supplied */
 };
 enum { AUTO_RANGES_MAX = 4096 };
 
@@ -111,12 +113,12 @@ enum { AUTO_RANGES_MAX = 4096 };
     F(RECORD(auto_span), keys)
 RECORD_DECLARE(auto_claim, AUTO_CLAIM_FIELDS);
 
-/* What keeps generated and supplied values apart. All zero until a load begins at feature level 2. */
-#define AUTO_TRACKING_FIELDS(F)                                                                \
-    F(UINT(rowset_id), first_load) /* earlier ones may not have reported what they supplied */ \
-    F(RANGE(uint64_t, 0, AUTO_VALUES_END), supplied_end) /* above all supplied values */       \
-    F(UINT(version_t), unknown_at) /* the last version that may have unreported keys */        \
-    F(UINT(version_t), scanned)    /* 1 + a version since then whose keys were read, or 0 */   \
+/* Keeps generated and supplied values apart. All zero until a load begins at feature level 2. */
+#define AUTO_TRACKING_FIELDS(F)                                                                 \
+    F(UINT(rowset_id), first_load) /* earlier loads may not have reported supplied values */    \
+    F(RANGE(uint64_t, 0, AUTO_VALUES_END), supplied_end) /* above all supplied values */        \
+    F(UINT(version_t), unknown_at) /* the last version that may have unreported keys */         \
+    F(UINT(version_t), scanned)    /* 1 + a version >= unknown_at whose keys were read, or 0 */ \
     F(LIST(RECORD(auto_claim), claim_count, AUTO_RANGES_MAX), claims) /* perhaps not committed */
 RECORD_DECLARE(auto_tracking, AUTO_TRACKING_FIELDS);
 
@@ -130,7 +132,7 @@ enum { PAST_SCHEMAS_MAX = 1024 };
 /* The earlier schemas that stored versions have. See table_schemas.h. */
 #define SCHEMA_HISTORY_FIELDS(F)                                                   \
     F(LIST(RECORD(past_schema), count, PAST_SCHEMAS_MAX), list) /* oldest first */ \
-    F(UINT(version_t), narrowed) /* the last restore that the loads begun before it do not fit */
+    F(UINT(version_t), narrowed) /* the last restore for which table_restore_narrows held */
 RECORD_DECLARE(schema_history, SCHEMA_HISTORY_FIELDS);
 
 /* How an object came into the recycle bin (recycle_bin.h). All zero if it is not there. */
@@ -182,13 +184,13 @@ struct table {
     struct past_recycled *past_recycled; /* oldest first; owned */
     struct partition_map partitions;     /* includes dropped ones that a stored version has */
     struct dynamic_properties dynamic;
-    uint64_t dynamic_seq; /* incremented when they change */
+    uint64_t dynamic_seq; /* incremented when `dynamic` changes */
     uint64_t created_us;
-    bool is_from_backup;      /* its first version restored one */
+    bool is_from_backup;      /* its first version restored a backup */
     uint64_t name_reused_us;  /* no other object has had its name since; see name_history.h */
-    version_t forgotten_drop; /* the last that dropped a partition that was removed at level 3 */
-    version_t column_removed; /* the last that dropped or renamed a column at level 3 */
-    version_t delayed;        /* the last that txn_note_delay marked */
+    version_t forgotten_drop; /* last version that dropped a since removed partition; level 3 */
+    version_t column_removed; /* last version that dropped or renamed a column; level 3 */
+    version_t delayed;        /* last version that txn_note_delay marked */
     struct table_retention retention;
     struct index_list indexes; /* may include some whose columns were dropped */
     uint64_t placement_epoch;
@@ -196,12 +198,12 @@ struct table {
     struct tablet **tablets; /* by partition and bucket, and so by id; owned */
     version_t committed;     /* latest committed version */
     version_t visible;       /* latest visible version; all earlier ones are visible */
-    version_t unpublished;   /* so many of the last visible versions; see table_published */
+    version_t unpublished;   /* number of visible versions above table_published */
     /* The TRUNCATE versions above the horizon and the last one before; ascending; owned. */
     version_t *truncations;
     uint32_t truncation_count;
     struct time_index times;  /* completion times of the visible versions, in microseconds */
-    version_t times_dropped;  /* the first so many have expired and left the index */
+    version_t times_dropped;  /* number of oldest versions that have expired and left `times` */
     version_t times_archived; /* only the timeline has exact times up to this; see time_lookup.h */
     /* Unfinished transactions that reference it. A purged table is freed when this reaches 0. */
     uint32_t txn_refs;
@@ -209,15 +211,16 @@ struct table {
     struct auto_range *auto_ranges; /* disjoint; owned */
     uint32_t auto_range_count;
     struct auto_tracking auto_tracking;
-    /* These three are derived, and not in snapshots. */
+    /* The next three fields are derived, and not in snapshots. */
     uint64_t definition_bytes; /* see table_measure_definition */
-    bool has_losses;           /* false if none of its tablets has any */
+    bool has_losses;           /* false if none of its tablets has lost versions */
     bool in_recycle_bin;       /* by itself or with its database */
     UT_hash_handle hh;         /* catalog.tables by id */
     UT_hash_handle hh_name;    /* database.tables by name */
 };
 
-/* Whether users can address it. What maintains replicas tests table->purged instead. Accepts NULL. */
+/* Whether users can address the table. Accepts NULL. Code that maintains replicas tests
+ * table->purged instead, because a table in the recycle bin keeps its replicas. */
 static inline bool table_is_live(const struct table *table)
 {
     return table != NULL && !table->purged && !table->in_recycle_bin;
@@ -230,7 +233,7 @@ struct database {
     db_id id;
     char name[NAME_BYTES];
     uint64_t created_us;
-    uint64_t name_reused_us;     /* as for a table */
+    uint64_t name_reused_us;     /* no other database has had its name since */
     uint64_t names_forgotten_us; /* the history has all later changes of its tables and views */
     uint32_t running_txns;
     struct recycled recycled;
@@ -243,7 +246,7 @@ struct database {
 
 struct catalog {
     struct database *databases;
-    struct database *databases_by_id; /* in the same order, and those in the recycle bin */
+    struct database *databases_by_id; /* ordered like `databases`; includes the recycle bin */
     struct table *tables; /* includes dropped ones, and purged ones that are still referenced */
     struct tablet *tablets;
     uint32_t lagging_count; /* lagging replicas in all tablets */
@@ -254,18 +257,19 @@ struct catalog {
 /* Lookups return NULL if there is no match. Pointers are valid until the next batch is applied. */
 struct database *catalog_database(const struct catalog *catalog, const char *name);
 struct database *catalog_database_by_id(const struct catalog *catalog, db_id id);
-/* Unlike the two above, this also finds one in the recycle bin. */
+/* Like catalog_database_by_id, but also finds a database in the recycle bin. */
 struct database *catalog_stored_database(const struct catalog *catalog, db_id id);
 struct table *catalog_table(const struct database *database, const char *name);
-/* Whether a table or a view has it. */
+/* Whether a table or a view of the database has this name. */
 bool catalog_has_name(const struct database *database, const char *name);
 struct table *catalog_table_by_id(const struct catalog *catalog, table_id id);
-/* Like catalog_table_by_id, but the first skips a purged table, and the second also a dropped one. */
+/* Like catalog_table_by_id, but both return NULL for a purged table, and catalog_live_table also
+ * for a table in the recycle bin. */
 struct table *catalog_stored_table(const struct catalog *catalog, table_id id);
 struct table *catalog_live_table(const struct catalog *catalog, table_id id);
 struct tablet *catalog_tablet(const struct catalog *catalog, tablet_id id);
-/* For hash tables. Consecutive ids mostly get consecutive values, so that looking up all tablets of a
- * table reads memory in order. */
+/* For hash tables. Consecutive ids mostly get consecutive values, so that looking up all tablets of
+ * a table reads memory in order. */
 unsigned tablet_id_hash(tablet_id id);
 
 /* Lookups by name that fail with TG_NOT_FOUND and Doris's error message. */
@@ -287,15 +291,16 @@ uint64_t partitions_bytes(const struct partition_map *map);
 /* True if the node has any lagging replica. */
 bool catalog_has_lagging(const struct catalog *catalog, node_id node);
 
-/* The following return a bit mask of replica slots. */
+/* Bit masks of the slots whose replicas are lagging, or catching up. */
 uint8_t tablet_lagging(const struct tablet *tablet);
 uint8_t tablet_catching_up(const struct tablet *tablet);
-/* Replicas that must bind this version through publishing: healthy ones, and those that wrote it
- * while catching up. */
+/* Slot mask of the replicas that must bind this version through publishing: healthy ones, and those
+ * that wrote it while catching up. */
 uint8_t tablet_awaited(const struct tablet *tablet, version_t version);
-/* Replicas that were in the plan of the load with this rowset. Only their seals count for it. */
+/* Slot mask of the replicas that were in the plan of the load with this rowset. Only their seals
+ * count for it. */
 uint8_t tablet_planned(const struct tablet *tablet, rowset_id rowset);
-/* Occupied slots. */
+/* Slot masks of all replicas, the healthy ones and the joining ones. */
 uint8_t tablet_all(const struct tablet *tablet);
 uint8_t tablet_healthy(const struct tablet *tablet);
 uint8_t tablet_joining(const struct tablet *tablet);
@@ -305,8 +310,9 @@ static inline uint8_t tablet_replication(const struct tablet *tablet)
 {
     return tablet->own_replication != 0 ? tablet->own_replication : tablet->table->replication;
 }
-/* Sealed replicas that a load needs: a majority of tablet_replication, even while the tablet has more
- * or fewer replicas. With write_quorum = all, every replica that is not joining, up to that number. */
+/* Sealed replicas that a load needs: a majority of tablet_replication, even while the tablet has
+ * more or fewer replicas. With write_quorum = all, every replica that is not joining, up to that
+ * number. */
 uint32_t tablet_write_quorum(const struct tablet *tablet);
 /* True if `confirmed` has enough healthy replicas for a version to be published: a majority of
  * tablet_replication, or one if one_is_enough. */
@@ -314,13 +320,13 @@ bool tablet_published(const struct tablet *tablet, uint8_t confirmed, bool one_i
 /* Slot of the node, -1 if it has no replica of this tablet. */
 int tablet_slot(const struct tablet *tablet, node_id node);
 
-/* Slots to publish to: the healthy ones, and lagging ones that lack only later versions, which may serve
- * reads of this one. All if none is healthy, because a version must be bound somewhere before it can be
- * cloned. */
+/* Slots to publish to: the healthy ones, and lagging ones that lack only later versions, which may
+ * serve reads of this one. All if none is healthy, because a version must be bound somewhere before
+ * it can be cloned. */
 uint8_t tablet_publish_targets(const struct tablet *tablet, version_t version);
-/* A replica can serve a read at `at` once its last bound version is at least this. It is the latest
- * version <= at that touched the tablet, or 0. If that has been forgotten it is `at` itself, which a
- * later visible version of the tablet exceeds. */
+/* A replica can serve a read at `at` once its last bound version is at least the result: the latest
+ * version <= at that touched the tablet, or 0. If that has been forgotten it is `at` itself, which
+ * a later visible version of the tablet exceeds. */
 version_t tablet_required_version(const struct tablet *tablet, version_t at);
 /* The first version above `after` that touched the tablet and is not forgotten, or 0. */
 version_t tablet_next_touched(const struct tablet *tablet, version_t after);
@@ -331,7 +337,8 @@ bool table_version_is_lost(const struct table *table, version_t version);
 struct partition *tablet_partition(const struct tablet *tablet);
 /* The latest visible version that emptied the tablet, or 0. */
 version_t tablet_last_truncation(const struct tablet *tablet);
-/* The latest TRUNCATE of the whole table at or before `at`, or 0. `at` must not be below the horizon. */
+/* The latest TRUNCATE of the whole table at or before `at`, or 0. `at` must not be below the
+ * horizon. */
 version_t table_last_truncation(const struct table *table, version_t at);
 /* The latest visible version that completed at or before `us`, or 0. A result below the horizon
  * may be too high, and one up to times_archived too low. */
@@ -340,9 +347,9 @@ version_t table_version_at(const struct table *table, uint64_t us);
  * times_archived, it may be too early. */
 uint64_t table_version_time(const struct table *table, version_t version);
 
-/* The latest version that, like all earlier ones, a quorum of each tablet has bound (rule 23). Use it,
- * not table->visible, wherever replicas are expected to have a version. Later visible versions only
- * add rowsets, which may still be staged. */
+/* The latest version that, like all earlier ones, a quorum of each tablet has bound (rule 23:
+ * visible before bound). Use it, not table->visible, wherever replicas are expected to have a
+ * version. Later visible versions only add rowsets, which may still be staged. */
 static inline version_t table_published(const struct table *table)
 {
     return table->visible - table->unpublished;
@@ -361,7 +368,8 @@ void catalog_add_table(struct catalog *catalog, struct table *table);
 void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet);
 void catalog_rename_table(struct catalog *catalog, struct table *table,
                           const char name[NAME_BYTES]);
-/* Take a name out of its index and put one back. The new name must be free. */
+/* Move an object into the recycle bin, which frees its name, or recover it under `name`, which must
+ * be free. */
 void catalog_recycle_database(struct catalog *catalog, struct database *database,
                               struct recycled recycled);
 void catalog_recycle_table(struct catalog *catalog, struct table *table, struct recycled recycled);
@@ -374,7 +382,8 @@ struct recycled_partition *table_recycled_partition(const struct table *table,
                                                     partition_id partition);
 /* Removes the partition's entry in the recycle bin, if it has one. */
 void table_unrecycle_partition(struct table *table, partition_id partition);
-/* Makes the last committed version lack the same reverted loads as `parent`; 0 is an empty table. */
+/* Makes the last committed version lack the same reverted loads as `parent`; 0 is an empty
+ * table. */
 void table_restore_hidden(struct table *table, version_t parent);
 /* Sets table->purged; releasing the last reference then frees the table. */
 void catalog_purge_table(struct catalog *catalog, struct table *table);
@@ -400,8 +409,8 @@ void partition_add_truncation(struct partition *partition, version_t version);
 /* Forgets the truncations that only versions below the horizon need. */
 void table_forget_before(struct table *table, version_t horizon);
 void tablet_touch(struct tablet *tablet, version_t version);
-/* Forgets the touches before the last published one, except those that a replica that is catching up
- * is verified against. */
+/* Removes from tablet->touched the versions before the last published one, except those needed to
+ * verify a replica that is catching up. */
 void tablet_forget_touches(struct tablet *tablet);
 /* Records a loss, merging it with those it overlaps. */
 void tablet_add_loss(struct tablet *tablet, struct lost_versions loss);

@@ -5,7 +5,7 @@
  *   ADD ──▶ JOINS ──PROMOTE──▶ VOTES ──DROP──▶ LEAVES ──GONE──▶ not in the list
  *             └───────────────────DROP────────────▲
  *
- * Ids are never reused (rule 12). */
+ * See rule 12 (coordinator ids are never reused). */
 #ifndef TG_COORDINATOR_MACHINE_STATE_COORDINATORS_H
 #define TG_COORDINATOR_MACHINE_STATE_COORDINATORS_H
 

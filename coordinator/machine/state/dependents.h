@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What depends on a table. Each statement that takes away a table's name or rows decides from this
- * list whether it may (rule 15):
+ * list whether it may (rule 15: reference by id, check names):
  *
  *     for (struct dependent d = {0}; dependents_next(state, table, &d);)
  *         if (d.kind == DEPENDENT_PRECOMMITTED)
@@ -14,7 +14,7 @@ enum dependent_kind {
     DEPENDENT_OPEN = 1,     /* a load of a transaction in PREPARE */
     DEPENDENT_PRECOMMITTED, /* a load of a precommitted transaction */
     DEPENDENT_LOAD_JOB,     /* a Routine Load or Broker Load, running or paused */
-    DEPENDENT_EXPORT        /* of this table alone; that of a database follows every statement */
+    DEPENDENT_EXPORT        /* of this table alone; a database export adapts to every statement */
 };
 
 struct dependent {

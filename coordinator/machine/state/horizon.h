@@ -12,7 +12,7 @@ version_t horizon_by_age(const struct state *state, const struct table *table, u
 /* What a clean asks for: the `keep` latest versions or, if keep is 0, what the properties keep. */
 version_t horizon_wanted(const struct state *state, const struct table *table, uint64_t keep,
                          uint64_t elapsed_ms);
-/* The closest to `wanted` that holds and repair allow; never below the current horizon. */
+/* The horizon closest to `wanted` that holds and repairs allow; never below the current one. */
 version_t horizon_allowed(const struct state *state, const struct table *table, version_t wanted);
 
 /* Returns 0 if the version is readable, else TG_NOT_YET or TG_EXPIRED. With `onward`, all later

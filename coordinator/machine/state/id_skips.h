@@ -6,7 +6,7 @@
 
 #include "common/codec/record.h"
 
-enum { ID_SKIPS_MAX = 4096 }; /* then the oldest is forgotten */
+enum { ID_SKIPS_MAX = 4096 }; /* beyond this, the oldest range is discarded */
 
 #define ID_SKIP_FIELDS(F)   \
     F(UINT(uint64_t), from) \

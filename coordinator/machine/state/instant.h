@@ -30,8 +30,8 @@ enum instant_action {
 };
 enum instant_state { INSTANT_REQUESTED = 1, INSTANT_INFLIGHT, INSTANT_COMPLETED };
 
-/* What a maintenance action did, summed over all replicas. The API prints these names; `jobs` counts
- * flushes, merges and the like. */
+/* What a maintenance action did, summed over all replicas. The API prints these names; `jobs`
+ * counts flushes, merges and the like. */
 #define INSTANT_STATS_FIELDS(F)                          \
     F(UINT(uint64_t), jobs)                              \
     F(UINT(uint64_t), bytes_written)                     \
@@ -86,15 +86,15 @@ enum {
     F(BOOL, automatic) /* a summary of background work between the two times */         \
     F(RECORD(instant_stats), stats)                                                     \
     F(ADDED(CHARS(NAME_BYTES)), user)                                                   \
-    /* Those with the most rows, in descending order. */                                \
+    /* The changed partitions with the most rows, in descending order. */               \
     F(ADDED(ARRAY(RECORD(instant_partition), partition_count, INSTANT_PARTITIONS_MAX)), \
       partitions)                                                                       \
     F(SINCE(2, RECORD(audit_note)), note)                                               \
     F(SINCE(3, UINT(uint32_t)), tables_left_off)
 RECORD_DECLARE(instant, INSTANT_FIELDS);
 
-/* Describes an unfinished transaction in its current state. Partitions are listed from the commit on.
- * Tables are listed from index `first`, as many as fit. */
+/* Describes an unfinished transaction in its current state. Partitions are listed from the commit
+ * on. Tables are listed from index `first`, as many as fit. */
 void instant_of_txn(const struct catalog *catalog, const struct txn *txn, uint32_t first,
                     struct instant *instant);
 /* The instant's entry for a table, or NULL. */

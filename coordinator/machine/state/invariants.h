@@ -5,8 +5,9 @@
 
 #include "coordinator/machine/state/state.h"
 
-/* The versions, tablets and retention of one table, which need not be in a catalog. A snapshot that
- * violates these is refused, so a new rule must hold for all that earlier releases have written. */
+/* Checks the versions, tablets and retention of one table, which need not be in a catalog. A
+ * snapshot that fails the check is refused, so a new rule must hold for all that earlier releases
+ * have written. */
 const char *table_check(const struct table *table);
 
 #endif

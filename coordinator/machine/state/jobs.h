@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The replicated Routine Loads, Broker Loads and exports. Pointers are valid until the next command. */
+/* The replicated Routine Loads, Broker Loads and exports. Pointers are valid until the next
+ * command. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_JOBS_H
 #define TG_COORDINATOR_MACHINE_STATE_JOBS_H
 
 #include "common/catalog/job.h"
 
 enum {
-    JOBS_LIMIT = 32768,                     /* which one user may take */
+    JOBS_LIMIT = 32768,                     /* jobs that one user may create */
     JOBS_MAX = JOBS_LIMIT + JOBS_LIMIT / 8, /* with the reserve of fair_share.h */
-    /* The same for Broker Loads, which each keep a transaction open. Below feature level 3, for all jobs. */
+    /* The limit on Broker Loads, which each keep a transaction open, without and with the reserve.
+     * Below feature level 3, it applies to all jobs. */
     BROKER_JOBS_LIMIT = 256,
     BROKER_JOBS_MAX = BROKER_JOBS_LIMIT + BROKER_JOBS_LIMIT / 8,
     JOBS_KEPT = 1000
@@ -24,7 +26,8 @@ struct jobs {
 };
 record_type jobs_record;
 
-/* These return a job that has not ended, or NULL, in logarithmic time. A name never finds a table job. */
+/* These return a job that has not ended, or NULL, in logarithmic time. A name never finds a table
+ * job. */
 struct job *jobs_find(const struct jobs *jobs, uint64_t id);
 struct job *jobs_named(const struct jobs *jobs, enum job_kind kind, db_id db, const char *name);
 
@@ -44,7 +47,7 @@ bool jobs_next_table(const struct jobs *jobs, const struct job *database, struct
 /* Estimated memory. */
 uint64_t jobs_bytes(const struct jobs *jobs);
 
-/* Adds a copy. There must be room, and the caller gives it the highest id. */
+/* Adds a copy of the job, which must have the highest id. The list must be below JOBS_MAX. */
 struct job *jobs_add(struct jobs *jobs, const struct job *job);
 /* Moves a job to the ended ones, without its secrets, paths and headers. */
 void jobs_retire(struct jobs *jobs, struct job *job, uint32_t feature_level);

@@ -3,10 +3,10 @@
  * false negatives, so a begin whose label is not in it needs no archive lookup.
  *
  * The set is a list of generations, each a split-block Bloom filter (Putze, Sanders and Singler,
- * "Cache-, Hash- and Space-Efficient Bloom Filters", 2007). Labels go into the newest generation, and
- * a generation is dropped once all its labels have expired. A full generation uses 3 bytes per label
- * and has a false positive rate of about 0.02 %. At the memory limit the newest one is overfilled,
- * which only causes more lookups. */
+ * "Cache-, Hash- and Space-Efficient Bloom Filters", 2007). Labels go into the newest generation,
+ * and a generation is dropped once all its labels have expired. A full generation uses 3 bytes per
+ * label and has a false positive rate of about 0.02 %. At the memory limit the newest one is
+ * overfilled, which only causes more lookups. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_LABEL_FILTER_H
 #define TG_COORDINATOR_MACHINE_STATE_LABEL_FILTER_H
 
@@ -35,7 +35,8 @@ RECORD_DECLARE(label_generation, LABEL_GENERATION_FIELDS);
 RECORD_DECLARE(label_filter, LABEL_FILTER_FIELDS);
 
 bool label_filter_may_contain(const struct label_filter *filter, db_id db, const char *label);
-/* The elapsed time until which the label may belong to a lost transaction, or 0. NULL is any label. */
+/* The elapsed time until which the label may belong to a lost transaction, or 0. NULL is any
+ * label. */
 uint64_t label_filter_lost_until(const struct label_filter *filter, db_id db, const char *label,
                                  uint64_t keep_ms);
 uint64_t label_filter_bytes(const struct label_filter *filter);

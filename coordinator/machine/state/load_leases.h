@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Load leases (rule 24). A lease gives one participant a range of transaction and rowset ids for small
- * loads into one table. An id is open until a command uses or cancels it, or until the lease ends. Only an
- * open id can become a transaction, and rows that are staged under one are not garbage.
+/* Load leases (rule 24: a leased id begins once). A lease gives one participant a range of
+ * transaction and rowset ids for small loads into one table. An id is open until a command uses or
+ * cancels it, or until the lease ends. Only an open id can become a transaction, and rows that are
+ * staged under one are not garbage.
  *
- * A lease is in the state only while a begin would give the same plan as when it was granted. Nothing
- * waits for a lease: a command that may change the plan ends it. */
+ * A lease is in the state only while a begin would give the same plan as when it was granted.
+ * Nothing waits for a lease: a command that may change the plan ends it. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_LOAD_LEASES_H
 #define TG_COORDINATOR_MACHINE_STATE_LOAD_LEASES_H
 
@@ -46,7 +47,7 @@ bool load_leases_are_within(const struct load_leases *leases, txn_id low, txn_id
 /* ---- Modification, for coordinator/machine/apply ---- */
 
 void load_leases_add(struct load_leases *leases, const struct load_lease *lease);
-/* The id must be open. A lease ends with its last open id. */
+/* Marks an open id as used or cancelled. A lease ends with its last open id. */
 void load_leases_close_id(struct load_leases *leases, txn_id id);
 /* Ends the leases of a table, or all if it is 0. */
 void load_leases_end(struct load_leases *leases, table_id table);

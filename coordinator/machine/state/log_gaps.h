@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tells whether the log contains a point that a participant has seen committed (rule 28).
+/* Tells whether the log contains a point that a participant has seen committed (rule 28: an old log
+ * is not served).
  *
  * A point is a closed timestamp. A log that was restored from an old copy lacks the later ones, but
  * its next entry takes its timestamp from the clock, and so passes them. The state therefore
@@ -21,7 +22,8 @@ RECORD_DECLARE(log_gap, LOG_GAP_FIELDS);
 #define LOG_GAPS_FIELDS(F) F(ARRAY(INLINE(log_gap), count, LOG_GAPS_MAX), list) /* newest first */
 RECORD_DECLARE(log_gaps, LOG_GAPS_FIELDS);
 
-/* Notes the span between two entries, of which elapsed_ms had a leader. */
+/* Records the span between two log entries as a gap if it exceeds elapsed_ms, the time that a
+ * leader counted, by at least LOG_GAP_US_MIN. */
 void log_gaps_note(struct log_gaps *gaps, struct log_gap span, uint64_t elapsed_ms);
 void log_gaps_add(struct log_gaps *gaps, struct log_gap gap);
 /* Sets *since_us to the end of the last gap that begins before `us`, or to 0 if there is none.

@@ -6,10 +6,12 @@
 
 #include "coordinator/machine/state/state.h"
 
-/* Returns an open transaction that still needs the replica in this slot (rule 17), or NULL. */
+/* Returns an open transaction that still needs the replica in this slot (rule 17: placement changes
+ * have an epoch), or NULL. */
 const struct txn *move_blocker(const struct state *state, const struct tablet *tablet,
                                unsigned slot);
-/* Returns an open transaction with a load that has fewer healthy copies or targets in the tablet, or NULL. */
+/* Returns an open transaction with a load that has written, or is writing, to fewer than `copies`
+ * healthy replicas of the tablet; NULL if there is none. */
 const struct txn *move_txn_below(const struct state *state, const struct tablet *tablet,
                                  unsigned copies);
 /* The healthy replicas that must remain if the one in this slot is removed; at least 1. */

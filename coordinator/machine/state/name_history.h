@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The recent renames, drops and recoveries of databases, tables and views (rule 15), from feature
- * level 3. Reads of the past and feeds find here what a name meant at their time. */
+/* The recent renames, drops and recoveries of databases, tables and views (rule 15: reference by
+ * id, check names), from feature level 3. Reads of the past and feeds find here what a name meant
+ * at their time. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_NAME_HISTORY_H
 #define TG_COORDINATOR_MACHINE_STATE_NAME_HISTORY_H
 
@@ -31,14 +32,14 @@ RECORD_DECLARE(name_history, NAME_HISTORY_FIELDS);
 uint32_t name_history_seek(const struct name_history *history, uint64_t us);
 
 /* These fail with CAUSE_NAME_REUSED if the present name meant another object at the time, or may
- * have. A name that was unused then stands for the first object that had it afterwards. The second
- * takes the name of a table or view, and checks that of the database too. */
+ * have. A name that was unused then stands for the first object that had it afterwards.
+ * name_history_check takes the name of a table or view, and checks that of the database too. */
 int name_history_check_db(const struct name_history *history, const struct database *db,
                           uint64_t us, struct tg_errmsg *msg);
 int name_history_check(const struct name_history *history, const struct database *db,
                        const char *name, uint64_t us, struct tg_errmsg *msg);
 
-/* For coordinator/machine/apply. May raise names_forgotten_us of databases. */
+/* Appends a change. May raise names_forgotten_us of databases. For coordinator/machine/apply. */
 void name_history_add(struct name_history *history, const struct catalog *catalog,
                       const struct name_change *change);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Registered participants and their epochs (rule 13). */
+/* Registered participants and their epochs (rule 13: stale participants are fenced). */
 #ifndef TG_COORDINATOR_MACHINE_STATE_PARTICIPANTS_H
 #define TG_COORDINATOR_MACHINE_STATE_PARTICIPANTS_H
 
@@ -49,14 +49,15 @@ const struct participant_info *participants_find_uuid(const struct participants 
                                                       const char *uuid);
 /* The position of the node in the list, or -1. */
 int participants_index(const struct participants *participants, node_id node);
-/* Returns a number below NODES_MAX that is the same for all participants of a zone, and only for them. */
+/* Returns a number below NODES_MAX that is the same for all participants of a zone, and only for
+ * them. */
 uint8_t participants_zone(const struct participants *participants,
                           const struct participant_info *participant);
 /* Compares the advertised hosts as text. */
 bool participants_share_host(const struct participant_info *a, const struct participant_info *b);
-/* How likely two participants are to fail together: 0 if they share neither a zone nor a host. The host of
- * one without a zone is its zone. In a sum over the other replicas of a tablet, which is below 16, one
- * shared zone outweighs all shared hosts. */
+/* How likely two participants are to fail together: 0 if they share neither a zone nor a host. The
+ * host of one without a zone is its zone. In a sum over the other replicas of a tablet, which is
+ * below 16, one shared zone outweighs all shared hosts. */
 uint8_t participants_closeness(const struct participant_info *a, const struct participant_info *b,
                                bool count_hosts);
 /* Counts participants that are not decommissioning, other than `except` (0: none). */

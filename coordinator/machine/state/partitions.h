@@ -10,14 +10,14 @@ enum { PARTITIONS_BYTES_MAX = 2 * 1024 * 1024 /* of a table, so that they fit in
 /* An open transaction with a finished load into the partition, or NULL. */
 const struct txn *partition_open_txn(const struct state *state, const struct table *table,
                                      const struct partition *partition);
-/* The same for all partitions at once, by their index; optionally only PRECOMMITTED ones.
- * `txns` starts all NULL. */
+/* Sets txns[i] to an open transaction with a finished load into partition i, if there is one;
+ * optionally only to a PRECOMMITTED one. `txns` must start all NULL. */
 void partitions_open_txns(const struct state *state, const struct table *table,
                           bool precommitted_only, const struct txn *txns[PARTITIONS_MAX]);
 /* Sets in_bin[i] for each partition i that is in the recycle bin. */
 void table_mark_recycled(const struct table *table, bool in_bin[PARTITIONS_MAX]);
-/* Removes the dropped partitions that no stored version, open transaction or entry of the recycle bin
- * refers to. Their replicas are then deleted like those of a purged table. */
+/* Removes the dropped partitions that no stored version, open transaction or entry of the recycle
+ * bin refers to. Their replicas are then deleted like those of a purged table. */
 void partitions_remove_unused(struct state *state, struct table *table);
 
 #endif

@@ -16,17 +16,17 @@ int catalog_read_point(const struct state *state, struct time_lookup *times,
                        struct msg_read_point_reply *reply, struct tg_errmsg *msg);
 /* Whether the point lists only the partitions that may hold the message's keys or ranges. */
 bool read_point_is_pruned(const struct table *table, const struct msg_read_point *message);
-/* Like catalog_read_point for a pruned point of `table`, but lists no partition. If the bound does not
- * resolve, it describes the latest version. */
+/* Like catalog_read_point for a pruned point of `table`, but lists no partition. If the bound does
+ * not resolve, it describes the latest version. */
 int catalog_read_outline(const struct state *state, struct time_lookup *times,
                          const struct table *table, const struct msg_read_point *message,
                          struct msg_read_point_reply *reply, struct tg_errmsg *msg);
 /* The earliest version whose successors are all in the change feed. */
 version_t table_changes_after(const struct table *table);
 
-/* Since then, neither the name of the table nor that of its database has meant another. */
+/* The time since which the names of the table and its database have meant no other object. */
 uint64_t table_name_reused_us(const struct state *state, const struct table *table);
-/* CAUSE_NAME_REUSED if the name of the table or of its database meant another at the time. */
+/* CAUSE_NAME_REUSED if the name of the table or its database meant another object at time `us`. */
 int table_check_name(const struct state *state, const struct table *table, uint64_t us,
                      struct tg_errmsg *msg);
 
@@ -35,11 +35,13 @@ int table_check_name(const struct state *state, const struct table *table, uint6
  * TG_CONFLICT if the time selects no version of this table. */
 int table_resolve_condition(const struct state *state, const struct table *table, uint64_t *number,
                             struct tg_errmsg *msg);
-/* TG_CONFLICT if that number is a version which an earlier table of the name had too. */
+/* TG_CONFLICT if `number`, from a commit condition, is a version that an earlier table of the same
+ * name also had. */
 int table_check_unambiguous(const struct state *state, const struct table *table, uint64_t number,
                             struct tg_errmsg *msg);
 
-/* Only finds the version, taking the closed timestamp as the current time. Errors as above. */
+/* Finds the version that `bound` selects, taking the closed timestamp as the current time. Errors
+ * are those of catalog_read_point. */
 int table_resolve_bound(const struct state *state, struct time_lookup *times,
                         const struct table *table, struct read_bound bound, version_t *version,
                         struct tg_errmsg *msg);

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Rebucketing: clustering into another number of buckets (docs/internals/maintenance.md).
  *
- * An action takes one partition at a time. It stages an empty partition, which the loads of one transaction
- * fill: the first with the rows of a version, the others with the changes since. Together they have the
- * source as of action->version. The transaction commits, and swaps the two partitions, with the first load
- * after which the source has no later change and no open writer.
+ * An action takes one partition at a time. It stages an empty partition, which the loads of one
+ * transaction fill: the first with the rows of a version, the others with the changes since.
+ * Together they have the source as of action->version. The transaction commits, and swaps the two
+ * partitions, with the first load after which the source has no later change and no open writer.
  *
  *   RUNNING -> HOLDING, after a short load -> RESTING, if that was not enough -> RUNNING
  *
- * The phases only bring that moment about; the rows do not depend on them. All functions are pure. */
+ * The phases only create an opportunity for the swap; the rows do not depend on them. All functions
+ * are pure, and accept NULL for `msg`. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_REBUCKET_H
 #define TG_COORDINATOR_MACHINE_STATE_REBUCKET_H
 
@@ -32,7 +33,7 @@ bool rebucket_owns(const struct txn *txn);
 struct rebucket rebucket_describe(const struct state *state, const struct table *table,
                                   const struct partition *source);
 
-/* Returns TG_CONFLICT if the copy cannot catch up with its source. `msg` may be NULL, here and below. */
+/* Returns TG_CONFLICT if the copy cannot catch up with its source partition. */
 int rebucket_check_source(const struct state *state, const struct table *table,
                           struct tg_errmsg *msg);
 /* The oldest transaction that the swap could fail, or NULL. The source must exist. */
@@ -45,8 +46,9 @@ int rebucket_check_swap(const struct state *state, const struct table *table,
  * TG_CONFLICT if the copy has failed. */
 int rebucket_status(const struct state *state, const struct table *table,
                     const struct table_action *action, uint64_t elapsed_ms, struct tg_errmsg *msg);
-/* Fills in the order if some copy is ready for a load. Tables take turns, so that one whose copy keeps
- * failing to begin delays no other: *previous is the last one offered to the participant, or 0. */
+/* Fills in the order if some copy is ready for a load. Tables take turns, so that one whose copy
+ * keeps failing to begin delays no other: *previous is the last one offered to the participant, or
+ * 0. */
 void rebucket_offer(const struct state *state, table_id *previous, struct rebucket_order *order);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The recycle bin (rule 26): dropped databases, tables and partitions that can still be recovered.
+/* The recycle bin (rule 26: only a purge deletes): dropped databases, tables and partitions that
+ * can still be recovered.
  *
  * The bin is not a container. An object in it stays in the catalog with its id, and has a struct
  * recycled. It leaves only the index by name, so its replicas are published to, repaired and moved
@@ -11,10 +12,11 @@
 
 enum recycle_kind { RECYCLE_DATABASE, RECYCLE_TABLE, RECYCLE_PARTITION };
 
-/* The pointers are valid until the catalog changes. Those below the entry's kind are NULL. */
+/* The pointers are valid until the catalog changes. `table` is NULL for a database, and `partition`
+ * for a database or a table. */
 struct recycle_entry {
     enum recycle_kind kind;
-    uint64_t id; /* this and the name are those of the object */
+    uint64_t id; /* `id` and `name` are the dropped object's */
     const char *name;
     struct database *database;
     struct table *table;
@@ -34,18 +36,20 @@ uint64_t recycle_bin_next_expiry(const struct catalog *catalog);
  * and only if they had it then. Grants on the enclosing database or on the cluster always count. */
 uint32_t recycle_entry_privileges(const struct state *state, const struct recycle_entry *entry,
                                   const char *user);
-/* Whether the user may list, recover and purge it: they could have dropped it. */
+/* Whether the user may list, recover and purge the entry: they could have dropped its object. */
 bool recycle_entry_allows(const struct state *state, const struct recycle_entry *entry,
                           const char *user);
 
 /* "database", "table" or "partition". */
 const char *recycle_kind_name(enum recycle_kind kind);
-/* To follow a table's name in an error that purging it would resolve; "" unless it is in the bin. */
+/* Text to put after a table's name in an error that purging the table would resolve; "" unless the
+ * table is in the recycle bin. */
 const char *recycle_hint(const struct table *table);
 
 /* ---- Modification, for coordinator/machine/apply ---- */
 
-/* The entry for what the acting user drops now: a table or its partition, or the database if table is "". */
+/* The entry for what the acting user drops now: a table or its partition, or the database if table
+ * is "". */
 struct recycled recycled_describe(const struct state *state, db_id db, const char *table,
                                   uint64_t time_us, uint32_t keep_s);
 /* Adds a partition that a version has just dropped, unless keep_s is 0. */

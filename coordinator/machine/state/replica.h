@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Replica status transitions (rule 3).
+/* Replica status transitions (rule 3: quorums exclude lagging replicas).
  *
  *            misses a planned write or a publish, or loses data
  *   HEALTHY ─────────────────────────────────────────────────▶ LAGGING ◀───┐
- *     ▲ │                                                         │        │ likewise
+ *     ▲ │                                                         │        │ fails again
  *     │ │ misses a load planned without it          REPLICA_CATCH_UP ▼        │
  *     │ └──────────────────────────────────────────────────▶ CATCHING UP ──┘
  *     └─────────────────────── REPLICA_VERIFY ────────────────────┘
@@ -16,7 +16,8 @@
  * Loads that began earlier do not write to it and advance last_missing when they commit. There
  * are finitely many, so repair converges. For the same reason a healthy replica that misses such a
  * load goes straight to catching up: if it were merely lagging, new loads would skip it again. A
- * replica that failed a planned write gets no more writes until a clone shows that it is working. */
+ * replica that failed a planned write gets no more writes until a clone shows that it is
+ * working. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_REPLICA_H
 #define TG_COORDINATOR_MACHINE_STATE_REPLICA_H
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The idempotency key of a request: a retry with the same key gets the original result (rule 7). */
+/* The idempotency key of a request: a retry with the same key gets the original result (rule 7:
+ * begin is idempotent). */
 #ifndef TG_COORDINATOR_MACHINE_STATE_REQUEST_KEY_H
 #define TG_COORDINATOR_MACHINE_STATE_REQUEST_KEY_H
 

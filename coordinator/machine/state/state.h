@@ -29,7 +29,7 @@
 #include "coordinator/machine/state/txn_table.h"
 
 /* Replicated, so that all coordinators decide alike. COMMAND_SET_LIMITS changes all but the
- * last three. */
+ * last three fields. */
 struct state_limits {
     uint32_t running_txns_per_db_max;
     uint32_t unpublished_per_table_max;
@@ -48,12 +48,13 @@ struct state {
     uint64_t seq; /* rises by one before each command, and for each table job that one adds */
     uint64_t timestamp_us;  /* last timestamp used; also the closed timestamp */
     uint64_t batch_next_us; /* next timestamp to assign in the current batch */
-    uint64_t elapsed_ms;    /* sum of the batches' deltas; measures ages (rule 9) */
-    uint64_t read_epoch;    /* raised by whatever invalidates a resolved read point */
-    txn_id txn_low_water;   /* all lower transactions are finished */
+    /* Sum of the batches' deltas; measures ages (rule 9: timeouts use elapsed time). */
+    uint64_t elapsed_ms;
+    uint64_t read_epoch;  /* raised by whatever invalidates a resolved read point */
+    txn_id txn_low_water; /* all lower transactions are finished */
     uint64_t next_db, next_table, next_partition, next_tablet, next_txn, next_rowset;
     struct age_map ages;
-    struct age_map txn_ages;   /* the same for transaction ids, from feature level 2 */
+    struct age_map txn_ages;   /* maps elapsed time to transaction ids; from feature level 2 */
     struct log_gaps gaps;      /* from feature level 2 */
     struct id_skips txn_skips; /* from feature level 3 */
     struct state_limits limits;
@@ -76,7 +77,8 @@ struct state {
 
 enum { STATE_GROWTH_MAX = 24 * 1024 * 1024 }; /* bytes of the largest table that can be created */
 
-/* More than the lost entries can have used: a month of 100 loads a second. */
+/* The ids that a recovery skips. It exceeds what lost log entries can have used: a month of 100
+ * loads a second. */
 enum { RECOVER_SKIPPED_IDS = 1 << 28 };
 
 void state_init(struct state *state);
@@ -95,24 +97,27 @@ bool state_txn_is_evicted(const struct state *state, txn_id txn);
 
 /* The point up to which the log is applied; zero below feature level 2. */
 struct log_point state_log_point(const struct state *state);
-/* True if the point is of this cluster, but not in the applied log, and no recovery has accepted its
- * loss (rule 28). */
+/* True if the point is of this cluster, but not in the applied log, and no recovery has accepted
+ * its loss (rule 28: an old log is not served). */
 bool state_lacks_point(const struct state *state, const struct log_point *point);
-/* The same for a version that a replica has bound. */
+/* True if a replica has bound a version, or has a tablet, that the applied log lacks. Always false
+ * after a recovery, which accepts such losses. */
 bool state_lacks_version(const struct state *state, tablet_id tablet, version_t version);
-/* True if a coordinator at this point, with this log_gaps_hash(), has applied entries that this log lacks.
- * Nothing is known of one that is ahead. */
+/* True if a coordinator at this point, with this log_gaps_hash(), has applied entries that this log
+ * lacks. Nothing is known of a coordinator that is ahead. */
 bool state_has_diverged(const struct state *state, const struct log_point *point,
                         uint64_t gaps_hash);
 bool state_is_other_cluster(const struct state *state, const struct log_point *point);
 
-/* True if a participant may delete the rowsets it has staged for this transaction (rule 10): the
- * transaction is ABORTED, or it is finished and the rowsets cannot belong to a clone in progress.
- * Pass may_be_clone if the node has a lagging replica. */
+/* True if a participant may delete the rowsets it has staged for this transaction (rule 10: only
+ * the log authorizes garbage collection): the transaction is ABORTED, or it is finished and the
+ * rowsets cannot belong to a clone in progress. Pass may_be_clone if the node has a lagging
+ * replica. */
 bool state_staged_is_garbage(const struct state *state, txn_id txn, bool may_be_clone);
 
-/* True if a quorum of each tablet has bound a committed transaction (rule 3). `bound` has one slot mask
- * per publish tablet, which adds to the confirmed slots. Purged tables and lost tablets need none. */
+/* True if a quorum of each tablet has bound a committed transaction (rule 3: quorums exclude
+ * lagging replicas). `bound` has one slot mask per publish tablet, which adds to the confirmed
+ * slots. Purged tables and lost tablets need none. */
 bool txn_has_publish_quorum(const struct state *state, const struct txn *txn, const uint8_t *bound,
                             bool one_is_enough);
 
@@ -123,14 +128,15 @@ uint64_t state_take_time(struct state *state);
 /* Advances txn_low_water past finished transactions, up to the first load lease. */
 void state_raise_low_water(struct state *state);
 
-/* Whether the entry being applied was logged at feature level 1. A cluster that began there may still have
- * such entries, and they must replay as they first applied. */
+/* Whether the entry being applied was logged at feature level 1. A cluster that began there may
+ * still have such entries, and they must replay as they first applied. */
 static inline bool state_replays_level_1(const struct state *state)
 {
     return state->feature_level < 2;
 }
 
-/* Whether a cluster has formed and is below FEATURE_LEVEL_MIN. Such a state is replayed, never served. */
+/* Whether a cluster has formed and is below FEATURE_LEVEL_MIN. Such a state is replayed, never
+ * served. */
 static inline bool state_is_too_old(const struct state *state)
 {
     return state->cluster_uuid[0] != '\0' && state->feature_level < FEATURE_LEVEL_MIN;
@@ -138,8 +144,9 @@ static inline bool state_is_too_old(const struct state *state)
 
 /* TG_REFUSED if a node that supports only `level` is too old for the cluster. All support 1. */
 int state_check_node_level(const struct state *state, uint32_t level, struct tg_errmsg *msg);
-/* TG_UNSUPPORTED if the cluster is below `level`. The message starts with `feature`, and tells the user
- * how to raise the level. The proposer checks every command, so only a feature without one calls this. */
+/* TG_UNSUPPORTED if the cluster is below `level`. The message starts with `feature`, and tells the
+ * user how to raise the level. The proposer checks every command, so only a feature without one
+ * calls this. */
 int state_require_level(const struct state *state, uint32_t level, const char *feature,
                         struct tg_errmsg *msg);
 

@@ -14,9 +14,9 @@
 enum {
     RETENTION_SECONDS_DEFAULT = 7 * 24 * 3600,
     HOLD_TTL_S_DEFAULT = 24 * 3600,
-    SAVEPOINTS_MAX = 512, /* this and the following are per table */
+    SAVEPOINTS_MAX = 512, /* all limits from here on are per table */
     HOLDS_MAX = 512,
-    HOLDS_RESERVED = 32, /* further ones, for backups */
+    HOLDS_RESERVED = 32, /* holds beyond HOLDS_MAX, for backups */
     RESTORES_MAX = 4096,
     REVERTS_MAX = 4096,
     ACTIONS_PER_KIND_MAX = 32
@@ -41,7 +41,8 @@ RECORD_DECLARE(savepoint, SAVEPOINT_FIELDS);
     F(ADDED(BOOL), for_backup)        /* see backup_holds.h */
 RECORD_DECLARE(hold, HOLD_FIELDS);
 
-/* `version` has the content of `parent`, which is stored for as long as the version is in changelogs. */
+/* `version` has the content of `parent`, which is stored for as long as the version is in
+ * changelogs. */
 #define RESTORE_FIELDS(F)       \
     F(UINT(version_t), version) \
     F(UINT(version_t), parent)
@@ -53,7 +54,7 @@ RECORD_DECLARE(restore, RESTORE_FIELDS);
     F(UINT(version_t), target)                                                                  \
     F(UINT(version_t), load) /* DUPLICATE: whose rows it hides or shows again; otherwise 0 */   \
     F(UINT(version_t), read) /* UNIQUE: its rows depend on the tombstones above this version */ \
-    F(ADDED(BOOL), replays_updates) /* they have RULE_COPIED; since feature level 3 */
+    F(ADDED(BOOL), replays_updates) /* its rows have RULE_COPIED; since feature level 3 */
 RECORD_DECLARE(revert, REVERT_FIELDS);
 
 enum action_kind {
@@ -73,19 +74,19 @@ enum action_kind {
 enum copy_phase { COPY_ONCE, COPY_RUNNING, COPY_HOLDING, COPY_RESTING };
 
 /* The partition that a rebucketing is copying (rebucket.h), and how it was at the start. */
-#define REBUCKET_FIELDS(F)                                                                  \
-    F(UINT(partition_id), source)                                                           \
-    F(UINT(partition_id), staged) /* 0 before the first partition and after each commit */  \
-    F(UINT(version_t), changed)                                                             \
-    F(UINT(uint64_t), losses)                                                               \
-    F(UINT(uint32_t), schema)                                                               \
-    F(UINT(rowset_id), hidden_from) /* the plans of this and later loads omit the source */ \
-    F(UINT(uint64_t), staged_ms)    /* in elapsed time */                                   \
-    F(UINT(txn_id), txn)            /* 0 until a participant has begun */                   \
-    F(ADDED(RANGE(enum copy_phase, 0, COPY_RESTING)), phase)                                \
-    F(ADDED(UINT(uint64_t)), until_ms) /* the end of holding or resting */                  \
-    F(ADDED(UINT(uint64_t)), load_ms)  /* when its last load began */                       \
-    F(ADDED(UINT(txn_id)), held_from)  /* the first that began since it last held, or 0 */  \
+#define REBUCKET_FIELDS(F)                                                                     \
+    F(UINT(partition_id), source)                                                              \
+    F(UINT(partition_id), staged) /* 0 before the first partition and after each commit */     \
+    F(UINT(version_t), changed)                                                                \
+    F(UINT(uint64_t), losses)                                                                  \
+    F(UINT(uint32_t), schema)                                                                  \
+    F(UINT(rowset_id), hidden_from) /* the plans of this and later loads omit the source */    \
+    F(UINT(uint64_t), staged_ms)    /* in elapsed time */                                      \
+    F(UINT(txn_id), txn)            /* 0 until a participant has begun */                      \
+    F(ADDED(RANGE(enum copy_phase, 0, COPY_RESTING)), phase)                                   \
+    F(ADDED(UINT(uint64_t)), until_ms) /* the end of holding or resting */                     \
+    F(ADDED(UINT(uint64_t)), load_ms)  /* when its last load began */                          \
+    F(ADDED(UINT(txn_id)), held_from)  /* next transaction id when holding last began, or 0 */ \
     F(ADDED(UINT(uint32_t)), restarts)
 RECORD_DECLARE(rebucket, REBUCKET_FIELDS);
 
@@ -98,40 +99,42 @@ RECORD_DECLARE(rebucket, REBUCKET_FIELDS);
     F(UINT(version_t), horizon)     /* that a clean asks for */                                 \
     /* Clustering. */                                                                           \
     F(ADDED(UINT(partition_id)), partition) /* 0 for all */                                     \
-    F(ADDED(UINT(version_t)), version)      /* the last one that it covers */                   \
+    F(ADDED(UINT(version_t)), version)      /* the last version that the action covers */       \
     F(ADDED(BOOL), bulk_only)               /* ordinary merges follow, instead of a full one */ \
     F(ADDED(RANGE(uint32_t, 0, BUCKETS_MAX)), buckets)                                          \
     F(ADDED(RECORD(rebucket)), copy)
 RECORD_DECLARE(table_action, TABLE_ACTION_FIELDS);
 
 /* The lists are owned, and in order of creation. */
-#define TABLE_RETENTION_FIELDS(F)                                                                            \
-    F(UINT(uint64_t), seconds) /* the table properties */                                                    \
-    F(RANGE(uint64_t, 1, UINT64_MAX), versions)                                                              \
-    F(UINT(version_t), horizon)                                                                              \
-    F(UINT(uint64_t), read_epoch) /* the state's, when a version last expired */                             \
-    F(RECORD(retention), issued)                                                                             \
-    F(LIST(RECORD(savepoint), savepoint_count, SAVEPOINTS_MAX), savepoints)                                  \
-    F(LIST(RECORD(hold), hold_count, HOLDS_MAX + HOLDS_RESERVED), holds)                                     \
-    F(LIST(RECORD(table_action), action_count, (ACTION_KINDS)*ACTIONS_PER_KIND_MAX), actions)                \
-    /* The restores above issued.horizon. */                                                                 \
-    F(ADDED(LIST(RECORD(restore), restore_count, RESTORES_MAX)), restores)                                   \
-    /* The last restore, or revert with rows, up to it; or 0. A replica must bind that to adopt `issued`. */ \
-    F(ADDED(UINT(version_t)), expired_restore)                                                               \
-    F(ADDED(UINT(uint64_t)), clustering_loads)                         /* the table property */              \
-    F(ADDED(LIST(RECORD(revert), revert_count, REVERTS_MAX)), reverts) /* above issued.horizon */            \
+#define TABLE_RETENTION_FIELDS(F)                                                                 \
+    F(UINT(uint64_t), seconds) /* the table properties */                                         \
+    F(RANGE(uint64_t, 1, UINT64_MAX), versions)                                                   \
+    F(UINT(version_t), horizon)                                                                   \
+    F(UINT(uint64_t), read_epoch) /* state->read_epoch when a version last expired */             \
+    F(RECORD(retention), issued)                                                                  \
+    F(LIST(RECORD(savepoint), savepoint_count, SAVEPOINTS_MAX), savepoints)                       \
+    F(LIST(RECORD(hold), hold_count, HOLDS_MAX + HOLDS_RESERVED), holds)                          \
+    F(LIST(RECORD(table_action), action_count, (ACTION_KINDS)*ACTIONS_PER_KIND_MAX), actions)     \
+    /* The restores above issued.horizon. */                                                      \
+    F(ADDED(LIST(RECORD(restore), restore_count, RESTORES_MAX)), restores)                        \
+    /* The last restore, or revert with rows, up to issued.horizon; or 0. A replica must bind */  \
+    /* this version before it adopts `issued`. */                                                 \
+    F(ADDED(UINT(version_t)), expired_restore)                                                    \
+    F(ADDED(UINT(uint64_t)), clustering_loads)                         /* the table property */   \
+    F(ADDED(LIST(RECORD(revert), revert_count, REVERTS_MAX)), reverts) /* above issued.horizon */ \
     F(ADDED(RECORD(hidden_loads)), hidden)
 RECORD_DECLARE(table_retention, TABLE_RETENTION_FIELDS);
 
-/* See base/invariant.h. `visible` is the table's latest version. A snapshot that violates this is refused, so
- * a new rule must hold for all that earlier releases have written. */
+/* Checks the invariants (base/invariant.h). `visible` is the table's latest version. A snapshot
+ * that violates this is refused, so a new rule must hold for all that earlier releases have
+ * written. */
 const char *table_retention_check(const struct table_retention *retention, version_t visible);
 
 /* Lookups return NULL if there is no match. */
 struct savepoint *savepoint_find(const struct table_retention *retention, const char *name);
 const struct savepoint *savepoint_of_version(const struct table_retention *retention,
                                              version_t version);
-/* Considers only savepoints below the horizon. */
+/* The savepoint below the horizon whose version was the latest at time `us`, or NULL. */
 const struct savepoint *savepoint_at_time(const struct table_retention *retention, uint64_t us);
 const struct restore *restore_find(const struct table_retention *retention, version_t version);
 const struct revert *revert_find(const struct table_retention *retention, version_t version);
@@ -146,13 +149,15 @@ static inline bool table_action_covers(const struct table_action *action, partit
 
 /* The lowest of `horizon` and the versions of all holds, and of a copy that will catch up. */
 version_t holds_limit(const struct table_retention *retention, version_t horizon);
-/* Whether a retention record with this horizon would let replicas drop tombstones that the revert's rows
- * depend on, before they have applied those (rule 27). */
+/* Whether a retention record with this horizon would let replicas drop tombstones that the revert's
+ * rows depend on, before they have applied those rows (rule 27: a revert gives way to later
+ * writes). */
 static inline bool revert_excludes_horizon(const struct revert *revert, version_t horizon)
 {
     return revert->load == 0 && revert->read < horizon && horizon < revert->version;
 }
-/* Whether the record keeps every version that is still readable, and what restores and reverts need. */
+/* Whether the record keeps every version that is still readable, and what restores and reverts
+ * need. */
 bool table_retention_allows(const struct table_retention *retention,
                             const struct retention *record);
 /* Memory of the lists. */

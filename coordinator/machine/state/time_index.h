@@ -23,9 +23,9 @@ struct time_index {
     uint64_t count;
     uint64_t last;
     uint64_t *bases;     /* first time of each segment; apart, so that a search stays in cache */
-    size_t evicted;      /* the oldest segments; never the newest */
-    uint8_t (*ranks)[8]; /* of each, at every ninth of its duration, in units of 4 */
-    struct time_segment *segments; /* the others */
+    size_t evicted;      /* number of oldest segments evicted; never the newest */
+    uint8_t (*ranks)[8]; /* per evicted segment: rank / 4 at every ninth of its duration */
+    struct time_segment *segments; /* the segments that are not evicted */
     uint64_t *tail;                /* the count % TIME_SEGMENT_TIMES newest times */
     size_t tail_capacity;
     size_t packed_bytes; /* of all segments */
@@ -47,7 +47,8 @@ uint64_t time_index_rank(const struct time_index *index, uint64_t time);
 /* Allocated bytes, including spare capacity. */
 size_t time_index_bytes(const struct time_index *index);
 
-/* Appends one msgpack value ("Snapshot" in docs/internals/formats.md). Equal sequences give equal bytes. */
+/* Appends one msgpack value ("Snapshot" in docs/internals/formats.md). Equal sequences give equal
+ * bytes. */
 void time_index_encode(const struct time_index *index, struct buf *out);
 /* Decodes untrusted bytes into an empty index, which the caller closes even on error. TG_CORRUPT is
  * sticky in the cursor. */

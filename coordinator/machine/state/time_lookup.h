@@ -3,7 +3,8 @@
  * docs/internals/timeline.md.
  *
  * A lookup that needs times which are not cached notes a miss and returns a lower bound. The caller
- * discards what it has computed, waits for them (time_fetcher.h) and starts again. Apply has no cache. */
+ * discards what it has computed, waits for them (time_fetcher.h) and starts again. Apply has no
+ * cache. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_TIME_LOOKUP_H
 #define TG_COORDINATOR_MACHINE_STATE_TIME_LOOKUP_H
 
@@ -22,11 +23,11 @@ struct cached_times {
 struct time_lookup {
     struct cached_times *cache; /* may be NULL */
     const struct table *missed; /* the first miss, or NULL */
-    version_t first, last;      /* the versions to fetch for it */
+    version_t first, last;      /* the versions to fetch for `missed` */
     bool is_optional;           /* the result is valid, but lacks the time of its version */
 };
 
-/* Like table_version_at and table_version_time. */
+/* Like table_version_at and table_version_time, but exact unless they note a miss in `lookup`. */
 version_t lookup_version(struct time_lookup *lookup, const struct table *table, uint64_t us);
 uint64_t lookup_time(struct time_lookup *lookup, const struct table *table, version_t version);
 /* How many times of the table TIMELINE_EVICT could evict, given its times_kept. None if a retained

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The timelines of all tables and databases, and the audit trail, which is one more.
  *
- * A completed instant never changes and is later than all before it, so a timeline is an append-only
- * log. The log is cut into pages. The newest page is open; a full one is sealed, queued, and later
- * moved to the archive unchanged. Pages are cut by apply, so every leader writes the same ones.
+ * A completed instant never changes and is later than all before it, so a timeline is an
+ * append-only log. The log is cut into pages. The newest page is open; a full one is sealed,
+ * queued, and later moved to the archive unchanged. Pages are cut by apply, so every leader writes
+ * the same ones.
  *
  * Requested maintenance actions are pending here until they complete. Unfinished transactions are
  * only in the transaction table. */
@@ -30,7 +31,7 @@ static inline timeline_id timeline_of_db(db_id db)
 {
     return db * 2 + 1;
 }
-/* 0 for the timeline of a database. */
+/* The table that a timeline belongs to; 0 for the timeline of a database. */
 static inline table_id timeline_table(timeline_id id)
 {
     return id % 2 == 0 ? id / 2 : 0;
@@ -59,9 +60,9 @@ struct timeline_log {
 struct timeline {
     struct timeline_log *logs;
     struct timeline_page *sealed; /* a utlist, oldest first */
-    uint64_t archived_pages;      /* pages that have ever left that list */
+    uint64_t archived_pages;      /* pages that have ever left `sealed` */
     uint64_t bytes;               /* encoded instants in all pages */
-    uint64_t sealed_bytes;        /* those in sealed pages */
+    uint64_t sealed_bytes;        /* the part of `bytes` in sealed pages */
     uint64_t expired_us; /* pages that end by then may have been deleted; see archive_expiry.h */
 };
 
@@ -70,7 +71,7 @@ struct timeline_log *timeline_log(const struct timeline *timeline, timeline_id i
 /* The page before `page`, which is open or sealed; NULL if there is none in memory. */
 const struct timeline_page *timeline_older_page(const struct timeline *timeline,
                                                 const struct timeline_page *page);
-/* Calls visit for each instant, newest first. Stops and returns false as soon as it does. */
+/* Calls visit for each instant, newest first. Stops and returns false as soon as visit does. */
 bool timeline_page_visit(const struct timeline_page *page,
                          bool (*visit)(void *data, const struct instant *instant), void *data);
 /* A requested action that has not completed, or NULL. */
@@ -95,7 +96,8 @@ void timeline_evict(struct timeline *timeline, uint64_t pages);
 void timeline_drop(struct timeline *timeline, timeline_id id);
 
 void timeline_encode(const struct timeline *timeline, struct buf *out);
-/* Fails the cursor if an instant is later than closed_us. Close the timeline even after an error. */
+/* Fails the cursor if an instant is later than closed_us. Close the timeline even after an
+ * error. */
 void timeline_decode(struct cursor *cursor, struct timeline *timeline, uint64_t closed_us);
 
 #endif

@@ -37,17 +37,19 @@ struct txn_load {
     uint64_t bytes;
     /* Sorted by tablet id; owned; freed when the transaction is finished. */
     struct txn_load_tablet *tablets;
-    struct commit_options commit_options; /* owned; likewise */
-    /* The names that it used, each NULL until the object loses it (rule 15). Owned; likewise. */
+    struct commit_options commit_options; /* owned; freed when the transaction is finished */
+    /* The names that the load used, each NULL until the object loses that name (rule 15: reference
+     * by id, check names). Owned; freed when the transaction is finished. */
     char *table_name, *db_name;
 };
 
 struct txn_table_ref {
     table_id table;
     version_t version; /* from COMMITTED on */
-    bool purged;       /* purged after COMMITTED: counts as published (rule 15) */
-    bool truncate;     /* a replacecommit: it empties or drops partitions */
-    bool restore;      /* instead, it returns the table to version `parent` */
+    /* Purged after COMMITTED: counts as published (rule 15: reference by id, check names). */
+    bool purged;
+    bool truncate; /* a replacecommit: it empties or drops partitions */
+    bool restore;  /* returns the table to version `parent` */
     version_t parent;
 };
 
@@ -72,8 +74,9 @@ struct txn {
     bool failed;         /* a load failed, so it can only be aborted; see reason */
     struct request_key begin_key;
     struct request_key finish_key; /* of the client's request that committed or aborted it */
-    uint64_t state_seq;            /* seq of the command that set the state (rule 8) */
-    uint64_t timeout_ms;           /* of PREPARE, from begin */
+    /* Seq of the command that set the state (rule 8: automatic aborts are compare-and-set). */
+    uint64_t state_seq;
+    uint64_t timeout_ms; /* of PREPARE, from begin */
     uint64_t begin_elapsed_ms, precommit_elapsed_ms, commit_elapsed_ms, final_elapsed_ms;
     uint64_t begin_us, precommit_us, commit_us,
         visible_us; /* visible_us is the time of completion or abort */
@@ -84,7 +87,7 @@ struct txn {
     struct txn_table_ref *tables;       /* in the order of their first loads; owned */
     struct txn_publish_tablet *publish; /* owned; freed once complete */
     struct txn *older_label;            /* older transaction with the same (database, label) */
-    struct txn *newer_label;            /* the next newer one, NULL for the newest */
+    struct txn *newer_label;            /* next newer transaction with the label, or NULL */
     struct txn *prev, *next;            /* the open, publishing or finished list */
     struct index_link label_link;       /* used only by the newest transaction of a label */
 };
@@ -92,11 +95,13 @@ struct txn {
 void txn_free(struct txn *txn);
 /* Frees what only an unfinished transaction needs: its rowsets, options and tablets to publish. */
 void txn_strip(struct txn *txn);
-/* The encoding in snapshots and the archive. Decoding allocates `user`; the caller interns and frees it. */
+/* The encoding in snapshots and the archive. Decoding allocates `user`; the caller interns and
+ * frees it. */
 const struct record_layout *txn_record(void);
 
-/* See base/invariant.h. `catalog` is NULL for a finished transaction, whose tables may be gone. The
- * decoders enforce this, so a new rule must hold for all that earlier releases have written. */
+/* Checks the invariants (base/invariant.h). `catalog` is NULL for a finished transaction, whose
+ * tables may be gone. The decoders enforce this, so a new rule must hold for all that earlier
+ * releases have written. */
 struct catalog;
 const char *txn_check(const struct txn *txn, const struct catalog *catalog);
 
@@ -105,23 +110,24 @@ struct txn_load *txn_find_load(const struct txn *txn, rowset_id rowset);
 struct txn_load *txn_find_request_load(const struct txn *txn, const struct request_key *key);
 /* The load's rows in the tablet, or NULL if it wrote none. */
 const struct txn_load_tablet *txn_load_part(const struct txn_load *load, tablet_id tablet);
-/* The index of the load's first tablet with this id or a higher one; tablet_count if there is none. */
+/* The index of the load's first tablet with this id or a higher one; tablet_count if there is
+ * none. */
 uint32_t txn_load_seek(const struct txn_load *load, tablet_id tablet);
 /* The tablet's entry in the publish list, or NULL. */
 const struct txn_publish_tablet *txn_find_publish(const struct txn *txn, table_id table,
                                                   tablet_id tablet);
 /* True if the transaction is VISIBLE, and published in all its tables that still exist. */
 bool txn_is_published(const struct txn *txn, const struct catalog *catalog);
-/* True if a committed transaction is not published and each of its rowsets in the tablet has a sealed
- * copy. */
+/* True if a committed transaction is not published and each of its rowsets in the tablet has a
+ * sealed copy. */
 bool txn_can_be_bound(const struct txn *txn, const struct catalog *catalog, tablet_id tablet);
 /* True if an unfinished transaction has loads, and none overwrites, rebuckets or reverts. */
 bool txn_only_adds_rows(const struct txn *txn);
 /* How much of a table the loads of an unfinished transaction replace. */
 enum overwrite { OVERWRITE_NONE, OVERWRITE_PARTITIONS, OVERWRITE_TABLE };
 enum overwrite txn_overwrites(const struct txn *txn, table_id table);
-/* The names of the partitions that the load overwrites. NULL if it names none, or the same as the
- * last that did among the transaction's first `count` loads of the table. */
+/* The names of the partitions that a load with these options overwrites. NULL if it names none, or
+ * repeats the last such list among the transaction's first `count` loads of the table. */
 const char *txn_new_overwrites(const struct txn *txn, uint32_t count, table_id table,
                                const struct commit_options *commit_options);
 /* True if the transaction ended at least keep_ms before the elapsed time elapsed_ms. */

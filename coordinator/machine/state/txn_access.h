@@ -5,8 +5,8 @@
 
 #include "coordinator/machine/state/state.h"
 
-/* Whether the user has any of the privileges on a table. A dropped table has no name, so it takes a grant on the
- * whole database. */
+/* Whether the user has any of the privileges on a table. A dropped table has no name, so it takes a
+ * grant on the whole database. */
 bool state_allows(const struct state *state, const char *user, uint32_t any_of, db_id db,
                   table_id table);
 
@@ -14,8 +14,8 @@ bool state_allows(const struct state *state, const char *user, uint32_t any_of, 
 bool txn_is_controlled_by(const struct state *state, const struct txn *txn, const char *user,
                           uint32_t any_of);
 
-/* Whether the user has any of the privileges on every table of the transaction. If it has none yet, or one was
- * dropped, txn_is_controlled_by() must hold. */
+/* Whether the user has any of the privileges on every table of the transaction. If the transaction
+ * has no table yet, or one was dropped, txn_is_controlled_by() must hold. */
 bool txn_allows(const struct state *state, const struct txn *txn, const char *user,
                 uint32_t any_of);
 
@@ -23,7 +23,7 @@ bool txn_allows(const struct state *state, const struct txn *txn, const char *us
 bool job_allows(const struct state *state, const struct job *job, const char *user,
                 uint32_t any_of);
 
-/* Whether the user may see why it failed, which may quote rows. */
+/* Whether the user may see why the transaction failed. The reason may quote rows. */
 bool txn_shows_reason(const struct state *state, const struct txn *txn, const char *user);
 
 #endif

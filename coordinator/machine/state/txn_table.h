@@ -77,7 +77,8 @@ void txn_list_remove(struct txn_list *list, struct txn *txn);
 void txn_table_add_finished(struct txn_table *txns, struct txn *txn);
 /* Removes the first finished transaction and frees it. */
 void txn_table_evict(struct txn_table *txns);
-/* Interns the user name of one transaction. The result lives until that leaves the table. */
+/* Interns the user name of one transaction. The result lives until that transaction leaves the
+ * table. */
 const char *txn_table_user(struct txn_table *txns, const char *name);
 
 /* Indexes the request that began a transaction or started one of its loads. Ignores a zero key. */

@@ -8,11 +8,11 @@
 
 enum { VIEWS_MAX = 4096 /* in the cluster, including the recycle bin */ };
 
-/* NULL if there is none. Valid until the database's views change. */
+/* The view with this name, or NULL. Valid until the database's views change. */
 struct view_def *views_find(const struct database *db, const char *name);
 /* Moves the definition into the database. The name must be unused. */
 void views_add(struct database *db, const struct view_def *view);
-/* `view` is from views_find(). */
+/* Removes a view that views_find() has returned. */
 void views_drop(struct database *db, const struct view_def *view);
 /* The view must exist, and the new name be unused. */
 void views_rename(struct database *db, const char *name, const char new_name[NAME_BYTES]);
@@ -24,7 +24,8 @@ uint32_t views_count(const struct catalog *catalog);
 uint64_t views_bytes(const struct database *db);
 /* Returns TG_NOT_FOUND, with the message for a request that needs a table and names a view. */
 int views_fail_no_table(const char *name, struct tg_errmsg *msg);
-/* The reverse: TG_INVALID if the name is a table's, and otherwise TG_NOT_FOUND. */
+/* Fails a request for a view that does not exist: TG_INVALID if the name is a table's, and
+ * otherwise TG_NOT_FOUND. */
 int views_fail_no_view(const char *name, bool is_table, struct tg_errmsg *msg);
 
 #endif

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* _stream_load_2pc. Retries carry the same idempotency key, so a commit decided by a leader that
  * then crashed is still reported as a success. If the outcome is unknown at the deadline, the
- * connection is closed without a response and the client retries (rule 11). */
+ * connection is closed without a response and the client retries (rule 11: an unknown outcome is
+ * not a failure). */
 #include "coordinator/serve/api/api_txn.h"
 
 #include "common/proto/message.h"

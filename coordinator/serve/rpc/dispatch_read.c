@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* MSG_READ_POINT and MSG_READ_DATABASE: resolve the version that a read sees.
  * Immutable history is served immediately, by any coordinator. A read of the latest version waits
- * for a read barrier, so it sees every commit acknowledged before it arrived. A read as of a time after
- * the closed timestamp waits for a batch that closes that time, which makes it repeatable.
+ * for a read barrier, so it sees every commit acknowledged before it arrived. A read as of a time
+ * after the closed timestamp waits for a batch that closes that time, which makes it repeatable.
  *
- * A version may be visible before any replica has bound it (rule 23). The leader then holds the resolved
- * point while replicas bind it. A follower cannot make them do that, so it sends the client to
- * the leader, or resolves a local read of the latest version to the published one. */
+ * A version may be visible before any replica has bound it (rule 23: visible before bound). The
+ * leader then holds the resolved point while replicas bind it. A follower cannot make them do that,
+ * so it sends the client to the leader, or resolves a local read of the latest version to the
+ * published one. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -87,7 +87,8 @@ bool dispatch_check_log(struct dispatch_request *request)
 
     if (consensus->log_check != LOG_OLD && !waits)
         return true;
-    /* The missing entries may have committed a running load, so it must not be failed (rule 11). */
+    /* The missing entries may have committed a running load, so it must not be failed (rule 11: an
+     * unknown outcome is not a failure). */
     if (consensus->log_check != LOG_OLD || info == message_find(MSG_LOAD) ||
         info == message_find(MSG_LOAD_DONE) || info == message_find(MSG_LOAD_FAILED)) {
         dispatch_fail(request, TG_BUSY,

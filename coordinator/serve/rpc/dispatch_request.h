@@ -52,7 +52,8 @@ dispatch_step handle_register, handle_heartbeat;       /* dispatch_register.c */
 dispatch_step handle_read_point, handle_read_database; /* dispatch_read.c */
 dispatch_step handle_close_time;                       /* likewise */
 
-/* Fails the request and returns false unless the log is known to be current (rule 28). */
+/* Fails the request and returns false unless the log is known to be current (rule 28: an old log is
+ * not served). */
 bool dispatch_check_log(struct dispatch_request *request);
 
 #endif

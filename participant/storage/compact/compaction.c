@@ -335,7 +335,8 @@ static int take_versions(struct compaction *work, struct version_view rowsets, u
     return inputs->list.err != 0 || spans->err != 0 ? TG_NOMEM : 0;
 }
 
-/* Whether a version above `flushed` may have rows that depend on expired tombstones (rule 27). */
+/* Whether a version above `flushed` may have rows that depend on expired tombstones (rule 27: a
+ * revert gives way to later writes). */
 static bool awaits_revert(const struct compaction *work, version_t flushed)
 {
     const struct tablet_state *state = &work->state;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Garbage collection. Drops staged rowsets and tablets on a background thread, but only when the
- * leader authorizes it (rule 10 in docs/internals/transactions.md). The queue is bounded; a later heartbeat
- * response repeats whatever did not fit. Thread-safe. */
+ * leader authorizes it (docs/internals/transactions.md, rule 10: only the log authorizes garbage
+ * collection). The queue is bounded; a later heartbeat response repeats whatever did not fit.
+ * Thread-safe. */
 #ifndef TG_PARTICIPANT_STORAGE_REPAIR_GC_H
 #define TG_PARTICIPANT_STORAGE_REPAIR_GC_H
 

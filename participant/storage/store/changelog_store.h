@@ -8,9 +8,9 @@
 
 enum change_kind {
     CHANGE_MAINTAIN, /* changes no retained version; TG_BUSY while a clone holds the tablet */
-    CHANGE_REPAIR,   /* the same, by that clone */
-    CHANGE_TRUNCATE, /* also replaces the manifest */
-    CHANGE_REPLACE   /* likewise, but depends on nothing stored, and switches to a staged series */
+    CHANGE_REPAIR,   /* like CHANGE_MAINTAIN, but made by the clone that holds the tablet */
+    CHANGE_TRUNCATE, /* truncates the changelog and replaces the manifest */
+    CHANGE_REPLACE   /* switches to a staged series and a new manifest, whatever is stored */
 };
 
 struct changelog_change {
@@ -18,10 +18,11 @@ struct changelog_change {
     tablet_id tablet;
     table_id table;           /* for CHANGE_REPLACE; also a result */
     struct checkpoint before; /* TG_STALE if the stored one differs */
-    /* Packs outside its range are deleted. `bytes` starts as the size of the series, and is updated. */
+    /* Packs outside its range are deleted. `bytes` starts as the size of the series, and is
+     * updated. */
     struct checkpoint checkpoint;
-    /* The version records in (after, until] are deleted with their rowsets. The ascending list `kept`
-     * of struct pack_entry, none of them embedded, takes their place. */
+    /* The version records in (after, until] are deleted with their rowsets. The ascending list
+     * `kept` of struct pack_entry, none of them embedded, takes their place. */
     version_t after, until;
     struct buf kept;
     version_t last_kept; /* the last version up to `after`, if that is above the checkpoint */
@@ -41,8 +42,9 @@ void changelog_change_close(struct changelog_change *change);
 
 /* Applies a change durably, or not at all. Only a change with packs needs free space. */
 int changelog_store_apply(struct store *store, struct changelog_change *change);
-/* Deletes the extents and shared blocks that an applied change has left. If that fails or is interrupted,
- * the extents are garbage-collected as staged rowsets, and the blocks by the next sweep. */
+/* Deletes the extents and shared blocks that an applied change has left. If that fails or is
+ * interrupted, the extents are garbage-collected as staged rowsets, and the blocks by the next
+ * sweep. */
 void changelog_store_finish(struct store *store, struct changelog_change *change);
 
 #endif

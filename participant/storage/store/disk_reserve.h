@@ -2,9 +2,9 @@
 /* Disk space held back for work that must succeed on a full disk: binding committed versions,
  * garbage collection and startup. There are two mechanisms:
  *
- * The floor: writes of new data stop when less than half of `disk_reserve_bytes` is free. Small ones
- * continue down to an eighth: files do not shrink, so a load that reuses the free pages of one file
- * must still be able to add its records to another.
+ * The floor: writes of new data stop when less than half of `disk_reserve_bytes` is free. Small
+ * ones continue down to an eighth: files do not shrink, so a load that reuses the free pages of one
+ * file must still be able to add its records to another.
  *
  * The reserve file: DATA/reserve holds a few MiB that no other process can take. It is deleted when
  * essential work runs out of space, and recreated once space is available.
@@ -29,7 +29,7 @@ struct disk_reserve;
 /* `dir` is the store's directory; reserve_bytes 0 disables the reserve. Succeeds without a reserve
  * file if there is no space for one. */
 struct disk_reserve *disk_reserve_open(const char *dir, uint64_t reserve_bytes);
-/* Keeps the file for the next start. Accepts NULL. */
+/* Frees the struct, but keeps the reserve file for the next start. Accepts NULL. */
 void disk_reserve_close(struct disk_reserve *reserve);
 
 /* Bytes available to this process, or UINT64_MAX if unknown. */
@@ -40,12 +40,12 @@ uint64_t disk_reserve_growth(struct disk_reserve *reserve);
 /* One writer's last measurement. Zero it to have the next call measure. */
 struct disk_estimate {
     uint64_t growth;
-    uint64_t written_bytes; /* since then */
+    uint64_t written_bytes; /* since the measurement */
     uint64_t until_ms;
 };
-/* Like disk_reserve_growth, before a write of write_bytes at the monotonic time at_ms. While space is
- * ample, it measures only after DISK_RESERVE_ESTIMATE_MS or writes of 1/32 of the floor. That bounds
- * what the writer can take from the floor if something else suddenly fills the disk. */
+/* Like disk_reserve_growth, before a write of write_bytes at the monotonic time at_ms. While space
+ * is ample, it measures only after DISK_RESERVE_ESTIMATE_MS or writes of 1/32 of the floor. That
+ * bounds what the writer can take from the floor if something else suddenly fills the disk. */
 uint64_t disk_reserve_estimate_growth(struct disk_reserve *reserve, struct disk_estimate *estimate,
                                       uint64_t write_bytes, uint64_t at_ms);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A Bloom filter over the checksum64 of a block's encoded keys; indexes use the same kind. Each key sets
- * four bits of one word (Putze, Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom Filters").
- * Those of loads are only in memory. Those of parts are optional, and stored as extents beyond the content
- * (docs/internals/formats.md). No I/O. */
+/* A Bloom filter over the checksum64 of a block's encoded keys; indexes use the same kind. Each key
+ * sets four bits of one word (Putze, Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom
+ * Filters"). The filters of loads are only in memory. The filters of run parts are optional, and
+ * stored as extents beyond the content (docs/internals/formats.md). No I/O. */
 #ifndef TG_PARTICIPANT_STORAGE_STORE_KEY_FILTER_H
 #define TG_PARTICIPANT_STORAGE_STORE_KEY_FILTER_H
 
@@ -14,7 +14,8 @@ enum {
     KEY_FILTER_ROW_BYTES = 16 /* narrower rows would leave a key under four bits of its filter */
 };
 
-/* Whether a run of this size stores filters. A get that reaches a base usually finds its key there. */
+/* Whether a run of this size stores filters. A get that reaches a base usually finds its key
+ * there. */
 static inline bool key_filter_is_wanted(enum key_model model, bool base, uint64_t rows,
                                         uint64_t bytes)
 {
@@ -39,7 +40,8 @@ static inline uint64_t key_filter_offset(uint64_t offset)
 {
     return (UINT64_C(1) << 62) + offset / 256 * 8;
 }
-/* Appends the stored filter of the last block, or a blank if `keys` is NULL. Errors are in out->err. */
+/* Appends the stored filter of the last block, or a blank if `keys` is NULL. Errors are in
+ * out->err. */
 void key_filter_append(const struct rowset_meta *meta, const struct vector *keys, struct buf *out);
 bool key_filter_stored_excludes(const struct rowset_meta *meta, const struct rowset_block_ref *ref,
                                 struct slice stored, uint64_t hash);

@@ -22,8 +22,8 @@ struct sync_watch;
 /* Where lmdb_env_punch_holes continues. Zero it to start over. */
 struct punch_position {
     size_t freed_by;   /* the key of a record of the free list */
-    size_t index;      /* in that record */
-    uint64_t checksum; /* of that record */
+    size_t index;      /* in the record `freed_by` */
+    uint64_t checksum; /* of the record `freed_by` */
 };
 
 struct lmdb_env {
@@ -73,20 +73,20 @@ static inline uint64_t lmdb_pages_on_disk(const struct lmdb_pages *pages)
 {
     return pages->usable + pages->fresh - pages->holes;
 }
-/* Counts pages. Without count_free, only `map` and `last` are set. All databases must be open. Of the
- * free list, it reads only the records of fresh and pinned pages. */
+/* Counts pages. Without count_free, only `map` and `last` are set. All databases must be open. Of
+ * the free list, it reads only the records of fresh and pinned pages. */
 int lmdb_env_pages(struct lmdb_env *env, bool count_free, struct lmdb_pages *pages);
-/* The usable pages that are not in ranges of extent_pages. Reads the whole free list, so call it only
- * when space is short. */
+/* The usable pages that are not in ranges of extent_pages. Reads the whole free list, so call it
+ * only when space is short. */
 uint64_t lmdb_env_fragments(struct lmdb_env *env);
 
 /* Commits a minimal transaction so that fresh pages become usable. Writer thread only. */
 int lmdb_env_advance(struct lmdb_env *env);
 
-/* Returns usable pages to the file system, if it supports that, and subtracts them from *wanted_bytes.
- * These are the pages that the next transaction may overwrite, so no reader needs them, and neither
- * does a restart after a crash. One call does a bounded amount of work, and returns whether another
- * may find more. Writer thread only, outside a transaction. */
+/* Returns usable pages to the file system, if it supports that, and subtracts them from
+ * *wanted_bytes. These are the pages that the next transaction may overwrite, so no reader needs
+ * them, and neither does a restart after a crash. One call does a bounded amount of work, and
+ * returns whether another may find more. Writer thread only, outside a transaction. */
 bool lmdb_env_punch_holes(struct lmdb_env *env, uint64_t *wanted_bytes);
 
 /* Frees the reader slots of processes that have exited. */
@@ -99,7 +99,8 @@ int lmdb_env_err(const struct lmdb_env *env, const char *what, int code);
  * Any other failure exits the process: after a failed write or sync the disk's contents are
  * unknown, and a later successful sync would prove nothing. */
 int lmdb_env_commit_err(const struct lmdb_env *env, int code);
-/* Commits and frees the transaction. Errors as above; a short write counts as TG_NOSPACE. */
+/* Commits and frees the transaction. Errors are handled by lmdb_env_commit_err; a short write
+ * counts as TG_NOSPACE. */
 int lmdb_env_commit(const struct lmdb_env *env, MDB_txn *txn);
 
 /* Makes a directory's entries durable. Returns 0 or an errno code. */

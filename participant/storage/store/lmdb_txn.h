@@ -24,9 +24,10 @@ struct lmdb_txn {
 void lmdb_txn_set_deadline(uint64_t deadline_us);
 bool lmdb_txn_has_deadline(void);
 
-/* On failure (TG_BUSY if all reader slots are in use, or after the deadline) there is nothing to abort. */
+/* Begins a read transaction. On failure (TG_BUSY if all reader slots are in use, or after the
+ * deadline) there is nothing to abort. */
 int lmdb_txn_read(struct lmdb_env *env, struct lmdb_txn *txn);
-/* One per environment at a time. Must end on the thread that began it. */
+/* Begins a write transaction; one per environment at a time. It must end on the same thread. */
 int lmdb_txn_write(struct lmdb_env *env, struct lmdb_txn *txn);
 void lmdb_txn_abort(struct lmdb_txn *txn);
 /* Returns 0 once durable. If txn->err is set, aborts and returns it. */
@@ -34,11 +35,12 @@ int lmdb_txn_commit(struct lmdb_txn *txn);
 
 /* Returns false if the key is missing or on error. */
 bool lmdb_txn_get(struct lmdb_txn *txn, MDB_dbi database, struct slice key, struct slice *value);
-/* Starts reading the pages of a value, or of a part of one, that are not in memory; touching them would
- * read one at a time. Returns whether any are missing. With a deadline it then sets TG_BUSY instead. */
+/* Starts reading the pages of a value, or of a part of one, that are not in memory; touching them
+ * would read one at a time. Returns whether any are missing. With a deadline it then sets TG_BUSY
+ * instead. */
 bool lmdb_txn_prefetch(struct lmdb_txn *txn, struct slice bytes);
-/* Like lmdb_txn_prefetch, for bytes that are about to be read. Skips the system call for a page or two.
- * Returns txn->err. */
+/* Like lmdb_txn_prefetch, for bytes that are about to be read. Skips the system call for a page or
+ * two. Returns txn->err. */
 int lmdb_txn_fetch(struct lmdb_txn *txn, struct slice bytes);
 void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi database, struct slice key, struct slice value);
 /* Like lmdb_txn_put, but closes `value` and makes its error sticky. */

@@ -17,7 +17,8 @@ enum {
 enum entry_kind {
     ENTRY_EMBEDDED, /* in the pack */
     ENTRY_EXTERNAL, /* where the load wrote them, since they are too large to gain from packing */
-    ENTRY_RESIDENT  /* likewise, and reads may use them, so the version map keeps the entry */
+    /* Like ENTRY_EXTERNAL, but reads may use them, so the version map keeps the entry. */
+    ENTRY_RESIDENT
 };
 
 #define PACK_ROWSET_FIELDS(F)                             \
@@ -39,10 +40,10 @@ RECORD_DECLARE(pack_entry, PACK_ENTRY_FIELDS);
 
 /* The entries are the consecutive successors of `prev`. The exception is an exported pack with
  * `trimmed` set, which lists resident entries, if any, up to that version. */
-#define PACK_FIELDS(F)                                                 \
-    F(UINT(version_t), prev)     /* with trimmed: the last up to it */ \
-    F(RAW(struct digest), chain) /* up to prev */                      \
-    F(UINT(version_t), trimmed)                                        \
+#define PACK_FIELDS(F)                                                                  \
+    F(UINT(version_t), prev)     /* with `trimmed`: the last version up to `trimmed` */ \
+    F(RAW(struct digest), chain) /* up to prev */                                       \
+    F(UINT(version_t), trimmed)                                                         \
     F(LIST(RECORD(pack_entry), count, PACK_ENTRIES_MAX), entries)
 RECORD_DECLARE(pack, PACK_FIELDS);
 

@@ -11,12 +11,12 @@
 /* All zero until a tablet is first packed or trimmed. */
 #define CHECKPOINT_FIELDS(F)                                                                \
     F(UINT(version_t), version)  /* of the last packed or trimmed entry */                  \
-    F(RAW(struct digest), chain) /* up to it */                                             \
-    F(UINT(uint32_t), resident)  /* entries up to it that stay in the map */                \
+    F(RAW(struct digest), chain) /* the version chain up to `version` */                    \
+    F(UINT(uint32_t), resident)  /* entries up to `version` that stay in the version map */ \
     F(UINT(version_t), trimmed)  /* the changelog is complete above this */                 \
     F(UINT(uint64_t), series)                                                               \
     F(UINT(uint64_t), bytes)               /* of the packs and of ENTRY_EXTERNAL rowsets */ \
-    F(ADDED(UINT(uint64_t)), shared_bytes) /* estimated own bytes of their shared rowsets */
+    F(ADDED(UINT(uint64_t)), shared_bytes) /* estimated own bytes of the packs' shared rowsets */
 RECORD_DECLARE(checkpoint, CHECKPOINT_FIELDS);
 
 struct encoded_pack {
@@ -28,7 +28,8 @@ struct encoded_pack {
  * (not packed), TG_NOMEM, TG_IO, and TG_CORRUPT, which affects the versions up to *corrupt_last. */
 int pack_store_read(struct store *store, tablet_id tablet, version_t after, struct pack *pack,
                     version_t *corrupt_last);
-/* Finds the last entry up to `version`, which is below the checkpoint, and its chain. Errors as above. */
+/* Finds the last entry up to `version`, which is below the checkpoint, and its chain. Errors are
+ * those of pack_store_read. */
 int pack_store_chain(struct store *store, tablet_id tablet, version_t version, version_t *last,
                      struct digest *chain);
 
@@ -53,7 +54,7 @@ void checkpoint_put(struct store *store, struct lmdb_txn *txn, tablet_id tablet,
 
 int pack_get(struct store *store, struct lmdb_txn *txn, tablet_id tablet, version_t after,
              struct pack *pack, version_t *corrupt_last);
-/* Returns the stored size. */
+/* Writes a pack to a series, and returns its stored size. */
 uint64_t pack_put(struct store *store, struct lmdb_txn *txn, tablet_id tablet, uint64_t series,
                   const struct encoded_pack *pack);
 /* Deletes the packs that end in (after, until], and returns their stored size. */

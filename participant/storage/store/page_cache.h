@@ -9,7 +9,7 @@
 
 /* `bytes` lie in a mapping and need not be aligned. Neither function touches them. Thread-safe. */
 struct page_cache {
-    /* Whether all of their pages are in memory. */
+    /* Whether all pages of `bytes` are in memory. */
     bool (*has)(const struct page_cache *cache, struct slice bytes);
     /* Starts reading the missing pages, and does not wait for them. It is only a hint. */
     void (*request)(const struct page_cache *cache, struct slice bytes);

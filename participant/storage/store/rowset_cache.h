@@ -23,11 +23,11 @@ struct rowset_cached {
     struct buf content;              /* set if is_inline */
     _Atomic(uint8_t *) *key_filters; /* NULL, or one per block, each set at most once */
     atomic_uint unfiltered_reads;
-    /* A tablet's shared rowset borrows its metadata and content from the entry of the whole block, whose
-     * tablet is 0. It is cached only while that is. */
+    /* A tablet's shared rowset borrows its metadata and content from the entry of the whole block,
+     * whose tablet is 0. It is cached only while that entry is. */
     struct rowset_cached *whole;
     struct rowset_block_ref block;
-    /* Of the whole block. */
+    /* Only in the entry of a whole shared block. */
     struct buf holders; /* see shared_store.h */
     uint32_t views;     /* cached entries that borrow from it */
 };
@@ -45,7 +45,8 @@ void rowset_cache_free(struct rowset_cache *cache);
 
 /* Returns an empty entry with one reference. */
 struct rowset_cached *rowset_cached_new(void);
-/* Returns a tablet's part of a shared block, or NULL if it was no holder when the block was read. */
+/* Returns a tablet's part of a shared block, or NULL if it was no holder when the block was
+ * read. */
 struct rowset_cached *rowset_cached_view(struct rowset_cached *whole, tablet_id tablet);
 void rowset_cached_release(struct rowset_cached *cached);
 

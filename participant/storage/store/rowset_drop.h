@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Deletes rowsets, versions and tablets once the coordinators authorize it (rule 10 in
- * docs/internals/transactions.md). These functions block, so call them from a background thread. A drop
- * interrupted by a crash can be repeated safely. */
+/* Deletes rowsets, versions and tablets once the coordinators authorize it
+ * (docs/internals/transactions.md, rule 10: only the log authorizes garbage collection). These
+ * functions block, so call them from a background thread. A drop interrupted by a crash can be
+ * repeated safely. */
 #ifndef TG_PARTICIPANT_STORAGE_STORE_ROWSET_DROP_H
 #define TG_PARTICIPANT_STORAGE_STORE_ROWSET_DROP_H
 
@@ -44,13 +45,13 @@ struct dropped_rowset {
 /* Replaces a rowset's record with a staged one that marks its extents for deletion. */
 void rowset_drop_mark(struct store *store, struct lmdb_txn *txn,
                       const struct dropped_rowset *victim);
-/* Deletes those of the rowsets that are still marked. */
+/* Deletes the victims that still have the mark of rowset_drop_mark. */
 int rowset_drop_marked(struct store *store, const struct dropped_rowset *victims, size_t count);
 /* Drops the tablet's rowsets that no record references. Scans the whole store. */
 int rowset_drop_leaked(struct store *store, tablet_id tablet);
 /* Records that the tablet needs rowset_drop_leaked, until that has succeeded. */
 void rowset_drop_mark_leaked(struct store *store, struct lmdb_txn *txn, tablet_id tablet);
-/* The first such tablet above `after`; 0 if there is none, or on error. */
+/* The first tablet above `after` that needs rowset_drop_leaked; 0 if there is none, or on error. */
 tablet_id rowset_drop_next_leaked(struct store *store, tablet_id after);
 
 #endif

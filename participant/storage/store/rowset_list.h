@@ -26,9 +26,11 @@ struct rowset_listed {
 };
 
 /* Sorted by tablet and rowset; the caller frees *list. Errors: TG_LIMIT (more than
- * ROWSET_LIST_MAX), TG_CORRUPT (a key, or a version record, whose rowsets are then unknown), TG_NOMEM, TG_IO. */
+ * ROWSET_LIST_MAX), TG_CORRUPT (a key, or a version record, whose rowsets are then unknown),
+ * TG_NOMEM, TG_IO. */
 int rowset_list(struct store *store, struct rowset_listed **list, uint32_t *count);
-/* The same for one tablet, whatever the size and the records of the others. */
+/* Like rowset_list, for one tablet. The rowsets of other tablets do not count toward the limit, and
+ * their corrupt records cause no error. */
 int rowset_list_tablet(struct store *store, tablet_id tablet, struct rowset_listed **list,
                        uint32_t *count);
 

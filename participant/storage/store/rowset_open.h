@@ -79,8 +79,8 @@ void open_table_count(struct open_table *table, uint64_t *rowsets, uint64_t *byt
 int open_table_txns(struct open_table *table, txn_id after, txn_id **txns, uint32_t *count);
 
 /* Appends a piece, ignoring one that was already received. Returns TG_STALE if it does not start at
- * the current end. With `stays_inline`, a small rowset gets no extents even if memory is short, so its seal
- * must follow at once. */
+ * the current end. With `stays_inline`, a small rowset gets no extents even if memory is short, so
+ * its seal must follow at once. */
 int open_rowset_append(struct store *store, struct open_rowset *open, uint64_t offset,
                        struct slice bytes, bool stays_inline);
 /* Submits the whole tail as extents. Returns the sticky error. Requires open->lock. */

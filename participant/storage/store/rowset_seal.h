@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Sealing commits the rowset metadata of a message in one transaction, after all its extents are
- * durable (rule 6 in docs/internals/transactions.md). Private to this module. */
+ * durable (docs/internals/transactions.md, rule 6: seals are atomic). Private to this module. */
 #ifndef TG_PARTICIPANT_STORAGE_STORE_ROWSET_SEAL_H
 #define TG_PARTICIPANT_STORAGE_STORE_ROWSET_SEAL_H
 
@@ -12,8 +12,9 @@ void rowset_seal_begin(struct store *store, const struct msg_replicate *message,
                        rowset_store_done done, void *data);
 
 struct store_work;
-/* Like rowset_seal_begin, but if the seals are valid and have no extents, returns their work item for the meta
- * writer and does not call `done`. The work item's own `done` only frees it. Otherwise returns NULL. */
+/* Like rowset_seal_begin, but if the seals are valid and have no extents, returns their work item
+ * for the meta writer and does not call `done`. The work item's own `done` only frees it. Otherwise
+ * returns NULL. */
 struct store_work *rowset_seal_prepare(struct store *store, const struct msg_replicate *message,
                                        rowset_store_done done, void *data);
 /* Whether the prepared seals would be written if they were committed now. */

@@ -26,7 +26,8 @@ enum {
     ROWSET_OPEN_MAX = 32 * 1024          /* rowsets being written at once */
 };
 
-/* Called once, either on a writer thread, on the intent log's thread or synchronously. Must not block. */
+/* Called once, either on a writer thread, on the intent log's thread or synchronously. Must not
+ * block. */
 typedef void (*rowset_store_done)(void *data, int err);
 
 /* Appends the message's pieces, whose bytes are concatenated in `payload`, and then applies its
@@ -47,13 +48,15 @@ typedef void (*rowset_store_done)(void *data, int err);
 void rowset_store_replicate(struct store *store, const struct msg_replicate *message,
                             struct slice payload, rowset_store_done done, void *data);
 
-/* The same for the messages of loads. One that holds whole inline rowsets is acknowledged from the intent log,
- * if that has room, and reaches LMDB later (rule 25 in docs/internals/transactions.md). Until then, it can be read only
- * through rowset_reader_open_version. */
+/* Like rowset_store_replicate, for the messages of loads. A message that holds whole inline rowsets
+ * is acknowledged from the intent log, unless the log is full, and reaches LMDB later (rule 25: an
+ * acknowledged seal is durable). Until then, its rowsets can be read only through
+ * rowset_reader_open_version. */
 void rowset_store_replicate_load(struct store *store, const struct msg_replicate *message,
                                  struct slice payload, rowset_store_done done, void *data);
 
-/* The size of those messages since the store was opened, with a fixed cost for each one's sync. */
+/* The payload bytes passed to rowset_store_replicate_load since the store was opened, plus a fixed
+ * cost for each message's sync. */
 uint64_t rowset_store_load_bytes(struct store *store);
 
 /* Call it with true before a burst of messages and with false after it, so that they share their
@@ -79,8 +82,9 @@ int rowset_store_resume(struct store *store, txn_id txn, table_id table, tablet_
                         rowset_id rowset, uint64_t *offset);
 
 /* Holds a tablet for a clone: rowsets of finished transactions can be staged in it again and are
- * exempt from garbage collection (rule 10 in docs/internals/transactions.md). Waits for a running drop.
- * Returns TG_BUSY if this tablet, or too many tablets, are already held. */
+ * exempt from garbage collection (docs/internals/transactions.md, rule 10: only the log authorizes
+ * garbage collection). Waits for a running drop. Returns TG_BUSY if this tablet, or too many
+ * tablets, are already held. */
 int rowset_store_hold(struct store *store, tablet_id tablet);
 void rowset_store_unhold(struct store *store, tablet_id tablet);
 bool rowset_store_is_held(struct store *store, tablet_id tablet);
@@ -92,7 +96,8 @@ void rowset_store_set_low_water(struct store *store, txn_id low_water);
 /* Rejects the pieces of a dead transaction, also those that are queued. Does not block. */
 void rowset_store_cancel(struct store *store, txn_id txn);
 
-/* How fast rowsets were written in the last seconds. An idle store counts as fast. Does not block. */
+/* How fast rowsets were written in the last seconds. An idle store counts as fast. Does not
+ * block. */
 struct write_pace rowset_store_pace(struct store *store);
 
 /* Counts the open rowsets and their buffered bytes. */
@@ -101,7 +106,7 @@ void rowset_store_open_count(struct store *store, uint64_t *rowsets, uint64_t *b
 /* ---- for this module ---- */
 struct intent;
 struct intent_record;
-/* An intent_log_prepare. */
+/* Rebuilds the seal of a record of the intent log; see intent_log_prepare in intent_log.h. */
 int rowset_store_replay(struct store *store, const struct intent_record *record,
                         struct intent *intent);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stores manifests and the parts of runs. A part is laid out like a rowset and is read with
  * rowset_reader.h, but it belongs to no transaction. Its record exists from before its first extent
- * until after its last one is deleted, so a crash leaks nothing: every record that no manifest lists
- * is garbage. These functions block. */
+ * until after its last one is deleted, so a crash leaks nothing: every record that no manifest
+ * lists is garbage. These functions block. */
 #ifndef TG_PARTICIPANT_STORAGE_STORE_RUN_STORE_H
 #define TG_PARTICIPANT_STORAGE_STORE_RUN_STORE_H
 
@@ -14,7 +14,7 @@ enum { RUN_WRITE_BYTES = 2 * 1024 * 1024 /* per transaction, so that loads wait 
 enum run_flags {
     RUN_FINISH = 1,
     RUN_RECLAIMS = 2, /* the work item frees space, so it may use space that loads cannot */
-    RUN_YIELDS = 4    /* to loads, with smaller transactions on a slow disk */
+    RUN_YIELDS = 4    /* yields to loads, with smaller transactions on a slow disk */
 };
 
 /* Returns TG_NOSPACE unless `bytes` can be written and, without RUN_RECLAIMS, leave ample space for
@@ -25,14 +25,15 @@ int run_store_check_space(struct store *store, uint64_t bytes, unsigned flags);
  * whole extents of it. With RUN_FINISH, writes everything and makes the part readable. */
 int run_store_write(struct store *store, const struct rowset_meta *meta, struct buf *pending,
                     unsigned flags);
-/* The same for the part's key filters (key_filter.h), once some of its content has been written. */
+/* Like run_store_write, but `pending` holds the part's key filters (key_filter.h). Call it only
+ * after some of the part's content has been written. */
 int run_store_write_filters(struct store *store, const struct rowset_meta *meta,
                             struct buf *pending, unsigned flags);
 
 /* Whether run_store_defer accepts a finished part. */
 bool run_store_is_small(const struct rowset_meta *meta);
-/* Appends a small part, all of whose bytes are in `content`, to those that run_store_commit will write.
- * No I/O. Returns 0 or TG_NOMEM. */
+/* Appends a small part, all of whose bytes are in `content`, to those that run_store_commit will
+ * write. No I/O. Returns 0 or TG_NOMEM. */
 int run_store_defer(const struct rowset_meta *meta, const struct buf *content, struct buf *parts);
 
 struct run_key {
@@ -49,10 +50,10 @@ int run_store_set_manifest(struct store *store, tablet_id tablet, struct slice r
 struct stored_manifest {
     tablet_id tablet;
     struct slice record;
-    struct slice parts; /* deferred */
+    struct slice parts; /* from run_store_defer */
 };
-/* The same for several tablets and their deferred parts, in one transaction. With any part, it may not use
- * the reserve. */
+/* Durably replaces the manifests of several tablets and writes their deferred parts, in one
+ * transaction. May use the disk reserve only if there are no parts. */
 int run_store_commit(struct store *store, const struct stored_manifest *manifests, size_t count);
 /* Reads the first manifest above *tablet and updates *tablet. A corrupt one yields an empty record.
  * Returns TG_NOT_FOUND after the last. */

@@ -4,7 +4,7 @@
  *
  *   DATA/meta         identity, tablets, versions, rowset metadata, content of small rowsets
  *   DATA/blocks-64k   content of larger rowsets, in extents of up to 65,520 bytes
- *   DATA/blocks-256k  the same, in extents of 262,128 bytes
+ *   DATA/blocks-256k  content of larger rowsets, in extents of 262,128 bytes
  *   DATA/intent-log   small seals that may not be in `meta` yet
  *
  * The rest of the API is in rowset_store.h (writing), rowset_reader.h (reading), rowset_drop.h
@@ -34,7 +34,8 @@ struct store_options {
     uint64_t cache_bytes;        /* cache of rowset metadata and inline content */
     uint64_t intent_log_bytes;   /* a multiple of 4 KiB; with 0, the log is only replayed */
     uint64_t intent_delay_ms;    /* how long a seal in the intent log waits to share a commit */
-    /* The node's root, or NULL. Rows that wait to be written count toward it, but are never refused. */
+    /* The node's root memory budget, or NULL. Rows that wait to be written count toward it, but are
+     * never refused. */
     struct memory_budget *memory;
     const struct page_cache *page_cache; /* borrowed */
 };
@@ -51,26 +52,27 @@ int store_open(const char *dir, const struct store_options *options, struct stor
  * progress. Accepts NULL. */
 void store_close(struct store *store);
 
-/* The option of that name, for background work on the store. */
+/* The budget store_options.memory, for background work on the store. May be NULL. */
 struct memory_budget *store_memory(const struct store *store);
 
-/* For a thread that must not wait for the disk. Until it passes 0, its reads of any store fail with
- * TG_BUSY if they need a large value that is not in memory, or begin after this time on the system's
- * monotonic clock. That leaves the page faults of one B-tree lookup. */
+/* Sets a deadline on the system's monotonic clock for a thread that must not wait for the disk; 0
+ * clears it. The thread's reads of any store fail with TG_BUSY if they begin after the deadline or
+ * need a large value that is not in memory. A read may still wait for the page faults of one B-tree
+ * lookup. */
 void store_set_read_deadline(uint64_t deadline_us);
 bool store_has_read_deadline(void);
 
-/* Drops the rowsets that a deleted corrupt record has orphaned, if that is still to be done. Does nothing
- * while the tablet lacks version records, because a repair may bind their rowsets again. Startup calls it,
- * and so must a repair. Blocks, and logs a failure. */
+/* Drops the rowsets that a deleted corrupt record has orphaned, if that is still to be done. Does
+ * nothing while the tablet lacks version records, because a repair may bind their rowsets again.
+ * Startup calls it, and so must a repair. Blocks, and logs a failure. */
 void store_resume_leak_drop(struct store *store, tablet_id tablet);
 
-/* Returns the free pages of a store that is not open to the file system, by replacing each file with
- * a compact copy. It is safe to interrupt. Errors as for store_open. */
+/* Returns the free pages of a store that is not open to the file system, by replacing each file
+ * with a compact copy. It is safe to interrupt. Errors as for store_open. */
 int store_shrink(const char *dir, const struct store_options *options, uint64_t *freed_bytes,
                  struct tg_errmsg *msg);
 
-/* ---- node identity (rule 13 in docs/internals/transactions.md) ---- */
+/* ---- node identity (rule 13: stale participants are fenced) ---- */
 enum { STORE_UUID_BYTES = 37 };
 struct store_identity {
     char node_uuid[STORE_UUID_BYTES];    /* "" in a new store */
@@ -81,25 +83,28 @@ struct store_identity {
     uint64_t epoch;                      /* of the last accepted registration */
 };
 int store_identity_load(struct store *store, struct store_identity *identity);
-/* Blocks until the identity is durable, and starts the intent log. Returns 0, TG_NOSPACE or TG_IO. */
+/* Blocks until the identity is durable, and starts the intent log. Returns 0, TG_NOSPACE or
+ * TG_IO. */
 int store_identity_save(struct store *store, const struct store_identity *identity);
 
-/* ---- the points of the coordinators' log that this node has seen (rule 28) ----
+/* ---- log points ----
+ * The points of the coordinators' log that this node has seen (rule 28: an old log is not served).
  * Each bind, seal and identity is stored with them, so after a restart they cover all that was
- * loaded or published here. Any thread; none of these waits for the disk. */
+ * loaded or published here. Any thread; none of these functions waits for the disk. */
 
 /* See log_points_add. Returns the latest point. */
 struct log_point store_note_log_point(struct store *store, const struct log_point *point);
 struct log_points store_log_points(struct store *store);
 /* See log_points_trim. */
 void store_trim_log_points(struct store *store, const struct log_points *checked);
-/* Starts to store new points. Call it periodically. Unless this is the last call, it leaves them to
- * the next commit if there has been one since the previous call. */
+/* Starts to store new log points. Call it periodically. If another commit has stored points since
+ * the previous call, leaves the new ones to the next commit, unless is_last is set. */
 void store_save_log_points(struct store *store, bool is_last);
 /* Makes the next store_save_log_points commit even if nothing has changed, which times a sync. */
 void store_touch_log_points(struct store *store);
 
-/* The last tablet that the scrubber's unfinished pass has verified; 0 if none or unknown. Both block. */
+/* The last tablet that the scrubber's unfinished pass has verified; 0 if none or unknown. Both
+ * block. */
 tablet_id store_scrub_position(struct store *store);
 int store_save_scrub_position(struct store *store, tablet_id tablet);
 
@@ -120,13 +125,14 @@ struct store_usage {
 };
 /* Blocks. After an error, `usage` covers only some of the environments. */
 int store_measure(struct store *store, struct store_usage *usage);
-/* Only reusable_bytes, or 0 after an error. Blocks. */
+/* The reusable_bytes that store_measure would report, or 0 after an error. Blocks. */
 uint64_t store_reusable_bytes(struct store *store);
 /* The LMDB transactions that have written to the store's files since they were created. */
 uint64_t store_commits(const struct store *store);
 /* The syncs of the intent log since the store was opened. */
 uint64_t store_intent_syncs(const struct store *store);
-/* The syncs of the writers and the intent log, on the system's clock. Valid until the store closes. */
+/* The syncs of the writers and the intent log, on the system's clock. Valid until the store
+ * closes. */
 const struct sync_watch *store_sync_watch(const struct store *store);
 
 /* Ids of run parts (run_store.h) are local to a store and never collide with load rowsets. */

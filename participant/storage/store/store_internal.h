@@ -86,14 +86,16 @@ struct store {
 int store_load_log_points(struct store *store);
 void store_put_log_points(struct store *store, struct lmdb_txn *txn);
 
-/* Replaces the map sizes of store->options that are 0. `files` are the names of all environments, meta first. */
+/* Replaces the map sizes of store->options that are 0. `files` are the names of all environments,
+ * meta first. */
 void store_choose_maps(struct store *store, const char *const files[1 + BLOCK_CLASSES]);
 
-/* The tablet's highest version that has a record, even a corrupt one, or is in the checkpoint; 0 if none. */
+/* The tablet's highest version that has a record, even a corrupt one, or is in the checkpoint; 0 if
+ * none. */
 version_t version_last_recorded(struct store *store, struct lmdb_txn *txn, tablet_id tablet);
 
-/* A frame in chunks of one page, under keys of the form of store_key_pack (pack_store.c). Both changes
- * return the stored size. */
+/* A frame in chunks of one page, under keys of the form of store_key_pack (pack_store.c).
+ * chunks_put and chunks_delete return the stored size. */
 uint64_t chunks_put(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet, uint64_t series,
                     version_t last, struct slice frame);
 uint64_t chunks_delete(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet, uint64_t series,
@@ -102,8 +104,9 @@ uint64_t chunks_delete(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet,
 version_t chunks_get(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet, uint64_t series,
                      version_t after, struct buf *out);
 
-/* Takes drop_lock after a thread that already waits for it. A mutex is not fair: while loads fail for
- * lack of a quorum, their drops would keep the lock from the repair that restores the quorum. */
+/* Takes drop_lock after a thread that already waits for it. A mutex is not fair: while loads fail
+ * for lack of a quorum, their drops would keep the lock from the repair that restores the
+ * quorum. */
 static inline void store_lock_drops(struct store *store)
 {
     pthread_mutex_lock(&store->drop_queue_lock);

@@ -90,7 +90,7 @@ struct staged_value {
     bool extents;  /* has data in the block environments */
     table_id table;
     struct digest digest; /* set if STAGED_SEALED */
-    uint64_t bytes;       /* likewise */
+    uint64_t bytes;       /* set if STAGED_SEALED */
 };
 void staged_value_encode(struct slice key, const struct staged_value *value, struct buf *out);
 int staged_value_decode(struct slice key, struct slice bytes, struct staged_value *value);
@@ -126,17 +126,18 @@ struct version_value {
 /* `rowsets` has value->rowset_count items. */
 void version_value_encode(struct slice key, const struct version_value *value,
                           const struct publish_rowset *rowsets, struct buf *out);
-/* A batch is TG_CORRUPT; version_values_decode reads both kinds. */
+/* Decodes the record of one version. A batch is TG_CORRUPT; version_values_decode reads both. */
 int version_value_decode(struct slice key, struct slice bytes, struct version_value *value);
 void version_value_rowset(const struct version_value *value, uint32_t index,
                           struct publish_rowset *rowset);
 
-/* Builds a record of consecutive versions, each of which adds one rowset (version_batch.h). Starts zeroed. */
+/* Builds a record of consecutive versions, each of which adds one rowset (version_batch.h). Starts
+ * zeroed. */
 enum { VERSION_BATCH_MAX = 64, VERSION_ROWSET_BYTES = 8 + 16 };
 struct version_batch {
     uint32_t count;
     version_t last;
-    txn_id txn; /* these two are of the last version */
+    txn_id txn; /* `txn` and `rowset` are those of the last version */
     rowset_id rowset;
     struct buf bytes;
 };
@@ -145,8 +146,8 @@ void version_batch_add(struct version_batch *batch, const struct version_value *
 /* Completes batch->bytes. */
 void version_batch_finish(struct slice key, struct version_batch *batch);
 
-/* The versions of either kind of record, ascending. The rowsets of a batch are copied; those of any
- * other record point into `bytes`. */
+/* The versions in a batch or in a single version's record, ascending. The rowsets of a batch are
+ * copied; those of any other record point into `bytes`. */
 struct version_values {
     uint32_t count; /* 0 after an error */
     struct version_value items[VERSION_BATCH_MAX];

@@ -16,7 +16,8 @@ struct summary_group {
 /* Replaces the contents of `summary`. False if it is missing, corrupt or unreadable. */
 bool summary_store_get(struct store *store, const struct summary_group *group, uint32_t block,
                        struct buf *summary);
-/* Writes the summaries of `count` blocks from `first` on. Like compaction, it fails with TG_NOSPACE before loads do. */
+/* Writes the summaries of `count` blocks from `first` on. Like compaction, it fails with TG_NOSPACE
+ * before loads do. */
 int summary_store_put(struct store *store, const struct summary_group *group, uint32_t first,
                       const struct buf *summaries, uint32_t count);
 /* Advances to the next stored group, in the order of its members. False at the end or on error. */

@@ -14,13 +14,13 @@
 struct bind_staged {
     bool sealed;          /* durable, and unbound or bound only by a corrupt record */
     struct digest digest; /* set if sealed */
-    uint64_t bytes;       /* likewise; for statistics only */
+    uint64_t bytes;       /* set if sealed; for statistics only */
 };
 /* The inputs of a bind decision. */
 struct bind_facts {
     version_t last;  /* the tablet's last bound version, 0 if none */
     bool bound;      /* the version is already bound */
-    bool bound_same; /* and to the same transaction, rowsets and digests */
+    bool bound_same; /* it is bound to the same transaction, rowsets and digests */
     bool corrupt;    /* the version's record is corrupt; later versions may be bound */
     const struct bind_staged *staged; /* one per rowset of the bind */
 };
@@ -62,7 +62,8 @@ int version_store_bind(struct store *store, struct publish_bind *binds, uint32_t
 int version_store_each(struct store *store, int (*fn)(void *data, const struct version_record *),
                        void *data);
 
-/* Verifies one tablet's records, but not its packs. Sets *first_missing as above, or to 0 if they are intact. */
+/* Verifies one tablet's records, but not its packs. Sets *first_missing to a lower bound of the
+ * versions whose records are corrupt or missing, or to 0 if all are intact. */
 int version_store_check(struct store *store, tablet_id tablet, version_t *first_missing);
 
 #endif

@@ -24,7 +24,8 @@ static inline uint64_t write_pace_next_bytes(const struct write_pace *pace)
     return pace->is_probing ? WRITE_PACE_BYTES_MIN : pace->batch_bytes;
 }
 
-/* For compaction, which gets an eighth of the time: each sync of a load may wait for one such commit. */
+/* For compaction, which gets an eighth of the time: each sync of a load may wait for one such
+ * commit. */
 static inline uint64_t write_pace_background_bytes(const struct write_pace *pace)
 {
     const uint64_t syncs_ms = 2 * pace->commit_ms;
@@ -32,7 +33,8 @@ static inline uint64_t write_pace_background_bytes(const struct write_pace *pace
     return pace->batch_bytes * (WRITE_PACE_MS + 8 * syncs_ms) / (WRITE_PACE_MS + syncs_ms) / 8;
 }
 
-/* Records a commit. A single one has a limited effect, because the process may have been suspended. */
+/* Records a commit. A single one has a limited effect, because the process may have been
+ * suspended. */
 static inline void write_pace_add(struct write_pace *pace, uint64_t bytes, uint64_t ms,
                                   uint64_t batch_bytes_max)
 {

@@ -92,7 +92,8 @@ static int append_bind(struct store *store, const struct pending_rowset *first,
         err = rowset_reader_open_version(store, first->tablet, 0, bind.rowsets[i].rowset, &reader);
         if (err != 0)
             break;
-        if (!digest_equal(&reader.meta->digest, &bind.rowsets[i].digest)) /* rule 6 */
+        /* Rule 6: seals are atomic. */
+        if (!digest_equal(&reader.meta->digest, &bind.rowsets[i].digest))
             err = TG_BEHIND;
         rowset_reader_close(&reader);
     }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The binds of the last publish request or announcement, for as long as they are not durable.
  *
- * A version can be visible before it is bound (rule 23), so reading it must not depend on a write. Its
- * rowsets are sealed and the log has fixed the bind. A read may therefore add the bind to its own copy of
- * the version map. Nothing else sees it: it is not reported, flushed or cloned, and after a crash the
- * leader sends it again. Thread-safe. */
+ * A version can be visible before it is bound (rule 23: visible before bound), so reading it must
+ * not depend on a write. Its rowsets are sealed and the log has fixed the bind. A read may
+ * therefore add the bind to its own copy of the version map. Nothing else sees it: it is not
+ * reported, flushed or cloned, and after a crash the leader sends it again. Thread-safe. */
 #ifndef TG_PARTICIPANT_STORAGE_TABLET_PENDING_BINDS_H
 #define TG_PARTICIPANT_STORAGE_TABLET_PENDING_BINDS_H
 

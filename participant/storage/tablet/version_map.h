@@ -86,8 +86,9 @@ struct version_view {
 struct version_view version_view_between(struct version_view view, version_t after,
                                          version_t version);
 
-/* Returns the rowsets visible at `version`, starting at the latest replacing version. If the last bound version is below `required`, the result is TG_BEHIND
- * and never stale data (rule 1 in docs/internals/transactions.md). */
+/* Returns the rowsets visible at `version`, starting at the latest replacing version. If the last
+ * bound version is below `required`, the result is TG_BEHIND and never stale data
+ * (docs/internals/transactions.md, rule 1: version gaps are detected). */
 int version_map_at(const struct version_map *map, version_t version, version_t required,
                    struct version_view *view);
 
