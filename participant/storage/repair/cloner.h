@@ -11,7 +11,7 @@ enum {
     CLONER_THREADS = 2, /* for rounds that run alone; one more if loads wait for a round */
     CLONER_SMALL = 13,  /* more for small tablets, whose rounds mostly wait and so share commits */
     CLONER_GROUPS = 3,  /* threads for rounds that share their work, each with another source */
-    CLONER_YIELD_ROUNDS = 64,     /* with more recent rounds, new repairs take turns with loads */
+    CLONER_YIELD_ROUNDS = 16,     /* with more recent rounds, new repairs take turns with loads */
     CLONER_RESULT_MS = 60000,     /* how long a finished round can be polled */
     CLONER_WORK_MAX = 1024,       /* queued, running or finished */
     CLONER_RECENT_MAX = 256,      /* tablets whose last request time is remembered */
