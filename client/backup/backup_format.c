@@ -21,12 +21,7 @@ enum { TRAILER_LEN = sizeof TRAILER - sizeof "%s" + HEX_BYTES - 1 };
 
 const char *backup_text(const struct json_value *object, const char *key)
 {
-    const struct json_value *value = json_value_get(object, key);
-
-    /* The parser ends each string with a NUL. */
-    return value != NULL && json_value_kind(value) == JSON_STRING
-               ? (const char *)json_value_text(value).data
-               : "";
+    return client_json_str(object, key, "");
 }
 
 bool backup_is_of_cluster(const struct json_value *snapshot)

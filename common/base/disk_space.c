@@ -18,6 +18,12 @@ uint64_t disk_total_bytes(const char *dir)
     return statvfs(dir, &disk) == 0 ? (uint64_t)disk.f_blocks * disk.f_frsize : 0;
 }
 
+uint64_t disk_free_bytes(const char *dir)
+{
+    struct statvfs disk;
+    return statvfs(dir, &disk) == 0 ? (uint64_t)disk.f_bavail * disk.f_frsize : UINT64_MAX;
+}
+
 uint64_t disk_coordinator_reserve(uint64_t total_bytes)
 {
     if (total_bytes == 0)

@@ -7,6 +7,8 @@
 
 /* Of the file system that holds `dir`; 0 if unknown. */
 uint64_t disk_total_bytes(const char *dir);
+/* Bytes available to unprivileged users on the file system that holds `dir`; UINT64_MAX if unknown. */
+uint64_t disk_free_bytes(const char *dir);
 
 /* A participant's reserve is four times a coordinator's, so on a shared disk it stops writing first, and
  * not even its deletions take the last quarter of the coordinator's (see participant/storage/store/disk_reserve.h). */

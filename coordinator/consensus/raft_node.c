@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/disk_space.h"
 #include "common/base/log.h"
 #include "common/base/memory_account.h"
 #include "common/base/thread_pool.h"
@@ -269,7 +270,7 @@ struct sync_times raft_node_stall(void *data)
 static void node_watch_disk(struct raft_node *node)
 {
     uint64_t reserve = node->options.disk_reserve_bytes;
-    uint64_t free_bytes = raft_dir_free_bytes(node->dir);
+    uint64_t free_bytes = disk_free_bytes(node->dir);
     enum proposer_disk disk = PROPOSER_DISK_OK;
     if (free_bytes < reserve / 4)
         disk = PROPOSER_DISK_FULL;

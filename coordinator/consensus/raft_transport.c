@@ -147,7 +147,7 @@ static int raft_transport_check_marks(const struct raft_transport *transport,
     char own[REJECTED_ENTRIES_TEXT_BYTES];
     struct rejected_entries theirs;
     if (strcmp(raft_transport_marks(transport, own), link->marks) != 0 &&
-        options->on_other_marks != NULL && rejected_entries_parse(link->marks, &theirs, NULL) == 0)
+        options->on_other_marks != NULL && rejected_entries_parse(link->marks, &theirs) == 0)
         options->on_other_marks(options->data, &theirs);
     if (strcmp(raft_transport_marks(transport, own), link->marks) == 0)
         return 0;

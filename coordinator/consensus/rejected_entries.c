@@ -117,7 +117,7 @@ int rejected_entry_parse(const char *text, struct rejected_entry *mark, struct t
     return 0;
 }
 
-int rejected_entries_parse(const char *text, struct rejected_entries *marks, struct tg_errmsg *msg)
+int rejected_entries_parse(const char *text, struct rejected_entries *marks)
 {
     *marks = (struct rejected_entries){0};
     while (*(text += strspn(text, " \n")) != '\0') {
@@ -125,7 +125,7 @@ int rejected_entries_parse(const char *text, struct rejected_entries *marks, str
 
         text = take_mark(text, &mark);
         if (text == NULL || rejected_entries_add(marks, mark, 0, NULL) != 0)
-            return tg_fail(msg, TG_INVALID, "invalid list of rejected log entries");
+            return TG_INVALID;
     }
     return 0;
 }
@@ -142,7 +142,7 @@ int rejected_entries_load(const char *dir, struct rejected_entries *marks, struc
         return 0;
     if (code != 0)
         return tg_fail(msg, TG_IO, "could not read \"%s/" MARKS_FILE "\": %s", dir, strerror(code));
-    if (rejected_entries_parse(text, marks, NULL) != 0 || marks->count == 0)
+    if (rejected_entries_parse(text, marks) != 0 || marks->count == 0)
         return tg_fail(msg, TG_CORRUPT,
                        "\"%s/" MARKS_FILE "\" is corrupt; copy it from another coordinator", dir);
     return 0;

@@ -52,7 +52,7 @@ const char *rejected_entry_print(struct rejected_entry mark, char text[REJECTED_
 const char *rejected_entries_print(const struct rejected_entries *marks,
                                    char text[REJECTED_ENTRIES_TEXT_BYTES]);
 int rejected_entry_parse(const char *text, struct rejected_entry *mark, struct tg_errmsg *msg);
-int rejected_entries_parse(const char *text, struct rejected_entries *marks, struct tg_errmsg *msg);
+int rejected_entries_parse(const char *text, struct rejected_entries *marks);
 
 /* Without a file there are no marks. Returns 0, TG_IO or TG_CORRUPT. */
 int rejected_entries_load(const char *dir, struct rejected_entries *marks, struct tg_errmsg *msg);

@@ -166,14 +166,14 @@ static int add_keys(struct lake_files *f, const struct vector *columns, uint32_t
     return f->key.err;
 }
 
-int lake_files_add(struct lake_files *f, const struct vector *columns, uint32_t begin, uint32_t end)
+int lake_files_add(struct lake_files *f, const struct vector *columns, uint32_t rows)
 {
     int err = 0;
 
-    for (uint32_t at = begin, count; at < end && err == 0; at += count) {
+    for (uint32_t at = 0, count; at < rows && err == 0; at += count) {
         if (f->converter == NULL && (err = begin_rows(f)) != 0)
             break;
-        count = (uint32_t)MIN(end - at, f->file_rows - f->file.rows);
+        count = (uint32_t)MIN(rows - at, f->file_rows - f->file.rows);
         if ((f->has_keys || f->point->schema.key_model != KEY_DUPLICATE) &&
             (err = add_keys(f, columns, at, at + count)) != 0)
             break;

@@ -36,10 +36,9 @@ struct lake_files {
 int lake_files_open(struct lake_files *files);
 void lake_files_close(struct lake_files *files);
 
-/* Adds the rows [begin, end). `columns` has a vector for each field. The rows of a keyed table must come in
+/* Adds `rows` rows. `columns` has a vector for each field. The rows of a keyed table must come in
  * key order. */
-int lake_files_add(struct lake_files *files, const struct vector *columns, uint32_t begin,
-                   uint32_t end);
+int lake_files_add(struct lake_files *files, const struct vector *columns, uint32_t rows);
 /* Ends the current file, if there is one. */
 int lake_files_finish(struct lake_files *files);
 

@@ -124,7 +124,7 @@ static int on_rows(void *data, const struct vector *columns, const struct vector
     struct lake_work *w = data;
 
     (void)versions;
-    w->write_err = lake_files_add(&w->files, columns, 0, rows);
+    w->write_err = lake_files_add(&w->files, columns, rows);
     if (w->write_err == 0 && is_keyed(w) && is_checkpoint_due(w))
         w->write_err = save_checkpoint(w, 0);
     return w->write_err;
@@ -325,7 +325,7 @@ static int flush_batch(struct batch *b)
 {
     struct lake_work *w = b->work;
 
-    w->write_err = lake_files_add(&w->files, b->columns, 0, b->columns[0].rows);
+    w->write_err = lake_files_add(&w->files, b->columns, b->columns[0].rows);
     for (uint32_t i = 0; i < w->step->contents->field_count; i++)
         vector_clear(&b->columns[i]);
     return w->write_err;

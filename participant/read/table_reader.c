@@ -113,7 +113,6 @@ struct pick {
 };
 
 struct reader {
-    const struct table_reader_context *context;
     const struct table_read *read;
     struct columns columns;
     struct unresponsive_nodes unresponsive;
@@ -412,8 +411,7 @@ static int reader_open(struct reader *r, const struct table_reader_context *cont
     const struct msg_read_point_reply *point = read->point;
     uint32_t count = read->tablets != NULL ? read->tablet_count : point->tablet_count;
 
-    *r = (struct reader){
-        .context = context, .read = read, .left = read->limit != 0 ? read->limit : UINT64_MAX};
+    *r = (struct reader){.read = read, .left = read->limit != 0 ? read->limit : UINT64_MAX};
     columns_open(&r->columns, read);
     r->inputs = memory_calloc((count + 1) * sizeof *r->inputs);
     int err = r->inputs != NULL ? 0 : TG_NOMEM;

@@ -77,8 +77,8 @@ struct slice parse_table_name(struct parser *p, struct sql_table_name *name);
 const char *parse_partitions(struct parser *p);
 /* The name of a table and what may follow it. */
 void parse_table(struct parser *p, struct sql_select *select);
-/* Checks the nodes that were created after `oldest`. */
-void check_qualifiers(struct parser *p, uint32_t table, const struct sql_node *oldest);
+/* Fails the statement if a column is qualified by anything but `table`. */
+void check_qualifiers(struct parser *p, uint32_t table);
 /* Whether the token is a name, and not a keyword that may follow a table. */
 bool at_table_alias(const struct parser *p);
 bool at_join(const struct parser *p);

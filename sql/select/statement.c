@@ -258,11 +258,11 @@ static bool names_table(const struct parser *p, uint32_t table, const struct sql
            (db == NULL || (db->qualifier == NULL && strcasecmp(db->text, t->db) == 0));
 }
 
-void check_qualifiers(struct parser *p, uint32_t table, const struct sql_node *oldest)
+void check_qualifiers(struct parser *p, uint32_t table)
 {
     const struct sql_node *checked = NULL; /* the t of db.t.c, which is not a column */
 
-    for (const struct sql_node *n = p->statement->tree.newest; n != oldest && p->lexer->err == 0;
+    for (const struct sql_node *n = p->statement->tree.newest; n != NULL && p->lexer->err == 0;
          n = n->older) {
         if (n->qualifier == NULL || n == checked)
             continue;

@@ -59,7 +59,7 @@ static void parse_change(struct parser *p, struct sql_select *target)
                      order->by.list[i].node->text);
     if (order->offset != 0)
         sql_lexer_fail_at(p->lexer, TG_SYNTAX, "the LIMIT of UPDATE and DELETE takes no offset");
-    check_qualifiers(p, target->table, NULL);
+    check_qualifiers(p, target->table);
 }
 
 static void parse_write(struct parser *p)

@@ -10,7 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "common/base/endian.h"
@@ -254,12 +253,4 @@ int raft_dir_admit(const char *path, bool may_bootstrap, bool *bootstrap, struct
     }
     *bootstrap = err == 0;
     return err;
-}
-
-uint64_t raft_dir_free_bytes(const char *path)
-{
-    struct statvfs fs;
-    if (statvfs(path, &fs) != 0)
-        return UINT64_MAX;
-    return (uint64_t)fs.f_bavail * fs.f_frsize;
 }

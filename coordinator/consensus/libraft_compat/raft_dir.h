@@ -35,7 +35,4 @@ int raft_dir_visit_log(const char *path, raft_dir_visitor *visit, void *data,
  * configuration must be written, removing the remains of an interrupted bootstrap. */
 int raft_dir_admit(const char *path, bool may_bootstrap, bool *bootstrap, struct tg_errmsg *msg);
 
-/* Bytes available to unprivileged users on path's file system, or UINT64_MAX if unknown. */
-uint64_t raft_dir_free_bytes(const char *path);
-
 #endif

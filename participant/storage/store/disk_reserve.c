@@ -10,11 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/disk_space.h"
 #include "common/base/log.h"
 
 enum {
@@ -44,10 +44,7 @@ static uint64_t now_ms(void)
 
 uint64_t disk_reserve_free_bytes(const struct disk_reserve *reserve)
 {
-    struct statvfs disk;
-    if (statvfs(reserve->dir, &disk) != 0)
-        return UINT64_MAX;
-    return (uint64_t)disk.f_bavail * disk.f_frsize;
+    return disk_free_bytes(reserve->dir);
 }
 
 static bool has_file(const struct disk_reserve *reserve)

@@ -147,8 +147,7 @@ static void test_oldest_mark_goes_only_once_the_log_has_passed_it(void **state)
     struct rejected_entry next = rejected_entry_of(UINT64_MAX, entry);
     assert_int_equal(rejected_entries_add(&marks, next, oldest, NULL), TG_LIMIT);
     assert_int_equal(rejected_entries_add(&marks, next, oldest + 1, NULL), 0);
-    assert_int_equal(rejected_entries_parse(rejected_entries_print(&marks, text), &parsed, NULL),
-                     0);
+    assert_int_equal(rejected_entries_parse(rejected_entries_print(&marks, text), &parsed), 0);
     assert_int_equal(parsed.count, REJECTED_ENTRIES_MAX);
     assert_true(parsed.list[0].index == oldest + 1 && rejected_entries_have(&parsed, next));
 }

@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "common/base/disk_space.h"
 #include "common/base/endian.h"
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "tests/lib/test_dir.h"
@@ -149,8 +150,8 @@ static void test_free_space_is_known(void **state)
     (void)state;
     struct test_dir dir;
     test_dir_make(&dir);
-    assert_true(raft_dir_free_bytes(dir.path) > 0);
-    assert_true(raft_dir_free_bytes("/nowhere/at/all") == UINT64_MAX);
+    assert_true(disk_free_bytes(dir.path) > 0);
+    assert_true(disk_free_bytes("/nowhere/at/all") == UINT64_MAX);
     test_dir_remove(&dir);
 }
 
