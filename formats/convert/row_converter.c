@@ -585,7 +585,7 @@ static bool check_placeholders(struct row_converter *c, uint32_t rows, uint32_t 
     const uint8_t *deletes = ignored_rows(c, &c->mapping->targets[index]);
     bool any = false;
 
-    if (c->options->format != LOAD_JSON || column->width > 0 ||
+    if (c->options->format != LOAD_JSON || column->width > 0 || c->options->keep_placeholders ||
         c->options->commit_options.of_rejected)
         return false;
     for (uint32_t r = 0; r < rows; r++) {

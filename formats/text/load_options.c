@@ -348,6 +348,7 @@ static int read_json(const struct reader *r)
     const char *root = header(r, "json_root");
     int err;
 
+    o->keep_placeholders = header_bool(r, "keep_placeholders");
     o->by_line = header_bool(r, "read_json_by_line");
     o->strip_outer_array = header_bool(r, "strip_outer_array");
     if (header(r, "read_json_by_line") == NULL && header(r, "strip_outer_array") == NULL) {

@@ -90,6 +90,7 @@ struct load_options {
     bool by_line;
     bool multi_line; /* by_line is only the default, so a document may span lines */
     bool strip_outer_array;
+    bool keep_placeholders;
     bool has_json_root;
     struct json_path json_root;
     struct json_paths jsonpaths;
