@@ -3,10 +3,22 @@
  *
  * An unchanged value is omitted, so that a partial update keeps it. But if the update also changes the key,
  * the value must come from the old row: from earlier in the batch, or else from Tidegate. A first pass
- * finds those rows, so that only their values are kept in memory. */
+ * finds those rows, so that only their values are kept in memory.
+ *
+ * A load cannot delete from a table without a key. There the first pass counts the old rows, and the table
+ * is overwritten with its stored and new rows less those. */
+#include <inttypes.h>
+
 #include "client/mirror/mirror.h"
+#include "common/base/checksum.h"
 
 enum { MOVED_BYTES_MAX = 64 << 20, ROUTE_BYTES_MAX = 8000 };
+enum { KEYLESS_ROWS_MAX = 100000, KEYLESS_BYTES_MAX = 32 << 20 }; /* to rewrite in each batch */
+
+struct old_row {
+    UT_hash_handle hh;
+    uint64_t hash, count;
+};
 
 struct moved_row {
     UT_hash_handle hh;
@@ -28,6 +40,9 @@ struct converter {
     struct moved_row *moved, *fetching;
     size_t moved_bytes;
     struct buf route;
+    struct old_row *old_rows;
+    struct buf kept; /* the stored rows that are not among those */
+    uint64_t stored_count, kept_count;
 };
 
 static int needs_copy(struct converter *c, const char *reason)
@@ -39,14 +54,13 @@ static int arrange(struct converter *c, const struct pg_message *message)
 {
     const bool has_before = message->before.count > 0;
     bool is_complete = true;
+    const bool is_keyless = c->d->key_count == 0;
 
-    c->deletes = message->kind == PG_DELETE;
-    c->writes = !c->deletes;
+    c->deletes = message->kind == PG_DELETE || (is_keyless && message->kind == PG_UPDATE);
+    c->writes = message->kind != PG_DELETE;
     c->lacks_values = false;
-    if (c->d->key_count == 0 && message->kind != PG_INSERT)
-        return needs_copy(c, "a row was updated or deleted, and it has no primary key; add one");
     if (c->sent_count == 0 || (c->writes && message->after.count != c->sent_count) ||
-        (has_before && message->before.count != c->sent_count))
+        ((has_before || c->deletes) && message->before.count != c->sent_count))
         return needs_copy(c, "a change has other columns than were announced");
     for (uint32_t i = 0; i < c->d->count; i++) {
         const struct source_column *column = &c->d->columns[i];
@@ -54,7 +68,7 @@ static int arrange(struct converter *c, const struct pg_message *message)
 
         *before = *after = (struct pg_value){.kind = PG_NULL};
         if (c->places[i] < 0 && column->initial != NULL)
-            *after = (struct pg_value){PG_TEXT, slice_str(column->initial)};
+            *before = *after = (struct pg_value){PG_TEXT, slice_str(column->initial)};
         if (c->places[i] < 0 || column->is_nulled)
             continue;
         if (has_before)
@@ -62,13 +76,16 @@ static int arrange(struct converter *c, const struct pg_message *message)
         *after = c->writes ? message->after.values[c->places[i]] : *before;
         if (after->kind == PG_UNCHANGED && before->kind == PG_TEXT)
             *after = *before;
+        if (c->table->earlier != NULL &&
+            !(source_column_has_label(column, *before) && source_column_has_label(column, *after)))
+            return needs_copy(c, "a new label of an enum was renamed");
         c->lacks_values |= c->writes && after->kind == PG_UNCHANGED;
         if (column->key != 0) {
             is_complete &= after->kind == PG_TEXT && (!has_before || before->kind == PG_TEXT);
             c->deletes |= has_before && !slice_equal(before->text, after->text);
         }
     }
-    return is_complete && !(c->lacks_values && message->kind == PG_INSERT)
+    return is_complete && !(c->lacks_values && (is_keyless || message->kind == PG_INSERT))
                ? 0
                : needs_copy(c, "a change lacks its key or a value");
 }
@@ -150,7 +167,7 @@ static void forget_values(struct converter *c, struct moved_row *row)
         set_value(c, &row->values[i], slice_of(NULL, 0));
 }
 
-static void take_stored(void *data, const struct json_value *row)
+static bool take_stored(void *data, const struct json_value *row)
 {
     struct converter *c = data;
 
@@ -158,6 +175,7 @@ static void take_stored(void *data, const struct json_value *row)
         if (c->after[i].kind == PG_UNCHANGED && c->fetching->values[i] == NULL)
             set_value(c, &c->fetching->values[i],
                       json_value_text(json_value_get(row, c->d->columns[i].name)));
+    return true;
 }
 
 static int fill_unchanged(struct converter *c, struct moved_row *old)
@@ -232,6 +250,109 @@ static int produce(void *data, struct buf *out, uint64_t *rows)
     return err;
 }
 
+/* ---- Tables without a key ---- */
+
+static struct old_row *find_old(const struct converter *c, const struct pg_value *row,
+                                uint64_t *hash)
+{
+    struct old_row *found;
+
+    *hash = 0;
+    for (uint32_t i = 0; i < c->d->count; i++)
+        *hash =
+            checksum64((uint64_t[]){*hash, definition_hash_value(c->d->columns[i].type, row[i])},
+                       2 * sizeof *hash);
+    HASH_FIND(hh, c->old_rows, hash, sizeof *hash, found);
+    return found;
+}
+
+/* Prints c->after, unless it cancels an old row. */
+static int print_unless_old(struct converter *c, struct buf *out, uint64_t *rows)
+{
+    struct old_row *old = find_old(c, c->after, &(uint64_t){0});
+
+    if (old == NULL) {
+        ++*rows;
+        return print_row(c, c->after, false, out);
+    }
+    if (--old->count == 0) {
+        HASH_DEL(c->old_rows, old);
+        free(old);
+    }
+    return 0;
+}
+
+static bool may_rewrite(const struct converter *c)
+{
+    return c->stored_count <= KEYLESS_ROWS_MAX && c->kept.len <= KEYLESS_BYTES_MAX;
+}
+
+static bool keep_stored(void *data, const struct json_value *row)
+{
+    struct converter *c = data;
+
+    c->stored_count++;
+    definition_split_row(c->d, row, c->after);
+    const int err = print_unless_old(c, &c->kept, &c->kept_count);
+    TG_CHECK_MEMORY(c->kept.err == 0);
+    return err == 0 && may_rewrite(c);
+}
+
+static int collect_kept(struct converter *c)
+{
+    const struct mirror_table *table = c->table;
+    char route[128];
+    uint64_t hash;
+    int err;
+
+    spool_rewind(&c->reader, &table->changes.spool, c->m->spill);
+    while ((err = next_change(c)) == 0 && !c->at_end) {
+        if (!c->deletes)
+            continue;
+        struct old_row *old = find_old(c, c->before, &hash);
+        if (old == NULL) {
+            old = tg_must_calloc(1, sizeof *old);
+            old->hash = hash;
+            HASH_ADD(hh, c->old_rows, hash, sizeof hash, old);
+        }
+        old->count++;
+        if (HASH_COUNT(c->old_rows) > MOVED_BYTES_MAX / sizeof *old)
+            return needs_copy(c, "too many rows have changed, and it has no primary key");
+    }
+    snprintf(route, sizeof route, "_scan?version=%" PRIu64 "&table_id=%" PRIu64, table->version,
+             table->id);
+    if (err == 0 && !table->changes.is_truncated)
+        err = target_read(&c->m->target, table->name, route, keep_stored, c, NULL);
+    if (!may_rewrite(c))
+        return tg_fail(&c->m->msg, TG_INVALID,
+                       "cannot update or delete rows of table %s: it has no primary key and over "
+                       "%d rows or %d MiB; "
+                       "add a key in PostgreSQL, select other tables with --tables, or drop the "
+                       "table in Tidegate to have it copied once",
+                       table->name, KEYLESS_ROWS_MAX, KEYLESS_BYTES_MAX >> 20);
+    return err;
+}
+
+static int produce_keyless(void *data, struct buf *out, uint64_t *rows)
+{
+    struct converter *c = data;
+    const size_t start = out->len;
+    int err = 0;
+
+    buf_append(out, c->kept.data, c->kept.len);
+    *rows += c->kept_count;
+    c->kept.len = c->kept_count = 0;
+    while (err == 0 && out->len == start && (err = next_change(c)) == 0) {
+        if (c->at_end)
+            return c->old_rows == NULL ? 0 : needs_copy(c, "a changed row was not found");
+        if (c->writes)
+            err = print_unless_old(c, out, rows);
+    }
+    return err;
+}
+
+/* ---- Loads ---- */
+
 /* The catalog does not show a partition that was added and removed between two looks at it, nor what
  * has emptied a new one. */
 static int check_partitions(struct converter *c)
@@ -250,7 +371,9 @@ int changes_load(struct mirror *m, const struct mirror_table *table)
 {
     const struct table_changes *changes = &table->changes;
     struct converter *c = tg_must_calloc(1, sizeof *c);
-    char headers[160];
+    const bool rewrites = table->definition->key_count == 0 && changes->has_old_rows;
+    const bool is_partial = changes->has_unchanged && !rewrites;
+    char headers[192];
 
     c->m = m;
     c->table = table;
@@ -260,20 +383,28 @@ int changes_load(struct mirror *m, const struct mirror_table *table)
         buf_append_u8(&c->labels[i], ':');
         TG_CHECK_MEMORY(c->labels[i].err == 0);
     }
-    snprintf(headers, sizeof headers, JSON_LINES "%s%s",
+    snprintf(headers, sizeof headers, JSON_LINES "keep_placeholders: true\r\n%s%s",
              c->d->key_count > 0 ? "hidden_columns: __DORIS_DELETE_SIGN__\r\n" : "",
-             changes->has_unchanged && c->d->key_count > 0 ? "partial_columns: true\r\n"
-             : changes->is_truncated                       ? "overwrite: true\r\n"
-                                                           : "");
+             is_partial                          ? "partial_columns: true\r\n"
+             : changes->is_truncated || rewrites ? "overwrite: true\r\n"
+                                                 : "");
     int err = check_partitions(c);
-    if (err == 0 && changes->may_move_unchanged)
+    if (err == 0 && rewrites)
+        err = collect_kept(c);
+    else if (err == 0 && changes->may_move_unchanged)
         err = collect_moved(c);
-    if (err == 0 && changes->is_truncated && changes->has_unchanged) /* one load cannot do both */
+    if (err == 0 && changes->is_truncated && is_partial) /* one load cannot do both */
         err = target_load(&m->target, table->name, "overwrite: true\r\n", NULL, NULL);
     spool_rewind(&c->reader, &changes->spool, m->spill);
     if (err == 0)
-        err = target_load(&m->target, table->name, headers, produce, c);
+        err =
+            target_load(&m->target, table->name, headers, rewrites ? produce_keyless : produce, c);
 
+    for (struct old_row *row = c->old_rows, *next; row != NULL; row = next) {
+        next = row->hh.next;
+        HASH_DEL(c->old_rows, row);
+        free(row);
+    }
     for (struct moved_row *row = c->moved, *next; row != NULL; row = next) {
         next = row->hh.next;
         HASH_DEL(c->moved, row);
@@ -285,6 +416,7 @@ int changes_load(struct mirror *m, const struct mirror_table *table)
         buf_close(&c->labels[i]);
     buf_close(&c->reader.loaded);
     buf_close(&c->route);
+    buf_close(&c->kept);
     free(c);
     return err;
 }

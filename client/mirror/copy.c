@@ -171,13 +171,16 @@ int copy_tables(struct mirror *m)
     uint64_t bytes = 0;
     int err = copy_open_snapshot(m);
 
+    if (err == 0)
+        err = position_stamp(m);
     FOR_EACH_TABLE (table, m)
         bytes += table->state == TABLE_COPYING ? table->bytes : 0;
     progress_bar_init(&m->bar, bytes, false);
     m->copied_bytes = 0;
     for (int exists = 0; exists <= 1; exists++)
         FOR_EACH_TABLE (table, m)
-            if (err == 0 && table->state == TABLE_COPYING && (table->id != 0) == exists)
+            if (err == 0 && table->state == TABLE_COPYING && !table->is_leaving &&
+                (table->id != 0) == exists)
                 err = copy_table(m, table);
     source_close(&m->snapshot);
     return err == 0 && m->target.txn[0] != '\0' ? position_commit(m) : err;

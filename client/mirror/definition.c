@@ -9,6 +9,7 @@
 #include "client/client.h"
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/base/checksum.h"
 
 enum {
     OID_BOOL = 16,
@@ -58,6 +59,11 @@ static struct column_type choose_type(uint64_t oid, uint64_t modifier, bool is_k
     return type;
 }
 
+static size_t count_labels(const struct source_column *column)
+{
+    return column->labels != NULL ? json_value_count(column->labels) : 0;
+}
+
 struct definition *definition_parse(const char *text)
 {
     struct json_doc *doc;
@@ -92,6 +98,9 @@ struct definition *definition_parse(const char *text)
         column->initial = column->is_nulled ? NULL : client_json_str(entry, "initial", NULL);
         column->type = choose_type(client_json_uint(entry, "base"),
                                    client_json_uint(entry, "modifier"), column->key != 0);
+        column->labels = json_value_get(entry, "labels");
+        column->labeled_by = client_json_str(entry, "labeled_by", "");
+        d->label_count += count_labels(column);
         d->key_count += column->key != 0;
     }
     return d;
@@ -125,6 +134,16 @@ bool source_column_holds(const struct source_column *column, struct slice text)
     }
 }
 
+bool source_column_has_label(const struct source_column *column, struct pg_value value)
+{
+    if (column->labels == NULL || value.kind != PG_TEXT)
+        return true;
+    JSON_FOR_EACH (label, column->labels)
+        if (slice_equal(json_value_text(label), value.text))
+            return true;
+    return false;
+}
+
 int definition_refuse_value(const struct definition *d, const struct pg_value *row, uint32_t column,
                             struct tg_errmsg *msg)
 {
@@ -149,6 +168,40 @@ int definition_refuse_value(const struct definition *d, const struct pg_value *r
     return TG_DATA_QUALITY;
 }
 
+uint64_t definition_hash_value(struct column_type type, struct pg_value value)
+{
+    const struct type_rules rules = {.strict = true, .exact = true};
+    union type_value parsed;
+    char text[TYPE_TEXT_MAX];
+    uint64_t hash = 1;
+
+    if (value.kind == PG_NULL)
+        return 0;
+    if (type.kind == TYPE_VARBINARY) { /* after 0x or \x */
+        for (size_t at = 2, len; at < value.text.len;
+             hash = checksum64_named(&hash, sizeof hash, text, len))
+            for (len = 0; len < sizeof text && at < value.text.len; len++)
+                text[len] = (char)tolower(value.text.data[at++]);
+        return hash;
+    }
+    if (!type_is_bytes(type) && type_parse(type, (const char *)value.text.data, value.text.len,
+                                           &rules, &parsed) == TYPE_PARSED)
+        return checksum64(text, type_print(type, &parsed, text));
+    return checksum64(value.text.data, value.text.len);
+}
+
+void definition_split_row(const struct definition *d, const struct json_value *object,
+                          struct pg_value *row)
+{
+    for (uint32_t i = 0; i < d->count; i++) {
+        const struct json_value *value = json_value_get(object, d->columns[i].name);
+
+        row[i] = (struct pg_value){value != NULL && json_value_kind(value) == JSON_NULL ? PG_NULL
+                                                                                        : PG_TEXT,
+                                   json_value_text(value)};
+    }
+}
+
 /* ---- Changes ---- */
 
 static const struct source_column *find(const struct definition *d, uint32_t number)
@@ -157,6 +210,14 @@ static const struct source_column *find(const struct definition *d, uint32_t num
         if (d->columns[i].number == number)
             return &d->columns[i];
     return NULL;
+}
+
+static bool has_type(const struct definition *d, uint32_t type)
+{
+    for (uint32_t i = 0; i < d->count; i++)
+        if (d->columns[i].source_type == type)
+            return true;
+    return false;
 }
 
 static bool print_alike(uint32_t a, uint32_t b)
@@ -190,12 +251,18 @@ const char *definition_needs_copy(const struct definition *from, const struct de
         if (old == NULL) {
             if (c->number <= from->last_number || (c->initial != NULL && !has_plain_initial(c)))
                 return "a new column has values that were not sent";
+            if (c->labels != NULL && !has_type(from, c->source_type))
+                return "it uses another enum";
             continue;
         }
         if (!print_alike(old->source_type, c->source_type) || old->type.kind != c->type.kind ||
             old->is_nulled != c->is_nulled || old->key != c->key ||
             (c->key != 0 && old->type.precision != c->type.precision))
             return "the type of a column has changed";
+        /* Two new labels may have exchanged their names, which nothing would show. */
+        if (strncmp(old->labeled_by, c->labeled_by, strlen(old->labeled_by)) != 0 ||
+            count_labels(c) > count_labels(old) + 1)
+            return "a label of an enum was renamed, or several were added";
         is_altered |= old->altered_by != c->altered_by;
         kept++;
     }
@@ -225,7 +292,7 @@ bool definition_match(const struct definition *d, const struct definition *earli
             continue;
         const struct pg_column *sent = &relation->columns[places[i]];
         if (!print_alike(sent->type, column->source_type) ||
-            (column->key != 0 && !sent->in_identity) ||
+            ((column->key != 0 || d->key_count == 0) && !sent->in_identity) ||
             (earlier == NULL && !slice_equal_str(sent->name, column->name)))
             return false;
     }
@@ -243,7 +310,7 @@ bool definition_has_partition(const struct definition *d, uint32_t oid)
 bool definition_is_identified(const struct definition *d, const struct pg_message *relation)
 {
     for (const struct source_column *c = d->columns; c < d->columns + d->count; c++)
-        for (uint32_t i = 0; c->key != 0 && i < relation->column_count; i++)
+        for (uint32_t i = 0; (c->key != 0 || d->key_count == 0) && i < relation->column_count; i++)
             if (!relation->columns[i].in_identity &&
                 slice_equal_str(relation->columns[i].name, c->name))
                 return false;

@@ -16,6 +16,8 @@ struct source_column {
     uint32_t key;   /* its place in the key, from 1, or 0 */
     bool is_nulled; /* by --as-null */
     struct column_type type;
+    const struct json_value *labels; /* of a small enum, oldest first; otherwise NULL */
+    const char *labeled_by;          /* the transaction that last wrote each of them */
 };
 
 struct definition {
@@ -28,8 +30,9 @@ struct definition {
     bool is_partitioned;
     uint32_t file; /* relfilenode */
     uint32_t last_number;
+    size_t label_count; /* of all columns */
     uint32_t key_count, count;
-    struct source_column columns[]; /* by number, without generated ones */
+    struct source_column columns[]; /* by number, without those that the stream omits */
 };
 
 /* Returns NULL if the text is malformed. */
@@ -37,7 +40,8 @@ struct definition *definition_parse(const char *text);
 void definition_free(struct definition *definition); /* accepts NULL */
 
 /* Why the stream cannot take the rows from one definition to the other, or NULL if it can. That assumes
- * that the partitions which only `to` has were empty when they were added. */
+ * that the partitions which only `to` has were empty when they were added, and that the changes
+ * pass source_column_has_label(). */
 const char *definition_needs_copy(const struct definition *from, const struct definition *to);
 /* Appends the clauses of ALTER TABLE, each with a NUL. Returns false if the keys differ. */
 bool definition_print_changes(const struct definition *from, const struct definition *to,
@@ -57,9 +61,16 @@ bool definition_is_identified(const struct definition *definition,
 
 /* Whether the column can store a value that PostgreSQL has printed. */
 bool source_column_holds(const struct source_column *column, struct slice text);
-/* Describes a value for which that is false. `row` has one value for each column.
+/* False for a value of an enum that has been renamed since. */
+bool source_column_has_label(const struct source_column *column, struct pg_value value);
+/* Describes a value that the column cannot store. `row` has one value for each column.
  * Returns TG_DATA_QUALITY. */
 int definition_refuse_value(const struct definition *definition, const struct pg_value *row,
                             uint32_t column, struct tg_errmsg *msg);
+/* Is the same for a value as COPY, the stream and Tidegate print it. */
+uint64_t definition_hash_value(struct column_type type, struct pg_value value);
+/* Sets a value for each column, which points into a row that Tidegate has returned. */
+void definition_split_row(const struct definition *d, const struct json_value *object,
+                          struct pg_value *row);
 
 #endif

@@ -12,9 +12,6 @@
 
 enum { STOP_S = 5, RETRY_MS = 100, RETRY_MS_MAX = 5000, FIRST_ATTEMPTS = 3, REFUSALS_MAX = 8 };
 
-/* The comment on a publication that a mirror has created. */
-#define OWN_COMMENT "'tidegate mirror'"
-
 static const char SLOT_LETTERS[] = "abcdefghijklmnopqrstuvwxyz0123456789_";
 
 struct command {
@@ -176,15 +173,17 @@ static int prepare_slot(struct command *command, struct mirror *m)
                          "', pubname IS NOT NULL, "
                          "slot_name IS NOT NULL AND database IS DISTINCT FROM current_database(), "
                          "current_setting('max_slot_wal_keep_size') = '-1', "
-                         "coalesce(slot_name, pubname) IS NOT NULL AND "
-                         "obj_description(oid, 'pg_publication') IS DISTINCT FROM " OWN_COMMENT
-                         " FROM (SELECT) one "
+                         "coalesce(slot_name, pubname) IS NOT NULL, "
+                         "substring(obj_description(oid, 'pg_publication'), '^" OWN_COMMENT
+                         "([0-9]+)$') FROM (SELECT) one "
                          "LEFT JOIN pg_replication_slots ON slot_name = '%s' LEFT JOIN "
                          "pg_publication ON pubname = '%s'",
                          LSN_PARTS(m->lsn), slot, slot);
     if (err != 0)
         return err;
-    if (source_bool(catalog, 2) || (is_new && source_bool(catalog, 4)))
+    const char *stamp = source_text(catalog, 5);
+    is_continued &= strtoull(stamp, NULL, 10) >= m->stamp;
+    if (source_bool(catalog, 2) || (is_new && source_bool(catalog, 4) && stamp[0] == '\0'))
         return tg_fail(&m->msg, TG_INVALID,
                        "slot or publication %s belongs to another database or program; choose a "
                        "name with --slot",
@@ -201,8 +200,8 @@ static int prepare_slot(struct command *command, struct mirror *m)
                            "slot %s is lost; run the mirror to copy the tables again", slot);
         FOR_EACH_TABLE (table, m)
             position_mark(table, table->state == TABLE_SKIPPED ? TABLE_SKIPPED : TABLE_COPYING,
-                          "the slot was lost, or lacks some changes");
-        m->lsn = 0;
+                          "the slot was lost, or the source was restored");
+        m->lsn = m->stamp = 0;
     }
     if ((err = position_commit(m)) != 0)
         return err;
@@ -210,7 +209,8 @@ static int prepare_slot(struct command *command, struct mirror *m)
     if (m->lsn != 0 || (err = drop_slot(m)) != 0 ||
         (!is_published &&
          (err = source_query(
-              catalog, "CREATE PUBLICATION \"%s\"; COMMENT ON PUBLICATION \"%s\" IS " OWN_COMMENT,
+              catalog,
+              "CREATE PUBLICATION \"%s\"; COMMENT ON PUBLICATION \"%s\" IS '" OWN_COMMENT "0'",
               slot, slot)) != 0) ||
         (err = reconcile_tables(m)) != 0)
         return err;

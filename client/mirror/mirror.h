@@ -20,13 +20,15 @@
 
 #define POSITION_TABLE "_mirror"
 #define JSON_LINES     "format: json\r\nread_json_by_line: true\r\n"
+/* Starts the comment on a publication that a mirror has created. The stamp follows. */
+#define OWN_COMMENT "tidegate mirror "
 
 enum { MIRROR_TABLES_MAX = 1000 }; /* one transaction must be able to load them all */
 
 enum table_state {
     TABLE_COPYING,  /* awaits a copy; its changes are ignored */
     TABLE_SKIPPED,  /* cannot be published */
-    TABLE_ALTERING, /* gets its changes, but has the columns of a later position */
+    TABLE_ALTERING, /* gets its changes, but has later columns or an earlier name */
     TABLE_CURRENT,
     TABLE_REMOVED /* until the next commit deletes its row */
 };
@@ -36,8 +38,8 @@ struct table_changes {
     struct spool spool;
     struct buf partitions; /* the oids of those that the stream has introduced */
     bool has_rows, has_relation, is_truncated;
-    bool has_unchanged;
-    bool may_move_unchanged; /* to another key */
+    bool has_unchanged, has_old_rows; /* the latter: an update or a delete */
+    bool may_move_unchanged;          /* to another key */
 };
 
 struct mirror_table {
@@ -50,6 +52,8 @@ struct mirror_table {
     struct definition *earlier;    /* while it is altering: what it had before */
     uint64_t altered_lsn;          /* from which it is current again */
     uint64_t bytes;                /* in the source, roughly */
+    bool is_leaving; /* at altered_lsn it takes next_name, or is dropped if that is "" */
+    char next_name[NAME_BYTES];
     uint64_t saved_version;
     bool is_unsaved; /* in more than its version */
     bool is_listed;
@@ -77,10 +81,13 @@ struct mirror {
     struct source_commit last; /* the stream has no other between it and `lsn` */
     char source_id[64];        /* of the cluster and the database */
     uint64_t timeline;
+    uint64_t stamp;      /* see position_stamp() */
     uint64_t source_lsn; /* the end of its WAL */
     uint64_t lag_ms, retained_bytes;
 
     char catalog_hash[48];
+    uint64_t catalog_lsn; /* after all DDL that it has seen; 0 until it is needed */
+    bool is_reconciling;  /* so new tables may be missing */
     uint64_t saved_ms, reported_ms;
     bool has_progressed;
     FILE *spill;
@@ -117,6 +124,9 @@ int position_read(struct mirror *m);
 int position_take(struct mirror *m);
 /* Lists Tidegate's tables once the last commit is visible. TG_CONFLICT if there is another writer. */
 int position_refresh(struct mirror *m);
+/* Writes a higher stamp to the source, which the next commit saves. Call it before committing what was
+ * learned outside the stream: a source that is restored to an earlier time then has too low a stamp. */
+int position_stamp(struct mirror *m);
 /* Opens a transaction unless there is one. */
 int position_begin(struct mirror *m);
 /* Commits the loads so far, if any, together with the position and the states of the tables. */
@@ -127,6 +137,8 @@ int position_commit(struct mirror *m);
 /* Compares both catalogs with the tables, and publishes, alters, renames, drops or marks those.
  * TG_BUSY if a brief mirror wants to run. */
 int reconcile_tables(struct mirror *m);
+/* Whether the position has reached a rename or drop that reconcile_tables() has put off. */
+bool reconcile_is_due(const struct mirror *m);
 /* Gives the table in Tidegate the columns of `to`. TG_REFUSED if ALTER TABLE cannot. */
 int reconcile_columns(struct mirror *m, struct mirror_table *table, const struct definition *to);
 /* The name under which a replacement for the table is loaded. */

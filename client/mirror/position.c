@@ -15,7 +15,8 @@ static const char *const STATES[] = {"copying", "skipped", "altering", "current"
 static const char COLUMNS[] =
     "(oid BIGINT NOT NULL, name STRING, state STRING, reason STRING, lsn STRING, lag_ms BIGINT, "
     "lag_bytes BIGINT, retained_bytes BIGINT, table_id BIGINT, table_version BIGINT, "
-    "definition STRING) UNIQUE KEY(oid) DISTRIBUTED BY HASH(oid) BUCKETS 1 "
+    "definition STRING, earlier STRING, altered_lsn BIGINT) UNIQUE KEY(oid) "
+    "DISTRIBUTED BY HASH(oid) BUCKETS 1 "
     "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')";
 
 struct mirror_table *position_find(const struct mirror *m, uint32_t oid)
@@ -54,6 +55,8 @@ void position_mark(struct mirror_table *table, enum table_state state, const cha
         definition_free(table->earlier);
         table->earlier = NULL;
     }
+    if (state != TABLE_ALTERING && !table->is_leaving)
+        table->altered_lsn = 0; /* a restored source may never reach it */
     if (!mirror_table_follows(table))
         position_clear_changes(table);
 }
@@ -96,6 +99,7 @@ static void read_settings(struct mirror *m, const char *text)
     const struct json_value *root = json_doc_root(doc);
     snprintf(m->source_id, sizeof m->source_id, "%s", client_json_str(root, "source", ""));
     m->timeline = client_json_uint(root, "timeline");
+    m->stamp = client_json_uint(root, "stamp");
     m->last.lsn = client_json_uint(root, "commit_lsn");
     m->last.us = client_json_uint(root, "commit_us");
     for (int i = 0; i < SETTING_COUNT; i++)
@@ -104,34 +108,42 @@ static void read_settings(struct mirror *m, const char *text)
     json_doc_close(doc);
 }
 
-static void read_row(void *data, const struct json_value *row)
+static bool read_row(void *data, const struct json_value *row)
 {
     struct mirror *m = data;
     const uint32_t oid = (uint32_t)client_json_uint(row, "oid");
     const char *definition = client_json_str(row, "definition", "");
     const char *state = client_json_str(row, "state", "");
+    const char *reason = client_json_str(row, "reason", "");
 
     if (oid == 0) {
         m->lsn = source_parse_lsn(client_json_str(row, "lsn", ""));
         read_settings(m, definition);
-        return;
+        return true;
     }
     struct mirror_table *table = position_add(m, oid, client_json_str(row, "name", ""));
     table->definition = definition_parse(definition);
     table->id = table->definition != NULL ? client_json_uint(row, "table_id") : 0;
     table->version = table->saved_version = client_json_uint(row, "table_version");
-    /* An altering table is copied, because its earlier definition was only in memory. */
-    if (table->id != 0 && strcmp(state, STATES[TABLE_CURRENT]) == 0)
+    if (strcmp(state, STATES[TABLE_SKIPPED]) == 0) {
+        position_mark(table, TABLE_SKIPPED, reason);
+        return true;
+    }
+    if (table->id != 0 && strcmp(state, STATES[TABLE_CURRENT]) == 0) {
         table->state = TABLE_CURRENT;
-    else
-        position_mark(table,
-                      strcmp(state, STATES[TABLE_SKIPPED]) == 0 ? TABLE_SKIPPED : TABLE_COPYING,
-                      client_json_str(row, "reason", ""));
+        return true;
+    }
+    const bool is_altering = table->id != 0 && strcmp(state, STATES[TABLE_ALTERING]) == 0;
+    if (is_altering) {
+        table->earlier = definition_parse(client_json_str(row, "earlier", ""));
+        table->altered_lsn = client_json_uint(row, "altered_lsn");
+    }
+    position_mark(table, is_altering ? TABLE_ALTERING : TABLE_COPYING, reason);
     /* A crash may have come between RENAME and the commit that records the new name. */
-    const char *name =
-        strcmp(state, STATES[TABLE_ALTERING]) == 0 ? target_name(&m->target, table->id) : NULL;
+    const char *name = target_name(&m->target, table->id);
     if (name != NULL)
         snprintf(table->name, sizeof table->name, "%s", name);
+    return true;
 }
 
 int position_read(struct mirror *m)
@@ -191,6 +203,16 @@ int position_refresh(struct mirror *m)
     return tg_fail(&m->msg, TG_TIMEOUT, "the last commit is not visible yet; see tidegate status");
 }
 
+/* A time also exceeds the stamps of an earlier database with the same slot. */
+int position_stamp(struct mirror *m)
+{
+    m->stamp = MAX(m->stamp + 1, m->position.changed_us);
+    return source_query(&m->catalog,
+                        "SET LOCAL synchronous_commit = local; "
+                        "COMMENT ON PUBLICATION \"%s\" IS '" OWN_COMMENT "%" PRIu64 "'",
+                        m->settings[SETTING_SLOT], m->stamp);
+}
+
 int position_begin(struct mirror *m)
 {
     char label[LABEL_BYTES];
@@ -200,10 +222,10 @@ int position_begin(struct mirror *m)
 
 static void print_database(const struct mirror *m, struct buf *out)
 {
-    const enum table_state state = position_count(m, TABLE_COPYING) > 0 || m->lsn == 0
-                                       ? TABLE_COPYING
-                                   : position_count(m, TABLE_ALTERING) > 0 ? TABLE_ALTERING
-                                                                           : TABLE_CURRENT;
+    const enum table_state state =
+        position_count(m, TABLE_COPYING) > 0 || m->lsn == 0          ? TABLE_COPYING
+        : position_count(m, TABLE_ALTERING) > 0 || m->is_reconciling ? TABLE_ALTERING
+                                                                     : TABLE_CURRENT;
     struct buf settings = BUF_INIT;
     struct json_writer writer;
 
@@ -211,6 +233,7 @@ static void print_database(const struct mirror *m, struct buf *out)
     json_writer_object(&writer);
     json_member_str(&writer, "source", m->source_id);
     json_member_uint(&writer, "timeline", m->timeline);
+    json_member_uint(&writer, "stamp", m->stamp);
     json_member_uint(&writer, "commit_lsn", m->last.lsn);
     json_member_uint(&writer, "commit_us", m->last.us);
     for (int i = 0; i < SETTING_COUNT; i++)
@@ -251,6 +274,8 @@ static int print_rows(void *data, struct buf *out, uint64_t *rows)
             json_member_uint(&writer, "table_id", table->id);
             json_member_str(&writer, "definition",
                             table->definition != NULL ? table->definition->text : "");
+            json_member_str(&writer, "earlier", table->earlier != NULL ? table->earlier->text : "");
+            json_member_uint(&writer, "altered_lsn", table->altered_lsn);
         }
         json_writer_object_end(&writer);
         buf_append_u8(out, '\n');

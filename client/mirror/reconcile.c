@@ -2,6 +2,9 @@
 /* The stream says nothing about DDL. So the source's catalog is read after a batch has been received and
  * before it is applied, when it shows all DDL up to the end of the batch, and perhaps more.
  *
+ * Columns are altered at once, since the batch may need them. A rename or drop of a table waits until the
+ * position has passed it.
+ *
  * DDL in Tidegate is not part of a transaction, so the table's mark is committed before it. */
 #include <sys/param.h>
 
@@ -35,7 +38,8 @@ static int publish(struct mirror *m)
     TG_CHECK_MEMORY(buf_cstr(&wanted) != NULL && buf_cstr(&added) != NULL);
     err = source_query(
         &m->catalog,
-        "SELECT pubinsert AND pubupdate AND pubdelete AND pubtruncate AND pubviaroot, "
+        "SELECT pubinsert AND pubupdate AND pubdelete AND pubtruncate AND pubviaroot AND "
+        "to_jsonb(p) ->> 'pubgencols' IS DISTINCT FROM 'n', "
         "(SELECT string_agg('ONLY ' || prrelid::regclass, ',') FROM pg_publication_rel "
         "WHERE prpubid = p.oid AND prrelid <> ALL ('{0%s}')) "
         "FROM pg_publication p WHERE pubname = '%s'",
@@ -47,8 +51,11 @@ static int publish(struct mirror *m)
     if (err == 0 && !is_complete)
         err = source_query(&m->catalog,
                            "ALTER PUBLICATION \"%s\" SET (publish_via_partition_root, "
-                           "publish = 'insert, update, delete, truncate')",
-                           name);
+                           "publish = 'insert, update, delete, truncate'%s)",
+                           name,
+                           PQserverVersion(m->catalog.conn) >= 180000
+                               ? ", publish_generated_columns = stored"
+                               : "");
     if (err == 0 && added.len > 0)
         err = source_query(&m->catalog, "ALTER PUBLICATION \"%s\" ADD TABLE %s", name,
                            added.data + 1);
@@ -71,11 +78,7 @@ static int remove_table(struct mirror *m, struct mirror_table *table)
 
     log_info("mirror", "dropping table %s", table->name);
     reconcile_staging_name(table, staging);
-    if (mirror_table_follows(table)) {
-        position_mark(table, TABLE_ALTERING, "it is being dropped");
-        err = position_commit(m);
-    }
-    if (err == 0 && owns_name)
+    if (owns_name)
         err = target_sql(&m->target, "DROP TABLE IF EXISTS", table->name, ",", staging);
     position_mark(table, TABLE_REMOVED, "");
     return err != 0 ? err : position_commit(m);
@@ -89,25 +92,65 @@ static bool is_taken(const struct mirror *m, const char *name)
     return target_find(&m->target, name).id != 0;
 }
 
-/* A table that cannot be renamed is removed, and then found as a new one. */
-static int rename_table(struct mirror *m, struct mirror_table *table, const char *name)
+static bool is_being_freed(const struct mirror *m, const char *name)
 {
-    const bool is_done =
-        table->id != 0 && target_find(&m->target, name).id == table->id; /* before a crash */
+    FOR_EACH_TABLE (table, m)
+        if (table->is_leaving && strcmp(table->name, name) == 0)
+            return true;
+    return false;
+}
+
+/* Tables that were changed together get the same position. */
+static int set_altered_lsn(struct mirror *m, struct mirror_table *table)
+{
     int err = 0;
 
-    if (!is_done && (target_find(&m->target, table->name).id == 0 || !mirror_table_follows(table) ||
-                     is_taken(m, name)))
-        return remove_table(m, table);
-    if (mirror_table_follows(table)) {
-        position_mark(table, TABLE_ALTERING, "it was renamed");
-        if ((err = source_current_lsn(&m->catalog, &table->altered_lsn)) == 0)
-            err = position_commit(m);
+    if (m->catalog_lsn == 0 && (err = position_stamp(m)) == 0)
+        err = source_current_lsn(&m->catalog, &m->catalog_lsn);
+    table->altered_lsn = m->catalog_lsn;
+    return err;
+}
+
+/* If no table follows the stream, the backlog is skipped. */
+static bool may_leave(const struct mirror *m, const struct mirror_table *table)
+{
+    return table->is_leaving &&
+           (m->lsn >= table->altered_lsn || table->state == TABLE_SKIPPED ||
+            position_count(m, TABLE_CURRENT) + position_count(m, TABLE_ALTERING) == 0);
+}
+
+bool reconcile_is_due(const struct mirror *m)
+{
+    FOR_EACH_TABLE (table, m)
+        if (may_leave(m, table))
+            return true;
+    return false;
+}
+
+/* The name "" drops the table. One that cannot be renamed is dropped too, and then found as a new one. */
+static int follow_name(struct mirror *m, struct mirror_table *table, const char *name)
+{
+    const bool is_known = table->is_leaving && strcmp(table->next_name, name) == 0;
+    int err = 0;
+
+    table->is_leaving = strcmp(table->name, name) != 0;
+    if (table->is_leaving && !is_known) {
+        snprintf(table->next_name, sizeof table->next_name, "%s", name);
+        if (table->state == TABLE_CURRENT)
+            position_mark(table, TABLE_ALTERING, "it is being renamed or dropped");
+        err = set_altered_lsn(m, table);
     }
-    if (err == 0 && !is_done)
-        err = target_sql(&m->target, "ALTER TABLE", table->name, "RENAME TO", name);
+    if (err != 0 || !may_leave(m, table) || (table->is_unsaved && (err = position_commit(m)) != 0))
+        return err;
+    if (name[0] == '\0' || table->state == TABLE_SKIPPED || table->id == 0 ||
+        target_find(&m->target, table->name).id != table->id || is_taken(m, name))
+        return remove_table(m, table);
+    err = target_sql(&m->target, "ALTER TABLE", table->name, "RENAME TO", name);
     snprintf(table->name, sizeof table->name, "%s", name);
+    table->is_leaving = false;
     table->is_unsaved = true;
+    if (table->state == TABLE_ALTERING)
+        position_mark(table, TABLE_CURRENT, "");
     return err != 0 ? err : position_commit(m);
 }
 
@@ -164,12 +207,13 @@ static int follow_definition(struct mirror *m, struct mirror_table *table,
     definition_print_changes(table->definition, to, &clauses);
     TG_CHECK_MEMORY(clauses.err == 0);
     if (err == 0 && reason == NULL &&
-        (clauses.len > 0 || strcmp(table->definition->partitions, to->partitions) != 0)) {
+        (clauses.len > 0 || table->definition->label_count != to->label_count ||
+         strcmp(table->definition->partitions, to->partitions) != 0)) {
         position_mark(table, TABLE_ALTERING, "its columns or partitions have changed");
         if (table->earlier == NULL)
             table->earlier = definition_parse(table->definition->text);
-        if ((err = source_current_lsn(&m->catalog, &table->altered_lsn)) == 0 &&
-            (err = position_commit(m)) == 0 && reconcile_columns(m, table, to) != 0)
+        if ((err = set_altered_lsn(m, table)) == 0 && (err = position_commit(m)) == 0 &&
+            reconcile_columns(m, table, to) != 0)
             reason = m->msg.text;
     }
     buf_close(&clauses);
@@ -205,6 +249,8 @@ static int compare_table(struct mirror *m, const PGresult *list, int row)
         return 0;
     }
     if (table->state == TABLE_SKIPPED) {
+        if (is_being_freed(m, name))
+            return 0;
         if (table->definition == NULL && is_taken(m, name))
             return tg_fail(&m->msg, TG_INVALID,
                            "could not mirror %s: the name %s.%s belongs to another table; rename "
@@ -212,11 +258,7 @@ static int compare_table(struct mirror *m, const PGresult *list, int row)
                            sql_name, m->target.db, name);
         position_mark(table, TABLE_COPYING, "it is new");
     }
-    const bool differs = table->definition == NULL || strcmp(table->definition->text, text) != 0;
-    if ((is_first || differs) && !PQgetisnull(list, row, LISTED_GENERATED))
-        log_warn("mirror", "the generated columns of table %s are not mirrored: %s", sql_name,
-                 PQgetvalue(list, row, LISTED_GENERATED));
-    if (!differs || !mirror_table_follows(table))
+    if (!mirror_table_follows(table) || strcmp(table->definition->text, text) == 0)
         return 0;
     struct definition *to = definition_parse(text);
     TG_CHECK_MEMORY(to != NULL);
@@ -231,7 +273,10 @@ static int compare_source(struct mirror *m)
     struct mirror_table *table, *next;
     int err = source_check(&m->catalog);
     PGresult *list = PQcopyResult(m->catalog.result, PG_COPYRES_TUPLES);
+    const uint64_t version = m->position.version;
 
+    m->catalog_lsn = 0;
+    m->is_reconciling = true;
     if (err == 0)
         err = publish(m);
     for (int i = 0; err == 0 && i < PQntuples(list); i++)
@@ -242,19 +287,16 @@ static int compare_source(struct mirror *m)
         if (table->is_listed)
             table->is_listed = false;
         else
-            err = remove_table(m, table);
+            err = follow_name(m, table, "");
     }
-    for (int i = 0; err == 0 && i < PQntuples(list); i++) {
-        const char *name = PQgetvalue(list, i, LISTED_NAME);
-
-        if ((table = position_find(m, listed_oid(list, i))) != NULL &&
-            strcmp(table->name, name) != 0)
-            err = rename_table(m, table, name);
-    }
+    for (int i = 0; err == 0 && i < PQntuples(list); i++)
+        if ((table = position_find(m, listed_oid(list, i))) != NULL)
+            err = follow_name(m, table, PQgetvalue(list, i, LISTED_NAME));
     for (int i = 0; err == 0 && i < PQntuples(list); i++)
         err = compare_table(m, list, i);
     PQclear(list);
-    return err;
+    m->is_reconciling = false;
+    return err == 0 && m->position.version != version ? position_commit(m) : err;
 }
 
 /* Each write of the mirror adds one version, so any other write shows, even if it was concurrent. */
@@ -293,7 +335,7 @@ int reconcile_tables(struct mirror *m)
     snprintf(hash, sizeof hash, "%s", source_text(&m->catalog, 0));
     m->source_lsn = source_parse_lsn(source_text(&m->catalog, 2));
     m->retained_bytes = (uint64_t)MAX(0, strtoll(source_text(&m->catalog, 3), NULL, 10));
-    if (strcmp(hash, m->catalog_hash) != 0)
+    if (strcmp(hash, m->catalog_hash) != 0 || reconcile_is_due(m))
         err = compare_source(m);
     memcpy(m->catalog_hash, hash, sizeof hash);
     return err != 0 ? err : compare_target(m);

@@ -39,20 +39,26 @@ static const char SELECTED[] =
     "  AND c.oid >= 16384 AND spellings && string_to_array(current_setting('tidegate.tables'), "
     "',') ";
 
-/* Their partitions at all levels, their columns, the base types of domains, and the user-defined types
- * that each table uses. Renaming a label of an enum changes values without a message. */
+/* Their partitions at all levels, their columns, the labels of small enums, the base types of domains, and
+ * the other user-defined types that each table uses. Renaming a label changes values without a message. */
 static const char PARTS[] =
     "part AS (SELECT pg_partition_root(c.oid)::oid AS root, c.*, i.xmin AS attached_by "
     "  FROM pg_class c JOIN pg_inherits i ON inhrelid = c.oid "
     "  WHERE relispartition AND relkind IN ('r', 'p', 'f')), "
     "col AS NOT MATERIALIZED "
-    "  (SELECT xmin AS altered_by, * FROM pg_attribute WHERE attnum > 0 AND NOT attisdropped), "
+    "  (SELECT xmin AS altered_by, *, attgenerated = '' OR attgenerated = 's' AND "
+    "    current_setting('server_version_num')::int >= 180000 AS is_sent "
+    "  FROM pg_attribute WHERE attnum > 0 AND NOT attisdropped), "
+    "enum AS (SELECT enumtypid, json_agg(enumlabel ORDER BY oid) AS labels, "
+    "    string_agg(xmin || ' ', '' ORDER BY oid) AS labeled_by "
+    "  FROM pg_enum GROUP BY 1 HAVING count(*) <= 100), "
     "domain (type, base, modifier) AS ( "
     "  SELECT oid, typbasetype, typtypmod FROM pg_type WHERE typtype = 'd' UNION ALL "
     "  SELECT type, typbasetype, typtypmod FROM domain JOIN pg_type ON oid = base AND typtype = "
     "'d'), "
     "used (root, type) AS ( "
-    "  SELECT t.oid, atttypid FROM t JOIN col ON attrelid = t.oid WHERE atttypid >= 16384 UNION "
+    "  SELECT t.oid, atttypid FROM t JOIN col ON attrelid = t.oid WHERE atttypid >= 16384 "
+    "    AND atttypid NOT IN (SELECT enumtypid FROM enum) UNION "
     "  SELECT root, inside FROM used JOIN pg_type y ON y.oid = type, LATERAL ( "
     "    VALUES (typbasetype), (typelem) UNION ALL "
     "    SELECT atttypid FROM col WHERE attrelid = typrelid UNION ALL "
@@ -74,7 +80,7 @@ static const char DEFINITION[] =
     "    ORDER BY oid) FROM part WHERE root = t.oid), "
     "  'columns', (SELECT json_agg(json_build_object('name', attname, 'number', attnum, "
     "      'altered_by', altered_by::text::int8, 'type', atttypid::int8, "
-    "      'key', array_position(key, attnum), "
+    "      'key', array_position(key, attnum), 'labels', labels, 'labeled_by', labeled_by, "
     "      'modifier', nullif(coalesce(modifier, atttypmod), -1), "
     "      'base', CASE WHEN name || '.' || attname <> ALL (as_text) "
     "        THEN coalesce(base, atttypid)::int8 END, "
@@ -82,9 +88,9 @@ static const char DEFINITION[] =
     "      'initial', CASE WHEN t.relkind = 'r' THEN array_to_string(attmissingval, '') ELSE "
     "        (SELECT max(array_to_string(p.attmissingval, '')) FROM part JOIN col p "
     "          ON p.attrelid = part.oid AND p.attname = a.attname WHERE root = t.oid) END "
-    "    ) ORDER BY attnum) FROM col a "
+    "    ) ORDER BY attnum) FROM col a LEFT JOIN enum ON enumtypid = atttypid "
     "    LEFT JOIN domain ON type = atttypid AND base NOT IN (SELECT type FROM domain) "
-    "    WHERE attrelid = t.oid AND attgenerated = ''))) ";
+    "    WHERE attrelid = t.oid AND is_sent))) ";
 
 /* The columns from LISTED_BYTES on. Publishing a table that has an obstacle would make the application's
  * updates fail, or would omit changes. */
@@ -94,12 +100,15 @@ static const char CONDITIONS[] =
     "member.oid IS NOT NULL, "
     "CASE WHEN t.relpersistence = 'u' "
     "  THEN format('it is unlogged; run ALTER TABLE %s SET LOGGED', sql_name) "
-    "WHEN NOT EXISTS (SELECT FROM col WHERE attrelid = t.oid AND attgenerated = '') "
+    "WHEN NOT EXISTS (SELECT FROM col WHERE attrelid = t.oid AND is_sent) "
     "  THEN 'it has no columns' "
+    "WHEN bad_name IS NOT NULL THEN format('the name of a column is reserved, has a control "
+    "character or differs from another only in case; run ALTER TABLE %s RENAME %I TO ...', "
+    "  sql_name, bad_name) "
     "WHEN t.relreplident = 'n' OR key IS NULL AND t.relreplident <> 'f' "
     "  THEN format('it has no replica identity; give it a primary key that is not deferrable and "
     "REPLICA IDENTITY DEFAULT, or run ALTER TABLE %s REPLICA IDENTITY FULL', sql_name) "
-    "WHEN EXISTS (SELECT FROM col WHERE attrelid = t.oid AND attgenerated <> '' "
+    "WHEN EXISTS (SELECT FROM col WHERE attrelid = t.oid AND NOT is_sent "
     "    AND (attnum = ANY (key) OR current_setting('server_version_num')::int >= 180000 AND "
     "      (t.relreplident = 'f' OR t.oid IN (SELECT root FROM part WHERE relreplident = 'f')))) "
     "  THEN 'its replica identity has a generated column; choose another with ALTER TABLE' "
@@ -121,12 +130,17 @@ static const char CONDITIONS[] =
     "    THEN format('ALTER ROLE %I BYPASSRLS; -- for %s', user, sql_name) END, "
     "  CASE WHEN prqual IS NOT NULL OR prattrs IS NOT NULL THEN format( "
     "    'ALTER PUBLICATION %I DROP TABLE %s; -- it has a filter', pubname, sql_name) END), "
-    "(SELECT string_agg(attname, ', ') FROM col WHERE attrelid = t.oid AND attgenerated <> '') "
+    "(SELECT string_agg(',' || name || '.' || attname, '' ORDER BY attnum) FROM col "
+    "  WHERE attrelid = t.oid AND NOT is_sent AND name || '.' || attname <> ALL (as_null)) "
     "FROM t LEFT JOIN pg_publication pub ON pubname = current_setting('tidegate.slot') "
     "  LEFT JOIN pg_publication_rel member ON prpubid = pub.oid AND prrelid = t.oid "
     "  LEFT JOIN pg_index k ON indrelid = t.oid AND indisvalid AND indimmediate "
     "    AND CASE t.relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END, "
     "  LATERAL (SELECT (k.indkey::int2[])[0:k.indnkeyatts - 1] AS key) keys, "
+    "  LATERAL (SELECT (SELECT max(attname::text) FROM col WHERE attrelid = t.oid AND is_sent "
+    "    GROUP BY lower(attname) HAVING count(*) > 1 OR lower(attname) ~ "
+    "'^__doris_|[\\x01-\\x1f\\x7f]' "
+    "    ORDER BY 1 LIMIT 1) AS bad_name) names, "
     "  string_to_array(current_setting('tidegate.as_text'), ',') AS as_text, "
     "  string_to_array(current_setting('tidegate.as_null'), ',') AS as_null "
     "ORDER BY t.oid ";
@@ -293,19 +307,38 @@ static bool print_commands(const char *lines)
 
 int source_check(struct source *source)
 {
-    int err = source_query(source, "%s", SERVER_COMMANDS);
-    bool lacks = print_commands(source_text(source, 0));
+    int err = source_query(source, "%s, current_setting('tidegate.as_null')", SERVER_COMMANDS);
+    const bool server_lacks = print_commands(source_text(source, 0));
+    bool table_lacks = false;
+    struct buf as_null = BUF_INIT;
 
-    if (err != 0 || (err = source_read_tables(source, 0)) != 0)
-        return err;
-    for (int i = 0; i < PQntuples(source->result); i++)
-        if (PQgetisnull(source->result, i, LISTED_OBSTACLE))
-            lacks |= print_commands(PQgetvalue(source->result, i, LISTED_COMMANDS));
-    return lacks ? tg_fail(source->msg, TG_INVALID,
-                           "PostgreSQL lacks settings or privileges; run the commands above as a "
-                           "superuser in database %s",
-                           PQdb(source->conn))
-                 : 0;
+    buf_append_str(&as_null, source_text(source, 1));
+    const size_t given = as_null.len;
+    if (err == 0)
+        err = source_read_tables(source, 0);
+    for (int i = 0; err == 0 && i < PQntuples(source->result); i++) {
+        if (PQgetisnull(source->result, i, LISTED_OBSTACLE)) {
+            table_lacks |= print_commands(PQgetvalue(source->result, i, LISTED_COMMANDS));
+            buf_append_str(&as_null, PQgetvalue(source->result, i, LISTED_GENERATED));
+        }
+    }
+    TG_CHECK_MEMORY(buf_cstr(&as_null) != NULL);
+    if (err == 0 && (server_lacks || table_lacks))
+        err = tg_fail(source->msg, TG_INVALID,
+                      "PostgreSQL lacks settings or privileges; run the commands above as a "
+                      "superuser in database %s%s",
+                      PQdb(source->conn),
+                      server_lacks ? "" : ", or select other tables with --tables");
+    if (err == 0 && as_null.len > given) {
+        fprintf(stderr, "--as-null '%s'\n", as_null.data + (given == 0));
+        err =
+            tg_fail(source->msg, TG_INVALID,
+                    "PostgreSQL does not send the generated columns %.160s; add the flag above to "
+                    "mirror their tables without them",
+                    as_null.data + given + 1);
+    }
+    buf_close(&as_null);
+    return err;
 }
 
 /* ---- COPY ---- */

@@ -45,12 +45,12 @@ enum {
     LISTED_IS_PUBLISHED,
     LISTED_OBSTACLE, /* why it cannot be published, or "" */
     LISTED_COMMANDS, /* that an administrator must run first */
-    LISTED_GENERATED /* the names of such columns */
+    LISTED_GENERATED /* ",TABLE.COLUMN" for each that the stream omits and --as-null lacks */
 };
 int source_read_tables(struct source *source, uint32_t oid);
 /* An expression that is cheaper than that, and changes whenever a definition does. */
 extern const char source_catalog_hash[];
-/* Prints the commands that the server, the role and the tables need, and then returns TG_INVALID. */
+/* Prints the commands or flags that the server, the role and the tables need, and then returns TG_INVALID. */
 int source_check(struct source *source);
 /* The result has the entries of --tables that select nothing. */
 int source_find_unmatched(struct source *source);

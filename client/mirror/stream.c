@@ -58,6 +58,7 @@ static int add_change(struct mirror *m, struct batch *batch, struct slice bytes)
     }
     spool_add(&changes->spool, bytes);
     batch->has_changes = changes->has_rows = changes->has_relation = true;
+    changes->has_old_rows |= m->message.kind != PG_INSERT;
     changes->has_unchanged |= m->message.has_unchanged;
     changes->may_move_unchanged |= m->message.has_unchanged && m->message.before.count > 0;
     if ((batch->bytes += bytes.len) < MEMORY_BYTES)
@@ -166,14 +167,22 @@ static bool has_changes(const struct mirror_table *table)
 /* Returns TG_STALE after it has taken a table out of the batch. */
 static int load_batch(struct mirror *m)
 {
+    unsigned loads = 0;
+
     FOR_EACH_TABLE (table, m) {
         int err;
 
+        loads += table->changes.is_truncated && table->changes.has_unchanged; /* it needs two */
+        if (has_changes(table) && ++loads > MIRROR_TABLES_MAX)
+            position_mark(table, TABLE_COPYING,
+                          "too many tables were truncated and updated at once");
         if (!has_changes(table) ||
             ((err = position_begin(m)) == 0 && (err = changes_load(m, table)) == 0))
             continue;
         const struct tg_errmsg cause = m->msg;
         target_abort(&m->target, NULL);
+        if ((err == TG_DATA_QUALITY || err == TG_INVALID) && table->is_leaving) /* it may be gone */
+            err = TG_STALE;
         if (err == TG_STALE || err == TG_DATA_QUALITY)
             position_mark(table, TABLE_COPYING, cause.text);
         /* A bad value stays in the WAL when it is corrected, so only a copy gets past it. */
@@ -200,7 +209,9 @@ static int apply_batch(struct mirror *m, const struct batch *batch)
     FOR_EACH_TABLE (table, m) {
         table->version += has_changes(table);
         position_clear_changes(table);
-        if (table->state == TABLE_ALTERING && batch->lsn >= table->altered_lsn)
+        if (table->is_leaving)
+            is_due |= batch->lsn >= table->altered_lsn;
+        else if (table->state == TABLE_ALTERING && batch->lsn >= table->altered_lsn)
             position_mark(table, TABLE_CURRENT, "");
         is_due |= table->is_unsaved;
     }
@@ -289,6 +300,8 @@ int stream_follow(struct mirror *m, uint64_t end)
         batch = (struct batch){.end = end, .lsn = batch.lsn, .last = batch.last};
         if ((err = receive_batch(m, &batch)) == 0 && (err = reconcile_tables(m)) == 0)
             err = apply_batch(m, &batch);
+        if (err == 0 && reconcile_is_due(m))
+            err = reconcile_tables(m);
         if (m->spill != NULL)
             fclose(m->spill);
         m->spill = NULL;

@@ -231,8 +231,10 @@ static bool take_lines(void *data, const void *bytes, size_t len)
             break;
         if (json_doc_parse(lines->rest.data, lines->rest.len, NULL, &doc, NULL) != 0)
             return false;
-        lines->visit(lines->data, json_doc_root(doc));
+        const bool continues = lines->visit(lines->data, json_doc_root(doc));
         json_doc_close(doc);
+        if (!continues)
+            return false;
         buf_clear(&lines->rest);
         at = newline + 1;
     }

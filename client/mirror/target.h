@@ -39,7 +39,8 @@ typedef int target_producer(void *data, struct buf *out, uint64_t *rows);
 int target_load(struct target *target, const char *table, const char *headers,
                 target_producer *produce, void *data);
 
-typedef void target_visitor(void *data, const struct json_value *row);
+/* Returning false makes the read fail. */
+typedef bool target_visitor(void *data, const struct json_value *row);
 /* `route` is a read with its parameters. Sets the version and time of *point, unless that is NULL. */
 int target_read(struct target *target, const char *table, const char *route, target_visitor *visit,
                 void *data, struct target_table *point);

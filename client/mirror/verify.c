@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Compares sums of hashes, which need neither memory nor a common order of the rows. */
-#include <ctype.h>
 #include <inttypes.h>
 
 #include "client/mirror/mirror.h"
@@ -12,36 +11,13 @@ struct sums {
     uint64_t columns[PG_COLUMNS_MAX]; /* of each value together with its key */
 };
 
-/* The two sides print the same value differently. */
-static uint64_t hash_value(struct column_type type, struct pg_value value)
-{
-    const struct type_rules rules = {.strict = true, .exact = true};
-    union type_value parsed;
-    char text[TYPE_TEXT_MAX];
-    uint64_t hash = 1;
-
-    if (value.kind == PG_NULL)
-        return 0;
-    if (type.kind == TYPE_VARBINARY) {
-        for (size_t at = 0, len; at < value.text.len;
-             hash = checksum64_named(&hash, sizeof hash, text, len))
-            for (len = 0; len < sizeof text && at < value.text.len; len++)
-                text[len] = (char)tolower(value.text.data[at++]);
-        return hash;
-    }
-    if (!type_is_bytes(type) && type_parse(type, (const char *)value.text.data, value.text.len,
-                                           &rules, &parsed) == TYPE_PARSED)
-        return checksum64(text, type_print(type, &parsed, text));
-    return checksum64(value.text.data, value.text.len);
-}
-
 static void add_row(struct sums *sums, const struct pg_value *row)
 {
     const struct definition *d = sums->d;
     uint64_t hashes[PG_COLUMNS_MAX], key = 0;
 
     for (uint32_t i = 0; i < d->count; i++) {
-        hashes[i] = hash_value(d->columns[i].type, row[i]);
+        hashes[i] = definition_hash_value(d->columns[i].type, row[i]);
         if (d->columns[i].key != 0 || d->key_count == 0)
             key = checksum64((uint64_t[]){key, hashes[i]}, 2 * sizeof key);
     }
@@ -50,19 +26,14 @@ static void add_row(struct sums *sums, const struct pg_value *row)
     sums->rows++;
 }
 
-static void add_stored(void *data, const struct json_value *object)
+static bool add_stored(void *data, const struct json_value *object)
 {
     struct sums *sums = data;
     struct pg_value row[PG_COLUMNS_MAX];
 
-    for (uint32_t i = 0; i < sums->d->count; i++) {
-        const struct json_value *value = json_value_get(object, sums->d->columns[i].name);
-
-        row[i] = (struct pg_value){value != NULL && json_value_kind(value) == JSON_NULL ? PG_NULL
-                                                                                        : PG_TEXT,
-                                   json_value_text(value)};
-    }
+    definition_split_row(sums->d, object, row);
     add_row(sums, row);
+    return true;
 }
 
 static int compare(struct mirror *m, const struct mirror_table *table, bool *is_equal)

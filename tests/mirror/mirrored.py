@@ -52,11 +52,13 @@ class Mirrored:
     def target(self, statement):
         return self.cluster.sql(statement, self.db).get("data")
 
-    def start(self, *flags):
+    def start(self, *flags, stderr=None):
         addresses = ",".join(node.http for node in self.cluster.coordinators)
         command = [Path(tide.BIN, "tidegate"), "mirror", "--url", addresses, self.url, self.db]
         with self.log_path.open("a") as log:
-            self.children.append(subprocess.Popen([*command, *flags], stdout=log, stderr=log))
+            self.children.append(
+                subprocess.Popen([*command, *flags], stdout=log, stderr=stderr or log)
+            )
         return self.children[-1]
 
     def run(self, *flags, status=0):

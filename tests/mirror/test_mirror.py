@@ -4,7 +4,9 @@
 import contextlib
 import itertools
 import json
+import pty
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -137,6 +139,105 @@ def test_values_as_keys(m):
     m.sync()
 
 
+def test_markers_of_debezium_are_data(m):
+    text = "__debezium_unavailable_value"
+    insert = f"""INSERT INTO t VALUES (DEFAULT, '{text}', '{text}', '["{text}"]', 'true')"""
+    m.source(
+        "CREATE TABLE t (k serial PRIMARY KEY, s text, b bytea, j json, __deleted text)", insert
+    )
+    m.sync()
+    m.source(insert, "DELETE FROM t WHERE k = 1")
+    assert not m.sync()
+
+
+def test_keyless_table_needs_no_copy(m):
+    m.source(f"CREATE TABLE t (large text, {ALL_TYPES}); ALTER TABLE t REPLICA IDENTITY FULL")
+    rows = (", ".join(map(literal, row)) for row in itertools.zip_longest(*VALUES.values()))
+    insert = "INSERT INTO t VALUES " + ", ".join(f"({LARGE}, {row})" for row in rows)
+    double = "INSERT INTO t TABLE t"
+    halve = "DELETE FROM t WHERE ctid IN (SELECT min(ctid) FROM t GROUP BY large)"
+    m.source(insert, double)
+    m.sync()
+    for statements in (
+        [halve],
+        [insert, double, "UPDATE t SET c2 = 1", "ALTER TABLE t ADD x int DEFAULT 3", halve],
+        ["TRUNCATE t", insert, "UPDATE t SET x = 4 WHERE c0"],
+        ["DELETE FROM t"],
+    ):
+        m.source(*statements)
+        assert not m.sync()
+
+
+@pytest.mark.parametrize("rows, width", [(100001, 1), (40, 1000000)])
+def test_large_keyless_table_stops_at_a_delete(m, rows, width):
+    m.source(f"CREATE TABLE t AS SELECT k, repeat('x', {width}) FROM generate_series(1, {rows}) k")
+    m.source("ALTER TABLE t REPLICA IDENTITY FULL")
+    m.run("--once")
+    m.source("DELETE FROM t WHERE k = 1")
+    for _ in range(2):  # a service that restarts must not copy it each time
+        assert re.search("tidegate: .* table t: .* add a key", m.run("--once", status=1))
+    m.target("DROP TABLE t") if width == 1 else m.source("ALTER TABLE t ADD PRIMARY KEY (k)")
+    assert m.sync() == {"t"}
+
+
+def test_generated_columns(m):
+    m.source(TABLE, PARTITIONED)
+    add = "ALTER TABLE %s ADD %s int GENERATED ALWAYS AS (k * 2) %s"
+    if m.postgres.version >= 18:
+        m.source(add % ("t", "s", "STORED"), add % ("p", "s", "STORED"))
+        m.source("ALTER TABLE t REPLICA IDENTITY FULL")
+        m.sync()
+        m.source(WRITE, "UPDATE p SET k = k + 1")
+        assert not m.sync()
+        m.source("ALTER TABLE t ALTER s SET EXPRESSION AS (k * 3), REPLICA IDENTITY DEFAULT")
+        assert m.sync() == {"t"}
+    for name in "gh":
+        m.source(add % ("t", name, "VIRTUAL" if m.postgres.version >= 18 else "STORED"), WRITE)
+        flag, error = m.run("--once", status=1).splitlines()
+        assert f"generated columns t.{name};" in error
+        m.run("--once", *shlex.split(flag))
+    m.source(WRITE, "ALTER TABLE t DROP g, DROP h")
+    assert not m.sync()
+
+
+def test_labels_are_added_to_an_enum(m):
+    add, rename = "ALTER TYPE mood ADD VALUE '%s'", "ALTER TYPE mood RENAME VALUE '%s' TO '%s'"
+    insert = "INSERT INTO t VALUES (DEFAULT, '%s')"
+    m.source("CREATE TABLE t (k serial PRIMARY KEY, e mood)", insert % "sad")
+    m.sync()
+    m.source(add % "a" + " BEFORE 'sad'", insert % "a")
+    assert not m.sync()
+    for statements in (
+        [rename % ("sad", "blue")],
+        [add % "b", insert % "b", rename % ("b", "c")],
+        [add % "d", insert % "d", rename % ("d", "e"), add % "d"],
+    ):
+        m.source(*statements)
+        assert m.sync() == {"t"}
+
+
+@pytest.mark.parametrize("name", ["__DORIS_x", "K", "a\tb"])
+def test_column_name_that_cannot_be_used(m, name):
+    m.source(f'CREATE TABLE t (k int PRIMARY KEY, "{name}" int)')
+    assert "run ALTER TABLE public.t RENAME" in m.run("--once")
+    [[reason]] = m.target("SELECT reason FROM _mirror WHERE state = 'skipped'")
+    m.source(reason.split("; run ")[1].replace("...", "other"))
+    assert m.sync() == {"t"}
+
+
+def test_progress_bar(m):
+    m.source(TABLE, "ANALYZE t")
+    ours, theirs = pty.openpty()
+    with open(ours, "rb", 0) as terminal, open(theirs, "wb", 0) as device:
+        child, shown = m.start("--once", stderr=device), b""
+        device.close()
+        with contextlib.suppress(OSError):  # EIO at the end
+            while piece := terminal.read(4096):
+                shown += piece
+    assert child.wait() == 0
+    assert re.search(rb"\[[# ]{30}\] +\d+ % .* MB/s\r\x1b\[K.* copied table t", shown), shown
+
+
 def test_names(m):
     table = '"Order Détails`.x"'
     m.source(f'CREATE TABLE {table} ("a ""b" int PRIMARY KEY, "sel`ect,=" text, __op int)')
@@ -167,6 +268,7 @@ CHANGES = {
         "",
     ),
     "rename_table": ("ALTER TABLE t RENAME TO u; DELETE FROM u WHERE k = 3", ""),
+    "rename_rewritten": ("ALTER TABLE t ALTER a TYPE bigint; ALTER TABLE t RENAME TO u", "u"),
     "drop_table": ("DROP TABLE t", ""),
     "truncate": ("TRUNCATE t; INSERT INTO t VALUES (3)", ""),
     "truncate_only": ("TRUNCATE t", ""),
@@ -289,17 +391,30 @@ def test_table_was_a_partition_for_a_while(m):
     assert m.sync() == {"p", "q"}
 
 
-@pytest.mark.parametrize("written", ["before", "after"])
-def test_source_returns_to_a_disk_snapshot(m, written):
+REWRITE = "ALTER TABLE t ALTER a TYPE int USING a * %d"
+HISTORIES = {
+    "lost_write": (WRITE, "SELECT"),
+    "new_write": ("SELECT", WRITE),
+    "copied_write": (WRITE, "SELECT"),
+    "other_rewrite": (REWRITE % 2, REWRITE % 3),
+    "other_default": ("ALTER TABLE t ADD x int DEFAULT 2", "ALTER TABLE t ADD x int DEFAULT 3"),
+}
+
+
+@pytest.mark.parametrize("history", HISTORIES)
+def test_source_returns_to_a_disk_snapshot(m, history):
     """Its identifier, timeline and slot stay, and its new history passes the mirror's position."""
     server, data, saved = m.postgres, m.postgres.folder / "data", m.postgres.folder / "saved"
     advance = "SELECT pg_logical_emit_message(true, '', repeat('x', %d))"
+    lost, new = HISTORIES[history]
     m.source(TABLE)
     m.sync()
     server.kill()
     subprocess.run(["cp", "-a", data, saved], check=True)
     server.start()
-    m.source(WRITE if written == "before" else "SELECT", advance % 1e6)
+    m.source(lost, advance % 1e6)
+    if history == "copied_write":
+        m.target("DROP TABLE t")
     m.sync()
     server.kill()  # a crash also takes the slot back
     server.start()
@@ -308,8 +423,46 @@ def test_source_returns_to_a_disk_snapshot(m, written):
     shutil.rmtree(data)
     saved.rename(data)
     server.start()
-    m.source(WRITE if written == "after" else "SELECT", advance % 9e6)
+    m.source(new, advance % 9e6)
     assert m.sync() == {"t"}
+
+
+def test_rename_and_drop_wait_for_the_backlog(m):
+    m.source(TABLE, PARTITIONED, "CREATE TABLE big (k serial PRIMARY KEY, v text, d date)")
+    m.sync()
+    ends_batch = "INSERT INTO big (v) SELECT repeat('x', 1000000) FROM generate_series(1, 35)"
+    m.source(f"{WRITE}; DELETE FROM p WHERE k = 1; {ends_batch}; TRUNCATE big")
+    halfway = m.expected()
+    m.source("INSERT INTO big (d) VALUES ('infinity')", "DELETE FROM big", WRITE)
+    m.source("DROP TABLE p; ALTER TABLE t RENAME TO u", TABLE)
+    assert "cannot store infinity" in m.run("--once", status=1)
+    assert m.stored() == halfway
+    [lags] = m.target("SELECT lag_ms, lag_bytes, retained_bytes FROM _mirror WHERE oid = 0")
+    assert lags[0] > 0 and 0 < lags[1] <= lags[2]
+    assert m.states() == {None: "copying", "big": "copying", "t": "altering", "p": "altering"}
+    assert m.sync() == {"big", "t"}
+    assert set(m.states().values()) == {"current"}
+
+
+def test_restart_while_columns_are_ahead(m):
+    m.source(TABLE, "CREATE TABLE bad (d date PRIMARY KEY)")
+    m.sync()
+    m.source(WRITE, "INSERT INTO bad VALUES ('infinity')", "DELETE FROM bad")
+    m.source("ALTER TABLE t DROP a", WRITE)
+    m.run("--once", status=1)
+    assert m.states()["t"] == "altering"
+    assert m.sync() == {"bad"}
+
+
+def test_table_of_another_owner(m):
+    m.source(TABLE, PARTITIONED, f"CREATE USER {m.db} REPLICATION")
+    m.source(f"GRANT CREATE ON DATABASE {m.db} TO {m.db}; ALTER TABLE t OWNER TO {m.db}")
+    m.url = m.postgres.url(m.db, m.db)
+    *commands, error = m.run("--once", status=1).splitlines()
+    assert "--tables" in error and all("public.p" in command for command in commands)
+    assert "copied table t" in m.run("--once", "--tables", "t")
+    m.source(*commands)
+    assert m.sync("--tables", "*") == {"p"}
 
 
 def test_slot_and_publication_of_others_stay(m):
@@ -336,6 +489,35 @@ def test_never_a_synchronous_standby(postgres, node):
         counted = "SELECT 1 FROM pg_stat_replication WHERE sync_state = 'quorum'"
         tide.wait_until("it ends or counts", lambda: child.poll() or m.source(counted))
         assert child.poll() == 1 and "synchronous_standby_names" in m.log()
+
+
+def test_slot_that_exceeds_its_wal_limit(postgres, node):
+    with (
+        contextlib.closing(Postgres(postgres.version, max_slot_wal_keep_size="32MB")) as server,
+        mirrored(server, node) as m,
+    ):
+        m.source(TABLE)
+        assert "max_slot_wal_keep_size" not in m.run("--once")
+        m.source(*[WRITE, "SELECT pg_switch_wal()"] * 5, "CHECKPOINT")
+        assert m.source("SELECT wal_status FROM pg_replication_slots") == [("lost",)]
+        assert m.sync() == {"t"}
+
+
+def test_password_from_file_or_environment(m, monkeypatch, tmp_path):
+    rules = m.postgres.folder / "data/pg_hba.conf"
+    rules.write_text(f"host all {m.db} all scram-sha-256\n{rules.read_text()}")
+    m.source(TABLE, f"CREATE USER {m.db} SUPERUSER PASSWORD 'hunter2'")
+    m.postgres.kill()
+    m.postgres.start()
+    m.url = m.postgres.url(m.db, m.db)
+    monkeypatch.setenv("PGPASSWORD", "hunter3")
+    assert "password authentication failed" in m.run("--once", status=1)
+    monkeypatch.delenv("PGPASSWORD")
+    (file := tmp_path / "pgpass").touch(0o600)
+    file.write_text("*:*:*:*:hunter2")
+    monkeypatch.setenv("PGPASSFILE", str(file))
+    m.sync()
+    assert "hunter" not in m.log()
 
 
 def test_export_secret_is_hidden(m):
@@ -409,7 +591,7 @@ def test_replica_identity(m):
     m.source(WRITE, *(f"ALTER TABLE {name} REPLICA IDENTITY FULL" for name in ("t", "p1", "bare")))
     assert m.sync() == {"t", "p", "bare"}
     m.source("INSERT INTO bare VALUES (2); UPDATE p SET k = k + 1", WRITE)
-    assert m.sync() == {"t"}
+    assert not m.sync()
 
 
 def test_printed_commands_suffice(postgres, node):
@@ -508,12 +690,19 @@ def test_transaction_larger_than_the_spool(m):
     assert m.scan("t")[1] == m.scan("big")[1]
 
 
-def test_transaction_of_500_tables(m):
-    m.source(";".join(f"CREATE TABLE t{i} (k int PRIMARY KEY)" for i in range(500)))
+def test_transaction_of_512_tables(m):
+    names = [f"t{i}" for i in range(512)]
+
+    def in_each(statement):
+        m.source(";".join(statement.replace("$T", name) for name in names))
+
+    in_each("CREATE TABLE $T (k int PRIMARY KEY, v text)")
     m.run("--once")
-    m.source(";".join(f"INSERT INTO t{i} VALUES ({i})" for i in range(500)))
+    in_each("INSERT INTO $T VALUES (1, '$T')")
     assert not m.sync()
-    assert len({m.scan(f"t{i}")[1] for i in range(500)}) == 1
+    assert len({m.scan(name)[1] for name in names}) == 1
+    in_each(f"TRUNCATE $T; INSERT INTO $T VALUES (2, {LARGE}); UPDATE $T SET k = k")
+    assert len(m.sync()) == 12  # the others need 1,000 loads
 
 
 def test_pgbench_balances_agree_at_every_instant(m):
@@ -582,6 +771,9 @@ class History:
                 f"CREATE TABLE p{number}_{i} PARTITION OF {table} FOR VALUES WITH (MODULUS 2, REMAINDER {i})"
                 for i in (0, 1)
             )
+            keyless = f"CREATE TABLE {table} (k int, {ALL_TYPES}); ALTER TABLE {table} REPLICA IDENTITY FULL"
+            if table == "t4":
+                return keyless
             return pick([create, create, f"{create} PARTITION BY HASH (k); {';'.join(parts)}"])
         (column, kind), new = pick(columns), pick(list(VALUES))
         if self.random.random() < 0.96:
@@ -602,7 +794,7 @@ class History:
             f"RENAME {column} TO c{number}",
             f"ALTER {column} TYPE {pick(['text', 'bigint'])}",
             f"ALTER k TYPE {pick(['int', 'bigint'])} USING 19 - k",
-            f"REPLICA IDENTITY {pick(['FULL', 'DEFAULT'])}",
+            f"REPLICA IDENTITY {'FULL' if table == 't4' else pick(['FULL', 'DEFAULT'])}",
         ]
         others = [
             f"TRUNCATE {table}",
