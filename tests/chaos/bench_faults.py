@@ -43,6 +43,7 @@ MET, MISSED, BROKEN = range(3)
 
 class Cluster(nodes.Cluster):
     defaults = {"coordinator": {}, "participant": {}}
+    has_small_disk = False  # or balancing would move replicas off it during a measurement
 
 
 class Run:
@@ -157,13 +158,7 @@ class Run:
         self.clients.wait()
         self._sample_counters()
         self.report("elections", max(self.terms) - first_term, self.changes_max)
-        self.report("repair rounds", sum(self.clone_rounds.values()))
-        # Balancing copies replicas in the same rounds, also in a healthy cluster.
-        log = "".join(node.log() for node in self.cluster.coordinators)
-        copied = set(re.findall(r"repair cloned (tablet=\d+ node=\d+)", log))
-        moved = set(re.findall(r"moves added (tablet=\d+ node=\d+) reason=balance", log))
-        if self.changes_max is not None:
-            self.report("repaired replicas", len(copied - moved), self.changes_max)
+        self.report("repair rounds", sum(self.clone_rounds.values()), self.changes_max)
         if self.watchdog_exits:
             self.report("exits by the watchdog", self.watchdog_exits, self.changes_max)
         if late_s := self.clients.late_s:

@@ -149,6 +149,7 @@ class Node(tide.Node):
 class Cluster(tide.Cluster):
     """Other threads iterate over the node lists, so the lists are replaced, never modified."""
 
+    has_small_disk = True  # on one node of each role; like `net`, it needs root
     defaults = DEFAULTS
 
     def __init__(self, net, seed, options, coordinators, participants, tls=False, sync_ms=1):
@@ -171,7 +172,7 @@ class Cluster(tide.Cluster):
         rng = random.Random(seed)
 
         def create(role, count):
-            fillable = rng.randint(1, count) if net else None  # mounting needs root too
+            fillable = rng.randint(1, count) if net and self.has_small_disk else None
             return [Node(self, role, i, i == fillable) for i in range(1, count + 1)]
 
         self.coordinators = create("coordinator", coordinators)
