@@ -352,7 +352,7 @@ static int check_database_export(const struct job *job, struct tg_errmsg *msg)
                        job->name, property);
     if (strlen(job->lake.location) > LOCATION_MAX)
         return tg_fail(msg, TG_INVALID,
-                       "the location of export %s leaves no room for the names of tables; use at "
+                       "the location of export %s is too long to append table names to; use at "
                        "most %d bytes",
                        job->name, LOCATION_MAX);
     return 0;
