@@ -46,23 +46,14 @@ static struct slice source_text(const struct row_converter *c, const struct fiel
                                              : slice_str("");
 }
 
-static void print_reason(const struct row_converter *c, uint32_t row,
-                         const struct row_target *target, struct slice source, struct buf *out)
+/* The reasons that quote the value. */
+static void print_bad_value(const struct row_converter *c, enum drop drop,
+                            const struct row_target *target, struct slice source, struct buf *out)
 {
     const char *text = (const char *)source.data;
     const int len = (int)source.len, shown = MIN(len, ERROR_LOG_LINE_MAX);
 
-    switch ((enum drop)c->dropped[row]) {
-    case DROP_UNSELECTED:
-        break;
-    case DROP_WHERE:
-        buf_append_str(out, "could not evaluate where: ");
-        print_fault(c, c->mapping->where, row, out);
-        break;
-    case DROP_EXPR:
-        buf_printf(out, "could not compute column(%s): ", target->name);
-        print_fault(c, target->expr, row, out);
-        break;
+    switch (drop) {
     case DROP_VALUE:
         buf_printf(out,
                    "column(%s) value is incorrect while strict mode is true, src value is %.*s",
@@ -90,20 +81,46 @@ static void print_reason(const struct row_converter *c, uint32_t row,
                    target->name, target->is_sign ? "the delete sign" : "part of the unique key",
                    shown, text);
         break;
-    case DROP_KEY_LENGTH:
-        buf_printf(out, "the key columns together take %zu bytes; the limit is %d",
-                   row_key_length(c->columns, c->mapping->long_key_count, row),
-                   ROW_KEY_BYTES_MAX - 1);
-        break;
     case DROP_SEQUENCE:
         buf_printf(out,
                    "column(%s) is the sequence column and cannot hold the value exactly, src value "
                    "is %.*s",
                    target->name, shown, text);
         break;
-    case DROP_DECLARED:
+    default:
+        TG_CHECK(drop == DROP_DECLARED);
         declared_type_explain(&target->declared, out);
         buf_printf(out, ", src value is %.*s", shown, text);
+        break;
+    }
+}
+
+static void print_reason(const struct row_converter *c, uint32_t row,
+                         const struct row_target *target, struct slice source, struct buf *out)
+{
+    switch ((enum drop)c->dropped[row]) {
+    case DROP_UNSELECTED:
+        break;
+    case DROP_WHERE:
+        buf_append_str(out, "could not evaluate where: ");
+        print_fault(c, c->mapping->where, row, out);
+        break;
+    case DROP_EXPR:
+        buf_printf(out, "could not compute column(%s): ", target->name);
+        print_fault(c, target->expr, row, out);
+        break;
+    case DROP_KEY_LENGTH:
+        buf_printf(out, "the key columns together take %zu bytes; the limit is %d",
+                   row_key_length(c->columns, c->mapping->long_key_count, row),
+                   ROW_KEY_BYTES_MAX - 1);
+        break;
+    case DROP_VALUE:
+    case DROP_INEXACT:
+    case DROP_LENGTH:
+    case DROP_KEY:
+    case DROP_SEQUENCE:
+    case DROP_DECLARED:
+        print_bad_value(c, c->dropped[row], target, source, out);
         break;
     case DROP_PLACEHOLDER:
         buf_printf(

@@ -77,16 +77,10 @@ static void expect_as(const char *user, const char *expected)
 #define CASE(change, expected) (change, expect_as("root", expected))
 #define FINE                   "working working"
 
-static void test_every_problem_is_reported(void **state)
+static void expect_problems_of_nodes(void)
 {
     struct node_facts *c = f.coordinators, *p = f.participants;
-    struct object_facts *o = objects;
-    const struct tablet_defect defect = {1, {{2}}};
-    char expected[128];
 
-    (void)state;
-    reset();
-    expect_as("root", FINE);
     CASE(f.leader = 0, "failing failing no_leader");
     CASE(f.leader = 2, "unknown unknown leader_not_responding");
     CASE(c[1].is_online = false, FINE " coordinator_down");
@@ -106,6 +100,12 @@ static void test_every_problem_is_reported(void **state)
     CASE((f.log_is_old = true, c[2].is_online = false), "failing failing log_is_old");
     assert_non_null(strstr(json, "\"id\":3,\"http\":\"\",\"condition\":\"down\""));
     CASE(f.participant_count = 0, "failing failing no_participants");
+}
+
+static void expect_problems_of_limits(void)
+{
+    struct object_facts *o = objects;
+
     CASE(f.is_state_full = true, "failing working state_full");
     CASE(f.is_label_memory_full = true, "failing working label_memory_full");
     CASE(f.near_limits = 1 << LIMIT_state, FINE " state_near_limit");
@@ -119,6 +119,13 @@ static void test_every_problem_is_reported(void **state)
     CASE(f.near_limits = 1 << LIMIT_jobs, FINE " jobs_near_limit");
     CASE(f.near_limits = 1 << LIMIT_databases, FINE " databases_near_limit");
     CASE(f.near_limits = 1 << LIMIT_tablets, FINE " tablets_near_limit");
+}
+
+static void expect_problems_of_objects(void)
+{
+    struct object_facts *o = objects;
+    const struct tablet_defect defect = {1, {{2}}};
+
     CASE((o->buckets = 45, o->partition[0] = 'p'), FINE " tablets_too_large");
     assert_non_null(strstr(json, "`tidegate recluster d.t --partition p --buckets 45`"));
     CASE(o->health.unreadable = o->health.without_quorum = defect,
@@ -154,6 +161,19 @@ static void test_every_problem_is_reported(void **state)
     CASE(o->export_late_s = 3601, FINE " export_lagging");
     CASE((o->export_rewrites = true, o->export_late_s = 61), FINE " export_rewriting");
     CASE(o->has_failed = true, FINE " load_job_failed");
+}
+
+static void test_every_problem_is_reported(void **state)
+{
+    struct node_facts *c = f.coordinators, *p = f.participants;
+    char expected[128];
+
+    (void)state;
+    reset();
+    expect_as("root", FINE);
+    expect_problems_of_nodes();
+    expect_problems_of_limits();
+    expect_problems_of_objects();
     for (size_t i = 0; i < KINDS; i++) {
         snprintf(expected, sizeof expected, "%s %s %s",
                  kinds[i].alarm == ALARM_LOADS_FAILING ? "partial" : "working",
