@@ -79,3 +79,15 @@ size_t utf8_count(const void *text, size_t len)
     }
     return count;
 }
+
+size_t utf8_prefix_len(const void *text, size_t len, size_t limit)
+{
+    const uint8_t *s = text;
+    size_t cut = limit;
+
+    if (len <= limit)
+        return len;
+    while (cut > 0 && limit - cut < 3 && is_continuation(s[cut]))
+        cut--;
+    return is_continuation(s[cut]) ? limit : cut;
+}

@@ -11,5 +11,7 @@ size_t utf8_char_len(const void *text, size_t len);
 bool utf8_valid(const void *text, size_t len);
 /* Number of characters; a byte that is malformed counts as one. */
 size_t utf8_count(const void *text, size_t len);
+/* The length of the longest prefix, of at most `limit` bytes, that cuts no valid character. */
+size_t utf8_prefix_len(const void *text, size_t len, size_t limit);
 
 #endif

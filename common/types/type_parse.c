@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/base/memory_account.h"
+#include "common/base/utf8.h"
 #include "common/types/type_fast.h"
 
 enum {
@@ -178,12 +179,5 @@ enum type_parse_result type_check_bytes(struct column_type type, const char *tex
 
 size_t type_truncated_len(struct column_type type, const char *text, size_t len)
 {
-    size_t limit = bytes_limit(type);
-    if (len <= limit)
-        return len;
-    /* Back up over at most three UTF-8 continuation bytes. */
-    size_t cut = limit;
-    for (unsigned i = 0; i < 3 && cut > 0 && ((unsigned char)text[cut] & 0xC0) == 0x80; i++)
-        cut--;
-    return ((unsigned char)text[cut] & 0xC0) == 0x80 ? limit : cut;
+    return utf8_prefix_len(text, len, bytes_limit(type));
 }

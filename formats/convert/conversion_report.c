@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/utf8.h"
+
 void conversion_report_add(struct conversion_report *report, const char *column,
                            enum conversion_change change, struct slice value)
 {
@@ -16,7 +18,8 @@ void conversion_report_add(struct conversion_report *report, const char *column,
             report->entry_count++;
             entry->change = change;
             snprintf(entry->column, sizeof entry->column, "%s", column);
-            for (size_t at = 0; at < value.len && at + 1 < sizeof entry->example; at++)
+            value.len = utf8_prefix_len(value.data, value.len, sizeof entry->example - 1);
+            for (size_t at = 0; at < value.len; at++)
                 entry->example[at] = (char)(value.data[at] < ' ' ? ' ' : value.data[at]);
         }
         if (entry->change == change && strcmp(entry->column, column) == 0) {

@@ -8,6 +8,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/base64.h"
+#include "common/base/utf8.h"
 #include "common/types/type_binary.h"
 #include "common/types/type_tree.h"
 #include "sql/expr/civil_time.h"
@@ -19,11 +20,13 @@ enum {
     SCHEMA_MEMBERS_MAX = 32                 /* bounds the lookups for each value */
 };
 
-#define MISMATCH    "does not match the event's schema; check the producer"
-#define SHOWN(text) (int)MIN((text).len, 64), (text).len > 0 ? (const char *)(text).data : ""
+#define MISMATCH "does not match the event's schema; check the producer"
+#define SHOWN(text)                                    \
+    (int)utf8_prefix_len((text).data, (text).len, 64), \
+        (text).len > 0 ? (const char *)(text).data : ""
 
-#define QUOTED      "\"" DEBEZIUM_PLACEHOLDER "\""
-#define IN_BASE64   "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="
+#define QUOTED    "\"" DEBEZIUM_PLACEHOLDER "\""
+#define IN_BASE64 "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="
 #define FORM(text)                                \
     {                                             \
         (const uint8_t *)(text), sizeof(text) - 1 \

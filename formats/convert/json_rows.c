@@ -11,6 +11,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/memory_account.h"
+#include "common/base/utf8.h"
 #include "formats/convert/conversion_report.h"
 #include "formats/convert/debezium.h"
 #include "formats/convert/json_flat.h"
@@ -501,6 +502,7 @@ static void note_unknown(struct json_rows *r, struct slice name, uint32_t slot, 
     if (is_lost && !name_set_has(&r->ignored, slot, false)) {
         char text[UNKNOWN_NAMES_BYTES / 2];
 
+        name.len = utf8_prefix_len(name.data, name.len, sizeof text - 1);
         ascii_copy(text, sizeof text, name);
         ascii_list_merge(r->unknown_names, sizeof r->unknown_names, text);
     }

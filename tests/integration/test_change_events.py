@@ -41,6 +41,13 @@ def test_plain_json_stores_no_placeholder(c):
     assert c.read("plain") == [rf"1,{PLACEHOLDER}s,\N,\N,2024-06-01"]
 
 
+def test_reports_cut_no_character(c):
+    c.create_table("cut", "k INT, n INT")
+    response = c.load_ok("cut", lines({"k": 1, "n": "😀" * 20, "😀" * 20: 1}), {"format": "json"})
+    assert response["UnknownFieldNames"] == "😀" * 15
+    assert response["Conversions"][0]["Example"] == "😀" * 9
+
+
 @pytest.mark.parametrize("model", ["UNIQUE", "DUPLICATE"])
 def test_plain_json_stores_no_unread_delete(c, model):
     def filtered(rows, **headers):
