@@ -16,7 +16,7 @@
 enum {
     DIGITS_MAX = 1000, /* of a decimal, and its scale; as in PostgreSQL's numeric(p, s) */
     DEPTH_MAX = 8,
-    ARRAY_BYTES_MAX = 2 * STRING_BYTES_MAX, /* one byte of a decimal can become DIGITS_MAX */
+    VALUE_BYTES_MAX = 2 * STRING_BYTES_MAX, /* one byte of a decimal can become DIGITS_MAX */
     SCHEMA_MEMBERS_MAX = 32                 /* bounds the lookups for each value */
 };
 
@@ -56,8 +56,9 @@ bool debezium_is_placeholder(struct slice text)
 struct decoder {
     const struct row_mapping *mapping;
     struct buf *out;
+    size_t column_begin; /* where the current value starts in `out` */
     struct buf scratch;
-    struct column_type type; /* of the current column, or of its elements if it is an ARRAY */
+    struct column_type type; /* that the current scalar is stored as */
     struct tg_errmsg *msg;
 };
 
@@ -287,48 +288,128 @@ static void close_list(struct buf *out, const char *end)
     buf_append_str(out, end);
 }
 
-/* `schema` is NULL if the event has none. */
-static const char *put_value(struct decoder *d, const struct json_value *schema,
-                             const struct json_value *value, int depth)
+/* Where a value is: its schema, NULL if the event has none, and the part of the column's type that takes it. */
+struct place {
+    const struct json_value *schema;
+    const struct type_node *node;
+    int depth;
+};
+
+/* `child` is an offset from the node. JSON and text have no children, and take all parts of a value. */
+static struct place descend(struct place at, const struct json_value *schema, uint32_t child)
 {
-    const enum json_kind kind = json_value_kind(value);
-    const struct json_value *item, *field;
-    const size_t begin = d->out->len;
+    return (struct place){schema, at.node + (type_is_nested(at.node->type) ? child : 0),
+                          at.depth + 1};
+}
+
+static const char *put_value(struct decoder *d, struct place at, const struct json_value *value);
+
+static const char *put_array(struct decoder *d, struct place at, const struct json_value *value)
+{
+    const struct json_value *item;
+    const char *error = NULL;
+    struct json_iter items;
+
+    buf_append_u8(d->out, '[');
+    for (json_iter_init(&items, value); error == NULL && json_iter_element(&items, &item);)
+        error = put_value(d, descend(at, member(at.schema, "items"), 1), item);
+    close_list(d->out, "]");
+    return error;
+}
+
+/* A map whose keys are not strings is an array of pairs. It stays one, except in a MAP column. */
+static const char *put_pairs(struct decoder *d, struct place at, const struct json_value *value)
+{
+    const bool is_map = at.node->type.kind == TYPE_MAP;
+    const struct json_value *pair;
+    struct json_iter pairs;
+
+    buf_append_u8(d->out, is_map ? '{' : '[');
+    for (json_iter_init(&pairs, value); json_iter_element(&pairs, &pair);) {
+        if (json_value_kind(pair) != JSON_ARRAY || json_value_count(pair) != 2)
+            return MISMATCH;
+        buf_append_str(d->out, is_map ? "" : "[");
+        const size_t key = d->out->len;
+        const char *error =
+            put_value(d, descend(at, member(at.schema, "keys"), 1), json_value_at(pair, 0));
+
+        if (error != NULL || d->out->err != 0)
+            return error;
+        if (is_map && strchr("n[{", d->out->data[key]) != NULL)
+            return "has a key that a MAP cannot hold; use a JSON column";
+        if (is_map && d->out->data[key] != '"') {
+            d->scratch.len = 0;
+            buf_append(&d->scratch, d->out->data + key, d->out->len - key - 1);
+            d->out->len = key;
+            json_append_string(d->out, buf_slice(&d->scratch));
+        }
+        close_list(d->out, is_map ? ":" : ",");
+        error = put_value(d, descend(at, member(at.schema, "values"), 2), json_value_at(pair, 1));
+        if (error != NULL)
+            return error;
+        close_list(d->out, is_map ? "," : "],");
+    }
+    close_list(d->out, is_map ? "}" : "]");
+    return NULL;
+}
+
+/* A struct, or a map whose keys are strings. */
+static const char *put_object(struct decoder *d, struct place at, const struct json_value *value)
+{
+    const bool has_fields = member_is(at.schema, "type", "struct");
+    const bool is_struct = at.node->type.kind == TYPE_STRUCT;
+    const struct json_value *item, *schema = member(at.schema, "values");
     struct json_iter items, fields;
     const char *error = NULL;
     struct slice name;
 
-    json_iter_init(&items, value);
-    if (depth > DEPTH_MAX)
-        return "is nested too deeply; leave it out with Debezium's column.exclude.list";
-    if (kind == JSON_NULL) {
-        buf_append_str(d->out, "null");
-    } else if (kind == JSON_ARRAY) {
-        buf_append_u8(d->out, '[');
-        while (error == NULL && json_iter_element(&items, &item))
-            error =
-                d->out->len - begin > ARRAY_BYTES_MAX
-                    ? "is too long for any column; leave it out with Debezium's column.exclude.list"
-                    : put_value(d, member(schema, "items"), item, depth + 1);
-        close_list(d->out, "]");
-    } else if (kind == JSON_OBJECT && member_is(schema, "type", "struct") &&
-               !member_is(schema, "name", "io.debezium.data.VariableScaleDecimal")) {
-        json_iter_init(&fields, member(schema, "fields"));
-        buf_append_u8(d->out, '{');
-        while (error == NULL && json_iter_member(&items, &name, &item)) {
-            if (!json_iter_element(&fields, &field) ||
-                !slice_equal(name, json_value_text(member(field, "field"))))
-                return MISMATCH;
-            json_append_string(d->out, name);
-            buf_append_u8(d->out, ':');
-            error = put_value(d, field, item, depth + 1);
-        }
-        close_list(d->out, "}");
-    } else if ((error = put_scalar(d, schema, value)) == NULL && d->out->err == 0 &&
-               rounds_to_float(d->type, schema,
-                               slice_of(d->out->data + begin, d->out->len - begin))) {
-        return "has more digits than its column keeps; use DOUBLE, DECIMAL or STRING";
+    json_iter_init(&fields, member(at.schema, "fields"));
+    buf_append_u8(d->out, '{');
+    for (json_iter_init(&items, value); error == NULL && json_iter_member(&items, &name, &item);) {
+        uint32_t child = is_struct ? 1 : 2;
+
+        if (has_fields && !(json_iter_element(&fields, &schema) &&
+                            slice_equal(name, json_value_text(member(schema, "field")))))
+            return MISMATCH;
+        while (is_struct && !ascii_equal_nocase(name, at.node[child].name))
+            if ((child += at.node[child].size) == at.node->size)
+                return "has a member that its STRUCT lacks; use a column with all members, or JSON";
+        json_append_string(d->out, name);
+        buf_append_u8(d->out, ':');
+        error = put_value(d, descend(at, schema, child), item);
     }
+    close_list(d->out, "}");
+    return error;
+}
+
+/* Also appends a comma. */
+static const char *put_value(struct decoder *d, struct place at, const struct json_value *value)
+{
+    const enum json_kind kind = json_value_kind(value);
+    const bool is_map = member_is(at.schema, "type", "map"),
+               is_nested = type_is_nested(at.node->type);
+    const size_t begin = d->out->len;
+    const char *error = NULL;
+
+    d->type = at.node->type;
+    if (at.depth > DEPTH_MAX)
+        return "is nested too deeply; leave it out with Debezium's column.exclude.list";
+    if (begin - d->column_begin > VALUE_BYTES_MAX)
+        return "is too long for any column; leave it out with Debezium's column.exclude.list";
+    if (is_nested && (kind == JSON_ARRAY ? d->type.kind != (is_map ? TYPE_MAP : TYPE_ARRAY)
+                                         : kind == JSON_OBJECT && d->type.kind == TYPE_ARRAY))
+        return "is nested differently from its column; use a matching type, or JSON";
+    if (kind == JSON_NULL)
+        buf_append_str(d->out, "null");
+    else if (kind == JSON_ARRAY)
+        error = is_map ? put_pairs(d, at, value) : put_array(d, at, value);
+    else if (kind == JSON_OBJECT && (at.schema != NULL || is_nested) &&
+             !member_is(at.schema, "name", "io.debezium.data.VariableScaleDecimal"))
+        error = put_object(d, at, value);
+    else if ((error = put_scalar(d, at.schema, value)) == NULL && d->out->err == 0 &&
+             rounds_to_float(d->type, at.schema,
+                             slice_of(d->out->data + begin, d->out->len - begin)))
+        return "has more digits than its column keeps; use DOUBLE, DECIMAL or STRING";
     buf_append_u8(d->out, ',');
     return error;
 }
@@ -391,12 +472,13 @@ static const char *put_column(struct decoder *d, const struct row_target *column
                    : "is Debezium's placeholder for an unchanged value, which a NOT NULL column "
                      "without a default cannot keep; allow NULL in the column";
     }
-    d->type = column->type;
-    for (uint32_t i = 1; d->type.kind == TYPE_ARRAY; i++)
-        d->type = column->tree[i].type;
+    const struct type_node scalar = {.type = column->type};
+
     json_append_cstr(d->out, column->name);
     buf_append_u8(d->out, ':');
-    return put_value(d, schema, value, 0);
+    d->column_begin = d->out->len;
+    return put_value(
+        d, (struct place){schema, type_is_nested(column->type) ? column->tree : &scalar, 0}, value);
 }
 
 static int put_row(struct decoder *d, const struct json_value *schema, const struct json_value *row,

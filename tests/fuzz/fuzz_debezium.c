@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/types/type_tree.h"
 #include "formats/convert/debezium.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -12,6 +13,12 @@ static const char *lookup(void *ctx, const char *name)
     (void)ctx;
     return strcmp(name, "envelope") == 0 ? "debezium" : NULL;
 }
+
+static const struct type_node NESTED[] = {{{.kind = TYPE_MAP}, 5, ""},
+                                          {{.kind = TYPE_INT}, 1, ""},
+                                          {{.kind = TYPE_STRUCT}, 3, ""},
+                                          {{.kind = TYPE_ARRAY}, 2, "a"},
+                                          {{.kind = TYPE_DATE}, 1, ""}};
 
 static void decode(const struct json_value *message, uint8_t kind)
 {
@@ -33,6 +40,10 @@ static void decode(const struct json_value *message, uint8_t kind)
     schema.key_count = 1;
     TG_CHECK(load_options_parse(lookup, NULL, "L", &options, NULL) == 0);
     TG_CHECK(row_mapping_build(&schema, &options, 0, &mapping, NULL) == 0);
+    if (kind == TYPE_VARIANT) { /* the decoder treats it as JSON, so it stands for a nested type */
+        mapping.targets[1].type = NESTED[0].type;
+        mapping.targets[1].tree = NESTED;
+    }
     if (debezium_decode(&mapping, message, &out, &msg) == 0) {
         TG_CHECK(json_doc_parse(out.data, out.len, NULL, &rows, NULL) == 0);
         for (size_t i = 0; i < json_value_count(json_doc_root(rows)); i++)
@@ -49,7 +60,8 @@ static void decode(const struct json_value *message, uint8_t kind)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const uint8_t KINDS[] = {TYPE_STRING, TYPE_FLOAT, TYPE_DOUBLE, TYPE_DATE, TYPE_JSON};
+    static const uint8_t KINDS[] = {TYPE_STRING, TYPE_FLOAT, TYPE_DOUBLE,
+                                    TYPE_DATE,   TYPE_JSON,  TYPE_VARIANT};
     struct json_doc *doc;
 
     if (json_doc_parse(data, size, NULL, &doc, NULL) != 0)

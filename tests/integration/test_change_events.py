@@ -86,6 +86,14 @@ def decimal(scale):
     return {"type": "bytes", "name": name, "parameters": {"scale": str(scale)}}
 
 
+def map_of(keys, values):
+    return {"type": "map", "keys": keys, "values": values}
+
+
+def struct_of(**fields):
+    return {"type": "struct", "fields": [{"field": name, **s} for name, s in fields.items()]}
+
+
 def event(op, after=None, before=None, v=TEXT):
     """`v` is the schema of that field, or None for an event without a schema."""
     payload = {"before": before, "after": after, "op": op}
@@ -145,9 +153,42 @@ def test_logical_types(c):
     assert [row[1] for row in rows_of(c, table)] == [case[2] for case in cases]
 
 
+DAY = named("time.Date")
+
+
+@pytest.mark.parametrize(
+    "column, schema, value, stored",
+    [
+        ("JSON", map_of(TEXT, decimal(2)), {"a": "1234", "b": None}, {"a": -26588.24, "b": None}),
+        ("MAP<STRING,DECIMAL(9,2)>", map_of(TEXT, decimal(2)), {"a": "1234"}, {"a": -26588.24}),
+        ("JSON", map_of(DAY, decimal(1)), [[1, "Dw=="]] * 2, [["1970-01-02", 1.5]] * 2),
+        ("MAP<DATE,INT>", map_of(DAY, DAY), [[0, 1], [1, 2]], {"1970-01-01": 1, "1970-01-02": 2}),
+        ("MAP<DECIMAL(2,1),DATE>", map_of(decimal(1), DAY), [["Dw==", 0]], {"1.5": "1970-01-01"}),
+        ("MAP<INT,INT>", map_of(DAY, DAY), [], {}),
+        (
+            "ARRAY<STRUCT<m:MAP<STRING,ARRAY<DATE>>,b:INT>>",
+            {"items": struct_of(B=named("data.Bits"), m=map_of(TEXT, {"items": DAY}))},
+            [{"B": "AAE=", "m": {"a": [0]}}],
+            [{"m": {"a": ["1970-01-01"]}, "b": 256}],
+        ),
+    ],
+)
+def test_logical_types_within_nested_values(c, column, schema, value, stored):
+    body = lines(event("c", {"k": 1, "v": value}, v=schema))
+    c.load_ok(table := create(c, column), body, ENVELOPE)
+    assert json.loads(c.sql(f"SELECT CAST(v AS STRING) FROM d.{table}")["data"][0][0]) == stored
+
+
 @pytest.mark.parametrize(
     "column, schema, value, error",
     [
+        ("MAP<STRING,INT>", None, {"a": "1234"}, "schemas.enable"),
+        ("MAP<STRING,INT>", map_of(TEXT, decimal(1)), {"a": "Dw=="}, "cannot hold the value"),
+        ("MAP<STRING,INT>", map_of(DAY, DAY), [[None, 1]], "a MAP cannot hold"),
+        ("ARRAY<INT>", map_of(TEXT, DAY), {"a": 1}, "nested differently"),
+        ("STRUCT<a:FLOAT>", struct_of(a={"type": "double"}), {"a": 0.123456789}, "more digits"),
+        ("STRUCT<a:INT>", struct_of(a=DAY, b=DAY), {"a": 1, "b": 1}, "its STRUCT lacks"),
+        ("JSON", map_of(DAY, decimal(1000)), [[0, "AA=="]] * 3000, "too long for any column"),
         ("DECIMAL(9,1)", decimal(2), "BNI=", "cannot hold the value exactly"),
         ("ARRAY<INT>", {"items": decimal(2)}, ["BNI="], "cannot hold the value exactly"),
         ("DATETIME(3)", named("time.MicroTimestamp"), 1, "cannot hold the value exactly"),
