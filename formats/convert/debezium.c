@@ -416,6 +416,9 @@ static const char *put_value(struct decoder *d, struct place at, const struct js
 
 /* ---- Rows ---- */
 
+#define USE_SOURCE_KEY "give the table the primary key of its source"
+#define NOT_IN_KEY     "is in the message's key but not in the table's; " USE_SOURCE_KEY
+
 enum row_kind { NEW_ROW, UPDATED_ROW, DELETED_ROW, DELETED_KEY };
 
 /* The schema of a struct's field, or NULL. Names usually come in order, so the search goes on from *next. */
@@ -501,8 +504,7 @@ static int put_row(struct decoder *d, const struct json_value *schema, const str
         if (kind == DELETED_ROW && !is_key) /* it may be a filler, such as 0 */
             continue;
         const char *error =
-            kind == DELETED_KEY && !is_key ? "is in the message's key but not in the table's; give "
-                                             "the table the primary key of its source"
+            kind == DELETED_KEY && !is_key ? NOT_IN_KEY
             : column == NULL
                 ? "is not a column of the table; add or rename the column with ALTER TABLE"
             : schema != NULL && field == NULL ? MISMATCH
@@ -514,8 +516,7 @@ static int put_row(struct decoder *d, const struct json_value *schema, const str
     /* The keys are the first targets. The reader of the rows refuses a repeated one. */
     if (keys < d->mapping->target_count && d->mapping->targets[keys].is_unique_key)
         return tg_fail(d->msg, TG_INVALID,
-                       "the event lacks a key column of the table; give the table the primary key "
-                       "of its source");
+                       "the event lacks a key column of the table; " USE_SOURCE_KEY);
     return 0;
 }
 
@@ -569,17 +570,58 @@ static int put_image(struct decoder *d, const struct json_value *schema,
     return put_row(d, find_schema(schema, slice_str(name), &(struct json_iter){0}), row, kind);
 }
 
-static int put_event(struct decoder *d, const struct json_value *message)
+/* Removes what JsonConverter wraps a key or a value in. Sets *schema if there is one. */
+static const struct json_value *unwrap(const struct json_value *document,
+                                       const struct json_value **schema)
 {
-    const struct json_value *key = json_value_get(message, DEBEZIUM_TOMBSTONE);
-    const struct json_value *event = key != NULL ? key : message, *schema = NULL;
+    const struct json_value *payload = json_value_get(document, "payload"),
+                            *given = json_value_get(document, "schema");
 
-    if (json_value_get(event, "payload") != NULL &&
-        json_value_count(event) == 1u + (json_value_get(event, "schema") != NULL)) {
-        if (json_value_kind(json_value_get(event, "schema")) == JSON_OBJECT)
-            schema = json_value_get(event, "schema");
-        event = json_value_get(event, "payload");
+    if (payload == NULL || json_value_count(document) != 1u + (given != NULL) ||
+        (json_value_kind(payload) != JSON_OBJECT && json_value_kind(payload) != JSON_NULL))
+        return document;
+    if (json_value_kind(given) == JSON_OBJECT)
+        *schema = given;
+    return payload;
+}
+
+/* With fewer key columns than its source, the table would merge rows; with more, it would keep old ones.
+ * Only the message's key names them: `before` also has other columns, or fillers for them. */
+static int check_key(struct decoder *d, const struct debezium_message *message,
+                     const struct json_value *event)
+{
+    const struct json_value *unused, *key = unwrap(message->key, &unused);
+    struct json_iter members;
+    uint32_t next = 0, keys = 0;
+    struct slice name;
+
+    if (json_value_kind(key) != JSON_OBJECT) /* producers other than Debezium need not send one */
+        return !message->is_from_kafka ||
+                       member(json_value_get(event, "source"), "connector") == NULL
+                   ? 0
+                   : tg_fail(d->msg, TG_INVALID,
+                             "the message has no JSON key to compare with the table's; give the "
+                             "source a primary key or set message.key.columns, use JsonConverter "
+                             "as key.converter, and load a new snapshot");
+    for (json_iter_init(&members, key);
+         keys < COLUMNS_MAX && json_iter_member(&members, &name, &unused); keys++) {
+        const struct row_target *column = find_column(d->mapping, name, &next);
+
+        if (column == NULL || !column->is_unique_key)
+            return tg_fail(d->msg, TG_INVALID, "the field `%.*s` " NOT_IN_KEY, SHOWN(name));
     }
+    if (keys < d->mapping->target_count && d->mapping->targets[keys].is_unique_key)
+        return tg_fail(d->msg, TG_INVALID,
+                       "the table's key has more columns than the message's; " USE_SOURCE_KEY);
+    return 0;
+}
+
+static int put_event(struct decoder *d, const struct debezium_message *message)
+{
+    const struct json_value *key = json_value_get(message->value, DEBEZIUM_TOMBSTONE),
+                            *schema = NULL;
+    const struct json_value *event = unwrap(key != NULL ? key : message->value, &schema);
+
     if (json_value_kind(event) == JSON_NULL) /* a tombstone, as tools print it */
         return 0;
     if (key != NULL)
@@ -596,6 +638,8 @@ static int put_event(struct decoder *d, const struct json_value *message)
     if (!ascii_list_has("r c u d", ' ', op) || op.data[0] < 'a')
         return tg_fail(d->msg, TG_INVALID, "the operation `%.*s` is unknown; skip the event",
                        SHOWN(op));
+    if (check_key(d, message, event) != 0)
+        return TG_INVALID;
     const bool is_update = op.data[0] == 'u';
     const bool deletes = is_update ? changes_key(d->mapping, json_value_get(event, "before"),
                                                  json_value_get(event, "after"))
@@ -607,7 +651,7 @@ static int put_event(struct decoder *d, const struct json_value *message)
                : put_image(d, schema, event, is_update && !deletes ? UPDATED_ROW : NEW_ROW);
 }
 
-int debezium_decode(const struct row_mapping *mapping, const struct json_value *message,
+int debezium_decode(const struct row_mapping *mapping, const struct debezium_message *message,
                     struct buf *out, struct tg_errmsg *msg)
 {
     struct decoder d = {.mapping = mapping, .out = out, .msg = msg};

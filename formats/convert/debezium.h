@@ -16,10 +16,16 @@
 /* Whether the text, or compact JSON, is one of the forms of the placeholder. None is shorter than it. */
 bool debezium_is_placeholder(struct slice text);
 
+struct debezium_message {
+    const struct json_value *value;
+    const struct json_value *key; /* NULL if there is none, or it is not JSON */
+    bool is_from_kafka;           /* other sources have no keys */
+};
+
 /* Appends a JSON array with the rows, at most two, of the flexible partial update that applies a change
  * event. `mapping` must be that of a load with the envelope. Errors: TG_SYNTAX if the message is no change
  * event, TG_INVALID if it cannot be applied exactly, and TG_NOMEM, which sets no message. */
-int debezium_decode(const struct row_mapping *mapping, const struct json_value *message,
+int debezium_decode(const struct row_mapping *mapping, const struct debezium_message *message,
                     struct buf *out, struct tg_errmsg *msg);
 
 #endif

@@ -187,7 +187,7 @@ static struct frame_header find_frame(struct error_log *log, struct slice line)
         log->frame = log->frames;
     for (;;) {
         const struct frame_header header = frame_header_at(log->frame);
-        uint8_t *end = log->frame + FRAME_HEADER_BYTES + header.bytes;
+        uint8_t *end = log->frame + FRAME_HEADER_BYTES + header.key_bytes + header.bytes;
 
         if (line.data <= end)
             return header;
@@ -209,7 +209,8 @@ static void add(struct error_log *log, const char *reason, struct slice line, bo
         header.is_rejected = true;
         memcpy(log->frame, &header, sizeof header);
         log->reject(log->reject_data, header,
-                    slice_of(log->frame + FRAME_HEADER_BYTES, header.bytes), reason);
+                    slice_of(log->frame + FRAME_HEADER_BYTES + header.key_bytes, header.bytes),
+                    reason);
     }
     if (is_fatal && log->fatal.text[0] == '\0') {
         tg_fail(&log->fatal, TG_DATA_QUALITY, "%s%s", position, reason);

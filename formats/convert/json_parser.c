@@ -29,6 +29,7 @@ struct json_parser {
     size_t from;
     size_t cut;          /* start of the text that was handed over, or 0 */
     size_t message_left; /* see frame_next */
+    struct slice key;    /* likewise */
     size_t line_left;    /* the rest of a line that has several objects */
     bool at_start;
     bool broken;
@@ -197,10 +198,17 @@ static int continue_array(struct json_parser *p)
 /* Replaces the current document with the array of its rows. */
 static int add_event(struct json_parser *p, struct slice line)
 {
+    struct debezium_message message = {.value = json_doc_root(p->doc),
+                                       .is_from_kafka = p->mode == MESSAGES};
+    struct json_doc *key = NULL;
     struct tg_errmsg reason;
 
+    if (p->key.len > 0 && json_doc_parse(p->key.data, p->key.len, NULL, &key, NULL) == TG_NOMEM)
+        return TG_NOMEM;
+    message.key = key != NULL ? json_doc_root(key) : NULL;
     buf_clear(&p->event);
-    int err = debezium_decode(p->mapping, json_doc_root(p->doc), &p->event, &reason);
+    int err = debezium_decode(p->mapping, &message, &p->event, &reason);
+    json_doc_close(key);
     if (err == TG_SYNTAX)
         return json_rows_add_bad(p->rows, excerpt(line), "%s", reason.text);
     if (err == TG_INVALID)
@@ -437,7 +445,7 @@ static int split_messages(struct json_parser *p)
     int err = 0;
 
     while (err == 0 && !json_rows_full(p->rows) && !p->in_array &&
-           frame_next(p->data, p->len, &p->from, &p->message_left)) {
+           frame_next(p->data, p->len, &p->from, &p->message_left, &p->key)) {
         size_t used;
 
         for (; p->message_left > 0 && is_blank(p->data[p->from]); p->message_left--)

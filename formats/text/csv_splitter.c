@@ -580,7 +580,7 @@ static bool split_single_row(struct csv_splitter *s, size_t end)
 /* Like split_batch, for framed input. */
 static bool split_messages(struct csv_splitter *s)
 {
-    while (frame_next(s->data, s->len, &s->from, &s->message_left)) {
+    while (frame_next(s->data, s->len, &s->from, &s->message_left, NULL)) {
         const size_t end = s->from + s->message_left;
 
         if (!split_single_row(s, end))

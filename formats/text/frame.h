@@ -11,7 +11,8 @@
 
 /* It is not aligned in the input. */
 struct frame_header {
-    uint32_t bytes; /* of the message */
+    uint32_t bytes;     /* of the message */
+    uint32_t key_bytes; /* of its key, which lies between the header and the message */
     uint16_t partition;
     bool is_rejected; /* set by the error log */
     int64_t offset;
@@ -31,16 +32,20 @@ static inline struct frame_header frame_header_at(const uint8_t *at)
 }
 
 /* *left counts the unparsed bytes of the current message, which are at data[*from]. If there are none,
- * moves to the next message that has text. Returns false unless data[0..len) holds all of it. */
-static inline bool frame_next(const uint8_t *data, size_t len, size_t *from, size_t *left)
+ * moves to the next message that has text. Returns false unless data[0..len) holds all of it.
+ * Sets *key, unless that is NULL, when it moves. */
+static inline bool frame_next(const uint8_t *data, size_t len, size_t *from, size_t *left,
+                              struct slice *key)
 {
     while (*left == 0 && len - *from >= FRAME_HEADER_BYTES) {
-        const size_t begin = *from + FRAME_HEADER_BYTES,
-                     bytes = frame_header_at(data + *from).bytes;
+        const struct frame_header header = frame_header_at(data + *from);
+        const size_t begin = *from + FRAME_HEADER_BYTES + header.key_bytes, bytes = header.bytes;
 
         TG_CHECK(bytes <= FRAME_BYTES_MAX);
-        if (bytes > len - begin)
+        if (begin + bytes > len)
             break;
+        if (key != NULL)
+            *key = slice_of(data + begin - header.key_bytes, header.key_bytes);
         const size_t bom = body_signature_bom(slice_of(data + begin, bytes));
         *from = begin + bom;
         *left = bytes - bom;

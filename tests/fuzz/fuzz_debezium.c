@@ -25,6 +25,7 @@ static void decode(const struct json_value *message, uint8_t kind)
     const struct schema_column columns[] = {
         {.name = "k", .type = {.kind = TYPE_INT}},
         {.name = "v", .type = {.kind = kind}, .nullable = true}};
+    const struct debezium_message keyed = {message, json_value_get(message, "key"), true};
     struct schema schema;
     struct load_options options;
     struct row_mapping mapping;
@@ -44,7 +45,7 @@ static void decode(const struct json_value *message, uint8_t kind)
         mapping.targets[1].type = NESTED[0].type;
         mapping.targets[1].tree = NESTED;
     }
-    if (debezium_decode(&mapping, message, &out, &msg) == 0) {
+    if (debezium_decode(&mapping, &keyed, &out, &msg) == 0) {
         TG_CHECK(json_doc_parse(out.data, out.len, NULL, &rows, NULL) == 0);
         for (size_t i = 0; i < json_value_count(json_doc_root(rows)); i++)
             TG_CHECK(i < 2 && json_value_get(json_value_at(json_doc_root(rows), i), "k") != NULL);

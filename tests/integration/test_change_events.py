@@ -253,6 +253,29 @@ def test_job_pauses_exactly_at_the_event(c, runs_kafka_client):
         job.control("STOP")
 
 
+@pytest.mark.long
+def test_job_compares_the_keys_of_message_and_table(c, runs_kafka_client):
+    insert = lines({"op": "c", "after": {"k": 1, "n": 2, "v": 3}, "source": {"connector": "mysql"}})
+    cases = [
+        ('{"schema":{},"payload":{"k":1,"n":2,"v":3}}', "the field `v` is in the message's key"),
+        ('{"k":1,"v":3}', "the field `v` is in the message's key"),
+        ('{"n":2}', "the table's key has more columns"),
+        ("Struct{k=1,n=2}", "the message has no JSON key"),
+        (None, "the message has no JSON key"),
+    ]
+    with contextlib.closing(kafka_mock.Broker()) as broker:
+        jobs = []
+        for key, _ in cases:
+            broker.create_topic(table := next(NAMES))
+            c.sql(f"CREATE TABLE d.{table} (k INT, n INT, v INT, PRIMARY KEY (k, n))")
+            broker.produce(table, [insert], key='{"N":2,"k":1}')
+            broker.produce(table, [insert], key=key)
+            jobs.append(Job(c, broker.address, table, **ENVELOPE))
+        for job, (_, reason) in zip(jobs, cases):
+            assert job.wait_paused(f"offset 1: {reason}")["Statistic"]["loadedRows"] == 1
+            job.control("STOP")
+
+
 def test_sequence_column_discards_no_event(c):
     c.sql(
         "CREATE TABLE d.ordered (k INT, n INT) UNIQUE KEY (k) PROPERTIES "

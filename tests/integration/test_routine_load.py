@@ -387,10 +387,11 @@ def test_rejected_table_takes_no_change_event(cluster, broker):
     c = with_rejected_table(cluster())
     c.sql("CREATE TABLE d.t (k INT PRIMARY KEY, v INT)")
     insert = '{"op":"c","after":{"k":%s}}'
-    broker.produce("t", ["{", "{}"] * 30 + [insert % 1, insert % 1.5])
+    broker.produce("t", ["{", "{}"] * 30 + [insert % 1, insert % 1.5], key='{"k":1}')
     job = Job(c, broker.address, "t", envelope="debezium", rejected_table="bad")
     job.wait_paused("offset 61: column(k)")
     assert len(wait_rejected(c, 60)) == 60 and len(c.scan("t")) == 1
+    assert sorted(c.sql("SELECT DISTINCT hex(message) FROM d.bad")["data"]) == [["7B"], ["7B7D"]]
 
 
 @pytest.mark.long

@@ -56,7 +56,7 @@ struct batch {
     bool has_ended;
     struct frame_header frame;
     struct slice header; /* what the load has yet to read of the current frame */
-    struct slice text;
+    struct slice key, text;
     struct buf tombstone;
     /* If `bytes` is not 0, the batch has only the messages of this one's partition that precede it. */
     struct frame_header until;
@@ -376,7 +376,11 @@ static void take_message(struct batch *b, struct partition_state *p,
         b->task->reply.batch.counts.unselected++;
         return;
     }
+    b->key = b->task->options.is_debezium && message->key != NULL
+                 ? slice_of(message->key, MIN(message->key_len, STRING_BYTES_MAX))
+                 : slice_str("");
     b->frame = (struct frame_header){.bytes = (uint32_t)b->text.len,
+                                     .key_bytes = (uint32_t)b->key.len,
                                      .partition = (uint16_t)message->partition,
                                      .offset = message->offset};
     b->header = slice_of(&b->frame, sizeof b->frame);
@@ -483,6 +487,7 @@ static int read_frames(struct load_source *source, uint8_t *out, size_t cap, uin
     (void)deadline_ms; /* the batch has shorter ones */
     for (*n = 0; *n < cap && (err = advance(b, msg)) == 0 && !b->has_ended;) {
         *n += move_bytes(&b->header, out + *n, cap - *n);
+        *n += move_bytes(&b->key, out + *n, cap - *n);
         *n += move_bytes(&b->text, out + *n, cap - *n);
     }
     return err;
