@@ -94,7 +94,9 @@ RECORD_DECLARE(load_plan_node, LOAD_PLAN_NODE_FIELDS);
     F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */                                  \
     F(ADDED(RECORD(table_zones)), zones)                                                          \
     F(ADDED(BOOL), must_scan_keys) /* for AUTO_INCREMENT keys that the leader does not know of */ \
-    F(ADDED(RECORD(log_point)), applied)
+    F(ADDED(RECORD(log_point)), applied)                                                          \
+    F(ADDED(UINT(version_t)),                                                                     \
+      pending) /* the table's last committed version, unless it is visible */
 MESSAGE_DECLARE(msg_txn_begin_reply, MSG_TXN_BEGIN_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

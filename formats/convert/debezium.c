@@ -59,6 +59,7 @@ struct decoder {
     size_t column_begin; /* where the current value starts in `out` */
     struct buf scratch;
     struct column_type type; /* that the current scalar is stored as */
+    const struct row_target *kept;
     struct tg_errmsg *msg;
 };
 
@@ -470,6 +471,7 @@ static const char *put_column(struct decoder *d, const struct row_target *column
             return "is Debezium's placeholder, but a new or changed key has no stored value to "
                    "keep; set REPLICA IDENTITY FULL on the source table, copy this row yourself "
                    "and skip the event";
+        d->kept = column;
         return column->absent != NULL
                    ? NULL
                    : "is Debezium's placeholder for an unchanged value, which a NOT NULL column "
@@ -652,7 +654,7 @@ static int put_event(struct decoder *d, const struct debezium_message *message)
 }
 
 int debezium_decode(const struct row_mapping *mapping, const struct debezium_message *message,
-                    struct buf *out, struct tg_errmsg *msg)
+                    struct buf *out, const struct row_target **kept, struct tg_errmsg *msg)
 {
     struct decoder d = {.mapping = mapping, .out = out, .msg = msg};
 
@@ -661,6 +663,7 @@ int debezium_decode(const struct row_mapping *mapping, const struct debezium_mes
     close_list(out, "]");
     if (out->err != 0 || d.scratch.err != 0)
         err = TG_NOMEM;
+    *kept = d.kept;
     buf_close(&d.scratch);
     return err;
 }

@@ -23,9 +23,10 @@ struct debezium_message {
 };
 
 /* Appends a JSON array with the rows, at most two, of the flexible partial update that applies a change
- * event. `mapping` must be that of a load with the envelope. Errors: TG_SYNTAX if the message is no change
+ * event. `mapping` must be that of a load with the envelope. If the row has a placeholder, it is the only
+ * one, and *kept is set to its column; otherwise to NULL. Errors: TG_SYNTAX if the message is no change
  * event, TG_INVALID if it cannot be applied exactly, and TG_NOMEM, which sets no message. */
 int debezium_decode(const struct row_mapping *mapping, const struct debezium_message *message,
-                    struct buf *out, struct tg_errmsg *msg);
+                    struct buf *out, const struct row_target **kept, struct tg_errmsg *msg);
 
 #endif

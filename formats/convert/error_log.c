@@ -180,7 +180,7 @@ static void append_printable(struct buf *out, struct slice text)
 }
 
 /* Most lines come in order, so the search goes on from the last. */
-static struct frame_header find_frame(struct error_log *log, struct slice line)
+struct frame_header error_log_find_frame(struct error_log *log, struct slice line)
 {
     TG_CHECK(line.data > log->frames);
     if (line.data <= log->frame)
@@ -201,9 +201,8 @@ static void add(struct error_log *log, const char *reason, struct slice line, bo
     struct frame_header header = {0};
 
     if (log->frames != NULL) {
-        header = find_frame(log, line);
-        snprintf(position, sizeof position, "partition %d, offset %" PRId64 ": ", header.partition,
-                 header.offset);
+        header = error_log_find_frame(log, line);
+        snprintf(position, sizeof position, FRAME_POSITION_FORMAT, header.partition, header.offset);
     }
     if (log->reject != NULL && !header.is_rejected) {
         header.is_rejected = true;

@@ -60,6 +60,8 @@ static inline bool error_log_has_space(const struct error_log *log)
 {
     return log->reject != NULL || log->rows < (log->is_probe ? 1 : ERROR_LOG_ROWS_MAX);
 }
+/* The header of the message that has this line of the current batch, which must be framed. */
+struct frame_header error_log_find_frame(struct error_log *log, struct slice line);
 /* With framed input, `line` must be part of a message, whose position then precedes the reason. */
 void error_log_add(struct error_log *log, const char *reason, struct slice line);
 /* The same for text that holds no row. With `reject`, it does not fail an exact load. */

@@ -200,6 +200,7 @@ static int add_event(struct json_parser *p, struct slice line)
 {
     struct debezium_message message = {.value = json_doc_root(p->doc),
                                        .is_from_kafka = p->mode == MESSAGES};
+    const struct row_target *kept;
     struct json_doc *key = NULL;
     struct tg_errmsg reason;
 
@@ -207,7 +208,7 @@ static int add_event(struct json_parser *p, struct slice line)
         return TG_NOMEM;
     message.key = key != NULL ? json_doc_root(key) : NULL;
     buf_clear(&p->event);
-    int err = debezium_decode(p->mapping, &message, &p->event, &reason);
+    int err = debezium_decode(p->mapping, &message, &p->event, &kept, &reason);
     json_doc_close(key);
     if (err == TG_SYNTAX)
         return json_rows_add_bad(p->rows, excerpt(line), "%s", reason.text);
@@ -216,6 +217,8 @@ static int add_event(struct json_parser *p, struct slice line)
     if (err != 0 ||
         (err = json_doc_parse(p->event.data, p->event.len, p->pool, &p->doc, NULL)) != 0)
         return err;
+    if (kept != NULL)
+        return json_rows_add_keeping(p->rows, json_value_at(json_doc_root(p->doc), 0), line, kept);
     p->in_array = true;
     p->array_line = line;
     json_iter_init(&p->iter, json_doc_root(p->doc));

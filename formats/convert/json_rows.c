@@ -700,6 +700,17 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
     return r->text.err;
 }
 
+int json_rows_add_keeping(struct json_rows *rows, const struct json_value *value, struct slice line,
+                          const struct row_target *kept)
+{
+    const struct field_change change = {rows->rows, FIELD_KEPT, kept->name, (uint32_t)kept->field};
+    const int err = json_rows_add(rows, value, line);
+
+    if (rows->rows > change.row)
+        buf_append(&rows->changes, &change, sizeof change);
+    return err != 0 ? err : rows->changes.err;
+}
+
 /* ---- fast path for uniform lines ---- */
 
 /* Stores a value that is not verbatim. Returns false to use the full parser. */

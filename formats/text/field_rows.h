@@ -38,6 +38,7 @@ struct field_change {
     enum field_change_kind {
         FIELD_REPEATED, /* its JSON row had the key before */
         FIELD_BOOLEAN,  /* a text column gets it as 1 or 0 */
+        FIELD_KEPT,     /* a placeholder for the value that its key must already have */
         FIELD_PARSED    /* a JSON column gets the JSON text that the string holds */
     } kind;
     const char *column; /* borrowed from the mapping */
@@ -62,7 +63,7 @@ struct field_rows {
     uint32_t bad_count;
     const struct field_literal *literals; /* ascending by row */
     uint32_t literal_count;
-    const struct field_change *changes;
+    const struct field_change *changes; /* ascending by row, in JSON */
     uint32_t change_count;
     /* A field that begins within [absent_begin, absent_end) is a default: the row lacks it. */
     uint32_t absent_begin, absent_end;

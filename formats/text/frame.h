@@ -4,6 +4,7 @@
 #ifndef TG_FORMATS_TEXT_FRAME_H
 #define TG_FORMATS_TEXT_FRAME_H
 
+#include <inttypes.h>
 #include <string.h>
 
 #include "common/base/check.h"
@@ -17,6 +18,8 @@ struct frame_header {
     bool is_rejected; /* set by the error log */
     int64_t offset;
 };
+
+#define FRAME_POSITION_FORMAT "partition %d, offset %" PRId64 ": "
 
 enum {
     FRAME_HEADER_BYTES = sizeof(struct frame_header),

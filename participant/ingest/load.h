@@ -50,14 +50,15 @@
 
 enum { SYSTEM_LOADS_MAX = 4 /* system loads that may exceed loads_max */ };
 
-/* The AUTO_INCREMENT column of a load's table, to be read. */
+/* A read of the keys of a load's table, for either `values` or `events`. */
 struct key_scan {
     const char *db, *table;
-    table_id id;
+    const struct msg_txn_begin_reply *plan;
     const atomic_bool *stop;
-    struct auto_values *values; /* is supplied with the value of every stored row */
+    struct auto_values *values; /* is supplied with the AUTO_INCREMENT value of every row */
+    struct event_keys *events;  /* is told which of its needed keys are missing */
 };
-/* Called on a load's worker, and blocks. */
+/* Called on a load's worker, and blocks. With `events`, returns TG_NOT_YET until plan->pending is visible. */
 typedef int load_scan_keys(void *data, const struct key_scan *scan, struct tg_errmsg *msg);
 
 /* Shared by all loads on a node. The pointers are borrowed. */
@@ -80,7 +81,7 @@ struct load_context {
     uint64_t json_body_bytes_max; /* for JSON bodies that must be parsed whole */
     uint64_t publish_wait_ms;     /* how long a committed load waits to become visible */
     size_t chunk_bytes;           /* parser buffer size; 0 for the format's default */
-    load_scan_keys *scan_keys;    /* may be NULL if no table has an AUTO_INCREMENT key */
+    load_scan_keys *scan_keys;    /* may be NULL without AUTO_INCREMENT keys and change events */
     void *scan_data;
     struct spool_space spools; /* of Parquet files */
 

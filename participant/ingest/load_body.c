@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <time.h>
 
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
@@ -201,6 +202,8 @@ static int route(struct load_pipeline *pipeline, const struct field_rows *rows,
     int err = partitioner_run(&pipeline->partitioner, batch, rows, &pipeline->msg);
 
     pipeline->tally.filtered += converted - batch->count;
+    if (err == 0 && pipeline->options->is_debezium)
+        err = event_keys_add(&pipeline->events, &pipeline->partitioner, rows, batch);
     if (err == 0)
         err = replicator_follow_plan(pipeline->replicator);
     if (err == 0)
@@ -457,9 +460,9 @@ static int prepare(struct load_pipeline *pipeline)
 
 static int scan_keys(struct load_pipeline *pipeline)
 {
-    const struct key_scan scan = {pipeline->request->db, pipeline->request->table,
-                                  pipeline->plan.table, &pipeline->live.stopped,
-                                  &pipeline->tally.auto_values};
+    const struct key_scan scan = {
+        pipeline->request->db,   pipeline->request->table,     &pipeline->plan,
+        &pipeline->live.stopped, &pipeline->tally.auto_values, NULL};
     struct tg_errmsg reason = {0};
     int err = pipeline->context->scan_keys(pipeline->context->scan_data, &scan, &reason);
 
@@ -470,6 +473,34 @@ static int scan_keys(struct load_pipeline *pipeline)
                          DORIS_INTERNAL "could not read the AUTO_INCREMENT keys that the table "
                                         "already has: %.300s; retry later",
                          reason.text[0] != 0 ? reason.text : tg_strerror(err));
+}
+
+static int check_placeholders(struct load_pipeline *pipeline)
+{
+    enum { POLL_MS = 50 };
+    const struct load_context *context = pipeline->context;
+    const struct key_scan scan = {pipeline->request->db,
+                                  pipeline->request->table,
+                                  &pipeline->plan,
+                                  &pipeline->live.stopped,
+                                  NULL,
+                                  &pipeline->events};
+    struct tg_errmsg reason = {0};
+    int err = event_keys_finish(&pipeline->events);
+
+    while (pipeline->events.needed_count > 0 &&
+           (err = context->scan_keys(context->scan_data, &scan, &reason)) == TG_NOT_YET) {
+        if ((err = check_worker(pipeline, &pipeline->msg)) != 0)
+            return err;
+        nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
+    }
+    if (err != 0)
+        return tg_fail(&pipeline->msg, err == TG_NOMEM ? err : TG_BUSY,
+                       DORIS_INTERNAL
+                       "could not look up the rows of Debezium's placeholders: %.300s; retry later",
+                       reason.text[0] != 0 ? reason.text : tg_strerror(err));
+    return event_keys_check(&pipeline->events, &pipeline->plan.schema, &pipeline->log.fatal_frame,
+                            &pipeline->msg);
 }
 
 static int write_rows(struct load_pipeline *pipeline)
@@ -491,6 +522,8 @@ static int write_rows(struct load_pipeline *pipeline)
     err = pipeline->source->next_file != NULL ? read_files(pipeline) : read_file(pipeline, &whole);
     if (err == 0)
         err = check_quality(pipeline, true);
+    if (err == 0 && pipeline->options->is_debezium)
+        err = check_placeholders(pipeline);
     if (err == 0 && request->store_rejected != NULL)
         err = request->store_rejected(request->data, pipeline->plan.txn, &pipeline->msg);
     if (err != 0 && request->withdrawn != NULL && !pipeline->options->commit_options.overwrite) {
@@ -639,6 +672,7 @@ static void close_stages(struct load_pipeline *pipeline)
 {
     (void)memory_charge_set(&pipeline->queue_memory, 0);
     partitioner_close(&pipeline->partitioner);
+    event_keys_close(&pipeline->events);
     tablet_router_close(&pipeline->router);
     row_mapping_close(&pipeline->mapping);
     schema_close(&pipeline->table_schema);

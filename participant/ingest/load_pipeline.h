@@ -5,6 +5,7 @@
 
 #include "common/proto/msg_txn.h"
 #include "participant/ingest/chunk_parser.h"
+#include "participant/ingest/event_keys.h"
 #include "participant/ingest/load.h"
 #include "participant/ingest/partitioner.h"
 #include "participant/ingest/replicator.h"
@@ -37,6 +38,7 @@ struct load_pipeline {
     struct row_tally tally;
     struct chunk_parser *parser; /* of the current file */
     struct partitioner partitioner;
+    struct event_keys events;
     struct tablet_router router;
     struct replicator *replicator;
     struct replica_waits waits;

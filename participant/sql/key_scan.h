@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads the AUTO_INCREMENT keys of a table for a load, if the leader does not know which ones its rows
- * supplied (coordinator/machine/state/auto_increment.h). */
+ * supplied (coordinator/machine/state/auto_increment.h), or looks up the keys of ingest/event_keys.h. */
 #ifndef TG_PARTICIPANT_SQL_KEY_SCAN_H
 #define TG_PARTICIPANT_SQL_KEY_SCAN_H
 

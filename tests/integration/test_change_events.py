@@ -129,6 +129,65 @@ def test_operations(c, together):
     assert rows_of(c, table) == [[0, "v0", 1], [1, None, 2], [4, "\\N", 3]]
 
 
+def change(op, k, n=0):
+    """An insert, a delete, or an update with a placeholder."""
+    row = {"k": k, "n": n, "v": PLACEHOLDER if op == "u" else "v"}
+    return event(op, row, row, v=None)
+
+
+def test_placeholder_needs_a_row(c):
+    table, expected = create(c), []
+    histories = ["".join(ops) for n in (1, 2, 3) for ops in itertools.product("cud", repeat=n)]
+    cases = list(enumerate(itertools.product(["", "c", "cd"], histories)))
+    c.load_ok(table, lines(*(change(op, k) for k, (old, _) in cases for op in old)), ENVELOPE)
+    accepted = []
+    for k, (old, new) in cases:
+        events = [change(op, k) for op in new]
+        if new[-1] == "u" and not (old + new).rstrip("u").endswith("c"):
+            tide.assert_load_failed(c.load(table, lines(*events), ENVELOPE), f"key ({k}); copy")
+            new = ""
+        else:
+            accepted += events
+        if (old + new).endswith(("c", "u")):
+            expected.append([k, "v", 0])
+    c.load_ok(table, lines(*accepted), ENVELOPE)
+    assert rows_of(c, table) == expected
+
+
+def test_placeholders_in_many_tablets_of_other_nodes(cluster):
+    c = cluster(1, 2)
+    c.sql("CREATE DATABASE d")
+    c.sql(
+        "CREATE TABLE d.t (k VARCHAR(9) NOT NULL, n INT NOT NULL, v STRING) UNIQUE KEY (k, n) "
+        "AUTO PARTITION BY LIST (n) () DISTRIBUTED BY HASH (k) BUCKETS 3 "
+        "PROPERTIES ('enable_unique_key_merge_on_write' = 'true', 'replication_num' = '1')"
+    )
+    keys = [(f"k-{k}", k % 2) for k in range(9000)]
+    c.load_ok("t", lines(*(change("c", *key) for key in keys)), ENVELOPE)
+    for step in 1, 997:
+        updates = [change("u", *key) for key in keys[::step]]
+        c.load_ok("t", lines(*updates), ENVELOPE)
+        for key in ("a", 0), ("k-500", 1), ("z", 1), ("k-1", 2):
+            body = lines(*updates, change("u", *key), change("u", "b"))
+            tide.assert_load_failed(c.load("t", body, ENVELOPE), f"key ({key[0]}, ...)")
+    assert c.sql("SELECT count(*), count(v) FROM d.t")["data"] == [[9000, 9000]]
+
+
+@pytest.mark.long
+def test_job_pauses_at_a_placeholder_without_a_row(c, runs_kafka_client):
+    with contextlib.closing(kafka_mock.Broker()) as broker:
+        broker.create_topic(table := create(c))
+        events = [change("c", 1), change("u", 1, 1), change("u", 2, 2), change("u", 1, 3)]
+        broker.produce(table, map(lines, events), key='{"k":0}')
+        job = Job(c, broker.address, table, **ENVELOPE)
+        assert job.wait_paused("partition 0, offset 2: the field `v`")["Progress"] == {"0": "1"}
+        c.sql(f"INSERT INTO d.{table} VALUES (2, 'copied', 0)")
+        job.control("RESUME")
+        expected = [[1, "v", 3], [2, "copied", 2]]
+        job.wait("the rows are visible", lambda _: rows_of(c, table) == expected)
+        job.control("STOP")
+
+
 def test_logical_types(c):
     cases = [
         (decimal(2), "1234", "-26588.24"),

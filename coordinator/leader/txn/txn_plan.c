@@ -123,6 +123,7 @@ int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id ro
     reply->rowset = rowset;
     reply->load_no = load->load_no;
     reply->placement_epoch = load->placement_epoch;
+    reply->pending = table->committed > table->visible ? table->committed : 0;
     reply->timeout_ms = txn->timeout_ms;
     snprintf(reply->label, sizeof reply->label, "%s", txn->label != NULL ? txn->label : "");
     const struct auto_range *range = auto_increment_find(table, rowset);

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the change events of a load whose placeholder has no value to keep, because the key has no row.
+ *
+ * The load lists the key of each event, and examines the list at its end, only if there was a placeholder.
+ * One does not matter if a later event replaces or deletes the row, as when Debezium repeats events after
+ * a crash. Performs no I/O. One thread at a time. */
+#ifndef TG_PARTICIPANT_INGEST_EVENT_KEYS_H
+#define TG_PARTICIPANT_INGEST_EVENT_KEYS_H
+
+#include "participant/ingest/partitioner.h"
+
+struct event_key {
+    uint32_t tablet; /* index in the load's plan */
+    uint32_t len;
+    enum { EVENT_SETS, EVENT_DELETES, EVENT_KEEPS } kind;
+    uint8_t bytes[]; /* the encoded key; private data follows it */
+};
+
+static inline struct slice event_key_slice(const struct event_key *key)
+{
+    return slice_of(key->bytes, key->len);
+}
+
+/* Starts zeroed. Its memory is charged to the current account. */
+struct event_keys {
+    struct buf list;
+    size_t count;
+    bool has_placeholder;
+    const struct event_key **needed; /* must be in the table; ascending by tablet, then by key */
+    size_t needed_count;
+    const struct event_key *missing; /* the first event that is known to lack its row, or NULL */
+};
+
+/* Adds the batch that the partitioner has just run on. Returns 0 or TG_NOMEM. */
+int event_keys_add(struct event_keys *keys, const struct partitioner *partitioner,
+                   const struct field_rows *rows, const struct row_batch *batch);
+/* Sets `needed` and `missing`, after the last batch. Returns 0 or TG_NOMEM. */
+int event_keys_finish(struct event_keys *keys);
+void event_keys_set_missing(struct event_keys *keys, const struct event_key *key);
+/* If a row is missing, returns TG_DATA_QUALITY and sets *frame to that of its event, if it has one. */
+int event_keys_check(const struct event_keys *keys, const struct schema *schema,
+                     struct frame_header *frame, struct tg_errmsg *msg);
+void event_keys_close(struct event_keys *keys);
+
+#endif
