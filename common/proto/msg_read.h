@@ -75,6 +75,16 @@ RECORD_DECLARE(read_ranges, READ_RANGES_FIELDS);
     F(CHARS(NAME_BYTES), user)       /* the coordinator checks the privilege */
 RECORD_DECLARE(read_by_id, READ_BY_ID_FIELDS);
 
+/* The tables of one transaction may not fit in a reply to MSG_READ_DATABASE. If the request has is_set, they
+ * come in pieces. It is then repeated with the `rest` of each reply, until that is not set. It fails with
+ * TG_STALE if the list of tables has changed meanwhile. */
+#define READ_PIECE_FIELDS(F)                                                         \
+    F(BOOL, is_set)                                                                  \
+    F(UINT(table_id), first_table) /* this and the rest are 0 for the first piece */ \
+    F(UINT(uint64_t), until_us)                                                      \
+    F(UINT(uint64_t), checksum) /* of the list */
+RECORD_DECLARE(read_piece, READ_PIECE_FIELDS);
+
 #define MSG_READ_POINT_FIELDS(F)                                                                       \
     F(CHARS(NAME_BYTES), db)                                                                           \
     F(CHARS(NAME_BYTES), table)                                                                        \
@@ -91,7 +101,8 @@ RECORD_DECLARE(read_by_id, READ_BY_ID_FIELDS);
      * whose `ranges` are set and empty. It may be stale, and serves only to compute `ranges`. */      \
     F(ADDED(BOOL), wants_outline)                                                                      \
     F(ADDED(RECORD(read_ranges)), ranges) /* like `keys`, lets the reply omit other partitions */      \
-    F(ADDED(RECORD(read_by_id)), by_id)   /* from feature level 3 */
+    F(ADDED(RECORD(read_by_id)), by_id)   /* from feature level 3 */                                   \
+    F(ADDED(RECORD(read_piece)), piece)
 MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
 
 /* The leader's promise that the read points of past versions and times stay valid for `us`
@@ -207,7 +218,8 @@ RECORD_DECLARE(table_event, TABLE_EVENT_FIELDS);
     F(BOOL, more) /* until_us was lowered to limit the size of the response */                  \
     F(LIST(RECORD(read_point_table), table_count, READ_TABLES_MAX), tables)   /* by id */       \
     F(ADDED(LIST(RECORD(table_event), event_count, READ_EVENTS_MAX)), events) /* at until_us */ \
-    F(ADDED(BOOL), name_reused) /* the name meant another database at the time of a bound */
+    F(ADDED(BOOL), name_reused) /* the name meant another database at the time of a bound */    \
+    F(ADDED(RECORD(read_piece)), rest)
 MESSAGE_DECLARE(msg_read_database_reply, MSG_READ_DATABASE_REPLY_FIELDS);
 
 /* ---- MSG_READ_TABLET ---- */

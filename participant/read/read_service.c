@@ -569,11 +569,12 @@ static void accept_point(struct read_work *work, size_t bytes)
         return;
     }
     metric_add(work->service->listed_tablets, work->point.tablet_count);
-    if (has_outline(work)) {
+    if (has_outline(work))
         schedule(work);
-        return;
-    }
-    pin_and_schedule(work);
+    else if (work->database.rest.is_set)
+        resolve(work);
+    else
+        pin_and_schedule(work);
 }
 
 /* Fails if the client may mean another table than the one that has the name now. */
@@ -647,15 +648,35 @@ static void on_point(void *data, int err, const struct tg_errmsg *msg,
     on_resolved(work, err, msg, resolved->bytes);
 }
 
+/* Takes the contents of `piece`. All but the tables is that of the first. */
+static void add_piece(struct msg_read_database_reply *all, struct msg_read_database_reply *piece)
+{
+    if (!all->rest.is_set) {
+        *all = *piece;
+        return;
+    }
+    all->rest = piece->rest;
+    all->tables = tg_must_reallocarray(all->tables, all->table_count + piece->table_count + 1u,
+                                       sizeof *all->tables);
+    for (uint32_t i = 0; i < piece->table_count; i++)
+        all->tables[all->table_count++] = piece->tables[i];
+    piece->table_count = 0;
+    msg_read_database_reply_close(piece);
+}
+
 static void on_database(void *data, const struct rpc_reply *reply)
 {
     struct read_work *work = data;
+    struct msg_read_database_reply piece;
+    size_t bytes = work->point_bytes;
     int err = reply->err;
 
-    if (err == 0)
-        err = msg_read_database_reply_decode(reply->header, &work->database);
-    on_resolved(work, err, RPC_ERRMSG(reply),
-                record_memory(msg_read_database_reply_record, &work->database));
+    if (err == 0 && (err = msg_read_database_reply_decode(reply->header, &piece)) == 0) {
+        bytes += record_memory(msg_read_database_reply_record, &piece);
+        add_piece(&work->database, &piece);
+    }
+    on_resolved(work, work->database.table_count > READ_TABLES_MAX ? TG_CORRUPT : err,
+                RPC_ERRMSG(reply), bytes);
 }
 
 static void resolve(struct read_work *work)
@@ -671,17 +692,20 @@ static void resolve(struct read_work *work)
                           (message.bound.at == READ_VERSION || message.bound.at == READ_TIME);
     message.wants_outline = message.wants_outline && !work->outlined;
     message.ranges = work->ranges;
+    if (work->request->of_database) {
+        message.piece = work->database.rest;
+        message.piece.is_set = true;
+        point_resolver_ask_database(resolver, &message, on_database, work);
+        return;
+    }
     work->cached = point_resolver_find(resolver, &message, &work->point);
     if (work->cached != NULL && check_table(work, NULL) == 0 && pin(work)) {
         schedule_after_turn(work);
         return;
     }
     discard_point(work);
-    if (work->request->of_database)
-        point_resolver_ask_database(resolver, &message, on_database, work);
-    else
-        point_resolver_ask(resolver, &message, may_share && work->request->kind == READ_GET,
-                           on_point, work);
+    point_resolver_ask(resolver, &message, may_share && work->request->kind == READ_GET, on_point,
+                       work);
 }
 
 static struct read_work *start(struct read_service *service, const struct read_request *request,

@@ -316,3 +316,23 @@ def test_database_feed_keeps_transactions_whole(cluster):
     c.sql("DROP DATABASE d FORCE")
     c.sql("CREATE DATABASE d")
     fetch(c, f"_changes?{token}", status=400)
+
+
+@pytest.mark.long
+def test_database_feed_passes_a_transaction_of_many_wide_tables(cluster):
+    """Their definitions exceed one message between nodes."""
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    names = [f"t{i}" for i in range(140)]
+    for name in names:
+        c.create_table(name, "k INT, " + ", ".join(f"c{i:063} INT" for i in range(899)), buckets=1)
+    begin = {"txn_operation": "begin", "label": "wide"}
+    txn = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", begin).json()["txn_id"]
+    for name in names:
+        c.load_ok(name, "1\n", {"columns": "k", "txn_id": txn, "two_phase_commit": "true"})
+    c.commit(txn)
+    c.load_ok("t139", "2\n", {"columns": "k"})
+    c.sql("DROP TABLE d.t0")
+    found = pages(c, "_changes?mode=log", "after=earliest")
+    assert [(row["_table"], row["k"]) for row in found[0]] == [(name, 1) for name in names[1:]]
+    assert [row["_table"] for row in sum(found[1:], [])] == ["t139", "t0"]

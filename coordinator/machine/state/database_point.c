@@ -10,11 +10,13 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/checksum.h"
 #include "common/base/knob.h"
 #include "common/base/time_text.h"
 #include "common/catalog/table_change.h"
 
 enum { VERSIONS_PER_TABLE_MAX = 1024, DEFINITIONS_BYTES_MAX = 4 * 1024 * 1024 };
+enum { PIECE_BYTES = 1024 * 1024 }; /* a reply ends with the table that reaches this size */
 
 /* A table that has a version after the lower bound. */
 struct changed {
@@ -246,6 +248,30 @@ static int add_table(const struct state *state, struct time_lookup *times,
     return err;
 }
 
+static uint64_t checksum_of(const struct changed *list, size_t count, uint64_t until_us)
+{
+    uint64_t sum = until_us;
+
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t words[] = {sum, list[i].table->id, list[i].after};
+
+        if (list[i].first_us <= until_us)
+            sum = checksum64(words, sizeof words);
+    }
+    return sum;
+}
+
+/* With the nodes, which are added later. */
+static size_t encoded_bytes(const struct state *state, const struct read_point_table *table)
+{
+    struct buf encoded = BUF_INIT;
+
+    record_encode(read_point_table_record, table, &encoded);
+    const size_t bytes = encoded.len + state->participants.count * sizeof(struct read_point_node);
+    buf_close(&encoded);
+    return bytes;
+}
+
 int catalog_database_point(const struct state *state, struct time_lookup *times,
                            const struct msg_read_point *message,
                            struct msg_read_database_reply *reply, struct tg_errmsg *msg)
@@ -260,6 +286,9 @@ int catalog_database_point(const struct state *state, struct time_lookup *times,
         err = check_later_drops(state, database->id, after_us, reply->until_us, msg);
     if (err != 0)
         return err;
+    const struct read_piece *piece = &message->piece;
+    if (piece->first_table != 0)
+        lower_end(reply, piece->until_us);
     struct changed *list = tg_must_calloc(HASH_CNT(hh_name, database->tables) + 1, sizeof *list);
     size_t count = limit_tables(list, find_changed(times, database, after_us, list, reply), reply);
     reply->database = database->id;
@@ -267,8 +296,20 @@ int catalog_database_point(const struct state *state, struct time_lookup *times,
                          names_another(state, database, &message->bound);
     add_events(&state->names, after_us, reply);
     reply->tables = tg_must_calloc(count + 1, sizeof *reply->tables);
-    for (size_t i = 0; i < count && err == 0; i++)
-        err = add_table(state, times, database, &list[i], after_us, reply, msg);
+    const uint64_t checksum = checksum_of(list, count, reply->until_us);
+    if (piece->first_table != 0 && piece->checksum != checksum)
+        err = tg_fail(msg, TG_STALE, "the tables of database %s changed during the request; retry",
+                      database->name);
+    for (size_t i = 0, bytes = 0; i < count && err == 0 && !reply->rest.is_set; i++) {
+        const uint32_t at = reply->table_count;
+
+        if (piece->is_set && bytes >= PIECE_BYTES)
+            reply->rest = (struct read_piece){true, list[i].table->id, reply->until_us, checksum};
+        else if (list[i].table->id >= piece->first_table)
+            err = add_table(state, times, database, &list[i], after_us, reply, msg);
+        if (err == 0 && times->missed == NULL && reply->table_count > at)
+            bytes += encoded_bytes(state, &reply->tables[at]);
+    }
     free(list);
     return err;
 }

@@ -285,6 +285,13 @@ static void test_long_change_range_is_truncated(void **state)
         catalog_database_point(&b->state, &(struct time_lookup){0}, &message, &reply, NULL), 0);
     assert_true(reply.more && !reply.tables[0].point.more);
     assert_int_equal(reply.until_us, reply.tables[0].point.time_us);
+
+    /* A piece of another list of tables is refused. */
+    message.piece = (struct read_piece){true, table->id, reply.until_us, .checksum = 1};
+    msg_read_database_reply_close(&reply);
+    assert_int_equal(
+        catalog_database_point(&b->state, &(struct time_lookup){0}, &message, &reply, NULL),
+        TG_STALE);
     msg_read_database_reply_close(&reply);
 }
 
