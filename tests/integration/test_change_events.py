@@ -5,6 +5,7 @@ import base64
 import contextlib
 import itertools
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -43,7 +44,11 @@ def test_plain_json_stores_no_placeholder(c):
 
 def test_reports_cut_no_character(c):
     c.create_table("cut", "k INT, n INT")
-    response = c.load_ok("cut", lines({"k": 1, "n": "😀" * 20, "😀" * 20: 1}), {"format": "json"})
+    response = c.load_ok(
+        "cut",
+        lines({"k": 1, "n": "😀" * 20, "😀" * 20: 1}),
+        {"format": "json", "report_conversions": "true"},
+    )
     assert response["UnknownFieldNames"] == "😀" * 15
     assert response["Conversions"][0]["Example"] == "😀" * 9
 
@@ -171,6 +176,30 @@ def test_placeholders_in_many_tablets_of_other_nodes(cluster):
             body = lines(*updates, change("u", *key), change("u", "b"))
             tide.assert_load_failed(c.load("t", body, ENVELOPE), f"key ({key[0]}, ...)")
     assert c.sql("SELECT count(*), count(v) FROM d.t")["data"] == [[9000, 9000]]
+
+
+@pytest.mark.long
+def test_placeholder_waits_for_a_committed_row(cluster):
+    """The row is not visible while another table of its transaction lacks a replica."""
+    c = cluster(1, 3)
+    c.sql("CREATE DATABASE d")
+    table = create(c)
+    c.create_table("single", "k INT", buckets=3, replicas=1)
+    begin = {"txn_operation": "begin", "label": "both"}
+    txn = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", begin).json()["txn_id"]
+    join = {"txn_id": txn, "two_phase_commit": "true"}
+    c.load_ok(table, lines(change("c", 1)), ENVELOPE | join)
+    c.load_ok("single", lines(*range(99)), join | {"overwrite": "true"})
+    c.participants[2].kill()
+    with ThreadPoolExecutor() as pool:
+        pool.submit(c.commit, txn)
+        c.wait_load_state("both", "COMMITTED")
+        body, headers = lines(change("u", 1, 1)), ENVELOPE | {"label": "u"}
+        update = pool.submit(c.load, table, body, headers, node=c.participants[0].http)
+        assert c.wait_load_state("u", "PREPARE", "ABORTED") == "PREPARE"
+        c.participants[2].start()
+        assert update.result()["Status"] != "Fail"
+    tide.wait_until("it is visible", lambda: rows_of(c, table) == [[1, "v", 1]])
 
 
 @pytest.mark.long
