@@ -119,7 +119,8 @@ struct load_result {
     enum txn_state existing; /* LOAD_LABEL_EXISTS: state of the label's transaction */
     char message[TG_ERRMSG_MAX];
     char first_error[256];
-    struct frame_header fatal_frame;       /* as in error_log */
+    struct frame_header fatal_frame; /* as in error_log */
+    bool lacks_row; /* for a placeholder; later events could make up for that (event_keys.h) */
     char error_file[ERROR_LOG_NAME_BYTES]; /* "" if there is no error log */
     bool on_loop;                          /* its rows were written without a worker */
     bool leased;                           /* it had no begin of its own */

@@ -659,6 +659,7 @@ static void set_result(struct load_pipeline *pipeline)
     snprintf(result->error_file, sizeof result->error_file, "%s", file != NULL ? file : "");
     snprintf(result->first_error, sizeof result->first_error, "%s", pipeline->log.first);
     result->fatal_frame = pipeline->log.fatal_frame;
+    result->lacks_row = pipeline->events.missing != NULL;
     result->on_loop = pipeline->on_loop;
     result->total_rows = pipeline->tally.total;
     result->unselected_rows = pipeline->tally.unselected;

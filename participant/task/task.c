@@ -208,6 +208,7 @@ int task_load(struct task *task, struct load_request request, struct tg_errmsg *
     run_load(&call);
     buf_close(&task->rejected);
     task->fatal_frame = result->fatal_frame.bytes != 0 ? result->fatal_frame : call.oversized;
+    task->lacks_row = result->lacks_row;
     if (!call.is_counted)
         count_rows(&call, result);
     else if (!task->has_rows && result->input_err != TG_ALTERED)

@@ -18,6 +18,7 @@ struct task {
     atomic_ullong bytes;         /* the source adds what it downloads, for SHOW LOAD */
     /* the message that failed the last load, if `bytes` is not 0 */
     struct frame_header fatal_frame;
+    bool lacks_row; /* of the last load_result */
     /* JSON rows for order.rejected; the input should end at TASK_REJECTED_BYTES */
     struct buf rejected;
 

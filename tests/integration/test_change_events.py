@@ -217,6 +217,19 @@ def test_job_pauses_at_a_placeholder_without_a_row(c, runs_kafka_client):
         job.control("STOP")
 
 
+@pytest.mark.long
+def test_job_reads_on_to_the_delete_of_a_repeated_update(c, runs_kafka_client):
+    with contextlib.closing(kafka_mock.Broker()) as broker:
+        broker.create_topic(table := create(c))
+        broker.produce(table, [lines(change("u", 1))])
+        job = Job(c, broker.address, table, max_batch_rows=3, **ENVELOPE)
+        timeline = f"/api/d/{table}/_timeline"
+        job.wait("a batch fails", lambda _: "placeholder" in c.leader().get(timeline).text())
+        broker.produce(table, [lines(change("d", 1)), lines(change("c", 2))])
+        job.wait_keys([2])
+        job.control("STOP")
+
+
 def test_logical_types(c):
     cases = [
         (decimal(2), "1234", "-26588.24"),

@@ -20,6 +20,8 @@ enum {
     RESPONSE_MS = 30000, /* for a partition to deliver a message or report its end */
     TURN_MS = 5000,      /* the longest interval without a message, or while other tasks wait */
     QUIET_MS = 1000,     /* without a backlog, after which a task returns its memory */
+    EXTENDED_MS = 60000, /* the longest extended batch */
+    EXTENDED_IDLE_MS = 10000, /* without a message, after which it ends */
     MEMORY_POLL_MS = 10,
     BACKLOG_MESSAGES =
         100000 /* enough to commit on reaching the end, before the interval is over */
@@ -51,7 +53,9 @@ struct batch {
     size_t charged;      /* KAFKA_PREFETCH_BYTES or 0 */
     uint64_t backlog_ms; /* when it last had a backlog */
     uint64_t messages;
-    int64_t step; /* how many offsets a probe's search steps back at most */
+    int64_t step;        /* how many offsets a probe's search steps back at most */
+    bool is_extended;    /* it continues past its interval while messages arrive */
+    uint64_t message_ms; /* when the last one did; only if is_extended */
     bool is_full;
     bool has_ended;
     struct frame_header frame;
@@ -360,6 +364,8 @@ static void take_message(struct batch *b, struct partition_state *p,
         p->known = p->range->last;
     p->has_keys = message->key != NULL;
     b->messages++;
+    if (b->is_extended)
+        b->message_ms = now_ms();
     b->source.received += message->len;
     b->is_full = b->messages >= limits->batch_rows || b->source.received >= limits->batch_bytes ||
                  b->task->rejected.len >= TASK_REJECTED_BYTES;
@@ -391,7 +397,7 @@ static void take_end(struct batch *b, struct partition_state *p, int64_t end)
 {
     p->range->to = end;
     if (!p->reached_end && ++b->reached_end == b->fetch.active_count)
-        b->is_full = b->messages >= BACKLOG_MESSAGES;
+        b->is_full = b->messages >= BACKLOG_MESSAGES && !b->is_extended;
     p->reached_end = true;
 }
 
@@ -433,6 +439,8 @@ static bool time_is_up(const struct batch *b)
         elapsed >= b->task->order.limits.batch_seconds * 1000 ||
         (elapsed >= TURN_MS && (b->messages == 0 || atomic_load(&b->task->others_wait)));
 
+    if (b->is_extended && elapsed < EXTENDED_MS && now_ms() - b->message_ms < EXTENDED_IDLE_MS)
+        return false;
     return is_due && (b->responded == b->fetch.active_count || elapsed >= RESPONSE_MS ||
                       (b->responded > 0 && b->fetch.outage.text[0] != '\0'));
 }
@@ -528,11 +536,12 @@ static int add_partitions(struct batch *b, struct tg_errmsg *msg)
 
 /* Ends before task->fatal_frame, and then returns TG_DATA_QUALITY without a message if the batch is empty. */
 static int load_batch(struct kafka_client *client, struct memory_budget *prefetch,
-                      struct task *task, struct tg_errmsg *msg)
+                      struct task *task, bool is_extended, struct tg_errmsg *msg)
 {
     struct batch *b = tg_must_calloc(1, sizeof *b);
 
     task->options.framed = true;
+    b->is_extended = is_extended;
     b->until = task->fatal_frame;
     task->fatal_frame.bytes = 0;
     task->reply.batch.counts = (struct job_counts){0};
@@ -540,7 +549,7 @@ static int load_batch(struct kafka_client *client, struct memory_budget *prefetc
     b->source = (struct load_source){.read = read_frames, .accept = extend_interval, .ctx = b};
     b->memory = prefetch;
     wait_for_memory(b);
-    b->began_ms = b->backlog_ms = now_ms();
+    b->began_ms = b->message_ms = b->backlog_ms = now_ms();
     kafka_fetch_open(&b->fetch, client);
     int err = add_partitions(b, msg);
     if (err == 0)
@@ -559,13 +568,25 @@ static int load_batch(struct kafka_client *client, struct memory_budget *prefetc
 
 /* A job pauses exactly at an event that it cannot apply, so that a user who skips the event or renames a column
  * affects no earlier one. Each attempt is shorter than the last; the next task then fails at its first message. */
-int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch, struct task *task,
-                     struct tg_errmsg *msg)
+static int load_until_fatal(struct kafka_client *client, struct memory_budget *prefetch,
+                            struct task *task, bool is_extended, struct tg_errmsg *msg)
 {
     int err;
 
     do
-        err = load_batch(client, prefetch, task, msg);
+        err = load_batch(client, prefetch, task, is_extended, msg);
     while (err == TG_DATA_QUALITY && task->fatal_frame.bytes != 0);
     return err;
+}
+
+/* After a crash, Debezium repeats updates of rows that are deleted by now, and then their deletes. So before
+ * a job pauses for a missing row, it tries a batch that is long enough for both. */
+int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch, struct task *task,
+                     struct tg_errmsg *msg)
+{
+    const int err = load_until_fatal(client, prefetch, task, false, msg);
+
+    return err == TG_DATA_QUALITY && task->lacks_row
+               ? load_until_fatal(client, prefetch, task, true, msg)
+               : err;
 }
