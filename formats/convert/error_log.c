@@ -180,14 +180,14 @@ static void append_printable(struct buf *out, struct slice text)
 }
 
 /* Most lines come in order, so the search goes on from the last. */
-static struct frame_header find_frame(struct error_log *log, struct slice line)
+struct frame_header error_log_find_frame(struct error_log *log, struct slice line)
 {
     TG_CHECK(line.data > log->frames);
     if (line.data <= log->frame)
         log->frame = log->frames;
     for (;;) {
         const struct frame_header header = frame_header_at(log->frame);
-        uint8_t *end = log->frame + FRAME_HEADER_BYTES + header.bytes;
+        uint8_t *end = log->frame + FRAME_HEADER_BYTES + header.key_bytes + header.bytes;
 
         if (line.data <= end)
             return header;
@@ -201,15 +201,15 @@ static void add(struct error_log *log, const char *reason, struct slice line, bo
     struct frame_header header = {0};
 
     if (log->frames != NULL) {
-        header = find_frame(log, line);
-        snprintf(position, sizeof position, "partition %d, offset %" PRId64 ": ", header.partition,
-                 header.offset);
+        header = error_log_find_frame(log, line);
+        snprintf(position, sizeof position, FRAME_POSITION_FORMAT, header.partition, header.offset);
     }
     if (log->reject != NULL && !header.is_rejected) {
         header.is_rejected = true;
         memcpy(log->frame, &header, sizeof header);
         log->reject(log->reject_data, header,
-                    slice_of(log->frame + FRAME_HEADER_BYTES, header.bytes), reason);
+                    slice_of(log->frame + FRAME_HEADER_BYTES + header.key_bytes, header.bytes),
+                    reason);
     }
     if (is_fatal && log->fatal.text[0] == '\0') {
         tg_fail(&log->fatal, TG_DATA_QUALITY, "%s%s", position, reason);

@@ -11,6 +11,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/memory_account.h"
+#include "common/base/utf8.h"
 #include "formats/convert/conversion_report.h"
 #include "formats/convert/debezium.h"
 #include "formats/convert/json_flat.h"
@@ -501,6 +502,7 @@ static void note_unknown(struct json_rows *r, struct slice name, uint32_t slot, 
     if (is_lost && !name_set_has(&r->ignored, slot, false)) {
         char text[UNKNOWN_NAMES_BYTES / 2];
 
+        name.len = utf8_prefix_len(name.data, name.len, sizeof text - 1);
         ascii_copy(text, sizeof text, name);
         ascii_list_merge(r->unknown_names, sizeof r->unknown_names, text);
     }
@@ -696,6 +698,17 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
     }
     r->rows++;
     return r->text.err;
+}
+
+int json_rows_add_keeping(struct json_rows *rows, const struct json_value *value, struct slice line,
+                          const struct row_target *kept)
+{
+    const struct field_change change = {rows->rows, FIELD_KEPT, kept->name, (uint32_t)kept->field};
+    const int err = json_rows_add(rows, value, line);
+
+    if (rows->rows > change.row)
+        buf_append(&rows->changes, &change, sizeof change);
+    return err != 0 ? err : rows->changes.err;
 }
 
 /* ---- fast path for uniform lines ---- */

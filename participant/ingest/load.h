@@ -52,14 +52,15 @@
 
 enum { SYSTEM_LOADS_MAX = 4 /* system loads that may exceed loads_max */ };
 
-/* The AUTO_INCREMENT column of a load's table, to be read. */
+/* A read of the keys of a load's table, for either `values` or `events`. */
 struct key_scan {
     const char *db, *table;
-    table_id id;
+    const struct msg_txn_begin_reply *plan;
     const atomic_bool *stop;
-    struct auto_values *values; /* is supplied with the value of every stored row */
+    struct auto_values *values; /* is supplied with the AUTO_INCREMENT value of every row */
+    struct event_keys *events;  /* is told which of its needed keys are missing */
 };
-/* Called on a load's worker, and blocks. */
+/* Called on a load's worker, and blocks. With `events`, returns TG_NOT_YET until plan->pending is visible. */
 typedef int load_scan_keys(void *data, const struct key_scan *scan, struct tg_errmsg *msg);
 
 /* Shared by all loads on a node. The pointers are borrowed. */
@@ -82,7 +83,7 @@ struct load_context {
     uint64_t json_body_bytes_max; /* for JSON bodies that must be parsed whole */
     uint64_t publish_wait_ms;     /* how long a committed load waits to become visible */
     size_t chunk_bytes;           /* parser buffer size; 0 for the format's default */
-    load_scan_keys *scan_keys;    /* may be NULL if no table has an AUTO_INCREMENT key */
+    load_scan_keys *scan_keys;    /* may be NULL without AUTO_INCREMENT keys and change events */
     void *scan_data;
     struct spool_space spools; /* of Parquet files */
 
@@ -121,7 +122,8 @@ struct load_result {
     enum txn_state existing; /* LOAD_LABEL_EXISTS: state of the label's transaction */
     char message[TG_ERRMSG_MAX];
     char first_error[256];
-    struct frame_header fatal_frame;       /* as in error_log */
+    struct frame_header fatal_frame; /* as in error_log */
+    bool lacks_row; /* for a placeholder; later events could make up for that (event_keys.h) */
     char error_file[ERROR_LOG_NAME_BYTES]; /* "" if there is no error log */
     bool on_loop;                          /* its rows were written without a worker */
     bool leased;                           /* it had no begin of its own */

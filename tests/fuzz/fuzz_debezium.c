@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/types/type_tree.h"
 #include "formats/convert/debezium.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -13,16 +14,24 @@ static const char *lookup(void *ctx, const char *name)
     return strcmp(name, "envelope") == 0 ? "debezium" : NULL;
 }
 
+static const struct type_node NESTED[] = {{{.kind = TYPE_MAP}, 5, ""},
+                                          {{.kind = TYPE_INT}, 1, ""},
+                                          {{.kind = TYPE_STRUCT}, 3, ""},
+                                          {{.kind = TYPE_ARRAY}, 2, "a"},
+                                          {{.kind = TYPE_DATE}, 1, ""}};
+
 static void decode(const struct json_value *message, uint8_t kind)
 {
     const struct schema_column columns[] = {
         {.name = "k", .type = {.kind = TYPE_INT}},
         {.name = "v", .type = {.kind = kind}, .nullable = true}};
+    const struct debezium_message keyed = {message, json_value_get(message, "key"), true};
     struct schema schema;
     struct load_options options;
     struct row_mapping mapping;
     struct buf out = BUF_INIT;
     struct tg_errmsg msg = {0};
+    const struct row_target *kept;
     struct json_doc *rows;
 
     schema_init(&schema);
@@ -33,10 +42,15 @@ static void decode(const struct json_value *message, uint8_t kind)
     schema.key_count = 1;
     TG_CHECK(load_options_parse(lookup, NULL, "L", &options, NULL) == 0);
     TG_CHECK(row_mapping_build(&schema, &options, 0, &mapping, NULL) == 0);
-    if (debezium_decode(&mapping, message, &out, &msg) == 0) {
+    if (kind == TYPE_VARIANT) { /* the decoder treats it as JSON, so it stands for a nested type */
+        mapping.targets[1].type = NESTED[0].type;
+        mapping.targets[1].tree = NESTED;
+    }
+    if (debezium_decode(&mapping, &keyed, &out, &kept, &msg) == 0) {
         TG_CHECK(json_doc_parse(out.data, out.len, NULL, &rows, NULL) == 0);
         for (size_t i = 0; i < json_value_count(json_doc_root(rows)); i++)
             TG_CHECK(i < 2 && json_value_get(json_value_at(json_doc_root(rows), i), "k") != NULL);
+        TG_CHECK(kept == NULL || json_value_count(json_doc_root(rows)) == 1);
         json_doc_close(rows);
     } else {
         TG_CHECK(msg.text[0] != '\0');
@@ -49,7 +63,8 @@ static void decode(const struct json_value *message, uint8_t kind)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const uint8_t KINDS[] = {TYPE_STRING, TYPE_FLOAT, TYPE_DOUBLE, TYPE_DATE, TYPE_JSON};
+    static const uint8_t KINDS[] = {TYPE_STRING, TYPE_FLOAT, TYPE_DOUBLE,
+                                    TYPE_DATE,   TYPE_JSON,  TYPE_VARIANT};
     struct json_doc *doc;
 
     if (json_doc_parse(data, size, NULL, &doc, NULL) != 0)

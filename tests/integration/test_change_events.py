@@ -5,6 +5,7 @@ import base64
 import contextlib
 import itertools
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -39,6 +40,17 @@ def test_plain_json_stores_no_placeholder(c):
     response = c.load_ok("plain", body, {"format": "json", "max_filter_ratio": "1"})
     assert (response["NumberFilteredRows"], response["UnknownFieldNames"]) == (4, "new")
     assert c.read("plain") == [rf"1,{PLACEHOLDER}s,\N,\N,2024-06-01"]
+
+
+def test_reports_cut_no_character(c):
+    c.create_table("cut", "k INT, n INT")
+    response = c.load_ok(
+        "cut",
+        lines({"k": 1, "n": "😀" * 20, "😀" * 20: 1}),
+        {"format": "json", "report_conversions": "true"},
+    )
+    assert response["UnknownFieldNames"] == "😀" * 15
+    assert response["Conversions"][0]["Example"] == "😀" * 9
 
 
 @pytest.mark.parametrize("model", ["UNIQUE", "DUPLICATE"])
@@ -79,6 +91,14 @@ def decimal(scale):
     return {"type": "bytes", "name": name, "parameters": {"scale": str(scale)}}
 
 
+def map_of(keys, values):
+    return {"type": "map", "keys": keys, "values": values}
+
+
+def struct_of(**fields):
+    return {"type": "struct", "fields": [{"field": name, **s} for name, s in fields.items()]}
+
+
 def event(op, after=None, before=None, v=TEXT):
     """`v` is the schema of that field, or None for an event without a schema."""
     payload = {"before": before, "after": after, "op": op}
@@ -114,6 +134,102 @@ def test_operations(c, together):
     assert rows_of(c, table) == [[0, "v0", 1], [1, None, 2], [4, "\\N", 3]]
 
 
+def change(op, k, n=0):
+    """An insert, a delete, or an update with a placeholder."""
+    row = {"k": k, "n": n, "v": PLACEHOLDER if op == "u" else "v"}
+    return event(op, row, row, v=None)
+
+
+def test_placeholder_needs_a_row(c):
+    table, expected = create(c), []
+    histories = ["".join(ops) for n in (1, 2, 3) for ops in itertools.product("cud", repeat=n)]
+    cases = list(enumerate(itertools.product(["", "c", "cd"], histories)))
+    c.load_ok(table, lines(*(change(op, k) for k, (old, _) in cases for op in old)), ENVELOPE)
+    accepted = []
+    for k, (old, new) in cases:
+        events = [change(op, k) for op in new]
+        if new[-1] == "u" and not (old + new).rstrip("u").endswith("c"):
+            tide.assert_load_failed(c.load(table, lines(*events), ENVELOPE), f"key ({k}); copy")
+            new = ""
+        else:
+            accepted += events
+        if (old + new).endswith(("c", "u")):
+            expected.append([k, "v", 0])
+    c.load_ok(table, lines(*accepted), ENVELOPE)
+    assert rows_of(c, table) == expected
+
+
+def test_placeholders_in_many_tablets_of_other_nodes(cluster):
+    c = cluster(1, 2)
+    c.sql("CREATE DATABASE d")
+    c.sql(
+        "CREATE TABLE d.t (k VARCHAR(9) NOT NULL, n INT NOT NULL, v STRING) UNIQUE KEY (k, n) "
+        "AUTO PARTITION BY LIST (n) () DISTRIBUTED BY HASH (k) BUCKETS 3 "
+        "PROPERTIES ('enable_unique_key_merge_on_write' = 'true', 'replication_num' = '1')"
+    )
+    keys = [(f"k-{k}", k % 2) for k in range(9000)]
+    c.load_ok("t", lines(*(change("c", *key) for key in keys)), ENVELOPE)
+    for step in 1, 997:
+        updates = [change("u", *key) for key in keys[::step]]
+        c.load_ok("t", lines(*updates), ENVELOPE)
+        for key in ("a", 0), ("k-500", 1), ("z", 1), ("k-1", 2):
+            body = lines(*updates, change("u", *key), change("u", "b"))
+            tide.assert_load_failed(c.load("t", body, ENVELOPE), f"key ({key[0]}, ...)")
+    assert c.sql("SELECT count(*), count(v) FROM d.t")["data"] == [[9000, 9000]]
+
+
+@pytest.mark.long
+def test_placeholder_waits_for_a_committed_row(cluster):
+    """The row is not visible while another table of its transaction lacks a replica."""
+    c = cluster(1, 3)
+    c.sql("CREATE DATABASE d")
+    table = create(c)
+    c.create_table("single", "k INT", buckets=3, replicas=1)
+    begin = {"txn_operation": "begin", "label": "both"}
+    txn = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", begin).json()["txn_id"]
+    join = {"txn_id": txn, "two_phase_commit": "true"}
+    c.load_ok(table, lines(change("c", 1)), ENVELOPE | join)
+    c.load_ok("single", lines(*range(99)), join | {"overwrite": "true"})
+    c.participants[2].kill()
+    with ThreadPoolExecutor() as pool:
+        pool.submit(c.commit, txn)
+        c.wait_load_state("both", "COMMITTED")
+        body, headers = lines(change("u", 1, 1)), ENVELOPE | {"label": "u"}
+        update = pool.submit(c.load, table, body, headers, node=c.participants[0].http)
+        assert c.wait_load_state("u", "PREPARE", "ABORTED") == "PREPARE"
+        c.participants[2].start()
+        assert update.result()["Status"] != "Fail"
+    tide.wait_until("it is visible", lambda: rows_of(c, table) == [[1, "v", 1]])
+
+
+@pytest.mark.long
+def test_job_pauses_at_a_placeholder_without_a_row(c, runs_kafka_client):
+    with contextlib.closing(kafka_mock.Broker()) as broker:
+        broker.create_topic(table := create(c))
+        events = [change("c", 1), change("u", 1, 1), change("u", 2, 2), change("u", 1, 3)]
+        broker.produce(table, map(lines, events), key='{"k":0}')
+        job = Job(c, broker.address, table, **ENVELOPE)
+        assert job.wait_paused("partition 0, offset 2: the field `v`")["Progress"] == {"0": "1"}
+        c.sql(f"INSERT INTO d.{table} VALUES (2, 'copied', 0)")
+        job.control("RESUME")
+        expected = [[1, "v", 3], [2, "copied", 2]]
+        job.wait("the rows are visible", lambda _: rows_of(c, table) == expected)
+        job.control("STOP")
+
+
+@pytest.mark.long
+def test_job_reads_on_to_the_delete_of_a_repeated_update(c, runs_kafka_client):
+    with contextlib.closing(kafka_mock.Broker()) as broker:
+        broker.create_topic(table := create(c))
+        broker.produce(table, [lines(change("u", 1))])
+        job = Job(c, broker.address, table, max_batch_rows=3, **ENVELOPE)
+        timeline = f"/api/d/{table}/_timeline"
+        job.wait("a batch fails", lambda _: "placeholder" in c.leader().get(timeline).text())
+        broker.produce(table, [lines(change("d", 1)), lines(change("c", 2))])
+        job.wait_keys([2])
+        job.control("STOP")
+
+
 def test_logical_types(c):
     cases = [
         (decimal(2), "1234", "-26588.24"),
@@ -138,9 +254,42 @@ def test_logical_types(c):
     assert [row[1] for row in rows_of(c, table)] == [case[2] for case in cases]
 
 
+DAY = named("time.Date")
+
+
+@pytest.mark.parametrize(
+    "column, schema, value, stored",
+    [
+        ("JSON", map_of(TEXT, decimal(2)), {"a": "1234", "b": None}, {"a": -26588.24, "b": None}),
+        ("MAP<STRING,DECIMAL(9,2)>", map_of(TEXT, decimal(2)), {"a": "1234"}, {"a": -26588.24}),
+        ("JSON", map_of(DAY, decimal(1)), [[1, "Dw=="]] * 2, [["1970-01-02", 1.5]] * 2),
+        ("MAP<DATE,INT>", map_of(DAY, DAY), [[0, 1], [1, 2]], {"1970-01-01": 1, "1970-01-02": 2}),
+        ("MAP<DECIMAL(2,1),DATE>", map_of(decimal(1), DAY), [["Dw==", 0]], {"1.5": "1970-01-01"}),
+        ("MAP<INT,INT>", map_of(DAY, DAY), [], {}),
+        (
+            "ARRAY<STRUCT<m:MAP<STRING,ARRAY<DATE>>,b:INT>>",
+            {"items": struct_of(B=named("data.Bits"), m=map_of(TEXT, {"items": DAY}))},
+            [{"B": "AAE=", "m": {"a": [0]}}],
+            [{"m": {"a": ["1970-01-01"]}, "b": 256}],
+        ),
+    ],
+)
+def test_logical_types_within_nested_values(c, column, schema, value, stored):
+    body = lines(event("c", {"k": 1, "v": value}, v=schema))
+    c.load_ok(table := create(c, column), body, ENVELOPE)
+    assert json.loads(c.sql(f"SELECT CAST(v AS STRING) FROM d.{table}")["data"][0][0]) == stored
+
+
 @pytest.mark.parametrize(
     "column, schema, value, error",
     [
+        ("MAP<STRING,INT>", None, {"a": "1234"}, "schemas.enable"),
+        ("MAP<STRING,INT>", map_of(TEXT, decimal(1)), {"a": "Dw=="}, "cannot hold the value"),
+        ("MAP<STRING,INT>", map_of(DAY, DAY), [[None, 1]], "a MAP cannot hold"),
+        ("ARRAY<INT>", map_of(TEXT, DAY), {"a": 1}, "nested differently"),
+        ("STRUCT<a:FLOAT>", struct_of(a={"type": "double"}), {"a": 0.123456789}, "more digits"),
+        ("STRUCT<a:INT>", struct_of(a=DAY, b=DAY), {"a": 1, "b": 1}, "its STRUCT lacks"),
+        ("JSON", map_of(DAY, decimal(1000)), [[0, "AA=="]] * 3000, "too long for any column"),
         ("DECIMAL(9,1)", decimal(2), "BNI=", "cannot hold the value exactly"),
         ("ARRAY<INT>", {"items": decimal(2)}, ["BNI="], "cannot hold the value exactly"),
         ("DATETIME(3)", named("time.MicroTimestamp"), 1, "cannot hold the value exactly"),
@@ -203,6 +352,29 @@ def test_job_pauses_exactly_at_the_event(c, runs_kafka_client):
         expected = [[1, None, None], [2, 300, None], [3, 3, None]]
         tide.wait_until("the rows are visible", lambda: rows_of(c, table) == expected)
         job.control("STOP")
+
+
+@pytest.mark.long
+def test_job_compares_the_keys_of_message_and_table(c, runs_kafka_client):
+    insert = lines({"op": "c", "after": {"k": 1, "n": 2, "v": 3}, "source": {"connector": "mysql"}})
+    cases = [
+        ('{"schema":{},"payload":{"k":1,"n":2,"v":3}}', "the field `v` is in the message's key"),
+        ('{"k":1,"v":3}', "the field `v` is in the message's key"),
+        ('{"n":2}', "the table's key has more columns"),
+        ("Struct{k=1,n=2}", "the message has no JSON key"),
+        (None, "the message has no JSON key"),
+    ]
+    with contextlib.closing(kafka_mock.Broker()) as broker:
+        jobs = []
+        for key, _ in cases:
+            broker.create_topic(table := next(NAMES))
+            c.sql(f"CREATE TABLE d.{table} (k INT, n INT, v INT, PRIMARY KEY (k, n))")
+            broker.produce(table, [insert], key='{"N":2,"k":1}')
+            broker.produce(table, [insert], key=key)
+            jobs.append(Job(c, broker.address, table, **ENVELOPE))
+        for job, (_, reason) in zip(jobs, cases):
+            assert job.wait_paused(f"offset 1: {reason}")["Statistic"]["loadedRows"] == 1
+            job.control("STOP")
 
 
 def test_sequence_column_discards_no_event(c):
