@@ -20,6 +20,7 @@ def test_single_node_keeps_its_rows(tmp_path):
     node = podman.Container("single", flags=flags)
     node.wait_healthy()
     assert podman.run("exec", node.id, "id", "-u") == "10001\n"
+    assert "tidegate-mirror" in podman.run("exec", node.id, "tidegate", "mirror", "--version")
     podman.run("exec", node.id, "tidegate", "sql", "CREATE DATABASE d")
     with pytest.raises(ConnectionRefusedError):  # it has no password
         tide.connect(f"{node.ip}:8030")
