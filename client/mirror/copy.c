@@ -78,6 +78,8 @@ static int produce(void *data, struct buf *out, uint64_t *rows)
     const int err = *m->stopping ? tg_fail(&m->msg, TG_CANCELED, "interrupted")
                                  : source_copy_next(&m->snapshot, &line, row, &copy->scratch);
 
+    if (err == TG_DATA_QUALITY)
+        return tg_wrap(&m->msg, err, "could not copy table %s", d->name);
     if (err != 0 || line.len == 0)
         return err;
     for (uint32_t i = 0; i < d->count && row->count == d->count; i++)

@@ -92,12 +92,12 @@ static bool is_taken(const struct mirror *m, const char *name)
     return target_find(&m->target, name).id != 0;
 }
 
-static bool is_being_freed(const struct mirror *m, const char *name)
+static const struct mirror_table *find_leaving(const struct mirror *m, const char *name)
 {
     FOR_EACH_TABLE (table, m)
         if (table->is_leaving && strcmp(table->name, name) == 0)
-            return true;
-    return false;
+            return table;
+    return NULL;
 }
 
 /* Tables that were changed together get the same position. */
@@ -111,12 +111,22 @@ static int set_altered_lsn(struct mirror *m, struct mirror_table *table)
     return err;
 }
 
+/* Only for a table that need not wait itself, so that tables that exchange names do not wait forever. */
+static bool awaits_name(const struct mirror *m, const struct mirror_table *table)
+{
+    const struct mirror_table *owner = find_leaving(m, table->next_name);
+
+    return mirror_table_follows(table) && owner != NULL &&
+           find_leaving(m, owner->next_name) == NULL;
+}
+
 /* If no table follows the stream, the backlog is skipped. */
 static bool may_leave(const struct mirror *m, const struct mirror_table *table)
 {
     return table->is_leaving &&
            (m->lsn >= table->altered_lsn || table->state == TABLE_SKIPPED ||
-            position_count(m, TABLE_CURRENT) + position_count(m, TABLE_ALTERING) == 0);
+            position_count(m, TABLE_CURRENT) + position_count(m, TABLE_ALTERING) == 0) &&
+           !awaits_name(m, table);
 }
 
 bool reconcile_is_due(const struct mirror *m)
@@ -249,7 +259,7 @@ static int compare_table(struct mirror *m, const PGresult *list, int row)
         return 0;
     }
     if (table->state == TABLE_SKIPPED) {
-        if (is_being_freed(m, name))
+        if (find_leaving(m, name) != NULL)
             return 0;
         if (table->definition == NULL && is_taken(m, name))
             return tg_fail(&m->msg, TG_INVALID,

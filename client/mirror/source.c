@@ -102,6 +102,8 @@ static const char CONDITIONS[] =
     "  THEN format('it is unlogged; run ALTER TABLE %s SET LOGGED', sql_name) "
     "WHEN NOT EXISTS (SELECT FROM col WHERE attrelid = t.oid AND is_sent) "
     "  THEN 'it has no columns' "
+    "WHEN (SELECT count(*) FROM col WHERE attrelid = t.oid AND is_sent) > 1024 "
+    "  THEN 'it has over 1024 columns; move some to another table' "
     "WHEN bad_name IS NOT NULL THEN format('the name of a column is reserved, has a control "
     "character or differs from another only in case; run ALTER TABLE %s RENAME %I TO ...', "
     "  sql_name, bad_name) "
@@ -192,6 +194,9 @@ static int fail(struct source *source)
 
     if (text == NULL || text[0] == '\0')
         text = "the server ended the stream";
+    if (state != NULL && (strcmp(state, "22021") == 0 || strcmp(state, "22P05") == 0))
+        return tg_fail(source->msg, TG_DATA_QUALITY,
+                       "%s; change that text in PostgreSQL and start the mirror again", text);
     return tg_fail(source->msg, may_pass ? TG_UNREACHABLE : TG_REFUSED, "PostgreSQL: %.*s",
                    (int)strcspn(text, "\n"), text);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A blocking connection to PostgreSQL, and the queries of its catalog.
- * Errors: TG_UNREACHABLE if a new connection may succeed, otherwise TG_REFUSED. */
+ * Errors: TG_UNREACHABLE if a new connection may succeed, TG_DATA_QUALITY for text that has no form
+ * in UTF-8, otherwise TG_REFUSED. */
 #ifndef TG_CLIENT_MIRROR_SOURCE_H
 #define TG_CLIENT_MIRROR_SOURCE_H
 

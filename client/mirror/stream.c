@@ -131,6 +131,17 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
     return err;
 }
 
+/* PostgreSQL can never send this change, and does not name its table. Only a copy of all gets past it. */
+static int skip_backlog(struct mirror *m)
+{
+    FOR_EACH_TABLE (table, m)
+        if (mirror_table_follows(table))
+            position_mark(table, TABLE_COPYING, "PostgreSQL could not send a change");
+    const int err = position_commit(m);
+    return err != 0 ? err
+                    : tg_fail(&m->msg, TG_STALE, "a change has text that has no form in UTF-8");
+}
+
 static int receive_batch(struct mirror *m, struct batch *batch)
 {
     const uint64_t started_ms = now_ms();
@@ -140,6 +151,8 @@ static int receive_batch(struct mirror *m, struct batch *batch)
         struct slice bytes;
         int err = source_receive(&m->stream, &bytes);
 
+        if (err == TG_DATA_QUALITY)
+            return skip_backlog(m);
         if (err != 0 || (bytes.len > 0 && (err = add_message(m, batch, bytes)) != 0))
             return err;
         if (batch->in_transaction)
@@ -300,7 +313,7 @@ int stream_follow(struct mirror *m, uint64_t end)
         batch = (struct batch){.end = end, .lsn = batch.lsn, .last = batch.last};
         if ((err = receive_batch(m, &batch)) == 0 && (err = reconcile_tables(m)) == 0)
             err = apply_batch(m, &batch);
-        if (err == 0 && reconcile_is_due(m))
+        while (err == 0 && reconcile_is_due(m))
             err = reconcile_tables(m);
         if (m->spill != NULL)
             fclose(m->spill);

@@ -269,6 +269,7 @@ CHANGES = {
     ),
     "rename_table": ("ALTER TABLE t RENAME TO u; DELETE FROM u WHERE k = 3", ""),
     "rename_rewritten": ("ALTER TABLE t ALTER a TYPE bigint; ALTER TABLE t RENAME TO u", "u"),
+    "rename_chain": ("ALTER TABLE p RENAME TO old; ALTER TABLE t RENAME TO p", ""),
     "drop_table": ("DROP TABLE t", ""),
     "truncate": ("TRUNCATE t; INSERT INTO t VALUES (3)", ""),
     "truncate_only": ("TRUNCATE t", ""),
@@ -575,6 +576,27 @@ def test_value_that_cannot_be_stored(m, kind, value, flag):
     m.source("UPDATE t SET k = 8")
     m.run("--verify")
     assert m.target("SELECT * FROM t") == [[8, value.strip("'") if flag == "--as-text" else None]]
+
+
+def test_text_that_is_not_unicode(m):
+    m.postgres.sql(f"DROP DATABASE {m.db}")
+    m.postgres.sql(f"CREATE DATABASE {m.db} ENCODING WIN1252 TEMPLATE template0")
+    m.source("CREATE TABLE t (k int PRIMARY KEY, v text)")
+    m.sync()
+    m.source("INSERT INTO t VALUES (1, 'é'), (2, chr(129))")
+    assert re.search("tidegate: could not copy table t: .*0x81", m.run("--once", status=1))
+    m.source("UPDATE t SET v = '' WHERE k = 2")
+    m.sync()
+    m.source(WRITE)
+    assert not m.sync()
+
+
+def test_table_with_too_many_columns(m):
+    m.source(f"CREATE TABLE w (k int PRIMARY KEY, {','.join(f'c{i} int' for i in range(1024))})")
+    m.source(TABLE)
+    assert "public.w is not mirrored: it has over 1024 columns" in m.run("--once")
+    m.source("ALTER TABLE w DROP c0")
+    assert m.sync() == {"w"}
 
 
 def test_replica_identity(m):
