@@ -139,6 +139,12 @@ static int load_new_table(struct copy *copy, struct mirror_table *table)
         TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
         err = target_sql(&m->target, "ALTER TABLE", table->name, buf_cstr(&text), NULL);
         buf_close(&text);
+        if (err == 0)
+            log_warn(
+                "mirror",
+                "table %s was replaced by a new one, which an export of the database writes to "
+                "a new folder; find it through the catalog or _tidegate/set.json",
+                table->name);
     }
     table->id = id;
     table->version = 0;
