@@ -78,6 +78,8 @@ static int produce(void *data, struct buf *out, uint64_t *rows)
     const int err = *m->stopping ? tg_fail(&m->msg, TG_CANCELED, "interrupted")
                                  : source_copy_next(&m->snapshot, &line, row, &copy->scratch);
 
+    if (err == TG_DATA_QUALITY)
+        return tg_wrap(&m->msg, err, "could not copy table %s", d->name);
     if (err != 0 || line.len == 0)
         return err;
     for (uint32_t i = 0; i < d->count && row->count == d->count; i++)
@@ -137,6 +139,12 @@ static int load_new_table(struct copy *copy, struct mirror_table *table)
         TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
         err = target_sql(&m->target, "ALTER TABLE", table->name, buf_cstr(&text), NULL);
         buf_close(&text);
+        if (err == 0)
+            log_warn(
+                "mirror",
+                "table %s was replaced by a new one, which an export of the database writes to "
+                "a new folder; find it through the catalog or _tidegate/set.json",
+                table->name);
     }
     table->id = id;
     table->version = 0;
