@@ -63,7 +63,7 @@ struct decoder {
     struct tg_errmsg *msg;
 };
 
-/* A member of an object in a schema, or NULL. */
+/* A member of a small object, such as one in a schema. NULL if there is none, or the object is large. */
 static const struct json_value *member(const struct json_value *schema, const char *name)
 {
     return json_value_count(schema) <= SCHEMA_MEMBERS_MAX ? json_value_get(schema, name) : NULL;
@@ -576,8 +576,8 @@ static int put_image(struct decoder *d, const struct json_value *schema,
 static const struct json_value *unwrap(const struct json_value *document,
                                        const struct json_value **schema)
 {
-    const struct json_value *payload = json_value_get(document, "payload"),
-                            *given = json_value_get(document, "schema");
+    const struct json_value *payload = member(document, "payload"),
+                            *given = member(document, "schema");
 
     if (payload == NULL || json_value_count(document) != 1u + (given != NULL) ||
         (json_value_kind(payload) != JSON_OBJECT && json_value_kind(payload) != JSON_NULL))

@@ -29,7 +29,7 @@ struct json_parser {
     size_t from;
     size_t cut;          /* start of the text that was handed over, or 0 */
     size_t message_left; /* see frame_next */
-    struct slice key;    /* likewise */
+    struct slice key;    /* likewise; zeroed once it is parsed into key_doc */
     size_t line_left;    /* the rest of a line that has several objects */
     bool at_start;
     bool broken;
@@ -40,7 +40,7 @@ struct json_parser {
         searched; /* body offset up to which no multi-line document starts; avoids rescanning */
     enum array_state array_state;
     struct json_pool *pool;
-    struct json_doc *doc;
+    struct json_doc *doc, *key_doc;
     /* An array in the current document that has elements left for the next batch. */
     bool in_array;
     bool root_per_element; /* json_root applies to each element, not to the document */
@@ -82,6 +82,7 @@ void json_parser_close(struct json_parser *parser)
     if (parser == NULL)
         return;
     json_doc_close(parser->doc);
+    json_doc_close(parser->key_doc);
     json_pool_close(parser->pool);
     json_rows_close(parser->rows);
     buf_close(&parser->event);
@@ -201,15 +202,19 @@ static int add_event(struct json_parser *p, struct slice line)
     struct debezium_message message = {.value = json_doc_root(p->doc),
                                        .is_from_kafka = p->mode == MESSAGES};
     const struct row_target *kept;
-    struct json_doc *key = NULL;
     struct tg_errmsg reason;
 
-    if (p->key.len > 0 && json_doc_parse(p->key.data, p->key.len, NULL, &key, NULL) == TG_NOMEM)
-        return TG_NOMEM;
-    message.key = key != NULL ? json_doc_root(key) : NULL;
+    if (p->key.data != NULL) { /* once for a message, which may have millions of documents */
+        json_doc_close(p->key_doc);
+        p->key_doc = NULL;
+        if (p->key.len > 0 &&
+            json_doc_parse(p->key.data, p->key.len, NULL, &p->key_doc, NULL) == TG_NOMEM)
+            return TG_NOMEM;
+        p->key = (struct slice){0};
+    }
+    message.key = p->key_doc != NULL ? json_doc_root(p->key_doc) : NULL;
     buf_clear(&p->event);
     int err = debezium_decode(p->mapping, &message, &p->event, &kept, &reason);
-    json_doc_close(key);
     if (err == TG_SYNTAX)
         return json_rows_add_bad(p->rows, excerpt(line), "%s", reason.text);
     if (err == TG_INVALID)

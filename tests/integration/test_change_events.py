@@ -377,6 +377,18 @@ def test_job_compares_the_keys_of_message_and_table(c, runs_kafka_client):
             job.control("STOP")
 
 
+@pytest.mark.long
+def test_large_key_of_a_message_with_many_documents(c, runs_kafka_client):
+    """Parsing the key for each document would take many minutes."""
+    with contextlib.closing(kafka_mock.Broker()) as broker:
+        broker.create_topic(table := create(c))
+        values = ['{"payload":null}' * 30_000 + lines(change("c", k)) for k in range(4)]
+        broker.produce(table, values, key='{"k":[' + "0," * 240_000 + "0]}")
+        job = Job(c, broker.address, table, **ENVELOPE)
+        job.wait_keys(range(4))
+        job.control("STOP")
+
+
 def test_sequence_column_discards_no_event(c):
     c.sql(
         "CREATE TABLE d.ordered (k INT, n INT) UNIQUE KEY (k) PROPERTIES "
