@@ -332,10 +332,11 @@ def wait_rejected(c, count, table="bad"):
 )
 def test_rejected_messages_are_kept(cluster, broker, format, good, bad):
     c = with_rejected_table(cluster())
-    values = [bad[i % 3] + " " * i if i % 2 else good % i for i in range(1500)]  # several chunks
+    # Several chunks. The last message is good, so its row shows that all have been read.
+    values = [bad[i % 3] + " " * i if i % 2 else good % i for i in range(1501)]
     broker.produce("t", values, partition=1)
-    job = start(c, broker.address, "t", format=format, rejected_table="bad", max_batch_rows=1500)
-    assert '"rejected_table":"bad"' in job.wait_keys(range(0, 1500, 2))["JobProperties"]
+    job = start(c, broker.address, "t", format=format, rejected_table="bad", max_batch_rows=1501)
+    assert '"rejected_table":"bad"' in job.wait_keys(range(0, 1501, 2))["JobProperties"]
     assert wait_rejected(c, 0) == [(1, i, values[i]) for i in range(1, 1500, 2)]
     [[name, reason]] = c.sql("SELECT job, reason FROM d.bad WHERE kafka_offset = 3")["data"]
     assert name == "t" and reason.startswith("column(k)")
