@@ -10,7 +10,7 @@
 enum {
     BATCH_MS = 200,
     IDLE_BATCH_MS = 1000,
-    BACKLOG_MS = 3000, /* with this much lag, a batch lasts as long */
+    BACKLOG_MS = 3000, /* with this much lag, a batch may last as long */
     IDLE_SAVE_MS = 10000,
     REPORT_MS = 60000,
     MEMORY_BYTES = 32 << 20 /* of all spools */
@@ -20,7 +20,8 @@ struct batch {
     uint64_t end;
     uint64_t lsn; /* all commits before it have been received */
     struct source_commit last;
-    size_t bytes; /* in memory */
+    uint64_t apply_ms; /* that the previous batch took */
+    size_t bytes;      /* in memory */
     bool in_transaction, has_changes, has_commit;
     uint32_t announced; /* the table of the previous message, if that was a RELATION */
 };
@@ -142,6 +143,15 @@ static int skip_backlog(struct mirror *m)
                     : tg_fail(&m->msg, TG_STALE, "a change has text that has no form in UTF-8");
 }
 
+/* While a short batch is applied, PostgreSQL can go on decoding into the socket's buffers. So even with a
+ * backlog, batches grow only if applying one takes long, as it does with many tables. */
+static uint64_t batch_ms(const struct mirror *m, const struct batch *batch)
+{
+    if (!batch->has_changes)
+        return IDLE_BATCH_MS;
+    return m->lag_ms < BACKLOG_MS ? BATCH_MS : MIN(MAX(2 * batch->apply_ms, BATCH_MS), BACKLOG_MS);
+}
+
 static int receive_batch(struct mirror *m, struct batch *batch)
 {
     const uint64_t started_ms = now_ms();
@@ -158,10 +168,7 @@ static int receive_batch(struct mirror *m, struct batch *batch)
         if (batch->in_transaction)
             continue;
         const uint64_t ms = now_ms();
-        if (batch->lsn >= batch->end || m->spill != NULL ||
-            ms - started_ms >= (!batch->has_changes      ? IDLE_BATCH_MS
-                                : m->lag_ms < BACKLOG_MS ? BATCH_MS
-                                                         : BACKLOG_MS))
+        if (batch->lsn >= batch->end || m->spill != NULL || ms - started_ms >= batch_ms(m, batch))
             return 0;
         if (ms - asked_ms >= BATCH_MS / 4 && batch->end != UINT64_MAX) {
             asked_ms = ms;
@@ -310,9 +317,13 @@ int stream_follow(struct mirror *m, uint64_t end)
     int err = open_stream(m);
 
     while (err == 0 && m->lsn < end && (is_exact || position_count(m, TABLE_COPYING) == 0)) {
-        batch = (struct batch){.end = end, .lsn = batch.lsn, .last = batch.last};
-        if ((err = receive_batch(m, &batch)) == 0 && (err = reconcile_tables(m)) == 0)
+        batch = (struct batch){
+            .end = end, .lsn = batch.lsn, .last = batch.last, .apply_ms = batch.apply_ms};
+        err = receive_batch(m, &batch);
+        const uint64_t received_ms = now_ms();
+        if (err == 0 && (err = reconcile_tables(m)) == 0)
             err = apply_batch(m, &batch);
+        batch.apply_ms = now_ms() - received_ms;
         while (err == 0 && reconcile_is_due(m))
             err = reconcile_tables(m);
         if (m->spill != NULL)
