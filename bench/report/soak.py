@@ -33,7 +33,7 @@ KEY_BYTES, ROW_BYTES = 36, 211  # as in bench_soak.c
 SLOW_TABLES, SLOW_INTERVAL_S, SLOW_CLIENTS = 1000, 30, 10
 GET_INTERVAL_S = 0.05
 BUCKETS_BEFORE, BUCKETS_AFTER = 10, 16
-REBUCKET_AT = float(os.environ.get("SOAK_REBUCKET_AT", 0.25))  # share of the keys
+REBUCKET_AT = 0.25  # share of the keys
 RETENTION_S = 60  # RocksDB keeps no history
 TABLE = datasets.Dataset(
     "soak", datasets.columns("id CHAR(36), n BIGINT, payload VARCHAR(160)"), ("id",), "id"
