@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/knob.h"
+#include "common/base/memory_account.h"
 #include "participant/read/feed_text.h"
 #include "participant/read/table_diff.h"
 
@@ -29,7 +30,11 @@ struct lookahead {
     bool complete;
 };
 
+/* An estimate for a column's terms and output format. A database's feed opens many tables at once. */
+enum { COLUMN_BYTES = 384 };
+
 struct table_feed {
+    struct memory_charge memory;
     struct feed_context *context;
     const struct read_request *request;
     struct feed_page *page;
@@ -436,6 +441,8 @@ int table_feed_open(struct feed_context *context, const struct msg_read_point_re
         .point = point,
         .text = {
             .point = point, .terms = &f->loaded.terms, .table = name, .out = &context->page.text}};
+    if (!memory_charge_set(&f->memory, sizeof *f + point->schema.column_count * COLUMN_BYTES))
+        return TG_NOMEM;
     int err = view_open(f, &f->loaded);
     if (err == 0)
         err = view_open(f, &f->images);
@@ -452,5 +459,6 @@ void table_feed_close(struct table_feed *f)
     buf_close(&f->last_key);
     free(f->lookaheads);
     free(f->written);
+    (void)memory_charge_set(&f->memory, 0);
     free(f);
 }
