@@ -2,6 +2,8 @@
 /* Reads the limits of the machine and of the control group. */
 #include "common/base/machine.h"
 
+#include <fcntl.h>
+#include <pthread.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -136,11 +138,21 @@ unsigned machine_cpus(void)
     return (unsigned)MIN(quota, allowed);
 }
 
+/* The file stays open, so that a shortage of descriptors cannot change what is measured. */
+static int schedstat_fd;
+
+static void open_schedstat(void)
+{
+    schedstat_fd = open("/proc/self/schedstat", O_RDONLY | O_CLOEXEC);
+}
+
 uint64_t machine_main_thread_busy_us(void)
 {
-    char text[96], *rest;
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    char text[96] = "", *rest;
 
-    if (!read_system_file(NULL, "/proc/self/schedstat", text, sizeof text))
+    pthread_once(&once, open_schedstat);
+    if (pread(schedstat_fd, text, sizeof text - 1, 0) <= 0)
         return (uint64_t)clock(); /* POSIX fixes its unit at a microsecond */
     const uint64_t ran_ns = strtoull(text, &rest, 10);
     return (ran_ns + strtoull(rest, NULL, 10)) / 1000;

@@ -149,6 +149,7 @@ struct watchdog *watchdog_open(struct loop *loop, struct sync_times (*syncs)(voi
 
     w->syncs = syncs;
     w->data = data;
+    w->busy_ms = machine_main_thread_busy_us() / 1000;
     w->log_item = (struct thread_pool_item){.run = write_log, .data = w};
     w->timer = loop_timer_open(loop, on_turn, w);
     loop_timer_start(w->timer, 0, WATCHDOG_TICK_MS);

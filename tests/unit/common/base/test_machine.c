@@ -6,9 +6,11 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <errno.h>
 #include <sched.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/resource.h>
 
 #include "common/base/machine.h"
 
@@ -80,12 +82,30 @@ static void test_affinity(void **state)
     assert_int_equal(machine_cpus(), 1);
 }
 
+/* The fallback counts other times, so a change to it would make the figure jump. */
+static void test_busy_time_needs_no_free_descriptor(void **state)
+{
+    struct rlimit limit;
+
+    (void)state;
+    const uint64_t before_us = machine_main_thread_busy_us();
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, limit.rlim_max}), 0);
+    errno = 0;
+    const uint64_t during_us = machine_main_thread_busy_us();
+    const int code = errno;
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
+    assert_int_not_equal(code, EMFILE);
+    assert_in_range(during_us, before_us, machine_main_thread_busy_us());
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_memory),
         cmocka_unit_test(test_cpu_quota),
         cmocka_unit_test(test_affinity),
+        cmocka_unit_test(test_busy_time_needs_no_free_descriptor),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
