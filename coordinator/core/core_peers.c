@@ -310,8 +310,10 @@ void core_peers_open(struct coordinator_core *core)
                                       .bootstrap_id = core->options.bootstrap_id,
                                       .on_update = on_peer_status,
                                       .data = core};
-    core->links = (struct link_watch){
-        .network = core->env.network, .clock = core->env.clock, .busy_us = core->env.busy_us};
+    core->links = (struct link_watch){.network = core->env.network,
+                                      .clock = core->env.clock,
+                                      .busy_us = core->env.busy_us,
+                                      .health = &core->health};
     if (own != NULL)
         core->dispatch.own = *own;
     memcpy(core->peers.message.rpc, core->dispatch.own.rpc, ADDRESS_BYTES);

@@ -61,6 +61,17 @@ static void measure(struct link_probe *probe, uint64_t busy_now_us, bool respond
     report->silent = 0;
 }
 
+/* The leader's other pings share a connection with publishes, whose packets make TCP repeat a lost
+ * one early. On this idle connection, every loss shows as a pause. */
+static void report_pause(const struct link_probe *probe)
+{
+    struct health_speed *speed = health_speed(probe->watch->health, (node_id)probe->report.id);
+    const uint64_t now_us = clock_monotonic_us(probe->watch->clock);
+
+    if (speed != NULL)
+        latency_peak_add(&speed->pause, now_us - probe->sent_us, now_us);
+}
+
 /* A refusal serves as well as a response, so any release can be pinged. With TG_STALE, a participant says
  * that its own connections do not reach the leader. */
 static void on_reply(void *data, const struct rpc_reply *reply)
@@ -73,6 +84,8 @@ static void on_reply(void *data, const struct rpc_reply *reply)
     probe->in_flight = false;
     probe->report.uneven |= !responded;
     measure(probe, busy_us(probe->watch), responded);
+    if (responded && probe->watch->leads && probe->report.to_participant)
+        report_pause(probe);
 }
 
 static struct link_probe *find_probe(struct link_watch *watch, bool to_participant, uint64_t id)

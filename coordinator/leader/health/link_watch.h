@@ -4,17 +4,19 @@
 #define TG_COORDINATOR_LEADER_HEALTH_LINK_WATCH_H
 
 #include "common/base/clock.h"
+#include "coordinator/leader/health/health.h"
 #include "coordinator/leader/health/peer_status.h"
 #include "coordinator/leader/link/network.h"
 #include "coordinator/machine/state/state.h"
 
 enum { LINK_SAMPLES = 12 };
 
-/* Set the first three fields and zero the rest. It must outlive the network's calls. */
+/* Set the first four fields and zero the rest. It must outlive the network's calls. */
 struct link_watch {
     struct network *network;
     struct clock *clock;
     uint64_t (*busy_us)(void); /* see struct coordinator_env */
+    struct health *health;     /* receives the times of a leader's pings to participants */
     bool leads;                /* the owner keeps it up to date */
 
     uint64_t round, tick_us, tick_busy_us;

@@ -202,6 +202,22 @@ static void test_pause_between_hand_overs_spreads_and_ends(void **state)
     assert_int_equal(w.nodes[3].peers.hand_over_us, until_ms * 1000);
 }
 
+static void test_lost_packets_are_evidence_against_a_participant(void **state)
+{
+    static struct health health = {.speed_count = 2, .speeds = {{.node = 4}, {.node = 5}}};
+
+    (void)state;
+    EXPECT(0, 0, .peers = 0);
+    w.fault = (struct fault){.nodes = N5, .peers = N1, .loss_percent = 100};
+    w.nodes[1].watch.health = &health;
+    w.nodes[1].watch.leads = true;
+    w.self = 1;
+    for (const uint64_t until_ms = w.ms + 1000; w.ms < until_ms; w.ms++)
+        step(&w.nodes[1]);
+    assert_int_equal(health.speeds[0].pause.us, 1000);
+    assert_int_equal(health.speeds[1].pause.us, 201000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -209,6 +225,7 @@ int main(void)
         cmocka_unit_test(test_sick_follower_is_only_named),
         cmocka_unit_test(test_flapping_link_is_named_until_it_recovers),
         cmocka_unit_test(test_nobody_is_the_odd_one),
+        cmocka_unit_test(test_lost_packets_are_evidence_against_a_participant),
         cmocka_unit_test(test_pause_between_hand_overs_spreads_and_ends),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
