@@ -551,10 +551,12 @@ int run_build(const struct run_build *build, struct manifest_edit *edit, struct 
         err = TG_CORRUPT;
     if (err == 0)
         err = builder_init(b, edit);
+    run_store_count_builds(build->store, 1);
     if (err == 0)
         err = write_rows(b, msg);
     for (int i = 0; i < TO_NOWHERE && err == 0; i++)
         err = finish_part(b, &b->parts[i], msg);
+    run_store_count_builds(build->store, -1);
     if (err == 0 && b->cleans && b->run->newest.rows + b->run->history.rows < build->rows)
         err = check_output(b, msg);
     builder_free(b);

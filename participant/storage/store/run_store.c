@@ -131,12 +131,26 @@ static int apply_extents(void *data, struct lmdb_txn *txn)
     return txn->err;
 }
 
+void run_store_count_builds(struct store *store, int change)
+{
+    atomic_fetch_add(&store->run_builds, change);
+}
+
+/* On a slow disk, the writes of all builds end up in one commit. */
+static uint64_t yielding_bytes(struct store *store)
+{
+    const struct write_pace pace = rowset_store_pace(store);
+    const int builds =
+        pace.batch_bytes < STORE_WRITER_BATCH_BYTES ? atomic_load(&store->run_builds) : 1;
+
+    return write_pace_background_bytes(&pace) / (uint64_t)MAX(builds, 1);
+}
+
 static int write_extents(struct store *store, const struct rowset_meta *meta, struct buf *pending,
                          unsigned flags)
 {
     bool finish = flags & RUN_FINISH;
-    const struct write_pace pace = rowset_store_pace(store);
-    const uint64_t most = flags & RUN_YIELDS ? write_pace_background_bytes(&pace) : UINT64_MAX;
+    const uint64_t most = flags & RUN_YIELDS ? yielding_bytes(store) : UINT64_MAX;
     const size_t step = MAX(MIN(most, RUN_WRITE_BYTES) / EXTENT_64K_BYTES, 1) * EXTENT_64K_BYTES;
     struct extents self = {.meta = meta, .offset = meta->bytes - pending->len};
     size_t partial = pending->len % EXTENT_64K_BYTES;

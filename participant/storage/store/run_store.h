@@ -17,6 +17,10 @@ enum run_flags {
     RUN_YIELDS = 4    /* yields to loads, with smaller transactions on a slow disk */
 };
 
+/* Call with 1 before writing a run with RUN_YIELDS, and with -1 afterwards. The runs that are being
+ * built divide compaction's share of a slow disk between them. */
+void run_store_count_builds(struct store *store, int change);
+
 /* Returns TG_NOSPACE unless `bytes` can be written and, without RUN_RECLAIMS, leave ample space for
  * loads. */
 int run_store_check_space(struct store *store, uint64_t bytes, unsigned flags);

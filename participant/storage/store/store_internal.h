@@ -46,6 +46,7 @@ struct store {
     struct store_options options;
     struct disk_reserve *disk;
     atomic_uint_fast64_t run_bytes_in_flight; /* extents that passed or await the space check */
+    atomic_int run_builds;                    /* flushes and merges in progress */
     struct sync_watch syncs;
     struct lmdb_env meta;
     struct lmdb_env blocks[BLOCK_CLASSES];

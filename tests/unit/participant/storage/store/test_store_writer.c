@@ -427,14 +427,45 @@ static void test_later_work_starves_no_waiter(void **state)
     gate_open_and_wait(&gates[1], 1);
 }
 
+static void test_nothing_is_deferred_ahead_of_a_long_queue(void **state)
+{
+    struct fixture *fixture = *state;
+    struct gate gate;
+    struct put_work items[2];
+
+    store_writer_stop(fixture->writer);
+    lmdb_env_close(&fixture->env);
+    assert_int_equal(lmdb_env_open(&fixture->env, fixture->dir.path, "large", 1 << 28, NULL), 0);
+    assert_int_equal(lmdb_env_database(&fixture->env, "db", &fixture->db), 0);
+    fixture->writer = store_writer_start(&fixture->env, QUEUE_BYTES);
+    gate_init(&gate);
+    init_work(&items[0], fixture, &gate, 0);
+    init_work(&items[1], fixture, &gate, 1);
+    items[0].holds = true;
+    items[1].work.bytes = STORE_WRITER_BATCH_BYTES / 2;
+    assert_int_equal(store_writer_submit(fixture->writer, &items[0].work), 0);
+    gate_wait_entered(&gate);
+    const bool before = store_writer_can_defer(fixture->writer, 100);
+    assert_int_equal(store_writer_submit(fixture->writer, &items[1].work), 0);
+    const bool during = store_writer_can_defer(fixture->writer, 100);
+    gate_open_and_wait(&gate, 2);
+    assert_true(before);
+    assert_false(during);
+    assert_true(store_writer_can_defer(fixture->writer, 100));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_queued_work_items_share_txn),   TEST(test_failed_work_is_isolated),
-        TEST(test_map_full_work_is_isolated),     TEST(test_full_map_can_be_emptied),
-        TEST(test_backpressure_and_hard_limit),   TEST(test_work_completes_after_sync),
-        TEST(test_later_work_starves_no_waiter),  TEST(test_work_completes_after_sync),
+        TEST(test_queued_work_items_share_txn),
+        TEST(test_failed_work_is_isolated),
+        TEST(test_map_full_work_is_isolated),
+        TEST(test_full_map_can_be_emptied),
+        TEST(test_backpressure_and_hard_limit),
+        TEST(test_work_completes_after_sync),
+        TEST(test_later_work_starves_no_waiter),
+        TEST(test_nothing_is_deferred_ahead_of_a_long_queue),
         TEST(test_filling_holes_keeps_the_floor),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
