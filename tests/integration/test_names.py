@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Loads, jobs, reads of the past and feeds while a name goes to another table (rule 15)."""
+"""Loads, jobs, reads of the past and feeds while a name goes to another table.
+
+This is rule 15 (objects are referenced by id, and their names are checked)."""
 
 import json
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Replicas that lag, are corrupt or are lost: repair, scrubbing, --rejoin and declare-lost.
 
-These are rules 3, 4 and 13 in docs/internals/transactions.md."""
+These are rule 3 (lagging replicas do not count), rule 4 (a commit always finishes) and rule 13
+(stale participants are fenced) in docs/internals/transactions.md."""
 
 import contextlib
 import functools

@@ -410,7 +410,8 @@ static void check_redundancy(struct sim_check *check, const struct table *table)
     }
 }
 
-/* Rule 26. Call it for each new state, before the model records that. */
+/* Rule 26 (only a purge deletes what was dropped). Call it for each new state, before the model
+ * records that. */
 static void check_recycle_bin(struct sim_check *check, const struct state *state,
                               struct check_table *model)
 {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks the load leases of the applied states (rules 10 and 24). */
+/* Checks the load leases of the applied states (rule 10: only the log authorizes garbage
+ * collection; rule 24: a leased id begins once). */
 #ifndef TG_TESTS_SIM_SIM_CHECK_LEASES_H
 #define TG_TESTS_SIM_SIM_CHECK_LEASES_H
 

@@ -440,7 +440,7 @@ static void change_members(struct sim_nemesis *nemesis)
 
 /* ---- scheduling ---- */
 
-/* ---- visible versions that are not bound (rule 23) ---- */
+/* ---- visible versions that are not bound (rule 23: visible before bound) ---- */
 
 /* A tablet whose latest version is visible, and which no running participant has bound. */
 static const struct tablet *find_unbound(const struct sim_nemesis *nemesis,

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reserves one table after another, as an UPDATE does after repeated conflicts (rule 31), and releases
- * some early. So all other checks also cover commits that were held back. */
+/* Reserves one table after another, as an UPDATE does after repeated conflicts (rule 31: a
+ * reservation only delays), and releases some early. So all other checks also cover commits that
+ * were held back. */
 #ifndef TG_TESTS_SIM_SIM_RESERVATIONS_H
 #define TG_TESTS_SIM_SIM_RESERVATIONS_H
 

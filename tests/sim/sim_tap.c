@@ -250,7 +250,7 @@ static const struct tablet *find_tablet(const struct sim_participant *participan
     return tablet != NULL && !tablet->table->purged ? tablet : NULL;
 }
 
-/* A report must not count a replica that refused the seal (rule 6). */
+/* A report must not count a replica that refused the seal (rule 6: seals are atomic). */
 static void check_report(struct sim_participant *participant, struct slice header)
 {
     struct msg_load_done report;

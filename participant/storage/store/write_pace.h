@@ -12,8 +12,8 @@
 enum { WRITE_PACE_MS = 250, WRITE_PACE_BYTES_MIN = 256 * 1024 };
 
 struct write_pace {
-    uint64_t batch_bytes; /* that one transaction should hold */
-    uint64_t commit_ms;   /* that a commit of hardly any data takes */
+    uint64_t batch_bytes; /* the most that one transaction should hold */
+    uint64_t commit_ms;   /* the duration of a commit with hardly any data */
     /* After a long commit, the next is kept small, to tell slow syncs from low bandwidth. */
     bool is_probing;
     uint64_t last_bytes, last_ms;

@@ -39,7 +39,7 @@ static void test_csv_load(void **state)
     assert_int_equal(f.world.done.tablets[0].sealed, 1);
     assert_int_equal(f.world.done.tablets[0].rows, 4);
     assert_int_equal(f.world.messages[1], 1);           /* pieces and seal together */
-    assert_int_equal(f.world.noted_us, FAKE_CLOSED_US); /* rule 28 */
+    assert_int_equal(f.world.noted_us, FAKE_CLOSED_US); /* rule 28 (an old log is not served) */
     assert_int_equal(f.result.txn, FAKE_TXN);
     teardown(&f);
 }
@@ -350,7 +350,7 @@ static void test_stop_request_aborts(void **state)
 static void test_unconfirmed_abort_is_unknown(void **state)
 {
     struct fixture f;
-    (void)state; /* rule 11 */
+    (void)state; /* rule 11 (an unknown outcome is not a failure) */
     setup(&f, KEY_DUPLICATE, 1, "k INT", 1);
     f.read_err = TG_CLOSED;
     f.world.fail_err = TG_FENCED;

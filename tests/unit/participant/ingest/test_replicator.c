@@ -192,7 +192,7 @@ static void test_stalled_replica_is_dropped(void **state)
 {
     struct fixture f;
     struct tg_errmsg msg = {0};
-    (void)state; /* rule 20 */
+    (void)state; /* rule 20 (a slow replica cannot stall a load) */
     setup(&f, false);
     f.world.silent[3] = true;
     for (int i = 0; i < 6; i++)
@@ -254,7 +254,7 @@ static void test_lagging_replica_is_skipped(void **state)
 {
     struct fixture f;
     struct tg_errmsg msg = {0};
-    (void)state; /* rule 3 */
+    (void)state; /* rule 3 (lagging replicas do not count) */
     setup(&f, false);
     for (uint32_t b = 0; b < BUCKETS; b++)
         f.plan.tablets[b].lagging = 2;

@@ -183,8 +183,8 @@ static void test_move_to_dead_node_abandoned(void **state)
     assert_int_equal(f->steps[0].reason, MOVE_GAVE_UP);
 }
 
-/* A transaction begun under an older placement pins the old replica of its tablets only (rule 17 in
- * docs/internals/transactions.md). */
+/* A transaction begun under an older placement pins the old replica of its tablets only (rule 17:
+ * placement changes have an epoch). */
 static void test_open_txn_blocks_removal(void **state)
 {
     struct fixture *f = *state;

@@ -477,7 +477,7 @@ static void test_wrong_response_length_is_ignored(void **state)
     assert_int_equal(state_of(f, txn), TXN_COMMITTED);
 }
 
-/* ---- Visible before it is published (rule 23) ---- */
+/* ---- Visible before it is published (rule 23: visible before bound) ---- */
 
 static void tick(struct fixture *f, uint64_t ms)
 {

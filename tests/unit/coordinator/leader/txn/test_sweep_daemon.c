@@ -78,7 +78,7 @@ static void test_follower_does_not_sweep(void **state)
     fake_consensus_set_leader(f->scene.fake, false);
     fake_clock_advance_ms(&f->scene.clock, 7200000);
     daemon_run(f->daemon);
-    /* Time without a leader does not count (rule 9). */
+    /* Time without a leader does not count (rule 9: timeouts use elapsed time). */
     fake_consensus_set_leader(f->scene.fake, true);
     daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);

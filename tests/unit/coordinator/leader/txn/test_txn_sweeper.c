@@ -116,7 +116,8 @@ static void test_prepare_timeout(void **state)
     assert_int_equal(f->sweep.aborts[0].txn, txn);
     assert_int_equal(f->sweep.aborts[0].expect_state, TXN_PREPARE);
     assert_string_equal(f->sweep.aborts[0].reason, "timeout by txn manager");
-    /* Precommitted in the meantime, so the abort no longer applies (rule 8). */
+    /* Precommitted in the meantime, so the abort no longer applies (rule 8: automatic aborts are
+     * compare-and-set). */
     struct command command = {.type = COMMAND_TXN_ABORT, .finish = f->sweep.aborts[0]};
     assert_int_equal(state_builder_finish(&f->b, COMMAND_TXN_PRECOMMIT, txn), 0);
     assert_int_equal(state_builder_apply(&f->b, &command), TG_TXN_STATE);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The replicated list of coordinators (rule 12). */
+/* The replicated list of coordinators (rule 12: coordinator ids are never reused). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

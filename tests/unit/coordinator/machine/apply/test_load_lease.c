@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Load leases and the LOAD command (rule 24). */
+/* Load leases and the LOAD command (rule 24: a leased id begins once). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

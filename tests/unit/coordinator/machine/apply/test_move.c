@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Moving replicas under open transactions (rule 17), and removing participants. */
+/* Moving replicas under open transactions (rule 17: placement changes have an epoch), and removing
+ * participants. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -153,7 +154,7 @@ static void test_remove_needs_healthy_replicas(void **state)
     assert_int_equal(tablet_slot(tablet_of(b), 4), 3);
 }
 
-/* Rule 17. */
+/* Rule 17 (placement changes have an epoch). */
 static void test_older_transaction_blocks_remove(void **state)
 {
     struct state_builder *b = *state;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rule 15 across snapshots, feature levels and the limit of the history. See also test_names.py. */
+/* Rule 15 (names are checked) across snapshots, feature levels and the limit of the history. See
+ * also test_names.py. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Participant registration and fencing (rule 13). */
+/* Participant registration and fencing (rule 13: stale participants are fenced). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Replica status transitions (rule 3), and garbage collection during a repair (rule 10). */
+/* Replica status transitions (rule 3: lagging replicas do not count), and garbage collection during
+ * a repair (rule 10: only the log authorizes garbage collection). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rejoining with a lost or outdated directory, and DECLARE_LOST (rules 3, 4 and 13). */
+/* Rejoining with a lost or outdated directory, and DECLARE_LOST (rule 3: lagging replicas do not
+ * count; rule 4: a commit always finishes; rule 13: stale participants are fenced). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -267,7 +267,7 @@ static void test_empty_transaction_commits(void **state)
     assert_int_equal(b->state.txn_low_water, b->state.next_txn);
 }
 
-/* Rule 15. */
+/* Rule 15 (names are checked). */
 static void test_commit_after_drop_table_fails(void **state)
 {
     struct state_builder *b = *state;

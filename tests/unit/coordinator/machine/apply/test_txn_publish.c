@@ -357,7 +357,7 @@ static void test_publishing_list_is_in_commit_order(void **state)
     }
 }
 
-/* ---- Visible before it is published (rule 23) ---- */
+/* ---- Visible before it is published (rule 23: visible before bound) ---- */
 
 static int publish(struct state_builder *b, txn_id txn, uint8_t slots)
 {

@@ -167,7 +167,7 @@ static void test_replica_ahead_of_source_kept(void **state)
 }
 
 /* Cloned rowsets belong to finished transactions, so garbage collection may ask to drop them in the
- * middle of a clone (rule 10 in docs/internals/transactions.md). */
+ * middle of a clone (rule 10: only the log authorizes garbage collection). */
 static void drop_all(struct pair *pair)
 {
     rowset_store_set_low_water(pair->here->store, TXN + 50);
