@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who may inspect, finish or join a transaction; see "Transactions" in docs/operate/security.md. */
+/* Who may inspect, finish or join a transaction; see "Transactions" in docs/reference/access.md. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_TXN_ACCESS_H
 #define TG_COORDINATOR_MACHINE_STATE_TXN_ACCESS_H
 
