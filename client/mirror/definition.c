@@ -161,9 +161,12 @@ int definition_refuse_value(const struct definition *d, const struct pg_value *r
     TG_CHECK_MEMORY(buf_cstr(&key) != NULL);
     tg_fail(msg, TG_DATA_QUALITY,
             "table %s, key (%.120s), column %s: cannot store %s; change it in PostgreSQL and start "
-            "the mirror again, or add %s %s.%s",
-            d->name, key.data, c->name, value, is_long ? "--as-null" : "--as-text", d->name,
-            c->name);
+            "the mirror again, or %s %s.%s",
+            d->name, key.data, c->name, value,
+            !is_long      ? "add --as-text"
+            : c->key == 0 ? "add --as-null"
+                          : "choose a key without",
+            d->name, c->name);
     buf_close(&key);
     return TG_DATA_QUALITY;
 }

@@ -5,7 +5,8 @@
  * The invariant: in every version of the position table, each table that is `current` has exactly the
  * source's transactions that committed before `lsn`.
  *
- * TG_INVALID and TG_DATA_QUALITY need an operator. Other errors may pass. */
+ * TG_INVALID, TG_DATA_QUALITY and TG_IO, which is a failure of the spill file, need an operator and end
+ * the process. Other errors may pass. */
 #ifndef TG_CLIENT_MIRROR_MIRROR_H
 #define TG_CLIENT_MIRROR_MIRROR_H
 
@@ -77,7 +78,7 @@ struct mirror {
     struct mirror_table *tables; /* by oid */
 
     struct target_table position; /* the position table, as this process left it */
-    uint64_t lsn;
+    uint64_t lsn; /* 0 if there is no usable slot: one is created, and all tables are copied */
     struct source_commit last; /* the stream has no other between it and `lsn` */
     char source_id[64];        /* of the cluster and the database */
     uint64_t timeline;

@@ -40,7 +40,8 @@ static const char SELECTED[] =
     "',') ";
 
 /* Their partitions at all levels, their columns, the labels of small enums, the base types of domains, and
- * the other user-defined types that each table uses. Renaming a label changes values without a message. */
+ * the other user-defined types that each table uses. Renaming a label changes values without a message.
+ * So does renaming an object, for the types in `naming`. */
 static const char PARTS[] =
     "part AS (SELECT pg_partition_root(c.oid)::oid AS root, c.*, i.xmin AS attached_by "
     "  FROM pg_class c JOIN pg_inherits i ON inhrelid = c.oid "
@@ -56,14 +57,17 @@ static const char PARTS[] =
     "  SELECT oid, typbasetype, typtypmod FROM pg_type WHERE typtype = 'd' UNION ALL "
     "  SELECT type, typbasetype, typtypmod FROM domain JOIN pg_type ON oid = base AND typtype = "
     "'d'), "
-    "used (root, type) AS ( "
-    "  SELECT t.oid, atttypid FROM t JOIN col ON attrelid = t.oid WHERE atttypid >= 16384 "
-    "    AND atttypid NOT IN (SELECT enumtypid FROM enum) UNION "
-    "  SELECT root, inside FROM used JOIN pg_type y ON y.oid = type, LATERAL ( "
+    "nested (top, type) AS ( "
+    "  SELECT atttypid, atttypid FROM t JOIN col ON attrelid = t.oid UNION "
+    "  SELECT top, inside FROM nested JOIN pg_type y ON y.oid = type, LATERAL ( "
     "    VALUES (typbasetype), (typelem) UNION ALL "
     "    SELECT atttypid FROM col WHERE attrelid = typrelid UNION ALL "
-    "    SELECT rngsubtype FROM pg_range WHERE y.oid IN (rngtypid, rngmultitypid)) i (inside) "
-    "  WHERE inside >= 16384) ";
+    "    SELECT rngsubtype FROM pg_range WHERE y.oid IN (rngtypid, rngmultitypid)) i (inside)), "
+    "used (root, type) AS (SELECT DISTINCT t.oid, type FROM t JOIN col ON attrelid = t.oid "
+    "  JOIN nested ON top = atttypid "
+    "  WHERE type >= 16384 AND top NOT IN (SELECT enumtypid FROM enum)), "
+    "naming AS MATERIALIZED (SELECT top FROM nested JOIN pg_type ON oid = type "
+    "  WHERE oid < 16384 AND typname ~ '^(reg|aclitem)') ";
 
 static const char DEFINITION[] =
     "json_strip_nulls(json_build_object('name', name, 'sql_name', sql_name, "
@@ -107,6 +111,9 @@ static const char CONDITIONS[] =
     "WHEN bad_name IS NOT NULL THEN format('the name of a column is reserved, has a control "
     "character or differs from another only in case; run ALTER TABLE %s RENAME %I TO ...', "
     "  sql_name, bad_name) "
+    "WHEN naming_columns IS NOT NULL THEN format('PostgreSQL sends no change of a reg* or aclitem "
+    "value when its object is renamed; change the type to text or oid, or add --as-null %s', "
+    "  naming_columns) "
     "WHEN t.relreplident = 'n' OR key IS NULL AND t.relreplident <> 'f' "
     "  THEN format('it has no replica identity; give it a primary key that is not deferrable and "
     "REPLICA IDENTITY DEFAULT, or run ALTER TABLE %s REPLICA IDENTITY FULL', sql_name) "
@@ -133,7 +140,9 @@ static const char CONDITIONS[] =
     "  CASE WHEN prqual IS NOT NULL OR prattrs IS NOT NULL THEN format( "
     "    'ALTER PUBLICATION %I DROP TABLE %s; -- it has a filter', pubname, sql_name) END), "
     "(SELECT string_agg(',' || name || '.' || attname, '' ORDER BY attnum) FROM col "
-    "  WHERE attrelid = t.oid AND NOT is_sent AND name || '.' || attname <> ALL (as_null)) "
+    "  WHERE attrelid = t.oid AND NOT is_sent AND name || '.' || attname <> ALL (as_null)), "
+    "(SELECT min(attname::text) FROM col "
+    "  WHERE attrelid = t.oid AND attnum = ANY (key) AND name || '.' || attname = ANY (as_null)) "
     "FROM t LEFT JOIN pg_publication pub ON pubname = current_setting('tidegate.slot') "
     "  LEFT JOIN pg_publication_rel member ON prpubid = pub.oid AND prrelid = t.oid "
     "  LEFT JOIN pg_index k ON indrelid = t.oid AND indisvalid AND indimmediate "
@@ -144,7 +153,10 @@ static const char CONDITIONS[] =
     "'^__doris_|[\\x01-\\x1f\\x7f]' "
     "    ORDER BY 1 LIMIT 1) AS bad_name) names, "
     "  string_to_array(current_setting('tidegate.as_text'), ',') AS as_text, "
-    "  string_to_array(current_setting('tidegate.as_null'), ',') AS as_null "
+    "  string_to_array(current_setting('tidegate.as_null'), ',') AS as_null, "
+    "  LATERAL (SELECT string_agg(name || '.' || attname, ',' ORDER BY attnum) AS naming_columns "
+    "    FROM col WHERE attrelid = t.oid AND atttypid IN (TABLE naming) "
+    "      AND name || '.' || attname <> ALL (as_null)) n "
     "ORDER BY t.oid ";
 
 const char source_catalog_hash[] =
@@ -310,6 +322,24 @@ static bool print_commands(const char *lines)
     return lines[0] != '\0';
 }
 
+static int check_table(const struct source *source, int row)
+{
+    const char *name = PQgetvalue(source->result, row, LISTED_NAME);
+
+    if (!PQgetisnull(source->result, row, LISTED_NULLED_KEY))
+        return tg_fail(source->msg, TG_INVALID,
+                       "column %s.%s is in its table's key, which cannot be NULL; give --as-null a "
+                       "list without it",
+                       name, PQgetvalue(source->result, row, LISTED_NULLED_KEY));
+    if (PQgetlength(source->result, row, LISTED_DEFINITION) > STRING_BYTES_MAX)
+        return tg_fail(source->msg, TG_INVALID,
+                       "the definition of table %s exceeds 1 MiB with its partitions, enum labels "
+                       "and defaults of added columns; reduce those (VACUUM FULL does so for "
+                       "defaults), or leave it out with --tables",
+                       name);
+    return 0;
+}
+
 int source_check(struct source *source)
 {
     int err = source_query(source, "%s, current_setting('tidegate.as_null')", SERVER_COMMANDS);
@@ -325,6 +355,7 @@ int source_check(struct source *source)
         if (PQgetisnull(source->result, i, LISTED_OBSTACLE)) {
             table_lacks |= print_commands(PQgetvalue(source->result, i, LISTED_COMMANDS));
             buf_append_str(&as_null, PQgetvalue(source->result, i, LISTED_GENERATED));
+            err = check_table(source, i);
         }
     }
     TG_CHECK_MEMORY(buf_cstr(&as_null) != NULL);

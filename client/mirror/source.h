@@ -44,9 +44,10 @@ enum {
     LISTED_DEFINITION,
     LISTED_BYTES,
     LISTED_IS_PUBLISHED,
-    LISTED_OBSTACLE, /* why it cannot be published, or "" */
-    LISTED_COMMANDS, /* that an administrator must run first */
-    LISTED_GENERATED /* ",TABLE.COLUMN" for each that the stream omits and --as-null lacks */
+    LISTED_OBSTACLE,  /* why it cannot be published, or "" */
+    LISTED_COMMANDS,  /* that an administrator must run first */
+    LISTED_GENERATED, /* ",TABLE.COLUMN" for each that the stream omits and --as-null lacks */
+    LISTED_NULLED_KEY /* a column of the key that --as-null names, or NULL */
 };
 int source_read_tables(struct source *source, uint32_t oid);
 /* An expression that is cheaper than that, and changes whenever a definition does. */

@@ -616,6 +616,59 @@ def test_replica_identity(m):
     assert not m.sync()
 
 
+def published(m):
+    return {name for (name,) in m.source("SELECT tablename FROM pg_publication_tables")}
+
+
+def test_lost_identity_is_unpublished_during_a_copy(m):
+    m.source(TABLE, PARTITIONED)
+    m.sync()
+    m.source("CREATE TABLE new (k int PRIMARY KEY)")
+    with m.postgres.connect(m.db) as connection:
+        connection.execute("BEGIN; SELECT pg_current_xact_id()")
+        m.start()
+        tide.wait_until("the copy waits", lambda: m.log().count("taking a snapshot") == 2)
+        m.source("ALTER TABLE t DROP CONSTRAINT t_pkey; ALTER TABLE p1 REPLICA IDENTITY NOTHING")
+        tide.wait_until("both are unpublished", lambda: published(m) == {"new"})
+        m.source(WRITE, "UPDATE p SET v = 'c'")
+        m.source("ALTER TABLE t ADD PRIMARY KEY (k); ALTER TABLE p1 REPLICA IDENTITY DEFAULT")
+    m.wait_equal()
+
+
+def test_lost_identity_is_unpublished_despite_an_error(m):
+    m.source(TABLE, PARTITIONED)
+    m.sync()
+    m.source("ALTER TABLE t DROP CONSTRAINT t_pkey")
+    m.run("--once", "--tables", "absent", status=1)
+    m.source(WRITE)
+    assert published(m) == {"p"}
+
+
+def test_names_of_objects_are_refused(m):
+    m.source(TABLE, "CREATE DOMAIN who AS regrole; CREATE TYPE region AS (n int)")
+    m.source("ALTER TABLE t ADD r region[]")
+    m.sync()
+    m.source("ALTER TYPE region ADD ATTRIBUTE w who")
+    m.source("ALTER TABLE t ADD c regclass DEFAULT 't', ADD l aclitem[], ADD m pg_am, ADD o oid")
+    assert "add --as-null t.r,t.c,t.l,t.m\n" in m.run("--once", "--as-text", "t.c")
+    assert m.states()["t"] == "skipped"
+    m.run("--once", "--as-null", "t.r,t.c,t.l,t.m")
+    assert "t: equal" in m.run("--verify")
+
+
+def test_key_cannot_be_nulled(m):
+    m.source(TABLE)
+    assert "t.k is in its table's key" in m.run("--once", "--as-null", "t.a,t.k", status=1)
+    m.sync()
+
+
+def test_definition_that_is_too_long(m):
+    m.source(TABLE, *(f"ALTER TABLE t ADD {c} text DEFAULT repeat('x', 400000)" for c in "xyz"))
+    assert "definition of table t exceeds 1 MiB" in m.run("--once", status=1)
+    m.source("VACUUM FULL t")
+    m.sync()
+
+
 def test_printed_commands_suffice(postgres, node):
     with (
         contextlib.closing(Postgres(postgres.version, wal_level="replica")) as server,

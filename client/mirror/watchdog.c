@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Whatever it unpublishes must have a LISTED_OBSTACLE, or the mirror would publish it again. */
+#include "client/mirror/watchdog.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <unistd.h>
+
+#include "client/mirror/mirror.h"
+#include "common/base/log.h"
+
+struct watchdog {
+    const char *url;
+    char slot[64];
+    atomic_bool is_closing;
+    pthread_t thread;
+};
+
+/* Locks no table. A virtual column is never published, so it makes the identity FULL invalid. */
+static const char UNIDENTIFIED[] =
+    "SELECT string_agg('ONLY ' || prrelid::regclass, ',') "
+    "FROM pg_publication p JOIN pg_publication_rel ON prpubid = p.oid "
+    "WHERE pubname = current_setting('tidegate.slot') "
+    "  AND starts_with(obj_description(p.oid, 'pg_publication'), '" OWN_COMMENT "') "
+    "  AND prrelid = ANY (ARRAY(SELECT unnest(ARRAY[oid, pg_partition_root(oid)::oid]) "
+    "    FROM pg_class WHERE relkind = 'r' AND oid >= 16384 AND CASE relreplident WHEN 'f' "
+    "      THEN EXISTS (SELECT FROM pg_attribute WHERE attrelid = oid AND attgenerated = 'v') "
+    "      ELSE NOT EXISTS (SELECT FROM pg_index WHERE indrelid = oid AND indimmediate "
+    "        AND (indisreplident OR relreplident = 'd' AND indisprimary)) END))";
+
+static void *watch(void *data)
+{
+    struct watchdog *w = data;
+    char none[] = "", *const settings[SETTING_COUNT] = {w->slot, none, none, none};
+    struct source source = {0};
+    struct tg_errmsg msg = {0};
+
+    for (bool is_last = false, has_failed = false; !is_last;) {
+        for (int i = 0; i < 50 && !(is_last = atomic_load(&w->is_closing)); i++)
+            usleep(20000);
+        int err = source.conn == NULL ? source_open(&source, w->url, false, settings, &msg) : 0;
+        if (err == 0 && (err = source_query(&source, "%s", UNIDENTIFIED)) == 0 &&
+            source_text(&source, 0)[0] != '\0')
+            err = source_query(&source,
+                               "SET lock_timeout = '5s'; ALTER PUBLICATION \"%s\" DROP TABLE %s",
+                               w->slot, source_text(&source, 0));
+        if (err != 0 && !has_failed)
+            log_warn("mirror",
+                     "could not check publication %s for tables without a replica identity: %s",
+                     w->slot, msg.text);
+        if ((has_failed = err != 0) || is_last)
+            source_close(&source);
+    }
+    return NULL;
+}
+
+struct watchdog *watchdog_open(const char *url, const char *slot)
+{
+    struct watchdog *w = tg_must_calloc(1, sizeof *w);
+
+    w->url = url;
+    snprintf(w->slot, sizeof w->slot, "%s", slot);
+    TG_CHECK_MEMORY(pthread_create(&w->thread, NULL, watch, w) == 0);
+    return w;
+}
+
+void watchdog_close(struct watchdog *watchdog)
+{
+    if (watchdog == NULL)
+        return;
+    atomic_store(&watchdog->is_closing, true);
+    pthread_join(watchdog->thread, NULL);
+    free(watchdog);
+}
