@@ -145,7 +145,9 @@ extern const struct record_hooks load_report_hooks;
     /* If not 0 and the table has another schema, the leader only responds with that and TG_ALTERED. */ \
     F(ADDED(UINT(uint32_t)), schema_id)                                                                 \
     F(ADDED(RECORD(auto_report)), auto_report)                                                          \
-    F(ADDED(RECORD(read_set)), reads) /* to be checked by LOAD_FINISH_COMMIT; from level 3 */
+    F(ADDED(RECORD(read_set)), reads) /* to be checked by LOAD_FINISH_COMMIT; from level 3 */           \
+    F(ADDED(BOOL), deletes)           /* this and the next: as in txn_load; from level 3 */             \
+    F(ADDED(UINT(version_t)), lookup_version)
 MESSAGE_DECLARE_WITH(msg_load_done, MSG_LOAD_DONE_FIELDS, uint32_t tablet_count; bool compact;);
 
 /* A state of COMMITTED means not visible within the wait. Errors: TG_QUORUM (too few healthy

@@ -147,6 +147,7 @@ paths:
         - {name: read_json_by_line, in: header, schema: {type: boolean}}
         - {name: strip_outer_array, in: header, schema: {type: boolean}}
         - {name: envelope, in: header, description: The documents are change events, schema: {type: string, enum: [debezium, none]}}
+        - {name: source_key, in: header, description: The key columns of the source of the change events, schema: {type: string}}
         - {name: json_root, in: header, description: The path to the rows, schema: {type: string}}
         - name: jsonpaths
           in: header

@@ -8,6 +8,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/base64.h"
+#include "common/base/checksum.h"
 #include "common/base/utf8.h"
 #include "common/types/type_binary.h"
 #include "common/types/type_tree.h"
@@ -59,7 +60,7 @@ struct decoder {
     size_t column_begin; /* where the current value starts in `out` */
     struct buf scratch;
     struct column_type type; /* that the current scalar is stored as */
-    const struct row_target *kept;
+    struct row_event event;
     struct tg_errmsg *msg;
 };
 
@@ -471,7 +472,7 @@ static const char *put_column(struct decoder *d, const struct row_target *column
             return "is Debezium's placeholder, but a new or changed key has no stored value to "
                    "keep; set REPLICA IDENTITY FULL on the source table, copy this row yourself "
                    "and skip the event";
-        d->kept = column;
+        d->event.kept = column->name;
         return column->absent != NULL
                    ? NULL
                    : "is Debezium's placeholder for an unchanged value, which a NOT NULL column "
@@ -618,6 +619,18 @@ static int check_key(struct decoder *d, const struct debezium_message *message,
     return 0;
 }
 
+/* Call it after the row is appended. PostgreSQL's connector has `lsn`, and MySQL's `pos`. */
+static void set_origin(struct decoder *d, uint8_t op, const struct json_value *source)
+{
+    struct event_origin *origin = &d->event.origin;
+
+    origin->op = op;
+    origin->hash = (uint32_t)checksum64(d->out->data, d->out->len);
+    parse_integer(member(source, "ts_ms"), &origin->time_ms);
+    if (!parse_integer(member(source, "lsn"), &origin->position))
+        parse_integer(member(source, "pos"), &origin->position);
+}
+
 static int put_event(struct decoder *d, const struct debezium_message *message)
 {
     const struct json_value *key = json_value_get(message->value, DEBEZIUM_TOMBSTONE),
@@ -646,15 +659,17 @@ static int put_event(struct decoder *d, const struct debezium_message *message)
     const bool deletes = is_update ? changes_key(d->mapping, json_value_get(event, "before"),
                                                  json_value_get(event, "after"))
                                    : op.data[0] == 'd';
-    const int err = deletes ? put_image(d, schema, event, DELETED_ROW) : 0;
+    int err = deletes ? put_image(d, schema, event, DELETED_ROW) : 0;
 
-    return err != 0 || op.data[0] == 'd'
-               ? err
-               : put_image(d, schema, event, is_update && !deletes ? UPDATED_ROW : NEW_ROW);
+    if (err == 0 && op.data[0] != 'd')
+        err = put_image(d, schema, event, is_update && !deletes ? UPDATED_ROW : NEW_ROW);
+    if (err == 0 && !deletes)
+        set_origin(d, op.data[0], json_value_get(event, "source"));
+    return err;
 }
 
 int debezium_decode(const struct row_mapping *mapping, const struct debezium_message *message,
-                    struct buf *out, const struct row_target **kept, struct tg_errmsg *msg)
+                    struct buf *out, struct row_event *event, struct tg_errmsg *msg)
 {
     struct decoder d = {.mapping = mapping, .out = out, .msg = msg};
 
@@ -663,7 +678,7 @@ int debezium_decode(const struct row_mapping *mapping, const struct debezium_mes
     close_list(out, "]");
     if (out->err != 0 || d.scratch.err != 0)
         err = TG_NOMEM;
-    *kept = d.kept;
+    *event = d.event;
     buf_close(&d.scratch);
     return err;
 }

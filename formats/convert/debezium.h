@@ -5,6 +5,7 @@
 
 #include "common/base/json.h"
 #include "formats/convert/row_mapping.h"
+#include "formats/text/field_rows.h"
 
 /* The key that marks a delete in the rows of ExtractNewRecordState. */
 #define DEBEZIUM_DELETED "__deleted"
@@ -23,10 +24,10 @@ struct debezium_message {
 };
 
 /* Appends a JSON array with the rows, at most two, of the flexible partial update that applies a change
- * event. `mapping` must be that of a load with the envelope. If the row has a placeholder, it is the only
- * one, and *kept is set to its column; otherwise to NULL. Errors: TG_SYNTAX if the message is no change
+ * event. `mapping` must be that of a load with the envelope. If there is one row and it is no delete,
+ * *event describes it; otherwise *event is zero. Errors: TG_SYNTAX if the message is no change
  * event, TG_INVALID if it cannot be applied exactly, and TG_NOMEM, which sets no message. */
 int debezium_decode(const struct row_mapping *mapping, const struct debezium_message *message,
-                    struct buf *out, const struct row_target **kept, struct tg_errmsg *msg);
+                    struct buf *out, struct row_event *event, struct tg_errmsg *msg);
 
 #endif

@@ -201,7 +201,7 @@ static int add_event(struct json_parser *p, struct slice line)
 {
     struct debezium_message message = {.value = json_doc_root(p->doc),
                                        .is_from_kafka = p->mode == MESSAGES};
-    const struct row_target *kept;
+    struct row_event event;
     struct tg_errmsg reason;
 
     if (p->key.data != NULL) { /* once for a message, which may have millions of documents */
@@ -214,7 +214,7 @@ static int add_event(struct json_parser *p, struct slice line)
     }
     message.key = p->key_doc != NULL ? json_doc_root(p->key_doc) : NULL;
     buf_clear(&p->event);
-    int err = debezium_decode(p->mapping, &message, &p->event, &kept, &reason);
+    int err = debezium_decode(p->mapping, &message, &p->event, &event, &reason);
     if (err == TG_SYNTAX)
         return json_rows_add_bad(p->rows, excerpt(line), "%s", reason.text);
     if (err == TG_INVALID)
@@ -222,8 +222,8 @@ static int add_event(struct json_parser *p, struct slice line)
     if (err != 0 ||
         (err = json_doc_parse(p->event.data, p->event.len, p->pool, &p->doc, NULL)) != 0)
         return err;
-    if (kept != NULL)
-        return json_rows_add_keeping(p->rows, json_value_at(json_doc_root(p->doc), 0), line, kept);
+    if (event.origin.op != 0)
+        return json_rows_add_event(p->rows, json_value_at(json_doc_root(p->doc), 0), line, event);
     p->in_array = true;
     p->array_line = line;
     json_iter_init(&p->iter, json_doc_root(p->doc));

@@ -65,6 +65,7 @@ struct json_rows {
     uint32_t literal_count;
     uint32_t literal_capacity;
     struct buf changes; /* struct field_change */
+    struct buf events;  /* of struct row_event */
     uint32_t *seen;     /* per field: the last row_number that set it */
     uint32_t row_number;
     uint32_t *name_len; /* per field; UINT32_MAX if no key is to match it */
@@ -215,6 +216,7 @@ void json_rows_clear(struct json_rows *rows)
     rows->literal_count = 0;
     rows->unknown = 0;
     buf_clear(&rows->changes);
+    buf_clear(&rows->events);
     rows->text.len = rows->text_front;
 }
 
@@ -225,6 +227,7 @@ void json_rows_close(struct json_rows *rows)
     json_rows_clear(rows);
     buf_close(&rows->text);
     buf_close(&rows->changes);
+    buf_close(&rows->events);
     json_flat_close(&rows->flat);
     free(rows->rules);
     json_pool_close(rows->pool);
@@ -700,15 +703,15 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
     return r->text.err;
 }
 
-int json_rows_add_keeping(struct json_rows *rows, const struct json_value *value, struct slice line,
-                          const struct row_target *kept)
+int json_rows_add_event(struct json_rows *rows, const struct json_value *value, struct slice line,
+                        struct row_event event)
 {
-    const struct field_change change = {rows->rows, FIELD_KEPT, kept->name, (uint32_t)kept->field};
+    event.row = rows->rows;
     const int err = json_rows_add(rows, value, line);
 
-    if (rows->rows > change.row)
-        buf_append(&rows->changes, &change, sizeof change);
-    return err != 0 ? err : rows->changes.err;
+    if (rows->rows > event.row)
+        buf_append(&rows->events, &event, sizeof event);
+    return err != 0 ? err : rows->events.err;
 }
 
 /* ---- fast path for uniform lines ---- */
@@ -818,6 +821,8 @@ int json_rows_export(struct json_rows *rows, struct field_rows *out)
                                .changes = (const void *)r->changes.data,
                                .change_count =
                                    (uint32_t)(r->changes.len / sizeof(struct field_change)),
+                               .events = (const void *)r->events.data,
+                               .event_count = (uint32_t)(r->events.len / sizeof(struct row_event)),
                                .ignored = &r->ignored,
                                .unknown = r->unknown,
                                .unknown_names = r->unknown_names,

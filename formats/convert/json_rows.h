@@ -29,9 +29,9 @@ bool json_rows_full(const struct json_rows *rows);
 /* Adds an object as a row or a bad row. `line` is its source text and must outlive the batch; if it
  * is empty, the value is serialized instead. Returns 0 or TG_NOMEM. */
 int json_rows_add(struct json_rows *rows, const struct json_value *value, struct slice line);
-/* The same, and marks the row with FIELD_KEPT. */
-int json_rows_add_keeping(struct json_rows *rows, const struct json_value *value, struct slice line,
-                          const struct row_target *kept);
+/* The same, and lists the event with the number of its row. */
+int json_rows_add_event(struct json_rows *rows, const struct json_value *value, struct slice line,
+                        struct row_event event);
 /* Tries the fast path of json_flat.h; FLAT_SLACK bytes after the line must be readable. Returns
  * false, adding nothing, if the line needs the full parser. */
 bool json_rows_add_flat(struct json_rows *rows, struct slice line);

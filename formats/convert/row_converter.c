@@ -301,7 +301,7 @@ static int report_changes(struct row_converter *c, const struct field_rows *rows
         const struct field_change *read = &rows->changes[i];
 
         /* Debezium sends every JSON document as a string. */
-        if (c->dropped[read->row] != DROP_NONE || read->kind == FIELD_KEPT ||
+        if (c->dropped[read->row] != DROP_NONE ||
             (read->kind == FIELD_PARSED && c->options->is_debezium))
             continue;
         if (read->kind == FIELD_PARSED)

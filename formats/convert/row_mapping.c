@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
 #include "common/catalog/column_time.h"
@@ -414,6 +415,19 @@ static int fill_ttl(const struct schema *schema, uint64_t now_us, struct row_map
     return err;
 }
 
+static bool is_key_list(const struct schema *schema, const char *names)
+{
+    size_t len = 0;
+
+    for (const struct schema_column *c = schema->columns; c < schema->columns + schema->key_count;
+         c++) {
+        if (!ascii_list_has(names, ',', slice_str(c->name)))
+            return false;
+        len += strlen(c->name) + 1;
+    }
+    return len == strlen(names) + 1;
+}
+
 int row_mapping_build(const struct schema *schema, const struct load_options *options,
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg)
 {
@@ -431,6 +445,12 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         return tg_fail(msg, TG_INVALID,
                        DORIS_ANALYSIS "envelope debezium needs a table with a PRIMARY KEY, or a "
                                       "UNIQUE table with enable_unique_key_merge_on_write = true");
+    if (options->source_key != NULL && !is_key_list(schema, options->source_key))
+        return tg_fail(msg, TG_INVALID,
+                       DORIS_ANALYSIS
+                       "source_key '%.200s' is not the table's key; give the table the primary key "
+                       "of its source, and separate the names by commas alone",
+                       options->source_key);
     mapping->by_row = options->partial && options->format == LOAD_JSON && mapping->unique;
     mapping->marks_copies = options->marks_copies;
     uint32_t capacity =

@@ -38,11 +38,24 @@ struct field_change {
     enum field_change_kind {
         FIELD_REPEATED, /* its JSON row had the key before */
         FIELD_BOOLEAN,  /* a text column gets it as 1 or 0 */
-        FIELD_KEPT,     /* a placeholder for the value that its key must already have */
         FIELD_PARSED    /* a JSON column gets the JSON text that the string holds */
     } kind;
     const char *column; /* borrowed from the mapping */
     uint32_t field;
+};
+
+/* What tells a repeated change event from that of another row. */
+struct event_origin {
+    int64_t time_ms, position; /* in the source's log; 0 if unknown */
+    uint32_t hash;             /* of the row's values */
+    uint8_t op;                /* 'r', 'c' or 'u'; 0 for a delete or a change of the key */
+};
+
+/* A change event that has become one row, which is no delete. */
+struct row_event {
+    uint32_t row;
+    const char *kept; /* a column with a placeholder, or NULL; borrowed from the mapping */
+    struct event_origin origin;
 };
 
 struct vector;
@@ -64,7 +77,8 @@ struct field_rows {
     const struct field_literal *literals; /* ascending by row */
     uint32_t literal_count;
     const struct field_change *changes; /* ascending by row, in JSON */
-    uint32_t change_count;
+    const struct row_event *events;     /* ascending by row */
+    uint32_t change_count, event_count;
     /* A field that begins within [absent_begin, absent_end) is a default: the row lacks it. */
     uint32_t absent_begin, absent_end;
     const struct name_set *ignored; /* names in the input that match no field; may be NULL */

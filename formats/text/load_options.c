@@ -10,6 +10,7 @@
 #include <strings.h>
 
 #include "common/base/ascii.h"
+#include "common/base/check.h"
 #include "common/base/doris_status.h"
 #include "common/proto/txn_2pc_response.h"
 
@@ -495,6 +496,8 @@ static int read_envelope(const struct reader *r)
             "envelope debezium applies JSON events as they are; remove any other format, and "
             "columns, jsonpaths, json_root, strip_outer_array, where, merge_type and overwrite");
     o->partial = o->strict_mode = o->is_exact = true;
+    if (header(r, "source_key") != NULL)
+        o->source_key = tg_must_strdup(header(r, "source_key"));
     return 0;
 }
 
@@ -605,7 +608,8 @@ bool load_options_is_document(const struct load_options *options)
 void load_options_close(struct load_options *options)
 {
     free(options->partitions);
-    options->partitions = NULL;
+    free(options->source_key);
+    options->partitions = options->source_key = NULL;
     time_zone_close(&options->zone);
     time_zone_close(&options->now_zone);
     load_names_close(&options->columns);

@@ -87,6 +87,7 @@ struct load_options {
     bool named_header; /* csv_with_names or csv_with_names_and_types */
 
     bool is_debezium; /* the header `envelope`; implies partial, strict_mode and is_exact */
+    char *source_key; /* with is_debezium: comma-separated columns; owned, may be NULL */
     bool by_line;
     bool multi_line; /* by_line is only the default, so a document may span lines */
     bool strip_outer_array;

@@ -18,7 +18,7 @@ struct placeholder {
 
 static size_t entry_bytes(const struct event_key *key)
 {
-    return sizeof *key + roundup(key->len, _Alignof(struct event_key)) +
+    return roundup(offsetof(struct event_key, bytes) + key->len, _Alignof(struct event_key)) +
            (key->kind == EVENT_KEEPS ? sizeof(struct placeholder) : 0);
 }
 
@@ -42,14 +42,17 @@ int event_keys_add(struct event_keys *keys, const struct partitioner *partitione
     const struct schema *schema = &partitioner->plan->schema;
     const uint8_t *deletes = batch->columns[batch->column_count - 1].fixed;
 
-    for (uint32_t i = 0, change = 0; i < batch->count; i++, keys->count++) {
+    for (uint32_t i = 0, next = 0; i < batch->count; i++, keys->count++) {
         const uint32_t row = batch->selected != NULL ? batch->selected[i] : i;
-        struct placeholder placeholder = {0};
 
-        for (; change < rows->change_count && rows->changes[change].row <= row; change++)
-            if (rows->changes[change].row == row && rows->changes[change].kind == FIELD_KEPT)
-                placeholder.column = rows->changes[change].column;
+        while (next < rows->event_count && rows->events[next].row < row)
+            next++;
+        const struct row_event event = next < rows->event_count && rows->events[next].row == row
+                                           ? rows->events[next]
+                                           : (struct row_event){0};
+        struct placeholder placeholder = {.column = event.kept};
         const struct event_key key = {
+            .origin = event.origin,
             .tablet = tablet_of(partitioner, batch, row),
             .len = (uint32_t)row_key_length(batch->columns, schema->key_count, row),
             .kind = placeholder.column != NULL ? EVENT_KEEPS
@@ -57,7 +60,7 @@ int event_keys_add(struct event_keys *keys, const struct partitioner *partitione
                                                : EVENT_SETS};
         const size_t end = keys->list.len + entry_bytes(&key);
 
-        buf_append(&keys->list, &key, sizeof key);
+        buf_append(&keys->list, &key, offsetof(struct event_key, bytes));
         for (const struct vector *c = batch->columns; c < batch->columns + schema->key_count; c++)
             row_key_encode(&c, 1, row, &keys->list);
         if (key.kind == EVENT_KEEPS) {
@@ -69,7 +72,7 @@ int event_keys_add(struct event_keys *keys, const struct partitioner *partitione
         if (keys->list.err != 0)
             break;
         TG_CHECK(end - keys->list.len < _Alignof(struct event_key));
-        buf_append(&keys->list, "\0\0\0", end - keys->list.len);
+        buf_append(&keys->list, &(uint64_t){0}, end - keys->list.len);
     }
     return keys->list.err;
 }
@@ -85,9 +88,32 @@ static int compare(const void *a, const void *b)
     return order != 0 ? order : (x > y) - (x < y);
 }
 
-int event_keys_finish(struct event_keys *keys)
+/* Whether successive events of a key cannot be of one row: a snapshot reads a row once, and a row that
+ * exists is not inserted. Repeated events go back in the log, but a coarse position may hide that. */
+static bool are_two_rows(const struct event_origin *a, const struct event_origin *b,
+                         bool was_deleted)
 {
-    if (!keys->has_placeholder)
+    if (a->op == 0 || a->hash == b->hash || b->time_ms < a->time_ms || b->position < a->position)
+        return false;
+    if (b->time_ms > a->time_ms || b->position > a->position)
+        return b->op == 'c';
+    return a->op == b->op && b->op != 'u' && !was_deleted;
+}
+
+static void find_merged(struct event_keys *keys, const struct event_key **of_key, size_t count)
+{
+    bool was_deleted = false;
+
+    for (size_t i = 1; i < count && keys->merged == NULL; i++) {
+        was_deleted |= of_key[i - 1]->kind == EVENT_DELETES;
+        if (are_two_rows(&of_key[i - 1]->origin, &of_key[i]->origin, was_deleted))
+            keys->merged = of_key[i];
+    }
+}
+
+int event_keys_finish(struct event_keys *keys, bool finds_merged)
+{
+    if (keys->count == 0 || !(keys->has_placeholder || finds_merged))
         return 0;
     const struct event_key **sorted = keys->needed =
         memory_alloc(keys->count * sizeof(struct event_key *));
@@ -103,6 +129,8 @@ int event_keys_finish(struct event_keys *keys)
                slice_equal(event_key_slice(sorted[begin]), event_key_slice(sorted[end]));
              end++)
             keeps = sorted[end]->kind == EVENT_KEEPS ? keeps : end + 1;
+        if (finds_merged)
+            find_merged(keys, sorted + begin, end - begin);
         if (keeps == begin)
             keys->needed[keys->needed_count++] = sorted[begin];
         else if (keeps < end && sorted[keeps - 1]->kind == EVENT_DELETES)
@@ -123,9 +151,20 @@ int event_keys_check(const struct event_keys *keys, const struct schema *schema,
 {
     char position[64] = "", key[ROW_KEY_TEXT_MAX];
     struct placeholder placeholder;
+    const struct event_key *bad = keys->merged != NULL ? keys->merged : keys->missing;
 
-    if (keys->missing == NULL)
+    if (bad == NULL)
         return 0;
+    const char *first =
+        row_key_print_first(schema->columns[0].type, event_key_slice(bad), key) ? key : "NULL";
+    const char *rest = schema->key_count > 1 ? ", ..." : "";
+    if (keys->merged != NULL)
+        return tg_fail(msg, TG_DATA_QUALITY,
+                       DORIS_DATA_QUALITY
+                       "the events have two different rows with the table's key (%s%s), and no "
+                       "delete between them; give the table the primary key of its source, or if "
+                       "it has that, name its columns in the header source_key",
+                       first, rest);
     memcpy(&placeholder, keys->missing->bytes + keys->missing->len, sizeof placeholder);
     *frame = placeholder.frame;
     if (frame->bytes != 0)
@@ -135,11 +174,7 @@ int event_keys_check(const struct event_keys *keys, const struct schema *schema,
                    "%sthe field `%s` is Debezium's placeholder for an unchanged value, but the "
                    "table has no row with key (%s%s); copy the row from the source, or skip the "
                    "event if it is deleted there; REPLICA IDENTITY FULL prevents this",
-                   position, placeholder.column,
-                   row_key_print_first(schema->columns[0].type, event_key_slice(keys->missing), key)
-                       ? key
-                       : "NULL",
-                   schema->key_count > 1 ? ", ..." : "");
+                   position, placeholder.column, first, rest);
 }
 
 void event_keys_close(struct event_keys *keys)

@@ -59,6 +59,7 @@ struct key_scan {
     const atomic_bool *stop;
     struct auto_values *values; /* is supplied with the AUTO_INCREMENT value of every row */
     struct event_keys *events;  /* is told which of its needed keys are missing */
+    const char *user;           /* with `events`: TG_DENIED unless this user may read the table */
 };
 /* Called on a load's worker, and blocks. With `events`, returns TG_NOT_YET until plan->pending is visible. */
 typedef int load_scan_keys(void *data, const struct key_scan *scan, struct tg_errmsg *msg);

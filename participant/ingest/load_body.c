@@ -195,6 +195,18 @@ static int check_quality(struct load_pipeline *pipeline, bool at_end)
     return 0;
 }
 
+static void note_deletes(struct load_pipeline *pipeline, const struct row_batch *batch)
+{
+    const struct schema *schema = &pipeline->plan.schema;
+
+    if (schema->key_model != KEY_UNIQUE || !schema->merge_on_write ||
+        pipeline->plan.feature_level < 3)
+        return;
+    const uint8_t *signs = batch->columns[schema->column_count].fixed;
+    for (uint32_t i = 0; i < batch->count && !pipeline->report.deletes; i++)
+        pipeline->report.deletes = signs[batch->selected != NULL ? batch->selected[i] : i] != 0;
+}
+
 static int route(struct load_pipeline *pipeline, const struct field_rows *rows,
                  struct row_batch *batch)
 {
@@ -202,6 +214,7 @@ static int route(struct load_pipeline *pipeline, const struct field_rows *rows,
     int err = partitioner_run(&pipeline->partitioner, batch, rows, &pipeline->msg);
 
     pipeline->tally.filtered += converted - batch->count;
+    note_deletes(pipeline, batch);
     if (err == 0 && pipeline->options->is_debezium)
         err = event_keys_add(&pipeline->events, &pipeline->partitioner, rows, batch);
     if (err == 0)
@@ -460,9 +473,13 @@ static int prepare(struct load_pipeline *pipeline)
 
 static int scan_keys(struct load_pipeline *pipeline)
 {
-    const struct key_scan scan = {
-        pipeline->request->db,   pipeline->request->table,     &pipeline->plan,
-        &pipeline->live.stopped, &pipeline->tally.auto_values, NULL};
+    const struct key_scan scan = {pipeline->request->db,
+                                  pipeline->request->table,
+                                  &pipeline->plan,
+                                  &pipeline->live.stopped,
+                                  &pipeline->tally.auto_values,
+                                  NULL,
+                                  NULL};
     struct tg_errmsg reason = {0};
     int err = pipeline->context->scan_keys(pipeline->context->scan_data, &scan, &reason);
 
@@ -475,7 +492,7 @@ static int scan_keys(struct load_pipeline *pipeline)
                          reason.text[0] != 0 ? reason.text : tg_strerror(err));
 }
 
-static int check_placeholders(struct load_pipeline *pipeline)
+static int check_events(struct load_pipeline *pipeline)
 {
     enum { POLL_MS = 50 };
     const struct load_context *context = pipeline->context;
@@ -484,16 +501,27 @@ static int check_placeholders(struct load_pipeline *pipeline)
                                   &pipeline->plan,
                                   &pipeline->live.stopped,
                                   NULL,
-                                  &pipeline->events};
+                                  &pipeline->events,
+                                  pipeline->request->user};
     struct tg_errmsg reason = {0};
-    int err = event_keys_finish(&pipeline->events);
+    int err = event_keys_finish(&pipeline->events, !pipeline->options->framed &&
+                                                       pipeline->options->source_key == NULL);
 
+    if (pipeline->events.needed_count > 0 && pipeline->plan.feature_level < 3)
+        return tg_fail(&pipeline->msg, TG_UNSUPPORTED,
+                       DORIS_ANALYSIS
+                       "Debezium's placeholders need feature level 3; finish the upgrade");
     while (pipeline->events.needed_count > 0 &&
            (err = context->scan_keys(context->scan_data, &scan, &reason)) == TG_NOT_YET) {
         if ((err = check_worker(pipeline, &pipeline->msg)) != 0)
             return err;
         nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
     }
+    pipeline->report.lookup_version = pipeline->events.version;
+    if (err == TG_DENIED)
+        return tg_fail(&pipeline->msg, err,
+                       DORIS_ANALYSIS "Debezium's placeholders read the table's rows: %.300s",
+                       reason.text);
     if (err != 0)
         return tg_fail(&pipeline->msg, err == TG_NOMEM ? err : TG_BUSY,
                        DORIS_INTERNAL
@@ -523,7 +551,7 @@ static int write_rows(struct load_pipeline *pipeline)
     if (err == 0)
         err = check_quality(pipeline, true);
     if (err == 0 && pipeline->options->is_debezium)
-        err = check_placeholders(pipeline);
+        err = check_events(pipeline);
     if (err == 0 && request->store_rejected != NULL)
         err = request->store_rejected(request->data, pipeline->plan.txn, &pipeline->msg);
     if (err != 0 && request->withdrawn != NULL && !pipeline->options->commit_options.overwrite) {
@@ -555,6 +583,7 @@ static int add_copied(void *data, partition_id id, const struct vector *columns,
         return TG_NOMEM;
     for (uint32_t i = 0; i < rows; i++)
         indexes[i] = (uint32_t)(partition - map->list);
+    note_deletes(pipeline, &batch);
     int err = tablet_router_add(&pipeline->router, &batch, indexes, memory_share(pipeline));
     memory_free(indexes);
     if (err == 0)

@@ -110,6 +110,7 @@ static int find_keys(const struct sql_resources *node, const struct msg_read_poi
                               .unresponsive = &(struct unresponsive_nodes){0}};
     int err = point->version < scan->plan->pending ? TG_NOT_YET : 0;
 
+    s.events->version = point->version;
     for (uint32_t i = 0; i < s.key_count; i++)
         ids[i] = point->schema.columns[i].id;
     while (err == 0 && s.next < s.events->needed_count) {
@@ -136,7 +137,12 @@ int key_scan_run(void *resources, const struct key_scan *scan, struct tg_errmsg 
 
     snprintf(request.db, sizeof request.db, "%s", scan->db);
     snprintf(request.table, sizeof request.table, "%s", scan->table);
-    int err = read_pin_snapshot(node->reads, &request, &sink, &pinned, msg);
+    int err = scan->events != NULL
+                  ? guard_check(node->guard, scan->user, PRIV_SELECT, scan->db, scan->table, msg)
+                  : 0;
+    if (err != 0)
+        return err == TG_REFUSED ? TG_DENIED : err;
+    err = read_pin_snapshot(node->reads, &request, &sink, &pinned, msg);
     if (err == 0 && pinned.point.table != scan->plan->table)
         err = tg_fail(msg, TG_CONFLICT, "the table was replaced");
     if (err == 0)

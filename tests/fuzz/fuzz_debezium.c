@@ -31,7 +31,7 @@ static void decode(const struct json_value *message, uint8_t kind)
     struct row_mapping mapping;
     struct buf out = BUF_INIT;
     struct tg_errmsg msg = {0};
-    const struct row_target *kept;
+    struct row_event event;
     struct json_doc *rows;
 
     schema_init(&schema);
@@ -46,11 +46,12 @@ static void decode(const struct json_value *message, uint8_t kind)
         mapping.targets[1].type = NESTED[0].type;
         mapping.targets[1].tree = NESTED;
     }
-    if (debezium_decode(&mapping, &keyed, &out, &kept, &msg) == 0) {
+    if (debezium_decode(&mapping, &keyed, &out, &event, &msg) == 0) {
         TG_CHECK(json_doc_parse(out.data, out.len, NULL, &rows, NULL) == 0);
         for (size_t i = 0; i < json_value_count(json_doc_root(rows)); i++)
             TG_CHECK(i < 2 && json_value_get(json_value_at(json_doc_root(rows), i), "k") != NULL);
-        TG_CHECK(kept == NULL || json_value_count(json_doc_root(rows)) == 1);
+        TG_CHECK(event.origin.op == 0 ? event.kept == NULL
+                                      : json_value_count(json_doc_root(rows)) == 1);
         json_doc_close(rows);
     } else {
         TG_CHECK(msg.text[0] != '\0');

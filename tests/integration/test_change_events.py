@@ -5,6 +5,7 @@ import base64
 import contextlib
 import itertools
 import json
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -159,6 +160,91 @@ def test_placeholder_needs_a_row(c):
     assert rows_of(c, table) == expected
 
 
+@pytest.mark.parametrize(
+    "history, merges",
+    [(h, True) for h in ("ra1 rb1", "ca1 cb1", "ca0 cb0", "ra1 cb2", "da1 ca2 ub3 cc4")]
+    + [(h, False) for h in ("ra1 rb2", "ra0 ra0", "ca1 ub2 ca1 ub2", "cb3 ca1", "rb2 ca1")]
+    + [(h, False) for h in ("ca1 rb2", "ua1 ub1", "ca0 da0 cb0 ca0 da0 cb0", "ca1 da2 cb3")],
+)
+def test_table_with_fewer_key_columns_than_its_source(c, history, merges):
+    """An event is written as its operation, its value and its position."""
+    table = create(c)
+    for name in "lsn", "pos", "ts_ms":
+        events = [
+            event(op, {"k": 7, "v": v}, {"k": 7}, None) | {"source": {name: int(at) or None}}
+            for op, v, at in history.split()
+        ]
+        body = lines(events[0], change("c", 8), *events[1:])
+        if merges:
+            tide.assert_load_failed(c.load(table, body, ENVELOPE), "rows with the table's key (7)")
+        c.load_ok(table, body, ENVELOPE | ({"source_key": "k"} if merges else {}))
+        assert rows_of(c, table)[0][1] == history[-2]
+
+
+def test_source_key_is_compared(c):
+    c.sql("CREATE TABLE d.stated (k INT, n INT, v STRING, PRIMARY KEY (k, n))")
+    body = lines(change("c", 1))
+    for key in "k", "k,k", "k,v", "k,n,v":
+        response = c.load("stated", body, ENVELOPE | {"source_key": key})
+        tide.assert_load_failed(response, "is not the table's key")
+    c.load_ok("stated", body, ENVELOPE | {"source_key": "N,k"})
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        "DELETE FROM d.%s WHERE k = 1",
+        "DELETE FROM d.%s WHERE n = 0",
+        "TRUNCATE TABLE d.%s",
+        "INSERT OVERWRITE TABLE d.%s VALUES (2, 'v', 0)",
+        "RESTORE TABLE d.%s TO VERSION 1",
+        None,
+    ],
+)
+def test_row_is_deleted_after_the_lookup(c, other):
+    def precommit():
+        headers = ENVELOPE | {"two_phase_commit": "true"}
+        return c.load_ok(table, lines(change("u", 1), change("d", 3)), headers)["TxnId"]
+
+    table = create(c)
+    for k in 2, 1:
+        c.load_ok(table, lines(change("c", k)), ENVELOPE)
+    txn = precommit()
+    c.sql(f"UPDATE d.{table} SET v = 'no conflict'")
+    c.commit(txn)
+    txn = precommit()
+    c.sql(other % table) if other else c.load_ok(table, lines(change("d", 1)), ENVELOPE)
+    assert "may have deleted" in c.end_txn(txn, "commit")["msg"]
+    assert 1 not in [row[0] for row in rows_of(c, table)]
+
+
+def test_row_is_deleted_in_the_same_transaction(c):
+    c.load_ok(table := create(c), lines(change("c", 1)), ENVELOPE)
+    begin = {"txn_operation": "begin", "label": table}
+    txn = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", begin).json()["txn_id"]
+    for op in "du":
+        c.load_ok(
+            table, lines(change(op, 1)), ENVELOPE | {"txn_id": txn, "two_phase_commit": "true"}
+        )
+    assert "another load of the transaction" in c.end_txn(txn, "commit")["msg"]
+
+
+def test_lookup_needs_select_priv(c):
+    def load(op, k):
+        path, auth = f"/api/d/{table}/_stream_load", "Basic " + b64(b"loader:secret")
+        return tide.request(
+            c.participants[0].http, "PUT", path, lines(change(op, k)), ENVELOPE, auth=auth
+        ).json()
+
+    c.sql("CREATE USER loader IDENTIFIED BY 'secret'")
+    c.sql(f"GRANT LOAD_PRIV ON d.{(table := create(c))} TO loader")
+    tide.wait_until("it may insert", lambda: load("c", 1).get("Status") == "Success")
+    for k in 1, 2:
+        tide.assert_load_failed(load("u", k), "SELECT")
+    c.sql(f"GRANT SELECT_PRIV ON d.{table} TO loader")
+    tide.wait_until("it may update", lambda: load("u", 1)["Status"] == "Success")
+
+
 def test_placeholders_in_many_tablets_of_other_nodes(cluster):
     c = cluster(1, 2)
     c.sql("CREATE DATABASE d")
@@ -208,8 +294,10 @@ def test_job_pauses_at_a_placeholder_without_a_row(c, runs_kafka_client):
         broker.create_topic(table := create(c))
         events = [change("c", 1), change("u", 1, 1), change("u", 2, 2), change("u", 1, 3)]
         broker.produce(table, map(lines, events), key='{"k":0}')
+        began = time.monotonic()
         job = Job(c, broker.address, table, **ENVELOPE)
         assert job.wait_paused("partition 0, offset 2: the field `v`")["Progress"] == {"0": "1"}
+        assert time.monotonic() - began >= 10, "it did not wait for a delete"
         c.sql(f"INSERT INTO d.{table} VALUES (2, 'copied', 0)")
         job.control("RESUME")
         expected = [[1, "v", 3], [2, "copied", 2]]
@@ -219,10 +307,13 @@ def test_job_pauses_at_a_placeholder_without_a_row(c, runs_kafka_client):
 
 @pytest.mark.long
 def test_job_reads_on_to_the_delete_of_a_repeated_update(c, runs_kafka_client):
+    """Counts end both batches: the first has read a backlog, and the second is full."""
     with contextlib.closing(kafka_mock.Broker()) as broker:
         broker.create_topic(table := create(c))
-        broker.produce(table, [lines(change("u", 1))])
-        job = Job(c, broker.address, table, max_batch_rows=3, **ENVELOPE)
+        broker.produce(table, [lines(change("u", 1))] + [None] * 99_999)
+        job = Job(
+            c, broker.address, table, max_batch_rows=100_002, max_batch_interval=3600, **ENVELOPE
+        )
         timeline = f"/api/d/{table}/_timeline"
         job.wait("a batch fails", lambda _: "placeholder" in c.leader().get(timeline).text())
         broker.produce(table, [lines(change("d", 1)), lines(change("c", 2))])

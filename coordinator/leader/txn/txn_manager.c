@@ -750,6 +750,8 @@ static void copy_report(const struct msg_load_done *from, struct command_load_do
         memcpy(to->tablets, from->tablets, from->tablet_count * sizeof *to->tablets);
     to->compact = true;
     report->auto_used = from->auto_used;
+    report->deletes = from->deletes;
+    report->lookup_version = from->lookup_version;
     if (from->auto_report.skipped != 0 || from->auto_report.supplied_count != 0)
         record_copy(auto_report_record, &from->auto_report, &report->auto_report);
     if (from->batch.job != 0)

@@ -172,16 +172,40 @@ static int check_concurrent_writes(const struct state *state, const struct txn *
     return err;
 }
 
+/* The concurrent tasks of a job read different partitions of a topic, and so have different keys. */
+static int check_lookup(const struct txn *txn, const struct txn_load *load,
+                        const struct table *table, bool follows_delete, struct tg_errmsg *msg)
+{
+    const version_t deleted =
+        load->job != 0 && load->job == table->deleting_job ? table->others_deleted : table->deleted;
+
+    if (follows_delete || txn_overwrites(txn, table->id) != OVERWRITE_NONE)
+        return tg_fail(msg, TG_CONFLICT,
+                       "Debezium's placeholders need rows of table %s that another load of the "
+                       "transaction may delete; send the events in one load, or commit each load",
+                       table->name);
+    if (deleted > load->lookup_version)
+        return tg_fail(msg, TG_CONFLICT,
+                       "Debezium's placeholders need rows of table %s that version %" PRIu64
+                       " may have deleted; load the events again in a new transaction",
+                       table->name, deleted);
+    return 0;
+}
+
 static int check_table(const struct state *state, const struct txn *txn, const struct table *table,
                        struct tg_errmsg *msg)
 {
     version_t seen = UINT64_MAX;
+    bool deletes = false;
     /* If the partitions are unchanged since the earliest version, they are since all later ones. */
     struct commit_condition earliest = {.has_since = true, .since = table->committed};
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load *load = &txn->loads[i];
         if (load->table != table->id)
             continue;
+        if (load->lookup_version != 0 && check_lookup(txn, load, table, deletes, msg) != 0)
+            return TG_CONFLICT;
+        deletes |= load->deletes;
         struct commit_condition condition = load->commit_options.condition;
         if (resolve_times(state, table, &condition, msg) != 0)
             return TG_CONFLICT;

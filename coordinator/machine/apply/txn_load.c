@@ -248,6 +248,9 @@ static int record_done(struct state *state, struct txn *txn,
     struct table *table = catalog_table_by_id(&state->catalog, load->table);
     struct txn_load before = *load;
     load->state = LOAD_DONE;
+    load->deletes = command->deletes;
+    load->lookup_version = command->lookup_version;
+    load->job = load->deletes || load->lookup_version != 0 ? command->batch.job : 0;
     load->rows = message->rows;
     load->bytes = message->bytes;
     load->tablet_count = message->tablet_count;
@@ -312,7 +315,7 @@ static int check_lease(const struct state *state, const struct command_load *com
     if (lease->node != begin->key.node || lease->epoch != begin->key.epoch || table == NULL ||
         lease->table != table->id ||
         message->rowset - lease->first_rowset != message->txn - lease->first_txn ||
-        !commit_options_is_plain(&begin->commit_options) ||
+        !commit_options_is_plain(&begin->commit_options) || command->done.lookup_version != 0 ||
         txn_table_find_request(&state->txns, &begin->key) != NULL)
         return tg_fail(msg, TG_INVALID, "the load does not match its lease");
     /* Memory and the archive take the highest id of a label for its newest transaction. */

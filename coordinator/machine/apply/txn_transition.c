@@ -104,6 +104,17 @@ static bool restores_backup(const struct txn *txn)
     return strspn(id, "0123456789abcdef") == 16 && id[16] == '-';
 }
 
+/* Records that the table's newest version may have removed rows. */
+static void note_deletion(const struct state *state, struct table *table, uint64_t job)
+{
+    if (state->feature_level < 3 || !table->schema.merge_on_write)
+        return;
+    if (job != table->deleting_job)
+        table->others_deleted = table->deleted;
+    table->deleted = table->committed;
+    table->deleting_job = job;
+}
+
 static bool commit_table(struct state *state, struct txn *txn, uint32_t table_index)
 {
     struct txn_table_ref *ref = &txn->tables[table_index];
@@ -129,6 +140,9 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
         marked = replica_missed(&state->catalog, writes[i].tablet, writes[i].sealed,
                                 writes[i].planned, ref->version) ||
                  marked;
+    for (const struct txn_load *load = txn->loads; load < txn->loads + txn->load_count; load++)
+        if (load->table == table->id && (load->deletes || load->commit_options.overwrite))
+            note_deletion(state, table, load->job);
     auto_increment_committed(table, txn);
     free(writes);
     return marked;
@@ -189,6 +203,7 @@ struct txn *txn_commit_statement(struct state *state, struct table *table, const
 struct txn *txn_commit_truncate(struct state *state, struct table *table, const bool *named)
 {
     struct txn *txn = txn_commit_statement(state, table, "truncate", named == NULL);
+    note_deletion(state, table, 0);
     txn->publish = tg_must_calloc(table->tablet_count, sizeof *txn->publish);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         struct partition *partition = &table->partitions.list[i];
@@ -217,6 +232,7 @@ struct txn *txn_commit_restore(struct state *state, struct table *table, version
                                const bool *recycled)
 {
     struct txn *txn = txn_commit_statement(state, table, "restore", false);
+    note_deletion(state, table, 0);
     txn->tables[0].restore = true;
     txn->tables[0].parent = parent;
     txn->publish = tg_must_calloc(table->tablet_count, sizeof *txn->publish);

@@ -251,7 +251,10 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(ADDED(UINT(version_t)), delayed)                                                        \
     F(ADDED(BOOL), is_from_backup)                                                            \
     F(ADDED(BOOL), has_auto_buckets)                                                          \
-    F(ADDED(UINT(version_t)), times_archived)
+    F(ADDED(UINT(version_t)), times_archived)                                                 \
+    F(ADDED(UINT(version_t)), deleted)                                                        \
+    F(ADDED(UINT(uint64_t)), deleting_job)                                                    \
+    F(ADDED(UINT(version_t)), others_deleted)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)                                         \

@@ -240,7 +240,10 @@ static RECORD_DEFINE(txn_load_tablet, LOAD_TABLET_FIELDS, );
     F(LIST(RECORD(txn_load_tablet), tablet_count, LOAD_TABLETS_MAX), tablets) \
     F(ADDED(RECORD(commit_options)), commit_options)                          \
     F(ADDED(TEXT(NAME_BYTES - 1)), table_name)                                \
-    F(ADDED(TEXT(NAME_BYTES - 1)), db_name)
+    F(ADDED(TEXT(NAME_BYTES - 1)), db_name)                                   \
+    F(ADDED(BOOL), deletes)                                                   \
+    F(ADDED(UINT(version_t)), lookup_version)                                 \
+    F(ADDED(UINT(uint64_t)), job)
 static RECORD_DEFINE(txn_load, LOAD_FIELDS, );
 
 #define TABLE_REF_FIELDS(F)     \

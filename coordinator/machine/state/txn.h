@@ -29,9 +29,12 @@ struct txn_load {
     uint32_t tablet_count;
     uint16_t load_no; /* from 1 */
     uint8_t state;    /* enum load_state */
+    bool deletes;     /* keys of a merge-on-write table */
     table_id table;
     struct request_key key;
-    version_t seen_version; /* table version when the load started; for conflict detection */
+    version_t seen_version;   /* table version when the load started; for conflict detection */
+    version_t lookup_version; /* in which it found rows that must exist at its commit, or 0 */
+    uint64_t job; /* its Routine Load, or 0; set only with `deletes` or `lookup_version` */
     uint64_t placement_epoch;
     uint64_t rows;
     uint64_t bytes;

@@ -303,6 +303,59 @@ static void test_failed_load_makes_abort_only(void **state)
 
 /* The ingest node may not know that its report was applied. Its client then sees a failure and
  * retries the load, so the first attempt must not commit. */
+/* Commits a load that deletes keys, as the next batch of the job unless that is 0. */
+static int delete_keys(struct state_builder *b, uint64_t job, version_t lookup_version)
+{
+    struct load_report_tablet tablet;
+    char label[LABEL_BYTES];
+
+    state_builder_restore(b);
+    snprintf(label, sizeof label, "l%u", (unsigned)b->state.seq);
+    struct command done = report(b, begin(b, "u", label, false), &tablet);
+    const int64_t offset = b->state.jobs.list[0].cursors[0].offset;
+    struct job_range range = {.from = offset, .to = offset + 1};
+    done.load_done.message.finish = LOAD_FINISH_COMMIT;
+    done.load_done.batch =
+        (struct job_batch){.job = job, .generation = 1, .range_count = 1, .ranges = &range};
+    done.load_done.deletes = true;
+    done.load_done.lookup_version = lookup_version;
+    return state_builder_apply(b, &done);
+}
+
+static void test_lookup_ignores_deletes_of_its_job(void **state)
+{
+    struct state_builder *b = *state;
+    const struct state_builder_table table = {
+        .db = "d", .table = "u", .buckets = 1, .replication = 3, .unique = true};
+    assert_int_equal(state_builder_table(b, &table), 0);
+    struct table *u = state_builder_find(b, "d", "u");
+    u->schema.merge_on_write = true;
+    struct job_target target = {.table = u->id, .name = "u"};
+    const struct command create = {
+        .type = COMMAND_LOAD_JOB_CREATE,
+        .job.job = {.db = u->db,
+                    .name = "j",
+                    .owner = "root",
+                    .target_count = 1,
+                    .targets = &target,
+                    .limits = {.batch_seconds = 1, .batch_rows = 1, .batch_bytes = 1}}};
+    assert_int_equal(state_builder_apply(b, &create), 0);
+    const uint64_t job = b->state.seq;
+    const struct command position = {
+        .type = COMMAND_LOAD_JOB_POSITION,
+        .job_step.batch = {
+            .job = job, .generation = 1, .range_count = 1, .ranges = &(struct job_range){0}}};
+    assert_int_equal(state_builder_apply(b, &position), 0);
+
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(delete_keys(b, 0, 0), 0);
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(delete_keys(b, job, 1), TG_CONFLICT);
+        assert_int_equal(delete_keys(b, job, 2), 0);
+        assert_int_equal(delete_keys(b, 0, 2), TG_CONFLICT);
+    }
+}
+
 static void test_done_load_can_still_fail(void **state)
 {
     struct state_builder *b = *state;
@@ -333,6 +386,7 @@ int main(void)
         TEST(test_failed_load_aborts),
         TEST(test_late_failure_returns_outcome),
         TEST(test_failed_load_makes_abort_only),
+        TEST(test_lookup_ignores_deletes_of_its_job),
         TEST(test_done_load_can_still_fail),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
