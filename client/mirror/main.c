@@ -5,8 +5,8 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
+#include "client/mirror/identity_watch.h"
 #include "client/mirror/mirror.h"
-#include "client/mirror/watchdog.h"
 #include "common/base/checksum.h"
 #include "common/base/log.h"
 #include "common/base/secret.h"
@@ -18,7 +18,7 @@ static const char SLOT_LETTERS[] = "abcdefghijklmnopqrstuvwxyz0123456789_";
 struct command {
     struct cli_connect connect;
     struct client *client, *reader;
-    struct watchdog *watchdog; /* outlasts the attempts */
+    struct identity_watch *identity_watch; /* outlasts the attempts */
     char *url;
     const char *settings[SETTING_COUNT], *location;
     struct string_list properties;
@@ -276,8 +276,8 @@ static int attempt(struct command *command, struct mirror *m)
         return err;
     if (command->drop)
         return drop(m);
-    if (command->watchdog == NULL)
-        command->watchdog = watchdog_open(m->url, m->settings[SETTING_SLOT]);
+    if (command->identity_watch == NULL)
+        command->identity_watch = identity_watch_open(m->url, m->settings[SETTING_SLOT]);
     if (selects_anew && (err = source_find_unmatched(&m->catalog)) == 0 &&
         PQntuples(m->catalog.result) > 0)
         return tg_fail(&m->msg, TG_INVALID, "the source has no table '%s'; check --tables",
@@ -425,7 +425,7 @@ int main(int argc, char **argv)
                      client_open(&options, &command.reader, &msg) == 0
                  ? run(&command)
                  : cli_failed(&msg);
-    watchdog_close(command.watchdog);
+    identity_watch_close(command.identity_watch);
     client_close(command.client);
     client_close(command.reader);
     free(command.url);

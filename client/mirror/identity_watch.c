@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Whatever it unpublishes must have a LISTED_OBSTACLE, or the mirror would publish it again. */
-#include "client/mirror/watchdog.h"
+#include "client/mirror/identity_watch.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -9,7 +9,7 @@
 #include "client/mirror/mirror.h"
 #include "common/base/log.h"
 
-struct watchdog {
+struct identity_watch {
     const char *url;
     char slot[64];
     atomic_bool is_closing;
@@ -30,7 +30,7 @@ static const char UNIDENTIFIED[] =
 
 static void *watch(void *data)
 {
-    struct watchdog *w = data;
+    struct identity_watch *w = data;
     char none[] = "", *const settings[SETTING_COUNT] = {w->slot, none, none, none};
     struct source source = {0};
     struct tg_errmsg msg = {0};
@@ -54,9 +54,9 @@ static void *watch(void *data)
     return NULL;
 }
 
-struct watchdog *watchdog_open(const char *url, const char *slot)
+struct identity_watch *identity_watch_open(const char *url, const char *slot)
 {
-    struct watchdog *w = tg_must_calloc(1, sizeof *w);
+    struct identity_watch *w = tg_must_calloc(1, sizeof *w);
 
     w->url = url;
     snprintf(w->slot, sizeof w->slot, "%s", slot);
@@ -64,11 +64,11 @@ struct watchdog *watchdog_open(const char *url, const char *slot)
     return w;
 }
 
-void watchdog_close(struct watchdog *watchdog)
+void identity_watch_close(struct identity_watch *identity_watch)
 {
-    if (watchdog == NULL)
+    if (identity_watch == NULL)
         return;
-    atomic_store(&watchdog->is_closing, true);
-    pthread_join(watchdog->thread, NULL);
-    free(watchdog);
+    atomic_store(&identity_watch->is_closing, true);
+    pthread_join(identity_watch->thread, NULL);
+    free(identity_watch);
 }

@@ -2,12 +2,12 @@
 /* Unpublishes tables that have lost their replica identity, because PostgreSQL refuses their updates
  * until then. It has its own thread and connection, since the mirror may copy or wait for hours.
  * The mirror sees the result in the catalog, like any other change of the publication. */
-#ifndef TG_CLIENT_MIRROR_WATCHDOG_H
-#define TG_CLIENT_MIRROR_WATCHDOG_H
+#ifndef TG_CLIENT_MIRROR_IDENTITY_WATCH_H
+#define TG_CLIENT_MIRROR_IDENTITY_WATCH_H
 
 /* Checks every second, and logs errors. Borrows `url` and copies `slot`. */
-struct watchdog *watchdog_open(const char *url, const char *slot);
+struct identity_watch *identity_watch_open(const char *url, const char *slot);
 /* Waits for one last check. Accepts NULL. */
-void watchdog_close(struct watchdog *watchdog);
+void identity_watch_close(struct identity_watch *identity_watch);
 
 #endif
