@@ -218,6 +218,15 @@ def test_row_is_deleted_after_the_lookup(c, other):
     assert 1 not in [row[0] for row in rows_of(c, table)]
 
 
+def test_parallel_two_phase_writers_all_commit(c):
+    c.load_ok(table := create(c), lines(*(change("c", k) for k in range(4))), ENVELOPE)
+    headers = ENVELOPE | {"two_phase_commit": "true"}
+    bodies = [lines(change("u", k, 5), change("d", k + 1)) for k in (0, 2)]
+    for txn in [c.load_ok(table, body, headers)["TxnId"] for body in bodies]:
+        c.commit(txn)
+    assert rows_of(c, table) == [[0, "v", 5], [2, "v", 5]]
+
+
 def test_row_is_deleted_in_the_same_transaction(c):
     c.load_ok(table := create(c), lines(change("c", 1)), ENVELOPE)
     begin = {"txn_operation": "begin", "label": table}

@@ -250,7 +250,10 @@ static int record_done(struct state *state, struct txn *txn,
     load->state = LOAD_DONE;
     load->deletes = command->deletes;
     load->lookup_version = command->lookup_version;
-    load->job = load->deletes || load->lookup_version != 0 ? command->batch.job : 0;
+    if (load->deletes || load->lookup_version != 0)
+        load->job = command->has_events && message->finish == LOAD_FINISH_PRECOMMIT
+                        ? EXTERNAL_JOB
+                        : command->batch.job;
     load->rows = message->rows;
     load->bytes = message->bytes;
     load->tablet_count = message->tablet_count;

@@ -301,8 +301,6 @@ static void test_failed_load_makes_abort_only(void **state)
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
 }
 
-/* The ingest node may not know that its report was applied. Its client then sees a failure and
- * retries the load, so the first attempt must not commit. */
 /* Commits a load that deletes keys, as the next batch of the job unless that is 0. */
 static int delete_keys(struct state_builder *b, uint64_t job, version_t lookup_version)
 {
@@ -356,6 +354,8 @@ static void test_lookup_ignores_deletes_of_its_job(void **state)
     }
 }
 
+/* The ingest node may not know that its report was applied. Its client then sees a failure and
+ * retries the load, so the first attempt must not commit. */
 static void test_done_load_can_still_fail(void **state)
 {
     struct state_builder *b = *state;
