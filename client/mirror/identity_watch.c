@@ -18,7 +18,7 @@ struct identity_watch {
 
 /* Locks no table. A virtual column is never published, so it makes the identity FULL invalid. */
 static const char UNIDENTIFIED[] =
-    "SELECT string_agg('ONLY ' || prrelid::regclass, ',') "
+    "SET lock_timeout = '2s'; SELECT prrelid::regclass "
     "FROM pg_publication p JOIN pg_publication_rel ON prpubid = p.oid "
     "WHERE pubname = current_setting('tidegate.slot') "
     "  AND starts_with(obj_description(p.oid, 'pg_publication'), '" OWN_COMMENT "') "
@@ -39,11 +39,8 @@ static void *watch(void *data)
         for (int i = 0; i < 50 && !(is_last = atomic_load(&w->is_closing)); i++)
             usleep(20000);
         int err = source.conn == NULL ? source_open(&source, w->url, false, settings, &msg) : 0;
-        if (err == 0 && (err = source_query(&source, "%s", UNIDENTIFIED)) == 0 &&
-            source_text(&source, 0)[0] != '\0')
-            err = source_query(&source,
-                               "SET lock_timeout = '5s'; ALTER PUBLICATION \"%s\" DROP TABLE %s",
-                               w->slot, source_text(&source, 0));
+        if (err == 0 && (err = source_query(&source, "%s", UNIDENTIFIED)) == 0)
+            err = source_alter_publication(&source, w->slot, "DROP");
         if (err != 0 && !has_failed)
             log_warn("mirror",
                      "could not check publication %s for tables without a replica identity: %s",

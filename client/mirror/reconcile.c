@@ -33,21 +33,23 @@ static int publish(struct mirror *m)
             continue;
         buf_printf(&wanted, ",%u", listed_oid(list, i));
         if (PQgetvalue(list, i, LISTED_IS_PUBLISHED)[0] != 't')
-            buf_printf(&added, ",ONLY %s", PQgetvalue(list, i, LISTED_SQL_NAME));
+            buf_printf(&added, ",%u", listed_oid(list, i));
     }
     TG_CHECK_MEMORY(buf_cstr(&wanted) != NULL && buf_cstr(&added) != NULL);
     err = source_query(
         &m->catalog,
         "SELECT pubinsert AND pubupdate AND pubdelete AND pubtruncate AND pubviaroot AND "
-        "to_jsonb(p) ->> 'pubgencols' IS DISTINCT FROM 'n', "
-        "(SELECT string_agg('ONLY ' || prrelid::regclass, ',') FROM pg_publication_rel "
-        "WHERE prpubid = p.oid AND prrelid <> ALL ('{0%s}')) "
+        "to_jsonb(p) ->> 'pubgencols' IS DISTINCT FROM 'n' "
         "FROM pg_publication p WHERE pubname = '%s'",
-        wanted.data, name);
+        name);
     const bool is_complete = source_bool(&m->catalog, 0);
-    if (err == 0 && source_text(&m->catalog, 1)[0] != '\0')
-        err = source_query(&m->catalog, "ALTER PUBLICATION \"%s\" DROP TABLE %s", name,
-                           source_text(&m->catalog, 1));
+    if (err == 0)
+        err = source_query(&m->catalog,
+                           "SELECT prrelid::regclass FROM pg_publication p JOIN pg_publication_rel "
+                           "ON prpubid = p.oid WHERE pubname = '%s' AND prrelid <> ALL ('{0%s}')",
+                           name, wanted.data);
+    if (err == 0)
+        err = source_alter_publication(&m->catalog, name, "DROP");
     if (err == 0 && !is_complete)
         err = source_query(&m->catalog,
                            "ALTER PUBLICATION \"%s\" SET (publish_via_partition_root, "
@@ -56,9 +58,12 @@ static int publish(struct mirror *m)
                            PQserverVersion(m->catalog.conn) >= 180000
                                ? ", publish_generated_columns = stored"
                                : "");
-    if (err == 0 && added.len > 0)
-        err = source_query(&m->catalog, "ALTER PUBLICATION \"%s\" ADD TABLE %s", name,
-                           added.data + 1);
+    if (err == 0)
+        err = source_query(&m->catalog,
+                           "SELECT oid::regclass FROM pg_class WHERE oid = ANY ('{0%s}')",
+                           added.data);
+    if (err == 0)
+        err = source_alter_publication(&m->catalog, name, "ADD");
     buf_close(&wanted);
     buf_close(&added);
     return err;

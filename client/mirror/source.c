@@ -112,7 +112,8 @@ static const char CONDITIONS[] =
     "character or differs from another only in case; run ALTER TABLE %s RENAME %I TO ...', "
     "  sql_name, bad_name) "
     "WHEN naming_columns IS NOT NULL THEN format('PostgreSQL sends no change of a reg* or aclitem "
-    "value when its object is renamed; change the type to text or oid, or add --as-null %s', "
+    "value when its object is renamed; change the type to text or oid, or for columns outside the "
+    "key, add --as-null %s', "
     "  naming_columns) "
     "WHEN t.relreplident = 'n' OR key IS NULL AND t.relreplident <> 'f' "
     "  THEN format('it has no replica identity; give it a primary key that is not deferrable and "
@@ -320,6 +321,25 @@ static bool print_commands(const char *lines)
     if (lines[0] != '\0')
         fprintf(stderr, "%s\n", lines);
     return lines[0] != '\0';
+}
+
+int source_alter_publication(struct source *source, const char *name, const char *action)
+{
+    PGresult *tables = source->result;
+    int err = 0;
+
+    source->result = NULL;
+    for (int i = 0; i < PQntuples(tables); i++) {
+        const int failed = source_query(source, "ALTER PUBLICATION \"%s\" %s TABLE ONLY %s", name,
+                                        action, PQgetvalue(tables, i, 0));
+        const char *code = PQresultErrorField(source->result, PG_DIAG_SQLSTATE);
+        const bool was_dropped = action[0] == 'D' && code != NULL && strcmp(code, "42704") == 0;
+
+        if (failed != 0 && !was_dropped)
+            err = failed;
+    }
+    PQclear(tables);
+    return err;
 }
 
 static int check_table(const struct source *source, int row)

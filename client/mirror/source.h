@@ -44,12 +44,16 @@ enum {
     LISTED_DEFINITION,
     LISTED_BYTES,
     LISTED_IS_PUBLISHED,
-    LISTED_OBSTACLE,  /* why it cannot be published, or "" */
+    LISTED_OBSTACLE,  /* why it cannot be published, or NULL */
     LISTED_COMMANDS,  /* that an administrator must run first */
     LISTED_GENERATED, /* ",TABLE.COLUMN" for each that the stream omits and --as-null lacks */
     LISTED_NULLED_KEY /* a column of the key that --as-null names, or NULL */
 };
 int source_read_tables(struct source *source, uint32_t oid);
+/* Applies `action`, ADD or DROP, to each table that the last result names in its first column. Each
+ * gets its own transaction, because holding one lock while waiting for another could deadlock a
+ * migration. Continues after an error, and returns the last one. */
+int source_alter_publication(struct source *source, const char *name, const char *action);
 /* An expression that is cheaper than that, and changes whenever a definition does. */
 extern const char source_catalog_hash[];
 /* Prints the commands or flags that the server, the role and the tables need, and then returns TG_INVALID. */

@@ -644,6 +644,20 @@ def test_lost_identity_is_unpublished_despite_an_error(m):
     assert published(m) == {"p"}
 
 
+def test_locked_table_keeps_no_other_published(m):
+    m.source(*(f"CREATE TABLE {t} (k int PRIMARY KEY)" for t in "abc"))
+    m.sync()
+    m.source(*(f"ALTER TABLE {t} DROP CONSTRAINT {t}_pkey" for t in "abc"))
+    members = "SELECT prrelid::regclass::text FROM pg_publication_rel"
+    with m.postgres.connect(m.db) as migration:
+        migration.execute("BEGIN; ALTER TABLE b ADD PRIMARY KEY (k)")
+        m.start()
+        tide.wait_until("only b is published", lambda: [t for (t,) in m.source(members)] == ["b"])
+        migration.execute("ALTER TABLE a ADD PRIMARY KEY (k); ALTER TABLE c ADD PRIMARY KEY (k)")
+        migration.execute("INSERT INTO a VALUES (1); INSERT INTO b VALUES (2); COMMIT")
+    m.wait_equal()
+
+
 def test_names_of_objects_are_refused(m):
     m.source(TABLE, "CREATE DOMAIN who AS regrole; CREATE TYPE region AS (n int)")
     m.source("ALTER TABLE t ADD r region[]")
