@@ -2940,6 +2940,7 @@ components:
         tablets: {type: integer, format: int64}
         replication: {type: integer, format: int64}
         stored_bytes: {type: integer, format: int64, description: Over all replicas and versions}
+        largest_tablet_bytes: {type: integer, format: int64, description: Of one replica of a current tablet}
         unreported_replicas: {type: integer, format: int64, description: Missing from stored_bytes}
         replicas_behind: {type: integer, format: int64}
         replicas_offline: {type: integer, format: int64}

@@ -52,7 +52,10 @@ def test_loads_of_all_participants(cluster):
 
     def has_size():
         (table,) = c.status("/api/_tables")["tables"]
-        return table["stored_bytes"] > 0 and table["unreported_replicas"] == 0
+        return (
+            table["stored_bytes"] > table["largest_tablet_bytes"] > 0
+            and table["unreported_replicas"] == 0
+        )
 
     tide.wait_until("all replicas have reported", has_size)
     c.participants[1].kill()

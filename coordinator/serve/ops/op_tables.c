@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* /api/_tables: the size and replica health of each table. _replication: the number of its replicas. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "coordinator/leader/health/table_health.h"
 #include "coordinator/machine/state/replication.h"
@@ -12,10 +13,13 @@ static void print_replicas(const struct op_call *call, const struct table *table
     const struct health *health = call->context.health;
     const uint64_t now_ms = op_now_ms(call);
     uint64_t bytes = 0, unreported = 0, lagging = 0, offline = 0, under_replicated = 0;
+    int64_t largest = 0;
 
     for (uint32_t i = 0; i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
 
+        if (tablet_partition(tablet)->dropped == 0)
+            largest = MAX(largest, replica_reports_peak(&health->reports, tablet));
         under_replicated += __builtin_popcount(tablet_healthy(tablet)) < tablet_replication(tablet);
         for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
             const struct replica *replica = &tablet->replicas[slot];
@@ -33,6 +37,7 @@ static void print_replicas(const struct op_call *call, const struct table *table
         }
     }
     json_member_uint(out, "stored_bytes", bytes);
+    json_member_uint(out, "largest_tablet_bytes", (uint64_t)largest);
     json_member_uint(out, "unreported_replicas", unreported);
     json_member_uint(out, "replicas_behind", lagging);
     json_member_uint(out, "replicas_offline", offline);
