@@ -629,6 +629,13 @@ static void set_origin(struct decoder *d, uint8_t op, const struct json_value *s
     parse_integer(member(source, "ts_ms"), &origin->time_ms);
     if (!parse_integer(member(source, "lsn"), &origin->position))
         parse_integer(member(source, "pos"), &origin->position);
+    /* `pos` starts again in each numbered file. */
+    const struct json_value *file = member(source, "file");
+    const struct slice name = json_value_text(file);
+    uint64_t number = 0;
+    for (size_t i = 0; i < name.len; i++)
+        number = name.data[i] >= '0' && name.data[i] <= '9' ? number * 10 + name.data[i] - '0' : 0;
+    origin->position |= (int64_t)(number << 40 & INT64_MAX);
 }
 
 static int put_event(struct decoder *d, const struct debezium_message *message)

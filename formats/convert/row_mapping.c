@@ -446,11 +446,12 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
                        DORIS_ANALYSIS "envelope debezium needs a table with a PRIMARY KEY, or a "
                                       "UNIQUE table with enable_unique_key_merge_on_write = true");
     if (options->source_key != NULL && !is_key_list(schema, options->source_key))
-        return tg_fail(msg, TG_INVALID,
-                       DORIS_ANALYSIS
-                       "source_key '%.200s' is not the table's key; give the table the primary key "
-                       "of its source, and separate the names by commas alone",
-                       options->source_key);
+        return tg_fail(
+            msg, TG_INVALID, DORIS_ANALYSIS "source_key '%.200s' is not the table's key (%s%s); %s",
+            options->source_key, schema->columns[0].name, schema->key_count > 1 ? ",..." : "",
+            strchr(options->source_key, ' ') != NULL
+                ? "separate the names by commas alone"
+                : "give the table the primary key of its source");
     mapping->by_row = options->partial && options->format == LOAD_JSON && mapping->unique;
     mapping->marks_copies = options->marks_copies;
     uint32_t capacity =

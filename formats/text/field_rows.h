@@ -48,7 +48,7 @@ struct field_change {
 struct event_origin {
     int64_t time_ms, position; /* in the source's log; 0 if unknown */
     uint32_t hash;             /* of the row's values */
-    uint8_t op;                /* 'r', 'c' or 'u'; 0 for a delete or a change of the key */
+    uint8_t op;                /* 'r', 'c' or 'u'; 0 for a row that has no row_event */
 };
 
 /* A change event that has become one row, which is no delete. */

@@ -93,10 +93,12 @@ static int compare(const void *a, const void *b)
 static bool are_two_rows(const struct event_origin *a, const struct event_origin *b,
                          bool was_deleted)
 {
-    if (a->op == 0 || a->hash == b->hash || b->time_ms < a->time_ms || b->position < a->position)
+    if (a->op == 0 || a->hash == b->hash)
         return false;
-    if (b->time_ms > a->time_ms || b->position > a->position)
-        return b->op == 'c';
+    if (b->time_ms != a->time_ms)
+        return b->time_ms > a->time_ms && b->op == 'c';
+    if (b->position != a->position)
+        return b->position > a->position && b->op == 'c';
     return a->op == b->op && b->op != 'u' && !was_deleted;
 }
 
@@ -104,8 +106,9 @@ static void find_merged(struct event_keys *keys, const struct event_key **of_key
 {
     bool was_deleted = false;
 
+    for (size_t i = 0; i < count; i++)
+        was_deleted |= of_key[i]->kind == EVENT_DELETES;
     for (size_t i = 1; i < count && keys->merged == NULL; i++) {
-        was_deleted |= of_key[i - 1]->kind == EVENT_DELETES;
         if (are_two_rows(&of_key[i - 1]->origin, &of_key[i]->origin, was_deleted))
             keys->merged = of_key[i];
     }
@@ -159,12 +162,14 @@ int event_keys_check(const struct event_keys *keys, const struct schema *schema,
         row_key_print_first(schema->columns[0].type, event_key_slice(bad), key) ? key : "NULL";
     const char *rest = schema->key_count > 1 ? ", ..." : "";
     if (keys->merged != NULL)
-        return tg_fail(msg, TG_DATA_QUALITY,
-                       DORIS_DATA_QUALITY
-                       "the events have two different rows with the table's key (%s%s), and no "
-                       "delete between them; give the table the primary key of its source, or if "
-                       "it has that, name its columns in the header source_key",
-                       first, rest);
+        return tg_fail(
+            msg, TG_DATA_QUALITY,
+            DORIS_DATA_QUALITY
+            "the events have two different rows with the table's key (%s%s), and no "
+            "delete between them; give the table the primary key of its source; if it has that and "
+            "the source was truncated, set skipped.operations=none and load a new snapshot into an "
+            "empty table; otherwise name the key in the header source_key",
+            first, rest);
     memcpy(&placeholder, keys->missing->bytes + keys->missing->len, sizeof placeholder);
     *frame = placeholder.frame;
     if (frame->bytes != 0)

@@ -518,8 +518,6 @@ static int check_events(struct load_pipeline *pipeline)
         nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
     }
     pipeline->report.lookup_version = pipeline->events.version;
-    pipeline->report.has_events =
-        pipeline->options->is_debezium && pipeline->plan.feature_level >= 3;
     if (err == TG_DENIED)
         return tg_fail(&pipeline->msg, err,
                        DORIS_ANALYSIS "Debezium's placeholders read the table's rows: %.300s",

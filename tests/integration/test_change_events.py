@@ -6,6 +6,7 @@ import contextlib
 import itertools
 import json
 import time
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -164,12 +165,15 @@ def test_placeholder_needs_a_row(c):
     "history, merges",
     [(h, True) for h in ("ra1 rb1", "ca1 cb1", "ca0 cb0", "ra1 cb2", "da1 ca2 ub3 cc4")]
     + [(h, False) for h in ("ra1 rb2", "ra0 ra0", "ca1 ub2 ca1 ub2", "cb3 ca1", "rb2 ca1")]
-    + [(h, False) for h in ("ca1 rb2", "ua1 ub1", "ca0 da0 cb0 ca0 da0 cb0", "ca1 da2 cb3")],
+    + [
+        (h, False)
+        for h in ("ca1 rb2", "ua1 ub1", "ca0 da0 cb0 ca0 da0 cb0", "ca1 da2 cb3", "cb1 ca1 da1 cb1")
+    ],
 )
 def test_table_with_fewer_key_columns_than_its_source(c, history, merges):
     """An event is written as its operation, its value and its position."""
-    table = create(c)
     for name in "lsn", "pos", "ts_ms":
+        table = create(c)
         events = [
             event(op, {"k": 7, "v": v}, {"k": 7}, None) | {"source": {name: int(at) or None}}
             for op, v, at in history.split()
@@ -177,8 +181,27 @@ def test_table_with_fewer_key_columns_than_its_source(c, history, merges):
         body = lines(events[0], change("c", 8), *events[1:])
         if merges:
             tide.assert_load_failed(c.load(table, body, ENVELOPE), "rows with the table's key (7)")
+            assert rows_of(c, table) == []
         c.load_ok(table, body, ENVELOPE | ({"source_key": "k"} if merges else {}))
         assert rows_of(c, table)[0][1] == history[-2]
+
+
+def test_order_of_events_across_log_files(c):
+    def at(op, v, ts_ms, file, pos):
+        source = {"ts_ms": ts_ms, "file": f"binlog.{file:06}", "pos": pos}
+        return event(op, {"k": 7, "v": v}, {"k": 7}, None) | {"source": source}
+
+    c.load_ok(create(c), lines(*[at("c", "a", 1, 1, 900), at("u", "b", 1, 2, 4)] * 2), ENVELOPE)
+    for second in at("c", "b", 1, 2, 4), at("c", "b", 2, 1, 4):
+        response = c.load(create(c), lines(at("c", "a", 1, 1, 900), second), ENVELOPE)
+        tide.assert_load_failed(response, "two different rows")
+
+
+def begin(c, label=None):
+    headers = {"txn_operation": "begin", "label": label or uuid.uuid4().hex}
+    return tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", headers).json()[
+        "txn_id"
+    ]
 
 
 def test_source_key_is_compared(c):
@@ -202,35 +225,58 @@ def test_source_key_is_compared(c):
     ],
 )
 def test_row_is_deleted_after_the_lookup(c, other):
-    def precommit():
-        headers = ENVELOPE | {"two_phase_commit": "true"}
+    def load():
+        txn = begin(c)
+        headers = ENVELOPE | {"two_phase_commit": "true", "txn_id": txn}
         return c.load_ok(table, lines(change("u", 1), change("d", 3)), headers)["TxnId"]
 
     table = create(c)
     for k in 2, 1:
         c.load_ok(table, lines(change("c", k)), ENVELOPE)
-    txn = precommit()
+    txn = load()
     c.sql(f"UPDATE d.{table} SET v = 'no conflict'")
     c.commit(txn)
-    txn = precommit()
+    txn = load()
     c.sql(other % table) if other else c.load_ok(table, lines(change("d", 1)), ENVELOPE)
     assert "may have deleted" in c.end_txn(txn, "commit")["msg"]
     assert 1 not in [row[0] for row in rows_of(c, table)]
 
 
-def test_parallel_two_phase_writers_all_commit(c):
-    c.load_ok(table := create(c), lines(*(change("c", k) for k in range(4))), ENVELOPE)
+@pytest.mark.parametrize("first, second", ["du", "ud"])
+@pytest.mark.parametrize("is_explicit", [False, True])
+def test_conflict_fails_the_second_precommit(c, first, second, is_explicit):
+    c.load_ok(table := create(c), lines(change("c", 1)), ENVELOPE)
     headers = ENVELOPE | {"two_phase_commit": "true"}
-    bodies = [lines(change("u", k, 5), change("d", k + 1)) for k in (0, 2)]
-    for txn in [c.load_ok(table, body, headers)["TxnId"] for body in bodies]:
-        c.commit(txn)
-    assert rows_of(c, table) == [[0, "v", 5], [2, "v", 5]]
+    txn = c.load_ok(table, lines(change(first, 1, 5)), headers)["TxnId"]
+    body, error = lines(change(second, 1, 6)), f"precommitted transaction {txn}"
+    if is_explicit:
+        other = begin(c)
+        c.load_ok(table, body, headers | {"txn_id": other})
+        assert error in c.end_txn(other, "precommit")["msg"]
+    else:
+        tide.assert_load_failed(c.load(table, body, headers), error)
+    if second == "d":
+        tide.assert_load_failed(c.load(table, body, ENVELOPE), error)
+    c.commit(txn)
+    assert rows_of(c, table) == ([[1, "v", 5]] if first == "u" else [])
+
+
+def test_truncation_conflicts_only_in_its_partition(c):
+    c.sql("""CREATE TABLE d.parts (k INT, v STRING, n INT) UNIQUE KEY (k) PARTITION BY RANGE (k)
+        (PARTITION p VALUES LESS THAN ("5"), PARTITION q VALUES LESS THAN ("9"))
+        PROPERTIES ("enable_unique_key_merge_on_write" = "true")""")
+    c.load_ok("parts", lines(change("c", 1), change("c", 7)), ENVELOPE)
+    headers = ENVELOPE | {"two_phase_commit": "true"}
+    txns = [c.load_ok("parts", lines(change("u", k, 5)), headers)["TxnId"] for k in (1, 7)]
+    c.sql("TRUNCATE TABLE d.parts PARTITION (q)")
+    c.commit(txns[0])
+    assert "may have deleted" in c.end_txn(txns[1], "commit")["msg"]
+    assert rows_of(c, "parts") == [[1, "v", 5]]
 
 
 def test_row_is_deleted_in_the_same_transaction(c):
     c.load_ok(table := create(c), lines(change("c", 1)), ENVELOPE)
-    begin = {"txn_operation": "begin", "label": table}
-    txn = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", begin).json()["txn_id"]
+    txn = begin(c)
     for op in "du":
         c.load_ok(
             table, lines(change(op, 1)), ENVELOPE | {"txn_id": txn, "two_phase_commit": "true"}
@@ -280,8 +326,7 @@ def test_placeholder_waits_for_a_committed_row(cluster):
     c.sql("CREATE DATABASE d")
     table = create(c)
     c.create_table("single", "k INT", buckets=3, replicas=1)
-    begin = {"txn_operation": "begin", "label": "both"}
-    txn = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", begin).json()["txn_id"]
+    txn = begin(c, "both")
     join = {"txn_id": txn, "two_phase_commit": "true"}
     c.load_ok(table, lines(change("c", 1)), ENVELOPE | join)
     c.load_ok("single", lines(*range(99)), join | {"overwrite": "true"})

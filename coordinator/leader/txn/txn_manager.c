@@ -751,7 +751,6 @@ static void copy_report(const struct msg_load_done *from, struct command_load_do
     to->compact = true;
     report->auto_used = from->auto_used;
     report->deletes = from->deletes;
-    report->has_events = from->has_events;
     report->lookup_version = from->lookup_version;
     if (from->auto_report.skipped != 0 || from->auto_report.supplied_count != 0)
         record_copy(auto_report_record, &from->auto_report, &report->auto_report);

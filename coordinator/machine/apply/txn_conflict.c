@@ -8,6 +8,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "coordinator/machine/apply/txn_check.h"
@@ -172,40 +173,102 @@ static int check_concurrent_writes(const struct state *state, const struct txn *
     return err;
 }
 
-/* The concurrent tasks of a job read different partitions of a topic, and so have different keys. */
-static int check_lookup(const struct txn *txn, const struct txn_load *load,
-                        const struct table *table, bool follows_delete, struct tg_errmsg *msg)
-{
-    const version_t deleted =
-        load->job != 0 && load->job == table->deleting_job ? table->others_deleted : table->deleted;
+/* ---- Change events that keep stored values need their rows until they commit ---- */
 
-    if (follows_delete || txn_overwrites(txn, table->id) != OVERWRITE_NONE)
-        return tg_fail(msg, TG_CONFLICT,
-                       "Debezium's placeholders need rows of table %s that another load of the "
-                       "transaction may delete; send the events in one load, or commit each load",
-                       table->name);
-    if (deleted > load->lookup_version)
-        return tg_fail(msg, TG_CONFLICT,
-                       "Debezium's placeholders need rows of table %s that version %" PRIu64
-                       " may have deleted; load the events again in a new transaction",
-                       table->name, deleted);
+#define NEEDS_ROWS "Debezium's placeholders need rows of table %s that "
+
+static bool may_delete(const struct txn_load *load)
+{
+    return load->deletes || load->commit_options.overwrite;
+}
+
+static int check_lookups(const struct state *state, const struct txn *txn,
+                         const struct table *table, struct tg_errmsg *msg)
+{
+    version_t outdated = UINT64_MAX; /* the first lookup that a deletion has followed */
+    bool deletes = false;
+
+    for (const struct txn_load *load = txn->loads; load < txn->loads + txn->load_count; load++) {
+        if (load->table != table->id)
+            continue;
+        /* The tasks of a job read different partitions of a topic, and so have different keys. */
+        const bool is_own = load->job != 0 && load->job == table->deleting_job;
+        if (load->lookup_version != 0) {
+            if (deletes || txn_overwrites(txn, table->id) != OVERWRITE_NONE)
+                return tg_fail(msg, TG_CONFLICT,
+                               NEEDS_ROWS "another load of the transaction may delete; send the "
+                                          "events in one load, or commit each load",
+                               table->name);
+            if ((is_own ? table->others_deleted : table->deleted) > load->lookup_version)
+                outdated = MIN(outdated, load->lookup_version);
+        }
+        deletes |= load->deletes;
+    }
+    if (outdated == UINT64_MAX || check_concurrent_writes(state, txn, table, outdated, NULL) == 0)
+        return 0;
+    return tg_fail(msg, TG_CONFLICT,
+                   NEEDS_ROWS
+                   "another writer may have deleted; load the events again in a new transaction; "
+                   "if this recurs, use smaller batches, or REPLICA IDENTITY FULL in the source",
+                   table->name);
+}
+
+/* An engine cannot repeat a load after its checkpoint. So if a precommitted transaction conflicts with
+ * this one, this one fails. */
+static int check_precommitted(const struct state *state, const struct txn *txn, table_id table,
+                              bool is_precommit, struct tg_errmsg *msg)
+{
+    bool deletes = false, looks_up = false;
+
+    for (const struct txn_load *load = txn->loads; load < txn->loads + txn->load_count; load++) {
+        deletes |= load->table == table && may_delete(load);
+        looks_up |= load->table == table && load->lookup_version != 0 && is_precommit;
+    }
+    for (const struct txn *other = state->txns.open.first; (deletes || looks_up) && other != NULL;
+         other = other->next) {
+        for (uint32_t i = 0;
+             other != txn && other->state == TXN_PRECOMMITTED && i < other->load_count; i++) {
+            const struct txn_load *load = &other->loads[i];
+
+            if (load->table == table &&
+                ((deletes && load->lookup_version != 0) || (looks_up && may_delete(load))))
+                return tg_fail(
+                    msg, TG_CONFLICT,
+                    NEEDS_ROWS
+                    "a concurrent load may delete; retry after precommitted transaction %" PRIu64
+                    " has ended; parallel writers need REPLICA IDENTITY FULL in the source",
+                    catalog_table_by_id(&state->catalog, table)->name, other->id);
+        }
+    }
     return 0;
 }
+
+int txn_check_lookups(const struct state *state, const struct txn *txn, bool is_precommit,
+                      struct tg_errmsg *msg)
+{
+    int err = 0;
+
+    for (uint32_t i = 0; err == 0 && i < txn->table_count; i++) {
+        const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
+
+        if (table->schema.merge_on_write && (err = check_lookups(state, txn, table, msg)) == 0)
+            err = check_precommitted(state, txn, table->id, is_precommit, msg);
+    }
+    return err;
+}
+
+/* ---- All checks of a commit ---- */
 
 static int check_table(const struct state *state, const struct txn *txn, const struct table *table,
                        struct tg_errmsg *msg)
 {
     version_t seen = UINT64_MAX;
-    bool deletes = false;
     /* If the partitions are unchanged since the earliest version, they are since all later ones. */
     struct commit_condition earliest = {.has_since = true, .since = table->committed};
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load *load = &txn->loads[i];
         if (load->table != table->id)
             continue;
-        if (load->lookup_version != 0 && check_lookup(txn, load, table, deletes, msg) != 0)
-            return TG_CONFLICT;
-        deletes |= load->deletes;
         struct commit_condition condition = load->commit_options.condition;
         if (resolve_times(state, table, &condition, msg) != 0)
             return TG_CONFLICT;
@@ -228,7 +291,7 @@ static int check_table(const struct state *state, const struct txn *txn, const s
 
 int txn_check_conflicts(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
 {
-    int err = 0;
+    int err = txn_check_lookups(state, txn, false, msg);
     for (uint32_t i = 0; err == 0 && i < txn->table_count; i++)
         err = check_table(state, txn, catalog_table_by_id(&state->catalog, txn->tables[i].table),
                           msg);

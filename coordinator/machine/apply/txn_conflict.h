@@ -10,6 +10,10 @@
 /* Checks the conditions of the transaction's loads, which must be done. TG_REFUSED if a table with
  * concurrency = occ had a concurrent write to one of the same tablets. */
 int txn_check_conflicts(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
+/* Checks that no row which the transaction has looked up may have been deleted since, and that it does
+ * not conflict in that way with a precommitted one. txn_check_conflicts includes this check. */
+int txn_check_lookups(const struct state *state, const struct txn *txn, bool is_precommit,
+                      struct tg_errmsg *msg);
 /* Checks the condition of a commit request, if it has one. TG_INVALID unless there is one table. */
 int txn_check_commit_condition(const struct state *state, const struct txn *txn,
                                const struct commit_condition *condition, struct tg_errmsg *msg);

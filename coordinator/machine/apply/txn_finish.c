@@ -137,6 +137,8 @@ int apply_txn_precommit(struct state *state, const struct command_finish *comman
         err = txn_check_quorum(state, txn, &result->msg);
     if (err == 0)
         err = txn_check_tablet_count(state, txn, &result->msg);
+    if (err == 0)
+        err = txn_check_lookups(state, txn, true, &result->msg);
     if (err != 0)
         return err;
     txn_set_precommitted(state, txn);

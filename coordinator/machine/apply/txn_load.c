@@ -250,15 +250,14 @@ static int record_done(struct state *state, struct txn *txn,
     load->state = LOAD_DONE;
     load->deletes = command->deletes;
     load->lookup_version = command->lookup_version;
-    if (load->deletes || load->lookup_version != 0)
-        load->job = command->has_events && message->finish == LOAD_FINISH_PRECOMMIT
-                        ? EXTERNAL_JOB
-                        : command->batch.job;
+    load->job = load->deletes || load->lookup_version != 0 ? command->batch.job : 0;
     load->rows = message->rows;
     load->bytes = message->bytes;
     load->tablet_count = message->tablet_count;
     load->tablets = tablets;
     const int err = load->commit_options.copy_end != 0 ? txn_check_quorum(state, txn, &result->msg)
+                    : message->finish == LOAD_FINISH_PRECOMMIT
+                        ? txn_check_lookups(state, txn, true, &result->msg)
                     : message->finish != LOAD_FINISH_COMMIT ? 0
                     : txn->load_count > 1
                         ? txn_check_commit(state, txn, &(struct commit_condition){0}, &result->msg)

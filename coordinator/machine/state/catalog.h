@@ -192,7 +192,7 @@ struct table {
     version_t column_removed; /* last version that dropped or renamed a column; level 3 */
     version_t delayed;        /* last version that txn_note_delay marked */
     version_t deleted;        /* last version that may have removed merge-on-write rows; level 3 */
-    uint64_t deleting_job;    /* txn_load.job of the load that made that version */
+    uint64_t deleting_job;    /* the Routine Load that made that version, or 0 */
     version_t others_deleted; /* last such version that is not of deleting_job */
     struct table_retention retention;
     struct index_list indexes; /* may include some whose columns were dropped */

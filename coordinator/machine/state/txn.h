@@ -24,10 +24,6 @@ struct txn_load_tablet {
 
 _Static_assert(LOADS_PER_TXN_MAX <= UINT16_MAX, "load_no must fit");
 
-/* Two-phase loads of change events count as tasks of one job. The parallel writers of an engine
- * precommit together, and cannot repeat a load if another one's commit makes its own fail. */
-#define EXTERNAL_JOB UINT64_MAX
-
 struct txn_load {
     rowset_id rowset;
     uint32_t tablet_count;
@@ -38,7 +34,7 @@ struct txn_load {
     struct request_key key;
     version_t seen_version;   /* table version when the load started; for conflict detection */
     version_t lookup_version; /* in which it found rows that must exist at its commit, or 0 */
-    uint64_t job; /* its Routine Load, EXTERNAL_JOB or 0; 0 unless it deletes or looks up */
+    uint64_t job; /* its Routine Load, or 0; set only with `deletes` or `lookup_version` */
     uint64_t placement_epoch;
     uint64_t rows;
     uint64_t bytes;
