@@ -20,7 +20,8 @@ def test_single_node_keeps_its_rows(tmp_path):
     node = podman.Container("single", flags=flags)
     node.wait_healthy()
     assert podman.run("exec", node.id, "id", "-u") == "10001\n"
-    assert "tidegate-mirror" in podman.run("exec", node.id, "tidegate", "mirror", "--version")
+    mirror = "tidegate mirror --once postgres://app@127.0.0.1:1/shop shop".split()
+    assert "port 1 failed" in podman.run("exec", node.id, *mirror, status=1)  # from libpq
     podman.run("exec", node.id, "tidegate", "sql", "CREATE DATABASE d")
     with pytest.raises(ConnectionRefusedError):  # it has no password
         tide.connect(f"{node.ip}:8030")

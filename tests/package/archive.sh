@@ -64,7 +64,7 @@ mkdir "$home"
 tar -xf "$archive" -C "$home" --strip-components=1
 (set +x && check_contents)
 ln -s "$home/bin/tidegate" /usr/bin/tidegate
-tidegate mirror --version
+grep '^ExecStart="/usr/local/bin/tidegate-mirror"' "$home/lib/systemd/system/tidegate-mirror@.service"
 tidegate cert create-ca --dir /tmp/certs
 tidegate cert create-node --dir /tmp/certs --name node 127.0.0.1
 chown -R nobody /tmp/certs

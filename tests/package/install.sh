@@ -18,6 +18,7 @@ apt-get install -qq --no-install-recommends "$package" >/dev/null
 for program in tidegate tidegate-coordinator tidegate-participant tidegate-mirror; do
     $program --version
 done
+grep '^ExecStart="/usr/bin/tidegate-mirror"' /usr/lib/systemd/system/tidegate-mirror@.service
 apt-get install -qq --no-install-recommends iproute2 >/dev/null
 
 cd /etc/tidegate
