@@ -148,7 +148,7 @@ suite-upgrade: setup-test all
 
 suite-bare:
 	scripts/setup bare
-	scripts/test-bare
+	scripts/test-bare --user "$$ARGS"
 
 suite-package: deb
 	scripts/setup bare
