@@ -60,7 +60,8 @@ tidegate_pkg(rdkafka rdkafka>=2.0.2)
 tidegate_pkg(edit libedit)
 tidegate_pkg(pq libpq)
 tidegate_pkg(pcre2 libpcre2-8)
-tidegate_pkg(utf8proc libutf8proc)
+# Static where possible: Debian 12 and 13 have different sonames, and one package serves both.
+tidegate_found(utf8proc utf8proc.h libutf8proc.a utf8proc)
 
 # Debian's variants of libcurl have the same headers, in packages that conflict. Whichever is
 # installed, link the variant for OpenSSL: the others lack CURLOPT_CAINFO_BLOB.

@@ -40,6 +40,7 @@ COMPILED_IN = {
     "chart.js": "/usr/share/javascript/chart.js/chart.min.js",
     "msgpack-c": "/usr/include/msgpack.h",
     "libarchive": "/usr/include/archive.h",
+    "utf8proc": "/usr/include/utf8proc.h",
     "uthash": "/usr/include/uthash.h",
 }
 
