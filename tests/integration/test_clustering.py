@@ -407,8 +407,9 @@ def test_rebucketing_finishes_beside_continuous_loads(cluster, clients, partitio
 @pytest.mark.slow
 def test_rebucketing_beside_updates_and_large_upserts(cluster):
     c = start(cluster)
+    rows = tide.scale(20_000, 300_000, 300_000)
     c.create_table("t", "k INT, n INT", key="UNIQUE")
-    c.load_ok("t", "".join(f"{k}\t0\n" for k in range(300_000)))
+    c.load_ok("t", "".join(f"{k}\t0\n" for k in range(rows)))
     post(c, "_cluster?buckets=3&wait_ms=0")
 
     def repeat(write):
@@ -418,7 +419,7 @@ def test_rebucketing_beside_updates_and_large_upserts(cluster):
                 return n
 
     def upsert(n):
-        c.load_ok("t", "".join(f"{k}\t{n}\n" for k in range(1, 300_000, 2)))
+        c.load_ok("t", "".join(f"{k}\t{n}\n" for k in range(1, rows, 2)))
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
         updates, upserts = pool.map(
@@ -426,7 +427,7 @@ def test_rebucketing_beside_updates_and_large_upserts(cluster):
         )
     post(c, "_compact")
     assert buckets(c) == [3]
-    assert c.read("t") == [f"{k},{k % 2 * upserts if k else updates}" for k in range(300_000)]
+    assert c.read("t") == [f"{k},{k % 2 * upserts if k else updates}" for k in range(rows)]
 
 
 @pytest.mark.long

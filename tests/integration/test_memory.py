@@ -61,7 +61,7 @@ def test_unsorted_load_larger_than_memory_is_read_and_compacted(cluster, model, 
     c = cluster(1, 1, participant=["memory_bytes=64m", "load_memory_bytes=16m"])
     c.sql("CREATE DATABASE d")
     c.create_table("t", f"k BIGINT, v STRING {rule}", model, buckets=1)
-    rng, rows, width = tide.seeded_random(7), 400_000, 1000
+    rng, rows, width = tide.seeded_random(7), tide.scale(100_000, 400_000, 400_000), 1000
     keys = rng.sample(range(rows), rows)
     lines = (f"{k}\t{k:06}{rng.randbytes(width // 2).hex()}\n".encode() for k in keys)
     c.load_ok("t", lines, node=c.participants[0].http, timeout=600)
