@@ -179,7 +179,8 @@ foreach(source IN LISTS sources)
     add_executable(${target} "${source}" "${CMAKE_SOURCE_DIR}/cmake/fuzz_replay.c")
     add_test(NAME ${target} COMMAND ${target} "${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${stem}"
              "${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${name}")
-    set_tests_properties(${target} PROPERTIES LABELS unit TIMEOUT 60)
+    math(EXPR timeout "60 * ${TIMEOUT_FACTOR}")
+    set_tests_properties(${target} PROPERTIES LABELS unit TIMEOUT ${timeout})
     add_dependencies(check_unit ${target})
   endif()
   set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY
