@@ -53,14 +53,13 @@ static void print_list(const struct json_value *data)
     JSON_FOR_EACH (node, json_value_get(data, "nodes"))
         print_node(node, width);
     if (client_json_uint(data, "tablets_moving") > 0)
-        printf("%" PRIu64 " tablets are moving.\n", client_json_uint(data, "tablets_moving"));
+        printf("Moving tablets: %" PRIu64 "\n", client_json_uint(data, "tablets_moving"));
     if (client_json_uint(data, "moves_wait_for_txn") > 0)
         printf("Old replicas are kept until transaction %" PRIu64
                ", which predates the move, ends.\n",
                client_json_uint(data, "moves_wait_for_txn"));
     if (client_json_uint(data, "tablets_low") > 0)
-        printf("%" PRIu64 " tablets are under-replicated.\n",
-               client_json_uint(data, "tablets_low"));
+        printf("Under-replicated tablets: %" PRIu64 "\n", client_json_uint(data, "tablets_low"));
 }
 
 /* ---- admin commands ---- */
