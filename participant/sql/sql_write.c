@@ -35,7 +35,8 @@ static void give_up(struct sql_work *work, unsigned attempts, bool is_too_slow)
                 RESERVATION_MS_MAX / 1000, last.text);
     else
         tg_fail(&work->ctx.msg, TG_CONFLICT,
-                "the table changed during each of %u attempts; retry, or pause its loads (%.300s)",
+                "the statement conflicted with other writers in each of %u attempts; retry when "
+                "they have finished (%.300s)",
                 attempts, last.text);
 }
 

@@ -261,17 +261,75 @@ def test_conflict_fails_the_second_precommit(c, first, second, is_explicit):
     assert rows_of(c, table) == ([[1, "v", 5]] if first == "u" else [])
 
 
-def test_truncation_conflicts_only_in_its_partition(c):
-    c.sql("""CREATE TABLE d.parts (k INT, v STRING, n INT) UNIQUE KEY (k) PARTITION BY RANGE (k)
+def create_partitioned(c):
+    """Key 1 is in partition p, and key 7 in q."""
+    table = next(NAMES)
+    c.sql(f"""CREATE TABLE d.{table} (k INT, v STRING, n INT) UNIQUE KEY (k) PARTITION BY RANGE (k)
         (PARTITION p VALUES LESS THAN ("5"), PARTITION q VALUES LESS THAN ("9"))
-        PROPERTIES ("enable_unique_key_merge_on_write" = "true")""")
-    c.load_ok("parts", lines(change("c", 1), change("c", 7)), ENVELOPE)
+        DISTRIBUTED BY HASH (k) BUCKETS 1 PROPERTIES ("enable_unique_key_merge_on_write" = "true")""")
+    c.load_ok(table, lines(change("c", 1), change("c", 7)), ENVELOPE)
+    return table
+
+
+def test_truncation_conflicts_only_in_its_partition(c):
+    table = create_partitioned(c)
     headers = ENVELOPE | {"two_phase_commit": "true"}
-    txns = [c.load_ok("parts", lines(change("u", k, 5)), headers)["TxnId"] for k in (1, 7)]
-    c.sql("TRUNCATE TABLE d.parts PARTITION (q)")
+    txns = [c.load_ok(table, lines(change("u", k, 5)), headers)["TxnId"] for k in (1, 7)]
+    c.sql(f"TRUNCATE TABLE d.{table} PARTITION (q)")
+    c.load_ok(table, "1\tnew\t0")
     c.commit(txns[0])
     assert "may have deleted" in c.end_txn(txns[1], "commit")["msg"]
-    assert rows_of(c, "parts") == [[1, "v", 5]]
+    assert rows_of(c, table) == [[1, "new", 5]]
+
+
+def test_delete_in_another_tablet_fails_only_a_precommit(c):
+    table, txns = create_partitioned(c), [begin(c), begin(c)]
+    for txn in txns:
+        headers = ENVELOPE | {"two_phase_commit": "true", "txn_id": txn}
+        c.load_ok(table, lines(change("u", 1, 5)), headers)
+    c.sql(f"DELETE FROM d.{table} WHERE k = 7")
+    assert "may have deleted" in c.end_txn(txns[0], "precommit")["msg"]
+    c.commit(txns[1])
+    assert rows_of(c, table) == [[1, "v", 5]]
+
+
+def test_leased_delete_conflicts_with_a_precommit(cluster):
+    def uses_lease():
+        before = node.metric("tidegate_loads_leased_total")
+        c.load_ok(table, "1\tv\t0")
+        return node.metric("tidegate_loads_leased_total") > before
+
+    c = cluster(1, 1, participant=["load_lease_rate=1"])
+    node = c.participants[0]
+    c.sql("CREATE DATABASE d")
+    c.load_ok(table := create(c), "1\tv\t0")
+    headers = ENVELOPE | {"two_phase_commit": "true"}
+    txn = c.load_ok(table, lines(change("u", 1, 5)), headers)["TxnId"]
+    for two_phase in "false", "true":
+        tide.wait_until("a load uses a lease", uses_lease)
+        response = c.load(table, "1\tv\t0", {"merge_type": "DELETE", "two_phase_commit": two_phase})
+        tide.assert_load_failed(response, f"precommitted transaction {txn}")
+    c.commit(txn)
+    assert rows_of(c, table) == [[1, "v", 5]]
+
+
+@pytest.mark.long
+def test_delete_that_was_precommitted_at_level_2(cluster):
+    c = cluster(coordinator=["hold_feature_level=true"])
+    c.sql("CREATE DATABASE d")
+    c.load_ok(table := create(c), "1\tv\t0")
+    headers, update = ENVELOPE | {"two_phase_commit": "true"}, lines(change("u", 1, 5))
+    txn = c.load_ok(table, lines(change("d", 1)), headers)["TxnId"]
+    tide.assert_load_failed(c.load(table, update, headers), "feature level 3")
+    node = c.coordinators[0]
+    node.stop()
+    node.set_option("hold_feature_level", "false")
+    node.start()
+    c.wait_ready()
+    tide.wait_until("the level is raised", lambda: node.metric("tidegate_feature_level") == 3)
+    tide.assert_load_failed(c.load(table, update, headers), f"precommitted transaction {txn}")
+    c.commit(txn)
+    assert rows_of(c, table) == []
 
 
 def test_row_is_deleted_in_the_same_transaction(c):

@@ -57,6 +57,17 @@ int apply_set_limits(struct state *state, const struct command_limits *command,
     return 0;
 }
 
+/* A load that was planned before level 3 does not report whether it deletes keys. */
+static void assume_open_loads_delete(struct state *state)
+{
+    for (struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
+        for (uint32_t i = 0; i < txn->load_count; i++) {
+            const struct table *table = catalog_table_by_id(&state->catalog, txn->loads[i].table);
+
+            txn->loads[i].deletes = table != NULL && table->schema.merge_on_write;
+        }
+}
+
 int apply_raise_feature_level(struct state *state, const struct command_feature_level *command,
                               struct apply_result *result)
 {
@@ -80,6 +91,8 @@ int apply_raise_feature_level(struct state *state, const struct command_feature_
     state->feature_level = command->level;
     if (old_level < 3) /* earlier losses have no time yet */
         archive_table_date_loss(state);
+    if (old_level < 3 && command->level >= 3)
+        assume_open_loads_delete(state);
     replication_follow_cluster_all(state);
     return 0;
 }

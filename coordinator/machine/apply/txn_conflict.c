@@ -177,13 +177,31 @@ static int check_concurrent_writes(const struct state *state, const struct txn *
 
 #define NEEDS_ROWS "Debezium's placeholders need rows of table %s that "
 
-static bool may_delete(const struct txn_load *load)
+static bool writes_truncated_partition(const struct state *state, const struct txn_load *load)
 {
-    return load->deletes || load->commit_options.overwrite;
+    for (uint32_t i = 0; i < load->tablet_count; i++) {
+        const struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[i].tablet);
+        TG_CHECK(tablet != NULL);
+        const struct partition *partition = tablet_partition(tablet);
+
+        if (partition->truncation_count > 0 &&
+            partition->truncations[partition->truncation_count - 1] > load->lookup_version)
+            return true;
+    }
+    return false;
+}
+
+static int fail_outdated(const struct table *table, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_CONFLICT,
+                   NEEDS_ROWS
+                   "another writer may have deleted; load the events again in a new transaction; "
+                   "if this recurs, use smaller batches, or REPLICA IDENTITY FULL in the source",
+                   table->name);
 }
 
 static int check_lookups(const struct state *state, const struct txn *txn,
-                         const struct table *table, struct tg_errmsg *msg)
+                         const struct table *table, bool is_precommit, struct tg_errmsg *msg)
 {
     version_t outdated = UINT64_MAX; /* the first lookup that a deletion has followed */
     bool deletes = false;
@@ -199,45 +217,69 @@ static int check_lookups(const struct state *state, const struct txn *txn,
                                NEEDS_ROWS "another load of the transaction may delete; send the "
                                           "events in one load, or commit each load",
                                table->name);
+            if (writes_truncated_partition(state, load))
+                return fail_outdated(table, msg);
             if ((is_own ? table->others_deleted : table->deleted) > load->lookup_version)
                 outdated = MIN(outdated, load->lookup_version);
         }
         deletes |= load->deletes;
     }
-    if (outdated == UINT64_MAX || check_concurrent_writes(state, txn, table, outdated, NULL) == 0)
-        return 0;
-    return tg_fail(msg, TG_CONFLICT,
-                   NEEDS_ROWS
-                   "another writer may have deleted; load the events again in a new transaction; "
-                   "if this recurs, use smaller batches, or REPLICA IDENTITY FULL in the source",
-                   table->name);
+    /* If the transaction's tablets are unchanged, the deletion was in other ones. A precommit cannot
+     * rely on that, because any write may change them before the commit. */
+    if (outdated != UINT64_MAX &&
+        (is_precommit || check_concurrent_writes(state, txn, table, outdated, NULL) != 0))
+        return fail_outdated(table, msg);
+    return 0;
+}
+
+struct table_set {
+    uint32_t count;
+    table_id ids[LOADS_PER_TXN_MAX];
+};
+
+static int compare_ids(const void *a, const void *b)
+{
+    const table_id x = *(const table_id *)a, y = *(const table_id *)b;
+    return (x > y) - (x < y);
+}
+
+static bool has_table(const struct table_set *set, table_id id)
+{
+    return bsearch(&id, set->ids, set->count, sizeof id, compare_ids) != NULL;
 }
 
 /* An engine cannot repeat a load after its checkpoint. So if a precommitted transaction conflicts with
  * this one, this one fails. */
-static int check_precommitted(const struct state *state, const struct txn *txn, table_id table,
-                              bool is_precommit, struct tg_errmsg *msg)
+static int check_precommitted(const struct state *state, const struct txn *txn, bool is_precommit,
+                              struct tg_errmsg *msg)
 {
-    bool deletes = false, looks_up = false;
+    struct table_set deletes, lookups;
 
-    for (const struct txn_load *load = txn->loads; load < txn->loads + txn->load_count; load++) {
-        deletes |= load->table == table && may_delete(load);
-        looks_up |= load->table == table && load->lookup_version != 0 && is_precommit;
+    TG_CHECK(txn->load_count <= LOADS_PER_TXN_MAX);
+    deletes.count = lookups.count = 0;
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        if (txn_load_may_delete(&txn->loads[i]))
+            deletes.ids[deletes.count++] = txn->loads[i].table;
+        if (is_precommit && txn->loads[i].lookup_version != 0)
+            lookups.ids[lookups.count++] = txn->loads[i].table;
     }
-    for (const struct txn *other = state->txns.open.first; (deletes || looks_up) && other != NULL;
-         other = other->next) {
+    if (deletes.count + lookups.count == 0)
+        return 0;
+    qsort(deletes.ids, deletes.count, sizeof(table_id), compare_ids);
+    qsort(lookups.ids, lookups.count, sizeof(table_id), compare_ids);
+    for (const struct txn *other = state->txns.open.first; other != NULL; other = other->next) {
         for (uint32_t i = 0;
              other != txn && other->state == TXN_PRECOMMITTED && i < other->load_count; i++) {
             const struct txn_load *load = &other->loads[i];
 
-            if (load->table == table &&
-                ((deletes && load->lookup_version != 0) || (looks_up && may_delete(load))))
+            if ((load->lookup_version != 0 && has_table(&deletes, load->table)) ||
+                (txn_load_may_delete(load) && has_table(&lookups, load->table)))
                 return tg_fail(
                     msg, TG_CONFLICT,
                     NEEDS_ROWS
                     "a concurrent load may delete; retry after precommitted transaction %" PRIu64
                     " has ended; parallel writers need REPLICA IDENTITY FULL in the source",
-                    catalog_table_by_id(&state->catalog, table)->name, other->id);
+                    catalog_table_by_id(&state->catalog, load->table)->name, other->id);
         }
     }
     return 0;
@@ -251,10 +293,10 @@ int txn_check_lookups(const struct state *state, const struct txn *txn, bool is_
     for (uint32_t i = 0; err == 0 && i < txn->table_count; i++) {
         const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
 
-        if (table->schema.merge_on_write && (err = check_lookups(state, txn, table, msg)) == 0)
-            err = check_precommitted(state, txn, table->id, is_precommit, msg);
+        if (table->schema.merge_on_write)
+            err = check_lookups(state, txn, table, is_precommit, msg);
     }
-    return err;
+    return err != 0 ? err : check_precommitted(state, txn, is_precommit, msg);
 }
 
 /* ---- All checks of a commit ---- */

@@ -238,7 +238,7 @@ static int check_done(const struct state *state, const struct txn *txn,
 }
 
 /* Takes the tablets. Fails, without effect, if the commit conflicts or the loads of a copy would have
- * no quorum in common. */
+ * no quorum in common. For a leased load, check_as_begun must rule out each failure first. */
 static int record_done(struct state *state, struct txn *txn,
                        const struct command_load_done *command, struct txn_load_tablet *tablets,
                        struct apply_result *result)
@@ -248,7 +248,7 @@ static int record_done(struct state *state, struct txn *txn,
     struct table *table = catalog_table_by_id(&state->catalog, load->table);
     struct txn_load before = *load;
     load->state = LOAD_DONE;
-    load->deletes = command->deletes;
+    load->deletes |= command->deletes; /* raising the feature level may have set it */
     load->lookup_version = command->lookup_version;
     load->job = load->deletes || load->lookup_version != 0 ? command->batch.job : 0;
     load->rows = message->rows;
@@ -335,6 +335,7 @@ static int check_as_begun(const struct state *state, const struct command_load *
     struct txn_load load = {.rowset = command->done.message.rowset,
                             .load_no = 1,
                             .state = LOAD_RUNNING,
+                            .deletes = command->done.deletes,
                             .table = table->id,
                             .key = command->begin.key,
                             .seen_version = table->visible,
@@ -350,7 +351,9 @@ static int check_as_begun(const struct state *state, const struct command_load *
                             .loads = &load,
                             .table_count = 1,
                             .tables = &ref};
-    return check_done(state, &txn, &command->done, tablets, msg);
+    const int err = txn_check_lookups(state, &txn, false, msg);
+
+    return err != 0 ? err : check_done(state, &txn, &command->done, tablets, msg);
 }
 
 int apply_load(struct state *state, const struct command_load *command, struct apply_result *result)
@@ -377,7 +380,8 @@ int apply_load(struct state *state, const struct command_load *command, struct a
     struct txn *txn =
         txn_begin(state, &command->begin, database, table, message->txn, message->rowset);
     err = record_done(state, txn, &command->done, tablets, result);
-    TG_CHECK(err == 0); /* it has no condition, and an OCC table has no lease */
+    /* It has no condition or lookup, its deletes were checked, and an OCC table has no lease. */
+    TG_CHECK(err == 0);
     return 0;
 }
 

@@ -141,7 +141,7 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
                                 writes[i].planned, ref->version) ||
                  marked;
     for (const struct txn_load *load = txn->loads; load < txn->loads + txn->load_count; load++)
-        if (load->table == table->id && (load->deletes || load->commit_options.overwrite))
+        if (load->table == table->id && txn_load_may_delete(load))
             note_deletion(state, table, load->job);
     auto_increment_committed(table, txn);
     free(writes);
@@ -203,7 +203,8 @@ struct txn *txn_commit_statement(struct state *state, struct table *table, const
 struct txn *txn_commit_truncate(struct state *state, struct table *table, const bool *named)
 {
     struct txn *txn = txn_commit_statement(state, table, "truncate", named == NULL);
-    note_deletion(state, table, 0);
+    if (named == NULL) /* otherwise each partition records its truncation */
+        note_deletion(state, table, 0);
     txn->publish = tg_must_calloc(table->tablet_count, sizeof *txn->publish);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         struct partition *partition = &table->partitions.list[i];

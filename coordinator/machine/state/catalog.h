@@ -191,7 +191,9 @@ struct table {
     version_t forgotten_drop; /* last version that dropped a since removed partition; level 3 */
     version_t column_removed; /* last version that dropped or renamed a column; level 3 */
     version_t delayed;        /* last version that txn_note_delay marked */
-    version_t deleted;        /* last version that may have removed merge-on-write rows; level 3 */
+    /* Last version that may have removed merge-on-write rows, other than by truncating or dropping
+     * named partitions; level 3. */
+    version_t deleted;
     uint64_t deleting_job;    /* the Routine Load that made that version, or 0 */
     version_t others_deleted; /* last such version that is not of deleting_job */
     struct table_retention retention;

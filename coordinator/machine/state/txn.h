@@ -46,6 +46,12 @@ struct txn_load {
     char *table_name, *db_name;
 };
 
+/* The tombstones that a rebucketing copies remove no row that still exists. */
+static inline bool txn_load_may_delete(const struct txn_load *load)
+{
+    return (load->deletes || load->commit_options.overwrite) && load->commit_options.staged == 0;
+}
+
 struct txn_table_ref {
     table_id table;
     version_t version; /* from COMMITTED on */

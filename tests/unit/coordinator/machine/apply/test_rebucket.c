@@ -161,6 +161,18 @@ static void test_origin_is_set_only_at_level_2(void **state)
     assert_int_equal(partition_by_name(&table()->partitions, "q")->origin, 0);
 }
 
+static void test_copied_tombstones_are_no_deletion(void **state)
+{
+    (void)state;
+    start_copy();
+    table()->schema.merge_on_write = true;
+    txn_table_find(&b.state.txns, copy.txn)->loads[0].deletes = true;
+    assert_int_equal(finish(copy, STAGED), 0);
+    assert_int_equal(table()->committed, 2);
+    assert_int_equal(table()->deleted, 0);
+    table()->schema.merge_on_write = false;
+}
+
 static void test_loses_to_a_commit(void **state)
 {
     (void)state;
@@ -414,6 +426,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_prestate_setup_teardown(test_origin_is_set_only_at_level_2, setup,
                                                  teardown, &(uint32_t){1}),
+        cmocka_unit_test_setup_teardown(test_copied_tombstones_are_no_deletion, setup, teardown),
         cmocka_unit_test_prestate_setup_teardown(test_loses_to_a_commit, setup, teardown,
                                                  &(uint32_t){2}),
         cmocka_unit_test_prestate_setup_teardown(test_loses_to_an_open_load, setup, teardown,
