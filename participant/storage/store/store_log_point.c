@@ -62,7 +62,7 @@ void store_touch_log_points(struct store *store)
 void store_save_log_points(struct store *store, bool is_last)
 {
     struct stored_points *self = &store->points;
-    const bool has_space = store_writer_can_defer(store->meta_writer, POINTS_BYTES);
+    const bool has_space = store_writer_has_space(store->meta_writer, POINTS_BYTES);
 
     pthread_mutex_lock(&self->lock);
     const bool saves =

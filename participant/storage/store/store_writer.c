@@ -469,17 +469,23 @@ void store_writer_gather(struct store_writer *writer, uint64_t ms)
     pthread_cond_signal(&writer->work);
 }
 
-bool store_writer_can_defer(struct store_writer *writer, size_t bytes)
+bool store_writer_has_space(struct store_writer *writer, size_t bytes)
 {
     pthread_mutex_lock(&writer->lock);
     const uint64_t wanted = DEFER_SPACE_FACTOR * (writer->deferred_bytes + bytes);
+    const bool has = !writer->deferred_failed && writer->spare_bytes >= wanted + DEFER_SPARE_BYTES;
+    pthread_mutex_unlock(&writer->lock);
+    return has;
+}
+
+bool store_writer_can_defer(struct store_writer *writer, size_t bytes)
+{
+    pthread_mutex_lock(&writer->lock);
     /* Deferred work items go first and in one transaction, and their bytes are written twice. On a disk
      * that is short of bandwidth, more of them would starve the queue. */
     const bool keeps_up = writer->deferred_bytes + writer->bytes < writer->pace.batch_bytes / 2;
-    const bool can =
-        keeps_up && !writer->deferred_failed && writer->spare_bytes >= wanted + DEFER_SPARE_BYTES;
     pthread_mutex_unlock(&writer->lock);
-    return can;
+    return keeps_up && store_writer_has_space(writer, bytes);
 }
 
 void store_writer_defer(struct store_writer *writer, struct store_work *work, uint64_t delay_ms)

@@ -51,8 +51,10 @@ int store_writer_submit(struct store_writer *writer, struct store_work *work);
  * meanwhile share one. */
 void store_writer_gather(struct store_writer *writer, uint64_t ms);
 
-/* Whether there is ample space for a deferred work item of this size, as of the last transaction,
- * the writer keeps up with its work, and no deferred one is failing. Does not block. */
+/* Whether there is ample space for a work item of this size, as of the last transaction, and no
+ * deferred one is failing. Does not block. */
+bool store_writer_has_space(struct store_writer *writer, size_t bytes);
+/* Whether store_writer_has_space holds, and the writer keeps up with its work. Does not block. */
 bool store_writer_can_defer(struct store_writer *writer, size_t bytes);
 /* Queues a work item that must not be lost and need not commit for delay_ms. Deferred work items
  * are essential and are applied in order at the start of the next transaction. If they cannot be

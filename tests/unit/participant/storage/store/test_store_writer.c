@@ -448,9 +448,11 @@ static void test_nothing_is_deferred_ahead_of_a_long_queue(void **state)
     const bool before = store_writer_can_defer(fixture->writer, 100);
     assert_int_equal(store_writer_submit(fixture->writer, &items[1].work), 0);
     const bool during = store_writer_can_defer(fixture->writer, 100);
+    const bool has_space = store_writer_has_space(fixture->writer, 100);
     gate_open_and_wait(&gate, 2);
     assert_true(before);
     assert_false(during);
+    assert_true(has_space);
     assert_true(store_writer_can_defer(fixture->writer, 100));
 }
 
