@@ -271,14 +271,17 @@ def create_partitioned(c):
     return table
 
 
-def test_truncation_conflicts_only_in_its_partition(c):
+def test_statements_conflict_only_in_their_partition(c):
     table = create_partitioned(c)
     headers = ENVELOPE | {"two_phase_commit": "true"}
     txns = [c.load_ok(table, lines(change("u", k, 5)), headers)["TxnId"] for k in (1, 7)]
     c.sql(f"TRUNCATE TABLE d.{table} PARTITION (q)")
+    assert "may have deleted" in c.end_txn(txns[1], "commit")["msg"]
+    c.end_txn(txns[1], "abort")
+    c.sql(f"ALTER TABLE d.{table} DROP PARTITION q")
+    c.sql(f"RECOVER PARTITION q FROM d.{table}")
     c.load_ok(table, "1\tnew\t0")
     c.commit(txns[0])
-    assert "may have deleted" in c.end_txn(txns[1], "commit")["msg"]
     assert rows_of(c, table) == [[1, "new", 5]]
 
 

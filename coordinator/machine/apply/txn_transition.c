@@ -233,7 +233,8 @@ struct txn *txn_commit_restore(struct state *state, struct table *table, version
                                const bool *recycled)
 {
     struct txn *txn = txn_commit_statement(state, table, "restore", false);
-    note_deletion(state, table, 0);
+    if (parent + 1 < table->committed) /* RECOVER PARTITION restores the latest version */
+        note_deletion(state, table, 0);
     txn->tables[0].restore = true;
     txn->tables[0].parent = parent;
     txn->publish = tg_must_calloc(table->tablet_count, sizeof *txn->publish);

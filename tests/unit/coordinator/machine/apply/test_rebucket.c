@@ -170,7 +170,9 @@ static void test_copied_tombstones_are_no_deletion(void **state)
     assert_int_equal(finish(copy, STAGED), 0);
     assert_int_equal(table()->committed, 2);
     assert_int_equal(table()->deleted, 0);
+    /* The teardown replays the log, which has neither change. */
     table()->schema.merge_on_write = false;
+    txn_table_find(&b.state.txns, copy.txn)->loads[0].deletes = false;
 }
 
 static void test_loses_to_a_commit(void **state)
