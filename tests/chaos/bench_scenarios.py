@@ -333,7 +333,8 @@ def one_link_scenarios():
 HEAVY = {
     "busy": partial(no_sick_node, conditions=busy),
     "overload-disk": partial(overload, limit=disk_mbs(10)),
-    "overload-disk-10kb": partial(overload, limit=disk_mbs(2), rows=10, writers=48),
+    # With a faster disk, these clients can fall behind their schedule and prolong the overload.
+    "overload-disk-10kb": partial(overload, limit=disk_mbs(1), rows=10, writers=48),
     "overload-disk-10mb": partial(overload, limit=disk_mbs(20), rows=10000, writers=6),
     "overload-disk-no-expect": partial(overload_without_expect, role="participants"),
     "overload-disk-relayed": partial(overload_without_expect, role="coordinators"),
