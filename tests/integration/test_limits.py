@@ -207,6 +207,15 @@ def test_load_memory_limit(cluster):
                 sock.sendall(b'{"k": 1, "v": "' + b"x" * (3 << 20))
             except OSError:
                 pass
+            # The socket can buffer the whole document. Each load that is admitted before the earlier
+            # ones have read theirs would get its guaranteed memory beyond the limit.
+            wait_until(
+                "the document is read or rejected",
+                lambda: (
+                    node.metric("tidegate_loads_memory_bytes") >= len(held) * (3 << 20)
+                    or node.metric("tidegate_loads_memory_refused_total") > 0
+                ),
+            )
             if node.metric("tidegate_loads_memory_refused_total") > 0:
                 break
         wait_until(
