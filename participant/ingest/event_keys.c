@@ -72,7 +72,8 @@ int event_keys_add(struct event_keys *keys, const struct partitioner *partitione
         if (keys->list.err != 0)
             break;
         TG_CHECK(end - keys->list.len < _Alignof(struct event_key));
-        buf_append(&keys->list, &(uint64_t){0}, end - keys->list.len);
+        static const uint64_t padding = 0;
+        buf_append(&keys->list, &padding, end - keys->list.len);
     }
     return keys->list.err;
 }
