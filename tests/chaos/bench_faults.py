@@ -185,7 +185,9 @@ def measure(options, name):
     """Runs a scenario in this process, and writes NAME.json and the logs."""
     net.enter()
     tempfile.tempdir = "/run"  # a tmpfs of these namespaces
-    with Cluster(net.ShapedNet(), 1, options.option, 3, options.participants) as cluster:
+    # The forwarder is a single process, and could be overloaded before the disks or the nodes' CPUs.
+    network = net.Net() if name.startswith("overload-") else net.ShapedNet()
+    with Cluster(network, 1, options.option, 3, options.participants) as cluster:
         run = Run(cluster, options)
         threading.excepthook = lambda crash: run.clients.violations.append(repr(crash.exc_value))
         try:
