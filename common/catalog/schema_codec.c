@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The encoding of a schema in commands, snapshots and RPCs. */
-#include <string.h>
+#include <stdlib.h>
+#include <strings.h>
 
 #include "common/catalog/schema.h"
 #include "common/codec/record.h"
@@ -69,6 +70,29 @@ static bool places_are_valid(const struct schema *schema)
     return true;
 }
 
+static int compare_names(const void *a, const void *b)
+{
+    return strcasecmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+/* Sorts instead of comparing all pairs, because an event loop may decode hundreds of wide schemas
+ * at once. */
+static bool names_are_unique(const struct schema *schema)
+{
+    const char *names[COLUMNS_MAX];
+
+    if (schema->column_count < 2)
+        return true;
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        names[i] = schema->columns[i].name;
+    qsort(names, schema->column_count, sizeof *names, compare_names);
+    for (uint32_t i = 1; i < schema->column_count; i++) {
+        if (strcasecmp(names[i - 1], names[i]) == 0)
+            return false;
+    }
+    return true;
+}
+
 /* Derives key_count and has_sequence. Key columns must come first, and ids and names must be unique. */
 static bool validate_schema(void *record)
 {
@@ -77,10 +101,11 @@ static bool validate_schema(void *record)
         const struct schema_column *column = &schema->columns[i];
         if (column->is_key && schema->key_count++ != i)
             return false;
-        if (column->id >= schema->next_column_id || schema_find_id(schema, column->id) != (int)i ||
-            schema_find(schema, column->name, strlen(column->name)) != (int)i)
+        if (column->id >= schema->next_column_id || schema_find_id(schema, column->id) != (int)i)
             return false;
     }
+    if (!names_are_unique(schema))
+        return false;
     schema->has_sequence = schema_find_sequence(schema) >= 0;
     schema_count_references(schema);
     return places_are_valid(schema);

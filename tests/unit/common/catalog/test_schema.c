@@ -172,6 +172,33 @@ static void assert_column_refused(const struct schema_column *column, int err, c
     schema_close(&schema);
 }
 
+static void test_decode_refuses_equal_names(void **state)
+{
+    (void)state;
+    static const char *const names[] = {"m", "ab", "Z", "a"};
+    static const char *const other_case[] = {"M", "aB", "z", "A"};
+
+    for (size_t from = 0; from < 4; from++) {
+        for (size_t to = 0; to < 4; to++) {
+            struct schema schema, back;
+            struct buf bytes = BUF_INIT;
+
+            schema_init(&schema);
+            schema_init(&back);
+            for (size_t i = 0; i < 4; i++)
+                add(&schema, names[i], T(INT), i == 0);
+            strcpy(schema.columns[to].name, other_case[from]);
+            schema_encode(&schema, &bytes);
+            struct cursor cursor;
+            cursor_init(&cursor, bytes.data, bytes.len);
+            assert_int_equal(schema_decode(&cursor, &back), from == to ? 0 : TG_CORRUPT);
+            schema_close(&back);
+            schema_close(&schema);
+            buf_close(&bytes);
+        }
+    }
+}
+
 static void test_invalid_columns(void **state)
 {
     (void)state;
@@ -337,6 +364,7 @@ int main(void)
         cmocka_unit_test(test_delete_sign_column),
         cmocka_unit_test(test_round_trip),
         cmocka_unit_test(test_corrupt_encoding),
+        cmocka_unit_test(test_decode_refuses_equal_names),
         cmocka_unit_test(test_invalid_columns),
         cmocka_unit_test(test_defaults),
         cmocka_unit_test(test_key_rules),
