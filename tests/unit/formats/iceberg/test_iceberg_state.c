@@ -99,6 +99,72 @@ static void test_v1(void **unused)
     buf_close(&fresh);
 }
 
+/* Key files, delete files, saved partitions and an external catalog; and a checkpoint. */
+static void test_level_3(void **unused)
+{
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
+    struct iceberg_field fields[] = {{.column = 1, .id = 2, .name = "a", .type.kind = TYPE_INT},
+                                     {.column = 3, .id = 4, .name = "b", .type.kind = TYPE_INT}};
+    struct iceberg_file file = {
+        .object = {5, 6},
+        .rows = 70,
+        .keys = {.object = {7, 8}, .lower.bytes = {9}, .upper.bytes = {10}},
+        .deletes = {.object = {11, 12}, .rows = 13, .bytes = 14, .snapshot = 15}};
+    struct iceberg_partition partition = {.id = 16,
+                                          .file_count = 1,
+                                          .files = &file,
+                                          .field_count = 1,
+                                          .fields = &fields[0],
+                                          .former_count = 1,
+                                          .former = &fields[1],
+                                          .saved_at = 17,
+                                          .delete_manifest_bytes = 18};
+    struct iceberg_snapshot merge = {.id = ICEBERG_MERGE_BASE + 19,
+                                     .total_deletes.files = 20,
+                                     .added_deletes.rows = 21,
+                                     .removed_deletes.bytes = 22};
+    struct iceberg_state state = {.location = (char[]){"s3://lake/orders"},
+                                  .snapshot_count = 1,
+                                  .snapshots = &merge,
+                                  .saved_count = 1,
+                                  .saved = &partition,
+                                  .catalog_job = 23,
+                                  .catalog_generation = 24,
+                                  .catalog_table = "orders"};
+    struct iceberg_checkpoint checkpoint = {.job = 25,
+                                            .generation = 26,
+                                            .file_rows = 27,
+                                            .version = 28,
+                                            .source = 29,
+                                            .partition_count = 1,
+                                            .partitions = &partition,
+                                            .tablets = 30};
+    struct buf fresh = BUF_INIT;
+
+    (void)unused;
+    assert_int_equal(iceberg_state_encode(&state, &fresh), 0);
+    struct slice stored = golden_read("export-state-v1-level3.bin", &fresh, bytes);
+    assert_true(slice_equal(stored, buf_slice(&fresh)));
+    assert_int_equal(iceberg_state_decode(stored, &state), 0);
+    assert_true(state.saved->files->keys.upper.bytes[0] == 10 &&
+                state.saved->files->deletes.rows == 13);
+    assert_true(state.saved->former->id == 4 && state.saved->delete_manifest_bytes == 18);
+    assert_int_equal(state.snapshots->id, UINT64_C(1000000000000000019));
+    assert_true(state.snapshots->removed_deletes.bytes == 22 && state.catalog_generation == 24);
+    assert_string_equal(state.catalog_table, "orders");
+    record_close(iceberg_state_record, &state);
+
+    buf_clear(&fresh);
+    record_encode(iceberg_checkpoint_record, &checkpoint, &fresh);
+    stored = golden_read("export-checkpoint-v1.bin", &fresh, bytes);
+    assert_true(slice_equal(stored, buf_slice(&fresh)));
+    assert_int_equal(record_decode(iceberg_checkpoint_record, stored, &checkpoint), 0);
+    assert_true(checkpoint.version == 28 && checkpoint.partitions->id == 16 &&
+                checkpoint.tablets == 30);
+    record_close(iceberg_checkpoint_record, &checkpoint);
+    buf_close(&fresh);
+}
+
 static void test_used_percent(void **unused)
 {
     struct iceberg_partition partitions[2] = {[1].file_count = ICEBERG_FILES_MAX / 2};
@@ -113,7 +179,7 @@ static void test_used_percent(void **unused)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_v1),
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_v1), cmocka_unit_test(test_level_3),
                                        cmocka_unit_test(test_used_percent)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,6 +11,8 @@
 
 #include "common/base/check.h"
 #include "participant/export/lake_catalog.h"
+#include "participant/export/lake_keys.h"
+#include "tests/lib/golden.h"
 #include "tests/lib/test_dir.h"
 
 static struct test_dir dir;
@@ -339,6 +341,45 @@ static void test_sweep_continues_only_while_deletes_work(void **state)
     lake_location_close(&l);
 }
 
+static void assert_is_golden(struct lake_location *l, const char *name, const char *sample)
+{
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
+    struct buf written = BUF_INIT;
+
+    assert_int_equal(object_store_get(l->store, name, sizeof bytes, &written, NULL), 0);
+    assert_true(slice_equal(golden_read(sample, &written, bytes), buf_slice(&written)));
+    buf_close(&written);
+}
+
+/* Later releases find exported rows by these hashes and positions. */
+static void test_golden_keys_and_positions(void **state)
+{
+    const struct iceberg_file file = {
+        .rows = 3, .keys.object = {1, 0xA}, .deletes = {.object = {1, 0xB}, .rows = 2}};
+    struct lake_location l = load();
+    struct lake_key_file all = {0}, kept = {0};
+    struct buf deleted = BUF_INIT;
+
+    (void)state;
+    for (char key[] = "a"; key[0] <= 'c'; key[0]++)
+        lake_key_file_add(&all, slice_str(key));
+    assert_int_equal(
+        lake_location_add_private(&l, file.keys.object, ICEBERG_KEYS, &all.hashes, NULL), 0);
+    assert_int_equal(lake_deleted_write(&l, file.deletes.object, slice_str("\x06"), NULL), 0);
+    assert_is_golden(&l, "metadata/1-000000000000000a.keys", "export-keys-level3.bin");
+    assert_is_golden(&l, "metadata/1-000000000000000b.positions", "export-positions-level3.bin");
+    assert_int_equal(lake_deleted_read(&l, &file, &deleted, NULL), 0);
+    assert_int_equal(deleted.data[0], 0x06);
+    assert_int_equal(lake_key_file_copy(&kept, &l, &file, buf_slice(&deleted), NULL), 0);
+    assert_int_equal(kept.hashes.len, 8);
+    assert_memory_equal(kept.hashes.data, "\x1f\x4e\x96\x1e\xb6\x32\xc6\xe6",
+                        8); /* XXH3-64 of "a" */
+    buf_close(&all.hashes);
+    buf_close(&kept.hashes);
+    buf_close(&deleted);
+    lake_location_close(&l);
+}
+
 #define IN_DIR(test) cmocka_unit_test_setup_teardown(test, make_dir, remove_dir)
 
 int main(void)
@@ -355,6 +396,7 @@ int main(void)
         cmocka_unit_test(test_retired_files_stay_while_a_snapshot_has_them),
         cmocka_unit_test(test_snapshots_that_keep_many_bytes_expire_after_ten_minutes),
         IN_DIR(test_sweep_continues_only_while_deletes_work),
+        IN_DIR(test_golden_keys_and_positions),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

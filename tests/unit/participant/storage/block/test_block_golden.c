@@ -242,6 +242,17 @@ static void test_level2_encodings(void **state)
     check_file("block-v1-level2.bin", level2_file, sizeof level2_file / sizeof level2_file[0]);
 }
 
+/* A block stores the rules of an UPDATE's row as an ordinary string, so two bytes are the sample. */
+static void test_level3_row_rules(void **state)
+{
+    (void)state;
+    const struct slice rules = slice_str("\x85\x40");
+    assert_int_equal(rowset_rule(rules, 1), RULE_SEQUENCE);
+    assert_int_equal(rowset_rule(rules, 2), RULE_REPLACE);
+    assert_true(rowset_has_flag(rules, 1, RULE_COPIED) && !rowset_has_flag(rules, 1, RULE_READ));
+    assert_true(rowset_has_flag(rules, 2, RULE_READ) && !rowset_has_flag(rules, 2, RULE_COPIED));
+}
+
 static void test_v1_rowset_metadata(void **state)
 {
     (void)state;
@@ -341,11 +352,9 @@ static void test_shared_rowset_metadata(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_v1_types),
-        cmocka_unit_test(test_v1_encodings),
-        cmocka_unit_test(test_level2_encodings),
-        cmocka_unit_test(test_v1_rowset_metadata),
-        cmocka_unit_test(test_shared_rowset_metadata),
+        cmocka_unit_test(test_v1_types),           cmocka_unit_test(test_v1_encodings),
+        cmocka_unit_test(test_level2_encodings),   cmocka_unit_test(test_level3_row_rules),
+        cmocka_unit_test(test_v1_rowset_metadata), cmocka_unit_test(test_shared_rowset_metadata),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

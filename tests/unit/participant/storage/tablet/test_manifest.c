@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The invariants of a manifest. */
+/* The invariants and the stored format of a manifest. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "participant/storage/tablet/manifest.h"
+#include "tests/lib/golden.h"
 #include "tests/lib/test_violation.h"
 
 static void test_check_reports_each_violation(void **unused)
@@ -44,9 +45,37 @@ static void test_check_reports_each_violation(void **unused)
     BREAK(inherited[1].era, 6, "an era inherits versions that do not precede it");
 }
 
+static void test_golden_pruned_run(void **unused)
+{
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
+    struct run run = {.first = 1,
+                      .last = 4,
+                      .base = true,
+                      .newest = {.id = RUN_PART_ID_MIN, .rows = 5, .bytes = 6},
+                      .expired = 3,
+                      .purged = 2,
+                      .tombstones = 7,
+                      .expired_columns = 8,
+                      .pruned = 9};
+    struct manifest *back;
+    struct buf fresh = BUF_INIT;
+
+    (void)unused;
+    manifest_encode(&(struct manifest){.flushed = 10, .keyed = true, .run_count = 1, .runs = &run},
+                    &fresh);
+    const struct slice stored = golden_read("manifest-v1-level3.bin", &fresh, bytes);
+    assert_true(slice_equal(stored, buf_slice(&fresh)));
+    assert_int_equal(manifest_decode(stored, &back), 0);
+    assert_true(back->flushed == 10 && back->runs[0].expired_columns == 8 &&
+                back->runs[0].pruned == 9);
+    manifest_release(back);
+    buf_close(&fresh);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_check_reports_each_violation)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_check_reports_each_violation),
+                                       cmocka_unit_test(test_golden_pruned_run)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
